@@ -403,6 +403,14 @@ def a_list_of_several_pages_is_whole_and_in_order(t):
 
 
 @case
+def a_list_goes_on_after_a_page_that_is_shorter_than_its_limit(t):
+    link = t.link()
+    link.shorten_pages(300)
+    expect(t.client(link.url)("list", prefix=t.crowd[0][:-4]), names=t.crowd)
+    expect(vars(link), shortened=above(2))
+
+
+@case
 def a_cancelled_wait_leaves_the_queue_at_once(t):
     client, lock = t.client(), t.lock()
     t.cluster.hold(lock)

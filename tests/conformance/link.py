@@ -1,6 +1,7 @@
 """What can lie between a client and a node: a link that loses answers, and addresses that lead nowhere."""
 
 import json
+import re
 import select
 import socket
 import threading
@@ -18,14 +19,18 @@ class Link:
         self.node = host, int(port)
         self.listener = socket.create_server((listens_at, 0), backlog=100)
         self.url = url_of(self.listener, "https" if node.certificates else "http")
-        self.losing = self.refusal = None
-        self.lost = self.refused = 0
+        self.losing = self.refusal = self.page_len = None
+        self.lost = self.refused = self.shortened = 0
         self.clients = []
         threading.Thread(target=self.accept, daemon=True).start()
 
     def lose_answer_to(self, path):
         """The next request to this path takes effect, but its client hears nothing of it."""
         self.losing = f"POST {path} ".encode()
+
+    def shorten_pages(self, page_len):
+        """A page of a list has at most this many locks from now on, whatever limit the client asks for."""
+        self.page_len = page_len
 
     def refuse(self, status, **error):
         """Answers each change with this error from now on, in the node's place."""
@@ -68,6 +73,9 @@ class Link:
                     return self.answer_instead(client)
                 if self.losing and asked.startswith(self.losing):
                     losing, self.losing = True, None
+                if self.page_len and asked.startswith(b"GET /v1/locks/list?"):
+                    asked, changes = re.subn(rb"(?<=[?&]limit=)\d+", b"%d" % self.page_len, asked)
+                    self.shortened += changes
                 node.sendall(asked)
             if node in readable:
                 answered = node.recv(1 << 16)

@@ -92,7 +92,7 @@ $answer = static function (array $request) use ($client, &$locks, $work): array 
             $view = $client->get($name) ?? ['holders' => [], 'waiters' => []];
             return ['fences' => array_column($view['holders'], 'fence'), 'waiters' => count($view['waiters'])];
         case 'list':
-            return ['names' => array_column(iterator_to_array($client->list($request['prefix']), false), 'name')];
+            return ['names' => array_column(iterator_to_array($client->list($request['prefix'])), 'name')];
         case 'break':
             ['fence' => $fence, 'reason' => $reason] = $request;
             $broken = $client->breakLock($name, $fence, $reason, $request['holder_is_dead'] ?? false);

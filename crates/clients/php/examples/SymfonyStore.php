@@ -24,17 +24,22 @@ final class SymfonyStore implements PersistingStoreInterface
     public function save(Key $key): void
     {
         $owner = $key->hasState(self::class) ? $key->getState(self::class)['owner'] : bin2hex(random_bytes(16));
-        $key->reduceLifetime($this->ttl);
+        $asked = microtime(true);
         try {
             $token = $this->client->acquireAs((string) $key, $owner, $this->ttl);
         } catch (HeldException $held) {
             throw new LockConflictedException($held->getMessage(), 0, $held);
         }
+        // Only a try that succeeds starts the lifetime: Symfony waits by calling this again and again.
+        $key->reduceLifetime($asked + $this->ttl - microtime(true));
         $key->setState(self::class, ['owner' => $owner, 'token' => $token]);
     }
 
     public function putOffExpiration(Key $key, float $ttl): void
     {
+        if (!$key->hasState(self::class)) {
+            throw new LockConflictedException("The lock \"$key\" was never acquired");
+        }
         $key->reduceLifetime($ttl);
         try {
             $this->client->renew((string) $key, $key->getState(self::class)['token'], $ttl);
@@ -45,6 +50,9 @@ final class SymfonyStore implements PersistingStoreInterface
 
     public function delete(Key $key): void
     {
+        if (!$key->hasState(self::class)) {
+            return;
+        }
         try {
             $this->client->release((string) $key, $key->getState(self::class)['token']);
         } catch (NotHolderException) {
@@ -54,7 +62,15 @@ final class SymfonyStore implements PersistingStoreInterface
 
     public function exists(Key $key): bool
     {
-        $owners = array_column($this->client->get((string) $key)['holders'] ?? [], 'owner');
-        return $key->hasState(self::class) && in_array($key->getState(self::class)['owner'], $owners, true);
+        if (!$key->hasState(self::class)) {
+            return false;
+        }
+        foreach ($this->client->get((string) $key)['holders'] ?? [] as $holder) {
+            // A holder whose lock was broken is still listed during its cooldown.
+            if ($holder['owner'] === $key->getState(self::class)['owner'] && $holder['cooldown'] === null) {
+                return true;
+            }
+        }
+        return false;
     }
 }

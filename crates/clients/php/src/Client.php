@@ -12,6 +12,25 @@ use Throwable;
  *
  * A call that doesn't do what it should throws one of four exceptions: HeldException, NotHolderException,
  * RefusedException or UnavailableException. All of them are LocksteadExceptions.
+ *
+ * The arrays that it returns are those of the HTTP interface. PHPStan, Psalm and Mago read their types from here.
+ *
+ * @psalm-type Holder = array{
+ *     fence: int,
+ *     owner: string|null,
+ *     key: string|null,
+ *     mode: 'exclusive'|'shared',
+ *     acquired_at: string,
+ *     expires_in_ms: int,
+ *     metadata: array<string, string>,
+ *     cooldown: array{why: 'expired'|'broken', reason: string|null}|null,
+ *     done: bool
+ * }
+ * @psalm-type Waiter = array{owner: string|null, waiting_ms: int, metadata: array<string, string>}
+ * @psalm-type HeldLock = array{name: string, holders: list<Holder>}
+ * @psalm-type LockState = array{name: string, holders: list<Holder>, waiters: list<Waiter>}
+ * @psalm-type BrokenLock = array{name: string, fence: int, free_in_ms: int}
+ * @psalm-type Grant = array{token: string, fence: int, ttl_ms: int}
  */
 class Client
 {
@@ -149,11 +168,12 @@ class Client
     /**
      * Says who holds a lock and who waits for it: `holders` and `waiters` as in the HTTP interface.
      *
-     * @return array<string, mixed>|null null if nobody does
+     * @return LockState|null null if nobody does
      */
     public function get(string $name): ?array
     {
         try {
+            /** @var LockState */
             return $this->cluster->ask('/v1/locks/get?name=' . rawurlencode($name))[0];
         } catch (RefusedException $refusal) {
             return $refusal->errorCode === 'not_held' ? null : throw $refusal;
@@ -163,17 +183,21 @@ class Client
     /**
      * Lists the locks that are held and whose names begin with a text: `name` and `holders` as in the HTTP interface.
      *
-     * @return Generator<int, array<string, mixed>> in the order of their names, read from the cluster as you go on
+     * @return Generator<int, HeldLock> in the order of their names, read from the cluster as you go on
      */
     public function list(string $prefix = ''): Generator
     {
         $path = '/v1/locks/list?limit=1000&prefix=' . rawurlencode($prefix);
         $after = '';
-        do {
+        while ($after !== null) {
+            /** @var array{locks: list<HeldLock>, next: string|null} $page */
             $page = $this->cluster->ask("$path&after=" . rawurlencode($after))[0];
-            yield from $page['locks'];
+            // `yield from` would repeat the keys on each page, and iterator_to_array() would lose locks.
+            foreach ($page['locks'] as $lock) {
+                yield $lock;
+            }
             $after = $page['next'];
-        } while ($after !== null);
+        }
     }
 
     /**
@@ -183,20 +207,21 @@ class Client
      * @param string $reason       why; everybody who looks at the lock sees it
      * @param bool   $holderIsDead free the lock at once; if its holder still runs, two programs have the lock
      *
-     * @return array<string, mixed> `free_in_ms` says when somebody else can get the lock
+     * @return BrokenLock `free_in_ms` says when somebody else can get the lock
      */
     public function breakLock(string $name, int $fence, string $reason, bool $holderIsDead = false): array
     {
         $request = ['name' => $name, 'fence' => $fence, 'reason' => $reason, 'holder_is_dead' => $holderIsDead];
         $answer = $this->cluster->ask('/v1/admin/locks/break', $request)[0];
         // If the answer was lost, and the lock is free when the cluster is asked again, there is no other.
+        /** @var BrokenLock */
         return $answer + ['name' => $name, 'fence' => $fence, 'free_in_ms' => 0];
     }
 
     /**
      * @param array<string, string> $labels
      *
-     * @return array{array<string, mixed>, float} the grant, and until when the lock is surely held
+     * @return array{Grant, float} the grant, and until when the lock is surely held
      */
     private function take(
         string $name,
@@ -237,6 +262,7 @@ class Client
                 throw $refusal;
             }
             if ($deadline > Cluster::now()) {
+                /** @var Grant $grant */
                 return [$grant, $deadline];
             }
             if (Cluster::now() > $until) {
@@ -255,12 +281,12 @@ class Client
      */
     private static function withProgram(array $labels): array
     {
-        $program = basename($_SERVER['SCRIPT_FILENAME'] ?? '');
+        $program = array_key_exists('SCRIPT_FILENAME', $_SERVER) ? basename($_SERVER['SCRIPT_FILENAME']) : '';
         $labels += ['host' => (string) gethostname(), 'pid' => (string) getmypid(), 'program' => $program];
-        return array_map(static function (string $text): string {
-            // JSON leaves out the character that was cut in two.
-            return json_decode(json_encode(substr($text, 0, self::LABEL_BYTES_MAX), JSON_INVALID_UTF8_IGNORE));
-        }, $labels);
+        $cut = array_map(static fn (string $text): string => substr($text, 0, self::LABEL_BYTES_MAX), $labels);
+        // JSON leaves out the character that was cut in two.
+        $flags = JSON_INVALID_UTF8_IGNORE | JSON_THROW_ON_ERROR;
+        return array_map(static fn (string $text): string => (string) json_decode(json_encode($text, $flags)), $cut);
     }
 
     private static function milliseconds(float $seconds): int

@@ -12,6 +12,9 @@ use JsonException;
  * The nodes of one cluster: which of them to ask, and what to do if it doesn't answer.
  *
  * @internal
+ *
+ * @psalm-import-type Holder from Client
+ * @psalm-type Refusal = array{code?: string, message?: string, holders?: list<Holder>, hold_off_ms?: int}
  */
 final class Cluster
 {
@@ -82,6 +85,7 @@ final class Cluster
         float $end = INF,
     ): array {
         $until ??= self::now() + $this->timeout;
+        /** @var bool $maybeDone whether a try that failed may have taken effect */
         [$tries, $strangers, $pause, $troubles, $maybeDone] = [0, 0, 0.05, [], false];
         do {
             $node = $this->leader ?? $this->nodes[0];
@@ -89,6 +93,7 @@ final class Cluster
                 if ($this->id === null) {
                     $this->send($node, '/livez', null, $patience);
                 }
+                /** @var array<string, mixed>|null $content */
                 $content = $body instanceof Closure ? $body() : $body;
                 $sent = self::now();
                 $answer = $this->send($node, $path, $content, min($patience, $end - $sent));
@@ -106,7 +111,7 @@ final class Cluster
             }
             if (++$tries % count($this->nodes) === 0) {
                 $patience = min($patience * 2, self::PATIENCE_SECONDS_MAX);
-                usleep((int) (max(0, min($pause, $until - self::now())) * random_int(500_000, 1_000_000)));
+                usleep(max(0, (int) (min($pause, $until - self::now()) * random_int(500_000, 1_000_000))));
                 $pause = min($pause * 2, 1.0);
             }
             // There is nothing to wait for if all that answer are strangers. But whoever holds a lock goes on.
@@ -124,7 +129,7 @@ final class Cluster
      */
     private function send(string $node, string $path, ?array $content, float $patience): array
     {
-        $wait = ($content['wait_ms'] ?? 0) / 1000;
+        $wait = (int) ($content['wait_ms'] ?? 0) / 1000;
         [$status, $headers, $text] = $this->http->exchange(
             $node,
             $path,
@@ -134,15 +139,17 @@ final class Cluster
             $wait > 0 ? fn () => $this->checkAlive($node) : null,
         );
         $this->learn($node, $headers);
+        /** @var array<string, mixed>|scalar|null $answer */
         $answer = json_decode($text, true);
         $isOfNode = isset($headers['lockstead-cluster']) || $path === '/livez';
         if ($status === 200 && $isOfNode && is_array($answer)) {
             return $answer;
         }
-        $error = $answer['error'] ?? [];
-        $code = $error['code'] ?? null;
+        /** @var Refusal $error */
+        $error = is_array($answer) ? $answer['error'] ?? [] : [];
+        $code = $error['code'] ?? '';
         $message = $error['message'] ?? "HTTP $status, but not from a Lockstead node";
-        $isStranger = $code === null && $status < 500; // A proxy may lack its nodes for a while.
+        $isStranger = $code === '' && $status < 500; // A proxy may lack its nodes for a while.
         if ($isStranger || $status >= 500 || $status === 408) {
             $isNothingDone = in_array($code, ['no_leader', 'catching_up', 'overloaded', 'request_timeout'], true);
             throw new UnavailableException($message, $content !== null && !$isNothingDone, $isStranger);
@@ -150,7 +157,7 @@ final class Cluster
         throw match (true) {
             // A restored cluster grants nothing for a while, and nobody holds the lock.
             $code === 'done', $code === 'held' && !isset($error['hold_off_ms']) =>
-                new HeldException($message, $code, $error['holders']),
+                new HeldException($message, $code, $error['holders'] ?? []),
             $code === 'not_holder' => new NotHolderException($message, $code),
             default => new RefusedException($message, $code),
         };
@@ -176,7 +183,7 @@ final class Cluster
             throw new RefusedException($message, 'wrong_cluster');
         }
         $leader = self::address($headers['lockstead-leader'] ?? '');
-        $hasFailed = self::now() - ($this->failedAt[$leader] ?? -INF) <= self::AVOID_SECONDS;
+        $hasFailed = self::now() - ($this->failedAt[$leader ?? ''] ?? -INF) <= self::AVOID_SECONDS;
         if ($leader !== null && !$hasFailed && $this->mayFollow($leader)) {
             $this->leader = $leader;
         }
@@ -199,12 +206,13 @@ final class Cluster
             $this->leader = null;
         }
         if ($this->nodes[0] === $node) {
-            $this->nodes[] = array_shift($this->nodes);
+            $this->nodes = [...array_slice($this->nodes, 1), $node];
         }
     }
 
     private static function address(string $text): ?string
     {
+        $found = [];
         $isAddress = preg_match('~^(?:(https?)://)?([^\s/@]+)/?$~', trim($text), $found) === 1;
         return $isAddress ? ($found[1] ?: 'http') . "://$found[2]" : null;
     }
@@ -226,8 +234,8 @@ final class Cluster
      */
     private static function heldFor(array $answer): float
     {
-        $waited = $answer['waited_ms'] ?? 0;
-        $margin = max(10, ($answer['ttl_ms'] ?? 0) / 100 + $waited / 1000);
-        return ($waited + ($answer['expires_in_ms'] ?? 0) - $margin) / 1000;
+        $waited = (int) ($answer['waited_ms'] ?? 0);
+        $margin = max(10, (int) ($answer['ttl_ms'] ?? 0) / 100 + $waited / 1000);
+        return ($waited + (int) ($answer['expires_in_ms'] ?? 0) - $margin) / 1000;
     }
 }

@@ -4,7 +4,11 @@ declare(strict_types=1);
 
 namespace Lockstead;
 
-/** Somebody else has the lock. Try again later, or wait for longer. */
+/**
+ * Somebody else has the lock. Try again later, or wait for longer.
+ *
+ * @psalm-import-type Holder from Client
+ */
 final class HeldException extends LocksteadException
 {
     /**
@@ -13,7 +17,7 @@ final class HeldException extends LocksteadException
      */
     public readonly ?float $expiresIn;
 
-    /** @param list<array<string, mixed>> $holders who has the lock, as in the HTTP interface */
+    /** @param list<Holder> $holders who has the lock, as in the HTTP interface */
     public function __construct(string $message, string $errorCode, public readonly array $holders)
     {
         parent::__construct($holders === [] ? $message : self::inWords($holders[0]), $errorCode);
@@ -23,7 +27,7 @@ final class HeldException extends LocksteadException
     /**
      * Says who has a lock, and since when or until when.
      *
-     * @param array<string, mixed> $holder
+     * @param Holder $holder
      */
     private static function inWords(array $holder): string
     {
@@ -39,6 +43,6 @@ final class HeldException extends LocksteadException
             default => "the lock is held by $who since $holder[acquired_at]",
         };
         // No label may steer a terminal.
-        return preg_replace('/[\p{C}\p{Zl}\p{Zp}]/u', '?', $text);
+        return (string) preg_replace('/[\p{C}\p{Zl}\p{Zp}]/u', '?', $text);
     }
 }

@@ -110,9 +110,10 @@ final class Http
         if ($cluster !== null) {
             $head .= "lockstead-cluster: $cluster\r\n";
         }
-        $key = stream_context_get_options($this->context)['lockstead']['key'];
-        if ($key !== '') {
-            $head .= "authorization: Bearer $key\r\n";
+        /** @var array{key: string} $options */
+        $options = stream_context_get_options($this->context)['lockstead'];
+        if ($options['key'] !== '') {
+            $head .= "authorization: Bearer $options[key]\r\n";
         }
         if ($body !== null) {
             $head .= "content-type: application/json\r\ncontent-length: " . strlen($body) . "\r\n";
@@ -123,22 +124,23 @@ final class Http
     /** @return array{int, array<string, string>, string}|null */
     private static function parse(string $answer): ?array
     {
-        [$head, $body] = explode("\r\n\r\n", $answer, 2) + [1 => ''];
+        $parts = explode("\r\n\r\n", $answer, 2);
+        [$head, $body] = [$parts[0], $parts[1] ?? ''];
+        [$status, $lines] = [[], []];
         if (preg_match('~^HTTP/1\.\d (\d{3})~', $head, $status) !== 1) {
             return null;
         }
         preg_match_all('/^([^:\r\n]+): *(.*?) *\r?$/m', $head, $lines);
         $headers = array_change_key_case(array_combine($lines[1], $lines[2]));
-        if (strtolower($headers['transfer-encoding'] ?? '') === 'chunked') {
-            $body = self::joinChunks($body);
-        }
-        return [(int) $status[1], $headers, $body];
+        $isChunked = strtolower($headers['transfer-encoding'] ?? '') === 'chunked';
+        return [(int) $status[1], $headers, $isChunked ? self::joinChunks($body) : $body];
     }
 
     private static function joinChunks(string $chunks): string
     {
         $body = '';
         $at = 0;
+        $head = [];
         while (preg_match('/\G([\da-f]+).*\r\n/i', $chunks, $head, 0, $at) === 1 && hexdec($head[1]) > 0) {
             $length = (int) hexdec($head[1]);
             $body .= substr($chunks, $at + strlen($head[0]), $length);

@@ -121,12 +121,13 @@ class Lock
      *
      * @param array<string, int|bool> $terms
      *
-     * @return array{array<string, mixed>, float}
+     * @return array{array{ttl_ms: int}, float} the answer, and the new deadline
      */
     private function askToRenew(float $deadline, array $terms = []): array
     {
         $body = ['name' => $this->name, 'token' => $this->token] + $terms;
         $patience = min(1.0, $this->ttl / 8);
+        /** @var array{array{ttl_ms: int}, float} */
         return $this->cluster->ask('/v1/locks/renew', $body, until: $deadline, patience: $patience, end: $deadline);
     }
 

@@ -1,0 +1,85 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Lockstead\Tests;
+
+use App\Lock\SymfonyStore;
+use Lockstead\Client;
+use PHPUnit\Framework\TestCase;
+use Symfony\Component\Lock\Exception\LockConflictedException;
+use Symfony\Component\Lock\Key;
+use Symfony\Component\Lock\LockFactory;
+
+/** The example for Symfony, with the real library (Debian's php-symfony-lock) and the cluster at LOCKSTEAD_ENDPOINTS. */
+final class SymfonyStoreTest extends TestCase
+{
+    private Client $client;
+    private LockFactory $factory;
+    private string $name;
+
+    protected function setUp(): void
+    {
+        require_once 'Symfony/Component/Lock/autoload.php';
+        require_once __DIR__ . '/../examples/SymfonyStore.php';
+        $this->client = new Client();
+        $this->factory = new LockFactory(new SymfonyStore($this->client));
+        $this->name = 'symfony/' . bin2hex(random_bytes(8));
+    }
+
+    public function testOnlyOneHoldsALockUntilItIsReleased(): void
+    {
+        [$first, $second] = [$this->factory->createLock($this->name), $this->factory->createLock($this->name)];
+        self::assertSame([true, false, true], [$first->acquire(), $second->acquire(), $first->acquire()]);
+        self::assertSame([true, false], [$first->isAcquired(), $second->isAcquired()]);
+        $first->release();
+        self::assertTrue($second->acquire());
+        $first->release();
+        self::assertSame([false, true], [$first->isAcquired(), $second->isAcquired()]);
+    }
+
+    public function testARefreshRenewsTheLock(): void
+    {
+        $lock = $this->factory->createLock($this->name, 60);
+        $lock->acquire();
+        $lock->refresh(600);
+        self::assertGreaterThan(500_000, $this->client->get($this->name)['holders'][0]['expires_in_ms']);
+    }
+
+    public function testASerializedKeyStillHoldsItsLock(): void
+    {
+        $key = new Key($this->name);
+        $this->factory->createLockFromKey($key, autoRelease: false)->acquire();
+        self::assertTrue($this->factory->createLockFromKey(unserialize(serialize($key)))->isAcquired());
+    }
+
+    public function testReleasingALockThatWasNeverAcquiredDoesNothing(): void
+    {
+        $this->client->acquire($this->name);
+        $this->factory->createLock($this->name)->release();
+        self::assertNotNull($this->client->get($this->name));
+    }
+
+    public function testRefreshingALockThatWasNeverAcquiredIsAConflict(): void
+    {
+        $this->expectException(LockConflictedException::class);
+        $this->factory->createLock($this->name)->refresh();
+    }
+
+    public function testABrokenLockIsLost(): void
+    {
+        $lock = $this->factory->createLock($this->name, autoRelease: false);
+        $lock->acquire();
+        $this->client->breakLock($this->name, $this->client->get($this->name)['holders'][0]['fence'], 'it hangs');
+        self::assertFalse($lock->isAcquired());
+        $this->expectException(LockConflictedException::class);
+        $lock->refresh();
+    }
+
+    public function testAWaitMayBeLongerThanTheTtl(): void
+    {
+        $this->client->acquire($this->name, ttl: 3);
+        $lock = (new LockFactory(new SymfonyStore($this->client, ttl: 2)))->createLock($this->name, ttl: null);
+        self::assertTrue($lock->acquire(blocking: true));
+    }
+}
