@@ -10,7 +10,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use futures::future::join_all;
 use lockstead_client::api::Secret;
-use lockstead_client::{Acquire, AcquireOutcome, CallError, Claim, Client, Renew, RenewOutcome, Wait};
+use lockstead_client::{Acquire, AcquireOutcome, CallError, Claim, Client, Freshness, Renew, RenewOutcome, Wait};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
@@ -121,6 +121,8 @@ async fn measure(args: &BenchArgs) -> Result<Measured, Failure> {
         Workload::Refuse => vec![Acquire { ttl: Some(length + HOLD), ..shared() }],
     };
     let holder = client(&args.nodes)?;
+    // If no node answers, one client says so and not all of them.
+    holder.get(&own(0).name, Freshness::Linearizable).await?;
     let mut tokens = Vec::new();
     for hold in &holds {
         tokens.push(take(&holder, hold).await.map_err(|why| Failure::new(Exit::Unavailable, why))?);

@@ -66,7 +66,7 @@ impl Access {
         });
         let key = match key_file {
             Some(file) => Some(Key::File(file.to_owned())),
-            None => env::var("LOCKSTEAD_KEY").ok().filter(|key| !key.is_empty()).map(|key| Key::Text(key.into())),
+            None => env::var("LOCKSTEAD_KEY").ok().filter(|key| !key.is_empty()).map(|key| Key::Secret(key.into())),
         };
         Credentials::read(nodes, ca, cert, key).map_err(Failure::usage)
     }

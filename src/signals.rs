@@ -4,6 +4,7 @@ use std::future::poll_fn;
 use std::io;
 use std::task::{Context, Poll, Waker};
 
+use lockstead_raft::Tls;
 use rustix::process::Signal as Number;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -65,14 +66,19 @@ pub(crate) fn end_with_parent(by: Number) -> io::Result<()> {
     Ok(rustix::process::set_parent_process_death_signal(Some(by))?)
 }
 
-/// What ends other programs and not a node: SIGHUP does nothing but a line in the log, and a file that has reached the
-/// limit of its size is an error for whoever writes to it, be it the log.
-pub(crate) fn outlive() -> Result<(), Failure> {
+/// Catches the signals that must not end a node. SIGHUP reloads its certificates. A file that has reached its size limit
+/// is an error for whoever writes to it.
+pub(crate) fn outlive(tls: Option<Tls>) -> Result<(), Failure> {
     let _caught_from_now_on = listen(SignalKind::from_raw(Number::XFSZ.as_raw()))?;
     let mut hangup = listen(SignalKind::hangup())?;
     tokio::spawn(async move {
         while hangup.recv().await.is_some() {
-            tracing::info!("SIGHUP is ignored: new options need a restart");
+            if let Some(tls) = &tls {
+                tracing::info!("SIGHUP: reading the certificates again. New options need a restart");
+                tls.reload();
+            } else {
+                tracing::info!("SIGHUP is ignored: new options need a restart");
+            }
         }
     });
     Ok(())

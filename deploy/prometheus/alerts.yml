@@ -179,13 +179,26 @@ groups:
     rules:
       - alert: LocksteadCertificateExpires
         # Enough time to notice and renew them, even over a long holiday.
-        expr: lockstead_certificate_expiry_timestamp_seconds{job="lockstead"} - time() < 30 * 86400
+        # Public CAs renew later than that.
+        expr: |
+          lockstead_certificate_expiry_timestamp_seconds{job="lockstead", of!="public"} - time() < 30 * 86400
+          or lockstead_certificate_expiry_timestamp_seconds{job="lockstead", of="public"} - time() < 10 * 86400
         for: 1h
         labels:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} of {{ $labels.cluster }}: a certificate ({{ $labels.of }}) expires in {{ $value | humanizeDuration }}"
           runbook: docs/operations.md#certificates-that-expire
+
+      - alert: LocksteadCertificatesRefused
+        # The node works with the old files, but it could not start again.
+        expr: lockstead_certificates_refused{job="lockstead"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} of {{ $labels.cluster }}: the new certificates can't be used"
+          runbook: docs/operations.md#certificates-that-are-refused
 
   - name: lockstead-disk
     rules:

@@ -855,3 +855,21 @@ tests:
       - expr: count by (alertname, of) (ALERTS{alertstate="firing"})
         eval_time: 2h2m
         exp_samples: [{labels: '{alertname="LocksteadCertificateExpires", of="node"}', value: 1}]
+
+  - name: a public certificate whose successor is refused
+    interval: 1m
+    input_series:
+      - series: up{job="lockstead", cluster="main", instance="a:1"}
+        values: "1x200"
+      - series: lockstead_certificate_expiry_timestamp_seconds{job="lockstead", cluster="main", instance="a:1", of="public"}
+        values: "867600x200"
+      - series: lockstead_certificates_refused{job="lockstead", cluster="main", instance="a:1"}
+        values: "0x100 1x100"
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 1h44m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2h2m
+        exp_samples:
+          - {labels: '{alertname="LocksteadCertificateExpires"}', value: 1}
+          - {labels: '{alertname="LocksteadCertificatesRefused"}', value: 1}

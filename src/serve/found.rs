@@ -45,10 +45,10 @@ pub(super) async fn found_or_join(replica: &Replica, own: &Addresses, founders: 
     if founders.is_empty() {
         return found(replica, 1).await;
     }
-    let client = own.client(founders);
     let (mut last, count) = (String::new(), u64::try_from(founders.len()).unwrap_or(u64::MAX));
     let mut pause = join::PAUSE_FIRST;
     loop {
+        let client = own.client(founders);
         let why = match next((replica.id(), &own.peer), &ask_all(&client).await) {
             Next::Found => return found(replica, count).await,
             Next::Join => match join::once(replica, &client, own, JoinAs::Voter).await {
@@ -92,10 +92,9 @@ pub(super) async fn until_all_are_empty(
     own: &Addresses,
     others: &[Endpoint],
 ) -> Result<(), Failure> {
-    let client = own.client(others);
     let mut last = String::new();
     loop {
-        let said = ask_all(&client).await;
+        let said = ask_all(&own.client(others)).await;
         if let Some(why) = why_not_restored((replica.id(), &own.peer), &said) {
             return Err(Failure::new(Exit::IdentityRefused, format!("nothing was restored: {why}")));
         }

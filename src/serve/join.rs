@@ -22,10 +22,9 @@ pub(super) async fn join(
     members: &[Endpoint],
     join_as: JoinAs,
 ) -> Result<(), Failure> {
-    let client = own.client(members);
     let (mut pause, mut last) = (PAUSE_FIRST, String::new());
     loop {
-        let why = match once(replica, &client, own, join_as).await {
+        let why = match once(replica, &own.client(members), own, join_as).await {
             Ok(()) => return Ok(()),
             Err(refused @ JoinError::Refused(_)) => return Err(Failure::new(Exit::IdentityRefused, refused)),
             Err(JoinError::NotYet(why)) => why,

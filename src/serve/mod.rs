@@ -82,7 +82,7 @@ enum End {
 
 async fn serve(config: NodeConfig, tls: Option<Tls>) -> Result<Exit, Failure> {
     let mut signals = Signals::catch()?;
-    signals::outlive()?;
+    signals::outlive(tls.clone())?;
     let (node, addresses) = tokio::select! {
         started = start(&config, tls) => started?,
         _ = signals.next() => return Ok(Exit::Done),
@@ -101,13 +101,17 @@ async fn serve(config: NodeConfig, tls: Option<Tls>) -> Result<Exit, Failure> {
 struct Addresses {
     api: String,
     peer: String,
-    credentials: Credentials,
+    tls: Option<Tls>,
 }
 
 impl Addresses {
-    /// A client for questions about their cluster, which take no time.
+    /// A client for questions about their cluster, which take no time. It has the certificates that are in use now.
     fn client(&self, nodes: &[Endpoint]) -> Client {
-        Client::new(nodes.to_vec(), ClientConfig { timeout: ASK, credentials: self.credentials.clone() })
+        let credentials = self.tls.as_ref().map_or_else(Credentials::default, |tls| {
+            let (tls, node_name) = tls.to_nodes();
+            Credentials::of_a_node(tls, node_name)
+        });
+        Client::new(nodes.to_vec(), ClientConfig { timeout: ASK, credentials })
     }
 }
 
@@ -115,11 +119,7 @@ async fn start(config: &NodeConfig, tls: Option<Tls>) -> Result<(Node, Addresses
     let data_dir = &config.options.data_dir;
     let api_listener = bind("--listen", config.listen, data_dir).await?;
     let peer_listener = bind("--peer-listen", config.peer_listen, data_dir).await?;
-    let credentials = tls.as_ref().map_or_else(Credentials::default, |tls| {
-        let (tls, node_name) = tls.to_nodes();
-        Credentials::of_a_node(tls, node_name)
-    });
-    let addresses = addresses(config, (&api_listener, &peer_listener), credentials).await?;
+    let addresses = addresses(config, (&api_listener, &peer_listener), tls.clone()).await?;
     let host = addresses.api.rsplit_once(':').map_or("", |(host, _)| host);
     if tls.as_ref().is_some_and(|tls| !tls.has_name(host)) {
         let advice = "make one with `lockstead cert add`";
@@ -168,7 +168,7 @@ fn names(options: &ServeOptions) -> Vec<String> {
 async fn addresses(
     config: &NodeConfig,
     (api, peer): (&TcpListener, &TcpListener),
-    credentials: Credentials,
+    tls: Option<Tls>,
 ) -> Result<Addresses, Failure> {
     let (advertise, advertise_peer) = (&config.options.advertise, &config.options.advertise_peer);
     let unreadable = |error| Failure::new(Exit::Internal, format!("the address listened on cannot be read: {error}"));
@@ -188,7 +188,7 @@ async fn addresses(
         None => address.to_string(),
     };
     let (api, peer) = (advertised(advertise, api), advertised(advertise_peer, peer));
-    Ok(Addresses { api, peer, credentials })
+    Ok(Addresses { api, peer, tls })
 }
 
 fn replica_config(options: &ServeOptions, addresses: &Addresses, tls: Option<Tls>) -> ReplicaConfig {

@@ -28,7 +28,7 @@ fn a_cluster_that_is_not_there_is_exit_code_69_in_time() {
         let begin = now();
         let args = [args, &["--timeout", "2s"]].concat();
         let ran = run(&nobody, &args).must_exit(69);
-        assert!(ran.stdout.is_empty() && !ran.stderr.is_empty(), "{ran:?}");
+        assert!(ran.stdout.is_empty() && (1..=5).contains(&ran.stderr.lines().count()), "{ran:?}");
         assert!(begin.elapsed() <= secs(6), "{args:?} took {:?}", begin.elapsed());
     }
 }

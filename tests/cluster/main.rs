@@ -10,6 +10,7 @@ mod admin_ends;
 mod backup;
 mod basics;
 mod breaks;
+mod certificates;
 mod cut_off;
 mod failover;
 mod founding;

@@ -4,48 +4,44 @@ use std::net::SocketAddr;
 use std::process::Command;
 use std::time::Duration;
 
-use lockstead_chaos::http::{Answer, Conn, request_with};
+use lockstead_chaos::http::{Conn, request_with};
 use lockstead_chaos::keys::Secured;
 use lockstead_chaos::tls::Certs;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::harness::clock::{as_ms, eventually, now, secs};
+use crate::harness::clock::{as_ms, eventually, now, pause_until, secs};
 use crate::harness::cluster::{Cluster, Setup};
+use crate::harness::http::Answer;
 use crate::harness::locker::{insist, take};
-use crate::harness::node::LOCKSTEAD;
+use crate::harness::node::{LOCKSTEAD, Node};
 use crate::harness::scale::scaled;
 
 const WITHIN: Duration = secs(10);
 /// The lock in the examples of the interface.
 const LOCK: &str = "jobs/nightly";
 
-/// What each route needs, and a scope that is not enough for it.
-const NEEDS: [(&str, &str, &str); 24] = [
-    ("GET /livez", "", ""),
-    ("GET /readyz", "", ""),
-    ("GET /metrics", "read:*", "read:jobs/*"),
-    ("POST /v1/locks/acquire", "acquire:jobs/nightly", "read:*"),
-    ("POST /v1/locks/renew", "acquire:jobs/*", "acquire:job"),
-    ("POST /v1/locks/release", "acquire:jobs/*", "read:jobs/*"),
-    ("GET /v1/locks/get", "read:jobs/*", "admin:other"),
-    ("GET /v1/locks/list", "read:*", "read:jobs/*"),
-    ("GET /v1/locks/check", "read:jobs/nightly", "read:jobs"),
-    ("GET /v1/locks/waiting", "read:*", "admin:jobs/*"),
-    ("POST /v1/admin/locks/break", "admin:jobs/*", "acquire:*"),
-    ("GET /v1/admin/cluster", "read:*", "acquire:jobs/*"),
-    ("POST /v1/admin/snapshot", "admin:*", "acquire:*"),
-    ("GET /v1/admin/backup", "admin:*", "acquire:*"),
-    ("POST /v1/admin/members", "admin:*", "acquire:*"),
-    ("PUT /v1/admin/members/{id}", "admin:*", "admin:jobs/*"),
-    ("DELETE /v1/admin/members/{id}", "admin:*", "acquire:*"),
-    ("POST /v1/admin/members/{id}/promote", "admin:*", "acquire:*"),
-    ("POST /v1/admin/members/{id}/demote", "admin:*", "acquire:*"),
-    ("POST /v1/admin/leader", "admin:*", "acquire:*"),
-    ("POST /v1/admin/hold-off/end", "admin:*", "acquire:*"),
-    ("GET /v1/admin/keys", "admin:*", "read:*"),
-    ("POST /v1/admin/keys/new", "admin:*", "admin:billing-worker"),
-    ("POST /v1/admin/keys/rotate", "admin:*", "acquire:*"),
-];
+/// Each verb includes those before it.
+const VERBS: [&str; 3] = ["read", "acquire", "admin"];
+/// The names of scopes: two that miss [`LOCK`], then ever wider ones that include it.
+const NAMES: [&str; 5] = ["other/*", "jobs", LOCK, "jobs/*", "*"];
+
+/// The least that each route needs: a verb and names. `None` if it is open to all.
+fn need_of(route: &str) -> Option<(&str, &str)> {
+    match route {
+        "GET /livez" | "GET /readyz" => None,
+        "GET /v1/locks/get" | "GET /v1/locks/check" => Some(("read", LOCK)),
+        "GET /v1/locks/list" => Some(("read", "jobs/*")),
+        "GET /metrics" | "GET /v1/locks/waiting" | "GET /v1/admin/cluster" => Some(("read", "*")),
+        "POST /v1/locks/acquire" | "POST /v1/locks/renew" | "POST /v1/locks/release" => Some(("acquire", LOCK)),
+        "POST /v1/admin/locks/break" => Some(("admin", LOCK)),
+        _ => Some(("admin", "*")),
+    }
+}
+
+/// Whether `given` is `least`, or comes after it in `order`.
+fn includes(order: &[&str], given: &str, least: &str) -> bool {
+    order.iter().skip_while(|known| **known != least).any(|known| *known == given)
+}
 
 struct Door {
     certs: Certs,
@@ -56,7 +52,7 @@ impl Door {
     fn knock(&self, key: Option<&str>, method: &str, path: &str, body: Option<&[u8]>) -> Answer {
         let key = key.map_or_else(String::new, |key| format!("authorization: Bearer {key}\r\n"));
         let mut conn = Conn::open_tls(self.address, self.certs.stranger()).unwrap();
-        conn.call(&request_with(&key, method, path, body), WITHIN).unwrap()
+        Answer(conn.call(&request_with(&key, method, path, body), WITHIN).unwrap())
     }
 
     /// Runs the program as the administrator; what it prints.
@@ -71,61 +67,106 @@ impl Door {
     }
 }
 
-fn start(nodes: u64) -> (Cluster, Certs, tempfile::TempDir) {
+pub(crate) fn start(nodes: u64) -> (Cluster, Certs, tempfile::TempDir) {
     let home = tempfile::tempdir().unwrap();
     let setup = Setup::of(nodes).with_tls(home.path());
     let certs = setup.certs().clone();
     (setup.start(), certs, home)
 }
 
+/// A request for each route that the node describes: its route, the path to ask for, and its body.
+fn requests(door: &Door) -> Vec<(String, String, Option<Vec<u8>>)> {
+    let document = &door.knock(None, "GET", "/openapi.json", None).body;
+    let mut requests = Vec::new();
+    for (path, methods) in document["paths"].as_object().unwrap() {
+        for (method, said) in methods.as_object().unwrap() {
+            let query = match path.as_str() {
+                "/v1/locks/get" => format!("?name={LOCK}"),
+                "/v1/locks/check" => format!("?name={LOCK}&fence=1"),
+                "/v1/locks/list" => "?prefix=jobs/".to_owned(),
+                _ => String::new(),
+            };
+            // Nothing may wait, for the lock or for a node that isn't there.
+            let body = match path.as_str() {
+                "/v1/locks/acquire" => json!({"name": LOCK}),
+                path if path.starts_with("/v1/admin/members") => json!({"wrong": 1}),
+                _ => said["requestBody"]["content"]["application/json"]["example"].clone(),
+            };
+            let body = body.is_object().then(|| body.to_string().into_bytes());
+            requests.push((format!("{} {path}", method.to_uppercase()), path.replace("{id}", "99") + &query, body));
+        }
+    }
+    requests
+}
+
 #[test]
 fn each_route_opens_to_the_keys_that_its_need_names_and_to_no_other() {
     let (cluster, certs, _home) = start(1);
     let door = Door { certs, address: cluster.nodes().next().unwrap().api_address };
-    let revoked = door.run(&["key", "new", "revoked", "--allow", "admin:*"]);
-    door.run(&["key", "revoke", "revoked"]);
-    let expired = door.run(&["key", "new", "expired", "--allow", "admin:*", "--expires", "1ms"]);
-    let document: Value = serde_json::from_str(&door.knock(None, "GET", "/openapi.json", None).text).unwrap();
-    let mut untried: Vec<_> = NEEDS.map(|(route, ..)| route).to_vec();
-    untried.push("POST /v1/admin/keys/revoke");
-    for (path, methods) in document["paths"].as_object().unwrap() {
-        for (method, said) in methods.as_object().unwrap() {
-            let route = format!("{} {path}", method.to_uppercase());
-            untried.retain(|known| *known != route);
-            let as_revoke = ("", "admin:*", "acquire:*");
-            let (_, right, wrong) = NEEDS.iter().find(|(known, ..)| *known == route).unwrap_or(&as_revoke);
-            let query = match route.as_str() {
-                "GET /v1/locks/get" => format!("?name={LOCK}"),
-                "GET /v1/locks/check" => format!("?name={LOCK}&fence=1"),
-                _ => String::new(),
-            };
-            let path = path.replace("{id}", "99") + &query;
-            let example = &said["requestBody"]["content"]["application/json"]["example"];
-            // What would wait for a node that isn't there is let in and then refused.
-            let body = if path.starts_with("/v1/admin/members") { json!({"wrong": 1}) } else { example.clone() };
-            let body = body.is_object().then(|| body.to_string().into_bytes());
-            let method = method.to_uppercase();
-            let knock = |key: Option<&str>| door.knock(key, &method, &path, body.as_deref());
-            if right.is_empty() {
+    let requests = requests(&door);
+    assert!(requests.len() >= 25, "{requests:?}");
+    let scopes = VERBS.into_iter().flat_map(|verb| NAMES.map(|names| (verb, names)));
+    for (number, (verb, names)) in scopes.enumerate() {
+        let scope = format!("{verb}:{names}");
+        let new =
+            |name, life| door.run(&["key", "new", &format!("{name}-{number}"), "--allow", &scope, "--expires", life]);
+        let (expired, revoked, right) = (new("expired", "1ms"), new("revoked", "1h"), new("right", "1h"));
+        door.run(&["key", "revoke", &format!("revoked-{number}")]);
+        for (route, path, body) in &requests {
+            let knock = |key| door.knock(key, route.split_once(' ').unwrap().0, path, body.as_deref());
+            let Some((least_verb, least_names)) = need_of(route) else {
                 assert!([200, 503].contains(&knock(None).status), "{route} is open to all");
                 continue;
+            };
+            for refused in [None, Some(&*revoked), Some(&expired)] {
+                knock(refused).must_be(401, "unauthenticated");
             }
-            for refused in [None, Some("lsk_unknown"), Some(&revoked), Some(&expired), Some("")] {
-                let answer = knock(refused);
-                assert_eq!((answer.status, answer.code()), (401, "unauthenticated"), "{route}");
+            // Unknown keys have no scope, and too many of them get 503.
+            if number == 0 {
+                knock(Some("lsk_unknown")).must_be(401, "unauthenticated");
+                knock(Some("")).must_be(401, "unauthenticated");
             }
-            let name = route.to_lowercase().replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
-            let key = |scope| door.run(&["key", "new", &format!("{name}-{}", untried.len()), "--allow", scope]);
-            let too_little = key(wrong);
-            let answer = knock(Some(&too_little));
-            assert_eq!((answer.status, answer.code()), (403, "forbidden"), "{route} with {wrong}");
-            assert!(answer.body["error"]["needed"].is_string(), "{}", answer.text);
-            door.run(&["key", "revoke", &format!("{name}-{}", untried.len())]);
-            let answer = knock(Some(&key(right)));
-            assert!(![401, 403, 500].contains(&answer.status), "{route} with {right}: {}", answer.text);
+            let answer = knock(Some(&right));
+            if includes(&VERBS, verb, least_verb) && includes(&NAMES, names, least_names) {
+                assert!(![401, 403, 500].contains(&answer.status), "{route} with {scope}: {}", answer.text);
+            } else {
+                assert_eq!((answer.status, answer.code()), (403, "forbidden"), "{route} with {scope}");
+                assert!(answer.body["error"]["needed"].is_string(), "{}", answer.text);
+            }
         }
     }
-    assert_eq!(untried, [""; 0], "these are no routes any more");
+}
+
+/// It would not learn of a revocation. The leader is the one that is left, because it goes on believing that it leads.
+#[test]
+fn a_node_that_is_cut_off_for_a_minute_shows_keys_its_metrics_but_no_locks() {
+    let (mut cluster, certs, _home) = start(3);
+    let (leader, others) = cluster.leader_and_others::<2>();
+    let door = Door { certs, address: cluster.node(leader).api_address };
+    let key = door.run(&["key", "new", "reader", "--allow", "read:*"]);
+    let read = || door.knock(Some(&key), "GET", "/v1/locks/get?name=L&consistency=stale", None);
+    cluster.each(&others, Node::kill);
+    let cut = now();
+    read().must_be(404, "not_held");
+    pause_until(cut + secs(60));
+    eventually("the key is refused", WITHIN, || (read().code() == "no_leader").then_some(()));
+    door.knock(Some(&key), "GET", "/metrics", None).must_be_ok();
+    cluster.api(leader).get_stale("L").unwrap().must_be(404, "not_held");
+    cluster.each(&others, Node::start);
+    cluster.wait_until_ready();
+    read().must_be(404, "not_held");
+}
+
+#[test]
+fn a_lock_that_a_key_does_not_allow_leaves_an_audit_line_without_its_name() {
+    let (cluster, certs, _home) = start(1);
+    let node = cluster.nodes().next().unwrap();
+    let door = Door { certs, address: node.api_address };
+    let key = door.run(&["key", "new", "billing", "--allow", "read:billing/*"]);
+    door.knock(Some(&key), "GET", "/v1/locks/get?name=billing/1", None).must_be(404, "not_held");
+    door.knock(Some(&key), "GET", "/v1/locks/get?name=salaries", None).must_be(403, "forbidden");
+    let log = eventually("there is a line", WITHIN, || Some(node.output()).filter(|log| log.contains("status=403")));
+    assert!(log.matches("GET /v1/locks/get by=key billing").count() == 1 && !log.contains("salaries"), "{log}");
 }
 
 fn revoke_keys(cluster: &mut Cluster, certs: &Certs, tries: u64, with_kills: bool) -> Vec<String> {

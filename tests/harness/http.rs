@@ -10,7 +10,7 @@ pub(crate) use lockstead_chaos::http::request;
 
 /// An answer, and when it was asked for and received.
 #[derive(Debug)]
-pub(crate) struct Answer(http::Answer);
+pub(crate) struct Answer(pub(crate) http::Answer);
 
 impl Answer {
     #[track_caller]

@@ -96,7 +96,7 @@ fn wrong(field: &str, ttl_ms_max: u64) -> ErrorBody {
                 format!("1 to {SCOPES_MAX} texts, at most {SCOPES_BYTES_MAX} bytes together, each {}", Scope::ALLOWED);
             (ErrorCode::InvalidField, allowed)
         }
-        "sha256" => (ErrorCode::InvalidField, "the SHA-256 of the key's text, 64 hex digits".to_owned()),
+        "sha256" => (ErrorCode::InvalidField, "the SHA-256 of the key's secret, 64 hex digits".to_owned()),
         "expires_in_ms" => (ErrorCode::InvalidField, format!("an integer from 1 to {KEY_MS_MAX} (milliseconds)")),
         "overlap_ms" => (ErrorCode::InvalidField, up_to(KEY_MS_MAX)),
         "locks_max" => (ErrorCode::InvalidField, "an integer from 1".to_owned()),

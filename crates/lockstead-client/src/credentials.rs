@@ -40,7 +40,7 @@ pub struct Credentials {
 #[derive(Clone, Debug)]
 pub enum Key {
     /// The key itself.
-    Text(Secret),
+    Secret(Secret),
     /// The file that it is in. It is read again when the key is refused, so a key can be changed while the program runs.
     File(PathBuf),
 }
@@ -55,7 +55,7 @@ pub(crate) struct KeyInUse {
 impl KeyInUse {
     fn new(key: Key) -> Result<Self, EndpointError> {
         let (header, file) = match key {
-            Key::Text(text) => (header(text.as_str(), "LOCKSTEAD_KEY")?, None),
+            Key::Secret(secret) => (header(secret.as_str(), "LOCKSTEAD_KEY")?, None),
             Key::File(file) => (read_key(&file)?, Some(file)),
         };
         Ok(Self { header: Mutex::new(header), file })
@@ -110,8 +110,10 @@ impl Credentials {
         let tls = match certificate {
             None => config.with_no_client_auth(),
             Some(file) => {
-                let private = PrivateKeyDer::from_pem_file(file).map_err(|error| unusable(file, error))?;
-                config.with_client_auth_cert(certificates(file)?, private).map_err(|error| unusable(file, error))?
+                let chain = certificates(file)?;
+                let private = PrivateKeyDer::from_pem_file(file)
+                    .map_err(|_| unusable(file, "there is no complete private key in it"))?;
+                config.with_client_auth_cert(chain, private).map_err(|error| unusable(file, error))?
             }
         };
         let key = key.map(KeyInUse::new).transpose()?.map(Arc::new);
@@ -125,7 +127,7 @@ impl Credentials {
     /// As [`Credentials::read`].
     pub fn from_env(nodes: &[Endpoint]) -> Result<Self, EndpointError> {
         let said = |variable| std::env::var_os(variable).filter(|value| !value.is_empty());
-        let key = said("LOCKSTEAD_KEY").map(|key| Key::Text(Secret::from(&*key.to_string_lossy())));
+        let key = said("LOCKSTEAD_KEY").map(|key| Key::Secret(Secret::from(&*key.to_string_lossy())));
         Self::read(nodes, said("LOCKSTEAD_CA").as_deref().map(Path::new), None, key)
     }
 
@@ -176,7 +178,8 @@ pub(crate) fn tls(roots: RootCertStore) -> ConfigBuilder<rustls::ClientConfig, W
 fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, EndpointError> {
     let pem = fs::read(file).map_err(|error| unusable(file, error))?;
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
-    let found = found.map_err(|error| unusable(file, error))?;
+    // The error may quote a line of a private key.
+    let found = found.map_err(|_| unusable(file, "it is damaged or incomplete"))?;
     if found.is_empty() { Err(unusable(file, "there is no certificate in it")) } else { Ok(found) }
 }
 

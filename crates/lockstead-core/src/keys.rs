@@ -122,7 +122,7 @@ impl From<Scope> for String {
     }
 }
 
-/// The SHA-256 of a key's text. The text is random enough that nothing slower is needed.
+/// The SHA-256 of a key's secret. The secret is random enough that nothing slower is needed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct KeyHash(pub [u8; 32]);
 

@@ -143,7 +143,8 @@ pub enum Record {
 
 impl Record {
     /// Bytes that a hold takes in a batch when it is restated.
-    pub(crate) fn restated_bytes(hold: &Hold) -> u64 {
+    #[must_use]
+    pub fn restated_bytes(hold: &Hold) -> u64 {
         // One byte says that it is a restatement, one of what.
         2 + encoding::encoded_bytes(hold) as u64
     }

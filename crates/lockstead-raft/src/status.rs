@@ -21,6 +21,8 @@ use crate::types::{LogId, Member, RaftMetrics};
 
 /// How soon to ask for a read again that was not decided.
 const READ_AGAIN: Duration = Duration::from_millis(50);
+/// See [`Replica::is_cut_off`].
+const CUT_OFF_AFTER: Duration = Duration::from_mins(1);
 
 /// Who leads, as this node knows.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,6 +106,12 @@ impl Replica {
         if self.node.may_vote.votes() { Ok(()) } else { Err(NotReady::Unproven) }
     }
 
+    /// Whether this node has reached no leader for a minute, or none since it started.
+    #[must_use]
+    pub fn is_cut_off(&self) -> bool {
+        self.decided_last.borrow().is_none_or(|sent| sent.elapsed() > CUT_OFF_AFTER)
+    }
+
     /// Keeps finding out whether requests that come to this node are decided, until it is dropped.
     ///
     /// A follower may hear a leader that no quorum follows, and one that it cannot reach itself. So each node asks for a
@@ -115,7 +123,13 @@ impl Replica {
         let every = self.node.config.election() * 2;
         loop {
             let sent = Instant::now();
-            if self.queue.borrow().is_some() || self.submit(Caller::Trusted, read.clone(), every).await.is_ok() {
+            let leads = self.queue.borrow().is_some();
+            let is_decided = if leads {
+                self.is_followed(self.id())
+            } else {
+                self.submit(Caller::Trusted, read.clone(), every).await.is_ok()
+            };
+            if is_decided {
                 self.decided_last.send_replace(Some(sent));
                 sleep(every).await;
             } else {

@@ -2,6 +2,7 @@
 //!
 //! Nodes know each other by the name `peer.lockstead` in their certificates, not by their addresses, which may change. Who
 //! has a certificate with the name `admin.lockstead` may do everything. So the CA must sign for nothing else.
+//! Clients that ask for a name in `public.pem` get that certificate, which any CA may have signed.
 //!
 //! Invariants:
 //! 1. What does not fit together is never used: the files before it stay in force.
@@ -21,7 +22,8 @@ use rustls::crypto::ring::kx_group::{SECP256R1, X25519};
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
+use rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert, WebPkiClientVerifier};
+use rustls::sign::CertifiedKey;
 use rustls::{CertificateError, ClientConfig, RootCertStore, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, sleep};
@@ -68,6 +70,8 @@ pub struct Tls(Arc<Shared>);
 struct Shared {
     dir: PathBuf,
     in_force: Mutex<Arc<Certificates>>,
+    /// Why the files on disk are not in force.
+    refused: Mutex<Option<String>>,
     /// When it was last said that another node's certificate is wrong.
     distrust_said: Mutex<Option<Instant>>,
 }
@@ -89,6 +93,8 @@ pub struct Expiry {
     pub node_unix_s: u64,
     /// The first of the CA's.
     pub ca_unix_s: u64,
+    /// That in `public.pem`, if there is one.
+    pub public_unix_s: Option<u64>,
 }
 
 /// The files as they were read.
@@ -98,11 +104,28 @@ struct Files {
     certificate: (PathBuf, Vec<u8>),
     key: (PathBuf, Vec<u8>),
     ca: (PathBuf, Vec<u8>),
+    public: Option<(PathBuf, Vec<u8>)>,
+}
+
+/// Picks the certificate for a client by the name that it asks for.
+#[derive(Debug)]
+struct ByName {
+    node: Arc<dyn ResolvesServerCert>,
+    public: Arc<CertifiedKey>,
+}
+
+impl ResolvesServerCert for ByName {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        match hello.server_name() {
+            Some(host) if host != NODE_NAME && has_name(&self.public.cert[0], host) => Some(Arc::clone(&self.public)),
+            _ => self.node.resolve(hello),
+        }
+    }
 }
 
 impl Tls {
     /// Reads the files of a directory: `node.pem` and `ca.pem` as `lockstead cert` makes them, or `tls.crt`, `tls.key` and
-    /// `ca.crt`.
+    /// `ca.crt`; and `public.pem` if it is there.
     ///
     /// # Errors
     /// What is wrong, and with which file.
@@ -110,7 +133,7 @@ impl Tls {
         let certificates = Files::read(dir)?.parse()?;
         certificates.warn();
         let (dir, in_force) = (dir.to_owned(), Mutex::new(Arc::new(certificates)));
-        Ok(Self(Arc::new(Shared { dir, in_force, distrust_said: Mutex::default() })))
+        Ok(Self(Arc::new(Shared { dir, in_force, refused: Mutex::default(), distrust_said: Mutex::default() })))
     }
 
     /// For calls to the client port of other nodes: how to begin a connection, and the name in their certificates.
@@ -119,14 +142,13 @@ impl Tls {
         (Arc::clone(&self.in_force().to_peers), name(NODE_NAME))
     }
 
-    /// Whether the certificate of this node is for a host of this name or address.
+    /// Whether a certificate of this node is for a host of this name or address.
     #[must_use]
     pub fn has_name(&self, host: &str) -> bool {
-        let certificate = CertificateDer::from_pem_slice(&self.in_force().files.certificate.1);
-        let certificate =
-            certificate.as_ref().ok().and_then(|certificate| ParsedCertificate::try_from(certificate).ok());
-        let host = ServerName::try_from(host.trim_matches(['[', ']']));
-        certificate.zip(host.ok()).is_some_and(|(certificate, host)| verify_server_name(&certificate, &host).is_ok())
+        let files = &self.in_force().files;
+        let pems = files.public.iter().chain([&files.certificate]);
+        pems.flat_map(|(_, pem)| CertificateDer::from_pem_slice(pem))
+            .any(|first| has_name(&first, host.trim_matches(['[', ']'])))
     }
 
     fn in_force(&self) -> Arc<Certificates> {
@@ -139,37 +161,42 @@ impl Tls {
         self.in_force().expiry
     }
 
-    /// Takes what has changed on disk into use, for ever.
+    /// Whether the files on disk can't be used, so that older ones are in force. The node could not start with them.
+    #[must_use]
+    pub fn has_refused_files(&self) -> bool {
+        self.0.refused.lock().unwrap_or_else(PoisonError::into_inner).is_some()
+    }
+
+    /// Reads the files now, and uses them if they have changed. If they can't be used, the log says why, once.
+    pub fn reload(&self) {
+        // Held throughout, so that older files never replace newer ones.
+        let mut refused = self.0.refused.lock().unwrap_or_else(PoisonError::into_inner);
+        let why = self.use_new_files().err().map(|why| why.to_string());
+        if why != *refused
+            && let Some(why) = &why
+        {
+            tracing::error!("can't use the new certificates, so the old ones stay in use: {why}");
+        }
+        *refused = why;
+    }
+
+    fn use_new_files(&self) -> Result<(), TlsError> {
+        let files = Files::read(&self.0.dir)?;
+        if files != self.in_force().files {
+            let certificates = Arc::new(files.parse()?);
+            *self.0.in_force.lock().unwrap_or_else(PoisonError::into_inner) = certificates;
+            tracing::info!("now using the new certificates in {}", self.0.dir.display());
+            self.in_force().warn();
+        }
+        Ok(())
+    }
+
+    /// Reloads the files every few seconds, until it is dropped.
     pub(crate) async fn keep_reading(self) {
-        let (mut refused, mut unread, mut said) = (None, 0_u64, SystemTime::now());
+        let mut said = SystemTime::now();
         loop {
             sleep(LOOK_EVERY).await;
-            let files = match Files::read(&self.0.dir) {
-                Ok(files) => files,
-                Err(why) => {
-                    // The first time it may be in the middle of a change.
-                    unread += 1;
-                    if unread == 2 {
-                        tracing::error!("can't read the certificates, so the old ones stay in use: {why}");
-                    }
-                    continue;
-                }
-            };
-            unread = 0;
-            if files != self.in_force().files {
-                match files.parse() {
-                    Ok(certificates) => {
-                        tracing::info!("now using the new certificates in {}", self.0.dir.display());
-                        *self.0.in_force.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(certificates);
-                    }
-                    // It may become valid later.
-                    Err(why) if refused.as_ref() != Some(&files) => {
-                        tracing::error!("can't use the new certificates, so the old ones stay in use: {why}");
-                        refused = Some(files);
-                    }
-                    Err(_) => {}
-                }
-            }
+            self.reload();
             if said.elapsed().is_ok_and(|since| since >= DAY) {
                 said = SystemTime::now();
                 self.in_force().warn();
@@ -226,13 +253,16 @@ fn name(of: &'static str) -> ServerName<'static> {
     ServerName::try_from(of).expect("it is a DNS name")
 }
 
+fn has_name(certificate: &CertificateDer<'_>, host: &str) -> bool {
+    let parsed = ParsedCertificate::try_from(certificate).ok().zip(ServerName::try_from(host).ok());
+    parsed.is_some_and(|(certificate, host)| verify_server_name(&certificate, &host).is_ok())
+}
+
 fn role(certificates: Option<&[CertificateDer<'_>]>) -> Option<Role> {
-    let certificate = ParsedCertificate::try_from(certificates?.first()?).ok()?;
-    let bears = |of| verify_server_name(&certificate, &name(of)).is_ok();
-    match () {
-        () if bears(NODE_NAME) => Some(Role::Node),
-        () if bears(ADMIN_NAME) => Some(Role::Admin),
-        () => None,
+    match certificates?.first()? {
+        first if has_name(first, NODE_NAME) => Some(Role::Node),
+        first if has_name(first, ADMIN_NAME) => Some(Role::Admin),
+        _ => None,
     }
 }
 
@@ -251,11 +281,12 @@ impl Files {
                 .map(|bytes| (file.clone(), bytes))
                 .map_err(|error| TlsError { file, why: error.to_string() })
         };
+        let public = dir.join("public.pem").symlink_metadata().is_ok().then(|| read("public.pem")).transpose()?;
         if dir.join("tls.crt").exists() {
-            return Ok(Self { certificate: read("tls.crt")?, key: read("tls.key")?, ca: read("ca.crt")? });
+            return Ok(Self { certificate: read("tls.crt")?, key: read("tls.key")?, ca: read("ca.crt")?, public });
         }
         let node = read("node.pem")?;
-        Ok(Self { key: node.clone(), certificate: node, ca: read("ca.pem")? })
+        Ok(Self { key: node.clone(), certificate: node, ca: read("ca.pem")?, public })
     }
 
     fn parse(&self) -> Result<Certificates, TlsError> {
@@ -263,8 +294,7 @@ impl Files {
         let (file, bytes) = &self.certificate;
         let chain = certificates(bytes).map_err(|why| wrong(file, why))?;
         let (key_file, bytes) = &self.key;
-        let key = PrivateKeyDer::from_pem_slice(bytes)
-            .map_err(|error| wrong(key_file, format!("there is no private key in it: {error}")))?;
+        let key = private_key(bytes).map_err(|why| wrong(key_file, why))?;
         let (ca_file, bytes) = &self.ca;
         let anchors = certificates(bytes).map_err(|why| wrong(ca_file, why))?;
         let mut roots = RootCertStore::empty();
@@ -275,7 +305,10 @@ impl Files {
         let verifier = WebPkiServerVerifier::builder_with_provider(Arc::clone(&roots), provider()).build();
         let verifier = verifier.map_err(|error| wrong(ca_file, error.to_string()))?;
         check(&verifier, &chain).map_err(|why| wrong(file, why))?;
+        let public = self.public.as_ref().map(|(file, pem)| public(&verifier, pem).map_err(|why| wrong(file, why)));
+        let (public, public_unix_s) = public.transpose()?.unzip();
         let expiry = Expiry {
+            public_unix_s,
             node_unix_s: expires(&verifier, &chain[0]).map_err(|why| wrong(file, why))?,
             ca_unix_s: anchors
                 .iter()
@@ -286,7 +319,7 @@ impl Files {
                 .min()
                 .unwrap_or(0),
         };
-        let configs = configs(&roots, &chain, &key).map_err(|error| wrong(key_file, error.to_string()))?;
+        let configs = configs(&roots, &chain, &key, public).map_err(|error| wrong(key_file, in_words(error)))?;
         let (for_clients, for_peers, to_peers) = configs;
         Ok(Certificates { for_clients, for_peers, to_peers, expiry, files: self.clone() })
     }
@@ -294,15 +327,31 @@ impl Files {
 
 fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    let found = found.map_err(|error| error.to_string())?;
+    // The error may quote a line of a private key.
+    let found = found.map_err(|_| "it is damaged or incomplete".to_owned())?;
     if found.is_empty() { Err("there is no certificate in it".to_owned()) } else { Ok(found) }
+}
+
+fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
+    PrivateKeyDer::from_pem_slice(pem).map_err(|_| "there is no complete private key in it".to_owned())
+}
+
+/// The certificate in `public.pem`, and when it expires. Only clients judge it: an expired one must not stop a node.
+fn public(verifier: &WebPkiServerVerifier, pem: &[u8]) -> Result<(CertifiedKey, u64), String> {
+    let public = CertifiedKey::from_der(certificates(pem)?, private_key(pem)?, &provider()).map_err(in_words)?;
+    let expiry = expires(verifier, &public.cert[0])?;
+    Ok((public, expiry))
 }
 
 /// Others will accept the certificate of this node now.
 fn check(verifier: &WebPkiServerVerifier, chain: &[CertificateDer<'_>]) -> Result<(), String> {
-    let now = UnixTime::now();
-    let accepted = verifier.verify_server_cert(&chain[0], &chain[1..], &name(NODE_NAME), &[], now);
-    accepted.map(drop).map_err(|error| match error {
+    let accepted = verifier.verify_server_cert(&chain[0], &chain[1..], &name(NODE_NAME), &[], UnixTime::now());
+    accepted.map(drop).map_err(in_words)
+}
+
+fn in_words(error: rustls::Error) -> String {
+    match error {
+        rustls::Error::InconsistentKeys(_) => "the private key belongs to another certificate".to_owned(),
         rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
             "it was not signed by the cluster's CA".to_owned()
         }
@@ -316,7 +365,7 @@ fn check(verifier: &WebPkiServerVerifier, chain: &[CertificateDer<'_>]) -> Resul
             format!("it is not valid before {}: is this machine's clock right?", date(not_before.as_secs()))
         }
         other => other.to_string(),
-    })
+    }
 }
 
 fn date(unix_s: u64) -> String {
@@ -365,6 +414,7 @@ fn configs(
     roots: &Arc<RootCertStore>,
     chain: &[CertificateDer<'static>],
     key: &PrivateKeyDer<'static>,
+    public: Option<CertifiedKey>,
 ) -> Result<Configs, rustls::Error> {
     let verifier = || WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), provider());
     let general = |error: rustls::server::VerifierBuilderError| rustls::Error::General(error.to_string());
@@ -379,6 +429,9 @@ fn configs(
         Ok::<_, rustls::Error>(config)
     };
     let mut for_clients = serve(for_clients)?;
+    if let Some(public) = public {
+        for_clients.cert_resolver = Arc::new(ByName { node: for_clients.cert_resolver, public: Arc::new(public) });
+    }
     for_clients.alpn_protocols = vec![b"http/1.1".to_vec()];
     let to_peers = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
     let mut to_peers =
@@ -391,11 +444,15 @@ fn configs(
 impl Certificates {
     /// Says what will go wrong, and what may.
     fn warn(&self) {
-        let key = &self.files.key.0;
-        if fs::metadata(key).is_ok_and(|metadata| metadata.permissions().mode() & 0o004 != 0) {
-            tracing::warn!("all users of this machine can read the key in {}", key.display());
+        for (key, _) in self.files.public.iter().chain([&self.files.key]) {
+            if fs::metadata(key).is_ok_and(|metadata| metadata.permissions().mode() & 0o004 != 0) {
+                tracing::warn!("all users of this machine can read the key in {}", key.display());
+            }
         }
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        if let Some(expiry) = self.expiry.public_unix_s.filter(|expiry| *expiry < now + SAY_BEFORE.as_secs()) {
+            tracing::warn!("public.pem is valid until {}. After that, clients refuse it: get a new one", date(expiry));
+        }
         for (whose, expiry) in [("this node", self.expiry.node_unix_s), ("the CA", self.expiry.ca_unix_s)] {
             if expiry < now + SAY_BEFORE.as_secs() {
                 tracing::warn!(

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use axum::http::header::AUTHORIZATION;
-use axum::http::{HeaderMap, Method, Request};
+use axum::http::{HeaderMap, Method};
 use lockstead_api::{BREAK_PATH, ErrorBody, ErrorCode, key_hash};
 use lockstead_core::{Caller, Denied, KeyHash, Keys, Target, Verb};
 use lockstead_raft::{Role, wall_time};
@@ -25,8 +25,6 @@ const JUDGE_TIME_MAX: Duration = Duration::from_secs(5);
 pub(crate) const UNKNOWN_KEYS_PER_SECOND: u32 = 100;
 /// How many calls that a key does not allow leave a log line per second.
 pub(crate) const REFUSALS_PER_SECOND: u32 = 10;
-/// A path that is longer leads nowhere.
-const PATH_LETTERS_MAX: usize = 100;
 
 /// What a route needs of whoever calls it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +46,13 @@ pub(crate) struct Route {
     /// With `{id}` for a node's id.
     pub(crate) path: &'static str,
     pub(crate) need: Need,
+}
+
+impl Route {
+    /// Whether each call leaves an [`AuditLine`], and not only those that are forbidden.
+    pub(crate) fn is_audited(&self) -> bool {
+        self.need == Need::Admin || self.path == BREAK_PATH
+    }
 }
 
 /// The route of a request. Without one, the answer is 404 or 405, with or without a key.
@@ -160,7 +165,7 @@ impl Object {
     }
 }
 
-/// What an operator does, for a log line. It is written although nobody waits for the answer.
+/// The log line of an operator's call, or of one that a key did not allow. It is written when it is dropped.
 pub(crate) struct AuditLine {
     by: String,
     client: String,
@@ -172,20 +177,14 @@ pub(crate) struct AuditLine {
 }
 
 impl AuditLine {
-    /// A request whose sender is known by now; `None` if no line is to be left of it. Strangers could fill the log.
-    pub(crate) fn begin<N: Node, B>(
+    /// A call whose sender is known by now; `None` if that has no key in force. Strangers could fill the log.
+    pub(crate) fn begin<N: Node>(
         shared: &Shared<N>,
-        route: &Route,
         by: &Caller,
-        client: impl FnOnce() -> String,
-        request: &mut Request<B>,
+        client: String,
+        call: String,
+        object: Object,
     ) -> Option<Self> {
-        if route.need != Need::Admin && route.path != BREAK_PATH {
-            return None;
-        }
-        // Whoever handles the request fills this in, also if no line comes of it.
-        let object = Object::default();
-        request.extensions_mut().insert(object.clone());
         let by = match by {
             Caller::Admin => "the admin certificate".to_owned(),
             Caller::Trusted => "somebody".to_owned(),
@@ -194,9 +193,8 @@ impl AuditLine {
                 Some(format!("key {}", key.name.as_str()))
             })?,
         };
-        let call = format!("{} {:.PATH_LETTERS_MAX$}", request.method(), request.uri().path());
         let refusals = Arc::clone(&shared.refusals);
-        Some(Self { by, client: client(), call, object, status: None, refusals })
+        Some(Self { by, client, call, object, status: None, refusals })
     }
 }
 

@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use lockstead_api::{ClusterAnswer, MemberBody, MemberRole};
-use lockstead_raft::{Expiry, NotReady, Tls};
+use lockstead_raft::{NotReady, Tls};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue, EncodeLabelValue};
 use prometheus_client::metrics::MetricType;
@@ -34,7 +34,7 @@ impl<N: Admin> Collector for ClusterMetrics<N> {
         page.readiness(&readiness)?;
         page.node(&view)?;
         if let Some(tls) = &self.tls {
-            page.certificates(tls.expiry())?;
+            page.certificates(tls)?;
         }
         // Only the leader knows how far the others are.
         if view.leader == Some(view.node_id) { page.members(&view.members) } else { Ok(()) }
@@ -67,9 +67,13 @@ impl Page<'_> {
         self.seconds("hold_off", "For how long nothing is granted, after a restore or recovery.", view.hold_off_ms)
     }
 
-    fn certificates(&mut self, expiry: Expiry) -> fmt::Result {
+    fn certificates(&mut self, tls: &Tls) -> fmt::Result {
+        let text = "1 if the files in the TLS directory can't be used, so that older ones stay in use.";
+        self.gauge("certificates_refused", text, u64::from(tls.has_refused_files()))?;
+        let expiry = tls.expiry();
         let text = "When the certificate expires, in seconds since 1970.";
         let series = [("node", expiry.node_unix_s), ("ca", expiry.ca_unix_s)];
+        let series = series.into_iter().chain(expiry.public_unix_s.map(|unix_s| ("public", unix_s)));
         self.family("certificate_expiry_timestamp_seconds", text, "of", series)
     }
 

@@ -31,6 +31,7 @@ mod locks;
 mod members;
 mod metrics;
 mod node;
+mod pager;
 mod serve;
 mod service;
 mod state;

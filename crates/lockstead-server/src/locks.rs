@@ -14,10 +14,9 @@ use lockstead_api::{
     WaitingAnswer, WaitingQuery,
 };
 use lockstead_core::units::FENCE_MAX;
-use lockstead_core::{Caller, Get, Hold, HolderView, LockView, Op, Table, Target, Verb};
-use lockstead_raft::wall_time;
+use lockstead_core::{Caller, Get, Hold, HolderView, LockView, Op, Record, Table, Target, Verb};
+use lockstead_raft::{SubmitError, wall_time};
 use serde_json::json;
-use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::access::{Need, Object};
 use crate::answer::{self, Answer, Refused};
@@ -29,11 +28,6 @@ use crate::state::Shared;
 const TOKEN: &str = "5b0c3f2a9d184e6fb7c05d21e8a94c63";
 /// The time limit for list, check and waiting.
 pub(crate) const READ_TIME_MAX: Duration = Duration::from_millis(REQUEST_GRACE_MS);
-
-/// After a page of a list, a node makes no other for this many times as long as that took.
-const LIST_PAUSE_FACTOR: u32 = 20;
-/// But not for longer than this, because others wait.
-const LIST_PAUSE_MAX: Duration = Duration::from_millis(50);
 
 /// The calls of this file.
 pub(crate) fn add<N: Locks>(calls: &mut Calls<N>) {
@@ -116,7 +110,12 @@ fn add_reads<N: Locks>(calls: &mut Calls<N>) {
         )
         .takes_parameter("query", "prefix", "Only locks whose names begin with this.", &text)
         .takes_parameter("query", "after", "Only locks after this name: `next` of the page before.", &text)
-        .takes_parameter("query", "limit", "The most locks of one page.", &limit)
+        .takes_parameter(
+            "query",
+            "limit",
+            "The most locks of one page. It may have fewer: go on until `next` is null.",
+            &limit,
+        )
         .answers::<ListAnswer>(&json!({"locks": [{"name": "jobs/nightly", "holders": [holder]}], "next": null}))
         .fails_with(&[]);
     let about =
@@ -200,25 +199,29 @@ async fn read_table<N: Locks, T: Send>(
     shown.map_err(|denied| ErrorBody::denied(denied, target).into())
 }
 
-/// One page at a time, with pauses, or clients that list all the time would take the processor from those that renew. What
-/// was copied is encoded afterwards, so that no change of a lock waits for that.
+/// A page is copied first and encoded afterwards, so that no change of a lock waits for the encoding.
 async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
     let query = ListQuery::parse(request.uri().query().unwrap_or_default())?;
     read_table(&shared, &by, Target::Prefix(&query.prefix), |_| ()).await?;
-    let Ok(mut next_page_at) = timeout(READ_TIME_MAX, shared.next_page_at.lock()).await else {
-        let message = "too many clients list locks at this node: try another node, or try later";
-        return Err(ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000).into());
+    let make = |page_bytes| {
+        let ((holds, has_more), now) =
+            shared.node.read_now(|table| (copy_page(table, &query, page_bytes), table.time()))?;
+        Ok(answer::ok(&ListAnswer::new(&holds, has_more, now)))
     };
-    sleep_until(*next_page_at).await;
-    let begun = Instant::now();
-    let (holds, has_more, now) = shared.node.read_now(|table| {
-        let mut listed = table.list(&query.prefix, &query.after);
-        let holds: Vec<Hold> = listed.by_ref().take(query.limit).flatten().cloned().collect();
-        (holds, listed.next().is_some(), table.time())
-    })?;
-    let answer = answer::ok(&ListAnswer::new(&holds, has_more, now));
-    *next_page_at = Instant::now() + (begun.elapsed() * LIST_PAUSE_FACTOR).min(LIST_PAUSE_MAX);
-    Ok(answer)
+    shared.pager.page(make).await
+}
+
+/// The holds of one page, and whether more follow. The lock that fills `page_bytes` is the last one.
+fn copy_page(table: &Table, query: &ListQuery, page_bytes: u64) -> (Vec<Hold>, bool) {
+    let (mut page, mut bytes) = (Vec::new(), 0);
+    for (locks, holds) in table.list(&query.prefix, &query.after).enumerate() {
+        if locks == query.limit || bytes >= page_bytes {
+            return (page, true);
+        }
+        bytes += holds.iter().map(Record::restated_bytes).sum::<u64>();
+        page.extend_from_slice(holds);
+    }
+    (page, false)
 }
 
 async fn check<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
@@ -243,6 +246,10 @@ async fn submit<N: Locks>(shared: &Shared<N>, by: Caller, op: Op, wait_ms: u64) 
 }
 
 fn get_stale<N: Locks>(node: &N, by: &Caller, query: &GetQuery) -> Answer {
+    // The key may have been revoked long ago.
+    if matches!(by, Caller::Key(_)) && node.is_cut_off() {
+        return Err(SubmitError::NoLeader.into());
+    }
     let (lock, target) = (query.lock(), Target::Lock(query.name.as_str()));
     let holders = node.read_now(|table| {
         table.keys().judge(by, Verb::Read, target, wall_time())?;

@@ -28,6 +28,9 @@ pub trait Locks: Clone + Send + Sync + 'static {
     /// As [`Replica::with_keys`].
     fn with_keys<T>(&self, show: impl FnOnce(&Keys) -> T) -> T;
 
+    /// As [`Replica::is_cut_off`].
+    fn is_cut_off(&self) -> bool;
+
     /// As [`Replica::read`].
     fn read<T: Send>(
         &self,
@@ -93,6 +96,10 @@ impl Locks for Arc<Replica> {
 
     fn with_keys<T>(&self, show: impl FnOnce(&Keys) -> T) -> T {
         Replica::with_keys(self, show)
+    }
+
+    fn is_cut_off(&self) -> bool {
+        Replica::is_cut_off(self)
     }
 
     fn read<T: Send>(

@@ -20,13 +20,16 @@ use lockstead_raft::SubmitError;
 use tower::Service;
 use tracing::debug;
 
-use crate::access::{AuditLine, Need, Route, admit, identify, route_of};
+use crate::access::{AuditLine, Need, Object, Route, admit, identify, route_of};
 use crate::answer::{JSON, Refused};
 use crate::calls::{Calls, fits};
 use crate::connection::{Activity, Client, ObservedBody};
 use crate::node::Node;
 use crate::state::Shared;
 use crate::{browser, cluster, health, keys, locks, members};
+
+/// A path that is longer leads nowhere.
+const PATH_LETTERS_MAX: usize = 100;
 
 /// Where the description of all calls is.
 const DOCUMENT_PATH: &str = "/openapi.json";
@@ -99,14 +102,24 @@ impl<N: Node> HttpService<N> {
             Err(refused) => return Ok(refused.into_response()),
         };
         let admitted = admit(&self.shared, route.need, &by).await;
-        let mut line = AuditLine::begin(&self.shared, route, &by, || client.address(), &mut request);
+        let begin_line = |call, object| AuditLine::begin(&self.shared, &by, client.address(), call, object);
+        let mut line = None;
+        if route.is_audited() {
+            // Begun now, so that it is also written if the client leaves. The handler fills the object in.
+            let object = Object::default();
+            request.extensions_mut().insert(object.clone());
+            line = begin_line(format!("{} {:.PATH_LETTERS_MAX$}", request.method(), request.uri().path()), object);
+        }
         let response = match admitted {
             Ok(()) => {
-                request.extensions_mut().insert(by);
+                request.extensions_mut().insert(by.clone());
                 self.router.call(request).await?
             }
             Err(refused) => refused.into_response(),
         };
+        if line.is_none() && response.status() == StatusCode::FORBIDDEN {
+            line = begin_line(format!("{} {}", route.method, route.path), Object::default());
+        }
         if let Some(line) = &mut line {
             line.status = Some(response.status().as_u16());
         }

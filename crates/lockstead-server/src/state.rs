@@ -3,8 +3,6 @@
 use std::sync::Arc;
 
 use prometheus_client::registry::Registry;
-use tokio::sync::Mutex;
-use tokio::time::Instant;
 
 use crate::access::{PerSecond, REFUSALS_PER_SECOND, UNKNOWN_KEYS_PER_SECOND};
 use crate::cluster_metrics::ClusterMetrics;
@@ -12,6 +10,7 @@ use crate::config::{ServerConfig, waits_max};
 use crate::leader_headers::LeaderHeaders;
 use crate::metrics::HttpMetrics;
 use crate::node::Node;
+use crate::pager::Pager;
 use crate::waiting_room::WaitingRoom;
 
 /// What handlers share.
@@ -21,8 +20,7 @@ pub(crate) struct Shared<N> {
     pub(crate) registry: Registry,
     pub(crate) http_metrics: HttpMetrics,
     pub(crate) waiting_room: WaitingRoom,
-    /// Whoever has this makes a page of a list, and not before that moment.
-    pub(crate) next_page_at: Mutex<Instant>,
+    pub(crate) pager: Pager,
     pub(crate) leader_headers: LeaderHeaders,
     pub(crate) unknown_keys: PerSecond,
     /// Log lines of calls that a key was not enough for.
@@ -47,7 +45,7 @@ impl<N: Node> Shared<N> {
             registry,
             http_metrics,
             waiting_room,
-            next_page_at: Mutex::new(Instant::now()),
+            pager: Pager::new(),
             leader_headers: LeaderHeaders::default(),
             unknown_keys: PerSecond::new(UNKNOWN_KEYS_PER_SECOND),
             refusals: Arc::new(PerSecond::new(REFUSALS_PER_SECOND)),

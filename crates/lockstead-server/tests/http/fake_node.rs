@@ -97,6 +97,10 @@ impl Locks for FakeNode {
         show(&Keys::default())
     }
 
+    fn is_cut_off(&self) -> bool {
+        false
+    }
+
     async fn read<T: Send>(
         &self,
         show: impl FnOnce(&Table) -> T + Send,

@@ -1,5 +1,6 @@
 //! What operators ask about locks: list, check, waiting, break.
 
+use lockstead_api::ListAnswer;
 use lockstead_core::{
     Batch, BreakReason, Broken, Cooldown, Fence, Hold, LeaseTime, LockKey, LockName, Metadata, Mode, Op, Outcome,
     Record, Table, Token, Ttl, WaitedFor, Waits, WallTime,
@@ -66,6 +67,19 @@ async fn locks_are_listed_by_prefix_and_page_in_the_order_of_their_names() {
         let expected = format!(r#"{{"locks":[{locks}],"next":{next}}}"#);
         assert_eq!((listed.status, listed.body), (200, expected), "{query}");
     }
+}
+
+#[tokio::test]
+async fn a_page_of_large_locks_ends_early_and_says_where_to_go_on() {
+    let name = |number: usize| format!("{number:01000}");
+    let records = (1..=1_000).map(|number| hold(&name(number), number as u64, None)).collect();
+    let mut table = Table::default();
+    table.apply(1, 1, Batch { term: 1, time: LeaseTime(0), records });
+    let server = Server::start(vec![]).await;
+    server.node.known.lock().unwrap().table = Ok(table);
+    let page: ListAnswer = serde_json::from_str(&server.get("/v1/locks/list?limit=1000").await.body).unwrap();
+    assert!((200..300).contains(&page.locks.len()), "{}", page.locks.len());
+    assert_eq!(page.next, Some(name(page.locks.len())));
 }
 
 #[tokio::test]
