@@ -53,7 +53,7 @@ pub(crate) struct Access {
     #[arg(long, env = "LOCKSTEAD_KEY_FILE", value_name = "FILE")]
     key_file: Option<OsString>,
     /// The file with the administrator's certificate, instead of a key.
-    #[arg(long, env = "LOCKSTEAD_CERT", value_name = "FILE")]
+    #[arg(long, env = "LOCKSTEAD_CERT", hide_env_values = true, value_name = "FILE")]
     cert: Option<OsString>,
 }
 

@@ -74,8 +74,9 @@ pub(crate) fn outlive(tls: Option<Tls>) -> Result<(), Failure> {
     tokio::spawn(async move {
         while hangup.recv().await.is_some() {
             if let Some(tls) = &tls {
-                tracing::info!("SIGHUP: reading the certificates again. New options need a restart");
                 tls.reload();
+                let result = if tls.has_refused_files() { "can't be used, see the last error" } else { "are in use" };
+                tracing::info!("SIGHUP: the certificates on disk {result}. New options need a restart");
             } else {
                 tracing::info!("SIGHUP is ignored: new options need a restart");
             }

@@ -47,3 +47,18 @@ fn a_key_that_is_not_the_ca_s_signs_nothing() {
     assert!(refused.stderr.contains("is not the key of the ca.pem beside it"), "{refused:?}");
     assert_eq!(fs::read(one.join("n1/node.pem")).unwrap(), before);
 }
+
+#[test]
+fn no_error_repeats_a_secret_that_is_damaged_or_given_in_place_of_its_file() {
+    let home = TempDir::new().unwrap();
+    let (file, pem) = (home.path().join("admin.pem"), "-----BEGIN PRIVATE KEY----- hidden");
+    fs::write(&file, pem).unwrap();
+    for (option, why) in [
+        (format!("--cert={pem}"), "not its content"),
+        ("--key-file=lsk_hidden".to_owned(), "not its content"),
+        (format!("--cert={}", file.display()), "it is damaged or incomplete"),
+    ] {
+        let ran = run(&[], &["status", "--endpoints", "https://localhost:1", &option]).must_exit(2);
+        assert!(ran.stderr.trim_end().ends_with(why) && !ran.stderr.contains("hidden"), "{ran:?}");
+    }
+}

@@ -52,11 +52,11 @@ fn wrong_files_are_named_and_stop_a_start_but_no_node_that_runs() {
         (key.to_owned(), "there is no certificate in it"),
         // Line breaks get lost in templates. The parser's own error would then quote the key.
         (format!("{} x\n{certificate}", read(&certs, "ca.key").replace('\n', " ")), "it is damaged or incomplete"),
-        (certificate.to_owned(), "there is no complete private key in it"),
+        (certificate.to_owned(), "its private key is missing, damaged or encrypted"),
         (read(&certs, "ca.key") + certificate, "the private key belongs to another certificate"),
         (read(&of_another_ca(home.path()), NODE_PEM), "it was not signed by the cluster's CA"),
     ] {
-        let expected = format!("{}: {why}", file.display());
+        let expected = format!("{}: {why}\n", file.display());
         replace(node, &file, &wrong, &expected);
         assert_eq!(node.api().metric("certificates_refused"), Some(1.0), "{why}");
         let started = Command::new(LOCKSTEAD).args(node.args()).arg("--data-dir").arg(home.path()).output().unwrap();
@@ -105,15 +105,16 @@ fn clients_get_the_public_certificate_by_its_name_and_all_others_that_of_the_nod
     assert!(!list("localhost", &public).status.success());
     let file = certs.dir().join("127.0.0.1/public.pem");
     replace(node, &file, "", "public.pem: there is no certificate in it");
-    replace(node, &file, &valid_in(2001), "public.pem is valid until 2001-12-31");
+    replace(node, &file, &valid_in(2001), "clients refuse public.pem after 2001-12-31");
     let metrics = node.api().call("GET", "/metrics", None, secs(0)).unwrap();
     assert!(metrics.text.contains(r#"expiry_timestamp_seconds{of="public"} 1009756800"#), "{metrics:?}");
     assert!(list("localhost", &certs).status.success(), "public.pem is for another name");
     replace(node, &file, &read(&public, NODE_PEM), "now using the new certificates");
+    replace(node, &file, &valid_in(2001), "public.pem: it expired on 2001-12-31");
     for listed in [list("localhost", &public), list("127.0.0.1", &certs)] {
         assert!(listed.status.success(), "{listed:?}");
     }
-    // This public.pem even has the name that nodes ask for.
+    // The public.pem in use even has the name that nodes ask for.
     let joiner = cluster.start_joiner();
     certs.speak_at(cluster.node(joiner).api_address);
     cluster.wait_until_ready();

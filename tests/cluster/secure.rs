@@ -9,7 +9,7 @@ use lockstead_chaos::keys::Secured;
 use lockstead_chaos::tls::Certs;
 use serde_json::json;
 
-use crate::harness::clock::{as_ms, eventually, now, pause_until, secs};
+use crate::harness::clock::{as_ms, eventually, now, secs};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::http::Answer;
 use crate::harness::locker::{insist, take};
@@ -145,13 +145,22 @@ fn a_node_that_is_cut_off_for_a_minute_shows_keys_its_metrics_but_no_locks() {
     let door = Door { certs, address: cluster.node(leader).api_address };
     let key = door.run(&["key", "new", "reader", "--allow", "read:*"]);
     let read = || door.knock(Some(&key), "GET", "/v1/locks/get?name=L&consistency=stale", None);
+    // A later entry, so that the node still knows after a restart that the key is committed.
+    cluster.must_work();
     cluster.each(&others, Node::kill);
     let cut = now();
     read().must_be(404, "not_held");
-    pause_until(cut + secs(60));
-    eventually("the key is refused", WITHIN, || (read().code() == "no_leader").then_some(()));
+    // The minute is left out at the smallest scale.
+    if scaled(1, 2) == 2 {
+        eventually("the key is refused", secs(80), || (read().code() == "no_leader").then_some(()));
+        assert!(cut.elapsed() > secs(50));
+    }
+    cluster.kill_and_restart(leader);
+    eventually("the administrator may read", WITHIN, || {
+        (cluster.api(leader).get_stale("L").ok()?.status == 404).then_some(())
+    });
+    read().must_be(503, "no_leader");
     door.knock(Some(&key), "GET", "/metrics", None).must_be_ok();
-    cluster.api(leader).get_stale("L").unwrap().must_be(404, "not_held");
     cluster.each(&others, Node::start);
     cluster.wait_until_ready();
     read().must_be(404, "not_held");

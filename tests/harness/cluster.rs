@@ -91,7 +91,8 @@ impl Setup {
             (id, node)
         });
         let nodes = started.collect();
-        let cluster = Cluster { nodes, links, args: self.0.args, home };
+        let args = self.0.args.into_iter().chain(self.0.certs.iter().flat_map(Certs::args)).collect();
+        let cluster = Cluster { nodes, links, args, home };
         cluster.wait_until_ready();
         cluster
     }

@@ -112,7 +112,7 @@ impl Credentials {
             Some(file) => {
                 let chain = certificates(file)?;
                 let private = PrivateKeyDer::from_pem_file(file)
-                    .map_err(|_| unusable(file, "there is no complete private key in it"))?;
+                    .map_err(|_| unusable(file, "its private key is missing, damaged or encrypted"))?;
                 config.with_client_auth_cert(chain, private).map_err(|error| unusable(file, error))?
             }
         };
@@ -183,6 +183,14 @@ fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, EndpointErr
     if found.is_empty() { Err(unusable(file, "there is no certificate in it")) } else { Ok(found) }
 }
 
+/// Never repeats a secret that was given in place of its file's name.
 fn unusable(file: &Path, why: impl fmt::Display) -> EndpointError {
-    EndpointError { text: file.display().to_string(), why: why.to_string() }
+    let text = file.display().to_string();
+    if text.trim().starts_with(KEY_PREFIX) || text.contains("PRIVATE KEY") {
+        return EndpointError {
+            text: "(a secret)".to_owned(),
+            why: "give the name of a file, not its content".to_owned(),
+        };
+    }
+    EndpointError { text, why: why.to_string() }
 }

@@ -134,7 +134,7 @@ impl fmt::Debug for KeyHash {
 }
 
 /// On whose behalf something is asked.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Caller {
     /// Anybody, in a cluster without TLS; else a node itself.
     Trusted,

@@ -14,7 +14,7 @@ use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime};
 
 use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
@@ -184,6 +184,13 @@ impl Tls {
         let files = Files::read(&self.0.dir)?;
         if files != self.in_force().files {
             let certificates = Arc::new(files.parse()?);
+            let (old, new) = (self.expiry().public_unix_s, certificates.expiry.public_unix_s);
+            if let Some(expiry) = new.filter(|expiry| new < old && *expiry < UnixTime::now().as_secs()) {
+                return Err(TlsError {
+                    file: self.0.dir.join("public.pem"),
+                    why: format!("it expired on {}", date(expiry)),
+                });
+            }
             *self.0.in_force.lock().unwrap_or_else(PoisonError::into_inner) = certificates;
             tracing::info!("now using the new certificates in {}", self.0.dir.display());
             self.in_force().warn();
@@ -333,7 +340,7 @@ fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
 }
 
 fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
-    PrivateKeyDer::from_pem_slice(pem).map_err(|_| "there is no complete private key in it".to_owned())
+    PrivateKeyDer::from_pem_slice(pem).map_err(|_| "its private key is missing, damaged or encrypted".to_owned())
 }
 
 /// The certificate in `public.pem`, and when it expires. Only clients judge it: an expired one must not stop a node.
@@ -351,6 +358,9 @@ fn check(verifier: &WebPkiServerVerifier, chain: &[CertificateDer<'_>]) -> Resul
 
 fn in_words(error: rustls::Error) -> String {
     match error {
+        rustls::Error::General(why) if why.contains("private key") => {
+            "the private key must be RSA with 2048 to 4096 bits, P-256, P-384 or Ed25519".to_owned()
+        }
         rustls::Error::InconsistentKeys(_) => "the private key belongs to another certificate".to_owned(),
         rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
             "it was not signed by the cluster's CA".to_owned()
@@ -449,9 +459,9 @@ impl Certificates {
                 tracing::warn!("all users of this machine can read the key in {}", key.display());
             }
         }
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let now = UnixTime::now().as_secs();
         if let Some(expiry) = self.expiry.public_unix_s.filter(|expiry| *expiry < now + SAY_BEFORE.as_secs()) {
-            tracing::warn!("public.pem is valid until {}. After that, clients refuse it: get a new one", date(expiry));
+            tracing::warn!("clients refuse public.pem after {}: get a new one", date(expiry));
         }
         for (whose, expiry) in [("this node", self.expiry.node_unix_s), ("the CA", self.expiry.ca_unix_s)] {
             if expiry < now + SAY_BEFORE.as_secs() {

@@ -177,7 +177,7 @@ pub(crate) struct AuditLine {
 }
 
 impl AuditLine {
-    /// A call whose sender is known by now; `None` if that has no key in force. Strangers could fill the log.
+    /// Begins the line of a call. `None` if the sender has no valid key, because strangers could fill the log.
     pub(crate) fn begin<N: Node>(
         shared: &Shared<N>,
         by: &Caller,

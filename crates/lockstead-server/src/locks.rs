@@ -15,7 +15,7 @@ use lockstead_api::{
 };
 use lockstead_core::units::FENCE_MAX;
 use lockstead_core::{Caller, Get, Hold, HolderView, LockView, Op, Record, Table, Target, Verb};
-use lockstead_raft::{SubmitError, wall_time};
+use lockstead_raft::wall_time;
 use serde_json::json;
 
 use crate::access::{Need, Object};
@@ -87,7 +87,8 @@ fn add_reads<N: Locks>(calls: &mut Calls<N>) {
         "fence": 42, "owner": null, "key": null, "mode": "exclusive", "acquired_at": "2026-11-29T03:00:01.007Z",
         "expires_in_ms": 21_400, "metadata": {"host": "web-3"}, "cooldown": null, "done": false,
     });
-    let about = "`stale` asks this node only: it needs no leader, and the answer may be old.";
+    let about = "`stale` asks this node only: it needs no leader, and the answer may be old. With a key, the node \
+                 must have reached a leader in the last minute.";
     calls
         .add(Need::Key, Method::GET, GET_PATH, "Say who holds a lock and who waits for it.", get_route(get::<N>))
         .needs_parameter("query", "name", "The lock.", &name)
@@ -113,7 +114,7 @@ fn add_reads<N: Locks>(calls: &mut Calls<N>) {
         .takes_parameter(
             "query",
             "limit",
-            "The most locks of one page. It may have fewer: go on until `next` is null.",
+            "The maximum number of locks per page. A page may have fewer: go on until `next` is null.",
             &limit,
         )
         .answers::<ListAnswer>(&json!({"locks": [{"name": "jobs/nightly", "holders": [holder]}], "next": null}))
@@ -208,7 +209,7 @@ async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
             shared.node.read_now(|table| (copy_page(table, &query, page_bytes), table.time()))?;
         Ok(answer::ok(&ListAnswer::new(&holds, has_more, now)))
     };
-    shared.pager.page(make).await
+    shared.pager.page(&by, make).await
 }
 
 /// The holds of one page, and whether more follow. The lock that fills `page_bytes` is the last one.
@@ -246,9 +247,10 @@ async fn submit<N: Locks>(shared: &Shared<N>, by: Caller, op: Op, wait_ms: u64) 
 }
 
 fn get_stale<N: Locks>(node: &N, by: &Caller, query: &GetQuery) -> Answer {
-    // The key may have been revoked long ago.
     if matches!(by, Caller::Key(_)) && node.is_cut_off() {
-        return Err(SubmitError::NoLeader.into());
+        let message =
+            "this node can't reach a leader, so it can't tell whether the key is still valid: try another node";
+        return Err(ErrorBody::new(ErrorCode::NoLeader, message).retry_after_ms(1_000).into());
     }
     let (lock, target) = (query.lock(), Target::Lock(query.name.as_str()));
     let holders = node.read_now(|table| {
