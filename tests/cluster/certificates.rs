@@ -47,7 +47,7 @@ fn wrong_files_are_named_and_stop_a_start_but_no_node_that_runs() {
     let (key, certificate) = right.split_at(right.find("-----BEGIN CERTIFICATE").unwrap());
     for (wrong, why) in [
         (valid_in(2001), "it expired on 2001-12-31"),
-        (valid_in(2999), "it is not valid before 2999-01-01"),
+        (valid_in(2999), "it is not valid before 2999-01-01: is this machine's clock right?"),
         (right[..right.len() - 100].to_owned(), "it is damaged or incomplete"),
         (key.to_owned(), "there is no certificate in it"),
         // Line breaks get lost in templates. The parser's own error would then quote the key.

@@ -145,8 +145,8 @@ fn a_node_that_is_cut_off_for_a_minute_shows_keys_its_metrics_but_no_locks() {
     let door = Door { certs, address: cluster.node(leader).api_address };
     let key = door.run(&["key", "new", "reader", "--allow", "read:*"]);
     let read = || door.knock(Some(&key), "GET", "/v1/locks/get?name=L&consistency=stale", None);
-    // A later entry, so that the node still knows after a restart that the key is committed.
-    cluster.must_work();
+    // With a snapshot, the node knows the key after a restart even without a leader.
+    cluster.api(leader).snapshot().unwrap().must_be_ok();
     cluster.each(&others, Node::kill);
     let cut = now();
     read().must_be(404, "not_held");

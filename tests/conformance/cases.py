@@ -337,7 +337,7 @@ def a_broken_lock_goes_to_nobody_while_its_holder_may_count_on_it(t):
     client, lock = t.client(), t.lock()
     held = t.cluster.hold(lock, ttl_ms=60_000)
     fence = held["fence"]
-    expect(client("break", name=lock, fence=fence + 1, reason="stuck"), error="not_holder")
+    expect(client("break", name=lock, fence=fence + 1, reason="stuck"), error=t.gone)
     expect(client("break", name=lock, fence=fence, reason="stuck"), free_in=between(30, 60))
     expect(client("acquire", name=lock), error="held", fences=[fence])
     expect(client("renew", name=lock, token=held["token"]), error="not_holder")
@@ -507,13 +507,14 @@ def a_cluster_that_grants_nothing_after_a_restore_is_no_other_holder(t):
 
 @case
 def a_node_of_another_cluster_is_not_asked_for_locks(t):
-    lock, link = t.lock(), t.link()
-    client = t.client(f"{link.url},{t.stranger.endpoints}")
+    # A client stays with the first cluster that answers, so that has to be the one whose node is never killed.
+    lock, link = t.lock(), t.link(t.stranger.nodes[0])
+    client = t.client(f"{link.url},{t.cluster.endpoints}")
     expect(client("acquire", name=f"{lock}/1"), token=TOKEN)
     link.close()
     expect(client("acquire", name=f"{lock}/2"), error="refused", message=containing("cluster"))
     expect(client("lock", name=f"{lock}/2", wait=60), error="refused", message=containing("cluster"))
-    expect(t.stranger.get(f"{lock}/2"), fences=[], waiters=0)
+    expect(t.cluster.get(f"{lock}/2"), fences=[], waiters=0)
 
 
 @case

@@ -39,7 +39,7 @@ class Setting:
 
     @property
     def gone(self):
-        """What a release says of a lock that is gone. If its first answer was lost, it may be the reason."""
+        """What a release or a break says of a lock that is gone. If its first answer was lost, it may be the reason."""
         return Like("not_holder or nothing", {None, "not_holder"}.__contains__) if self.kills else "not_holder"
 
     def lock(self):
