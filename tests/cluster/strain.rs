@@ -1,7 +1,7 @@
 //! Requests that are too large or too deep, strangers who say nothing, and a node that runs out of descriptors.
 
 use std::collections::VecDeque;
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Read as _};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -150,6 +150,15 @@ fn strangers_who_say_nothing_at_the_port_for_nodes_keep_no_node_out() {
         }
     });
     eventually("there are many of them", secs(20), || (OPENED.load(Ordering::Relaxed) > 2_000).then_some(()));
+    // A node tries until it gets in, so its return alone proves little. Each newcomer must have time for its hello.
+    for _ in 0..50 {
+        let opened_before = OPENED.load(Ordering::Relaxed);
+        let (begun, mut newcomer) = (now(), TcpStream::connect(port).unwrap());
+        newcomer.set_read_timeout(Some(ms(50))).unwrap();
+        let is_closed = matches!(newcomer.read(&mut [0]), Ok(0));
+        let had_its_time = begun.elapsed() > secs(1) || OPENED.load(Ordering::Relaxed) > opened_before + 500;
+        assert!(!is_closed || had_its_time, "a newcomer was turned away at once");
+    }
     cluster.kill_and_restart(follower);
     eventually("the node is back", secs(20), || cluster.api(follower).is_ready().then_some(()));
     cluster.must_work();
