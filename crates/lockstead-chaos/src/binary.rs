@@ -31,6 +31,12 @@ fn build(what: &[&str]) -> io::Result<PathBuf> {
     let target = binary.parent().and_then(Path::parent).ok_or_else(|| io::Error::other("no place for a build"))?;
     let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../Cargo.toml");
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    // The cargo that started us has set these. `ring` watches them, so all that needs it would be compiled again.
+    for (name, _) in std::env::vars_os() {
+        if name.to_str().is_some_and(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_")) {
+            cargo.env_remove(name);
+        }
+    }
     cargo.args(["build", "--quiet"]).args(what);
     cargo.arg("--manifest-path").arg(manifest).arg("--target-dir").arg(target);
     if !cfg!(debug_assertions) {
