@@ -234,8 +234,7 @@ impl Measured {
         let workload = args.workload.to_possible_value();
         let about = workload.and_then(|workload| workload.get_help().map(ToString::to_string)).unwrap_or_default();
         let mut text = format!(
-            "{about}: {} clients for {} s\n{:.0} per second. Half of them took up to {:.1} ms, 99 of 100 up to {:.1} ms, the \
-             longest {:.1} ms\n",
+            "{about}: {} clients for {} s\n{:.0} per second. Latency: p50 {:.1} ms, p99 {:.1} ms, max {:.1} ms\n",
             args.clients,
             args.seconds,
             self.per_second(),

@@ -1,5 +1,5 @@
 //! The options of `serve`, in one list: flags, environment variables, keys of the file, help and the table in
-//! docs/operations.md all come from it.
+//! docs/configuration.md all come from it.
 
 mod check;
 
@@ -50,7 +50,7 @@ pub(crate) struct ServeOptions {
     /// isn't needed: the node uses its host from --join [default: the address in --peer-listen].
     #[arg(long, value_name = "HOST:PORT", value_parser = reachable)]
     pub(crate) advertise_peer: Option<String>,
-    /// Use TLS, with the certificates in this directory. Clients then need a key. See `lockstead cert --help`.
+    /// Use TLS, with the certificates in this directory. Clients then need an API key. See `lockstead cert --help`.
     #[arg(long, value_name = "DIR")]
     pub(crate) tls_dir: Option<PathBuf>,
     /// Without --tls-dir: serve on addresses that are not loopback, although there is no authentication. Anyone who can
@@ -87,13 +87,13 @@ pub(crate) struct ServeOptions {
     /// longest TTL ever granted, whichever is longer].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) hold_off: Option<Duration>,
-    /// With --restore, if the backup has keys of programs: keep them, or drop them. A key that was revoked after the backup
+    /// With --restore, if the backup has API keys: keep them, or drop them. A key that was revoked after the backup
     /// was made works again if you keep it.
     #[arg(long, value_name = "WHAT", value_enum)]
     pub(crate) keys: Option<BackupKeys>,
-    /// With --restore: begin the fences (the numbers that rise with each grant) above N. Needed only if this machine's
-    /// clock is slow and can't be set, because fences normally begin at the current time in microseconds since 1970. Give
-    /// the right time in that unit, or the highest fence ever given out if that is larger.
+    /// With --restore: begin the fencing tokens above N. Needed only if this machine's
+    /// clock is slow and can't be set, because they normally begin at the current time in microseconds since 1970. Give
+    /// the right time in that unit, or the highest fencing token ever given out if that is larger.
     #[arg(long, value_name = "N", value_parser = whole(0..=lineage::FENCE_FLOOR_MAX - 1))]
     pub(crate) fence_floor: Option<u64>,
 

@@ -56,6 +56,9 @@ pub(crate) fn write_manual(args: &ManArgs) -> Result<Exit, Failure> {
 }
 
 #[cfg(test)]
+mod reference;
+
+#[cfg(test)]
 mod tests {
     use super::*;
 

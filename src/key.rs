@@ -14,13 +14,13 @@ use crate::text::plain;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {
-    /// Make a key for a program, and print it. It is shown only once.
+    /// Make an API key for a program, and print it. It is shown only once.
     New(NewKeyArgs),
-    /// List the keys.
+    /// List the API keys.
     List(KeyListArgs),
-    /// Replace the secret of a key, and print the new one.
+    /// Replace the secret of an API key, and print the new one.
     Rotate(RotateKeyArgs),
-    /// Revoke a key. Nothing is taken or renewed with it any more; locks that it holds end with their TTLs.
+    /// Revoke an API key. It can no longer take or renew locks. Those that it holds expire with their TTLs.
     Revoke(RevokeKeyArgs),
 }
 

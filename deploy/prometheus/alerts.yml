@@ -44,7 +44,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.cluster }}: no majority of the Lockstead voters answers; no lock is granted or renewed"
+          summary: "{{ $labels.cluster }}: no quorum of the Lockstead voters answers; no lock is granted or renewed"
           runbook: docs/operations.md#nodes-that-do-not-answer
 
       - alert: LocksteadNoLeader
@@ -150,7 +150,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.cluster }}: {{ $value }} locks are held, and nothing is committed: their clock stands"
+          summary: "{{ $labels.cluster }}: {{ $value }} locks are held, and nothing is committed: lock timers are paused"
           runbook: docs/operations.md#locks-not-served
 
       - alert: LocksteadRestarting
@@ -191,7 +191,7 @@ groups:
           runbook: docs/operations.md#certificates-that-expire
 
       - alert: LocksteadCertificatesRefused
-        # The node works with the old files, but it could not start again.
+        # The node works with the old files, but a restart would fail, or serve an expired public.pem.
         expr: lockstead_certificates_refused{job="lockstead"} == 1
         for: 5m
         labels:
@@ -210,7 +210,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: the 99th percentile of a commit is {{ $value | humanizeDuration }}"
+          summary: "{{ $labels.cluster }}: p99 commit latency is {{ $value | humanizeDuration }}"
           runbook: docs/operations.md#slow-disk-or-network
 
       - alert: LocksteadSyncSlow
@@ -222,7 +222,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} of {{ $labels.cluster }}: the 99th percentile of a sync of the log is {{ $value | humanizeDuration }}"
+          summary: "{{ $labels.instance }} of {{ $labels.cluster }}: p99 log sync latency is {{ $value | humanizeDuration }}"
           runbook: docs/operations.md#slow-disk-or-network
 
       - alert: LocksteadDiskFullSoon
@@ -319,8 +319,7 @@ groups:
           runbook: docs/operations.md#a-job-hangs-who-has-its-lock
 
       - alert: LocksteadHoldsExpire
-        # Each lock taken with --keep expires in the end. If most of yours are, raise this threshold or delete the
-        # alert.
+        # Locks that --keep keeps after a successful job don't count as expired.
         expr: |
           sum by (cluster) (rate(lockstead_expiries_total{job="lockstead"}[10m]))
             / sum by (cluster) (rate(lockstead_grants_total{job="lockstead"}[10m])) > 0.1
@@ -328,5 +327,5 @@ groups:
         labels:
           severity: info
         annotations:
-          summary: "{{ $labels.cluster }}: {{ $value | humanizePercentage }} of the locks expire instead of being released, as those taken with --keep always do"
+          summary: "{{ $labels.cluster }}: {{ $value | humanizePercentage }} of the locks expire instead of being released"
           runbook: docs/operations.md#locks-that-expire

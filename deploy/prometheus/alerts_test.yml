@@ -521,7 +521,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: stands}
             exp_annotations:
-              summary: "stands: 3 locks are held, and nothing is committed: their clock stands"
+              summary: "stands: 3 locks are held, and nothing is committed: lock timers are paused"
               runbook: docs/operations.md#locks-not-served
 
   - name: one node starts again three times in half an hour, another twice
@@ -602,14 +602,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: main}
             exp_annotations:
-              summary: "main: the 99th percentile of a commit is 194.6ms"
+              summary: "main: p99 commit latency is 194.6ms"
               runbook: docs/operations.md#slow-disk-or-network
       - alertname: LocksteadSyncSlow
         eval_time: 12m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: main, instance: "a:1"}
             exp_annotations:
-              summary: "a:1 of main: the 99th percentile of a sync of the log is 97.44ms"
+              summary: "a:1 of main: p99 log sync latency is 97.44ms"
               runbook: docs/operations.md#slow-disk-or-network
 
   - name: one disk fills within a day, one is nearly full, one has weeks left, and one is not the data's

@@ -1,5 +1,3 @@
-use std::fmt::Write as _;
-
 use clap::{CommandFactory, FromArgMatches};
 use lockstead_raft::JoinAs;
 
@@ -33,33 +31,6 @@ fn file(text: &str) -> tempfile::NamedTempFile {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), text).unwrap();
     file
-}
-
-/// Writes the table anew if it is not what the options say.
-#[test]
-fn the_manual_has_every_option_with_its_default() {
-    const BEGIN: &str = "<!-- options: written by `cargo test -p lockstead config::` -->\n";
-    const END: &str = "<!-- end of options -->\n";
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/operations.md");
-    let manual = std::fs::read_to_string(path).unwrap();
-    let (before, rest) = manual.split_once(BEGIN).unwrap();
-    let (there, after) = rest.split_once(END).unwrap();
-    let mut table = String::from("\n| option | default | what it does |\n|---|---|---|\n");
-    for option in serve().get_arguments() {
-        let help = option.get_help().unwrap().to_string();
-        let defaults: Vec<_> = option.get_default_values().iter().map(|value| value.to_string_lossy()).collect();
-        let (help, default) = match help.split_once(" [default: ") {
-            Some((help, default)) => (help, default.trim_end_matches(']').to_owned()),
-            None if option.is_required_set() => (help.as_str(), "required".to_owned()),
-            None => (help.as_str(), defaults.join(",")),
-        };
-        writeln!(table, "| `--{}` | {default} | {help} |", option.get_long().unwrap()).unwrap();
-    }
-    table.push('\n');
-    if there != table {
-        std::fs::write(path, [before, BEGIN, &table, END, after].concat()).unwrap();
-        panic!("the table of options in docs/operations.md was out of date. It is written anew: commit it");
-    }
 }
 
 #[test]

@@ -173,7 +173,7 @@ fn metrics_on(pages: &[String]) -> BTreeMap<String, BTreeSet<String>> {
 
 /// Each metric and its labels, as the table of the manual lists them.
 fn metrics_in_the_manual() -> BTreeMap<String, BTreeSet<String>> {
-    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/operations.md")).unwrap();
+    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/metrics.md")).unwrap();
     let quoted = |cell: &str| cell.split('`').skip(1).step_by(2).map(str::to_owned).collect::<BTreeSet<_>>();
     let rows = manual.lines().filter(|line| line.starts_with("| `lockstead_"));
     let metrics = rows.flat_map(|row| {

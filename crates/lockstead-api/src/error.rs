@@ -59,21 +59,21 @@ error_codes! {
     InvalidJson = "invalid_json", 400;
     /// `field` is unknown, or not what it may be: see `allowed`.
     InvalidField = "invalid_field", 400;
-    /// `name` is missing, not a text, empty or too long.
+    /// `name` is missing, not a string, empty or too long.
     InvalidName = "invalid_name", 400;
     /// `ttl_ms` is not an integer, or out of range.
     InvalidTtl = "invalid_ttl", 400;
     /// `wait_ms` is not an integer, or out of range.
     InvalidWait = "invalid_wait", 400;
-    /// `token` is missing or not a text, or a renewal has both a token and an owner.
+    /// `token` is missing or not a string, or a renewal has both a token and an owner.
     InvalidToken = "invalid_token", 400;
-    /// `owner` is not a text, empty or too long.
+    /// `owner` is not a string, empty or too long.
     InvalidOwner = "invalid_owner", 400;
-    /// `request_id` is not a text, too short or too long.
+    /// `request_id` is not a string, too short or too long.
     InvalidRequestId = "invalid_request_id", 400;
     /// `queued_ms` is not an integer, or out of range.
     InvalidQueued = "invalid_queued", 400;
-    /// `metadata` is not an object of texts, or too large.
+    /// `metadata` is not an object of strings, or too large.
     InvalidMetadata = "invalid_metadata", 400;
     /// `consistency` is neither `linearizable` nor `stale`.
     InvalidConsistency = "invalid_consistency", 400;

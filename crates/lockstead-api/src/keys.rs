@@ -45,7 +45,7 @@ pub struct NewKeyBody {
     /// The SHA-256 of its secret, in 64 hex digits. The secret has to be random: `lsk_` and at least 32 random bytes.
     #[schemars(length(min = 64, max = 64))]
     pub sha256: String,
-    /// What it allows: up to 16 texts such as `acquire:jobs/*`, `read:jobs/nightly` or `admin:*`, 1,100 bytes together.
+    /// What it allows: up to 16 scopes such as `acquire:jobs/*`, `read:jobs/nightly` or `admin:*`, 1,100 bytes together.
     #[schemars(length(min = 1, max = 16))]
     pub allow: Vec<String>,
     /// After this time it is refused, in milliseconds. Missing: never.

@@ -87,7 +87,7 @@ pub struct AcquireBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = DELAY_MS_MAX))]
     pub delay_ms: Option<u64>,
-    /// Texts that others see beside the lock, as in `{"host": "web-3"}`. Keys and values at most 4 KiB together.
+    /// Labels that others see beside the lock, as in `{"host": "web-3"}`. Keys and values at most 4 KiB together.
     #[serde(default, deserialize_with = "labels", skip_serializing_if = "Option::is_none")]
     pub metadata: Option<BTreeMap<String, String>>,
     /// For work that is to be done once: refuse at once, with `done`, if the lock is kept for work that is done.
@@ -102,7 +102,7 @@ fn labels<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<BTreeMap<
         type Value = Option<BTreeMap<String, String>>;
 
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            f.write_str("an object of texts")
+            f.write_str("an object of strings")
         }
 
         fn visit_unit<E>(self) -> Result<Self::Value, E> {
@@ -113,7 +113,7 @@ fn labels<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<BTreeMap<
             let mut labels = BTreeMap::new();
             while let Some((key, value)) = map.next_entry()? {
                 if labels.insert(key, value).is_some() {
-                    return Err(A::Error::custom("a key stands twice"));
+                    return Err(A::Error::custom("duplicate key"));
                 }
             }
             Ok(Some(labels))
@@ -226,7 +226,7 @@ pub struct AcquireAnswer {
     #[serde(with = "token_hex")]
     #[schemars(with = "String")]
     pub token: Token,
-    /// The fence: a number that rises with every grant. Send it with every write, so that what you write to can refuse
+    /// The fencing token. It rises with every grant. Send it with every write, so that what you write to can refuse
     /// a lower one than the highest it has seen.
     #[schemars(with = "u64")]
     pub fence: Fence,
@@ -234,7 +234,7 @@ pub struct AcquireAnswer {
     pub ttl_ms: u64,
     /// What was left of it when the answer was written, in milliseconds.
     pub expires_in_ms: u64,
-    /// How long this request lay with the nodes before it was decided, in milliseconds.
+    /// How long this request waited at the nodes before it was decided, in milliseconds.
     pub waited_ms: u64,
     /// You held the lock already, as this `owner`: same token and fence, a new TTL.
     pub renewed: bool,
@@ -268,7 +268,7 @@ pub struct ReleaseAnswer {
 pub struct RenewAnswer {
     /// The lock.
     pub name: String,
-    /// The fence of the grant: a renewal doesn't change it.
+    /// The fencing token of the grant: a renewal doesn't change it.
     #[schemars(with = "u64")]
     pub fence: Fence,
     /// The TTL that the lock has now, in milliseconds. It may be more than you asked for.
@@ -340,7 +340,7 @@ impl From<Mode> for LockMode {
 /// A holder of a lock, as anybody may see it: never with its token or request id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct HolderBody {
-    /// The fence of the grant.
+    /// The fencing token of the grant.
     #[schemars(with = "u64")]
     pub fence: Fence,
     /// The owner, if the holder named one.
@@ -354,7 +354,7 @@ pub struct HolderBody {
     pub acquired_at: String,
     /// What was left when the answer was written, in milliseconds.
     pub expires_in_ms: u64,
-    /// What the holder says of itself.
+    /// The holder's labels.
     pub metadata: BTreeMap<String, String>,
     /// The holder has lost the lock, which stays taken for `expires_in_ms` more. Null while it is held.
     pub cooldown: Option<CooldownBody>,
@@ -416,7 +416,7 @@ pub struct WaiterBody {
     pub owner: Option<String>,
     /// How long it has waited, in milliseconds, earlier tries included.
     pub waiting_ms: u64,
-    /// What the waiter says of itself.
+    /// The waiter's labels.
     pub metadata: BTreeMap<String, String>,
 }
 

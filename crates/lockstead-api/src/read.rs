@@ -70,7 +70,7 @@ fn wrong(field: &str, ttl_ms_max: u64) -> ErrorBody {
     let up_to = |max: u64| format!("an integer from 0 to {max} (milliseconds)");
     let (code, allowed) = match field {
         "name" => (ErrorCode::InvalidName, LockName::ALLOWED.to_owned()),
-        "token" => (ErrorCode::InvalidToken, "a text; only a renewal can have an owner instead".to_owned()),
+        "token" => (ErrorCode::InvalidToken, "a string; only a renewal can have an owner instead".to_owned()),
         "owner" => (ErrorCode::InvalidOwner, OwnerName::ALLOWED.to_owned()),
         "request_id" => (ErrorCode::InvalidRequestId, RequestId::ALLOWED.to_owned()),
         "metadata" => (ErrorCode::InvalidMetadata, Metadata::ALLOWED.to_owned()),
@@ -93,7 +93,7 @@ fn wrong(field: &str, ttl_ms_max: u64) -> ErrorBody {
         }
         "allow" => {
             let allowed =
-                format!("1 to {SCOPES_MAX} texts, at most {SCOPES_BYTES_MAX} bytes together, each {}", Scope::ALLOWED);
+                format!("1 to {SCOPES_MAX} scopes, at most {SCOPES_BYTES_MAX} bytes together, each {}", Scope::ALLOWED);
             (ErrorCode::InvalidField, allowed)
         }
         "sha256" => (ErrorCode::InvalidField, "the SHA-256 of the key's secret, 64 hex digits".to_owned()),

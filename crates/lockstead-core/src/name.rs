@@ -91,7 +91,7 @@ impl<T> Visitor<'_> for Text<T> {
     type Value = T;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a text")
+        f.write_str("a string")
     }
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<T, E> {
@@ -260,7 +260,7 @@ pub struct Metadata(Option<Arc<[u8]>>);
 
 impl Metadata {
     /// What it may be, for messages.
-    pub const ALLOWED: &'static str = "texts under distinct keys, keys and values at most 4096 bytes together";
+    pub const ALLOWED: &'static str = "strings under distinct keys, keys and values at most 4096 bytes together";
 
     /// Sorts and checks the labels.
     ///

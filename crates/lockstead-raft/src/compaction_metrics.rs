@@ -34,22 +34,27 @@ impl CompactionMetrics {
 
     pub(crate) fn register(&self, registry: &mut Registry) {
         registry.register("tail_entries", "Log entries that are not purged", self.tail_entries.clone());
-        registry.register_with_unit("tail", "Bytes of them", Unit::Bytes, self.tail_bytes.clone());
+        registry.register_with_unit("tail", "Size of the unpurged log", Unit::Bytes, self.tail_bytes.clone());
         registry.register("purged_index", "Index of the last log entry purged", self.purged_index.clone());
-        registry.register("live_records", "Holds in force, as this node knows", self.live_records.clone());
-        registry.register_with_unit("live", "What they take in the log", Unit::Bytes, self.live_bytes.clone());
+        registry.register("live_records", "Held locks, as this node knows", self.live_records.clone());
+        registry.register_with_unit("live", "Size of held locks in the log", Unit::Bytes, self.live_bytes.clone());
         let text = "What the data directory occupies, up to some seconds ago";
         registry.register_with_unit("disk", text, Unit::Bytes, self.disk_bytes.clone());
-        registry.register("snapshot_index", "Label of the newest snapshot", self.snapshot_index.clone());
+        registry.register("snapshot_index", "Log index of the newest snapshot", self.snapshot_index.clone());
         let text = "Index below which a table built from the newest snapshot serves nothing";
         registry.register("snapshot_built_at", text, self.snapshot_built_at.clone());
-        registry.register_with_unit("snapshot", "Size of it", Unit::Bytes, self.snapshot_bytes.clone());
-        let text = "Time since this process made or opened it";
+        registry.register_with_unit(
+            "snapshot",
+            "Size of the newest snapshot",
+            Unit::Bytes,
+            self.snapshot_bytes.clone(),
+        );
+        let text = "Time since this process made or opened the newest snapshot";
         registry.register_with_unit("snapshot_age", text, Unit::Seconds, self.snapshot_age_seconds.clone());
         registry.register("snapshots_built", "Snapshots that this node took", self.built.clone());
         let text = "Snapshots that this node got from a leader";
         registry.register("snapshots_installed", text, self.installed.clone());
-        let text = "Records that this node said once more as leader, so that the log before them can go";
+        let text = "Records that this node rewrote as leader, so that older log can be purged";
         registry.register("restated_records", text, self.restated.clone());
     }
 }

@@ -125,7 +125,7 @@ impl ReplicaMetrics {
         registry.register("locks_max", text, self.locks_max.clone());
         let text = "The most bytes that this node as leader lets held locks take";
         registry.register("bytes_max", text, self.bytes_max.clone());
-        registry.register("expiries", "Holds dropped past their deadline", self.expiries.clone());
+        registry.register("expiries", "Locks that expired, except kept and broken ones", self.expiries.clone());
         registry.register("give_backs", "Give-backs decided", self.give_backs.clone());
         registry.register("terms_led", "Terms in which this node led", self.terms_led.clone());
         registry.register("leader_changes", "Changes of leader seen by this node", self.leader_changes.clone());

@@ -161,7 +161,7 @@ impl Tls {
         self.in_force().expiry
     }
 
-    /// Whether the files on disk can't be used, so that older ones are in force. The node could not start with them.
+    /// Whether the files on disk can't be used, so that older ones are in force.
     #[must_use]
     pub fn has_refused_files(&self) -> bool {
         self.0.refused.lock().unwrap_or_else(PoisonError::into_inner).is_some()

@@ -32,7 +32,7 @@ pub(crate) fn add<N: Locks>(calls: &mut Calls<N>) {
             Need::Admin,
             Method::GET,
             KEYS_PATH,
-            "List the keys. Their secrets are not stored, only hashes.",
+            "List the API keys. Their secrets are not stored, only hashes.",
             get(list::<N>),
         )
         .answers::<KeysAnswer>(&json!({"keys": [{
@@ -40,21 +40,20 @@ pub(crate) fn add<N: Locks>(calls: &mut Calls<N>) {
             "expires_at": null, "old_until": null, "locks_max": null,
         }]}))
         .fails_with(&[]);
-    let about = "Make a key. The cluster gets only the hash of its secret, so this can be repeated. `lockstead key new` makes \
+    let about = "Make an API key. The cluster gets only the hash of its secret, so this can be repeated. `lockstead key new` makes \
                  up the secret, too.";
     calls
         .add(Need::Admin, Method::POST, NEW_KEY_PATH, about, post(change::<N, NewKeyBody>))
         .takes::<NewKeyBody>(&json!({"key": "billing-worker", "sha256": sha256, "allow": ["acquire:billing/*"]}))
         .answers::<KeyAnswer>(&key)
         .fails_with(&[ErrorCode::KeyExists, ErrorCode::LimitExceeded]);
-    let about = "Give a key a new secret. The old one can go on working for a while.";
+    let about = "Give an API key a new secret. The old one can go on working for a while.";
     calls
         .add(Need::Admin, Method::POST, ROTATE_KEY_PATH, about, post(change::<N, RotateKeyBody>))
         .takes::<RotateKeyBody>(&json!({"key": "billing-worker", "sha256": sha256, "overlap_ms": 86_400_000}))
         .answers::<KeyAnswer>(&key)
         .fails_with(&[ErrorCode::UnknownKey, ErrorCode::KeyExists]);
-    let about =
-        "Revoke a key. After the answer no lock is taken or renewed with it. Locks that it holds end with their TTLs.";
+    let about = "Revoke an API key. After the response no lock is taken or renewed with it. Locks that it holds end with their TTLs.";
     calls
         .add(Need::Admin, Method::POST, REVOKE_KEY_PATH, about, post(change::<N, RevokeKeyBody>))
         .takes::<RevokeKeyBody>(&key)

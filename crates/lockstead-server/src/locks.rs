@@ -120,12 +120,12 @@ fn add_reads<N: Locks>(calls: &mut Calls<N>) {
         .answers::<ListAnswer>(&json!({"locks": [{"name": "jobs/nightly", "holders": [holder]}], "next": null}))
         .fails_with(&[]);
     let about =
-        "Check whether a fence is still in force. For systems that locks protect, where they can't compare fences.";
+        "Check whether a fencing token is current. For systems that locks protect, where they can't compare them.";
     let fence = json!({"type": "integer", "minimum": 1, "maximum": FENCE_MAX.0});
     calls
         .add(Need::Key, Method::GET, CHECK_PATH, about, get_route(check::<N>))
         .needs_parameter("query", "name", "The lock.", &name)
-        .needs_parameter("query", "fence", "The fence that the caller sent.", &fence)
+        .needs_parameter("query", "fence", "The fencing token that the caller sent.", &fence)
         .answers::<CheckAnswer>(&json!({"current": true}))
         .fails_with(&[ErrorCode::InvalidName]);
     calls

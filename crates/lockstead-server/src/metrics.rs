@@ -40,10 +40,10 @@ impl HttpMetrics {
             request_seconds: Family::new_with_constructor(|| Histogram::new(SECONDS_BUCKETS)),
             connections: Gauge::default(),
         };
-        registry.register("lockstead_http_requests", "Answers, by route and status code", metrics.requests.clone());
+        registry.register("lockstead_http_requests", "Responses, by route and status code", metrics.requests.clone());
         registry.register_with_unit(
             "lockstead_http_request",
-            "Time from the request's head to its answer, waiting included, by route",
+            "Time from the request's headers to its response, waiting included, by route",
             Unit::Seconds,
             metrics.request_seconds.clone(),
         );

@@ -41,21 +41,13 @@ fn kind(schema: &Value) -> String {
         return values.iter().filter_map(value).collect::<Vec<_>>().join(", ");
     }
     let kinds = schema["type"].as_array().map_or_else(|| vec![&schema["type"]], |kinds| kinds.iter().collect());
-    let plain = |kind: &&Value| match kind.as_str() {
-        Some("string") => "text",
-        Some("integer") => "integer",
-        Some("boolean") => "true or false",
-        Some("array") => "list",
-        Some("null") => "null",
-        _ => "object",
-    };
-    kinds.iter().map(plain).collect::<Vec<_>>().join(" or ")
+    kinds.iter().map(|kind| kind.as_str().unwrap_or("object")).collect::<Vec<_>>().join(" or ")
 }
 
 fn table(document: &Value, content: &Value) -> String {
     let mut rows = String::new();
     fields(document, &content["schema"], "", &mut rows);
-    if rows.is_empty() { rows } else { format!("\n| field | | |\n|---|---|---|\n{rows}") }
+    if rows.is_empty() { rows } else { format!("\n| field | type | meaning |\n|---|---|---|\n{rows}") }
 }
 
 /// `answers` knows by which call each kind of answer was described.
@@ -73,11 +65,11 @@ fn call(document: &Value, title: &str, said: &Value, answers: &mut BTreeMap<Stri
     let (media_type, answer) = said["responses"]["200"]["content"].as_object().unwrap().iter().next().unwrap();
     let known = answers.get(&answer["schema"].to_string());
     let _infallible = match (answer.get("example"), known) {
-        (Some(_), Some(title)) => write!(page, "\nThe answer is the same as that of `{title}`.\n"),
+        (Some(_), Some(title)) => write!(page, "\nThe response is the same as that of `{title}`.\n"),
         (Some(example), None) => {
-            write!(page, "\nThe answer:\n\n```json\n{example}\n```\n{}", table(document, answer))
+            write!(page, "\nThe response:\n\n```json\n{example}\n```\n{}", table(document, answer))
         }
-        (None, _) => write!(page, "\nThe answer is `{media_type}`.\n"),
+        (None, _) => write!(page, "\nThe response is `{media_type}`.\n"),
     };
     answers.entry(answer["schema"].to_string()).or_insert_with(|| title.to_owned());
     page
@@ -114,7 +106,8 @@ async fn the_reference_says_what_the_node_says() {
     let (guide, found) = text.split_once(BEGIN).unwrap();
     let expected = reference(&document);
     if found != expected {
+        let update = "UPDATE_DOCS=1 cargo test --workspace reference";
+        assert!(std::env::var_os("UPDATE_DOCS").is_some(), "docs/api.md is out of date. Run: {update}");
         std::fs::write(&page, format!("{guide}{BEGIN}{expected}")).unwrap();
-        panic!("docs/api.md was out of date and has been written anew: look at the change and commit it");
     }
 }

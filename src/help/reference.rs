@@ -1,0 +1,122 @@
+//! Generator and check of the references in docs/cli.md and docs/configuration.md.
+//!
+//! The tests fail if a page differs from the command line's definition. With `UPDATE_DOCS=1` they rewrite it instead.
+
+use std::fmt::Write as _;
+use std::path::Path;
+
+use clap::{Arg, Args, Command};
+
+use super::{COMMANDS, command};
+use crate::calls::Nodes;
+
+const UPDATE: &str = "UPDATE_DOCS=1 cargo test -p lockstead --bin lockstead reference";
+const END: &str = "<!-- end of generated text -->\n";
+
+#[test]
+fn the_configuration_page_has_every_option_of_serve() {
+    let program = command();
+    let serve = program.find_subcommand("serve").unwrap();
+    // The page gives the rule for the names of the environment variables once, so the rows leave them out.
+    let rows: Vec<String> =
+        serve.get_arguments().map(|option| row(&format!("`--{}`", option.get_long().unwrap()), option)).collect();
+    check_page("docs/configuration.md", &table(&rows));
+}
+
+#[test]
+fn the_command_line_page_has_every_command_and_option() {
+    let program = command();
+    let connection = rows(&Nodes::augment_args(Command::new("connection")));
+    let mut page = format!("{}\n## Connection options\n{}", after_help(&program), table(&connection));
+    for (purpose, names) in COMMANDS {
+        writeln!(page, "\n## {purpose}").unwrap();
+        for name in names {
+            describe(&mut page, "lockstead", program.find_subcommand(name).unwrap(), &connection);
+        }
+    }
+    check_page("docs/cli.md", &page);
+}
+
+/// Compares the generated part of a page with `expected`, or rewrites it if `UPDATE_DOCS` is set.
+fn check_page(name: &str, expected: &str) {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);
+    let found = std::fs::read_to_string(&path).unwrap();
+    let begin = format!("<!-- generated: {UPDATE} -->\n");
+    let (before, rest) = found.split_once(begin.as_str()).expect("the page marks where generated text begins");
+    let (_, after) = rest.split_once(END).expect("the page marks where generated text ends");
+    let page = format!("{before}{begin}{expected}\n{END}{after}");
+    if found != page {
+        assert!(std::env::var_os("UPDATE_DOCS").is_some(), "{name} is out of date. Run: {UPDATE}");
+        std::fs::write(path, page).unwrap();
+    }
+}
+
+/// Appends a section for a command and each of its subcommands. A link replaces the `connection` rows.
+fn describe(page: &mut String, parent: &str, command: &Command, connection: &[String]) {
+    let name = format!("{parent} {}", command.get_name());
+    let about = command.get_long_about().or(command.get_about()).map(ToString::to_string).unwrap_or_default();
+    writeln!(page, "\n### `{name}`\n\n{}.", about.trim_end_matches('.')).unwrap();
+    let mut options = rows(command);
+    if command.get_name() == "serve" {
+        page.push_str("\nIts options are in [Configuration](configuration.md).\n");
+        options.clear();
+    } else if connection.iter().all(|option| options.contains(option)) {
+        page.push_str("\nIt takes the [connection options](#connection-options).\n");
+        options.retain(|option| !connection.contains(option));
+    }
+    page.push_str(&table(&options));
+    page.push_str(&after_help(command));
+    for subcommand in command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set()) {
+        describe(page, &name, subcommand, connection);
+    }
+}
+
+fn after_help(command: &Command) -> String {
+    command.get_after_help().map(|text| format!("\n```text\n{text}\n```\n")).unwrap_or_default()
+}
+
+fn table(rows: &[String]) -> String {
+    if rows.is_empty() {
+        return String::new();
+    }
+    format!("\n| option | default | what it does |\n|---|---|---|\n{}", rows.concat())
+}
+
+fn rows(command: &Command) -> Vec<String> {
+    command.get_arguments().filter(|option| !option.is_hide_set()).map(|option| row(&syntax(option), option)).collect()
+}
+
+fn row(label: &str, option: &Arg) -> String {
+    let help = option.get_help().map(ToString::to_string).unwrap_or_default();
+    let defaults: Vec<_> = option.get_default_values().iter().map(|value| value.to_string_lossy()).collect();
+    let (help, default) = match help.split_once(" [default: ") {
+        Some((help, default)) => (help, default.trim_end_matches(']').to_owned()),
+        None if option.is_required_set() => (help.as_str(), "required".to_owned()),
+        None => (help.as_str(), defaults.join(",")),
+    };
+    let cells = [label, default.as_str(), help].map(|cell| cell.replace('|', "\\|").replace('\n', " "));
+    format!("| {} |\n", cells.join(" | "))
+}
+
+/// The option as it is typed, with its short form and its environment variable if it has them.
+fn syntax(option: &Arg) -> String {
+    let mut forms = vec![match option.get_long() {
+        Some(long) if option.get_action().takes_values() => format!("`--{long} {}`", placeholder(option)),
+        Some(long) => format!("`--{long}`"),
+        None if option.is_last_set() => format!("`-- {}`", placeholder(option)),
+        None => format!("`{}`", placeholder(option)),
+    }];
+    forms.extend(option.get_short().map(|short| format!("`-{short}`")));
+    forms.extend(option.get_env().map(|variable| format!("`${}`", variable.to_string_lossy())));
+    forms.join(", ")
+}
+
+/// The values that an option allows, or else the name of its value.
+fn placeholder(option: &Arg) -> String {
+    let choices: Vec<String> = option.get_possible_values().iter().map(|value| value.get_name().to_owned()).collect();
+    match option.get_value_names() {
+        _ if !choices.is_empty() => choices.join("|"),
+        Some([name, ..]) => name.to_string(),
+        _ => option.get_id().as_str().to_uppercase(),
+    }
+}
