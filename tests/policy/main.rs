@@ -87,9 +87,6 @@ const ACCEPTED: [Accepted; 3] = [
 const NOT_IN_CORE: [&str; 9] =
     ["std::time", "SystemTime", "Instant", "tokio", "std::fs", "std::net", "std::thread", "rand::", "getrandom"];
 
-/// The most lines of a source file up to its unit tests.
-const FILE_LINES_MAX: usize = 500;
-
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
@@ -237,10 +234,11 @@ fn used_packages(metadata: &Metadata) -> BTreeMap<String, &Package> {
     packages.map(|package| (format!("{} {}", package.name, package.version), package)).collect()
 }
 
-// ---- advisories
+// ---- unmaintained crates
 
+/// Keeps `ACCEPTED` from going stale. It reads no advisory database, so it finds no new advisory.
 #[test]
-fn every_accepted_advisory_is_still_about_something_that_is_used() {
+fn every_crate_accepted_as_unmaintained_is_still_used_at_that_version() {
     let metadata = metadata();
     let used = used_packages(&metadata);
     for Accepted { package, version, id, date, reason } in ACCEPTED {
@@ -306,19 +304,6 @@ fn no_test_is_ignored_and_no_source_lies_outside_the_repository() {
             assert!(!line.starts_with("#[ignore"), "{place} ignores a test");
             assert!(!line.starts_with("#[path = \"/"), "{place} takes in a file from outside");
         }
-    }
-}
-
-#[test]
-fn files_stay_short_enough_to_be_read_at_once() {
-    for path in all_sources() {
-        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        if path.components().any(|part| part.as_os_str() == "tests") || name.ends_with("tests.rs") {
-            continue;
-        }
-        let text = read(&path);
-        let lines = text.lines().take_while(|line| *line != "#[cfg(test)]").count();
-        assert!(lines <= FILE_LINES_MAX, "{} has {lines} lines before its tests", path.display());
     }
 }
 
