@@ -140,8 +140,7 @@ async fn start(config: &NodeConfig, tls: Option<Tls>) -> Result<(Node, Addresses
         tls,
         ..ServerConfig::default()
     };
-    let serving = lockstead_server::serve(api_listener, replica.clone(), server_config, stop_serving.clone());
-    let server = tokio::spawn(serving);
+    let server = lockstead_server::spawn(api_listener, replica.clone(), server_config, stop_serving.clone());
     Ok((Node { replica, server, stop_serving }, addresses))
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use lockstead_core::NodeId;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::storage::{RaftLogReader as _, RaftLogStorage as _};
@@ -40,6 +41,16 @@ impl Replica {
     /// # Errors
     /// [`OpenError`]; nothing runs then.
     pub async fn open(config: ReplicaConfig, peer_listener: TcpListener) -> Result<Arc<Self>, OpenError> {
+        Self::open_boxed(config, peer_listener).await
+    }
+
+    /// A future is compiled in each crate that polls it. The box keeps openraft's core in this one.
+    #[inline(never)]
+    fn open_boxed(config: ReplicaConfig, listener: TcpListener) -> BoxFuture<'static, Result<Arc<Self>, OpenError>> {
+        Box::pin(Self::start(config, listener))
+    }
+
+    async fn start(config: ReplicaConfig, peer_listener: TcpListener) -> Result<Arc<Self>, OpenError> {
         bug::read()?;
         let metrics = ReplicaMetrics::new(config.locks_max, config.bytes_max);
         let stop_reason = watch::Sender::new(None);

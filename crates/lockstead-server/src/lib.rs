@@ -40,4 +40,4 @@ mod waiting_room;
 pub use config::ServerConfig;
 pub use metrics::LogLines;
 pub use node::{Admin, Locks, Node};
-pub use serve::serve;
+pub use serve::{serve, spawn};

@@ -4,7 +4,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use lockstead_raft::Replica;
 use tokio::net::TcpListener;
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -47,6 +49,17 @@ pub async fn serve<N: Node>(
     tracker.close();
     tracker.wait().await;
     Ok(())
+}
+
+/// Runs [`serve`] for a real node in a task. It is not generic, so the server is compiled here and not in each caller.
+#[inline(never)]
+pub fn spawn(
+    listener: TcpListener,
+    replica: Arc<Replica>,
+    config: ServerConfig,
+    shutdown: CancellationToken,
+) -> JoinHandle<io::Result<()>> {
+    tokio::spawn(serve(listener, replica, config, shutdown))
 }
 
 async fn accept_all<N: Node>(
