@@ -33,7 +33,7 @@ pub(crate) struct Taken {
     pub(crate) fence: u64,
 }
 
-/// Tries once, which takes as many tries as somebody replaces files in the meantime. Never blocks.
+/// Tries once, which takes as many tries as somebody replaces files in the meantime. Never waits for a holder.
 pub(crate) fn attempt(spot: &Spot) -> Result<Try, AcquireError> {
     for _ in 0..REPLACED_MAX {
         match once(spot)? {

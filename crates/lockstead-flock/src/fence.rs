@@ -33,6 +33,11 @@ pub(crate) fn raise(files: [&File; 2], wall_us: u64) -> io::Result<Option<u64>> 
     Ok(Some(next))
 }
 
+/// The fence in a file; 0 if none can be read.
+pub(crate) fn last(file: &File) -> u64 {
+    read(file).ok().and_then(|line| parse(&line)).unwrap_or(0)
+}
+
 /// The wall clock in µs since 1970; it only keeps fences rising where a stored one was lost.
 pub(crate) fn wall_us() -> u64 {
     let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

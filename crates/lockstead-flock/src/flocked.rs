@@ -2,9 +2,22 @@
 
 use std::fs::File;
 use std::os::fd::{AsFd, OwnedFd};
+use std::time::Duration;
 
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::{Errno, retry_on_intr};
+
+/// A shared lock is waited out for this many milliseconds: it is most likely a look at the lock, not a holder.
+const SHARED_WAIT_MS_MAX: u32 = 100;
+
+/// Whether another open file has the exclusive lock. The kernel tells that only by refusing a shared one.
+pub(crate) fn is_locked_exclusively(file: impl AsFd) -> Result<bool, Errno> {
+    match retry_on_intr(|| flock(&file, FlockOperation::NonBlockingLockShared)) {
+        Ok(()) => flock(&file, FlockOperation::Unlock).map(|()| false),
+        Err(Errno::WOULDBLOCK) => Ok(true),
+        Err(errno) => Err(errno),
+    }
+}
 
 /// An open file with the kernel's exclusive lock on it.
 ///
@@ -16,13 +29,17 @@ pub(crate) struct Flocked {
 }
 
 impl Flocked {
-    /// `None` if another open file has the lock. Never blocks.
+    /// `None` if another open file has the lock. Never waits for an exclusive holder.
     pub(crate) fn try_new(fd: OwnedFd) -> Result<Option<Self>, Errno> {
-        match retry_on_intr(|| flock(fd.as_fd(), FlockOperation::NonBlockingLockExclusive)) {
-            Ok(()) => Ok(Some(Self { file: File::from(fd), pid: std::process::id() })),
-            Err(Errno::WOULDBLOCK) => Ok(None),
-            Err(errno) => Err(errno),
+        for _ in 0..SHARED_WAIT_MS_MAX {
+            match retry_on_intr(|| flock(fd.as_fd(), FlockOperation::NonBlockingLockExclusive)) {
+                Ok(()) => return Ok(Some(Self { file: File::from(fd), pid: std::process::id() })),
+                Err(Errno::WOULDBLOCK) if is_locked_exclusively(&fd)? => break,
+                Err(Errno::WOULDBLOCK) => std::thread::sleep(Duration::from_millis(1)),
+                Err(errno) => return Err(errno),
+            }
         }
+        Ok(None)
     }
 
     pub(crate) fn file(&self) -> &File {

@@ -48,7 +48,7 @@
 //! # Limits
 //! - It is advisory: who does not ask is not kept out. Who asks with `flock(1)` on `x` is.
 //! - Somebody who deletes *both* `x` and `.x.guard` while the lock is held opens it for another process. The holder can
-//!   see that by [`FileLock::is_intact`].
+//!   see that by [`FileLock::is_lost`].
 //! - A process that forks, runs no other program in the child and is then killed (so that nothing unlocks) leaves the
 //!   lock to that child: the kernel frees it when the last copy of the descriptor is closed.
 //! - On a network file system `flock` may reach only this machine, or work differently. [`FileLock::warning`] says so.
@@ -62,6 +62,7 @@ mod fence;
 mod file_system;
 mod flocked;
 mod home;
+mod inspect;
 mod lock;
 mod metadata;
 #[cfg(test)]
@@ -75,5 +76,6 @@ pub use dir::{LockDir, NAME_BYTES_MAX};
 pub use error::{AcquireError, LockDirError, ReleaseError};
 pub use fence::FENCE_MAX;
 pub use file_system::Warning;
+pub use inspect::Hold;
 pub use lock::FileLock;
 pub use metadata::{Metadata, Owner, metadata_path, read_metadata};

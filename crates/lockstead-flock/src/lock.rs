@@ -61,6 +61,13 @@ impl FileLock {
         is_intact(&self.spot, &self.taken.home, &self.taken.guard, &self.taken.file).unwrap_or(false)
     }
 
+    /// Whether both locked files, or their directory, were removed or replaced, so that others can take the lock.
+    pub fn is_lost(&self) -> bool {
+        let Taken { home, guard, file, .. } = &self.taken;
+        let is_gone = |name, locked| home.leads_to(name, locked) == Ok(false);
+        home.is_in_place() == Ok(false) || is_gone(&self.spot.guard_name, guard) && is_gone(&self.spot.file_name, file)
+    }
+
     /// Releases the lock. Dropping does the same, without an answer.
     ///
     /// # Errors
@@ -75,11 +82,18 @@ impl FileLock {
     /// # Errors
     /// The system refuses; the lock is released then.
     pub fn leave_to_programs(self) -> std::io::Result<()> {
+        self.share_with_programs().map(|_| ())
+    }
+
+    /// As [`FileLock::leave_to_programs`], for a process that stays to watch over the lock.
+    ///
+    /// # Errors
+    /// The system refuses; the lock is released then.
+    pub fn share_with_programs(self) -> std::io::Result<&'static Self> {
         for locked in [&self.taken.file, &self.taken.guard] {
             rustix::io::fcntl_setfd(locked.file(), rustix::io::FdFlags::empty())?;
         }
-        let _stays_open = std::mem::ManuallyDrop::new(self);
-        Ok(())
+        Ok(Box::leak(Box::new(self)))
     }
 
     fn end(&mut self) -> Result<(), ReleaseError> {

@@ -31,6 +31,13 @@ pub(crate) fn lock_file(name: &str) -> OsString {
     OsString::from(stem + ".lock")
 }
 
+/// The lock file and the lock's name, if `file_name` is a lock file or its guard.
+pub(crate) fn lock_of_file(file_name: &str) -> Option<(&str, String)> {
+    let file_name = file_name.strip_prefix('.').map_or(Some(file_name), |rest| rest.strip_suffix(".guard"))?;
+    let name = percent_encoding::percent_decode_str(file_name.strip_suffix(".lock")?).decode_utf8_lossy();
+    Some((file_name, name.into_owned()))
+}
+
 /// Where the hint about the holder of `file_name` lies.
 pub(crate) fn sidecar(file_name: &OsStr) -> OsString {
     derived("", file_name, ".meta.json")
