@@ -18,7 +18,7 @@ pub(crate) struct AcquireArgs {
     /// The lock: 1 to 1024 bytes. After `--` it may begin with dashes.
     pub(crate) name: String,
     /// How long the lock lasts without a renewal, as in 500ms, 30s or '1m 30s' [default: 30s].
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse_ttl, allow_hyphen_values = true)]
     pub(crate) ttl: Option<Duration>,
     /// How long to wait if somebody else holds the lock: a time such as 10s, or `forever`.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_wait, default_value = "0")]
@@ -31,7 +31,7 @@ pub(crate) struct AcquireArgs {
     #[arg(long)]
     pub(crate) owner: Option<String>,
     /// Tell others who holds the lock and why, as in --label why=report. Host, user, process and program are added.
-    #[arg(long = "label", value_name = "KEY=VALUE", value_parser = labels::parse)]
+    #[arg(long = "label", value_name = "KEY=VALUE", value_parser = labels::parser())]
     pub(crate) labels: Vec<(String, String)>,
     /// Repeat an acquire with the same id, and you get the same lock and token. 16 to 128 bytes. Keep it secret.
     #[arg(long, value_name = "ID")]

@@ -8,12 +8,13 @@ use lockstead_core::ClusterId;
 
 use crate::acquire::AcquireArgs;
 use crate::bench::BenchArgs;
-use crate::calls::{Nodes, Reach, cluster_id};
+use crate::calls::{Reach, cluster_id};
 use crate::cert::CertCommand;
 use crate::config::ServeOptions;
 use crate::exec::args::{ExecArgs, ExecRunArgs};
 use crate::key::KeyCommand;
 use crate::member::{self, HoldOffCommand, MemberCommand};
+use crate::place::PlaceArgs;
 use crate::status::StatusArgs;
 use crate::{duration, lineage};
 
@@ -22,15 +23,15 @@ Exit codes:
   0      done
   1      get: nobody holds the lock
   2      wrong options, or a wrong request
-  69     no node answers, there is no majority, or the outcome is unknown
-  70     a fault of this program
+  69     no node answers, there is no quorum, or the outcome is unknown
+  70     internal error
   75     somebody else has the lock
   76     the lock was lost, or was never held with this token
   77     refused: restored cluster, limit reached, or key not allowed
   128+n  signal n ended the command
 For the exit codes of a node, see `lockstead serve --help`.";
 
-/// Locks for programs on different machines, kept by a cluster that survives dead nodes.
+/// Distributed locks with fencing tokens, replicated by Raft.
 #[derive(Debug, Parser)]
 #[command(name = "lockstead", version, after_help = EXIT_CODES)]
 pub(crate) struct Cli {
@@ -61,7 +62,7 @@ Exit codes:
       --node-id was used before
   14  another process uses the data directory
   69  the address to listen on isn't this host's (perhaps the network is not up)
-  70  a fault of this program")]
+  70  internal error")]
     Serve(Box<ServeOptions>),
     /// Run a cluster on this machine, to try things out.
     #[command(after_help = "Examples:
@@ -70,13 +71,16 @@ Exit codes:
     Dev(DevArgs),
     /// Run a command while holding a lock, and stop it if the lock is lost.
     #[command(after_help = "\
-The command gets LOCKSTEAD_FENCE, a number that rises with each grant. Send it with every write. The system \
-that receives the writes should refuse any number lower than the highest it has seen. When the command ends, any processes that it \
-left running are stopped too.
+The command gets LOCKSTEAD_FENCE, a fencing token that rises with each grant. Send it with every write. The system \
+that receives the writes should refuse any number lower than the highest it has seen. When the command ends, the \
+processes that it started may finish under the lock: see --drain.
+
+SIGTERM goes to each process of the job, once. SIGINT and SIGQUIT go to the command's process group, and SIGHUP, \
+SIGUSR1 and SIGUSR2 to the command alone.
 
 Exit codes, in addition to the command's own:
   2    wrong options
-  69   the cluster is unreachable, or has no majority
+  69   the cluster is unreachable, has no quorum, or is too slow for --ttl
   75   somebody else has the lock
   76   the lock was lost, and the command was stopped
   77   refused: restored cluster, limit reached, or key not allowed
@@ -95,6 +99,13 @@ Examples:
     /// The part of `exec` that becomes the command.
     #[command(hide = true)]
     ExecRun(ExecRunArgs),
+    /// The part of `exec` that passes the terminal's signals on.
+    #[command(hide = true)]
+    ExecRelay {
+        /// The process group of exec.
+        #[arg(value_parser = clap::value_parser!(i32).range(1..))]
+        group: i32,
+    },
     /// Take a lock and print its token.
     #[command(after_help = "Examples:
   LOCKSTEAD_TOKEN=$(lockstead acquire jobs/nightly --ttl 5m --wait 10s)
@@ -144,7 +155,7 @@ Examples:
     Break(BreakArgs),
     /// Show the cluster as each endpoint sees it, and where they disagree.
     #[command(after_help = "\
-Exit codes: 0 the cluster has a leader and a majority; 69 it doesn't, or nobody answers.
+Exit codes: 0 the cluster has a leader and a quorum; 69 it doesn't, or nobody answers.
 With --ready: 0 the node is ready; 69 it isn't, or doesn't answer.
 
 Examples:
@@ -175,7 +186,7 @@ Examples:
   lockstead cert new certs --node 10.0.0.1 --node 10.0.0.2 --node 10.0.0.3"
     )]
     Cert(CertCommand),
-    /// Make, list, rotate and revoke the keys of programs.
+    /// Make, list, rotate and revoke API keys.
     #[command(
         subcommand,
         after_help = "Examples:
@@ -194,7 +205,7 @@ To restore it, see the options of `lockstead serve`."
     Backup(BackupCommand),
     /// Turn the last surviving node into a new cluster. Nobody holds a lock in it.
     ///
-    /// Use this only if the majority is lost for good. Data that only the lost nodes had is gone. Make sure that they
+    /// Use this only if the quorum is lost for good. Data that only the lost nodes had is gone. Make sure that they
     /// never start again. Stop the survivor first. Start it afterwards with the options it had, and let new nodes join.
     #[command(after_help = "Example:
   lockstead recover --data-dir d2 --confirm 7b0d…32 digits…")]
@@ -258,7 +269,7 @@ pub(crate) struct RecoverArgs {
     /// Grant no locks for this long [default: --ttl-max-ms or the longest TTL ever granted, whichever is longer].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) hold_off: Option<Duration>,
-    /// Begin the fences (the numbers that rise with each grant) above N. Needed only if this machine's clock is slow
+    /// Begin the fencing tokens above N. Needed only if this machine's clock is slow
     /// and can't be set, because fences normally begin at the current time in microseconds since 1970. Give the right time
     /// in that unit, or the highest fence ever given out if that is larger.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(..lineage::FENCE_FLOOR_MAX))]
@@ -290,7 +301,7 @@ pub(crate) struct RenewArgs {
     #[arg(long, conflicts_with = "token")]
     pub(crate) owner: Option<String>,
     /// The new TTL, counted from now. Renewing never shortens the lock [default: its current TTL].
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse_ttl, allow_hyphen_values = true)]
     pub(crate) ttl: Option<Duration>,
     #[command(flatten)]
     pub(crate) reach: Reach,
@@ -304,7 +315,10 @@ pub(crate) struct GetArgs {
     #[arg(long)]
     pub(crate) stale: bool,
     #[command(flatten)]
-    pub(crate) reach: Reach,
+    pub(crate) place: PlaceArgs,
+    /// Print the server's JSON answer unchanged, also when it is an error.
+    #[arg(long, help_heading = "Cluster")]
+    pub(crate) json: bool,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -316,7 +330,7 @@ pub(crate) struct ListArgs {
     #[arg(long)]
     pub(crate) long: bool,
     #[command(flatten)]
-    pub(crate) nodes: Nodes,
+    pub(crate) place: PlaceArgs,
     /// Print JSON.
     #[arg(long, help_heading = "Cluster")]
     pub(crate) json: bool,
@@ -332,7 +346,7 @@ pub(crate) struct WaitingArgs {
 pub(crate) struct BreakArgs {
     /// The lock.
     pub(crate) name: String,
-    /// The fence of the holder, as `lockstead list` shows it: whoever gets the lock meanwhile keeps it.
+    /// The fencing token of the holder, as `lockstead list` shows it: whoever gets the lock meanwhile keeps it.
     #[arg(long, value_name = "N")]
     pub(crate) fence: u64,
     /// Why, in up to 256 bytes.

@@ -20,6 +20,15 @@ pub(crate) fn parse(text: &str) -> Result<Duration, String> {
     if length.subsec_nanos() % 1_000_000 == 0 { Ok(length) } else { Err("whole milliseconds are needed".to_owned()) }
 }
 
+/// Reads a TTL. A negative one, with or without a unit, becomes zero: the API takes both for the default.
+pub(crate) fn parse_ttl(text: &str) -> Result<Duration, String> {
+    match text.trim().strip_prefix('-') {
+        Some(number) if number.parse::<f64>().is_ok_and(f64::is_finite) => Ok(Duration::ZERO),
+        Some(length) => parse(length).map(|_| Duration::ZERO),
+        None => parse(text),
+    }
+}
+
 /// Reads how long a lost lock stays taken.
 pub(crate) fn parse_delay(text: &str) -> Result<Duration, String> {
     let delay = parse(text)?;

@@ -6,17 +6,22 @@ use lockstead_client::api::{GetAnswer, HolderBody, LockMode};
 use lockstead_client::{Freshness, GetOutcome};
 
 use crate::args::GetArgs;
-use crate::calls::{ask, block_on, client, print};
+use crate::calls::{Reach, ask, block_on, client, print};
 use crate::exit::{Exit, Failure, say};
-use crate::labels;
+use crate::place::Place;
 use crate::text::{length_ms, quoted};
+use crate::{file_locks, labels};
 
 /// Shows who holds a lock and who waits.
 pub(crate) fn run(args: &GetArgs) -> Result<Exit, Failure> {
     block_on(async {
+        let reach = match args.place.resolve()? {
+            Place::Cluster(nodes) => Reach { nodes, json: args.json },
+            Place::Directory(directory) => return file_locks::get(&directory, &args.name, args.json).await,
+        };
         let freshness = if args.stale { Freshness::Stale } else { Freshness::Linearizable };
-        let reply = ask(&args.reach, client(&args.reach.nodes)?.get(&args.name, freshness)).await?;
-        match (&reply.outcome, args.reach.json) {
+        let reply = ask(&reach, client(&reach.nodes)?.get(&args.name, freshness)).await?;
+        match (&reply.outcome, args.json) {
             (_, true) => print(&reply.body).await?,
             (GetOutcome::Held(answer), false) => print(description(answer).as_bytes()).await?,
             (GetOutcome::NotHeld, false) => say(&format!("{} is not held", quoted(&args.name))),
@@ -43,6 +48,9 @@ fn description(answer: &GetAnswer) -> String {
 fn holder_line(holder: &HolderBody) -> String {
     if holder.cooldown.is_some() {
         return format!("{}, fence {}", labels::cooldown(holder), holder.fence.0);
+    }
+    if let Some(done) = labels::done(holder) {
+        return format!("{done}, fence {}", holder.fence.0);
     }
     let mode = match holder.mode {
         LockMode::Exclusive => "exclusive",

@@ -6,29 +6,30 @@ use std::os::unix::process::parent_id;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use clap::builder::{OsStringValueParser, TypedValueParser};
 use lockstead_client::api::{CooldownBody, CooldownWhy, HolderBody};
 use lockstead_core::units::in_words;
 
-use crate::text::{plain, quoted};
+use crate::text::{plain, quoted, read_lossy};
 
 /// A longer value is cut: what people read has to fit beside the others.
 const VALUE_BYTES_MAX: usize = 256;
 
 const HOST: &str = "host";
 const USER: &str = "user";
-const PID: &str = "pid";
+pub(crate) const PID: &str = "pid";
 const PROGRAM: &str = "program";
 
 /// The labels of a lock that this command asks for: the machine, the user and the calling process, never its arguments,
 /// and what was added.
 pub(crate) fn of_the_caller(added: Vec<(String, String)>) -> BTreeMap<String, String> {
     let caller = parent_id();
-    let program = std::fs::read_to_string(format!("/proc/{caller}/comm"));
+    let program = read_lossy(&format!("/proc/{caller}/comm"));
     let known = [
         (HOST, rustix::system::uname().nodename().to_string_lossy().into_owned()),
         (USER, user(rustix::process::getuid().as_raw())),
         (PID, caller.to_string()),
-        (PROGRAM, program.unwrap_or_default().trim_end().to_owned()),
+        (PROGRAM, program.trim_end().to_owned()),
     ];
     let known = known.into_iter().filter(|(_, value)| !value.is_empty()).map(|(key, value)| (key.to_owned(), value));
     known.chain(added).map(|(key, value)| (key, cut(value))).collect()
@@ -43,19 +44,23 @@ pub(crate) fn of_the_command(command: &[OsString], added: Vec<(String, String)>)
 
 /// The name of a user, or the number where no file names it.
 fn user(uid: u32) -> String {
-    let users = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
+    let users = read_lossy("/etc/passwd");
     let mut users = users.lines().map(|line| line.split(':').collect::<Vec<_>>());
     let uid = uid.to_string();
     users.find(|user| user.get(2) == Some(&uid.as_str())).map_or(uid.clone(), |user| user[0].to_owned())
 }
 
-fn cut(mut value: String) -> String {
+pub(crate) fn cut(mut value: String) -> String {
     value.truncate(value.floor_char_boundary(VALUE_BYTES_MAX));
     value
 }
 
 /// `--label key=value`.
-pub(crate) fn parse(text: &str) -> Result<(String, String), String> {
+pub(crate) fn parser() -> impl TypedValueParser<Value = (String, String)> {
+    OsStringValueParser::new().try_map(|text| parse(&text.to_string_lossy()))
+}
+
+fn parse(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
         _ => Err("a label is KEY=VALUE".to_owned()),

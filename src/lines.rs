@@ -6,6 +6,7 @@
 
 use std::io::{self, Write};
 use std::sync::mpsc::{self, Receiver, Sender};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
@@ -17,10 +18,11 @@ const WAITING_BYTES_MAX: i64 = 4 * 1024 * 1024;
 const FLUSH: Duration = Duration::from_millis(100);
 
 /// A queue of lines and the thread that writes them. Dropping it lets the thread write what is left and end.
-#[derive(Debug)]
 pub(crate) struct Lines {
     queue: Sender<Item>,
     counts: LogLines,
+    /// Set if no thread could be started, as at the user's limit of processes. Callers then write by themselves.
+    direct: Option<Arc<Mutex<dyn Write + Send>>>,
 }
 
 enum Item {
@@ -36,9 +38,11 @@ impl Lines {
         let (queue, items) = mpsc::channel();
         let counts = LogLines::default();
         let seen = counts.clone();
-        // Without a thread nobody takes lines, and each is counted as lost.
-        let _no_thread = thread::Builder::new().name("lines".to_owned()).spawn(move || write_all(out, &items, &seen));
-        Self { queue, counts }
+        let out: Arc<Mutex<dyn Write + Send>> = Arc::new(Mutex::new(out));
+        let shared = Arc::clone(&out);
+        let write = move || write_all(&mut *shared.lock().unwrap_or_else(PoisonError::into_inner), &items, &seen);
+        let direct = thread::Builder::new().name("lines".to_owned()).spawn(write).is_err().then_some(out);
+        Self { queue, counts, direct }
     }
 
     /// What became of them.
@@ -48,6 +52,9 @@ impl Lines {
 
     /// Hands a line over, and waits for nothing.
     pub(crate) fn put(&self, line: Vec<u8>) {
+        if self.direct.as_ref().is_some_and(|out| out.lock().is_ok_and(|mut out| out.write_all(&line).is_ok())) {
+            return;
+        }
         let bytes = bytes_of(&line);
         let has_room = self.counts.waiting_bytes.inc_by(bytes) + bytes <= WAITING_BYTES_MAX;
         if !has_room || self.queue.send(Item::Line(line)).is_err() {

@@ -9,14 +9,18 @@ use lockstead_core::units::in_words;
 use crate::args::{BreakArgs, ListArgs, WaitingArgs};
 use crate::calls::{ask, block_on, client, print, until_signal};
 use crate::exit::{Exit, Failure, say};
-use crate::labels;
+use crate::place::Place;
 use crate::status::table;
 use crate::text::{plain, quoted};
+use crate::{file_locks, labels};
 
 /// Shows who holds which lock.
 pub(crate) fn run(args: &ListArgs) -> Result<Exit, Failure> {
     block_on(async {
-        let client = client(&args.nodes)?;
+        let client = match args.place.resolve()? {
+            Place::Cluster(nodes) => client(&nodes)?,
+            Place::Directory(directory) => return file_locks::list(&directory, &args.prefix, args.json).await,
+        };
         let mut locks = until_signal(list(&client, &args.prefix)).await?;
         if args.json {
             let all = serde_json::to_vec(&ListAnswer { locks, next: None });

@@ -11,6 +11,7 @@ mod dev;
 mod duration;
 mod exec;
 mod exit;
+mod file_locks;
 mod get;
 mod help;
 mod key;
@@ -19,11 +20,14 @@ mod lineage;
 mod lines;
 mod list;
 mod logging;
+mod mark;
 mod member;
 #[cfg(test)]
 #[path = "../tests/harness/mutations.rs"]
 mod mutations;
 mod node_id;
+mod place;
+mod processes;
 mod recover;
 mod renew;
 mod serve;
@@ -47,8 +51,9 @@ fn run() -> Result<exit::Exit, Failure> {
     match Cli::from_arg_matches(&arguments).unwrap_or_else(|error| error.exit()).command {
         Command::Serve(options) => serve::run(options),
         Command::Dev(args) => dev::run(&args),
-        Command::Exec(args) => exec::run(args),
-        Command::ExecHold(args) => exec::hold(args),
+        Command::Exec(args) => exec::run(&args),
+        Command::ExecHold(args) => exec::hold(&args),
+        Command::ExecRelay { group } => exec::relay(group),
         Command::ExecRun(args) => Err(exec::become_command(&args)),
         Command::Acquire(args) => acquire::run(args),
         Command::Release(args) => renew::release(args),

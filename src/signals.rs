@@ -2,7 +2,7 @@
 
 use std::future::poll_fn;
 use std::io;
-use std::task::{Context, Poll, Waker};
+use std::task::Poll;
 
 use lockstead_raft::Tls;
 use rustix::process::Signal as Number;
@@ -10,6 +10,7 @@ use rustix::process::Signal as Number;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::exit::{Exit, Failure};
+use crate::text::read_lossy;
 
 /// Signals that are caught from the moment this is made.
 pub(crate) struct Signals(Vec<(Number, Signal)>);
@@ -28,7 +29,7 @@ impl Signals {
     }
 
     /// These, but for those that were to be ignored from the start, as SIGHUP is by `nohup`.
-    pub(crate) fn catch_unless_ignored(numbers: &[Number]) -> Result<Self, Failure> {
+    fn catch_unless_ignored(numbers: &[Number]) -> Result<Self, Failure> {
         Self::catch_all(numbers.iter().copied().filter(|number| !is_ignored(*number)))
     }
 
@@ -45,14 +46,6 @@ impl Signals {
             self.0.iter_mut().find_map(came).map_or(Poll::Pending, Poll::Ready)
         })
         .await
-    }
-
-    /// Forgets those that came already.
-    pub(crate) fn forget_pending(&mut self) {
-        let mut context = Context::from_waker(Waker::noop());
-        for (_, signal) in &mut self.0 {
-            while signal.poll_recv(&mut context).is_ready() {}
-        }
     }
 
     /// Ends the process at the next signal, whatever it is doing.
@@ -89,9 +82,9 @@ pub(crate) fn listen(kind: SignalKind) -> Result<Signal, Failure> {
     signal(kind).map_err(|error| Failure::new(Exit::Internal, format!("signals cannot be caught: {error}")))
 }
 
-/// Where it cannot be found out, it is not.
-fn is_ignored(signal: Number) -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+/// Whether this process was started with the signal ignored. Where it cannot be found out, it was not.
+pub(crate) fn is_ignored(signal: Number) -> bool {
+    let status = read_lossy("/proc/self/status");
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     // The lowest bit is that of signal 1.
     let bit = 1 << (signal.as_raw() - 1);

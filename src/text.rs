@@ -50,6 +50,11 @@ pub(crate) fn read_file(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
     Err(io::Error::new(io::ErrorKind::FileTooLarge, format!("it is larger than {bytes_max} bytes")))
 }
 
+/// A file of the system, in which names may be any bytes. Empty if it can't be read.
+pub(crate) fn read_lossy(path: &str) -> String {
+    String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned()
+}
+
 /// Writes a line to stdout, at once.
 pub(crate) fn print_line(line: &[u8]) -> io::Result<()> {
     let mut stdout = io::stdout().lock();

@@ -1,13 +1,13 @@
 //! The command line of exec.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueHint};
-use lockstead_client::{Endpoint, EndpointError, Wait, directory_of};
+use lockstead_client::Wait;
+use nix::sys::signal::Signal;
 
-use crate::calls::Access;
+use crate::place::PlaceArgs;
 use crate::{duration, labels};
 
 #[derive(Args, Clone, Debug)]
@@ -21,13 +21,18 @@ pub(crate) struct ExecArgs {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_wait, default_value = "0")]
     pub(crate) wait: Wait,
     /// How long the lock stays taken if this machine dies. The lock is renewed automatically. If renewals keep failing,
-    /// the command is stopped before this time is over.
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "30s")]
+    /// the command is stopped before this time is over. Zero or less means 30s.
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse_ttl, allow_hyphen_values = true, default_value = "30s")]
     pub(crate) ttl: Duration,
     /// If the lock is lost, the command gets SIGTERM, and SIGKILL after this time. At most a sixth of --ttl
     /// [default: a sixth of --ttl, up to 5s].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) grace: Option<Duration>,
+    /// When the command has ended, wait this long for the processes that it started, or `forever`. The lock stays held.
+    /// What is left then is stopped; under a file lock it goes on and keeps the lock [default: 30s; 0 for a finished
+    /// command under a file lock].
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse_wait)]
+    pub(crate) drain: Option<Wait>,
     /// If the lock expires or is broken, keep it taken for this much longer, up to 1m. When the command ends, the lock is
     /// free at once.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_delay, default_value = "0")]
@@ -47,54 +52,21 @@ pub(crate) struct ExecArgs {
     #[arg(long)]
     pub(crate) repeat: bool,
     /// Tell others why the lock is held, as in --label why=report. Host, user, process and program are added.
-    #[arg(long = "label", value_name = "KEY=VALUE", value_parser = labels::parse)]
+    #[arg(long = "label", value_name = "KEY=VALUE", value_parser = labels::parser())]
     pub(crate) labels: Vec<(String, String)>,
-    /// Nodes of one cluster, separated by commas. Or, for programs of this machine only, a directory for locks in files, as
-    /// in `file:///var/lock/app`.
-    #[arg(
-        long = "endpoints",
-        env = "LOCKSTEAD_ENDPOINTS",
-        value_name = "URLS",
-        value_parser = Place::parse,
-        default_value = "http://127.0.0.1:7401",
-        help_heading = "Cluster"
-    )]
-    pub(crate) place: Place,
     #[command(flatten)]
-    pub(crate) access: Access,
-    /// How long to try to reach the cluster, not counting the wait for the lock.
-    #[arg(
-        long,
-        value_name = "DURATION",
-        value_parser = duration::parse,
-        default_value = "10s",
-        help_heading = "Cluster"
-    )]
-    pub(crate) timeout: Duration,
-}
-
-/// Where exec takes its lock.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
-    Nodes(Vec<Endpoint>),
-    Directory(PathBuf),
-}
-
-impl Place {
-    fn parse(text: &str) -> Result<Self, EndpointError> {
-        if let Some(directory) = directory_of(text)? {
-            return Ok(Self::Directory(directory));
-        }
-        text.split(',').map(str::parse).collect::<Result<_, _>>().map(Self::Nodes)
-    }
+    pub(crate) place: PlaceArgs,
 }
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ExecRunArgs {
     /// The process id of exec.
     pub(crate) parent: i32,
-    /// How long to count on the lock, in JSON.
+    /// How long to count on the lock, in JSON; `null` for a file lock.
     pub(crate) lease: String,
+    /// The signals that were blocked when exec started.
+    #[arg(long)]
+    pub(crate) blocked: Vec<Signal>,
     /// The command.
     #[arg(last = true, required = true)]
     pub(crate) command: Vec<OsString>,

@@ -1,88 +1,109 @@
 //! The process that holds the lock for exec, and stops the command if exec can't.
 
 use std::future::pending;
-use std::io;
-use std::os::fd::AsFd;
 use std::time::Duration;
 
 use lockstead_client::api::{CooldownBody, ErrorCode, HolderBody};
 use lockstead_client::{
-    AcquireError, CallError, Claim, Client, ClientConfig, Freshness, GetOutcome, Guard, Held, ReleaseError, Renew,
+    AcquireError, CallError, Claim, Client, Freshness, GetOutcome, Guard, Held, ReleaseError, Renew, Wait,
 };
 use rustix::process::{Pid, getppid, setsid};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::command::{Started, mark};
+use super::args::ExecArgs;
+use super::job::Job;
 use super::messages::{ExecMessage, HolderMessage, Messages};
-use super::{PASSED_ON, Times};
+use super::refusal::{self, SAY_AFTER};
+use super::times::Times;
 use crate::acquire::{held_line, limit_line};
-use crate::calls::block_on;
-use crate::exec::args::{ExecArgs, Place};
+use crate::calls::{block_on, client};
 use crate::exit::{Exit, Failure, say};
-use crate::labels;
-use crate::signals::Signals;
+use crate::place::Place;
 use crate::text::{length, plain, quoted};
+use crate::{labels, mark};
 
 /// How often the holder looks for a renewal that exec waits for.
 const POLL: Duration = Duration::from_millis(20);
-/// How long exec waits before it says for whom.
-const SAY_AFTER: Duration = Duration::from_secs(1);
 /// How long each call about the present holder, or about a lost lock, may take.
 const LAST_CALL_TIME_MAX: Duration = Duration::from_secs(2);
 /// How long the holder may take to end after [`ExecMessage::GiveUp`].
 pub(super) const GIVE_UP_TIME_MAX: Duration = Duration::from_secs(6);
 
-/// Holds the lock until exec says that the command has ended.
-pub(crate) fn run(args: ExecArgs) -> Result<Exit, Failure> {
+/// Holds the lock until exec says that the job has ended. The signals that are meant for exec stay blocked here.
+pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
     // No signal of the terminal comes here, and no stop for writing to it.
     let _leads_already = setsid();
-    // Not `lockstead`: `killall` must not hit both that watch over the command.
-    let _only_a_name = std::fs::write("/proc/self/comm", "lockstead-hold");
-    let times = Times::of(&args)?;
+    let _only_a_name = std::fs::write("/proc/self/comm", mark::HOLDER_NAME);
+    let times = Times::of(args)?;
     let Some(exec) = getppid() else { return Err(Failure::usage("this is a part of `lockstead exec`")) };
     block_on(async move {
-        // They are for exec.
-        let _ignored = Signals::catch_unless_ignored(&PASSED_ON)?;
-        let messages = io::stdin().as_fd().try_clone_to_owned().and_then(|from_exec| {
-            let to_exec = io::stdout().as_fd().try_clone_to_owned()?;
-            Messages::new(from_exec, to_exec)
-        });
-        let mut messages =
-            messages.map_err(|error| Failure::usage(format!("this is a part of `lockstead exec`: {error}")))?;
-        let client = match &args.place {
-            Place::Nodes(endpoints) => {
-                let credentials = args.access.credentials(endpoints)?;
-                Client::new(endpoints.clone(), ClientConfig { timeout: args.timeout, credentials })
-            }
-            Place::Directory(_) => return Err(Failure::usage("this is a part of `lockstead exec`")),
+        let mut messages = Messages::of_standard_streams()
+            .map_err(|error| Failure::usage(format!("this is a part of `lockstead exec`: {error}")))?;
+        let Place::Cluster(nodes) = args.place.resolve()? else {
+            hold_file(&mut messages, times, exec).await;
+            return Ok(Exit::Done);
         };
+        let client = client(&nodes)?;
         if let Some(keep) = args.keep {
             check_keep(&client, &args.name, keep).await?;
         }
-        let lock = client.lock(&args.name).ttl(args.ttl).wait(args.wait).delay(args.delay);
-        let lock = if args.keep.is_some() { lock.unless_done() } else { lock };
-        let labels = labels::of_the_command(&args.command, args.labels.clone());
-        let lock = labels.into_iter().fold(lock, |lock, (key, value)| lock.label(key, value));
-        let exec_has_ended = async {
-            messages.receive::<ExecMessage>().await;
-        };
         let acquired = tokio::select! {
             biased;
-            acquired = lock.acquire_unless(exec_has_ended) => acquired,
-            never = say_who_is_in_the_way(&args, &client) => never,
+            acquired = acquire(args, &client, &mut messages) => acquired,
+            never = say_who_is_in_the_way(args, &client) => never,
         };
         let guard = match acquired {
             Ok(Some(guard)) => guard,
             Ok(None) => return Ok(Exit::Done),
-            Err(error) => return refused(&args, error),
+            Err(error) => return refused(args, error),
         };
         messages.send(&HolderMessage::Held { fence: guard.fence(), lease: guard.lease() }).await;
         match hold(&mut messages, &guard, times, exec).await {
             ExecMessage::GiveUp => Ok(give_up(&args.name, guard, &client).await),
             ExecMessage::Keep => give_back(&args.name, args.keep, guard, &client).await,
+            ExecMessage::Unused => release(&args.name, guard).await,
             _ => give_back(&args.name, None, guard, &client).await,
         }
     })
+}
+
+/// This process has inherited the locked files, so it holds the lock for as long as it runs, also for processes of the
+/// job that have closed them.
+async fn hold_file(messages: &mut Messages, times: Times, exec: Pid) {
+    let Some(ExecMessage::Started { group, fence }) = messages.receive().await else { return };
+    let mut job = Job::of_other_exec(exec, Pid::from_raw(group), fence);
+    match messages.receive().await {
+        Some(ExecMessage::Linger) => {}
+        Some(_) => return,
+        None => job.stop(times, None).await,
+    }
+    job.until_gone().await;
+}
+
+/// Takes the lock; `None` if exec ends first.
+async fn acquire(args: &ExecArgs, client: &Client, messages: &mut Messages) -> Result<Option<Guard>, AcquireError> {
+    let lock = client.lock(&args.name).ttl(args.ttl).delay(args.delay);
+    let lock = if args.keep.is_some() { lock.unless_done() } else { lock };
+    let labels = labels::of_the_command(&args.command, args.labels.clone());
+    let lock = labels.into_iter().fold(lock, |lock, (key, value)| lock.label(key, value));
+    let mut attempt = async |wait: Wait| {
+        let exec_has_ended = async {
+            messages.receive::<ExecMessage>().await;
+        };
+        lock.clone().wait(wait).acquire_unless(exec_has_ended).await
+    };
+    // Inside another exec, a first try without a wait shows whether that one is the holder.
+    if !mark::enclosing_fences().is_empty() {
+        match attempt(Wait::No).await {
+            Err(AcquireError::Held(held)) if !encloses_this_exec(&held) => {}
+            decided => return decided,
+        }
+    }
+    attempt(args.wait).await
+}
+
+fn encloses_this_exec(held: &Held) -> bool {
+    held.holders.iter().any(|holder| !holder.done && mark::enclosing_fences().contains(&holder.fence.0))
 }
 
 /// Checks that the cluster allows this TTL, before the command runs. No lock has this token, so nothing changes.
@@ -122,11 +143,13 @@ async fn holder(name: &str, client: &Client) -> Option<HolderBody> {
 
 fn refused(args: &ExecArgs, error: AcquireError) -> Result<Exit, Failure> {
     match error {
+        AcquireError::Held(held) if encloses_this_exec(&held) => Err(refusal::nested(&args.name)),
         AcquireError::Held(held @ Held { hold_off_ms: 0, .. }) => {
-            if !args.quiet {
-                say(&held_line(&args.name, &held));
-            }
-            Ok(Exit::Busy)
+            // The holder of a lock in its cooldown has died or was stopped: it does not have the job.
+            let has_the_job =
+                held.is_done || held.queue_len > 0 || held.holders.iter().any(|holder| holder.cooldown.is_none());
+            let line = held_line(&args.name, &held);
+            if has_the_job { Ok(refusal::busy(args, &line)) } else { Err(Failure::new(Exit::Busy, line)) }
         }
         AcquireError::Held(held) => Err(Failure::new(Exit::Refused, held_line(&args.name, &held))),
         AcquireError::LimitExceeded(message) => Err(Failure::new(Exit::Refused, limit_line(&args.name, &message))),
@@ -136,7 +159,7 @@ fn refused(args: &ExecArgs, error: AcquireError) -> Result<Exit, Failure> {
 
 /// Holds the lock until the command has ended; what to do with the lock then.
 async fn hold(messages: &mut Messages, guard: &Guard, times: Times, exec: Pid) -> ExecMessage {
-    let started = Started::Marked(mark(exec, guard.fence()));
+    let mut job = None;
     let mut lease = guard.lease();
     let (mut is_started, mut is_asked, mut is_lost, mut is_stopped) = (false, false, false, false);
     // An exec that was stopped before it started the command must not keep the lock from others.
@@ -146,32 +169,35 @@ async fn hold(messages: &mut Messages, guard: &Guard, times: Times, exec: Pid) -
             biased;
             message = messages.receive() => match message {
                 Some(ExecMessage::GetLease) => (is_asked, is_started) = (true, true),
+                Some(ExecMessage::Started { group, fence }) => {
+                    job = Some(Job::of_other_exec(exec, Pid::from_raw(group), fence));
+                }
                 Some(message) => return message,
                 None => {
                     // Exec has died.
-                    if started.stop(times, guard.lease()).await > 0 {
-                        started.until_ended().await;
-                    }
+                    let Some(mut job) = job else { return ExecMessage::Unused };
+                    job.stop(times, Some(guard.lease())).await;
+                    job.until_gone().await;
                     return ExecMessage::Release;
                 }
             },
-            () = sleep_until(start_by), if !is_started => return ExecMessage::Release,
+            () = sleep_until(start_by), if !is_started => return ExecMessage::Unused,
             () = guard.lost(), if !is_lost => {
                 is_lost = true;
                 messages.send(&HolderMessage::Lost).await;
             }
             () = until_renewed(guard, times), if is_asked && !is_lost => {
-                is_asked = false;
-                messages.send(&HolderMessage::Held { fence: guard.fence(), lease: guard.lease() }).await;
+                (is_asked, lease) = (false, guard.lease());
+                messages.send(&HolderMessage::Held { fence: guard.fence(), lease }).await;
             }
             // Exec would have killed the command by now, unless it is stopped itself.
-            () = lease.until_left(times.reserve / 2), if is_started && !is_stopped => {
+            () = lease.until_left(times.reserve / 2), if job.is_some() && !is_stopped => {
                 let newest = guard.lease();
                 if newest.valid_for() > lease.valid_for() {
                     lease = newest;
-                } else {
+                } else if let Some(job) = &mut job {
                     is_stopped = true;
-                    started.stop(times, lease).await;
+                    job.kill().await;
                 }
             }
         }
@@ -198,6 +224,10 @@ async fn give_back(name: &str, keep: Option<Duration>, guard: Guard, client: &Cl
             Failure::new(Exit::Lost, message)
         });
     }
+    release(name, guard).await
+}
+
+async fn release(name: &str, guard: Guard) -> Result<Exit, Failure> {
     match guard.release().await {
         Ok(()) | Err(ReleaseError::NotHolder) => Ok(Exit::Done),
         Err(ReleaseError::Call(error)) => {

@@ -1,7 +1,7 @@
 //! What exec and the holder of its lock tell each other: a line of JSON each, through two pipes.
 
 use std::io;
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd, OwnedFd};
 
 use lockstead_client::Lease;
 use serde::de::DeserializeOwned;
@@ -23,6 +23,12 @@ pub(super) enum HolderMessage {
 pub(super) enum ExecMessage {
     /// Send the lease once most of it is left. The first time, exec is about to start the command.
     GetLease,
+    /// The command is about to start, in this process group.
+    Started { group: i32, fence: u64 },
+    /// The grant came too late for the command to start: release the lock.
+    Unused,
+    /// The command has left processes behind: hold the file lock until they have ended.
+    Linger,
     /// The command has ended: release the lock.
     Release,
     /// The command has succeeded: keep the lock for the rest of its period.
@@ -41,6 +47,11 @@ impl Messages {
     pub(super) fn new(read: OwnedFd, write: OwnedFd) -> io::Result<Self> {
         let lines = BufReader::new(Receiver::from_owned_fd(read)?).lines();
         Ok(Self { lines, out: Sender::from_owned_fd(write)? })
+    }
+
+    /// The holder's side.
+    pub(super) fn of_standard_streams() -> io::Result<Self> {
+        Self::new(io::stdin().as_fd().try_clone_to_owned()?, io::stdout().as_fd().try_clone_to_owned()?)
     }
 
     /// Sends a message. If the other side is gone, only [`Messages::receive`] says so.

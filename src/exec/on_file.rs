@@ -1,76 +1,96 @@
-//! `lockstead exec` with a lock in a file of this machine.
+//! A file lock for `lockstead exec`.
 //!
-//! This process and all that it starts have the locked file open. So the kernel frees the lock when the last process of
-//! the job has ended, whatever happens to the others.
+//! Exec, the holder and the job all have the locked files open, and nobody unlocks them. So the kernel frees the lock when
+//! the last of them has ended.
 
-use std::os::unix::process::ExitStatusExt;
+use std::ops::ControlFlow;
 use std::path::Path;
-use std::process::ExitStatus;
 use std::time::Duration;
 
-use lockstead_flock::{AcquireError, AcquireOptions, LockDir, Owner};
-use rustix::process::{Pid, Signal, kill_process};
-use tokio::process::Command;
+use lockstead_flock::{AcquireError, AcquireOptions, FileLock, LockDir, Owner, POLL_INTERVAL};
+use tokio::time::{Instant, sleep};
 
-use super::PASSED_ON;
-use super::command::{FENCE, NAME, not_run};
-use crate::calls::on_this_thread;
-use crate::exec::args::ExecArgs;
+use super::args::ExecArgs;
+use super::refusal::{self, SAY_AFTER};
 use crate::exit::{Exit, Failure, say};
-use crate::labels;
-use crate::signals::Signals;
+use crate::file_locks::held_line;
+use crate::text::quoted;
+use crate::{labels, mark};
 
-/// Takes the lock and runs the command.
-pub(super) fn run(args: &ExecArgs, directory: &Path) -> Result<Exit, Failure> {
+/// How often exec checks that the locked files are in place.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+pub(super) struct HeldFile {
+    lock: &'static FileLock,
+    is_reported: bool,
+}
+
+impl HeldFile {
+    /// Takes the lock, or breaks with the exit code for a lock that somebody else has.
+    pub(super) async fn take(args: &ExecArgs, directory: &Path) -> Result<ControlFlow<Exit, Self>, Failure> {
+        let options = options(args)?;
+        let (started, name, mut is_announced) = (Instant::now(), quoted(&args.name), args.quiet);
+        let mut enclosing = mark::enclosing_fences();
+        loop {
+            // Opened for each try, which makes it anew if a cleaner has removed it.
+            let locks = LockDir::open(directory).map_err(Failure::usage)?;
+            let busy = match locks.acquire(&args.name, options.clone()) {
+                Ok(lock) => {
+                    let lock = lock.share_with_programs().map_err(|error| Failure::new(Exit::Internal, error))?;
+                    return Ok(ControlFlow::Continue(Self { lock, is_reported: false }));
+                }
+                Err(busy @ AcquireError::LockHeld { .. }) => busy,
+                Err(error) => return Err(Failure::usage(error)),
+            };
+            let hold = || locks.inspect(&args.name).ok().flatten();
+            if enclosing.drain(..).any(|fence| hold().is_some_and(|hold| hold.fence == fence)) {
+                return Err(refusal::nested(&args.name));
+            }
+            let who = || hold().map_or_else(|| busy.to_string(), |hold| held_line(&hold));
+            if args.wait.length().is_some_and(|wait| started.elapsed() >= wait) {
+                return Ok(ControlFlow::Break(refusal::busy(args, &format!("{name} is not free: {}", who()))));
+            }
+            if !is_announced && started.elapsed() >= SAY_AFTER {
+                is_announced = true;
+                say(&format!("waiting for {name}, {}", who()));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    pub(super) fn fence(&self) -> u64 {
+        self.lock.fence()
+    }
+
+    /// Whether others are still kept out. A removed file is reported once.
+    pub(super) fn check(&mut self) -> bool {
+        if !self.is_reported && !self.lock.is_intact() {
+            self.is_reported = true;
+            let path = self.lock.path().display();
+            say(&format!("the lock file {path} or its guard file was removed: keep cleaners out of that directory"));
+        }
+        !self.is_reported || !self.lock.is_lost()
+    }
+
+    pub(super) async fn until_lost(&mut self) {
+        while self.check() {
+            sleep(CHECK_INTERVAL).await;
+        }
+    }
+}
+
+fn options(args: &ExecArgs) -> Result<AcquireOptions, Failure> {
     let impossible = [("--keep", args.keep.is_some()), ("--delay", !args.delay.is_zero()), ("--repeat", args.repeat)];
     if let Some((option, _)) = impossible.into_iter().find(|(_, is_given)| *is_given) {
         return Err(Failure::usage(format!(
-            "{option} needs a cluster: the lock of a file is free when its last process ends"
+            "{option} needs a cluster: a file lock is free when its last process ends"
         )));
     }
-    let locks = LockDir::open(directory).map_err(Failure::usage)?;
-    let labels = labels::of_the_command(&args.command, args.labels.clone());
+    let mut labels = labels::of_the_command(&args.command, Vec::new());
+    // That is the id of exec's caller. The lock records exec's own.
+    labels.remove(labels::PID);
+    labels.extend(args.labels.iter().map(|(key, value)| (key.clone(), labels::cut(value.clone()))));
     let labels: Vec<_> = labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
-    let options = AcquireOptions {
-        wait_timeout: args.wait.length().unwrap_or(Duration::MAX),
-        owner: Owner { id: labels.join(" "), ..Owner::default() },
-    };
-    let lock = match locks.acquire(&args.name, options) {
-        Ok(lock) => lock,
-        Err(busy @ AcquireError::LockHeld { .. }) => {
-            if !args.quiet {
-                say(&busy.to_string());
-            }
-            return Ok(if args.skip_ok { Exit::Done } else { Exit::Busy });
-        }
-        Err(error) => return Err(Failure::usage(error)),
-    };
-    let fence = lock.fence().to_string();
-    lock.leave_to_programs().map_err(|error| Failure::new(Exit::Internal, error))?;
-    on_this_thread(run_command(args, &fence))
-}
-
-/// This process stays: a script may close files that it doesn't know, and the lock with them.
-async fn run_command(args: &ExecArgs, fence: &str) -> Result<Exit, Failure> {
-    let mut signals = Signals::catch_unless_ignored(&PASSED_ON)?;
-    let (program, arguments) = (&args.command[0], &args.command[1..]);
-    let command = Command::new(program).args(arguments).env(FENCE, fence).env(NAME, &args.name).spawn();
-    let mut command = command.map_err(|error| not_run(program, &error))?;
-    let pid = command.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
-    loop {
-        tokio::select! {
-            biased;
-            status = command.wait() => return status.map(exit_of).map_err(|error| Failure::new(Exit::Internal, error)),
-            signal = signals.next() => match (signal, pid) {
-                // A terminal sends them to the command as well.
-                (Signal::INT | Signal::QUIT, _) | (_, None) => {}
-                (signal, Some(pid)) => drop(kill_process(pid, signal)),
-            },
-        }
-    }
-}
-
-fn exit_of(status: ExitStatus) -> Exit {
-    let number = |number: i32| u8::try_from(number).unwrap_or(u8::MAX);
-    status.code().map_or_else(|| Exit::Signal(number(status.signal().unwrap_or(0))), |code| Exit::Command(number(code)))
+    let owner = Owner { id: labels.join(" "), op_id: args.name.clone(), ..Owner::default() };
+    Ok(AcquireOptions { wait_timeout: Duration::ZERO, owner })
 }

@@ -133,7 +133,7 @@ fn a_command_has_the_lock_while_it_runs_and_its_end_counts() {
 fn somebody_else_has_it_is_75_or_no_fault_if_told_so() {
     let cluster = Cluster::start(1);
     let apis = cluster.apis();
-    let running = Running::start(&apis, &["L", "--label", "why=report"]);
+    let running = Running::start(&apis, &["L", "--label", "why=report", "--drain", "0"]);
     let busy = run(&apis, &["exec", "L", "--", "echo", "ran"]).must_exit(75);
     assert!(
         busy.stdout.is_empty() && busy.stderr.contains("sh on ") && busy.stderr.contains("why=\"report\""),
@@ -156,13 +156,14 @@ fn somebody_else_has_it_is_75_or_no_fault_if_told_so() {
 fn a_signal_to_exec_ends_the_command_with_all_that_it_started_before_the_lock_is_free() {
     let cluster = Cluster::start(1);
     let apis = cluster.apis();
-    let script = "ulimit -c 0; sleep 600 & echo $$; sleep 600";
-    let started = [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM]
-        .map(|signal| (signal, Running::start_script(&apis, &[&signal.as_raw().to_string()], script)));
+    let script = "ulimit -c 0; sleep 600 & echo $$; wait";
+    let started = [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM].map(|signal| {
+        (signal, Running::start_script(&apis, &[&signal.as_raw().to_string(), "--drain", "100ms"], script))
+    });
     for (signal, running) in started {
         kill_process(running.pid(), signal).unwrap();
         let (group, number) = (running.group, signal.as_raw());
-        assert_eq!(running.end(), (Some(128 + number), String::new()));
+        assert_eq!(running.end().0, Some(128 + number));
         assert!(!group_runs(group), "something outlives signal {number}");
         apis[0].get(&number.to_string()).unwrap().must_be(404, "not_held");
     }
@@ -188,7 +189,7 @@ fn nothing_that_the_command_started_outlives_the_lock_however_exec_ends() {
     let ends = [Signal::TERM, Signal::KILL].map(|signal| {
         client(move || {
             let name = format!("L{}", signal.as_raw());
-            let (running, deserter) = start_deserter(&[api], &[&name, "--ttl", "1m", "--grace", "1s"]);
+            let (running, deserter) = start_deserter(&[api], &[&name, "--ttl", "1m", "--grace", "1s", "--drain", "1s"]);
             let next = client(move || next_grant(api, &name));
             let asked = now();
             kill_process(running.pid(), signal).unwrap();

@@ -11,6 +11,8 @@ mod commands;
 mod dev;
 mod endpoints;
 mod exec;
+mod job_end;
+mod jobs;
 mod keep;
 mod member;
 mod on_file;

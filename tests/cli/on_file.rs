@@ -10,6 +10,7 @@ use tempfile::TempDir;
 use crate::harness::clock::{eventually, ms, now, pause_until, secs};
 use crate::harness::gather::divided;
 use crate::harness::scale::scaled;
+use crate::job_end::Line;
 use crate::run::{lockstead, run_with};
 
 /// `exec` with the locks of a directory.
@@ -45,9 +46,37 @@ fn a_command_runs_under_a_lock_in_a_file_as_it_does_with_a_cluster() {
     for option in [&["--keep", "1h"][..], &["--delay", "1s"], &["--repeat"]] {
         assert!(run(&[&["L"], option, &["--", "true"]].concat()).must_exit(2).stderr.contains("needs a cluster"));
     }
-    let mut get = lockstead(&[], &["get", "L"]);
-    get.env("LOCKSTEAD_ENDPOINTS", "file:///tmp");
-    assert!(run_with(get, "").must_exit(2).stderr.contains("file:///tmp"));
+}
+
+#[test]
+fn get_list_and_exec_name_the_process_that_keeps_the_lock_though_it_has_closed_the_files() {
+    let home = TempDir::new().unwrap();
+    let place = format!("file://{}", home.path().display());
+    let helper = r"perl -MPOSIX -le '$| = 1; POSIX::close $_ for 3..99; exit if fork; print $$; <STDIN>'";
+    let mut job = Line::start(&place, &format!("lockstead exec Büro/a -- {helper}"));
+    let holder = format!("held by perl (pid {})", job.prints());
+    assert_eq!(job.exit_code(), Some(0));
+    for look in ["lockstead get Büro/a", "lockstead list Bü"] {
+        let (code, shown) = Line::start(&place, look).end();
+        assert!(code == Some(0) && shown.contains("Büro/a") && shown.contains(&holder), "{shown}");
+    }
+    Line::start(&place, "lockstead exec Büro/a -- true").says(&holder);
+    job.go_on();
+    assert_eq!(Line::start(&place, "lockstead exec Büro/a --wait 20s -- true").exit_code(), Some(0));
+    assert_eq!(Line::start(&place, "lockstead get Büro/a").exit_code(), Some(1));
+}
+
+#[test]
+fn a_removed_lock_file_is_reported_and_a_lock_without_files_is_lost() {
+    let home = TempDir::new().unwrap();
+    let place = format!("file://{}", home.path().display());
+    let mut job = Line::start(&place, "lockstead exec a -- sh -c 'echo; read a; echo alive'");
+    job.prints();
+    fs::remove_file(home.path().join("a.lock")).unwrap();
+    job.says("was removed");
+    assert_eq!(Line::start(&place, "lockstead exec a -- true").exit_code(), Some(75));
+    fs::remove_file(home.path().join(".a.lock.guard")).unwrap();
+    assert_eq!(job.end(), (Some(76), String::new()));
 }
 
 #[test]
@@ -84,7 +113,7 @@ fn of_many_processes_one_runs_at_a_time_though_some_are_killed() {
     let (inside, log) = (home.path().join("inside"), home.path().join("log"));
     // A killed one leaves the directory behind, as it should: the next one knows by its process.
     let script = format!(
-        "if [ -e {0} ] && kill -0 $(cat {0}) 2>/dev/null; then echo overlap >>{1}; fi; echo $$ >{0}; sleep 0.02; rm {0}; echo done >>{1}",
+        "if [ -e {0} ] && grep -qs '^State:.[RSD]' /proc/$(cat {0})/status; then echo overlap >>{1}; fi; echo $$ >{0}; sleep 0.02; rm {0}; echo done >>{1}",
         inside.display(),
         log.display()
     );

@@ -109,6 +109,20 @@ fn a_command_has_the_terminal_and_can_be_stopped_and_continued() {
     assert!(!shell.screen.lock().unwrap().contains("done\r\n"));
 }
 
+#[test]
+fn a_job_that_catches_ctrl_c_is_not_done() {
+    let cluster = Cluster::start(1);
+    let mut shell = Shell::open(cluster.api(1));
+    let job = "sh -c 'trap \"exit 0\" INT; echo be''gun; while :; do sleep 1; done'";
+    shell.types(&format!("{LOCKSTEAD} exec L --keep 1h -- {LOCKSTEAD} exec M --keep 1h -- {job}\n"));
+    shell.shows("begun\r\n");
+    shell.types("\u{3}");
+    shell.shows(PROMPT);
+    for name in ["L", "M"] {
+        cluster.api(1).get(name).unwrap().must_be(404, "not_held");
+    }
+}
+
 /// As `exec … | less` needs it.
 #[test]
 fn in_a_pipeline_the_others_have_the_terminal_until_the_command_asks_for_it() {

@@ -1,0 +1,114 @@
+//! The processes of this machine, as far as `/proc` shows them.
+//!
+//! `/proc` may be missing, hide processes (`hidepid`), or belong to another PID namespace, so an empty result proves
+//! nothing. Its files are bytes: the kernel cuts a process name after 15 of them, also inside a UTF-8 character.
+
+use std::fmt;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use rustix::process::{Pid, getpid};
+
+/// A message names at most this many processes.
+const NAMED_MAX: usize = 10;
+
+/// One process, at the moment when it was read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Process {
+    pub(crate) id: Pid,
+    /// For people. Bytes that are not UTF-8 are replaced.
+    pub(crate) name: String,
+    /// `None` outside of this PID namespace.
+    pub(crate) parent: Option<Pid>,
+    /// `None` outside of this PID namespace.
+    pub(crate) group: Option<Pid>,
+    pub(crate) is_zombie: bool,
+}
+
+impl Process {
+    /// All that can be seen.
+    pub(crate) fn all() -> Vec<Self> {
+        let entries = is_mounted().then(|| fs::read_dir("/proc").ok()).flatten().into_iter().flatten().flatten();
+        let ids = entries.filter_map(|entry| parse_id(entry.file_name().to_str()?));
+        ids.filter_map(|id| Self::parse(id, &fs::read(file(id, "stat")).ok()?)).collect()
+    }
+
+    fn parse(id: Pid, stat: &[u8]) -> Option<Self> {
+        let stat = String::from_utf8_lossy(stat);
+        let (name, fields) = stat.split_once('(')?.1.rsplit_once(')')?;
+        let fields: Vec<&str> = fields.split_whitespace().collect();
+        // A process whose first thread has ended shows as a zombie while its other threads run.
+        let is_zombie = *fields.first()? == "Z" && matches!(*fields.get(17)?, "0" | "1");
+        let (parent, group) = (parse_id(fields.get(1)?), parse_id(fields.get(2)?));
+        Some(Self { id, name: name.to_owned(), parent, group, is_zombie })
+    }
+
+    /// Whether it has a descriptor with a lock on this file.
+    pub(crate) fn has_locked(&self, path: &Path) -> bool {
+        let identity = |path: &Path| fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));
+        let Some(wanted) = identity(path) else { return false };
+        fs::read_dir(file(self.id, "fdinfo")).into_iter().flatten().flatten().any(|descriptor| {
+            let info = fs::read(descriptor.path()).unwrap_or_default();
+            info.split(|byte| *byte == b'\n').any(|line| line.starts_with(b"lock:"))
+                && identity(&file(self.id, "fd").join(descriptor.file_name())) == Some(wanted)
+        })
+    }
+}
+
+impl fmt::Display for Process {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{} (pid {})", self.name, self.id.as_raw_pid())
+    }
+}
+
+/// As in `gzip (pid 311), sleep (pid 312)`.
+pub(crate) fn named(processes: &[Process]) -> String {
+    let names = processes.iter().take(NAMED_MAX).map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    match processes.len() {
+        0 => "processes that /proc does not show".to_owned(),
+        1..=NAMED_MAX => names,
+        all => format!("{names} and {} more", all - NAMED_MAX),
+    }
+}
+
+/// The value that a variable had when a process started: empty if it had none, `None` if that can't be read.
+pub(crate) fn variable(id: Pid, name: &str) -> Option<String> {
+    let environment = is_mounted().then(|| fs::read(file(id, "environ")).ok())??;
+    let mut entries = environment.split(|byte| *byte == 0);
+    let value = entries.find_map(|entry| entry.strip_prefix(name.as_bytes())?.strip_prefix(b"="));
+    Some(String::from_utf8_lossy(value.unwrap_or_default()).into_owned())
+}
+
+/// The children of this thread, zombies and hidden ones included; `None` if the kernel does not list them.
+pub(crate) fn own_children() -> Option<Vec<Pid>> {
+    let list = is_mounted().then(|| fs::read_to_string("/proc/thread-self/children").ok())??;
+    Some(list.split_whitespace().filter_map(parse_id).collect())
+}
+
+/// In the `/proc` of another PID namespace, the same numbers name other processes.
+fn is_mounted() -> bool {
+    fs::read_link("/proc/self").is_ok_and(|own| own.to_str().and_then(parse_id) == Some(getpid()))
+}
+
+fn parse_id(text: &str) -> Option<Pid> {
+    Pid::from_raw(text.parse().ok().filter(|id| *id > 0)?)
+}
+
+fn file(id: Pid, name: &str) -> PathBuf {
+    format!("/proc/{}/{name}", id.as_raw_pid()).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_may_hold_any_byte() {
+        for byte in 1..=u8::MAX {
+            let stat = [b"1 (a) Z 9 (", &[byte][..], b") S 2 3 0 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0"].concat();
+            let read = Process::parse(Pid::INIT, &stat).unwrap();
+            assert_eq!((read.parent, read.group, read.is_zombie), (Pid::from_raw(2), Pid::from_raw(3), false));
+        }
+    }
+}
