@@ -13,7 +13,8 @@ use lockstead_core::{
 };
 use openraft::EntryPayload;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
+    VoteRequest, VoteResponse,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -22,8 +23,8 @@ use super::call_server::{LinkAnswer, LinkCall};
 use super::calls::{Fitness, PeerAnswer, PeerCall, Restated, SentCall};
 use super::frame::{append_frame, decode};
 use super::hello::{Advertised, Hello, HelloAnswer, NodeCard, Purpose, RefusedWhy, Welcome};
-use super::network::{RaftAnswer, RaftCall, SnapshotCall};
 use super::starts::Position;
+use super::wire::{RaftAnswer, RaftCall, SnapshotCall};
 use crate::mutations::check_mutations;
 use crate::store::first_snapshot;
 use crate::types::{BatchBytes, Entry, LogId, Member, Vote};
@@ -159,6 +160,8 @@ fn calls_of_raft_lie_in_these_bytes() {
     let asked = || VoteRequest::new(Vote::new(3, 2), Some(log_id()));
     check(&(7_u64, RaftCall::Vote(asked())), &format!("07 01 03 0102 00 01 {LOG_ID} 00"));
     check(&(7_u64, RaftCall::PreVote(asked())), &format!("07 02 03 0102 00 01 {LOG_ID} 00"));
+    let handed_over = VoteRequest { leadership_transfer: true, ..asked() };
+    check(&(7_u64, RaftCall::Vote(handed_over)), &format!("07 01 03 0102 00 01 {LOG_ID} 01"));
     let snapshot = first_snapshot(lockstead_core::Residue::default(), 2, member());
     let call = SnapshotCall { vote: vote(), meta: snapshot.meta, data: b"data".to_vec() };
     // The label and the membership's log id, its one set of one voter, its one node; a text that openraft leaves empty.
@@ -181,6 +184,11 @@ fn answers_of_raft_lie_in_these_bytes() {
     check(RaftAnswer::Vote(voted()), &format!("01 {VOTE} 01 01 {LOG_ID}"));
     check(RaftAnswer::PreVote(voted()), &format!("02 {VOTE} 01 01 {LOG_ID}"));
     check(RaftAnswer::Snapshot(SnapshotResponse::new(vote())), &format!("03 {VOTE}"));
+    check(RaftAnswer::Transfer(Ok(())), "04 00");
+    let changed = TransferLeaderError::VoteChanged { expected: vote(), actual: vote() };
+    check(RaftAnswer::Transfer(Err(changed)), &format!("04 01 00 {VOTE} {VOTE}"));
+    let behind = TransferLeaderError::LogNotFlushed { expected: Some(log_id()), actual: None };
+    check(RaftAnswer::Transfer(Err(behind)), &format!("04 01 01 01 {LOG_ID} 00"));
     check_equal(&(7_u64, Err::<RaftAnswer, _>(no())), &format!("07 01 {TEXT}"));
 }
 

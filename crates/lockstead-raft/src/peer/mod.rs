@@ -25,6 +25,7 @@ mod link;
 mod network;
 mod server;
 mod starts;
+mod wire;
 
 #[cfg(test)]
 mod fakes;

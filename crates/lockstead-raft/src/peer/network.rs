@@ -29,14 +29,14 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{EntryPayload, OptionalSend};
-use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout};
 
 use super::dial::{DialError, Dialer};
 use super::frame::{Connection, malformed};
 use super::hello::Purpose;
 use super::starts::{Position, lock};
-use crate::types::{Entry, LogId, Member, Snapshot, SnapshotData, SnapshotMeta, TypeConfig, Vote};
+use super::wire::{RaftAnswer, RaftCall, SnapshotCall};
+use crate::types::{Entry, LogId, Member, Snapshot, SnapshotData, TypeConfig, Vote};
 
 /// The least time for an append: openraft's own (one heartbeat) would re-send whenever a follower's disk is slow, and
 /// make it slower. Heartbeats, which tell whether the follower lives, go over another connection.
@@ -55,75 +55,6 @@ const ENTRY_EXTRA_BYTES: usize = 256;
 const BACKOFF: Duration = Duration::from_millis(50);
 /// A connection that nobody used for longer may be dead without a sign.
 const UNUSED_MAX: Duration = Duration::from_secs(5);
-
-/// A call, under its number on the connection.
-#[derive(Serialize, Deserialize)]
-pub(super) enum RaftCall {
-    Append(AppendEntriesRequest<TypeConfig>),
-    Vote(VoteRequest<TypeConfig>),
-    PreVote(VoteRequest<TypeConfig>),
-    Snapshot(SnapshotCall),
-    Transfer(TransferLeaderRequest<TypeConfig>),
-}
-
-impl RaftCall {
-    /// The vote of the candidate or the leader that calls.
-    pub(super) fn vote(&self) -> &Vote {
-        match self {
-            Self::Append(rpc) => &rpc.vote,
-            Self::Vote(rpc) | Self::PreVote(rpc) => &rpc.vote,
-            Self::Snapshot(call) => &call.vote,
-            Self::Transfer(rpc) => rpc.from_leader(),
-        }
-    }
-}
-
-/// A whole snapshot.
-#[derive(Serialize, Deserialize)]
-pub(super) struct SnapshotCall {
-    pub(super) vote: Vote,
-    pub(super) meta: SnapshotMeta,
-    #[serde(with = "snapshot_bytes")]
-    pub(super) data: SnapshotData,
-}
-
-/// The answer, by the kind of the call.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub(super) enum RaftAnswer {
-    Append(AppendEntriesResponse<TypeConfig>),
-    Vote(VoteResponse<TypeConfig>),
-    PreVote(VoteResponse<TypeConfig>),
-    Snapshot(SnapshotResponse<TypeConfig>),
-    Transfer(TransferLeaderResponse<TypeConfig>),
-}
-
-/// A byte string at once; serde's own way for `Vec<u8>` goes byte by byte.
-mod snapshot_bytes {
-    use std::fmt;
-
-    use serde::de::{Error, Visitor};
-    use serde::{Deserializer, Serializer};
-
-    pub(super) fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_bytes(bytes)
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {
-        struct Bytes;
-        impl Visitor<'_> for Bytes {
-            type Value = Vec<u8>;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("bytes")
-            }
-
-            fn visit_byte_buf<E: Error>(self, bytes: Vec<u8>) -> Result<Vec<u8>, E> {
-                Ok(bytes)
-            }
-        }
-        deserializer.deserialize_byte_buf(Bytes)
-    }
-}
 
 /// What the membership in force says of a node.
 type LookUp = dyn Fn(NodeId) -> Option<Member> + Send + Sync;
