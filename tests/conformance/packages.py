@@ -116,17 +116,17 @@ def go(source, app, endpoints):
     """Only a module with a dot in its name can come from a proxy, so that one takes the place of ours."""
     proxy = app / "proxy/lockstead.test/@v"
     proxy.mkdir(parents=True)
-    (proxy / "v0.1.0.info").write_text('{"Version": "v0.1.0"}')
-    (proxy / "v0.1.0.mod").write_bytes((source / "go.mod").read_bytes())
-    with zipfile.ZipFile(proxy / "v0.1.0.zip", "w") as package:
+    (proxy / "v0.2.0.info").write_text('{"Version": "v0.2.0"}')
+    (proxy / "v0.2.0.mod").write_bytes((source / "go.mod").read_bytes())
+    with zipfile.ZipFile(proxy / "v0.2.0.zip", "w") as package:
         for file in source.rglob("*"):
-            package.write(file, Path("lockstead.test@v0.1.0") / file.relative_to(source))
+            package.write(file, Path("lockstead.test@v0.2.0") / file.relative_to(source))
     environment = {"GOPROXY": f"file://{app}/proxy", "GOSUMDB": "off", "GOMODCACHE": f"{app}/modules"}
     environment["GOFLAGS"] = f"{os.environ.get('GOFLAGS', '')} -mod=mod -modcacherw"
     functions = [f"func(ctx context.Context) error {{\n{body}return nil\n}},\n" for body in examples(source, "go")]
     (app / "main.go").write_text("".join([GO, *functions, "}\n"]))
     (app / "go.mod").write_text(
-        "module app\ngo 1.24\nrequire lockstead v0.1.0\nreplace lockstead => lockstead.test v0.1.0\n"
+        "module app\ngo 1.24\nrequire lockstead v0.2.0\nreplace lockstead => lockstead.test v0.2.0\n"
     )
     return run("go", "run", ".", cwd=app, LOCKSTEAD_ENDPOINTS=endpoints, **environment)
 
@@ -143,7 +143,7 @@ def php(source, app, endpoints):
     with tarfile.open(app / "package.tar") as package:
         package.extractall(app / "package")
     packages = {"type": "path", "url": "package", "options": {"symlink": False}}
-    project = {"repositories": [packages, {"packagist.org": False}], "require": {"lockstead/lockstead": "0.1.0"}}
+    project = {"repositories": [packages, {"packagist.org": False}], "require": {"lockstead/lockstead": "0.2.0"}}
     (app / "composer.json").write_text(json.dumps(project))
     run("composer", "install", cwd=app)
     (app / "app.php").write_text("\n".join([PHP, *examples(source, "php")]))
