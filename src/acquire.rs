@@ -40,6 +40,9 @@ pub(crate) struct AcquireArgs {
     /// out.
     #[arg(long, value_enum, default_value_t = Print::Token)]
     pub(crate) print: Print,
+    /// The first release's spelling of `--print json`.
+    #[arg(long, hide = true, conflicts_with = "print")]
+    json: bool,
     #[command(flatten)]
     pub(crate) nodes: Nodes,
 }
@@ -65,7 +68,8 @@ pub(crate) fn run(args: AcquireArgs) -> Result<Exit, Failure> {
 }
 
 async fn acquire(args: AcquireArgs) -> Result<Exit, Failure> {
-    let AcquireArgs { name, ttl, wait, delay, owner, labels, request_id, print: wanted, nodes } = args;
+    let AcquireArgs { name, ttl, wait, delay, owner, labels, request_id, print: wanted, json, nodes } = args;
+    let wanted = if json { Print::Json } else { wanted };
     let reach = Reach { nodes, json: wanted == Print::Json };
     let request = Acquire {
         name,

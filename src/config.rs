@@ -2,6 +2,7 @@
 //! docs/configuration.md all come from it.
 
 mod check;
+mod old_timing;
 
 use std::ffi::OsString;
 use std::ops::RangeInclusive;
@@ -20,8 +21,10 @@ use crate::text::read_file;
 use crate::{duration, lineage, node_id};
 
 pub(crate) use check::{Entry, NodeConfig};
+use old_timing::OldTiming;
 
 const DAY_MS: u64 = 86_400_000;
+const ELECTION_MS_MIN: u64 = 60;
 const TIB: u64 = 1 << 40;
 
 /// What one value shows by itself is checked here, the rest by [`NodeConfig::new`]. See [`alike`] for what all have.
@@ -113,10 +116,12 @@ pub(crate) struct ServeOptions {
 
     /// If the other nodes don't hear the leader for this long, in milliseconds, they elect a new one. It must be more
     /// than six times a round trip between any two nodes. A higher value tolerates slower disks and networks, but a dead
-    /// leader is replaced later.
-    #[arg(long, help_heading = "Timing, the same on all nodes", value_name = "MS", default_value_t = 300,
-        value_parser = whole(60..=120_000))]
-    pub(crate) election_ms: u64,
+    /// leader is replaced later [default: 300].
+    #[arg(long, help_heading = "Timing, the same on all nodes", value_name = "MS",
+        value_parser = whole(ELECTION_MS_MIN..=120_000))]
+    election_ms: Option<u64>,
+    #[command(flatten)]
+    old_timing: OldTiming,
     /// While a lock is held, the leader writes to the log at least this often, in milliseconds. A higher value saves
     /// writes, but when the leader changes, locks may expire later, by up to this time.
     #[arg(long, value_name = "MS", default_value_t = 250, value_parser = whole(10..=60_000))]
@@ -155,6 +160,21 @@ pub(crate) struct ServeOptions {
     /// For tests: reach the node with this id at this address, whatever it advertises.
     #[arg(long, value_name = "N=HOST:PORT,…", value_delimiter = ',', value_parser = peer_route)]
     pub(crate) peer_route: Vec<(u64, String)>,
+}
+
+impl ServeOptions {
+    /// The election timeout: `--election-ms`, or else what the options of the first release come to.
+    pub(crate) fn election_ms(&self) -> u64 {
+        self.election_ms.or(self.old_timing.election_ms()).unwrap_or(300)
+    }
+
+    /// A warning for the log, if options are set that have no effect.
+    pub(crate) fn warning(&self) -> Option<&'static str> {
+        let both = self.election_ms.and(self.old_timing.election_ms());
+        both.map(
+            |_| "--heartbeat-ms, --election-min-ms and --election-max-ms are ignored, because --election-ms is set",
+        )
+    }
 }
 
 /// What becomes of the keys in a backup.

@@ -18,8 +18,8 @@ fn the_configuration_page_has_every_option_of_serve() {
     let program = command();
     let serve = program.find_subcommand("serve").unwrap();
     // The page gives the rule for the names of the environment variables once, so the rows leave them out.
-    let rows: Vec<String> =
-        serve.get_arguments().map(|option| row(&format!("`--{}`", option.get_long().unwrap()), option)).collect();
+    let shown = serve.get_arguments().filter(|option| !option.is_hide_set());
+    let rows: Vec<String> = shown.map(|option| row(&format!("`--{}`", option.get_long().unwrap()), option)).collect();
     check_page("docs/configuration.md", &table(&rows));
 }
 
