@@ -10,7 +10,10 @@ use crate::text::print_line;
 /// The commands by purpose.
 const COMMANDS: [(&str, &[&str]); 3] = [
     ("Locks", &["exec", "acquire", "renew", "release", "get", "list", "waiting", "break"]),
-    ("Clusters", &["dev", "serve", "status", "member", "hold-off", "cert", "key", "backup", "recover", "bench"]),
+    (
+        "Clusters",
+        &["dev", "serve", "status", "member", "upgrade", "hold-off", "cert", "key", "backup", "recover", "bench"],
+    ),
     ("This program", &["completion", "man"]),
 ];
 

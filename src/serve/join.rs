@@ -9,6 +9,7 @@ use lockstead_raft::{JoinAs, JoinError, Replica};
 use tokio::time::sleep;
 use tracing::info;
 
+use super::founder::{ask_all, named_by_joiner};
 use super::{ASK, Addresses};
 use crate::exit::{Exit, Failure};
 
@@ -24,7 +25,8 @@ pub(super) async fn join(
 ) -> Result<(), Failure> {
     let (mut pause, mut last) = (PAUSE_FIRST, String::new());
     loop {
-        let why = match once(replica, &own.client(members), own, join_as).await {
+        let client = own.client(members);
+        let why = match once(replica, &client, own, join_as).await {
             Ok(()) => return Ok(()),
             Err(refused @ JoinError::Refused(_)) => return Err(Failure::new(Exit::IdentityRefused, refused)),
             Err(JoinError::NotYet(why)) => why,
@@ -32,6 +34,10 @@ pub(super) async fn join(
         if why != last {
             info!("not joined yet: {why}");
             last = why;
+        }
+        if !replica.knows_members() {
+            // There may be no cluster yet, and its founder waits until this node names it.
+            replica.name_founder(named_by_joiner(replica.id(), &ask_all(&client).await));
         }
         sleep(pause).await;
         pause = (pause * 2).min(PAUSE_LONGEST);

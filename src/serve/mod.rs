@@ -2,6 +2,7 @@
 
 mod enter;
 mod found;
+mod founder;
 pub(crate) mod guard;
 mod join;
 mod own_name;
@@ -45,8 +46,11 @@ pub(crate) fn run(options: Box<ServeOptions>) -> Result<Exit, Failure> {
     logging::start_for_a_node(config.options.log_format, config.options.log_level.clone());
     let options = &config.options;
     info!("lockstead {} starts, with its data in {}", env!("CARGO_PKG_VERSION"), options.data_dir.display());
-    let (election_ms, ttl_max) = (options.election_ms, text::length_ms(options.ttl_max_ms));
+    let (election_ms, ttl_max) = (options.election_ms(), text::length_ms(options.ttl_max_ms));
     info!("up to {} locks, each for up to {ttl_max}; elections after {election_ms} ms", options.locks_max);
+    if let Some(warning) = options.warning() {
+        warn!("{warning}");
+    }
     guard::end_process_on_panic();
     guard::end_with_parent_if_asked();
     let tls = config.options.tls_dir.as_deref().map(Tls::open).transpose();
@@ -127,6 +131,9 @@ async fn start(config: &NodeConfig, tls: Option<Tls>) -> Result<(Node, Addresses
     }
     let opening = Replica::open(replica_config(&config.options, &addresses, tls.clone()), peer_listener);
     let replica = guard::while_opening(data_dir, opening).await?;
+    if config.options.bootstrap {
+        replica.announce_bootstrap();
+    }
     if matches!(config.entry, Entry::Restore(..)) {
         // Before anybody can ask: so nobody names another.
         replica.name_founder(Some(replica.id()));
@@ -197,7 +204,7 @@ fn replica_config(options: &ServeOptions, addresses: &Addresses, tls: Option<Tls
         advertise_peer: addresses.peer.clone(),
         advertise_api: addresses.api.clone(),
         peer_routes: options.peer_route.iter().cloned().collect(),
-        election_ms: options.election_ms,
+        election_ms: options.election_ms(),
         tick_ms: options.tick_ms,
         locks_max: options.locks_max,
         bytes_max: options.bytes_max,

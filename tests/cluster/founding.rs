@@ -1,4 +1,4 @@
-//! Clusters whose founders are all started by the same command, without ids.
+//! Founding a cluster: by the same command on all nodes, or with `--bootstrap` on one.
 
 use std::net::SocketAddr;
 
@@ -20,13 +20,18 @@ struct Founders {
 impl Founders {
     /// So many nodes; the list of each has all of them but for those that `is_missing` (of whose list, which node).
     fn new(count: usize, is_missing: impl Fn(usize, usize) -> bool) -> Self {
+        Self::of_which(count, |_| true, is_missing)
+    }
+
+    /// The same, but only some nodes have `--bootstrap`.
+    fn of_which(count: usize, bootstraps: impl Fn(usize) -> bool, is_missing: impl Fn(usize, usize) -> bool) -> Self {
         let home = TempDir::new().unwrap();
         let addresses: Vec<(SocketAddr, SocketAddr)> = (0..count).map(|_| (free_address(), free_address())).collect();
         let node = |(at, (api, peer)): (usize, &(SocketAddr, SocketAddr))| {
             let list = addresses.iter().enumerate().filter(|(of, _)| !is_missing(at, *of));
             let list: Vec<String> = list.map(|(_, (api, _))| api.to_string()).collect();
-            let args =
-                ["serve", "--listen", &api.to_string(), "--peer-listen", &peer.to_string(), "--bootstrap", "--join"];
+            let bootstrap = if bootstraps(at) { "--bootstrap" } else { "--bootstrap=false" };
+            let args = ["serve", "--listen", &api.to_string(), "--peer-listen", &peer.to_string(), bootstrap, "--join"];
             let args = args.into_iter().map(str::to_owned).chain([list.join(",")]).collect();
             Node::new(u64::try_from(at).unwrap(), *api, home.path(), args)
         };
@@ -66,6 +71,7 @@ fn founders_that_are_started_alike_are_one_cluster_and_so_is_who_comes_later() {
     founders.nodes[0].start();
     founders.wait_until_says(0, "which doesn't answer");
     assert_eq!(founders.cluster_id(0), None);
+    assert_eq!(founders.api(0).cluster().unwrap().body["bootstrapping"], true);
     for at in [2, 1] {
         founders.nodes[at].start();
     }
@@ -85,6 +91,24 @@ fn founders_that_are_started_alike_are_one_cluster_and_so_is_who_comes_later() {
     assert_eq!((0..4).map(|at| founders.id(at)).collect::<Vec<_>>(), ids);
     let apis: Vec<Api> = (0..4).map(|at| founders.api(at)).collect();
     insist(&apis, secs(20), |api| api.renew("L", &held.token, 60_000)).must_be_ok();
+}
+
+#[test]
+fn one_node_with_bootstrap_founds_a_cluster_as_in_the_first_release_and_none_after_it_is_wiped() {
+    for lists_itself in [false, true] {
+        let mut founders = Founders::of_which(3, |at| at == 2, |whose, of| whose == of && !lists_itself);
+        for (node, id) in founders.nodes.iter_mut().zip(1..) {
+            node.add_args(&[format!("--node-id={id}")]);
+            node.start();
+        }
+        founders.wait_until_ready(&[0, 1, 2]);
+        assert!((0..3).all(|at| founders.cluster_id(at) == founders.cluster_id(0)));
+        take(&founders.api(0), "L", secs(60));
+        founders.nodes[2].kill();
+        founders.nodes[2].wipe();
+        founders.nodes[2].start();
+        assert_eq!(founders.nodes[2].wait_for_exit(secs(60)).code(), Some(13));
+    }
 }
 
 #[test]
