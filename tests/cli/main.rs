@@ -16,6 +16,7 @@ mod jobs;
 mod keep;
 mod member;
 mod on_file;
+mod releases;
 mod restore;
 mod run;
 mod serve;

@@ -1,0 +1,137 @@
+//! Three killed nodes of each release, started again by this version with their old options.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+
+use lockstead_chaos::cluster::Links;
+use lockstead_chaos::cluster::node::Launch;
+use lockstead_chaos::http::{Answer, Conn, request};
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::{ClientConfig, RootCertStore};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::{RELEASES, Release, difference};
+use crate::harness::clock::{eventually, now, secs};
+use crate::harness::node::{LOCKSTEAD, Node};
+use crate::harness::ports::free_address;
+use crate::run::{lockstead, run, run_with};
+
+struct Restarted {
+    nodes: Vec<Node>,
+    /// The administrator's certificate, if the release had TLS.
+    tls: Option<Arc<ClientConfig>>,
+    home: TempDir,
+}
+
+#[test]
+fn a_killed_cluster_of_each_release_keeps_its_locks_responses_keys_and_metrics() {
+    for release in RELEASES {
+        let (cluster, recorded) = (Restarted::start(release), release.recorded());
+        for node in &cluster.nodes {
+            assert!(node.output().contains("elections after 1500 ms"), "{}", node.output());
+        }
+        cluster.replay(&json!({"path": "/v1/admin/leader", "body": {"to": 1}, "status": 200, "answer": {"leader": 1}}));
+        recorded["calls"].as_array().unwrap().iter().for_each(|call| cluster.replay(call));
+
+        let first = &cluster.nodes[0];
+        let grant = cluster.ask(first, "/v1/locks/acquire", &json!({"name": "new", "owner": "test"}));
+        assert_eq!(grant.body["fence"], recorded["backup"]["last_fence"].as_u64().unwrap() + 1, "{grant:?}");
+        let metrics = cluster.ask(first, "/metrics", &Value::Null).text;
+        let old = release.read("metrics.txt");
+        let missing: Vec<_> = old.lines().filter(|line| !metrics.contains(&format!("# TYPE {line}\n"))).collect();
+        assert!(missing.is_empty(), "{release:?} had the metrics {missing:?}");
+        if let Some(key) = recorded["key"].as_str() {
+            let mut get = lockstead(&[], &["get", "done", "--endpoints", &format!("https://{}", first.api_address)]);
+            get.env("LOCKSTEAD_KEY", key).env("LOCKSTEAD_CA", cluster.home.path().join("certs/ca.pem"));
+            run_with(get, "").must_exit(0);
+        }
+    }
+}
+
+impl Restarted {
+    fn start(release: Release) -> Self {
+        let (home, recorded) = (release.unpack(), release.recorded());
+        let old = recorded["nodes"].as_array().unwrap();
+        let peers: Vec<_> = old.iter().map(|_| free_address()).collect();
+        let mut nodes: Vec<_> = old.iter().zip(&peers).map(|(old, peer)| node(old, *peer, home.path())).collect();
+        let certs = Some(home.path().join("certs")).filter(|certs| certs.exists());
+        if let Some(certs) = &certs {
+            replace_if_expired(release, certs);
+        }
+        let mut more: Vec<_> = peers.iter().zip(1..).map(|(peer, id)| format!("--peer-route={id}={peer}")).collect();
+        more.extend(certs.iter().map(|certs| format!("--tls-dir={}/127.0.0.1", certs.display())));
+        for node in &mut nodes {
+            node.add_args(&more);
+            node.start();
+        }
+        let cluster = Self { nodes, tls: certs.as_deref().map(administrator), home };
+        for node in &cluster.nodes {
+            cluster.ask(node, "/readyz", &Value::Null);
+        }
+        cluster
+    }
+
+    /// Repeats a recorded call until it gets the recorded response: a busy node may lag, or miss a heartbeat.
+    fn replay(&self, call: &Value) {
+        let give_up = now() + secs(20);
+        eventually("the recorded response", secs(120), || {
+            let answer = self.ask(&self.nodes[0], call["path"].as_str().unwrap(), &call["body"]);
+            let differs = difference("status", &call["status"], &answer.status.into())
+                .or_else(|| difference("the body", &call["answer"], &answer.body));
+            let Some(differs) = differs else { return Some(()) };
+            assert!(now() < give_up, "{differs}\nrecorded: {call}\nnow: {}", answer.text);
+            None
+        });
+    }
+
+    /// The first response other than 503. A null body makes the request a GET.
+    fn ask(&self, node: &Node, path: &str, body: &Value) -> Answer {
+        let bytes = match body {
+            Value::Null => request("GET", path, None),
+            body => request("POST", path, Some(body.to_string().as_bytes())),
+        };
+        let give_up = now() + secs(60);
+        eventually("a response", secs(120), || {
+            assert!(now() < give_up, "no response to {path}: {}", node.output());
+            let connection = match &self.tls {
+                Some(tls) => Conn::open_tls(node.api_address, tls.clone()),
+                None => Conn::open(node.api_address),
+            };
+            connection.ok()?.call(&bytes, secs(40)).ok().filter(|answer| answer.status != 503)
+        })
+    }
+}
+
+/// The node advertises its recorded addresses, but listens on free ports, so that tests can run side by side.
+fn node(old: &Value, peer: SocketAddr, home: &Path) -> Node {
+    let text = |value: &Value| value.as_str().unwrap().to_owned();
+    let api = free_address();
+    let mut args = vec!["serve".to_owned(), format!("--listen={api}"), format!("--peer-listen={peer}")];
+    args.extend([format!("--advertise={}", text(&old["api"])), format!("--advertise-peer={}", text(&old["peer"]))]);
+    let config = format!("--config={}/", home.display());
+    args.extend(old["options"].as_array().unwrap().iter().map(|option| text(option).replace("--config=", &config)));
+    let env = old["variables"].as_object().unwrap().iter().map(|(name, value)| (name.clone(), text(value))).collect();
+    let launch = Launch { binary: LOCKSTEAD.into(), args, env, descriptors_max: None, log: Links::Direct };
+    Node::launched_by(old["id"].as_u64().unwrap(), api, home, launch)
+}
+
+/// The recorded certificates are valid for five years. The data has to open on any date.
+fn replace_if_expired(release: Release, certs: &Path) {
+    if !release.recorded_at().elapsed().is_ok_and(|age| age < secs(5 * 364 * 86_400)) {
+        std::fs::remove_dir_all(certs).unwrap();
+        run(&[], &["cert", "new", certs.to_str().unwrap(), "--node", "127.0.0.1"]).must_exit(0);
+    }
+}
+
+fn administrator(certs: &Path) -> Arc<ClientConfig> {
+    let (admin, mut roots) = (certs.join("admin.pem"), RootCertStore::empty());
+    roots.add(CertificateDer::from_pem_file(certs.join("ca.pem")).unwrap()).unwrap();
+    let (certificate, key) = (CertificateDer::from_pem_file(&admin), PrivateKeyDer::from_pem_file(&admin));
+    #[expect(deprecated, reason = "the same as in the product")]
+    let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let config = config.with_safe_default_protocol_versions().unwrap().with_root_certificates(roots);
+    Arc::new(config.with_client_auth_cert(vec![certificate.unwrap()], key.unwrap()).unwrap())
+}

@@ -1,0 +1,49 @@
+//! Backups and lock files of each release.
+
+use std::time::UNIX_EPOCH;
+
+use lockstead_flock::{AcquireOptions, LockDir};
+
+use super::{RELEASES, difference};
+use crate::harness::clock::secs;
+use crate::harness::cluster::Setup;
+use crate::harness::locker::take;
+use crate::run::run;
+
+#[test]
+fn a_backup_of_each_release_is_read_and_restored() {
+    for release in RELEASES {
+        let (home, recorded) = (release.unpack(), &release.recorded()["backup"]);
+        let file = home.path().join("backup").display().to_string();
+        let shown = run(&[], &["backup", "inspect", &file, "--json"]).must_exit(0);
+        assert_eq!(difference("the backup", recorded, &serde_json::from_str(&shown.stdout).unwrap()), None);
+        // This machine's clock may be behind the one that made the backup.
+        let floor = (release.recorded_at().duration_since(UNIX_EPOCH).unwrap().as_secs() + 1) * 1_000_000;
+        let restore = ["--restore", &file, "--holders-are-dead", "--keys=drop", &format!("--fence-floor={floor}")];
+        let cluster = Setup::of(1).with_founder_args(&restore).start();
+        assert!(take(&cluster.api(1), "plain", secs(60)).fence > floor);
+    }
+}
+
+#[test]
+fn the_lock_file_of_a_killed_process_of_each_release_is_read_and_taken_over() {
+    for release in RELEASES {
+        let home = release.unpack();
+        let places = ["d1/lock", "d1/node/lock"].map(|path| home.path().join(path));
+        let path = places.iter().find(|path| path.exists()).unwrap();
+        assert_eq!(release.recorded()["killed_pid"], lockstead_flock::read_metadata(path).owner_pid);
+        lockstead_flock::acquire(path, AcquireOptions::default()).unwrap().release().unwrap();
+    }
+}
+
+/// Otherwise programs of two versions would both get the lock.
+#[test]
+fn a_named_lock_is_in_the_file_that_each_release_used() {
+    // The first release had no command for locks in files.
+    for release in &RELEASES[1..] {
+        let home = release.unpack();
+        let locks = LockDir::open(home.path().join("locks")).unwrap();
+        assert!(locks.lock_path("jobs/né").unwrap().exists());
+        locks.acquire("jobs/né", AcquireOptions::default()).unwrap().release().unwrap();
+    }
+}

@@ -1,0 +1,73 @@
+//! Compatibility with every release, checked against the frozen files in tests/releases.
+
+mod cluster;
+mod files;
+mod options;
+mod programs;
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::SystemTime;
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+const RELEASES: [Release; 2] = [Release("3dbcc9b"), Release("4c4eb8b")];
+
+/// Fields whose values depend on timing, or are meant for people. Only their types have to stay.
+const VARYING: &str = "allowed applied built_at bytes committed disk_bytes entries index lag last_contact_ms last_log \
+                       lease_ms matched membership message purged_to starts term version waited_ms";
+
+/// A release, by its commit.
+#[derive(Clone, Copy, Debug)]
+struct Release(&'static str);
+
+impl Release {
+    fn path(self, file: &str) -> PathBuf {
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases").join(self.0).join(file)
+    }
+
+    fn read(self, file: &str) -> String {
+        std::fs::read_to_string(self.path(file)).unwrap()
+    }
+
+    /// The commands of its cluster, and what that cluster answered.
+    fn recorded(self) -> Value {
+        serde_json::from_str(&self.read("cluster.json")).unwrap()
+    }
+
+    fn recorded_at(self) -> SystemTime {
+        humantime::parse_rfc3339(self.recorded()["backup"]["taken_at"].as_str().unwrap()).unwrap()
+    }
+
+    /// A copy of the files that it wrote.
+    fn unpack(self) -> TempDir {
+        let home = TempDir::new().unwrap();
+        let mut tar = Command::new("tar");
+        tar.args(["--no-same-owner", "-xzf"]).arg(self.path("files.tar.gz")).current_dir(home.path());
+        assert!(tar.status().unwrap().success());
+        home
+    }
+}
+
+/// The first field of an old response that is missing or different in the new one. New fields are allowed.
+fn difference(field: &str, old: &Value, new: &Value) -> Option<String> {
+    let is_same = match (old, new) {
+        (Value::Object(old), Value::Object(new)) => {
+            return old.iter().find_map(|(field, old)| match new.get(field) {
+                Some(new) => difference(field, old, new),
+                None => Some(format!("{field} is missing")),
+            });
+        }
+        (Value::Array(old), Value::Array(new)) if old.len() == new.len() => {
+            return old.iter().zip(new).find_map(|(old, new)| difference(field, old, new));
+        }
+        // What is left of a TTL of one day.
+        _ if field.ends_with("_in_ms") => old.as_u64().zip(new.as_u64()).is_some_and(|(a, b)| a.abs_diff(b) < 600_000),
+        _ if VARYING.split(' ').any(|varying| varying == field) => {
+            old.is_null() || std::mem::discriminant(old) == std::mem::discriminant(new)
+        }
+        _ => old == new,
+    };
+    (!is_same).then(|| format!("{field} was {old}, and is {new}"))
+}

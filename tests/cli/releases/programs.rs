@@ -1,0 +1,20 @@
+//! Rust that was written against each release. If it no longer compiles, fix the library: these files never change.
+
+#[path = "../../releases/3dbcc9b/program.rs"]
+mod program_3dbcc9b;
+#[path = "../../releases/4c4eb8b/program.rs"]
+mod program_4c4eb8b;
+#[expect(dead_code, clippy::pedantic, clippy::single_match, reason = "generated, and only compiled")]
+#[path = "../../releases/4c4eb8b/signatures/mod.rs"]
+mod signatures_4c4eb8b;
+
+use crate::harness::cluster::Cluster;
+
+#[test]
+fn the_rust_program_of_each_release_still_works() {
+    let cluster = Cluster::start(1);
+    let endpoint = format!("http://{}", cluster.api(1).address);
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    runtime.block_on(program_3dbcc9b::run(&endpoint));
+    runtime.block_on(program_4c4eb8b::run(&endpoint));
+}

@@ -1,0 +1,156 @@
+#!/usr/bin/env python3
+"""Writes Rust that compiles only while the libraries keep a release's public API. Run it once per release.
+
+It builds each struct, matches each enum, calls each function and requires each trait. It reads source text as rustfmt
+lays it out, so compile the result against the release before you commit it.
+"""
+
+import argparse
+import re
+import subprocess
+from pathlib import Path
+
+# Each public module, and the modules that have the other types in its signatures.
+MODULES = {
+    "api": ["lockstead_core", "lockstead_core::keys"],
+    "client": ["lockstead_api"],
+    "client::blocking": ["lockstead_client"],
+    "flock": [],
+}
+FOREIGN = [
+    *("std::collections::BTreeMap", "std::fmt", "std::fmt::Debug", "std::hash::Hash", "std::io", "std::path::Path"),
+    *("std::path::PathBuf", "std::str::FromStr", "std::sync::Arc", "std::time::Duration", "tokio_util::bytes::Bytes"),
+    *("serde::Serialize", "serde::de::DeserializeOwned", "rustls::pki_types::ServerName"),
+]
+DERIVED = {"Deserialize": "DeserializeOwned", "thiserror::Error": "std::error::Error", "JsonSchema": "Sized"}
+FUNCTION = r"pub (?:const )?(async )?fn (\w+)(<[^(]*>)?\((.*?)\)(?: -> ([^{\n]*))? \{\n"
+
+
+def code(path):
+    text = re.sub(r"#\[cfg\(test\)\]\nmod tests \{.*", "", path.read_text(), flags=re.DOTALL)
+    return re.sub(r"^ *//.*\n", "", text, flags=re.MULTILINE)
+
+
+def exports(source, module):
+    crate, _, inner = module.partition("::")
+    text = code(source / "crates" / crate.replace("_", "-") / "src" / f"{inner or 'lib'}.rs")
+    used = " ".join(re.findall(r"^pub use \w+::([^;]*);", text, re.MULTILINE))
+    return set(re.findall(r"\w+", used) + re.findall(r"^pub (?:const|struct|enum) (\w+)", text, re.MULTILINE))
+
+
+def split(text):
+    """Splits at the commas that are outside of all brackets."""
+    parts, depth = [""], 0
+    for token in re.findall(r"->|.", text, re.DOTALL):
+        depth += (token in "<({[") - (token in ">)}]")
+        if token == "," and depth == 0:
+            parts.append("")
+        else:
+            parts[-1] += token
+    return [part.strip() for part in parts if part.strip()]
+
+
+def build(path, fields):
+    names = ", ".join(field.split(":")[0] for field in fields)
+    return f"let _ = |{', '.join(fields)}| {path} {{ {names} }};"
+
+
+def implements(name, traits):
+    return f"{{ fn has<T: {' + '.join(traits)}>() {{}} has::<{name}>(); }}"
+
+
+def enum(name, variants, is_open):
+    arms = []
+    for variant in variants:
+        label, rest = re.match(r"(\w+)\s*(.*)", variant, re.DOTALL).groups()
+        arms.append(f"{name}::{label}{' { .. }' if rest else ''}")
+        if rest.startswith("("):
+            yield f"let _: fn{rest} -> _ = {name}::{label};"
+        elif rest:
+            yield build(f"{name}::{label}", split(rest[1:-1]))
+    yield f"let _ = |it| match it {{ {' | '.join(arms)} => (), {'_ => ()' if is_open else ''} }};"
+
+
+def types(text, public):
+    pattern = r"^((?:#[^\n]*\n)*)pub (struct|enum) (\w+)(<T>)?(?:\([^\n]*;| \{(.*?)^\})"
+    for attributes, kind, name, generic, body in re.findall(pattern, text, re.MULTILINE | re.DOTALL):
+        if name not in public:
+            continue
+        derived = split(",".join(re.findall(r"derive\((.*)\)", attributes)))
+        traits = [DERIVED.get(trait, trait) for trait in derived]
+        yield implements(name + ("<u8>" if generic else ""), [*traits, "Send", "Sync", "Unpin"])
+        members = split(re.sub(r"\bT\b", "u8", re.sub(r"#\[\w+\]|#\[.*?\)\]\n", "", body, flags=re.DOTALL)))
+        fields = [member[4:] for member in members if member.startswith("pub ")]
+        is_open = "non_exhaustive" in attributes
+        if kind == "enum":
+            yield from enum(name, members, is_open)
+        elif fields and len(fields) == len(members) and not is_open:
+            yield build(name, fields)
+        else:
+            for field, type_ in (field.split(": ") for field in fields):
+                yield f"let _ = |it: {name}| -> {type_} {{ it.{field} }};"
+
+
+def call(owner, is_async, name, generics, parameters, result):
+    parameters = split(re.sub(r"^\s*(&mut |&)?(?:mut )?self\b", r"it: \1Self", parameters))
+    arguments = ", ".join(parameter.split(":")[0] for parameter in parameters)
+    called = f"{'Self::' if owner else ''}{name}({arguments})"
+    if is_async:
+        called += ".await"
+    signature = f"{is_async}fn call{generics}({', '.join(parameters)}) -> {result or '()'}"
+    return re.sub(r"\bSelf\b", owner, f"{{ {signature} {{ {called} }} }}")
+
+
+def statements(text, public):
+    # ErrorCode comes from a macro, whose body is indented.
+    if macro := re.search(r"^macro_rules! error_codes.*?^\}", text, re.MULTILINE | re.DOTALL):
+        codes = "".join(f"{name},\n" for name in re.findall(r'^    (\w+) = "\w+", \d+;', text, re.MULTILINE))
+        text += re.sub(r"\$\(#\[doc = \$about\].*", codes, re.sub(r"^ {8}", "", macro[0], flags=re.MULTILINE)) + "\n"
+    yield from types(text, public)
+    for name, type_ in re.findall(r"^pub const (\w+): (.*?) =", text, re.MULTILINE):
+        if name in public:
+            yield f"let _: {type_} = {name};"
+    yield from (
+        call("", *found) for found in re.findall(f"^{FUNCTION}", text, re.MULTILINE | re.DOTALL) if found[1] in public
+    )
+    for trait, name, body in re.findall(
+        r"^impl (?:(\S+) for )?(\w+) \{(?:\}|(.*?)^\})", text, re.MULTILINE | re.DOTALL
+    ):
+        if trait not in ("", "Drop") and public & {name, *re.findall(r"\w+", trait)}:
+            yield implements(name, [trait.replace("&", "&'static ")])
+        elif name in public:
+            yield from (call(name, *found) for found in re.findall(FUNCTION, body, re.DOTALL))
+
+
+def freeze(source, module):
+    crate, _, inner = module.partition("::")
+    files = sorted((source / f"crates/lockstead-{crate}/src").glob(f"{inner or '*'}.rs"))
+    text = "".join(code(file) for file in files if f"{module}::{file.stem}" not in MODULES)
+    public = exports(source, f"lockstead_{module}")
+    body = "\n".join(statements(text, public)).replace("bytes::Bytes", "Bytes")
+    paths = {path.split("::")[-1]: path for path in FOREIGN}
+    for origin in [*reversed(MODULES[module]), f"lockstead_{module}"]:
+        paths |= {name: f"{origin}::{name}" for name in exports(source, origin)}
+    used = public | set(re.findall(r"(?<!::)\b\w+", body))
+    imports = "".join(f"use {path};\n" for name, path in paths.items() if name in used)
+    header = f"//! The public API of `lockstead_{module}`, written by `freeze_api.py`. It only has to compile."
+    return f"{header}\n\n{imports}\nfn every_item() {{\n{body}\n}}\n"
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("source", type=Path, help="the release's source tree")
+    parser.add_argument("folder", type=Path, help="tests/releases/<commit>")
+    args = parser.parse_args()
+    folder = args.folder / "signatures"
+    folder.mkdir()
+    names = {module: module.split("::")[-1] for module in MODULES}
+    for module, name in names.items():
+        (folder / f"{name}.rs").write_text(freeze(args.source, module))
+    modules = "".join(f"mod {name};\n" for name in names.values())
+    (folder / "mod.rs").write_text(f"//! The public API of the libraries.\n\n{modules}")
+    subprocess.check_call(["rustfmt", "--edition=2024", folder / "mod.rs"])
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,102 @@
+"""Clients that use a cluster during an upgrade, and fail if a lock is lost or held twice."""
+
+import random
+import re
+import secrets
+import subprocess
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+from nodes import PATIENCE, eventually, require
+
+# Longer than any run, so a lock that is gone was lost and has not expired.
+TTL_MS = 3_600_000
+CONTENDERS = 3
+
+
+class Load:
+    """Contenders for one lock, locks that stay held, and a job under the `exec` of `binary`."""
+
+    def __init__(self, nodes, binary):
+        self.nodes, self.kept, self.fences = nodes, [], [0]
+        self.ending, self.exclusive = threading.Event(), threading.Lock()
+        command = [binary, "exec", "job", "--ttl=15s", "--endpoints", ",".join(node.url for node in nodes), "--", "cat"]
+        pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+        self.job = subprocess.Popen(command, env=nodes[0].environment(), text=True, start_new_session=True, **pipes)
+        self.job_fence = self.check_job()
+        self.pool = ThreadPoolExecutor(CONTENDERS)
+        self.contenders = [self.pool.submit(self.contend) for _ in range(CONTENDERS)]
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, failure, *_):
+        self.ending.set()
+        _, said = self.job.communicate(timeout=PATIENCE)
+        self.pool.shutdown()
+        if not failure:
+            # A starting node accepts connections before it has read its log, which can take a debug build a second.
+            said = re.sub(r".*; still trying\n", "", said)
+            require((self.job.returncode, said) == (0, ""), f"exec exited with {self.job.returncode} and said: {said}")
+            for contender in self.contenders:
+                contender.result()
+
+    def call(self, verb, **body):
+        return eventually(verb, lambda: random.choice(self.nodes).ask(f"/v1/locks/{verb}", body), PATIENCE)
+
+    def contend(self):
+        request_id = secrets.token_hex(16)
+        while not self.ending.is_set():
+            status, grant = self.call("acquire", name="contended", ttl_ms=TTL_MS, wait_ms=1_000, request_id=request_id)
+            if status == 409:
+                continue
+            require(status == 200, grant)
+            require(self.exclusive.acquire(blocking=False), f"the lock is held twice: {grant}")
+            require(grant["fence"] > self.fences[-1], f"the fencing token is not above {self.fences[-1]}: {grant}")
+            self.fences.append(grant["fence"])
+            self.renew(grant)
+            self.exclusive.release()
+            # A repeated release is refused, so its response proves nothing. The next grant does.
+            self.call("release", name="contended", token=grant["token"])
+            request_id = secrets.token_hex(16)
+
+    def renew(self, grant):
+        status, answer = self.call("renew", name=grant["name"], token=grant["token"])
+        require(status == 200 and answer["fence"] == grant["fence"], f"{grant['name']} was lost: {answer}")
+
+    def check_job(self):
+        """Requires that the job runs. Returns the fencing token of its lock."""
+        print("alive", file=self.job.stdin, flush=True)
+        require(self.job.stdout.readline() == "alive\n", "exec has ended its job")
+        return self.nodes[0].ok("/v1/locks/get?name=job")["holders"][0]["fence"]
+
+    def until_job_renews(self):
+        left_ms = [TTL_MS]
+
+        def has_risen():
+            left_ms.append(self.nodes[0].ok("/v1/locks/get?name=job")["holders"][0]["expires_in_ms"])
+            return left_ms[-1] > left_ms[-2] + 1_000
+
+        eventually("exec renews its lock", has_risen, PATIENCE)
+
+    def until_granted(self, count):
+        """Waits until the contended lock has changed hands so many times."""
+        goal = len(self.fences) + count
+
+        def reached():
+            for contender in self.contenders:
+                if contender.done():
+                    contender.result()
+            return len(self.fences) >= goal
+
+        eventually("the contenders take turns", reached, PATIENCE)
+
+    def check(self):
+        """Requires that the leader knows every lock that earlier leaders granted, and takes one more."""
+        self.until_granted(CONTENDERS)
+        require(self.check_job() == self.job_fence, "the job's lock has changed hands")
+        listed = self.nodes[0].ok("/v1/locks/list?prefix=kept/")["locks"]
+        found = {lock["name"]: [holder["fence"] for holder in lock["holders"]] for lock in listed}
+        require(found == {grant["name"]: [grant["fence"]] for grant in self.kept}, f"locks were lost: {found}")
+        body = {"name": f"kept/{len(self.kept)}", "ttl_ms": TTL_MS, "request_id": secrets.token_hex(16)}
+        self.kept.append(self.nodes[0].ok("/v1/locks/acquire", body | {"owner": "keeper", "metadata": {"a": "b"}}))

@@ -1,0 +1,122 @@
+#!/usr/bin/env python3
+"""Takes three nodes under load from the last release to this version, back, and forth again, and then finishes."""
+
+import argparse
+import json
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+from load import Load
+from nodes import PATIENCE, Certificates, Node, eventually, free_port, require
+
+# Slow elections for slow debug builds, and a log so short that snapshots are taken all the time.
+OPTIONS = ["--election-ms=1500", "--snapshot-entries=50", "--snapshot-bytes=4096", "--tail-bytes-max=4096"]
+
+
+class Upgrade:
+    def __init__(self, old, new, folder, certificates):
+        self.old, self.new = old, new
+        nodes = [Node(number, folder, certificates, (free_port(), free_port())) for number in (1, 2, 3, 4)]
+        *self.nodes, self.newcomer = nodes
+        for node in nodes:
+            node.options += [*OPTIONS, "--bootstrap", "--join", ",".join(founder.api for founder in self.nodes)]
+
+    def run(self):
+        first, second, third = self.nodes
+        for node in self.nodes:
+            node.start(self.old)
+        for node in self.nodes:
+            node.ok("/readyz")
+        with Load(self.nodes, self.old) as load:
+            load.check()
+            self.restart(load, [first, second], self.new)
+            level = self.level()
+            self.finish_is_refused(third, level)
+            self.restart(load, [third], self.new)
+            self.restart(load, self.nodes, self.old)
+            self.restart(load, self.nodes, self.new)
+            require(self.level() == level, "the level rose without `upgrade finish`")
+            first.output(self.new, "upgrade", "finish", f"--timeout={PATIENCE}s")
+            eventually("the level rises", lambda: self.level() > level, PATIENCE)
+            self.old_binary_is_refused()
+            self.each_leads(load)
+            first.output(self.old, "status")
+            first.output(self.old, "backup", "save", first.folder / "backup")
+            load.until_job_renews()
+            for grant in load.kept:
+                load.renew(grant)
+        return f"{len(load.fences) - 1} contended grants, {len(load.kept)} locks kept"
+
+    def restart(self, load, nodes, binary):
+        for node in nodes:
+            node.stop()
+            if node.id == 1:
+                self.purge_logs(load)
+            node.start(binary)
+            node.ok("/readyz")
+            self.each_leads(load)
+
+    def purge_logs(self, load):
+        """Makes the first node, which is down, need a snapshot that the other version wrote."""
+        others = self.nodes[1:]
+        needed = max(node.ok("/v1/admin/cluster")["last_log"] for node in others) + 1
+
+        def purged():
+            load.until_granted(5)
+            return all(node.ok("/v1/admin/snapshot", {})["purged_to"] > needed for node in others)
+
+        eventually("the logs are purged", purged, PATIENCE)
+
+    def each_leads(self, load):
+        for node in self.nodes:
+            node.lead()
+            load.check()
+
+    def level(self):
+        return json.loads(self.nodes[0].output(self.new, "upgrade", "status", "--json"))["level"]
+
+    def finish_is_refused(self, old_node, level):
+        for leader in (old_node, self.nodes[0]):
+            leader.lead()
+            ran = self.nodes[0].run(self.new, "upgrade", "finish")
+            require(ran.returncode != 0 and f"node {old_node.id}" in ran.stderr, f"finish with an old member: {ran}")
+        require(self.level() == level, "a refused `upgrade finish` changed the level")
+
+    def old_binary_is_refused(self):
+        member = self.nodes[2]
+        member.stop()
+        member.start(self.old)
+        member.must_exit(2)
+        require("newer version" in member.log.read_text().splitlines()[-1], "the old binary gave another reason")
+        member.start(self.new)
+        member.ok("/readyz")
+        self.newcomer.start(self.old)
+        self.newcomer.must_exit(13)
+        require(len(member.ok("/v1/admin/cluster")["members"]) == len(self.nodes), "the old binary became a member")
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("old", type=Path, help="the binary of the last release")
+    parser.add_argument("new", type=Path, help="the binary of this version")
+    args = parser.parse_args()
+    old, new = args.old.resolve(), args.new.resolve()
+    for scheme in ("http", "https"):
+        with tempfile.TemporaryDirectory() as name:
+            folder, begun = Path(name), time.monotonic()
+            upgrade = Upgrade(old, new, folder, Certificates(old, folder / "certs") if scheme == "https" else None)
+            try:
+                print(f"upgrade over {scheme}: {upgrade.run()}, {time.monotonic() - begun:.0f} s", flush=True)
+            except Exception:
+                for log in sorted(folder.glob("*.log")):
+                    print(f"--- {log.name}", *log.read_text().splitlines()[-20:], sep="\n", file=sys.stderr)
+                raise
+            finally:
+                for node in (*upgrade.nodes, upgrade.newcomer):
+                    node.kill()
+
+
+if __name__ == "__main__":
+    main()
