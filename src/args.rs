@@ -16,6 +16,7 @@ use crate::key::KeyCommand;
 use crate::member::{self, HoldOffCommand, MemberCommand};
 use crate::place::PlaceArgs;
 use crate::status::StatusArgs;
+use crate::upgrade::UpgradeCommand;
 use crate::{duration, lineage};
 
 const EXIT_CODES: &str = "\
@@ -179,6 +180,14 @@ Examples:
     /// End the hold-off (the time after a restore in which no locks are granted) early.
     #[command(subcommand)]
     HoldOff(HoldOffCommand),
+    /// Show or finish a rolling upgrade.
+    #[command(
+        subcommand,
+        after_help = "Example: restart each node with the new version, one at a time. Then:
+  lockstead upgrade status
+  lockstead upgrade finish"
+    )]
+    Upgrade(UpgradeCommand),
     /// Make and show the certificates of a cluster.
     #[command(
         subcommand,

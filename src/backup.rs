@@ -6,6 +6,7 @@ use std::path::Path;
 
 use lockstead_client::CallError;
 use lockstead_client::api::rfc3339;
+use lockstead_core::Level;
 use lockstead_raft::{Backup, BackupMember};
 use serde_json::{Value, json};
 
@@ -34,7 +35,7 @@ pub(crate) fn read(file: &Path) -> Result<Backup, String> {
 async fn save(args: BackupSaveArgs) -> Result<Exit, Failure> {
     let BackupSaveArgs { file, force, reach } = args;
     may_be_written(&file, force)?;
-    let bytes = ask(&reach, client(&reach.nodes)?.backup()).await?;
+    let bytes = ask(&reach, client(&reach.nodes)?.backup_up_to(Level::NEWEST.0)).await?;
     let backup = Backup::decode(&bytes).map_err(|error| {
         let endpoint = reach.nodes.endpoints.first().map(ToString::to_string).unwrap_or_default();
         Failure::from(CallError::NotUnderstood { endpoint, why: error.to_string() })

@@ -35,6 +35,7 @@ mod signals;
 mod status;
 mod stdout;
 mod text;
+mod upgrade;
 
 use clap::FromArgMatches;
 
@@ -65,6 +66,7 @@ fn run() -> Result<exit::Exit, Failure> {
         Command::Status(args) => status::run(&args),
         Command::Member(command) => member::run(command),
         Command::HoldOff(HoldOffCommand::End(args)) => member::end_hold_off(args),
+        Command::Upgrade(command) => upgrade::run(command),
         Command::Cert(command) => cert::run(command),
         Command::Key(command) => key::run(command),
         Command::Backup(args) => backup::run(args),

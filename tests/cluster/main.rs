@@ -40,5 +40,6 @@ mod stalls;
 mod strain;
 mod transcripts;
 mod turmoil;
+mod upgrades;
 mod values;
 mod watching;

@@ -31,7 +31,9 @@ fn need_of(route: &str) -> Option<(&str, &str)> {
         "GET /livez" | "GET /readyz" => None,
         "GET /v1/locks/get" | "GET /v1/locks/check" => Some(("read", LOCK)),
         "GET /v1/locks/list" => Some(("read", "jobs/*")),
-        "GET /metrics" | "GET /v1/locks/waiting" | "GET /v1/admin/cluster" => Some(("read", "*")),
+        "GET /metrics" | "GET /v1/locks/waiting" | "GET /v1/admin/cluster" | "GET /v1/admin/upgrade" => {
+            Some(("read", "*"))
+        }
         "POST /v1/locks/acquire" | "POST /v1/locks/renew" | "POST /v1/locks/release" => Some(("acquire", LOCK)),
         "POST /v1/admin/locks/break" => Some(("admin", LOCK)),
         _ => Some(("admin", "*")),
@@ -76,6 +78,11 @@ pub(crate) fn start(nodes: u64) -> (Cluster, Certs, tempfile::TempDir) {
 
 /// A request for each route that the node describes: its route, the path to ask for, and its body.
 fn requests(door: &Door) -> Vec<(String, String, Option<Vec<u8>>)> {
+    // Whatever the router takes for an id is behind the gate.
+    for id in ["", "%2F", "%FF", "x"] {
+        let status = door.knock(None, "POST", &format!("/v1/admin/members/{id}/promote"), None).status;
+        assert!(matches!(status, 401 | 404), "{id:?}: {status}");
+    }
     let document = &door.knock(None, "GET", "/openapi.json", None).body;
     let mut requests = Vec::new();
     for (path, methods) in document["paths"].as_object().unwrap() {

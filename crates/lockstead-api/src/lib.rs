@@ -5,6 +5,7 @@
 //! what they show of themselves, and for changes of the members.
 
 mod cluster;
+mod compat;
 mod error;
 mod keys;
 mod locks;
@@ -15,8 +16,13 @@ mod mutations;
 mod operate;
 mod query;
 mod read;
+mod upgrade;
 
 pub use cluster::{ClusterAnswer, HealthAnswer, MemberBody, MemberRole, SnapshotAnswer, SnapshotBody, TailBody};
+pub use compat::{
+    AskedAddresses, AskedTerms, ChangeTerms, ToGoBody, parse_acquire, parse_add_member, parse_addresses, parse_leader,
+    parse_release, parse_renew, parse_terms,
+};
 pub use error::{ErrorBody, ErrorCode, ErrorDetail};
 pub use keys::{
     KEY_MS_MAX, KEY_PREFIX, KeyAnswer, KeyBody, KeysAnswer, NewKeyBody, RevokeKeyBody, RotateKeyBody, key_hash,
@@ -33,6 +39,7 @@ pub use members::{
 pub use operate::{BreakAnswer, BreakBody, CheckAnswer, ListAnswer, ListedLock, WaitedForBody, WaitingAnswer};
 pub use query::{CheckQuery, Consistency, GetQuery, ListQuery, WaitingQuery};
 pub use read::parse;
+pub use upgrade::{FinishUpgradeAnswer, UpgradeAnswer, UpgradeMember};
 
 /// The longest wait of one request, in milliseconds. Longer waits are the caller's loop.
 pub const WAIT_MS_MAX: u64 = 300_000;
@@ -71,6 +78,10 @@ pub const CLUSTER_PATH: &str = "/v1/admin/cluster";
 pub const BACKUP_PATH: &str = "/v1/admin/backup";
 /// Where a snapshot is asked for.
 pub const SNAPSHOT_PATH: &str = "/v1/admin/snapshot";
+/// Where the levels of the cluster and its members are shown.
+pub const UPGRADE_PATH: &str = "/v1/admin/upgrade";
+/// Where the level of the cluster is raised.
+pub const UPGRADE_FINISH_PATH: &str = "/v1/admin/upgrade/finish";
 
 /// Where the keys are listed.
 pub const KEYS_PATH: &str = "/v1/admin/keys";

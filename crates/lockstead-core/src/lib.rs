@@ -2,23 +2,30 @@
 //!
 //! Nothing here reads a clock, draws a random number, performs I/O or is `async`: time, tokens and the table are passed
 //! in, so the same state and the same input always give the same output.
+//!
+//! This crate is internal to the `lockstead` program. Its public names stay, but its types may gain fields and variants.
 
 pub mod arbiter;
+mod compat;
 pub mod encoding;
 pub mod identity;
 pub mod keys;
 pub mod lease_clock;
+pub mod level;
 pub mod name;
 pub mod record;
 pub mod request;
 pub mod residue;
 pub mod table;
 pub mod units;
+pub mod v0;
 
 pub use arbiter::{Arbiter, Decided, Drain, Limits, Now, Restating, WaitedFor, Waits};
+pub use compat::SessionId;
 pub use identity::{ClusterId, Incarnation, NodeId};
 pub use keys::{Caller, Denied, Key, KeyAction, KeyChange, KeyHash, KeyRefusal, KeySecret, Keys, Scope, Target, Verb};
 pub use lease_clock::{ClockReading, LeaseClock};
+pub use level::Level;
 pub use name::{BreakReason, KeyName, LockKey, LockName, Metadata, NameError, NamespaceName, OwnerName, RequestId};
 pub use record::{Batch, BatchEncoder, Cooldown, DropReason, Hold, Live, Mode, Record};
 pub use request::{

@@ -3,17 +3,19 @@
 //! The leader decides, the log carries facts: a record says what is now true, whole, and its application depends on
 //! nothing but the record itself.
 //!
-//! Layout of an encoded batch: one version byte, the term and the lease time as 8 little-endian bytes each, then the
+//! Layout of an encoded batch: its [`Level`] as one byte, the term and the lease time as 8 little-endian bytes each, then the
 //! records one after another in bincode's standard configuration, up to the end.
 
 use serde::{Deserialize, Serialize};
 
-use crate::encoding;
+pub use crate::compat::SessionId;
 use crate::keys::Key;
+use crate::level::Level;
 use crate::name::{BreakReason, KeyName, LockKey, Metadata, OwnerName, RequestId};
 use crate::units::{Fence, LeaseTime, Token, Ttl, WallTime};
+use crate::{encoding, v0};
 
-/// The version byte of an encoded batch that this build writes.
+/// The version byte of a batch of level 1.
 pub const BATCH_VERSION: u8 = 1;
 /// No batch encodes to more than this, in bytes.
 pub const BATCH_BYTES_MAX: usize = 64 * 1_024;
@@ -181,7 +183,7 @@ pub enum BatchError {
 }
 
 impl Batch {
-    /// The bytes that go into the log.
+    /// The bytes that go into a log of level 1.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut encoder = BatchEncoder::new(self.term, self.time);
@@ -199,13 +201,15 @@ impl Batch {
         let Some((header, mut rest)) = bytes.split_at_checked(BATCH_HEADER_BYTES) else {
             return Err(BatchError::Short(bytes.len()));
         };
-        if header[0] != BATCH_VERSION {
-            return Err(BatchError::Version(header[0]));
-        }
+        let decode_record = match Level::of_encoded(header) {
+            Level::ONE => v0::decode_record,
+            Level::TWO => encoding::decode_first,
+            Level(unknown) => return Err(BatchError::Version(unknown)),
+        };
         let mut records = Vec::new();
         while !rest.is_empty() {
             let (record, used) =
-                encoding::decode_first(rest).map_err(|why| BatchError::Record { position: records.len(), why })?;
+                decode_record(rest).map_err(|why| BatchError::Record { position: records.len(), why })?;
             records.push(record);
             rest = &rest[used..];
         }
@@ -225,11 +229,17 @@ pub struct BatchEncoder {
 }
 
 impl BatchEncoder {
-    /// A batch without records.
+    /// A batch of level 1 without records.
     #[must_use]
     pub fn new(term: u64, time: LeaseTime) -> Self {
+        Self::at_level(Level::ONE, term, time)
+    }
+
+    /// A batch without records. Applying it raises the cluster to `level`.
+    #[must_use]
+    pub fn at_level(level: Level, term: u64, time: LeaseTime) -> Self {
         let mut bytes = Vec::with_capacity(1_024);
-        bytes.push(BATCH_VERSION);
+        bytes.push(level.0);
         bytes.extend(term.to_le_bytes());
         bytes.extend(time.0.to_le_bytes());
         Self { bytes, records: 0 }

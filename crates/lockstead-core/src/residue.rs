@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::identity::NodeId;
 use crate::keys::Keys;
+use crate::level::Level;
 use crate::record::Hold;
 use crate::units::{FENCE_MAX, Fence, LeaseTime, in_words};
 
@@ -31,6 +32,9 @@ pub struct Residue {
     pub founders: u64,
     /// The keys, each at its latest revision.
     pub keys: Keys,
+    /// Highest level of any batch applied. Snapshots and backups store it as their version byte.
+    #[serde(skip)]
+    pub level: Level,
 }
 
 /// For how long a new lineage grants nothing, since holders of the one before may still count on their holds.
@@ -113,6 +117,7 @@ mod tests {
             retired: [4, 9].into(),
             founders: 3,
             keys: Keys::default(),
+            level: Level::TWO,
         }
     }
 

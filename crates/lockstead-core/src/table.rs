@@ -22,8 +22,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::identity::NodeId;
 use crate::keys::Keys;
+use crate::level::Level;
 use crate::name::{KeyName, LockKey};
-use crate::record::{Batch, Hold, Live, Record};
+use crate::record::{Batch, BatchError, Hold, Live, Record};
 use crate::residue::Residue;
 use crate::units::{Fence, LeaseTime};
 
@@ -95,6 +96,24 @@ impl Table {
         }
         assert_eq!(self.deadlines.len(), self.statements.len(), "invariant 3 of the table");
         Applied::Done
+    }
+
+    /// As [`Table::apply`], for the bytes of a batch. Unless it is void, it raises the table to its level.
+    ///
+    /// # Errors
+    /// [`BatchError`]; nothing was changed.
+    pub fn apply_encoded(&mut self, index: u64, entry_term: u64, bytes: &[u8]) -> Result<Applied, BatchError> {
+        let applied = self.apply(index, entry_term, Batch::decode(bytes)?);
+        if applied == Applied::Done {
+            self.residue.level = self.residue.level.max(Level::of_encoded(bytes));
+        }
+        Ok(applied)
+    }
+
+    /// The level of the cluster.
+    #[must_use]
+    pub fn level(&self) -> Level {
+        self.residue.level
     }
 
     /// What a snapshot keeps.
@@ -178,6 +197,12 @@ impl Table {
     /// Every live hold, in no order.
     pub fn all_holds(&self) -> impl Iterator<Item = &Hold> {
         self.slots.iter().flat_map(LockHolds::holds)
+    }
+
+    /// How many live records a namespace has. Walks the whole table.
+    #[must_use]
+    pub fn holds_in(&self, namespace: &str) -> u64 {
+        self.all_holds().filter(|hold| hold.lock.namespace() == namespace).count() as u64
     }
 
     /// All keys.

@@ -1,10 +1,10 @@
 //! The bytes of a batch are what another version of this program finds in its log.
 
-use lockstead_core::record::{BATCH_HEADER_BYTES, BATCH_VERSION, BatchError};
+use lockstead_core::record::{BATCH_HEADER_BYTES, BatchError};
 use lockstead_core::{
     Batch, BatchEncoder, BreakReason, Cooldown, DropReason, Fence, Hold, Key, KeyHash, KeyName, KeySecret, LeaseTime,
-    Live, LockKey, LockName, Metadata, Mode, NamespaceName, OwnerName, Record, RequestId, Scope, Table, Token, Ttl,
-    WallTime,
+    Level, Live, LockKey, LockName, Metadata, Mode, NamespaceName, OwnerName, Record, RequestId, Scope, Table, Token,
+    Ttl, WallTime,
 };
 
 #[path = "../../../tests/harness/mutations.rs"]
@@ -74,6 +74,35 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |text, byte| text + &format!("{byte:02x}"))
 }
 
+fn unhex(text: &str) -> Vec<u8> {
+    let text = text.replace(' ', "");
+    (0..text.len() / 2).map(|at| u8::from_str_radix(&text[2 * at..2 * at + 2], 16).expect("hex digits")).collect()
+}
+
+#[test]
+fn holds_of_the_first_release_decode_with_all_their_fields() {
+    let old = "056e7300c3a9 fb2c01 abababababababababababababababab 01026d65 011030313233343536373839616263646566 \
+               000100 fb3075 fc70110100 04 fd0068e5cf8b010000 01016b0176";
+    let mut bytes = unhex(&format!("{HEADER} 00 {old} {DROP} 02 00 {old}"));
+    let hold = Hold { mode: Mode::Exclusive, cooldown: None, ..hold() };
+    let expected = [Record::Hold(hold.clone()), batch().records[1].clone(), Record::Restate(Live::Hold(hold))];
+    assert_eq!(Batch::decode(&bytes).unwrap().records, expected);
+    bytes[0] = 2;
+    assert!(Batch::decode(&bytes).is_err(), "level 2 never had that form");
+}
+
+#[test]
+fn the_level_is_that_of_the_highest_batch_that_was_not_void() {
+    let switch = BatchEncoder::at_level(Level::TWO, 3, LeaseTime(0)).into_bytes();
+    assert_eq!(switch, unhex("02 0300000000000000 0000000000000000"));
+    let mut table = Table::default();
+    for (index, term, bytes, level) in [(1, 2, &switch, 1), (2, 3, &switch, 2), (3, 3, &batch().encode(), 2)] {
+        table.apply_encoded(index, term, bytes).unwrap();
+        assert_eq!(table.level(), Level(level), "entry {index}");
+    }
+    assert_eq!((table.holds_in("ns"), table.holds_in("n")), (1, 0));
+}
+
 #[test]
 fn a_batch_encodes_to_the_bytes_it_always_did() {
     assert_eq!(hex(&batch().encode()), golden());
@@ -104,8 +133,8 @@ fn bytes_that_are_no_whole_batch_are_refused() {
     let bytes = batch().encode();
     assert_eq!(Batch::decode(&[]), Err(BatchError::Short(0)));
     assert_eq!(Batch::decode(&bytes[..16]), Err(BatchError::Short(16)));
-    let newer = [&[BATCH_VERSION + 1], &bytes[1..]].concat();
-    assert_eq!(Batch::decode(&newer), Err(BatchError::Version(2)));
+    let newer = [&[Level::NEWEST.0 + 1], &bytes[1..]].concat();
+    assert_eq!(Batch::decode(&newer), Err(BatchError::Version(3)));
     let boundaries = {
         let mut encoder = BatchEncoder::new(3, LeaseTime(0));
         batch().records.iter().fold(vec![BATCH_HEADER_BYTES], |mut ends, record| {
@@ -128,9 +157,7 @@ fn bytes_that_are_no_whole_batch_are_refused() {
 
 #[test]
 fn a_record_with_a_text_out_of_bounds_does_not_decode() {
-    let text = golden().replace("056e7300c3a9", "054e7300c3a9");
-    let bytes: Vec<_> =
-        (0..text.len() / 2).map(|at| u8::from_str_radix(&text[2 * at..2 * at + 2], 16).unwrap()).collect();
+    let bytes = unhex(&golden().replace("056e7300c3a9", "054e7300c3a9"));
     assert!(matches!(Batch::decode(&bytes), Err(BatchError::Record { position: 0, .. })), "namespace Ns");
 }
 

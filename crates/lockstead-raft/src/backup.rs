@@ -1,13 +1,14 @@
 //! Backups: taking one, and what is in its file.
 //!
-//! The file: magic (8), version (1), CRC-32 of all other bytes (4), cluster id (16), wall clock in milliseconds (8),
+//! The file: magic (8), level (1), CRC-32 of all other bytes (4), cluster id (16), wall clock in milliseconds (8),
 //! index and term of the log entry that the label names (8 each), `built_at` (8), then in bincode the residue and the
 //! members. Numbers are little-endian.
 //!
 //! Invariant: what it holds of the table is a residue; no hold, token, owner or name of a lock has a place in it.
 
 use bytes::Buf;
-use lockstead_core::{ClusterId, NodeId, Residue, WallTime, encoding};
+use lockstead_core::v0::OldResidue;
+use lockstead_core::{ClusterId, Level, NodeId, Residue, WallTime, encoding};
 use serde::{Deserialize, Serialize};
 
 use crate::error::SubmitError;
@@ -16,7 +17,7 @@ use crate::replica::Replica;
 use crate::types::{Member, StoredMembership};
 
 const MAGIC: [u8; 8] = *b"LOCKSTED";
-const VERSION: u8 = 1;
+const VERSION: u8 = Level::NEWEST.0;
 const CRC_AT: usize = 9;
 const HEAD_BYTES: usize = 61;
 
@@ -59,7 +60,9 @@ pub enum BackupError {
     #[error("it is no backup of lockstead")]
     NoBackup,
     /// A newer version wrote it: use that.
-    #[error("it is of version {0}, and this build knows version {VERSION} only: a newer version of Lockstead wrote it")]
+    #[error(
+        "it is of version {0}, and this build knows version {VERSION} at most: a newer version of Lockstead wrote it. Use that version"
+    )]
     Version(u8),
     /// It was cut off or altered: take another one.
     #[error("it is damaged: {0}")]
@@ -70,7 +73,7 @@ impl Backup {
     /// The bytes of the file.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let mut bytes = [&MAGIC[..], &[VERSION], &[0; 4], &self.cluster_id.0.to_le_bytes()].concat();
+        let mut bytes = [&MAGIC[..], &[self.residue.level.0], &[0; 4], &self.cluster_id.0.to_le_bytes()].concat();
         for number in [self.taken_at.0, self.index, self.term, self.built_at] {
             bytes.extend(number.to_le_bytes());
         }
@@ -97,10 +100,17 @@ impl Backup {
         let Some((head, rest)) = bytes.split_first_chunk::<HEAD_BYTES>() else {
             return Err(damaged(&format_args!("it has only {} bytes", bytes.len())));
         };
-        if head[MAGIC.len()] != VERSION || head[CRC_AT..CRC_AT + 4] != crc(bytes).to_le_bytes() {
+        let level = Level(head[MAGIC.len()]);
+        if !level.is_known() || head[CRC_AT..CRC_AT + 4] != crc(bytes).to_le_bytes() {
             return Err(damaged(&"its checksum is wrong"));
         }
-        let (residue, members) = encoding::decode(rest).map_err(BackupError::Damaged)?;
+        let (residue, members) = match encoding::decode::<(Residue, _)>(rest) {
+            Err(why) if level == Level::ONE => {
+                let (old, members): (OldResidue, _) = encoding::decode(rest).map_err(|_| BackupError::Damaged(why))?;
+                (old.into(), members)
+            }
+            decoded => decoded.map_err(BackupError::Damaged)?,
+        };
         let mut numbers = &head[CRC_AT + 4..];
         Ok(Self {
             cluster_id: ClusterId(numbers.get_u128_le()),
@@ -108,9 +118,16 @@ impl Backup {
             index: numbers.get_u64_le(),
             term: numbers.get_u64_le(),
             built_at: numbers.get_u64_le(),
-            residue,
+            residue: Residue { level, ..residue },
             members,
         })
+    }
+
+    /// The same backup for a reader that knows levels up to `level_max`. Levels 1 and 2 hold the same data.
+    #[must_use]
+    pub fn readable_at(mut self, level_max: Level) -> Self {
+        self.residue.level = self.residue.level.min(level_max);
+        self
     }
 
     /// Tells this backup from others: the checksum of its bytes.
@@ -180,6 +197,7 @@ mod tests {
             retired: [4].into(),
             founders: 6,
             keys: Keys::default(),
+            level: Level::ONE,
         };
         let member = BackupMember { id: 1, api: "a:1".to_owned(), peer: "p:2".to_owned(), is_voter: true };
         Backup {
@@ -238,12 +256,29 @@ mod tests {
     #[test]
     fn a_backup_of_a_newer_version_says_so_whatever_else_it_holds() {
         let mut bytes = backup().encode();
-        bytes[8] = 2;
+        bytes[8] = 3;
         for length in [9, 20, bytes.len()] {
-            assert_eq!(Backup::decode(&bytes[..length]), Err(BackupError::Version(2)), "{length} bytes");
+            assert_eq!(Backup::decode(&bytes[..length]), Err(BackupError::Version(3)), "{length} bytes");
         }
-        let said = BackupError::Version(2).to_string();
-        assert!(said.contains("version 2") && said.contains("knows version 1 only: a newer version"), "{said}");
+        let said = BackupError::Version(3).to_string();
+        assert!(said.contains("version 3") && said.contains("knows version 2 at most: a newer version"), "{said}");
+    }
+
+    #[test]
+    fn a_backup_keeps_its_level_unless_its_reader_is_older() {
+        let raised = Backup { residue: Residue { level: Level::TWO, ..backup().residue }, ..backup() };
+        assert_eq!(Backup::decode(&raised.encode()).as_ref(), Ok(&raised));
+        assert_eq!(raised.readable_at(Level::ONE).encode(), backup().encode());
+    }
+
+    #[test]
+    fn a_backup_of_the_first_release_is_read_whole() {
+        let residue = [251, 232, 3, 251, 44, 1, 251, 48, 117, 7, 5, 1, 4];
+        let mut bytes = [&backup().encode()[..HEAD_BYTES], &residue, b"\x01\x01\x03a:1\x03p:2\x01"].concat();
+        let sum = crc(&bytes).to_le_bytes();
+        bytes[CRC_AT..CRC_AT + 4].copy_from_slice(&sum);
+        let expected = Backup { residue: Residue { founders: 0, ..backup().residue }, ..backup() };
+        assert_eq!(Backup::decode(&bytes), Ok(expected));
     }
 
     #[test]

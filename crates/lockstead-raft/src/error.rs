@@ -180,6 +180,6 @@ pub(crate) fn stop(stop_reason: &watch::Sender<Option<StopReason>>, reason: Stop
 /// The words for what a newer version of this program wrote.
 pub(crate) fn newer(found: u32, known: u32) -> String {
     format!(
-        "it is of version {found}, and this build knows version {known} only: a newer version of Lockstead wrote it"
+        "it is of version {found}, and this build knows version {known} at most: a newer version of Lockstead wrote it"
     )
 }

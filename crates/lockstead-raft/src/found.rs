@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use lockstead_core::{ClusterId, HoldOff, NodeId, Residue, WallTime};
+use lockstead_core::{ClusterId, HoldOff, Level, NodeId, Residue, WallTime};
 
 use crate::backup::Backup;
 use crate::host::{random, wall_time};
@@ -33,6 +33,18 @@ impl Replica {
         self.node.identity.restored_from()
     }
 
+    /// Says, in `bootstrapping` of its view of the cluster, that this node was started to found a cluster.
+    pub fn announce_bootstrap(&self) {
+        self.bootstrapping.store(true, Ordering::SeqCst);
+    }
+
+    /// Whether this node is empty and was started to found a cluster.
+    #[must_use]
+    pub fn is_bootstrapping(&self) -> bool {
+        let names_itself = self.founder.load(Ordering::SeqCst) == self.id();
+        (names_itself || self.bootstrapping.load(Ordering::SeqCst)) && !self.knows_members()
+    }
+
     /// Says, in `founder` of its view of the cluster, whom this empty node takes for the founder of its cluster.
     pub fn name_founder(&self, founder: Option<NodeId>) {
         self.founder.store(founder.unwrap_or(0), Ordering::SeqCst);
@@ -47,7 +59,7 @@ impl Replica {
         let lineage = NewLineage { hold_off: HoldOff::HoldersAreDead, fence_floor: None };
         let residue = lineage.residue(&Residue::default(), WallTime::default(), wall_time())?;
         let founders = if founders > 1 { founders } else { 0 };
-        self.begin(Residue { founders, ..residue }, None).await
+        self.begin(Residue { founders, level: Level::NEWEST, ..residue }, None).await
     }
 
     /// Founds a cluster of this node alone that goes on from a backup, without any hold. A cancelled or failed call may
@@ -77,6 +89,7 @@ impl Replica {
             )),
             why => failed(&why),
         })?;
+        self.mark(residue.level).await.map_err(|why| failed(&why))?;
         let begun = Begun::new(self.cluster_id().unwrap_or(cluster), &residue);
         let snapshot = first_snapshot(residue, self.id(), self.node.as_member());
         let vote = Vote::new_committed(1, NOBODY);

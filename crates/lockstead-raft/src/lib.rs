@@ -1,9 +1,12 @@
 //! Consensus under the lock table: the only crate that names openraft or sled.
+//!
+//! This crate is internal to the `lockstead` program. Its public names stay, but its types may gain fields and variants.
 
 mod backup;
 mod bug;
 mod compaction;
 mod compaction_metrics;
+mod compat;
 mod complaints;
 mod config;
 mod contact;
@@ -37,6 +40,10 @@ mod tls;
 mod types;
 
 pub use backup::{Backup, BackupError, BackupMember};
+pub use compat::{
+    AddressKind, BootstrapError, ClusterView, MemberChange, MemberError, MemberRefusal, MemberReply, MemberRequest,
+    MemberView, MembershipId, SnapshotTaken, SnapshotView, ToGo,
+};
 pub use config::{JoinAs, ReplicaConfig};
 pub use error::{JoinError, NotReady, OpenError, StopReason, SubmitError};
 pub use found::RestoreError;

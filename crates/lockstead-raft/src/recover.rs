@@ -80,6 +80,7 @@ pub async fn recover(data_dir: &Path, confirmed: ClusterId, lineage: NewLineage)
         Some(found) => return Err(RecoverError::OtherCluster { found, confirmed }),
         None => return Err(RecoverError::NoNode(data_dir.to_owned())),
     }
+    let identity = identity.migrated(data_dir)?.ok_or_else(|| RecoverError::NoNode(data_dir.to_owned()))?;
     let written_at = written_at(&identity)?;
     lineage.check_clock(written_at, wall_time())?;
     let machine = whole_state(&identity).await?;

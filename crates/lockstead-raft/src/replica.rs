@@ -2,10 +2,11 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use lockstead_api::MemberRefusal;
+use lockstead_core::level::ANNOUNCED_VERSION;
 use lockstead_core::{ClusterId, Keys, NodeId, Table};
 use openraft::async_runtime::WatchReceiver as _;
 use prometheus_client::registry::Registry;
@@ -56,7 +57,7 @@ impl Node {
     pub(crate) fn as_member(&self) -> Member {
         let Advertised { peer, api } = self.advertised();
         let NodeCard { incarnation, starts, process, .. } = self.card;
-        Member { peer, api, incarnation, version: env!("CARGO_PKG_VERSION").to_owned(), starts, process }
+        Member { peer, api, incarnation, version: ANNOUNCED_VERSION.to_owned(), starts, process }
     }
 
     /// Writes to the identity file, off the tasks that must not wait for a disk.
@@ -85,6 +86,8 @@ pub struct Replica {
     pub(crate) decided_last: watch::Sender<Option<Instant>>,
     /// Whom this empty node names as the founder of its cluster; 0: nobody.
     pub(crate) founder: AtomicU64,
+    /// It was started to found a cluster.
+    pub(crate) bootstrapping: AtomicBool,
     pub(crate) local_clock: LocalClock,
     pub(crate) last_number: AtomicU64,
 }

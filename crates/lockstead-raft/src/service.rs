@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lockstead_api::{MemberChange, MemberError, MemberRequest};
-use lockstead_core::{ClusterId, GiveBack, Incarnation, NodeId};
+use lockstead_core::{ClusterId, GiveBack, Incarnation, Level, NodeId};
 use openraft::async_runtime::WatchReceiver as _;
 
 use crate::peer::{Advertised, Fitness, NodeCard, PeerAnswer, PeerCall, PeerService};
@@ -31,6 +31,14 @@ impl PeerService for Arc<Replica> {
 
     fn adopt_cluster(&self, cluster: ClusterId) -> Result<(), String> {
         self.node.identity.set_cluster(cluster).map_err(|why| why.to_string())
+    }
+
+    fn marked(&self) -> Level {
+        self.node.identity.marked()
+    }
+
+    async fn mark(&self, level: Level) -> Result<(), String> {
+        Replica::mark(self, level).await
     }
 
     fn member(&self, node_id: NodeId) -> Option<Member> {
@@ -93,6 +101,10 @@ impl Replica {
             PeerCall::Restate => self.restate(time_left).await,
             PeerCall::ReadPoint => self.committed_here().await,
             PeerCall::Waits { shown_max } => self.waits_here(shown_max).await,
+            PeerCall::Raise(level) => self.raise(level, time_left).await,
+            PeerCall::Mark(level) => {
+                self.mark(level).await.map_or(PeerAnswer::OutcomeUnknown, |()| PeerAnswer::AtLevel)
+            }
             PeerCall::Fitness => PeerAnswer::Fitness(Fitness {
                 complete: self.machine.with(Machine::is_complete),
                 votes: self.node.may_vote.votes(),

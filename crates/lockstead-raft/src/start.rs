@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -61,6 +61,7 @@ impl Replica {
         let own = Member { peer, api, ..Member::default() };
         let may_vote = MayVote::new(identity.node_id(), own, stop_reason.clone());
         let dialer = dialer(&config, &identity, card, &may_vote);
+        dialer.require(identity.marked());
         let network = PeerNetworkFactory::new(dialer.clone());
         let raft = start_raft(card.node_id, &config, network.clone(), log.clone(), machine.clone()).await?;
         network.look_members_up(members_in_force(&raft));
@@ -93,6 +94,7 @@ impl Replica {
             changing: Arc::default(),
             decided_last: watch::Sender::new(None),
             founder: AtomicU64::new(0),
+            bootstrapping: AtomicBool::new(false),
             local_clock: LocalClock::start(),
             last_number: AtomicU64::new(0),
         });

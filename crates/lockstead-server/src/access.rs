@@ -15,7 +15,6 @@ use lockstead_raft::{Role, wall_time};
 use tokio::time::Instant;
 
 use crate::answer::Refused;
-use crate::calls::fits;
 use crate::node::{Locks, Node};
 use crate::state::Shared;
 
@@ -43,7 +42,7 @@ pub(crate) enum Need {
 #[derive(Clone, Debug)]
 pub(crate) struct Route {
     pub(crate) method: Method,
-    /// With `{id}` for a node's id.
+    /// The pattern, as axum reads it.
     pub(crate) path: &'static str,
     pub(crate) need: Need,
 }
@@ -53,13 +52,6 @@ impl Route {
     pub(crate) fn is_audited(&self) -> bool {
         self.need == Need::Admin || self.path == BREAK_PATH
     }
-}
-
-/// The route of a request. Without one, the answer is 404 or 405, with or without a key.
-pub(crate) fn route_of<'a>(routes: &'a [Route], method: &Method, path: &str) -> Option<&'a Route> {
-    // A GET route answers HEAD, too.
-    let method = if method == Method::HEAD { &Method::GET } else { method };
-    routes.iter().filter(|route| fits(route.path, path)).find(|route| route.method == method)
 }
 
 /// Who the sender of a request is, by its certificate or its key, whether or not that is in force.

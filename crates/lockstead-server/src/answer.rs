@@ -5,7 +5,7 @@ use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use lockstead_api::{
-    AcquireAnswer, BreakAnswer, ErrorBody, ErrorCode, GetAnswer, KeyAnswer, ReleaseAnswer, RenewAnswer,
+    AcquireAnswer, BreakAnswer, ErrorBody, ErrorCode, GetAnswer, KeyAnswer, MemberError, ReleaseAnswer, RenewAnswer,
 };
 use lockstead_core::{Outcome, Target};
 use lockstead_raft::{NotReady, Reply, SubmitError};
@@ -34,6 +34,16 @@ impl From<SubmitError> for Refused {
             SubmitError::CatchingUp | SubmitError::Founding => (ErrorCode::CatchingUp, 1_000),
         };
         Self(ErrorBody::new(code, reason.to_string()).retry_after_ms(retry_after_ms))
+    }
+}
+
+impl From<MemberError> for Refused {
+    fn from(error: MemberError) -> Self {
+        match error {
+            MemberError::Refused(refusal) => ErrorBody::from(&refusal).into(),
+            MemberError::NoLeader => SubmitError::NoLeader.into(),
+            MemberError::OutcomeUnknown => SubmitError::OutcomeUnknown.into(),
+        }
     }
 }
 

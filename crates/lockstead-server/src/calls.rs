@@ -2,16 +2,24 @@
 
 use std::sync::Arc;
 
-use axum::Router;
+use axum::extract::{MatchedPath, Request, State};
 use axum::http::Method;
-use axum::routing::MethodRouter;
+use axum::http::header::CONTENT_TYPE;
+use axum::routing::{MethodRouter, get};
+use axum::{Extension, Router};
 use lockstead_api::{CLUSTER_HEADER, ErrorBody, ErrorCode, LEADER_HEADER, NODE_ID_MAX};
 use schemars::JsonSchema;
 use schemars::generate::{SchemaGenerator, SchemaSettings};
 use serde_json::{Map, Value, json};
 
 use crate::access::{Need, Route};
+use crate::answer::{JSON, Refused};
+use crate::gate::{Matched, check_meant_for_us, gated};
+use crate::node::Node;
 use crate::state::Shared;
+
+/// Where the description of all calls is.
+const DOCUMENT_PATH: &str = "/openapi.json";
 
 /// What any call may be answered.
 const COMMON_ERRORS: [ErrorCode; 13] = [
@@ -33,7 +41,8 @@ const COMMON_ERRORS: [ErrorCode; 13] = [
 /// All calls, with what they say of themselves.
 pub(crate) struct Calls<N> {
     router: Router<Arc<Shared<N>>>,
-    routes: Vec<Route>,
+    shared: Arc<Shared<N>>,
+    patterns: Vec<&'static str>,
     paths: Map<String, Value>,
     schemas: SchemaGenerator,
 }
@@ -44,12 +53,18 @@ pub(crate) struct Operation<'a> {
     schemas: &'a mut SchemaGenerator,
 }
 
-impl<N: Send + Sync + 'static> Calls<N> {
-    pub(crate) fn new() -> Self {
+impl<N: Node> Calls<N> {
+    pub(crate) fn new(shared: Arc<Shared<N>>) -> Self {
         let settings = SchemaSettings::draft2020_12().with(|settings| {
             settings.definitions_path = "/components/schemas".into();
         });
-        Self { router: Router::new(), routes: Vec::new(), paths: Map::new(), schemas: settings.into_generator() }
+        Self {
+            router: Router::new(),
+            shared,
+            patterns: Vec::new(),
+            paths: Map::new(),
+            schemas: settings.into_generator(),
+        }
     }
 
     /// Adds a call, and what its caller needs. `route` has to answer this method.
@@ -61,17 +76,23 @@ impl<N: Send + Sync + 'static> Calls<N> {
         about: &str,
         route: MethodRouter<Arc<Shared<N>>>,
     ) -> Operation<'_> {
-        self.router = std::mem::take(&mut self.router).route(path, route);
-        let said = &mut self.paths.entry(path).or_insert_with(|| json!({}))[method.as_str().to_ascii_lowercase()];
-        self.routes.push(Route { method, path, need });
+        let verb = method.as_str().to_ascii_lowercase();
+        self.mount(Route { method, path, need }, route);
+        let said = &mut self.paths.entry(path).or_insert_with(|| json!({}))[verb];
         *said = json!({"summary": about, "parameters": [], "responses": {}});
         let operation = Operation { said, schemas: &mut self.schemas };
         let id = json!({"type": "integer", "minimum": 1, "maximum": NODE_ID_MAX});
         if path.contains("{id}") { operation.needs_parameter("path", "id", "The node's id.", &id) } else { operation }
     }
 
-    /// The router, its routes, and the document.
-    pub(crate) fn finish(mut self) -> (Router<Arc<Shared<N>>>, Vec<Route>, String) {
+    /// The only way into the router.
+    fn mount(&mut self, route: Route, handler: MethodRouter<Arc<Shared<N>>>) {
+        self.patterns.push(route.path);
+        self.router = std::mem::take(&mut self.router).route(route.path, gated(&self.shared, route, handler));
+    }
+
+    /// The router of all calls and of the document. Anything else gets 404 or 405, with or without a key.
+    pub(crate) fn finish(mut self) -> Router {
         let document = json!({
             "openapi": "3.1.0",
             "info": {
@@ -87,7 +108,17 @@ impl<N: Send + Sync + 'static> Calls<N> {
             "paths": self.paths,
             "components": {"schemas": self.schemas.take_definitions(true)},
         });
-        (self.router, self.routes, document.to_string())
+        let document = document.to_string();
+        let route = Route { method: Method::GET, path: DOCUMENT_PATH, need: Need::Nothing };
+        self.mount(route, get(async || ([(CONTENT_TYPE, JSON)], document)));
+        let patterns = self.patterns;
+        let wrong_method = move |State(shared): State<Arc<Shared<N>>>, path: MatchedPath, request: Request| async move {
+            let matched = patterns.into_iter().find(|pattern| *pattern == path.as_str()).map(Matched).map(Extension);
+            let error =
+                ErrorBody::new(ErrorCode::MethodNotAllowed, "this path takes other methods, see the header allow");
+            (matched, Refused::from(check_meant_for_us(&shared, &request).err().unwrap_or(error)))
+        };
+        self.router.method_not_allowed_fallback(wrong_method).fallback(not_found::<N>).with_state(self.shared)
     }
 }
 
@@ -150,27 +181,7 @@ impl Operation<'_> {
     }
 }
 
-/// Whether a path is of this pattern, in which `{id}` stands for one segment.
-pub(crate) fn fits(pattern: &str, path: &str) -> bool {
-    if !pattern.contains('{') {
-        return pattern == path;
-    }
-    let (wanted, found) = (pattern.split('/'), path.split('/'));
-    let is_same = |(wanted, found): (&str, &str)| wanted == found || wanted == "{id}" && !found.is_empty();
-    wanted.clone().zip(found.clone()).all(is_same) && wanted.count() == found.count()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_path_is_known_by_its_pattern() {
-        assert!(fits("/v1/admin/members", "/v1/admin/members"));
-        assert!(fits("/v1/admin/members/{id}", "/v1/admin/members/4"));
-        assert!(fits("/v1/admin/members/{id}/promote", "/v1/admin/members/4/promote"));
-        for path in ["/v1/admin/members/", "/v1/admin/members/4/", "/v1/admin/members/4/5", "/v1/admin", ""] {
-            assert!(!fits("/v1/admin/members/{id}", path), "{path}");
-        }
-    }
+async fn not_found<N: Node>(State(shared): State<Arc<Shared<N>>>, request: Request) -> Refused {
+    let error = ErrorBody::new(ErrorCode::NotFound, "there is no such path");
+    check_meant_for_us(&shared, &request).err().unwrap_or(error).into()
 }

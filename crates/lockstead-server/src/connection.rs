@@ -16,7 +16,6 @@ use hyper::body::{Body, Bytes, Frame, Incoming, SizeHint};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use lockstead_raft::Role;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::{Shutdown, shutdown as shut_down};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, Interest, ReadBuf};
@@ -27,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use crate::config::ServerConfig;
+use crate::gate::Sender;
 use crate::node::Node;
 use crate::service::HttpService;
 
@@ -159,16 +159,10 @@ impl Body for ObservedBody {
 #[derive(Clone, Copy)]
 pub(crate) struct Client<'a> {
     socket: &'a TcpStream,
-    /// Whom its certificate names.
-    pub(crate) role: Option<Role>,
+    pub(crate) sender: Sender,
 }
 
 impl Client<'_> {
-    /// Where it is, for people.
-    pub(crate) fn address(self) -> String {
-        self.socket.peer_addr().map_or_else(|_| "gone".to_owned(), |address| address.to_string())
-    }
-
     /// Goes on with `call` only while the client is there, whatever it has sent that nobody has read.
     ///
     /// # Errors
@@ -271,13 +265,29 @@ pub(crate) async fn run<N: Node>(
             let handshake = timeout(service.shared.config.header_timeout, tls.accept(observed));
             match close.run_until_cancelled(handshake).await {
                 Some(Ok(Ok((stream, role)))) => {
-                    serve_http(stream, Client { socket, role }, service, &activity, &close, &shutdown).await;
+                    serve_http(
+                        stream,
+                        Client { socket, sender: Sender::at(socket, role) },
+                        service,
+                        &activity,
+                        &close,
+                        &shutdown,
+                    )
+                    .await;
                 }
                 Some(Ok(Err(error))) => return debug!(%error, "the TLS handshake failed"),
                 Some(Err(_)) | None => return,
             }
         } else {
-            serve_http(observed, Client { socket, role: None }, service, &activity, &close, &shutdown).await;
+            serve_http(
+                observed,
+                Client { socket, sender: Sender::at(socket, None) },
+                service,
+                &activity,
+                &close,
+                &shutdown,
+            )
+            .await;
         }
     }
     if activity.unread.load(Ordering::Relaxed) {

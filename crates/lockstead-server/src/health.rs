@@ -14,13 +14,13 @@ use serde_json::json;
 use crate::access::Need;
 use crate::answer;
 use crate::calls::Calls;
-use crate::node::Admin;
+use crate::node::{Admin, Node};
 use crate::state::Shared;
 
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// The calls of this file.
-pub(crate) fn add<N: Admin>(calls: &mut Calls<N>) {
+pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
     calls
         .add(Need::Nothing, Method::GET, "/livez", "Say whether the process answers, nothing more.", get(livez))
         .answers::<HealthAnswer>(&json!({"status": "live"}))

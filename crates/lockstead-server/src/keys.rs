@@ -20,11 +20,11 @@ use crate::answer::{self, Answer};
 use crate::body::{read, refuse_query};
 use crate::calls::Calls;
 use crate::locks::READ_TIME_MAX;
-use crate::node::Locks;
+use crate::node::{Locks, Node};
 use crate::state::Shared;
 
 /// The calls of this file.
-pub(crate) fn add<N: Locks>(calls: &mut Calls<N>) {
+pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
     let sha256 = "5f70bf18a086007016e948b04aed3b82103a36bea41755b6cddfaf10ace3c6ef";
     let key = json!({"key": "billing-worker"});
     calls

@@ -1,16 +1,18 @@
 //! The HTTP interface of a node.
 //!
 //! [`serve`] accepts connections (`serve`), drives each under its timeouts (`connection`), passes requests through one
-//! service (`service`: refuses pages of other sites and, by `access`, whoever lacks a key; adds headers, metrics, the log
-//! line) to the handlers (`locks`, `cluster`, `members`, `keys`, `health`). Each of these files adds its calls to `calls`,
-//! with what they say of themselves in `GET /openapi.json`.
+//! service (`service`: adds headers, metrics, the log line) and the `gate` of their route (refuses pages of other sites
+//! and, by `access`, whoever lacks a key) to the handlers (`locks`, `cluster`, `members`, `upgrade`, `keys`, `health`).
+//! Each of these files adds its calls to `calls`, with what they say of themselves in `GET /openapi.json`.
+//!
+//! This crate is internal to the `lockstead` program. Its public names stay, but its types may gain fields and variants.
 //!
 //! Invariants:
 //! 1. What a node answered to a submitted request is turned into bytes and handed to the connection without an await in
 //!    between: the time left of a hold is that of its writing.
 //! 2. A client that leaves drops the future of its request, which withdraws a waiter. What would change something is
 //!    not begun, nor gone on with, once its client has left.
-//! 3. Every route says what its caller needs, and is reached by the gate in `access` alone.
+//! 3. Every route says what its caller needs, and `calls` wraps it in its gate as it is added.
 //! 4. No token, owner or secret of a key reaches a log line or a metric's label. Lines of what operators did name keys,
 //!    and the locks that they broke, with the reason.
 
@@ -24,6 +26,7 @@ mod cluster_metrics;
 mod config;
 mod connection;
 mod connections;
+mod gate;
 mod health;
 mod keys;
 mod leader_headers;
@@ -35,6 +38,7 @@ mod pager;
 mod serve;
 mod service;
 mod state;
+mod upgrade;
 mod waiting_room;
 
 pub use config::ServerConfig;

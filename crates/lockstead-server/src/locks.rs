@@ -22,7 +22,7 @@ use crate::access::{Need, Object};
 use crate::answer::{self, Answer, Refused};
 use crate::body::read;
 use crate::calls::Calls;
-use crate::node::Locks;
+use crate::node::{Locks, Node};
 use crate::state::Shared;
 
 const TOKEN: &str = "5b0c3f2a9d184e6fb7c05d21e8a94c63";
@@ -30,7 +30,7 @@ const TOKEN: &str = "5b0c3f2a9d184e6fb7c05d21e8a94c63";
 pub(crate) const READ_TIME_MAX: Duration = Duration::from_millis(REQUEST_GRACE_MS);
 
 /// The calls of this file.
-pub(crate) fn add<N: Locks>(calls: &mut Calls<N>) {
+pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
     let about = "Take a lock. It stays yours until you release it, or until its TTL runs out without a renewal.";
     calls
         .add(Need::Key, Method::POST, ACQUIRE_PATH, about, post(acquire::<N>))
@@ -81,7 +81,7 @@ pub(crate) fn add<N: Locks>(calls: &mut Calls<N>) {
         .fails_with(&[ErrorCode::NotHolder, ErrorCode::InvalidName]);
 }
 
-fn add_reads<N: Locks>(calls: &mut Calls<N>) {
+fn add_reads<N: Node>(calls: &mut Calls<N>) {
     let name = json!({"type": "string", "minLength": 1, "maxLength": 1_024});
     let holder = json!({
         "fence": 42, "owner": null, "key": null, "mode": "exclusive", "acquired_at": "2026-11-29T03:00:01.007Z",

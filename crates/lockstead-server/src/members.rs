@@ -11,11 +11,10 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, post, put};
 use lockstead_api::{
     AddMemberBody, AddressesBody, DEMOTE_PATH, EndHoldOffBody, ErrorBody, ErrorCode, HOLD_OFF_END_PATH, LEADER_PATH,
-    LeaderBody, MEMBER_PATH, MEMBERS_PATH, MemberAnswer, MemberChange, MemberError, MemberRequest, MembershipId,
-    PROMOTE_PATH, TermsBody, parse_if_match, parse_member_id,
+    LeaderBody, MEMBER_PATH, MEMBERS_PATH, MemberAnswer, MemberChange, MemberRequest, MembershipId, PROMOTE_PATH,
+    TermsBody, parse_if_match, parse_member_id,
 };
 use lockstead_core::{Caller, NodeId, Verb};
-use lockstead_raft::SubmitError;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
@@ -131,12 +130,8 @@ async fn change<N: Node, B: DeserializeOwned>(
     let request = MemberRequest { if_match, ..read(&shared.config, request, check).await? };
     // The body may have been long in coming.
     access::check(shared, &by, Verb::Admin).await?;
-    match shared.node.change_members(request).await {
-        Ok(reply) => Ok(with_etag(answer::ok(&reply), Some(reply.membership))),
-        Err(MemberError::Refused(refusal)) => Err(ErrorBody::from(&refusal).into()),
-        Err(MemberError::NoLeader) => Err(SubmitError::NoLeader.into()),
-        Err(MemberError::OutcomeUnknown) => Err(SubmitError::OutcomeUnknown.into()),
-    }
+    let reply = shared.node.change_members(request).await?;
+    Ok(with_etag(answer::ok(&reply), Some(reply.membership)))
 }
 
 fn if_match(headers: &HeaderMap) -> Result<Option<MembershipId>, ErrorBody> {

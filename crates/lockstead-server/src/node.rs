@@ -4,8 +4,10 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lockstead_api::{ClusterAnswer, MemberAnswer, MemberError, MemberRequest, SnapshotAnswer};
-use lockstead_core::{Caller, ClusterId, Keys, Op, Table, Waits};
+use lockstead_api::{
+    ClusterAnswer, FinishUpgradeAnswer, MemberAnswer, MemberError, MemberRequest, SnapshotAnswer, UpgradeAnswer,
+};
+use lockstead_core::{Caller, ClusterId, Keys, Level, Op, Table, Waits};
 use lockstead_raft::{LeaderView, NotReady, Replica, Reply, SnapshotError, SubmitError};
 use prometheus_client::registry::Registry;
 
@@ -50,11 +52,34 @@ pub trait Admin: Clone + Send + Sync + 'static {
     /// As [`Replica::snapshot`]: dropping the future leaves what was begun going on.
     fn snapshot(&self, time_max: Duration) -> impl Future<Output = Result<SnapshotAnswer, SnapshotError>> + Send;
 
-    /// The bytes of a backup, as of [`Replica::back_up`].
+    /// The bytes of a backup of level 1, as of [`Replica::back_up`].
     ///
     /// # Errors
     /// [`SubmitError::CatchingUp`].
     fn back_up(&self) -> Result<Vec<u8>, SubmitError>;
+
+    /// As [`Admin::back_up`], for a caller that reads levels up to the one given.
+    ///
+    /// # Errors
+    /// [`SubmitError::CatchingUp`].
+    fn back_up_for(&self, _level_max: Level) -> Result<Vec<u8>, SubmitError> {
+        self.back_up()
+    }
+
+    /// As [`Replica::upgrade_status`]. By default a node is at level 1.
+    fn upgrade_status(&self) -> impl Future<Output = UpgradeAnswer> + Send {
+        async { UpgradeAnswer::new(Level::ONE, Vec::new()) }
+    }
+
+    /// As [`Replica::finish_upgrade`]. By default a node stays at level 1.
+    fn finish_upgrade(&self) -> impl Future<Output = Result<FinishUpgradeAnswer, MemberError>> + Send {
+        async { Ok(FinishUpgradeAnswer::new(Level::ONE, Level::ONE)) }
+    }
+
+    /// As [`Replica::is_bootstrapping`].
+    fn is_bootstrapping(&self) -> bool {
+        false
+    }
 
     /// As [`Replica::view`]: never blocks.
     fn view(&self) -> ClusterAnswer;
@@ -125,7 +150,23 @@ impl Admin for Arc<Replica> {
     }
 
     fn back_up(&self) -> Result<Vec<u8>, SubmitError> {
-        Replica::back_up(self).map(|backup| backup.encode())
+        self.back_up_for(Level::ONE)
+    }
+
+    fn back_up_for(&self, level_max: Level) -> Result<Vec<u8>, SubmitError> {
+        Replica::back_up(self).map(|backup| backup.readable_at(level_max).encode())
+    }
+
+    fn upgrade_status(&self) -> impl Future<Output = UpgradeAnswer> + Send {
+        Replica::upgrade_status(self)
+    }
+
+    fn finish_upgrade(&self) -> impl Future<Output = Result<FinishUpgradeAnswer, MemberError>> + Send {
+        Replica::finish_upgrade(self)
+    }
+
+    fn is_bootstrapping(&self) -> bool {
+        Replica::is_bootstrapping(self)
     }
 
     fn view(&self) -> ClusterAnswer {

@@ -41,7 +41,7 @@ impl<'a> Deciding<'a> {
         now: Now,
         token: &'a mut dyn FnMut() -> Token,
     ) -> Self {
-        let batch = BatchEncoder::new(arbiter.term, now.lease);
+        let batch = BatchEncoder::at_level(table.level(), arbiter.term, now.lease);
         let full_bytes = arbiter.limits.batch_full_bytes;
         Self {
             arbiter,

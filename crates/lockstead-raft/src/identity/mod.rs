@@ -5,17 +5,20 @@
 //! 2. `starts` is higher than at any start before, durably, before anybody hears of it.
 //! 3. Node id and incarnation never change; a cluster id, once known, changes only by a recovery, and the home of log
 //!    and snapshots with it, in one step.
+//! 4. The mark never falls, and is at least the level of everything in the log and the snapshots.
 
+mod migrate;
 mod stored;
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-use lockstead_core::{ClusterId, Incarnation, NodeId};
+use lockstead_core::{ClusterId, Incarnation, Level, NodeId};
 use lockstead_flock::{AcquireError, AcquireOptions, FileLock, Owner, acquire};
 
-use self::stored::{JoinState, Stored, VERSION, read, write};
+use self::stored::{JoinState, Stored, read, write};
 use crate::OpenError;
 use crate::files::{check_private, make_private_dir, sync_dir};
 
@@ -32,7 +35,7 @@ const DRAWN_ID_MAX: u64 = 999_999_999;
 /// Whether a data directory has been a node's: one that has is never founded, restored or joined anew.
 #[must_use]
 pub fn has_node(data_dir: &Path) -> bool {
-    data_dir.join(OWN_DIR).join(FILE).exists()
+    data_dir.join(OWN_DIR).join(FILE).exists() || data_dir.join(FILE).exists()
 }
 
 /// The lineage of a node, shared: empty until the node has joined one.
@@ -48,6 +51,8 @@ pub(crate) struct Identity {
     /// Where log and snapshots lie: a recovered node's are in a directory of their own.
     home: Option<String>,
     cluster: ClusterCell,
+    /// See [`Identity::marked`]. Changed under `part`, but read without it, so that no heartbeat waits for a sync.
+    marked: AtomicU8,
     /// Held while the file is written.
     part: Mutex<JoinState>,
     _lock: FileLock,
@@ -88,6 +93,7 @@ impl Identity {
     /// # Errors
     /// [`OpenError`]: in use, of another node, damaged, or refused by the system; nothing was changed then.
     pub(crate) fn open(data_dir: &Path, node_id: Option<NodeId>) -> Result<Self, OpenError> {
+        migrate::run(data_dir, node_id)?;
         let data_dir = &make_private_dir(data_dir, OWN_DIR)?;
         let node_id = match node_id {
             Some(node_id) => node_id,
@@ -111,16 +117,49 @@ impl Identity {
     /// # Errors
     /// As [`Identity::open`].
     pub(crate) fn reopen(data_dir: &Path) -> Result<Option<Self>, OpenError> {
-        let data_dir = &data_dir.join(OWN_DIR);
-        let file = data_dir.join(FILE);
-        match check_private(data_dir) {
-            Err(OpenError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => return Ok(None),
+        let own_dir = data_dir.join(OWN_DIR);
+        match check_private(&own_dir) {
+            Err(OpenError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {}
             checked => checked?,
         }
+        let data_dir = if migrate::pending(data_dir)?.is_some() { data_dir } else { &own_dir };
+        let file = data_dir.join(FILE);
         let Some(Stored { node_id, .. }) = Stored::find(&file)? else { return Ok(None) };
         let lock = lock(data_dir, node_id)?;
         let stored = read(data_dir, node_id)?;
         Self::from_stored(&stored, data_dir, lock).map(Some).map_err(|why| OpenError::Damaged { file, why })
+    }
+
+    /// Moves the files of the first release to their place, which [`Identity::reopen`] does not do. Blocks.
+    ///
+    /// # Errors
+    /// As [`Identity::open`].
+    pub(crate) fn migrated(self, data_dir: &Path) -> Result<Option<Self>, OpenError> {
+        if self.dir != data_dir {
+            return Ok(Some(self));
+        }
+        drop(self);
+        migrate::run(data_dir, None)?;
+        Self::reopen(data_dir)
+    }
+
+    /// The level that a build must know to start on this directory.
+    pub(crate) fn marked(&self) -> Level {
+        Level(self.marked.load(Ordering::SeqCst))
+    }
+
+    /// Raises the mark, durably. Repeating it is harmless. Blocks.
+    ///
+    /// # Errors
+    /// [`SetClusterError::Io`].
+    pub(crate) fn mark(&self, level: Level) -> Result<(), SetClusterError> {
+        let part = self.part.lock().unwrap_or_else(PoisonError::into_inner);
+        if level > self.marked() {
+            let stored = Stored { version: level, ..self.stored(self.cluster_id(), *part) };
+            write(&self.dir, &stored).map_err(|source| SetClusterError::Io { path: self.file(), source })?;
+            self.marked.store(level.0, Ordering::SeqCst);
+        }
+        Ok(())
     }
 
     /// Whose directory it is.
@@ -286,6 +325,7 @@ impl Identity {
             starts: stored.starts,
             home: stored.home.clone(),
             cluster: Arc::new(stored.cluster_id()?.map_or_else(OnceLock::new, OnceLock::from)),
+            marked: AtomicU8::new(stored.version.0),
             part: Mutex::new(stored.part),
             _lock: lock,
         })
@@ -293,7 +333,7 @@ impl Identity {
 
     fn stored(&self, cluster: Option<ClusterId>, part: JoinState) -> Stored {
         Stored {
-            version: VERSION,
+            version: self.marked(),
             cluster_id: cluster.map(|cluster| cluster.to_string()),
             node_id: self.node_id,
             incarnation: self.incarnation.to_string(),
@@ -513,7 +553,7 @@ mod tests {
     fn an_identity_lies_in_these_bytes() {
         let dir = tempfile::tempdir().unwrap();
         let stored = Stored {
-            version: 1,
+            version: Level::ONE,
             cluster_id: Some(ClusterId(0x1f).to_string()),
             node_id: 3,
             incarnation: Incarnation(0x2e).to_string(),
@@ -546,13 +586,13 @@ mod tests {
     #[test]
     fn an_identity_of_a_newer_version_is_named_so_and_stays_as_it_is() {
         let dir = tempfile::tempdir().unwrap();
-        let newer = "{\"version\":2,\"node\":\"other fields\"}";
+        let newer = "{\"version\":3,\"node\":\"other fields\"}";
         std::fs::write(own(&dir).join(FILE), newer).unwrap();
         for refused in [open(dir.path(), 1).err(), Identity::reopen(dir.path()).err()] {
             let refused = refused.unwrap();
             assert!(matches!(&refused, OpenError::Newer { file, .. } if file.ends_with(FILE)), "{refused}");
             let said = refused.to_string();
-            assert!(said.contains("of version 2, and this build knows version 1"), "{said}");
+            assert!(said.contains("of version 3, and this build knows version 2"), "{said}");
         }
         assert_eq!(std::fs::read_to_string(own(&dir).join(FILE)).unwrap(), newer);
     }

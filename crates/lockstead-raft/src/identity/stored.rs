@@ -3,18 +3,19 @@
 use std::io::{self, Write};
 use std::path::Path;
 
-use lockstead_core::{ClusterId, Incarnation, NodeId};
+use lockstead_core::{ClusterId, Incarnation, Level, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::{FILE, HOME_PREFIX, LOG_DIR, SNAPSHOT_DIR, is_used};
 use crate::error::{OpenError, newer as newer_version};
 use crate::files::create_whole;
 
-pub(super) const VERSION: u32 = 1;
+const VERSION_MAX: u32 = Level::NEWEST.0 as u32;
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Stored {
-    pub(super) version: u32,
+    /// The mark: a build that does not know this level refuses the directory.
+    pub(super) version: Level,
     pub(super) cluster_id: Option<String>,
     pub(super) node_id: NodeId,
     pub(super) incarnation: String,
@@ -44,7 +45,7 @@ impl Stored {
     pub(super) fn new(node_id: NodeId) -> io::Result<Self> {
         let incarnation = Incarnation(getrandom::u64()?).to_string();
         let part = JoinState::default();
-        Ok(Self { version: VERSION, cluster_id: None, node_id, incarnation, starts: 0, home: None, part })
+        Ok(Self { version: Level::ONE, cluster_id: None, node_id, incarnation, starts: 0, home: None, part })
     }
 
     /// What a file says; `None` if there is none.
@@ -59,8 +60,8 @@ impl Stored {
     pub(super) fn parse(file: &Path, text: &[u8]) -> Result<Self, OpenError> {
         let file = file.to_owned();
         match Self::version(text) {
-            Ok(newer) if newer > VERSION => Err(OpenError::Newer { file, why: newer_version(newer, VERSION) }),
-            Ok(VERSION) => Self::checked(text).map_err(|why| OpenError::Damaged { file, why }),
+            Ok(newer) if newer > VERSION_MAX => Err(OpenError::Newer { file, why: newer_version(newer, VERSION_MAX) }),
+            Ok(1..=VERSION_MAX) => Self::checked(text).map_err(|why| OpenError::Damaged { file, why }),
             Ok(never) => Err(OpenError::Damaged { file, why: format!("it is of version {never}") }),
             Err(why) => Err(OpenError::Damaged { file, why }),
         }

@@ -94,6 +94,7 @@ impl Replica {
                 refuse(MemberRefusal::NodeIdReused(text))
             }
             (None, Some(newcomer)) => {
+                self.check_new_enough(id, &newcomer)?;
                 let change = ChangeMembers::AddNodes([(id, newcomer)].into());
                 Ok(Some(Plan { change, retain: true, voters, away: None, forced: false }))
             }

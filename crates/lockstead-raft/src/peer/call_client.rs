@@ -12,7 +12,7 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use lockstead_core::{GiveBack, LockKey};
+use lockstead_core::{GiveBack, Level, LockKey};
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 
@@ -52,6 +52,8 @@ pub(super) struct CallClient {
     pub(super) state: Mutex<CallClientState>,
     /// Something was queued.
     wake: Notify,
+    /// The highest level of the other node.
+    level: Level,
 }
 
 #[derive(Default)]
@@ -87,7 +89,7 @@ pub(super) struct Delivered {
 impl CallClient {
     /// A client and the task that runs it. When that task ends or is dropped, the client is closed.
     pub(super) fn new(connection: Connection, timing: LinkTiming) -> (Arc<Self>, impl Future<Output = ()> + Send) {
-        let client = Arc::new(Self { state: Mutex::default(), wake: Notify::new() });
+        let client = Arc::new(Self { state: Mutex::default(), wake: Notify::new(), level: connection.level });
         let closing = Closing(Arc::clone(&client));
         let running = async move {
             let ended = closing.0.run(connection, timing).await;
@@ -136,7 +138,7 @@ impl CallClient {
     pub(super) fn ask(self: &Arc<Self>, call: PeerCall, ends: Instant) -> Result<Pending, LinkError> {
         let (sender, answer) = oneshot::channel();
         let mut state = lock(&self.state);
-        if state.closed || state.calls.len() >= CALLS_MAX {
+        if state.closed || state.calls.len() >= CALLS_MAX || call.level() > self.level {
             return Err(LinkError::NotSent);
         }
         state.calls_made += 1;

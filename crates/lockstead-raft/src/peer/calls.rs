@@ -5,7 +5,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use lockstead_api::{MemberAnswer, MemberRefusal, MemberRequest};
-use lockstead_core::{Caller, ClusterId, GiveBack, Incarnation, LockKey, NodeId, Op, Outcome, Waits};
+use lockstead_core::{Caller, ClusterId, GiveBack, Incarnation, Level, LockKey, NodeId, Op, Outcome, Waits};
 use serde::{Deserialize, Serialize};
 
 use super::hello::{Advertised, NodeCard};
@@ -36,9 +36,27 @@ pub(crate) enum PeerCall {
         /// The most locks shown.
         shown_max: usize,
     },
+    /// Asks the leader to raise the cluster to this level.
+    Raise(Level),
+    /// Asks a node to mark its directory with this level.
+    Mark(Level),
 }
 
 impl PeerCall {
+    /// The level that the other node must have announced. It closes the whole link at a call that it does not know.
+    pub(super) fn level(&self) -> Level {
+        match self {
+            Self::Lock(..)
+            | Self::Change(_)
+            | Self::Record { .. }
+            | Self::Restate
+            | Self::Fitness
+            | Self::ReadPoint
+            | Self::Waits { .. } => Level::ONE,
+            Self::Raise(_) | Self::Mark(_) => Level::TWO,
+        }
+    }
+
     /// The lock that is asked for.
     pub(super) fn lock(&self) -> Option<&LockKey> {
         if let Self::Lock(_, op) = self { Some(op.lock()) } else { None }
@@ -80,6 +98,8 @@ pub(crate) enum PeerAnswer {
     },
     /// Who waits for what.
     Waits(Waits),
+    /// The cluster is raised, or the directory is marked.
+    AtLevel,
 }
 
 impl PeerAnswer {
@@ -126,6 +146,12 @@ pub(crate) trait PeerService: Clone + Send + Sync + 'static {
     /// # Errors
     /// Why that is impossible; the connection is refused then.
     fn adopt_cluster(&self, cluster: ClusterId) -> Result<(), String>;
+
+    /// The level that its directory is marked with. It works with no node that is too old for that level.
+    fn marked(&self) -> Level;
+
+    /// Raises that mark, durably.
+    fn mark(&self, level: Level) -> impl Future<Output = Result<(), String>> + Send;
 
     /// What this node's own membership says of a node; `None` if it is no member.
     fn member(&self, node_id: NodeId) -> Option<Member>;

@@ -3,15 +3,18 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
-use lockstead_core::{ClusterId, Incarnation, NodeId};
+use lockstead_core::{ClusterId, Incarnation, Level, NodeId};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::PeerAnswer;
 use super::frame::Connection;
-use super::hello::{Advertised, Hello, HelloAnswer, NodeCard, PROTOCOL, Purpose, RefusedWhy, VERSION, Welcome};
+use super::hello::{
+    Advertised, Hello, HelloAnswer, NodeCard, PROTOCOL, Purpose, RefusedWhy, VERSION, Welcome, check_level,
+};
 use super::starts::{PeerProcess, SeenStarts};
 use crate::tls::Tls;
 use crate::types::Member;
@@ -67,6 +70,8 @@ struct Parts {
     seen: SeenStarts,
     dial_time_max: Duration,
     tls: Option<Tls>,
+    /// See [`Dialer::require`].
+    level_min: AtomicU8,
 }
 
 /// Why there is no connection. In every case nothing but the hello was sent.
@@ -102,7 +107,13 @@ impl Dialer {
     ) -> Self {
         let (cluster, on_verdict) = (Box::new(cluster), Box::new(on_verdict));
         let dial_time_max = election.max(DIAL_TIME_MIN);
-        Self(Arc::new(Parts { card, cluster, routes, on_verdict, seen: SeenStarts::default(), dial_time_max, tls }))
+        let (seen, level_min) = (SeenStarts::default(), AtomicU8::new(Level::ONE.0));
+        Self(Arc::new(Parts { card, cluster, routes, on_verdict, seen, dial_time_max, tls, level_min }))
+    }
+
+    /// From now on, a node that is too old for this level can only be probed.
+    pub(crate) fn require(&self, level: Level) {
+        self.0.level_min.fetch_max(level.0, Ordering::SeqCst);
     }
 
     /// The longest time that a connection and its hello may take.
@@ -154,8 +165,14 @@ impl Dialer {
 
     /// Whether a member answers, whatever it thinks of this node.
     pub(crate) async fn is_there(&self, target: NodeId, member: &Member) -> bool {
+        self.version_of(target, member, self.dial_time_max()).await.is_some()
+    }
+
+    /// The version that a member runs now; `None` if it does not answer.
+    pub(crate) async fn version_of(&self, target: NodeId, member: &Member, time_max: Duration) -> Option<String> {
         let to = Some((target, member.incarnation));
-        self.dial_at(self.address(target, member), to, Purpose::Probe, self.dial_time_max()).await.is_ok()
+        let probed = self.dial_at(self.address(target, member), to, Purpose::Probe, time_max).await;
+        probed.ok().map(|(_, welcome)| welcome.version)
     }
 
     /// Who is at a peer address?
@@ -222,6 +239,12 @@ impl Dialer {
             HelloAnswer::Welcome(welcome) => {
                 check_cluster(cluster, welcome.cluster, purpose)?;
                 check_card(to, welcome.card)?;
+                if purpose != Purpose::Probe {
+                    let needed = Level(self.0.level_min.load(Ordering::SeqCst));
+                    check_level(welcome.card.node_id, &welcome.version, needed)
+                        .map_err(|refusal| DialError::Refused { why: refusal.why, text: refusal.text })?;
+                }
+                connection.level = Level::announced_in(&welcome.version);
                 connection.trust();
                 Ok((connection, welcome))
             }

@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lockstead_core::{
-    Acquire, Caller, ClusterId, Fence, GiveBack, Grant, Incarnation, LockKey, LockName, Metadata, NodeId, Op, Outcome,
-    Token, Ttl,
+    Acquire, Caller, ClusterId, Fence, GiveBack, Grant, Incarnation, Level, LockKey, LockName, Metadata, NodeId, Op,
+    Outcome, Token, Ttl,
 };
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
@@ -113,6 +113,7 @@ struct FakeState {
     cluster: Mutex<Option<ClusterId>>,
     members: HashMap<NodeId, Incarnation>,
     retired: Vec<NodeId>,
+    marked: Mutex<Level>,
     answering: Mutex<HashMap<NodeId, u64>>,
     joins: Mutex<Vec<(NodeId, Advertised)>>,
     called_as: Mutex<Vec<(ClusterId, Incarnation)>>,
@@ -129,6 +130,7 @@ impl FakeNode {
             cluster: Mutex::new(cluster),
             members: HashMap::new(),
             retired: Vec::new(),
+            marked: Mutex::default(),
             answering: Mutex::default(),
             joins: Mutex::default(),
             called_as: Mutex::default(),
@@ -203,6 +205,16 @@ impl PeerService for FakeNode {
 
     fn cluster(&self) -> Option<ClusterId> {
         *lock(&self.0.cluster)
+    }
+
+    fn marked(&self) -> Level {
+        *lock(&self.0.marked)
+    }
+
+    async fn mark(&self, level: Level) -> Result<(), String> {
+        let mut marked = lock(&self.0.marked);
+        *marked = level.max(*marked);
+        Ok(())
     }
 
     fn adopt_cluster(&self, cluster: ClusterId) -> Result<(), String> {

@@ -8,7 +8,7 @@ use std::io;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, BytesMut};
-use lockstead_core::encoding;
+use lockstead_core::{Level, encoding};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf, split};
@@ -167,13 +167,21 @@ pub(super) struct Connection {
     writer: FrameWriter,
     buffer: Vec<u8>,
     peer: Option<PeerProcess>,
+    /// The highest level of the member that was dialed.
+    pub(super) level: Level,
 }
 
 impl Connection {
     /// A connection that takes only small frames, until [`Self::trust`].
     pub(super) fn new(carrier: impl Carrier + 'static) -> Self {
         let (reader, writer) = split(Box::new(carrier) as Box<dyn Carrier>);
-        Self { reader: FrameReader::new(reader), writer: FrameWriter(writer), buffer: Vec::new(), peer: None }
+        Self {
+            reader: FrameReader::new(reader),
+            writer: FrameWriter(writer),
+            buffer: Vec::new(),
+            peer: None,
+            level: Level::ONE,
+        }
     }
 
     /// The other end is known: take frames of full size.

@@ -8,8 +8,9 @@ use std::sync::Arc;
 use lockstead_api::{AddressKind, MemberAnswer, MemberChange, MemberRefusal, MemberRequest, MembershipId, ToGo};
 use lockstead_core::{
     Acquire, Break, BreakReason, Broken, Caller, ClusterId, Cooldown, Fence, Get, GiveBack, Grant, HeldBy, HolderView,
-    Incarnation, KeyAction, KeyChange, KeyHash, KeyName, Limited, LockKey, LockName, LockView, Metadata, Mode, Op,
-    Outcome, OwnerName, Proof, Release, Renew, Renewal, RequestId, Token, Ttl, WaitedFor, WaiterView, Waits, WallTime,
+    Incarnation, KeyAction, KeyChange, KeyHash, KeyName, Level, Limited, LockKey, LockName, LockView, Metadata, Mode,
+    Op, Outcome, OwnerName, Proof, Release, Renew, Renewal, RequestId, Token, Ttl, WaitedFor, WaiterView, Waits,
+    WallTime,
 };
 use openraft::EntryPayload;
 use openraft::raft::{
@@ -236,6 +237,8 @@ fn calls_lie_in_these_bytes() {
     check_call(PeerCall::Fitness, "04");
     check_call(PeerCall::ReadPoint, "05");
     check_call(PeerCall::Waits { shown_max: 9 }, "06 09");
+    check_call(PeerCall::Raise(Level::TWO), "07 02");
+    check_call(PeerCall::Mark(Level::TWO), "08 02");
 }
 
 #[test]
@@ -297,6 +300,7 @@ fn answers_lie_in_these_bytes() {
     let waited_for = WaitedFor { lock: lock(), waiting: 2, longest_wait_ms: 7 };
     let waits = Waits { requests: 5, locks: 4, longest_wait_ms: 8, shown: vec![waited_for] };
     check(PeerAnswer::Waits(waits), &format!("0b 05 04 08 01 {LOCK} 02 07"));
+    check(PeerAnswer::AtLevel, "0c");
     check_equal(&LinkAnswer::Withdrawn { number: 6 }, "01 06");
     check_equal(&LinkAnswer::Pong, "02");
 }

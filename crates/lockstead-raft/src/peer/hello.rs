@@ -3,7 +3,8 @@
 //! Raft itself does not notice a voter whose directory was emptied or replaced by an older copy, and two leaders in one
 //! term may be the result. So identity is checked on every connection, before anything else.
 
-use lockstead_core::{ClusterId, Incarnation, NodeId};
+use lockstead_core::level::ANNOUNCED_VERSION;
+use lockstead_core::{ClusterId, Incarnation, Level, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::PeerService;
@@ -13,7 +14,7 @@ use crate::types::Member;
 /// The version of what follows the hello.
 pub(super) const PROTOCOL: u32 = 1;
 /// What this build calls itself.
-pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
+pub(super) const VERSION: &str = ANNOUNCED_VERSION;
 
 /// Who a node is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -154,6 +155,10 @@ async fn check_hello<P: PeerService>(
     check_target(service, card, hello)?;
     let adopted = check_cluster(service.cluster(), hello)?;
     check_sender(service, card, hello.from)?;
+    // After the sender was checked, so that a removed node of any version learns of its removal.
+    if hello.purpose != Purpose::Probe {
+        check_level(hello.from.node_id, &hello.version, service.marked())?;
+    }
     // Whoever asks to join, or who somebody is, has proved nothing yet: its word must not turn a member away.
     let acquaintance = match hello.purpose {
         Purpose::Join | Purpose::Probe => None,
@@ -163,6 +168,17 @@ async fn check_hello<P: PeerService>(
         service.adopt_cluster(cluster).map_err(|text| Refusal::new(RefusedWhy::Storage, text))?;
     }
     Ok(acquaintance)
+}
+
+/// Refuses a node whose version is too old for the level `needed`.
+pub(super) fn check_level(node_id: NodeId, version: &str, needed: Level) -> Result<(), Refusal> {
+    if Level::announced_in(version) >= needed {
+        return Ok(());
+    }
+    let text = format!(
+        "node {node_id} runs version {version}, and this cluster needs level {needed}: upgrade it to {VERSION} or newer"
+    );
+    Err(Refusal::new(RefusedWhy::Protocol, text))
 }
 
 /// Lets a process in unless its directory is an older copy, or the process before it still runs.

@@ -139,3 +139,15 @@ async fn an_empty_node_hears_that_its_id_was_a_member_with_another_directory() {
         assert_eq!(host.called_as(), if heard { vec![(HOME, Incarnation(9))] } else { Vec::new() }, "{call:?}");
     }
 }
+
+#[tokio::test]
+async fn a_marked_node_lets_an_older_one_only_probe_or_learn_of_its_removal() {
+    let host = host().with_retired(5);
+    host.mark(Level::TWO).await.unwrap();
+    for purpose in [Purpose::Raft, Purpose::Calls, Purpose::Join] {
+        check(&host, &hello(purpose), Some(RefusedWhy::Protocol)).await;
+        check(&host, &Hello { version: VERSION.to_owned(), ..hello(purpose) }, None).await;
+        check(&host, &Hello { from: card(5), ..hello(purpose) }, Some(RefusedWhy::Removed)).await;
+    }
+    check(&host, &hello(Purpose::Probe), None).await;
+}

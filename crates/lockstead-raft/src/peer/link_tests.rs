@@ -1,6 +1,6 @@
 use std::future::pending;
 
-use lockstead_core::ClusterId;
+use lockstead_core::{ClusterId, Level};
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -14,7 +14,7 @@ use crate::peer::{
         Asked, FakeNode, PATIENCE, acquire, card, dialer, give_back, granted, lock_named, member_at, next, serve,
         welcome, within,
     },
-    hello::{Hello, HelloAnswer},
+    hello::{Hello, HelloAnswer, VERSION, Welcome},
 };
 
 const HOME: ClusterId = ClusterId(7);
@@ -44,9 +44,14 @@ impl Script {
     }
 
     async fn accept(&self) -> Connection {
+        self.accept_as(VERSION).await
+    }
+
+    async fn accept_as(&self, version: &str) -> Connection {
         let mut connection = Connection::new(within(self.listener.accept()).await.unwrap().0);
         connection.receive::<Hello>().await.unwrap();
-        connection.send(&HelloAnswer::Welcome(welcome(Some(HOME), card(1)))).await.unwrap();
+        let welcome = Welcome { version: version.to_owned(), ..welcome(Some(HOME), card(1)) };
+        connection.send(&HelloAnswer::Welcome(welcome)).await.unwrap();
         connection
     }
 }
@@ -349,4 +354,15 @@ async fn a_member_that_moved_is_dialed_at_its_new_address() {
     let (number, _) = submitted(&mut connection).await;
     connection.send(&LinkAnswer::Answered { number, answer: PeerAnswer::NoQuorum }).await.unwrap();
     assert_eq!(within(moved).await.unwrap(), Ok(PeerAnswer::NoQuorum));
+}
+
+#[tokio::test]
+async fn an_older_node_gets_no_new_call_and_none_at_all_from_a_marked_node() {
+    for (marked, call) in [(Level::ONE, PeerCall::Mark(Level::TWO)), (Level::TWO, PeerCall::Fitness)] {
+        let (script, links) = (Script::new().await, links(LinkTiming::default()));
+        links.context.dialer.require(marked);
+        let asking = links.ask(1, &script.member, call, PATIENCE, pending());
+        let (answer, _connection) = tokio::join!(asking, script.accept_as("0.1.0"));
+        assert_eq!(answer, Err(LinkError::NotSent));
+    }
 }

@@ -6,14 +6,14 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lockstead_core::NodeId;
-use openraft::Raft;
+use lockstead_core::{Level, NodeId};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
     VoteRequest, VoteResponse,
 };
 use openraft::storage::RaftStateMachine;
+use openraft::{EntryPayload, Raft};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
@@ -250,7 +250,10 @@ impl<P: PeerService, R: RaftPort> PeerServer<P, R> {
         loop {
             let (number, call): (u64, RaftCall) = timeout(RAFT_SILENCE_MAX, connection.receive()).await??;
             let answered = match check_call(from, &call) {
-                Ok(()) => answer(&self.raft, call).await,
+                Ok(()) => {
+                    self.service.mark(level_of(&call)).await.map_err(io::Error::other)?;
+                    answer(&self.raft, call).await
+                }
                 Err(why) => {
                     if !std::mem::replace(&mut was_said, true) {
                         tracing::error!(from, why, "refused a Raft call from another node");
@@ -274,6 +277,18 @@ fn check_call(from: NodeId, call: &RaftCall) -> Result<(), String> {
         RaftCall::Append(rpc) => check_entries(rpc.prev_log_id, &rpc.entries),
         RaftCall::Snapshot(call) => check_snapshot(&call.meta, &call.data),
         RaftCall::Vote(_) | RaftCall::PreVote(_) | RaftCall::Transfer(_) => Ok(()),
+    }
+}
+
+/// The highest level of the data that a call would store here.
+fn level_of(call: &RaftCall) -> Level {
+    match call {
+        RaftCall::Append(rpc) => rpc.entries.iter().fold(Level::ONE, |level, entry| match &entry.payload {
+            EntryPayload::Normal(batch) => level.max(Level::of_encoded(&batch.0)),
+            EntryPayload::Blank | EntryPayload::Membership(_) => level,
+        }),
+        RaftCall::Snapshot(call) => Level::of_encoded(&call.data),
+        RaftCall::Vote(_) | RaftCall::PreVote(_) | RaftCall::Transfer(_) => Level::ONE,
     }
 }
 

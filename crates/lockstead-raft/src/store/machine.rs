@@ -166,11 +166,10 @@ impl Machine {
     }
 
     fn apply_batch(&mut self, log_id: LogId, bytes: &BatchBytes) -> io::Result<Applied> {
-        let batch = Batch::decode(&bytes.0).map_err(|error| {
+        self.table.apply_encoded(log_id.index(), log_id.committed_leader_id().term, &bytes.0).map_err(|error| {
             let why = format!("log entry {log_id} cannot be applied: {error}");
             io::Error::new(io::ErrorKind::InvalidData, why)
-        })?;
-        Ok(self.table.apply(log_id.index(), log_id.committed_leader_id().term, batch))
+        })
     }
 
     /// Puts what a snapshot says in the place of everything.

@@ -2,7 +2,7 @@
 //!
 //! `snapshots/<index>-<term>.snap` of the label's log id, 20 digits each: magic (7), version (1), cluster id (16, 0
 //! until known), CRC-32 of all other bytes (4), bincode of openraft's meta, then the data as it travels between nodes:
-//! version (1), bincode of `built_at` and the residue. Numbers are little-endian.
+//! level (1), bincode of `built_at` and the residue. Numbers are little-endian.
 //!
 //! Invariant: what a snapshot holds is a residue; no hold, token or owner has a place in it.
 
@@ -10,7 +10,8 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-use lockstead_core::{ClusterId, Residue, encoding};
+use lockstead_core::v0::OldResidue;
+use lockstead_core::{ClusterId, Level, Residue, encoding};
 
 use super::change::shown;
 use super::seal::{Seal, Why};
@@ -25,7 +26,6 @@ const MAGIC: &[u8; 7] = b"LOCKSNP";
 const SEAL: Seal = Seal { version: 1, version_at: 7, crc_at: 24 };
 const CLUSTER_AT: usize = 8;
 const HEAD_BYTES: usize = 28;
-const DATA_VERSION: u8 = 1;
 /// Files kept: the newest and the one before.
 const FILES_MAX: usize = 2;
 
@@ -47,23 +47,25 @@ pub(super) struct Contents {
 
 impl Contents {
     pub(super) fn encode(&self) -> SnapshotData {
-        let mut bytes = vec![DATA_VERSION];
+        let mut bytes = vec![self.residue.level.0];
         encoding::encode_onto(&mut bytes, &(self.built_at, &self.residue));
         bytes
     }
 
     pub(super) fn decode(data: &[u8]) -> Result<Self, Why> {
-        match data.split_first() {
-            Some((&DATA_VERSION, rest)) => {
-                let (built_at, residue) = encoding::decode(rest)?;
-                Ok(Self { built_at, residue })
-            }
-            Some((version, _)) if *version > DATA_VERSION => {
-                Err(Why::Newer(newer((*version).into(), DATA_VERSION.into())))
-            }
-            Some((version, _)) => Err(format!("its data is of version {version}").into()),
-            None => Err("it is empty".into()),
-        }
+        let (&version, rest) = data.split_first().ok_or("it is empty")?;
+        let level = Level(version);
+        let (built_at, residue): (u64, Residue) = match level {
+            Level::ONE => encoding::decode(rest).or_else(|why| {
+                encoding::decode::<(u64, OldResidue)>(rest)
+                    .map(|(built_at, old)| (built_at, old.into()))
+                    .map_err(|_| why)
+            })?,
+            Level::TWO => encoding::decode(rest)?,
+            Level(0) => return Err("its data is of version 0".into()),
+            _ => return Err(Why::Newer(newer(version.into(), Level::NEWEST.0.into()))),
+        };
+        Ok(Self { built_at, residue: Residue { level, ..residue } })
     }
 }
 

@@ -127,6 +127,11 @@ impl Cluster {
     /// Stops a node and starts it again on its directory and at its address.
     pub(super) async fn restart(&mut self, node_id: NodeId) {
         self.stop(node_id).await;
+        self.start_again(node_id).await;
+    }
+
+    /// Starts a stopped node on its directory and at its address.
+    pub(super) async fn start_again(&mut self, node_id: NodeId) {
         let at = at(node_id);
         let config = self.config(node_id, self.ports[at], &self.dirs[at]);
         let ends = Instant::now() + PATIENCE;

@@ -6,3 +6,4 @@ mod lineages;
 mod links;
 mod requests;
 mod snapshots;
+mod upgrades;

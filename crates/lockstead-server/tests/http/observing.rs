@@ -45,7 +45,9 @@ async fn a_backup_comes_as_it_is_to_lie_in_a_file_or_not_at_all() {
     let given = server.get("/v1/admin/backup").await;
     assert_eq!((given.status, given.header("content-type")), (200, Some("application/octet-stream")));
     assert_eq!(given.body, "as it is");
-    assert_eq!(server.get("/v1/admin/backup?of=1").await.status, 400);
+    for query in ["of=1", "level=0", "level=256", "level=x", "level=2&of=1"] {
+        assert_eq!(server.get(&format!("/v1/admin/backup?{query}")).await.status, 400, "{query}");
+    }
 }
 
 #[tokio::test]
@@ -57,7 +59,7 @@ async fn an_empty_node_shows_its_view() {
         r#""last_log":0,"committed":0,"applied":0,"lease_ms":0,"failures_tolerated":0,"snapshot":null,"#,
         r#""tail":{"entries":0,"bytes":0},"live_records":0,"cooldowns":0,"waiting":null,"#,
         r#""longest_wait_ms":null,"hold_off_ms":0,"founders":0,"disk_bytes":0,"membership":null,"#,
-        r#""members":[]}"#
+        r#""members":[],"bootstrapping":false}"#
     );
     assert_eq!((answer.status, answer.body.as_str()), (200, expected));
 }

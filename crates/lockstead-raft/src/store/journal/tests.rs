@@ -67,7 +67,7 @@ fn a_group_of_a_newer_version_is_refused_by_its_number() {
     bytes[12] = 2;
     let sum = crc(&bytes[8..]);
     bytes[4..8].copy_from_slice(&sum);
-    let why = "it is of version 2, and this build knows version 1 only: a newer version of Lockstead wrote it";
+    let why = "it is of version 2, and this build knows version 1 at most: a newer version of Lockstead wrote it";
     assert_eq!(format::group_at(&bytes, HEADER), Some(Err(Why::Newer(why.to_owned()))));
 }
 

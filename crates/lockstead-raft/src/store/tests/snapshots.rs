@@ -412,11 +412,16 @@ fn a_snapshot_travels_in_these_bytes() {
         retired: [4].into(),
         founders: 6,
         keys: Keys::default(),
+        level: lockstead_core::Level::ONE,
     };
     let contents = Contents { built_at: 9, residue };
     let golden = [1, 9, 251, 232, 3, 251, 44, 1, 251, 48, 117, 7, 5, 1, 4, 6, 0];
     assert_eq!(contents.encode(), golden);
+    let first_release = Contents::decode(&golden[..golden.len() - 2]).unwrap();
+    assert_eq!(first_release, Contents { built_at: 9, residue: Residue { founders: 0, ..contents.residue.clone() } });
+    let newer = Contents::decode(&[&[3], &golden[1..]].concat()).unwrap_err();
+    assert!(newer.to_string().contains("a newer version"), "{newer}");
     assert_eq!(Contents::decode(&golden), Ok(contents));
     assert!(Contents::decode(&[&golden[..], &[0]].concat()).is_err());
-    assert!(Contents::decode(&[&[2], &golden[1..]].concat()).is_err());
+    assert_eq!(Contents::decode(&[&[2], &golden[1..]].concat()).unwrap().residue.level.0, 2);
 }

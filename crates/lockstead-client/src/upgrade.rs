@@ -1,0 +1,48 @@
+//! Calls about the level of a cluster.
+
+use bytes::Bytes;
+use hyper::StatusCode;
+use lockstead_api::{BACKUP_PATH, FinishUpgradeAnswer, UPGRADE_FINISH_PATH, UPGRADE_PATH, UpgradeAnswer};
+
+use crate::client::{Client, get, of_a_read, plan, post, read, refused};
+use crate::error::CallError;
+use crate::exchange::Call;
+use crate::outcome::Reply;
+
+impl Client {
+    /// The level of the cluster, and the version that each member runs now.
+    ///
+    /// # Errors
+    /// [`CallError`], never an unknown outcome. A node of version 0.1.0 refuses with `not_found`.
+    pub async fn upgrade_status(&self) -> Result<Reply<UpgradeAnswer>, CallError> {
+        self.ask(UPGRADE_PATH, &[]).await
+    }
+
+    /// Raises the cluster to the highest level of the node that answers. This can't be undone; repeating it is harmless.
+    ///
+    /// # Errors
+    /// [`CallError`]. A refusal with `node_unreachable` names the members that are down or too old.
+    pub async fn finish_upgrade(&self) -> Result<Reply<FinishUpgradeAnswer>, CallError> {
+        let call = post::<FinishUpgradeAnswer>(UPGRADE_FINISH_PATH, &serde_json::Map::new());
+        let decided = self.tries().until_decided(|_| plan(&call)).await?;
+        match decided.said.status {
+            StatusCode::OK => Ok(Reply { outcome: read(&decided)?, body: decided.said.body }),
+            _ => Err(refused(&decided)),
+        }
+    }
+
+    /// As [`Client::backup`], but the backup keeps the level of its cluster, up to `level_max`.
+    ///
+    /// # Errors
+    /// [`CallError`], never an unknown outcome.
+    pub async fn backup_up_to(&self, level_max: u8) -> Result<Bytes, CallError> {
+        let call = Call { check: |_| Ok(()), ..get::<()>(format!("{BACKUP_PATH}?level={level_max}")) };
+        let decided = self.tries().until_decided(|_| plan(&call)).await.map_err(of_a_read)?;
+        match decided.said.status {
+            StatusCode::OK => Ok(decided.said.body),
+            // A node of version 0.1.0 takes no query here, and its cluster is at level 1.
+            StatusCode::BAD_REQUEST => self.backup().await,
+            _ => Err(refused(&decided)),
+        }
+    }
+}

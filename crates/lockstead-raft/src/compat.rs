@@ -1,0 +1,47 @@
+//! Items that exist only for programs written against an earlier release.
+
+pub use lockstead_api::{
+    AddressKind, ClusterAnswer as ClusterView, MemberAnswer as MemberReply, MemberBody as MemberView, MemberChange,
+    MemberError, MemberRefusal, MemberRequest, MembershipId, SnapshotAnswer as SnapshotTaken,
+    SnapshotBody as SnapshotView, ToGo,
+};
+use lockstead_core::{HolderView, LockKey, LockView};
+
+use crate::error::SubmitError;
+use crate::found::RestoreError;
+use crate::replica::Replica;
+
+/// Why [`Replica::bootstrap`] failed.
+#[derive(Debug, thiserror::Error)]
+#[error("this node could not found a cluster: {0}")]
+pub struct BootstrapError(pub String);
+
+impl From<BootstrapError> for RestoreError {
+    fn from(error: BootstrapError) -> Self {
+        Self::Bootstrap(error.0)
+    }
+}
+
+impl Replica {
+    /// As [`Replica::found`], for a cluster of this node alone.
+    ///
+    /// # Errors
+    /// [`BootstrapError`] if the node belongs to a cluster already.
+    pub async fn bootstrap(&self) -> Result<(), BootstrapError> {
+        self.found(1).await.map(drop).map_err(|error| match error {
+            RestoreError::Bootstrap(why) => BootstrapError(why),
+            RestoreError::Lineage(why) => BootstrapError(why.to_string()),
+        })
+    }
+
+    /// The holders of a lock in this node's own table, which may be old. See [`Replica::read_now`].
+    ///
+    /// # Errors
+    /// [`SubmitError::CatchingUp`].
+    pub fn read_stale(&self, lock: &LockKey) -> Result<Option<LockView>, SubmitError> {
+        self.read_now(|table| {
+            let holders: Vec<_> = table.holds(lock).iter().map(|hold| HolderView::of(hold, table.time())).collect();
+            (!holders.is_empty()).then_some(LockView { holders, waiters: Vec::new() })
+        })
+    }
+}

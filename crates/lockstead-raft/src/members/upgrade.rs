@@ -1,0 +1,175 @@
+//! The switch to a higher cluster level.
+//!
+//! The leader holds the turn for membership changes and, within one term:
+//! 1. asks every member for its version, since the one in the membership is stale after a rollback;
+//! 2. has every member mark its directory, so that no older build starts there again;
+//! 3. proposes an empty batch of the new level.
+//!
+//! Every step can be repeated, so a new leader starts over.
+//!
+//! Invariant: no batch is proposed that a member can't read. A majority that refuses a batch would stall the cluster.
+
+use std::future::pending;
+use std::time::Duration;
+
+use futures::future::join_all;
+use lockstead_api::{FinishUpgradeAnswer, MemberError, MemberRefusal, UpgradeAnswer, UpgradeMember};
+use lockstead_core::level::ANNOUNCED_VERSION;
+use lockstead_core::{BatchEncoder, LeaseTime, Level, NodeId, Table};
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::impls::ProgressResponder;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::change::{LOOK_AGAIN, Step, refuse};
+use crate::error::StopReason;
+use crate::leader::term::Term;
+use crate::peer::{LinkError, PeerAnswer, PeerCall};
+use crate::replica::Replica;
+use crate::types::{BatchBytes, Member, TypeConfig};
+
+/// How long finishing may take: as long as any request that does not wait.
+const FINISH_TIME_MAX: Duration = Duration::from_secs(5);
+/// How long a member may take to mark its directory.
+const MARK_TIME_MAX: Duration = Duration::from_secs(3);
+/// How long a member may take to say its version, and the leader to confirm the level.
+const ASK_TIME_MAX: Duration = Duration::from_secs(2);
+
+impl Replica {
+    /// The level of the cluster, and the version that each member runs now. Without a leader, the level is the last one
+    /// that this node knows. Takes 2 s at most.
+    pub async fn upgrade_status(&self) -> UpgradeAnswer {
+        let (level, members) = tokio::join!(self.read(Table::level, ASK_TIME_MAX), self.versions());
+        UpgradeAnswer::new(level.unwrap_or_else(|_| self.level()), members)
+    }
+
+    /// Has the leader raise the cluster to the highest level of this build. Repeating it is harmless. A call that is
+    /// dropped, or fails midway, may leave some members marked and the level unchanged.
+    ///
+    /// # Errors
+    /// [`MemberError`]; a refusal names the members that are down or too old.
+    pub async fn finish_upgrade(&self) -> Result<FinishUpgradeAnswer, MemberError> {
+        let (before, goal, ends) = (self.level(), Level::NEWEST, Instant::now() + FINISH_TIME_MAX);
+        if before == goal {
+            return Ok(FinishUpgradeAnswer::new(before, goal));
+        }
+        // The leader checks this too, but it may be too old to be asked, or there may be none.
+        self.check_versions(goal).await?;
+        let (mut leaders, mut failure) = (self.leaders(ends), MemberError::NoLeader);
+        while let Some(leader) = leaders.next().await {
+            match self.ask(&leader, PeerCall::Raise(goal), ends).await {
+                Ok(PeerAnswer::AtLevel) => return Ok(FinishUpgradeAnswer::new(before, goal)),
+                Ok(PeerAnswer::Refused(why)) => return Err(why.into()),
+                Ok(PeerAnswer::NotLeader | PeerAnswer::NoQuorum) | Err(LinkError::NotSent) => {}
+                Ok(_) | Err(LinkError::Lost) => failure = MemberError::OutcomeUnknown,
+            }
+        }
+        Err(failure)
+    }
+
+    /// The level of the cluster, as far as this node has applied the log.
+    pub(crate) fn level(&self) -> Level {
+        self.machine.with(|state| state.table.level())
+    }
+
+    /// Shuts builds below `level` out of this node's directory and connections. The node stops if the disk fails.
+    pub(crate) async fn mark(&self, level: Level) -> Result<(), String> {
+        if level <= self.node.identity.marked() {
+            return Ok(());
+        }
+        if !level.is_known() {
+            return Err(format!("version {ANNOUNCED_VERSION} does not know level {level}"));
+        }
+        self.node.dialer.require(level);
+        let written = self.node.keep(move |identity| identity.mark(level)).await;
+        written.map_err(|why| why.to_string()).inspect_err(|why| self.stop(StopReason::Storage(why.clone())))
+    }
+
+    /// Raises the cluster to `goal`, if this node leads.
+    pub(crate) async fn raise(&self, goal: Level, time_left: Duration) -> PeerAnswer {
+        self.try_raise(goal, Instant::now() + time_left).await.err().unwrap_or(PeerAnswer::AtLevel)
+    }
+
+    /// Refuses a newcomer that could not read what this cluster writes, or is about to write.
+    pub(super) fn check_new_enough(&self, id: NodeId, Member { version, .. }: &Member) -> Step<()> {
+        let needed = self.node.identity.marked();
+        if Level::announced_in(version) >= needed {
+            return Ok(());
+        }
+        refuse(MemberRefusal::NodeUnreachable(format!(
+            "node {id} runs version {version}, and this cluster needs level {needed}: upgrade it, then add it again"
+        )))
+    }
+
+    async fn try_raise(&self, goal: Level, ends: Instant) -> Step<()> {
+        let mut term = Term::current(&self.raft).ok_or(PeerAnswer::NotLeader)?;
+        let Ok(_turn) = timeout_at(ends, self.changing.lock()).await else {
+            return refuse(MemberRefusal::ChangeInProgress);
+        };
+        self.check_leadership(ends).await?;
+        if self.level() >= goal {
+            return Ok(());
+        }
+        term.while_leading(self.check_versions(goal)).await?.or_else(refuse)?;
+        term.while_leading(self.mark_all(goal)).await.map_err(|_| PeerAnswer::OutcomeUnknown)??;
+        // This batch has no records and moves no clock, so it may pass the arbiter's batch in flight.
+        let batch = BatchEncoder::at_level(goal, term.number(), LeaseTime(0)).into_bytes();
+        let (responder, applied) = ProgressResponder::<TypeConfig, _>::complete_only();
+        let write = self.raft.write(BatchBytes(batch.into())).with_leader(term.committed()).responder(responder);
+        write.await.map_err(|_| PeerAnswer::OutcomeUnknown)?;
+        // However the wait ends, the table tells whether the batch was applied.
+        let _ended = timeout_at(ends, term.while_leading(applied)).await;
+        if self.level() < goal {
+            return Err(PeerAnswer::OutcomeUnknown);
+        }
+        tracing::info!("the upgrade is finished: the cluster is at level {goal}");
+        Ok(())
+    }
+
+    async fn check_versions(&self, goal: Level) -> Result<(), MemberRefusal> {
+        let obstacles: Vec<_> = self.versions().await.iter().filter_map(|member| member.obstacle_to(goal.0)).collect();
+        if obstacles.is_empty() {
+            return Ok(());
+        }
+        Err(MemberRefusal::NodeUnreachable(format!("{}. Then finish the upgrade again", obstacles.join("; "))))
+    }
+
+    async fn mark_all(&self, goal: Level) -> Step<()> {
+        self.mark(goal).await.map_err(|_| PeerAnswer::OutcomeUnknown)?;
+        let others = self.all_members().into_iter().filter(|(id, _)| *id != self.id());
+        join_all(others.map(|(id, member)| self.mark_member(id, member, goal))).await.into_iter().collect()
+    }
+
+    /// Retries, because the first call to a node that has just restarted may still meet its old link.
+    async fn mark_member(&self, id: NodeId, member: Member, goal: Level) -> Step<()> {
+        let ends = Instant::now() + MARK_TIME_MAX;
+        while let Some(time_left) = ends.checked_duration_since(Instant::now()) {
+            let answer = self.node.links.ask(id, &member, PeerCall::Mark(goal), time_left, pending()).await;
+            if answer == Ok(PeerAnswer::AtLevel) {
+                return Ok(());
+            }
+            sleep(LOOK_AGAIN).await;
+        }
+        refuse(MemberRefusal::NodeUnreachable(format!(
+            "node {id} stopped answering. The level is unchanged, but other nodes can't be rolled back any more. Start \
+             node {id} with this version, then finish the upgrade again"
+        )))
+    }
+
+    async fn versions(&self) -> Vec<UpgradeMember> {
+        let asking = self.all_members().into_iter().map(|(id, member)| async move {
+            let version = if id == self.id() {
+                Some(ANNOUNCED_VERSION.to_owned())
+            } else {
+                self.node.dialer.version_of(id, &member, ASK_TIME_MAX).await
+            };
+            UpgradeMember::new(id, version)
+        });
+        join_all(asking).await
+    }
+
+    fn all_members(&self) -> Vec<(NodeId, Member)> {
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        metrics.membership_config.membership().nodes().map(|(id, member)| (*id, member.clone())).collect()
+    }
+}

@@ -1,0 +1,103 @@
+//! The checks in front of every route.
+//!
+//! The gate is a layer around the handler itself, so no path reaches a handler without it, whatever its pattern is.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::extract::Request;
+use axum::http::StatusCode;
+use axum::middleware::{Next, from_fn};
+use axum::response::{IntoResponse, Response};
+use axum::routing::MethodRouter;
+use lockstead_api::{CLUSTER_HEADER, ErrorBody, ErrorCode};
+use lockstead_raft::Role;
+use tokio::net::TcpStream;
+
+use crate::access::{AuditLine, Object, Route, admit, identify};
+use crate::answer::Answer;
+use crate::browser;
+use crate::node::Node;
+use crate::state::Shared;
+
+/// An audit line shows so much of a path.
+const PATH_LETTERS_MAX: usize = 100;
+
+/// The other end of a connection: an extension of each request. The default is a stranger.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Sender {
+    address: Option<SocketAddr>,
+    /// Whom its certificate names.
+    role: Option<Role>,
+}
+
+impl Sender {
+    pub(crate) fn at(socket: &TcpStream, role: Option<Role>) -> Self {
+        Self { address: socket.peer_addr().ok(), role }
+    }
+}
+
+/// The pattern that a request matched, for metrics: an extension of its response. Never a path that a client made up.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Matched(pub(crate) &'static str);
+
+/// Puts the gate of `route` in front of its handler.
+pub(crate) fn gated<N: Node>(
+    shared: &Arc<Shared<N>>,
+    route: Route,
+    handler: MethodRouter<Arc<Shared<N>>>,
+) -> MethodRouter<Arc<Shared<N>>> {
+    let shared = Arc::clone(shared);
+    handler.route_layer(from_fn(move |request: Request, next: Next| {
+        let (shared, route) = (Arc::clone(&shared), route.clone());
+        async move {
+            let mut response = pass(&shared, &route, request, next).await.into_response();
+            response.extensions_mut().insert(Matched(route.path));
+            response
+        }
+    }))
+}
+
+/// Refuses a request from a page of another site, or one that names another cluster (in hex digits of either case).
+pub(crate) fn check_meant_for_us<N: Node>(shared: &Shared<N>, request: &Request) -> Result<(), ErrorBody> {
+    browser::refuse(request, shared.loopback_names.as_deref())?;
+    let Some(meant) = request.headers().get(CLUSTER_HEADER) else { return Ok(()) };
+    let Some(mine) = shared.node.cluster_id().map(|id| id.to_string()) else { return Ok(()) };
+    if meant.as_bytes().eq_ignore_ascii_case(mine.as_bytes()) {
+        return Ok(());
+    }
+    Err(ErrorBody::new(ErrorCode::WrongCluster, format!("this node belongs to cluster {mine}")))
+}
+
+/// Runs the handler, if the sender may use its route.
+async fn pass<N: Node>(shared: &Shared<N>, route: &Route, mut request: Request, next: Next) -> Answer {
+    check_meant_for_us(shared, &request)?;
+    let sender = request.extensions().get::<Sender>().copied().unwrap_or_default();
+    let by = identify(shared, route.need, sender.role, request.headers())?;
+    let admitted = admit(shared, route.need, &by).await;
+    let begin_line = |call, object| {
+        let address = sender.address.map_or_else(|| "gone".to_owned(), |address| address.to_string());
+        AuditLine::begin(shared, &by, address, call, object)
+    };
+    let mut line = None;
+    if route.is_audited() {
+        // Begun now, so that it is also written if the client leaves. The handler fills the object in.
+        let object = Object::default();
+        request.extensions_mut().insert(object.clone());
+        line = begin_line(format!("{} {:.PATH_LETTERS_MAX$}", request.method(), request.uri().path()), object);
+    }
+    let response: Response = match admitted {
+        Ok(()) => {
+            request.extensions_mut().insert(by.clone());
+            next.run(request).await
+        }
+        Err(refused) => refused.into_response(),
+    };
+    if line.is_none() && response.status() == StatusCode::FORBIDDEN {
+        line = begin_line(format!("{} {}", route.method, route.path), Object::default());
+    }
+    if let Some(line) = &mut line {
+        line.status = Some(response.status().as_u16());
+    }
+    Ok(response)
+}

@@ -1,0 +1,48 @@
+//! Calls that show and raise the level of the cluster.
+
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::extract::{Request, State};
+use axum::http::Method;
+use axum::routing::{get, post};
+use lockstead_api::{ErrorCode, FinishUpgradeAnswer, UPGRADE_FINISH_PATH, UPGRADE_PATH, UpgradeAnswer};
+use lockstead_core::{Caller, Verb};
+use serde_json::json;
+
+use crate::access::{self, Need};
+use crate::answer::{self, Answer};
+use crate::body::{read, refuse_query};
+use crate::calls::Calls;
+use crate::cluster::Nothing;
+use crate::node::Node;
+use crate::state::Shared;
+
+/// The calls of this file.
+pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
+    let about = "Show the level of the cluster, and the version that each member runs now. It needs no leader.";
+    let member = json!({"id": 1, "version": "0.2.0+level.2", "level_max": 2});
+    calls
+        .add(Need::ReadCluster, Method::GET, UPGRADE_PATH, about, get(status::<N>))
+        .answers::<UpgradeAnswer>(&json!({"level": 1, "level_max": 2, "members": [member]}))
+        .fails_with(&[]);
+    let about = "Raise the cluster to the newest level. This can't be undone; repeating it is harmless. If a member is \
+                 down or too old, the error is `node_unreachable` and its message names the member.";
+    calls
+        .add(Need::Admin, Method::POST, UPGRADE_FINISH_PATH, about, post(finish::<N>))
+        .takes::<Nothing>(&json!({}))
+        .answers::<FinishUpgradeAnswer>(&json!({"level": 2, "changed": true}))
+        .fails_with(&[ErrorCode::NodeUnreachable, ErrorCode::ChangeInProgress]);
+}
+
+async fn status<N: Node>(State(shared): State<Arc<Shared<N>>>, request: Request) -> Answer {
+    refuse_query(request.uri())?;
+    Ok(answer::ok(&shared.node.upgrade_status().await))
+}
+
+async fn finish<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+    read(&shared.config, request, |Nothing {}| Ok(())).await?;
+    // The key may have been revoked while the body arrived.
+    access::check(&shared, &by, Verb::Admin).await?;
+    Ok(answer::ok(&shared.node.finish_upgrade().await?))
+}
