@@ -1,6 +1,8 @@
 //! The process that holds the lock for exec, and stops the command if exec can't.
 
 use std::future::pending;
+use std::os::fd::RawFd;
+use std::path::Path;
 use std::time::Duration;
 
 use lockstead_client::api::{CooldownBody, ErrorCode, HolderBody};
@@ -36,10 +38,14 @@ pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
     let _only_a_name = std::fs::write("/proc/self/comm", mark::HOLDER_NAME);
     let times = Times::of(args)?;
     let Some(exec) = getppid() else { return Err(Failure::usage("this is a part of `lockstead exec`")) };
+    let place = args.place.resolve()?;
+    if let Place::Directory(directory) = &place {
+        close_descriptors_outside(directory);
+    }
     block_on(async move {
         let mut messages = Messages::of_standard_streams()
             .map_err(|error| Failure::usage(format!("this is a part of `lockstead exec`: {error}")))?;
-        let Place::Cluster(nodes) = args.place.resolve()? else {
+        let Place::Cluster(nodes) = place else {
             hold_file(&mut messages, times, exec).await;
             return Ok(Exit::Done);
         };
@@ -65,6 +71,19 @@ pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
             _ => give_back(&args.name, None, guard, &client).await,
         }
     })
+}
+
+/// The holder of a file lock may outlive exec, and must not keep the caller's pipes and other locks open then. This runs
+/// before the process opens anything itself.
+fn close_descriptors_outside(directory: &Path) {
+    let (Ok(directory), Ok(open)) = (directory.canonicalize(), std::fs::read_dir("/proc/self/fd")) else { return };
+    let open: Vec<RawFd> = open.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
+    for descriptor in open.into_iter().filter(|descriptor| *descriptor > 2) {
+        let file = std::fs::read_link(format!("/proc/self/fd/{descriptor}"));
+        if file.is_ok_and(|file| file.parent() != Some(&directory)) {
+            let _closed = nix::unistd::close(descriptor);
+        }
+    }
 }
 
 /// This process has inherited the locked files, so it holds the lock for as long as it runs, also for processes of the

@@ -41,8 +41,7 @@ impl Inbox {
         let signals = SigSet::from_iter(signals);
         let open = || {
             let inherited_mask = SigSet::thread_get_mask()?;
-            // SIGTTOU would stop exec when it takes the terminal back from the job.
-            (signals | Maskable::SIGTTOU).thread_block()?;
+            signals.thread_block()?;
             SigSet::from(Maskable::SIGCHLD).thread_unblock()?;
             let signals = SignalFd::with_flags(&signals, SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC)?;
             io::Result::Ok(Self { signals: AsyncFd::new(signals)?, inherited_mask })

@@ -4,7 +4,7 @@
 //! 1. The command's process group is signalled whatever `/proc` shows. `/proc` only adds the processes that have left the
 //!    group, as `timeout`, `su` and `setsid` do.
 //! 2. For exec, the job is gone once the group is empty and every orphan is reaped.
-//! 3. Stopping the job sends no second SIGTERM to any process: many tools abort their clean-up at that.
+//! 3. When exec stops the job, it sends no second SIGTERM to any process: many tools abort their clean-up at that.
 
 use std::collections::HashSet;
 use std::future::pending;

@@ -3,14 +3,14 @@
 //! A terminal signals only its foreground group. While that is the command's, neither exec nor the script around it would
 //! learn of Ctrl-C, and a command that catches it would seem to have succeeded.
 
-use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
 use std::process::{ChildStdin, Stdio};
 use std::time::Duration;
+use std::{io, iter};
 
 use nix::sys::signal::{SigSet, Signal as Maskable};
-use rustix::process::{Pid, Signal, getppid, kill_process_group};
+use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe::Receiver;
 
@@ -48,17 +48,19 @@ impl Relay {
     }
 }
 
+/// SIGURG, which is ignored by default, goes first. By it the relay of an enclosing exec tells this signal from one that
+/// a job sends to its own group, as `timeout` does.
+fn pass_on(group: i32, signal: Signal) {
+    for signal in [Signal::URG, signal] {
+        let _gone = Pid::from_raw(group).map(|group| kill_process_group(group, signal));
+    }
+}
+
 /// The relay itself.
 pub(crate) fn run(group: i32) -> Result<Exit, Failure> {
-    let exec = Sender::Process(getppid());
-    let pass_on = |Received { signal, sender }| {
-        // Ctrl-C also comes from the relay of a nested exec.
-        if sender == Sender::Terminal || sender != exec && signal != Signal::HUP {
-            let _gone = Pid::from_raw(group).map(|group| kill_process_group(group, signal));
-        }
-    };
     on_this_thread(async {
-        let inbox = Inbox::open([Maskable::SIGHUP, Maskable::SIGINT, Maskable::SIGQUIT])?;
+        let inbox = Inbox::open([Maskable::SIGHUP, Maskable::SIGINT, Maskable::SIGQUIT, Maskable::SIGURG])?;
+        let mut nested = None;
         // When this process stops, exec knows that the group needs the terminal, even if the command ignores these.
         let _valid_set = SigSet::from_iter([Maskable::SIGTTIN, Maskable::SIGTTOU]).thread_unblock();
         let mut lifeline = (io::stdin().as_fd().try_clone_to_owned().and_then(Receiver::from_owned_fd))
@@ -66,7 +68,17 @@ pub(crate) fn run(group: i32) -> Result<Exit, Failure> {
         loop {
             tokio::select! {
                 biased;
-                received = inbox.next() => pass_on(received),
+                first = inbox.next() => {
+                    // Pending signals are read by number, not in their order.
+                    let pending = iter::once(first).chain(iter::from_fn(|| inbox.take()));
+                    let (heralds, signals): (Vec<_>, Vec<_>) = pending.partition(|it| it.signal == Signal::URG);
+                    nested = heralds.last().map(|herald| herald.sender).or(nested);
+                    for Received { signal, sender } in signals {
+                        if sender == Sender::Terminal || Some(sender) == nested {
+                            pass_on(group, signal);
+                        }
+                    }
+                }
                 _ = lifeline.read_u8() => return Ok(Exit::Done),
             }
         }

@@ -5,7 +5,9 @@ use std::pin::pin;
 use std::time::Duration;
 
 use lockstead_client::Wait;
-use nix::sys::signal::Signal::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGTSTP, SIGUSR1, SIGUSR2, SIGWINCH};
+use nix::sys::signal::Signal::{
+    SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGTSTP, SIGTTIN, SIGTTOU, SIGURG, SIGUSR1, SIGUSR2, SIGWINCH,
+};
 use rustix::process::{Signal, getpid, getppid};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -57,8 +59,9 @@ struct LockLost;
 impl<'a> Supervisor<'a> {
     pub(super) fn new(args: &'a ExecArgs, times: Times, children: &'a Children) -> Result<Self, Failure> {
         let terminal = Terminal::of_this_process();
-        let passed_on = [SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGWINCH];
-        let inbox = Inbox::open(passed_on.into_iter().chain(terminal.is_some().then_some(SIGTSTP)))?;
+        let passed_on = [SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGURG, SIGUSR1, SIGUSR2, SIGWINCH];
+        let job_control = terminal.iter().flat_map(|_| [SIGTSTP, SIGTTIN, SIGTTOU]);
+        let inbox = Inbox::open(passed_on.into_iter().chain(job_control))?;
         Ok(Self { args, times, children, inbox, terminal, interruption: None })
     }
 
@@ -78,9 +81,10 @@ impl<'a> Supervisor<'a> {
                 exit = self.until_interrupted() => break exit,
             }
         };
-        // A caller that has sent the signal itself gets the exit code.
+        // Outside a terminal, a caller that has sent the signal itself gets the exit code.
         let is_news_to_caller = self.interruption.is_some_and(|it| it.sender != Sender::Process(getppid()));
-        if exit == Signal::INT.into() && is_news_to_caller {
+        let had_terminal = self.terminal.as_ref().is_some_and(|terminal| terminal.was_lent.get());
+        if exit == Signal::INT.into() && (is_news_to_caller || had_terminal) {
             end_by_interrupt();
         }
         Ok(exit)
@@ -198,7 +202,10 @@ impl<'a> Supervisor<'a> {
                 () = &mut slow, if !is_announced && !self.args.quiet => {
                     is_announced = true;
                     let limit = limit.map_or_else(String::new, |limit| format!(" up to {}", length(limit)));
-                    say(&format!("the command has ended; waiting{limit} for {}", named(&run.job.running())));
+                    let left = named(&run.job.running());
+                    if !run.job.is_gone() {
+                        say(&format!("the command has ended; waiting{limit} for {left}"));
+                    }
                 }
                 received = self.inbox.next() => {
                     if self.interrupts(received) {
@@ -258,6 +265,11 @@ impl<'a> Supervisor<'a> {
             // The command's group has had it.
             _ if is_relayed => {}
             Signal::TERM => run.job.terminate(),
+            Signal::TTIN | Signal::TTOU if received.sender == Sender::Terminal => {
+                if !self.terminal.as_ref().is_some_and(|terminal| terminal.yield_to_caller(run.command.id)) {
+                    run.job.signal_group(Signal::TSTP);
+                }
+            }
             Signal::TSTP if run.command.status().is_some() => suspend(),
             signal @ (Signal::INT | Signal::QUIT | Signal::TSTP) => run.job.signal_group(signal),
             signal if is_interruption || received.sender == Sender::Terminal => run.job.signal_group(signal),
@@ -284,7 +296,7 @@ impl<'a> Supervisor<'a> {
                 self.interruption = Some(received);
                 return received.signal.into();
             }
-            if received.signal == Signal::TSTP {
+            if matches!(received.signal, Signal::TSTP | Signal::TTIN | Signal::TTOU) {
                 suspend();
             }
         }
@@ -293,9 +305,12 @@ impl<'a> Supervisor<'a> {
     /// The command was stopped by Ctrl-Z, or because it needs the terminal. On Ctrl-Z, exec stops too. After `fg`, the
     /// command continues only if the lock is still held.
     async fn resume(&self, run: &mut Run<'_>, stopped_by: Signal) -> Result<(), LockLost> {
-        // Whoever sends SIGSTOP also sends SIGCONT.
-        let Some(terminal) = self.terminal.as_ref().filter(|_| stopped_by != Signal::STOP) else { return Ok(()) };
-        if stopped_by == Signal::TSTP || !terminal.lend(run.command.id) {
+        let Some(terminal) = &self.terminal else { return Ok(()) };
+        // `top` answers Ctrl-Z with SIGSTOP. In the background, whoever sends that also sends SIGCONT.
+        if stopped_by == Signal::STOP && !terminal.is_with(run.command.id) {
+            return Ok(());
+        }
+        if matches!(stopped_by, Signal::TSTP | Signal::STOP) || !terminal.lend(run.command.id) {
             terminal.take_back(run.command.id);
             suspend();
             if !run.lock.confirm().await {

@@ -3,8 +3,9 @@
 //! The command has a process group of its own, so the shell can't give it the terminal: exec does. In a pipeline, or in
 //! the background of a script, others in the caller's group (`less`) may need it, and the command gets it only when it asks.
 
+use std::cell::Cell;
 use std::fs::File;
-use std::io;
+use std::io::{self, IsTerminal};
 use std::os::fd::AsFd;
 
 use nix::sys::signal::Signal as Maskable;
@@ -20,13 +21,18 @@ pub(super) struct Terminal {
     device: File,
     /// The process group of exec and its caller.
     pub(super) own_group: Pid,
+    pub(super) was_lent: Cell<bool>,
 }
 
 impl Terminal {
     pub(super) fn of_this_process() -> Option<Self> {
         // A group outside of this PID namespace has no id here, so the terminal could not be given back to it.
         let own_group = Pid::from_raw(nix::unistd::getpgrp().as_raw())?;
-        Some(Self { device: File::options().read(true).write(true).open("/dev/tty").ok()?, own_group })
+        Some(Self {
+            device: File::options().read(true).write(true).open("/dev/tty").ok()?,
+            own_group,
+            was_lent: Cell::new(false),
+        })
     }
 
     pub(super) fn is_closed(&self) -> bool {
@@ -35,17 +41,27 @@ impl Terminal {
 
     pub(super) fn lend_unless_shared(&self, group: Pid) {
         // A script starts its background steps with SIGINT ignored.
-        if !is_pipe(io::stdin()) && !is_pipe(io::stdout()) && !is_ignored(Signal::INT) {
+        if io::stdin().is_terminal() && !is_pipe(io::stdout()) && !is_ignored(Signal::INT) {
             self.lend(group);
         }
     }
 
     /// Gives the terminal to a group if exec is in the foreground; whether that group has it now.
     pub(super) fn lend(&self, group: Pid) -> bool {
-        match tcgetpgrp(&self.device) {
-            Ok(foreground) if foreground == self.own_group => tcsetpgrp(&self.device, group).is_ok(),
-            foreground => foreground == Ok(group),
+        if self.is_with(self.own_group) && tcsetpgrp(&self.device, group).is_ok() {
+            self.was_lent.set(true);
         }
+        self.is_with(group)
+    }
+
+    pub(super) fn is_with(&self, group: Pid) -> bool {
+        tcgetpgrp(&self.device) == Ok(group)
+    }
+
+    /// Somebody in exec's own group was stopped for using the terminal. Continues it, unless exec is in the background.
+    pub(super) fn yield_to_caller(&self, from: Pid) -> bool {
+        self.take_back(from);
+        self.is_with(self.own_group) && kill_current_process_group(Signal::CONT).is_ok()
     }
 
     /// Takes the terminal back from a group. If exec is in the background, the shell keeps it.

@@ -47,6 +47,10 @@ impl Line {
         assert!(line.contains(text), "{text:?} in {line:?}");
     }
 
+    pub(crate) fn rest_of_stderr(&mut self) -> String {
+        std::io::read_to_string(&mut self.stderr).unwrap()
+    }
+
     pub(crate) fn send(&self, signal: Signal) {
         kill_process(Pid::from_child(&self.child), signal).unwrap();
     }

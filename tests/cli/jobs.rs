@@ -72,6 +72,11 @@ const JOBS: &[Job] = &[
     ("caller's logger", r#"exec > >(tee log); exec "$@" echo logged"#, "logged\n"),
     ("prompt", r#"typing 'yes\n' "$@" sh -c 'echo; read a; test -t 1 && echo "<$a>"'"#, "yes\n<yes>\ncode 0\n"),
     (
+        "its own SIGINT",
+        r#"typing '' sh -c 'echo; "$@" timeout -s INT .2 sleep 600; echo next $?' script "$@""#,
+        "next 124\ncode 0\n",
+    ),
+    (
         "Ctrl-C in a script",
         r#"for shell in bash sh; do
             typing '\3' $shell -c '"$@" perl -le "print; sleep 600"; touch next' script "$@" | grep -o 'code.*'; done"#,

@@ -52,10 +52,11 @@ fn a_command_runs_under_a_lock_in_a_file_as_it_does_with_a_cluster() {
 fn get_list_and_exec_name_the_process_that_keeps_the_lock_though_it_has_closed_the_files() {
     let home = TempDir::new().unwrap();
     let place = format!("file://{}", home.path().display());
-    let helper = r"perl -MPOSIX -le '$| = 1; POSIX::close $_ for 3..99; exit if fork; print $$; <STDIN>'";
-    let mut job = Line::start(&place, &format!("lockstead exec Büro/a -- {helper}"));
+    let helper = r"perl -MPOSIX -le '$| = 1; POSIX::close $_ for 2..99; exit if fork; print $$; <STDIN>'";
+    let mut job = Line::start(&place, &format!("lockstead exec Büro/a -- {helper} 9>&2"));
     let holder = format!("held by perl (pid {})", job.prints());
     assert_eq!(job.exit_code(), Some(0));
+    assert_eq!(job.rest_of_stderr(), "", "nobody keeps the caller's pipe open");
     for look in ["lockstead get Büro/a", "lockstead list Bü"] {
         let (code, shown) = Line::start(&place, look).end();
         assert!(code == Some(0) && shown.contains("Büro/a") && shown.contains(&holder), "{shown}");
@@ -121,8 +122,10 @@ fn of_many_processes_one_runs_at_a_time_though_some_are_killed() {
     let done = divided(50, move |number| {
         let mut done = 0;
         while now() < until {
-            let mut job =
-                exec(&path, &["L", "--wait", "1m", "--", "sh", "-c", &script]).stdin(Stdio::null()).spawn().unwrap();
+            let mut job = exec(&path, &["L", "--wait", "1m", "--quiet", "--", "sh", "-c", &script])
+                .stdin(Stdio::null())
+                .spawn()
+                .unwrap();
             if number == 0 {
                 pause_until(now() + ms(100));
                 let _gone_already = kill_process(Pid::from_child(&job), Signal::KILL);

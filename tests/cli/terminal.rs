@@ -139,4 +139,22 @@ fn in_a_pipeline_the_others_have_the_terminal_until_the_command_asks_for_it() {
     shell.shows("asks\r\n");
     shell.types("typed\n");
     shell.shows("<typed>");
+    shell.shows(PROMPT);
+    let pager = "sh -c 'read a; read b </dev/tty; echo \"$a+$b\"'";
+    shell.types(&format!("{LOCKSTEAD} exec L -- sh -c 'echo as''ks >&2; read a; exec yes $a' | {pager}\n"));
+    shell.shows("asks\r\n");
+    shell.types("password\nquit\n");
+    shell.shows("password+quit");
+}
+
+/// As `top` does at Ctrl-Z.
+#[test]
+fn a_command_that_stops_itself_gives_the_prompt_back() {
+    let cluster = Cluster::start(1);
+    let mut shell = Shell::open(cluster.api(1));
+    shell.types(&format!("{LOCKSTEAD} exec L -- sh -c 'kill -STOP $$; echo re''sumed'\n"));
+    shell.shows("Stopped");
+    shell.shows(PROMPT);
+    shell.types("fg\n");
+    shell.shows("resumed");
 }
