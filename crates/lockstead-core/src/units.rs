@@ -12,7 +12,7 @@ pub struct LeaseTime(pub u64);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct LocalTime(pub u64);
 
-/// A wall-clock moment: milliseconds since the Unix epoch. For people to read; decides nothing.
+/// A wall-clock moment: milliseconds since the Unix epoch. No lock expires by it; API keys do.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct WallTime(pub u64);
 
