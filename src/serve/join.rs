@@ -35,8 +35,9 @@ pub(super) async fn join(
             info!("not joined yet: {why}");
             last = why;
         }
-        if !replica.knows_members() {
-            // There may be no cluster yet, and its founder waits until this node names it.
+        if !replica.knows_members() && join_as == JoinAs::Voter {
+            // There may be no cluster yet, and its founder waits until this node names it. A learner does not: the
+            // founder would count on its vote.
             replica.name_founder(named_by_joiner(replica.id(), &ask_all(&client).await));
         }
         sleep(pause).await;

@@ -14,7 +14,7 @@ use lockstead_core::{Level, NodeId};
 use rustix::process::geteuid;
 
 use super::stored::{Stored, read, write};
-use super::{FILE, HOME_PREFIX, LOG_DIR, OWN_DIR, SNAPSHOT_DIR, is_used, lock};
+use super::{FILE, HOME_PREFIX, LOG_DIR, OWN_DIR, SNAPSHOT_DIR, lock};
 use crate::error::OpenError;
 use crate::files::{create_whole, make_private_dir, paths_with_extension, sync_dir};
 
@@ -79,10 +79,18 @@ pub(super) fn pending(data_dir: &Path) -> Result<Option<Stored>, OpenError> {
     }
     match (Stored::find(&outer_file), inner.filter(|inner| inner.cluster_id.is_some())) {
         (Ok(Some(outer)), Some(inner)) if is_interrupted(&outer, &inner) => Ok(Some(outer)),
+        (Ok(Some(outer)), Some(inner)) if outer.cluster_id == inner.cluster_id => Err(OpenError::Unsafe {
+            path: data_dir.to_owned(),
+            why: format!(
+                "holds two copies of a node: one in {OWN_DIR}/, and an older version's beside it. The stale one would grant \
+                 held locks again. If the older version ran last, move {OWN_DIR}/ away; else move the files beside it away"
+            ),
+        }),
         (_, Some(_)) => {
             tracing::warn!(
                 "{} holds two nodes. This one runs from {OWN_DIR}/ and ignores the files of an older version beside it. \
-                 To run the older one instead, stop all nodes and move {OWN_DIR}/ away on each",
+                 Only if this cluster has never granted a lock, you may go back to the older one: stop all nodes and \
+                 move {OWN_DIR}/ away on each",
                 data_dir.display()
             );
             Ok(None)
@@ -139,15 +147,17 @@ fn check_movable(data_dir: &Path, path: &Path) -> Result<(), OpenError> {
 
 fn steps(data_dir: &Path) -> Result<Vec<Step>, OpenError> {
     let own_dir = data_dir.join(OWN_DIR);
-    let mut steps = vec![Step::Mark(data_dir.to_owned()), Step::Mark(own_dir.clone())];
-    for from in old_dirs(data_dir)? {
-        let to = own_dir.join(from.file_name().expect("an entry of a directory has a name"));
-        // A start script may have made an empty directory again after the real one moved.
-        if to.exists() && !is_used(&from).map_err(OpenError::at(&from))? {
-            continue;
-        }
-        steps.extend([Step::Clear(to.clone()), Step::Move { from, to }]);
+    let target = |from: &Path| own_dir.join(from.file_name().expect("an entry of a directory has a name"));
+    let mut dirs = old_dirs(data_dir)?;
+    let mut steps = vec![Step::Mark(data_dir.to_owned())];
+    if Stored::find(&own_dir.join(FILE))?.is_some_and(|inner| inner.cluster_id.is_some()) {
+        // Resumed: what is inside has moved already, though a start script may have made its old directory again.
+        dirs.retain(|from| !target(from).exists());
+    } else {
+        steps.extend(dirs.iter().map(|from| Step::Clear(target(from))));
+        steps.push(Step::Mark(own_dir.clone()));
     }
+    steps.extend(dirs.into_iter().map(|from| Step::Move { to: target(&from), from }));
     steps.push(Step::WriteTombstone);
     Ok(steps)
 }

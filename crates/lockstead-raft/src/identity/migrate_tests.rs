@@ -55,6 +55,7 @@ fn a_kill_after_any_step_loses_nothing() {
             }
             // As a start script might.
             fs::create_dir_all(dir.join(LOG_DIR)).unwrap();
+            fs::write(dir.join("log/stdout.txt"), "starting").unwrap();
             assert!(has_node(dir));
             for starts in [6, 7] {
                 let node = Identity::open(dir, None).unwrap();
@@ -88,6 +89,15 @@ fn a_member_in_the_new_place_is_never_replaced() {
     assert_eq!(Identity::open(dir.path(), None).unwrap().cluster_id(), Some(ClusterId(7)));
     fs::remove_file(dir.path().join(OWN_DIR).join(FILE)).unwrap();
     assert!(matches!(Identity::open(dir.path(), None), Err(OpenError::Damaged { .. })));
+    must_be_untouched(dir.path());
+}
+
+#[test]
+fn a_copy_put_back_beside_the_migrated_node_is_refused() {
+    let dir = with_old_node(tempdir().unwrap());
+    Identity::open(dir.path(), None).unwrap();
+    let dir = with_old_node(dir);
+    assert!(matches!(Identity::open(dir.path(), None), Err(OpenError::Unsafe { .. })));
     must_be_untouched(dir.path());
 }
 
