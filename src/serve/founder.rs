@@ -112,7 +112,9 @@ fn found_if_all_agree(id: u64, listed: &[(&str, &ClusterAnswer)]) -> Next {
     let undecided = others.find(|(_, other)| other.founder != Some(id));
     let Some((address, other)) = undecided else { return Next::Found { founders } };
     let why = match other.founder {
-        None => format!("waiting until {address} has heard from all other nodes. Its --join has to name this node, and only nodes that run"),
+        None => format!(
+            "waiting until {address} has heard from all other nodes. Its --join has to name this node, and only nodes that run"
+        ),
         Some(named) => format!("{address} wants node {named} to create it: does its --join name the same nodes?"),
     };
     Next::Wait { founder: Some(id), why }

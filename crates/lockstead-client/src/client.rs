@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use hyper::{Method, StatusCode};
 use lockstead_api::{
     ACQUIRE_PATH, AcquireAnswer, BACKUP_PATH, CLUSTER_PATH, ClusterAnswer, ErrorBody, ErrorCode, GET_PATH, GetAnswer,
@@ -98,13 +99,21 @@ impl Client {
     /// # Errors
     /// [`CallError`]; an unknown outcome names the request id.
     pub async fn acquire(&self, request: &Acquire) -> Result<Reply<AcquireOutcome>, CallError> {
-        let request_id = request.request_id.clone().map_or_else(random::request_id, Ok)?;
-        let length = request.wait.length();
-        let copies = if length == Some(Duration::ZERO) { Copies::Many } else { Copies::One };
-        let mut tries = self.tries_for(copies, length);
-        self.acquire_in_turns(request, &request_id, &mut tries)
-            .await
-            .map_err(|error| with_request_id(error, request_id))
+        self.acquire_boxed(request).await
+    }
+
+    /// A future is compiled in each crate that polls it. Boxed, the frequent calls are compiled and optimised here.
+    #[inline(never)]
+    fn acquire_boxed<'a>(&'a self, request: &'a Acquire) -> BoxFuture<'a, Result<Reply<AcquireOutcome>, CallError>> {
+        Box::pin(async move {
+            let request_id = request.request_id.clone().map_or_else(random::request_id, Ok)?;
+            let length = request.wait.length();
+            let copies = if length == Some(Duration::ZERO) { Copies::Many } else { Copies::One };
+            let mut tries = self.tries_for(copies, length);
+            self.acquire_in_turns(request, &request_id, &mut tries)
+                .await
+                .map_err(|error| with_request_id(error, request_id))
+        })
     }
 
     /// Requests of at most 50 s of waiting each, until the whole wait is over.
@@ -136,18 +145,29 @@ impl Client {
     /// # Errors
     /// [`CallError`].
     pub async fn release(&self, name: &str, token: impl Into<Secret>) -> Result<Reply<ReleaseOutcome>, CallError> {
-        let call = post::<ReleaseAnswer>(RELEASE_PATH, &ReleaseBody { name: name.to_owned(), token: token.into() });
-        let mut tries = self.tries();
-        let decided = tries.until_decided(|_| plan(&call)).await?;
-        let outcome = match decided.said.status {
-            StatusCode::OK => ReleaseOutcome::Released,
-            StatusCode::CONFLICT if decided.left_copy || tries.outcome_was_unknown() => {
-                not_holder(&decided, ReleaseOutcome::Released)?
-            }
-            StatusCode::CONFLICT => not_holder(&decided, ReleaseOutcome::NotHolder)?,
-            _ => return Err(refused(&decided)),
-        };
-        Ok(Reply { outcome, body: decided.said.body })
+        self.release_boxed(name, token.into()).await
+    }
+
+    #[inline(never)]
+    fn release_boxed<'a>(
+        &'a self,
+        name: &'a str,
+        token: Secret,
+    ) -> BoxFuture<'a, Result<Reply<ReleaseOutcome>, CallError>> {
+        Box::pin(async move {
+            let call = post::<ReleaseAnswer>(RELEASE_PATH, &ReleaseBody { name: name.to_owned(), token });
+            let mut tries = self.tries();
+            let decided = tries.until_decided(|_| plan(&call)).await?;
+            let outcome = match decided.said.status {
+                StatusCode::OK => ReleaseOutcome::Released,
+                StatusCode::CONFLICT if decided.left_copy || tries.outcome_was_unknown() => {
+                    not_holder(&decided, ReleaseOutcome::Released)?
+                }
+                StatusCode::CONFLICT => not_holder(&decided, ReleaseOutcome::NotHolder)?,
+                _ => return Err(refused(&decided)),
+            };
+            Ok(Reply { outcome, body: decided.said.body })
+        })
     }
 
     /// Prolongs a hold.
@@ -155,7 +175,12 @@ impl Client {
     /// # Errors
     /// [`CallError`].
     pub async fn renew(&self, request: &Renew) -> Result<Reply<RenewOutcome>, CallError> {
-        renew_by(self.tries(), request).await
+        self.renew_boxed(request).await
+    }
+
+    #[inline(never)]
+    fn renew_boxed<'a>(&'a self, request: &'a Renew) -> BoxFuture<'a, Result<Reply<RenewOutcome>, CallError>> {
+        Box::pin(renew_by(self.tries(), request))
     }
 
     /// Prolongs a hold on which somebody counts for `time_left` more, as soon as any node answers.
