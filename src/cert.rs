@@ -10,8 +10,8 @@ use std::time::{Duration, SystemTime};
 
 use clap::{Args, Subcommand};
 use lockstead_client::api::rfc3339;
-use lockstead_core::WallTime;
-use lockstead_raft::{ADMIN_NAME, NODE_NAME, expiry_of};
+use lockstead_core::{WallTime, saved_text};
+use lockstead_raft::{ADMIN_NAME, NODE_NAME, certificates_in};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
     PKCS_ECDSA_P256_SHA256,
@@ -30,6 +30,8 @@ const CA_LIFE: Duration = Duration::from_hours(10 * 365 * 24);
 const BEFORE: Duration = Duration::from_hours(24);
 /// In front of the certificates of a node, where readers of PEM skip it: a renewal needs the names again.
 const NAMES: &str = "names: ";
+/// The files with certificates in the directory of a CA or of a node.
+const FILES: [&str; 6] = ["ca.pem", "ca.crt", "admin.pem", "node.pem", "tls.crt", "public.pem"];
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CertCommand {
@@ -67,19 +69,33 @@ impl Names {
     pub(crate) fn of_this_machine() -> Self {
         Self(vec!["localhost".to_owned()])
     }
+
+    /// The name of the node's directory. A shell would expand a star.
+    fn dir_name(&self) -> String {
+        self.0[0].replace('*', "_wildcard")
+    }
 }
 
 fn parse_names(text: &str) -> Result<Names, String> {
     let names: Vec<_> = text.split(',').map(|name| name.trim().to_owned()).collect();
     let is_name = |name: &String| {
         let is_dns = |byte: u8| byte.is_ascii_alphanumeric() || b"-.".contains(&byte);
+        let host = wildcard_domain(name).unwrap_or(name);
         name.parse::<IpAddr>().is_ok()
-            || (!name.starts_with(['.', '-']) && !name.is_empty() && name.bytes().all(is_dns))
+            || (!host.starts_with(['.', '-']) && !host.is_empty() && host.bytes().all(is_dns))
     };
     match names.iter().find(|name| !is_name(name)) {
+        Some(wrong) if wrong.contains('*') => {
+            Err(format!("{wrong:?} is not a valid wildcard: write it as in *.example.com, without a port"))
+        }
         Some(wrong) => Err(format!("{wrong:?} is neither a host name nor an IP address; leave the port out")),
         None => Ok(Names(names)),
     }
+}
+
+/// What follows the `*.` of a wildcard. TLS clients accept one only in front of two labels or more.
+fn wildcard_domain(name: &str) -> Option<&str> {
+    name.strip_prefix("*.").filter(|domain| domain.contains('.') && !domain.split('.').any(str::is_empty))
 }
 
 /// Runs the command.
@@ -124,12 +140,12 @@ pub(crate) fn new(dir: &Path, nodes: &[Names]) -> Result<(), Failure> {
 /// Refuses nodes that would get one directory, or that of another.
 fn check_new(dir: &Path, nodes: &[Names]) -> Result<(), Failure> {
     let mut firsts = BTreeSet::new();
-    for Names(names) in nodes {
-        if !firsts.insert(&names[0]) {
+    for names in nodes {
+        if !firsts.insert(&names.0[0]) {
             let advice = "begin each --node with a name of its own, as in n1,10.0.0.1";
             return Err(Failure::usage(format!("two nodes have the same first name: {advice}")));
         }
-        let there = dir.join(&names[0]);
+        let there = dir.join(names.dir_name());
         if there.exists() {
             let advice = "To change the names in its certificate, delete it first";
             return Err(Failure::usage(format!("{} exists already. {advice}", there.display())));
@@ -139,11 +155,11 @@ fn check_new(dir: &Path, nodes: &[Names]) -> Result<(), Failure> {
 }
 
 fn in_url(name: &str) -> String {
-    if name.contains(':') { format!("[{name}]") } else { name.to_owned() }
+    if name.contains(':') { format!("[{name}]") } else { name.replace('*', "HOST") }
 }
 
 fn what_to_copy(dir: &Path, nodes: &[Names]) -> String {
-    let dirs: Vec<_> = nodes.iter().map(|names| shell_word(&dir.join(&names.0[0]))).collect();
+    let dirs: Vec<_> = nodes.iter().map(|names| shell_word(&dir.join(names.dir_name()))).collect();
     format!("Copy each of these to its node, and start the node with it as --tls-dir: {}", dirs.join(", "))
 }
 
@@ -151,7 +167,7 @@ fn renew(dir: &Path) -> Result<Exit, Failure> {
     let ca = Ca::open(dir)?;
     ca.write_own()?;
     for node in nodes(dir)? {
-        let pem = fs::read_to_string(&node).map_err(|error| failed(&node, &error))?;
+        let pem = read(&node)?;
         let names = pem.lines().find_map(|line| line.strip_prefix(NAMES)).ok_or_else(|| {
             Failure::usage(format!("{}: its first line does not say `{NAMES}…`; use `cert add`", node.display()))
         })?;
@@ -160,15 +176,23 @@ fn renew(dir: &Path) -> Result<Exit, Failure> {
     print("Copy the files to their nodes, which read them every 10 s. No restart is needed.")
 }
 
-fn show(dir: &Path) -> Result<Exit, Failure> {
-    let ca = dir.join("ca.pem");
+/// Shows the directory of a CA or of a node, whichever tool made it, or one file.
+fn show(path: &Path) -> Result<Exit, Failure> {
+    let files = if path.is_dir() {
+        FILES.iter().map(|name| path.join(name)).filter(|file| file.exists()).chain(nodes(path)?).collect()
+    } else {
+        vec![path.to_owned()]
+    };
+    if files.is_empty() {
+        return Err(Failure::usage(format!("{} has none of these files: {}", path.display(), FILES.join(", "))));
+    }
     let mut rows = vec![["file", "expires", "names"].map(str::to_owned)];
-    for file in [ca.clone(), dir.join("admin.pem")].into_iter().chain(nodes(dir)?) {
-        let expires_ms = expiry_of(&file, &ca).map_err(Failure::usage)?.saturating_mul(1_000);
-        let pem = fs::read_to_string(&file).map_err(|error| failed(&file, &error))?;
-        let names = pem.lines().find_map(|line| line.strip_prefix(NAMES)).unwrap_or("").to_owned();
-        let date = rfc3339(WallTime(expires_ms)).chars().take(10).collect();
-        rows.push([file.display().to_string(), date, names]);
+    for file in files {
+        for certificate in certificates_in(&file).map_err(Failure::usage)? {
+            let date = rfc3339(WallTime(certificate.not_after_unix_s * 1_000)).chars().take(10).collect();
+            let names = if certificate.names.is_empty() { certificate.subject } else { certificate.names.join(",") };
+            rows.push([file.display().to_string(), date, names.replace(char::is_control, "?")]);
+        }
     }
     print(&table(&rows))
 }
@@ -200,9 +224,9 @@ struct Ca<'a> {
 impl<'a> Ca<'a> {
     fn open(dir: &'a Path) -> Result<Self, Failure> {
         let file = dir.join("ca.key");
-        let pem = fs::read_to_string(&file).map_err(|error| failed(&file, &error))?;
+        let pem = read(&file)?;
         let key = KeyPair::from_pem(&pem).map_err(|error| Failure::usage(format!("{}: {error}", file.display())))?;
-        let own = CertificateDer::from_pem_file(dir.join("ca.pem"));
+        let own = CertificateDer::from_pem_slice(read(&dir.join("ca.pem"))?.as_bytes());
         let own = own.map_err(|error| Failure::usage(format!("{}: {error}", dir.join("ca.pem").display())))?;
         if !own.windows(key.public_key_raw().len()).any(|part| part == key.public_key_raw()) {
             return Err(Failure::usage(format!("{} is not the key of the ca.pem beside it", file.display())));
@@ -230,7 +254,7 @@ impl<'a> Ca<'a> {
     }
 
     fn add_node(&self, names: &Names) -> Result<(), Failure> {
-        let dir = self.dir.join(&names.0[0]);
+        let dir = self.dir.join(names.dir_name());
         make_dir(&dir).map_err(|error| failed(&dir, &error))?;
         let usages = [ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         // Whoever looks after a node calls it on its own machine, too.
@@ -242,8 +266,7 @@ impl<'a> Ca<'a> {
         }
         let signed = self.sign(&all, &usages)?;
         write(&dir.join("node.pem"), &format!("{NAMES}{}\n{signed}", names.0.join(",")), Readers::Owner)?;
-        let ca = self.dir.join("ca.pem");
-        let ca = fs::read_to_string(&ca).map_err(|error| failed(&ca, &error))?;
+        let ca = read(&self.dir.join("ca.pem"))?;
         write(&dir.join("ca.pem"), &ca, Readers::All)
     }
 
@@ -271,6 +294,11 @@ fn make_dir(dir: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(dir)
 }
 
+fn read(file: &Path) -> Result<String, Failure> {
+    let bytes = fs::read(file).map_err(|error| failed(file, &error))?;
+    saved_text::pem(&bytes).map_err(|why| Failure::usage(format!("{}: {why}", file.display())))
+}
+
 /// Writes a file whole or not at all.
 fn write(file: &Path, text: &str, readers: Readers) -> Result<(), Failure> {
     let new = file.with_extension("new");
@@ -295,6 +323,14 @@ fn print(text: &str) -> Result<Exit, Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_wildcard_is_the_whole_first_label_of_three_or_more() {
+        assert_eq!(parse_names("*.locks.svc,n1").unwrap().dir_name(), "_wildcard.locks.svc");
+        for wrong in ["*", "*.", "*.lockstead", "*.com.", "n*.a.b", "a.*.b.c", "*.*.a.b", "*.a.b:7401", "*.a.b/c"] {
+            assert!(parse_names(wrong).unwrap_err().contains("not a valid wildcard"), "{wrong:?}");
+        }
+    }
 
     #[test]
     fn a_node_has_host_names_and_addresses_without_ports() {

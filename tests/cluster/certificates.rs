@@ -50,11 +50,14 @@ fn wrong_files_are_named_and_stop_a_start_but_no_node_that_runs() {
         (valid_in(2999), "it is not valid before 2999-01-01: is this machine's clock right?"),
         (right[..right.len() - 100].to_owned(), "it is damaged or incomplete"),
         (key.to_owned(), "there is no certificate in it"),
-        // Line breaks get lost in templates. The parser's own error would then quote the key.
-        (format!("{} x\n{certificate}", read(&certs, "ca.key").replace('\n', " ")), "it is damaged or incomplete"),
+        // The parser's own error might quote the key.
+        (format!("{}\n{certificate}", read(&certs, "ca.key").replace('\n', "?")), "it is damaged or incomplete"),
         (certificate.to_owned(), "its private key is missing, damaged or encrypted"),
         (read(&certs, "ca.key") + certificate, "the private key belongs to another certificate"),
-        (read(&of_another_ca(home.path()), NODE_PEM), "it was not signed by the cluster's CA"),
+        (
+            read(&of_another_ca(home.path()), NODE_PEM),
+            "it was not signed by the cluster's CA, or an intermediate certificate is missing",
+        ),
     ] {
         let expected = format!("{}: {why}\n", file.display());
         replace(node, &file, &wrong, &expected);

@@ -11,6 +11,7 @@ mod backup;
 mod basics;
 mod breaks;
 mod certificates;
+mod chains;
 mod cut_off;
 mod failover;
 mod founding;

@@ -8,12 +8,16 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use hyper::header::HeaderValue;
 use lockstead_api::{KEY_PREFIX, Secret};
-use rustls::client::WantsClientCert;
+use lockstead_core::saved_text;
+use rustls::client::{WantsClientCert, verify_server_name};
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::ring;
 use rustls::crypto::ring::kx_group::{SECP256R1, X25519};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::server::ParsedCertificate;
+use rustls::sign::CertifiedKey;
+use rustls::version::TLS13;
 use rustls::{ConfigBuilder, RootCertStore};
 use rustls_native_certs::load_native_certs;
 
@@ -22,6 +26,8 @@ use crate::route::Leaders;
 
 /// No key is longer.
 const KEY_BYTES_MAX: u64 = 1_024;
+/// The names that give a certificate rights: those of the administrator and of nodes.
+const ROLE_NAMES: [&str; 2] = ["admin.lockstead", "peer.lockstead"];
 
 /// What a client needs for nodes that speak TLS: the CA that signed their certificates, and a key or a certificate of its
 /// own. The default is for nodes that speak plain HTTP.
@@ -55,7 +61,7 @@ pub(crate) struct KeyInUse {
 impl KeyInUse {
     fn new(key: Key) -> Result<Self, EndpointError> {
         let (header, file) = match key {
-            Key::Secret(secret) => (header(secret.as_str(), "LOCKSTEAD_KEY")?, None),
+            Key::Secret(secret) => (header(secret.as_str().as_bytes(), "LOCKSTEAD_KEY")?, None),
             Key::File(file) => (read_key(&file)?, Some(file)),
         };
         Ok(Self { header: Mutex::new(header), file })
@@ -99,7 +105,7 @@ impl Credentials {
         let mut roots = RootCertStore::empty();
         match ca {
             Some(ca) => {
-                for certificate in certificates(ca)? {
+                for certificate in certificates(ca, &read_pem(ca)?)? {
                     roots.add(certificate).map_err(|error| unusable(ca, error))?;
                 }
             }
@@ -110,9 +116,14 @@ impl Credentials {
         let tls = match certificate {
             None => config.with_no_client_auth(),
             Some(file) => {
-                let chain = certificates(file)?;
-                let private = PrivateKeyDer::from_pem_file(file)
-                    .map_err(|_| unusable(file, "its private key is missing, damaged or encrypted"))?;
+                let (chain, private) = own_chain(file, config.crypto_provider())?;
+                if key.is_none() && !has_role(&chain[0]) {
+                    tracing::warn!(
+                        "{} gives no rights: it lacks the subject alternative name admin.lockstead. A common name \
+                         (CN) does not count",
+                        file.display()
+                    );
+                }
                 config.with_client_auth_cert(chain, private).map_err(|error| unusable(file, error))?
             }
         };
@@ -152,13 +163,14 @@ fn read_key(file: &Path) -> Result<HeaderValue, EndpointError> {
     if read.map_err(|error| unusable(file, error))? as u64 > KEY_BYTES_MAX {
         return Err(unusable(file, format!("no key is longer than {KEY_BYTES_MAX} bytes")));
     }
-    header(&String::from_utf8_lossy(&text), &file.display().to_string())
+    header(&text, &file.display().to_string())
 }
 
 /// Files and variables often end with a line break.
-fn header(key: &str, source: &str) -> Result<HeaderValue, EndpointError> {
-    let key =
-        Some(key.trim()).filter(|key| key.starts_with(KEY_PREFIX) && key.bytes().all(|byte| byte.is_ascii_graphic()));
+fn header(key: &[u8], source: &str) -> Result<HeaderValue, EndpointError> {
+    let key = saved_text::decode(key);
+    let key = Some(saved_text::unquoted(&key))
+        .filter(|key| key.starts_with(KEY_PREFIX) && key.bytes().all(|byte| byte.is_ascii_graphic()));
     let header = key.and_then(|key| HeaderValue::try_from(format!("Bearer {key}")).ok());
     let why = || format!("a key begins with {KEY_PREFIX}, and has no spaces or special letters");
     let mut header = header.ok_or_else(|| EndpointError { text: source.to_owned(), why: why() })?;
@@ -171,13 +183,37 @@ fn header(key: &str, source: &str) -> Result<HeaderValue, EndpointError> {
 pub(crate) fn tls(roots: RootCertStore) -> ConfigBuilder<rustls::ClientConfig, WantsClientCert> {
     let provider = CryptoProvider { kx_groups: vec![X25519, SECP256R1], ..ring::default_provider() };
     let config = rustls::ClientConfig::builder_with_provider(Arc::new(provider));
-    let config = config.with_safe_default_protocol_versions().expect("ring has the ciphers of TLS 1.3");
+    let config = config.with_protocol_versions(&[&TLS13]).expect("ring has the ciphers of TLS 1.3");
     config.with_root_certificates(roots)
 }
 
-fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, EndpointError> {
-    let pem = fs::read(file).map_err(|error| unusable(file, error))?;
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
+fn read_pem(file: &Path) -> Result<String, EndpointError> {
+    saved_text::pem(&fs::read(file).map_err(|error| unusable(file, error))?).map_err(|why| unusable(file, why))
+}
+
+/// The certificates and the private key in a file. The key's certificate comes first, wherever it is in the file.
+fn own_chain(
+    file: &Path,
+    provider: &CryptoProvider,
+) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), EndpointError> {
+    let pem = read_pem(file)?;
+    let mut chain = certificates(file, &pem)?;
+    let key = PrivateKeyDer::from_pem_slice(pem.as_bytes())
+        .map_err(|_| unusable(file, "its private key is missing, damaged or encrypted"))?;
+    let leaf =
+        chain.iter().position(|one| CertifiedKey::from_der(vec![one.clone()], key.clone_key(), provider).is_ok());
+    chain[..=leaf.unwrap_or(0)].rotate_right(1);
+    Ok((chain, key))
+}
+
+fn has_role(certificate: &CertificateDer<'_>) -> bool {
+    let mut names = ROLE_NAMES.into_iter().flat_map(ServerName::try_from);
+    ParsedCertificate::try_from(certificate)
+        .is_ok_and(|parsed| names.any(|name| verify_server_name(&parsed, &name).is_ok()))
+}
+
+fn certificates(file: &Path, pem: &str) -> Result<Vec<CertificateDer<'static>>, EndpointError> {
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
     // The error may quote a line of a private key.
     let found = found.map_err(|_| unusable(file, "it is damaged or incomplete"))?;
     if found.is_empty() { Err(unusable(file, "there is no certificate in it")) } else { Ok(found) }

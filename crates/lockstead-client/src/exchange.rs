@@ -15,7 +15,7 @@ use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use lockstead_api::{CLUSTER_HEADER, LEADER_HEADER};
 use rustix::net::sockopt::set_socket_linger;
-use rustls::{CertificateError, RootCertStore};
+use rustls::{AlertDescription, CertificateError, RootCertStore};
 use tokio::net::TcpStream;
 use tower::ServiceExt;
 use tower::util::MapResponse;
@@ -191,8 +191,17 @@ fn oddity(error: &(dyn Error + 'static)) -> Option<String> {
         Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
             Some("its certificate was signed by another CA: is LOCKSTEAD_CA right?".to_owned())
         }
+        Some(
+            rustls::Error::AlertReceived(AlertDescription::ProtocolVersion | AlertDescription::HandshakeFailure)
+            | rustls::Error::PeerIncompatible(_),
+        ) => Some("it shares no TLS version or cipher with this client: if it is a proxy, turn on TLS 1.3".to_owned()),
         Some(rustls::Error::AlertReceived(alert)) => {
-            Some(format!("it refuses the certificate of this client ({alert:?}): is that from the same cluster?"))
+            let advice = match alert {
+                AlertDescription::CertificateExpired => "it has expired, or is not valid yet",
+                AlertDescription::UnsupportedCertificate => "does it have the extended key usage clientAuth?",
+                _ => "is that from the same cluster?",
+            };
+            Some(format!("it refuses the certificate of this client ({alert:?}): {advice}"))
         }
         Some(tls) => Some(tls.to_string()),
         None if error.downcast_ref::<hyper::Error>().is_some_and(hyper::Error::is_parse) => {
@@ -212,5 +221,23 @@ fn cause<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a (dyn Error + 'stati
     match error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
         Some(wrapped) => Some(wrapped),
         None => error.source(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tls_alert_is_explained_by_its_cause() {
+        for (alert, cause) in [
+            (AlertDescription::ProtocolVersion, "TLS 1.3"),
+            (AlertDescription::CertificateExpired, "has expired"),
+            (AlertDescription::UnsupportedCertificate, "clientAuth"),
+            (AlertDescription::UnknownCA, "same cluster"),
+        ] {
+            let why = oddity(&io::Error::other(rustls::Error::AlertReceived(alert))).unwrap();
+            assert!(why.contains(cause), "{why}");
+        }
     }
 }

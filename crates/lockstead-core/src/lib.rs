@@ -16,6 +16,7 @@ pub mod name;
 pub mod record;
 pub mod request;
 pub mod residue;
+pub mod saved_text;
 pub mod table;
 pub mod units;
 pub mod v0;

@@ -143,6 +143,14 @@ pub enum NotReady {
     /// It was started, and another voter that it asks whether it may vote has neither answered nor been given up.
     #[error("this node is asking the other voters whether it may vote")]
     Unproven,
+    /// Its certificate, an intermediate one or its CA has expired, so new connections fail.
+    #[error("a certificate in {file} expired on {date}: replace the file")]
+    CertificateExpired {
+        /// The name of the file in the TLS directory.
+        file: String,
+        /// The day, in UTC.
+        date: String,
+    },
 }
 
 /// Why a running node has to stop.

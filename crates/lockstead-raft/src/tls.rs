@@ -6,7 +6,11 @@
 //!
 //! Invariants:
 //! 1. What does not fit together is never used: the files before it stay in force.
-//! 2. A new file counts for new connections; those that are open go on.
+//! 2. New files bring no new flaw (see [`Certificates::flaws`]).
+//! 3. A new file counts for new connections; those that are open go on.
+
+mod chain;
+mod x509;
 
 use std::fmt;
 use std::fs;
@@ -16,21 +20,24 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use rustls::client::danger::ServerCertVerifier;
-use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
-use rustls::crypto::ring::kx_group::{SECP256R1, X25519};
-use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert, WebPkiClientVerifier};
-use rustls::sign::CertifiedKey;
-use rustls::{CertificateError, ClientConfig, RootCertStore, ServerConfig};
+use rustls::client::{Resumption, verify_server_name};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::{
+    ClientHello, NoServerSessionStorage, ParsedCertificate, ResolvesServerCert, WebPkiClientVerifier,
+};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::version::{TLS12, TLS13};
+use rustls::{ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, sleep};
 use tokio_rustls::{TlsAcceptor, TlsConnector, server};
 
-/// The name in the certificate of each node.
-pub const NODE_NAME: &str = "peer.lockstead";
+pub use self::chain::NODE_NAME;
+use self::chain::{Chain, date, general, in_words, node_name, out_of_date, provider, roots};
+pub use self::x509::CertificateInfo;
+use self::x509::{certificates, private_key};
+use crate::error::NotReady;
+
 /// The name in the certificate of an operator who may do everything.
 pub const ADMIN_NAME: &str = "admin.lockstead";
 
@@ -40,8 +47,6 @@ const SAY_DISTRUST_AGAIN: Duration = Duration::from_mins(1);
 const DAY: Duration = Duration::from_hours(24);
 /// How long before a certificate expires the daily warnings begin.
 const SAY_BEFORE: Duration = Duration::from_hours(20 * 24);
-/// The year 9999: no certificate lasts until then.
-const FAR: Duration = Duration::from_secs(253_402_300_799);
 
 /// Why certificates can't be used.
 #[derive(Debug, thiserror::Error)]
@@ -82,6 +87,12 @@ struct Certificates {
     for_clients: Arc<ServerConfig>,
     for_peers: Arc<ServerConfig>,
     to_peers: Arc<ClientConfig>,
+    node: Chain,
+    public: Option<Chain>,
+    /// The CA that the node's chain leads to. Of several, a valid one that lasts longest.
+    own_ca: CertificateInfo,
+    /// Why other nodes refuse this one when it dials them.
+    refused_as_client: Option<String>,
     expiry: Expiry,
     files: Files,
 }
@@ -89,11 +100,11 @@ struct Certificates {
 /// When the certificates expire, in seconds since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Expiry {
-    /// That of the node.
+    /// That of the node, or an intermediate certificate that it needs, whichever is first.
     pub node_unix_s: u64,
     /// The first of the CA's.
     pub ca_unix_s: u64,
-    /// That in `public.pem`, if there is one.
+    /// That in `public.pem` or its issuer, if there is such a file.
     pub public_unix_s: Option<u64>,
 }
 
@@ -139,16 +150,32 @@ impl Tls {
     /// For calls to the client port of other nodes: how to begin a connection, and the name in their certificates.
     #[must_use]
     pub fn to_nodes(&self) -> (Arc<ClientConfig>, ServerName<'static>) {
-        (Arc::clone(&self.in_force().to_peers), name(NODE_NAME))
+        (Arc::clone(&self.in_force().to_peers), node_name())
     }
 
     /// Whether a certificate of this node is for a host of this name or address.
     #[must_use]
     pub fn has_name(&self, host: &str) -> bool {
-        let files = &self.in_force().files;
-        let pems = files.public.iter().chain([&files.certificate]);
-        pems.flat_map(|(_, pem)| CertificateDer::from_pem_slice(pem))
-            .any(|first| has_name(&first, host.trim_matches(['[', ']'])))
+        let in_force = self.in_force();
+        let mut chains = in_force.public.iter().chain([&in_force.node]);
+        chains.any(|chain| has_name(&chain.certified.cert[0], host.trim_matches(['[', ']'])))
+    }
+
+    /// Checks that the node's certificate, its chain and its CA have not expired by `now`.
+    ///
+    /// # Errors
+    /// [`NotReady::CertificateExpired`].
+    pub fn readiness(&self, now: SystemTime) -> Result<(), NotReady> {
+        let now_unix_s = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
+        let Certificates { files, expiry, own_ca, .. } = &*self.in_force();
+        for ((file, _), end) in [(&files.certificate, expiry.node_unix_s), (&files.ca, own_ca.not_after_unix_s)] {
+            if end < now_unix_s {
+                // Anybody may ask whether a node is ready, so the directory is left out.
+                let file = file.file_name().unwrap_or_default().display().to_string();
+                return Err(NotReady::CertificateExpired { file, date: date(end) });
+            }
+        }
+        Ok(())
     }
 
     fn in_force(&self) -> Arc<Certificates> {
@@ -184,6 +211,10 @@ impl Tls {
         let files = Files::read(&self.0.dir)?;
         if files != self.in_force().files {
             let certificates = Arc::new(files.parse()?);
+            let mut flaws = certificates.flaws().into_iter().zip(self.in_force().flaws());
+            if let Some(flaw) = flaws.find_map(|(new, old)| new.filter(|_| old.is_none())) {
+                return Err(flaw);
+            }
             let (old, new) = (self.expiry().public_unix_s, certificates.expiry.public_unix_s);
             if let Some(expiry) = new.filter(|expiry| new < old && *expiry < UnixTime::now().as_secs()) {
                 return Err(TlsError {
@@ -201,9 +232,15 @@ impl Tls {
     /// Reloads the files every few seconds, until it is dropped.
     pub(crate) async fn keep_reading(self) {
         let mut said = SystemTime::now();
+        let mut was_ready = true;
         loop {
             sleep(LOOK_EVERY).await;
             self.reload();
+            let readiness = self.readiness(SystemTime::now());
+            if was_ready && let Err(why) = &readiness {
+                tracing::error!("this node is not ready: {why}");
+            }
+            was_ready = readiness.is_ok();
             if said.elapsed().is_ok_and(|since| since >= DAY) {
                 said = SystemTime::now();
                 self.in_force().warn();
@@ -241,7 +278,7 @@ impl Tls {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let dialed = TlsConnector::from(Arc::clone(&self.in_force().to_peers)).connect(name(NODE_NAME), stream).await;
+        let dialed = TlsConnector::from(Arc::clone(&self.in_force().to_peers)).connect(node_name(), stream).await;
         let wrong = dialed.as_ref().err().and_then(|error| error.get_ref()?.downcast_ref::<rustls::Error>());
         if let Some(wrong @ rustls::Error::InvalidCertificate(_)) = wrong {
             let mut said = self.0.distrust_said.lock().unwrap_or_else(PoisonError::into_inner);
@@ -254,10 +291,6 @@ impl Tls {
         }
         dialed
     }
-}
-
-fn name(of: &'static str) -> ServerName<'static> {
-    ServerName::try_from(of).expect("it is a DNS name")
 }
 
 fn has_name(certificate: &CertificateDer<'_>, host: &str) -> bool {
@@ -297,163 +330,101 @@ impl Files {
     }
 
     fn parse(&self) -> Result<Certificates, TlsError> {
-        let wrong = |file: &Path, why: String| TlsError { file: file.to_owned(), why };
-        let (file, bytes) = &self.certificate;
-        let chain = certificates(bytes).map_err(|why| wrong(file, why))?;
-        let (key_file, bytes) = &self.key;
-        let key = private_key(bytes).map_err(|why| wrong(key_file, why))?;
-        let (ca_file, bytes) = &self.ca;
-        let anchors = certificates(bytes).map_err(|why| wrong(ca_file, why))?;
-        let mut roots = RootCertStore::empty();
-        for anchor in &anchors {
-            roots.add(anchor.clone()).map_err(|error| wrong(ca_file, error.to_string()))?;
-        }
-        let roots = Arc::new(roots);
-        let verifier = WebPkiServerVerifier::builder_with_provider(Arc::clone(&roots), provider()).build();
-        let verifier = verifier.map_err(|error| wrong(ca_file, error.to_string()))?;
-        check(&verifier, &chain).map_err(|why| wrong(file, why))?;
-        let public = self.public.as_ref().map(|(file, pem)| public(&verifier, pem).map_err(|why| wrong(file, why)));
-        let (public, public_unix_s) = public.transpose()?.unzip();
+        let now_unix_s = UnixTime::now().as_secs();
+        let Self { certificate: (file, pem), key: (key_file, key_pem), ca: (ca_file, ca_pem), public } = self;
+        let chain = certificates(pem).map_err(wrong(file))?;
+        let node = private_key(key_pem).and_then(|key| Chain::new(chain, &key)).map_err(wrong(key_file))?;
+        let anchors = certificates(ca_pem).map_err(wrong(ca_file))?;
+        let cas = anchors.iter().map(CertificateInfo::parse).collect::<Result<Vec<_>, _>>().map_err(wrong(ca_file))?;
+        let roots = roots(&anchors).map_err(wrong(ca_file))?;
+        let read_public = |pem| Chain::new(certificates(pem)?, &private_key(pem)?);
+        let public = public.as_ref().map(|(file, pem)| read_public(pem).map_err(wrong(file))).transpose()?;
         let expiry = Expiry {
-            public_unix_s,
-            node_unix_s: expires(&verifier, &chain[0]).map_err(|why| wrong(file, why))?,
-            ca_unix_s: anchors
-                .iter()
-                .map(|anchor| expires(&verifier, anchor))
-                .collect::<Result<Vec<_>, _>>()
-                .map_err(|why| wrong(ca_file, why))?
-                .into_iter()
-                .min()
-                .unwrap_or(0),
+            node_unix_s: node.check_as_server(&roots, now_unix_s).map_err(wrong(file))?,
+            ca_unix_s: cas.iter().map(|ca| ca.not_after_unix_s).min().unwrap_or(0),
+            public_unix_s: public.as_ref().map(Chain::public_expiry_unix_s),
         };
-        let configs = configs(&roots, &chain, &key, public).map_err(|error| wrong(key_file, in_words(error)))?;
-        let (for_clients, for_peers, to_peers) = configs;
-        Ok(Certificates { for_clients, for_peers, to_peers, expiry, files: self.clone() })
+        let own_ca = cas.into_iter().zip(&anchors).max_by_key(|(ca, anchor)| {
+            (node.leads_to(anchor, now_unix_s), out_of_date(ca, now_unix_s).is_none(), ca.not_after_unix_s)
+        });
+        let (own_ca, _) = own_ca.expect("a file without a certificate was refused");
+        let refused_as_client = node.check_as_client(&roots, now_unix_s).err();
+        let (for_clients, for_peers, to_peers) =
+            configs(&roots, &node, public.as_ref()).map_err(in_words).map_err(wrong(file))?;
+        let files = self.clone();
+        Ok(Certificates { for_clients, for_peers, to_peers, node, public, own_ca, refused_as_client, expiry, files })
     }
 }
 
-fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    // The error may quote a line of a private key.
-    let found = found.map_err(|_| "it is damaged or incomplete".to_owned())?;
-    if found.is_empty() { Err("there is no certificate in it".to_owned()) } else { Ok(found) }
+fn wrong(file: &Path) -> impl FnOnce(String) -> TlsError {
+    move |why| TlsError { file: file.to_owned(), why }
 }
 
-fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
-    PrivateKeyDer::from_pem_slice(pem).map_err(|_| "its private key is missing, damaged or encrypted".to_owned())
-}
-
-/// The certificate in `public.pem`, and when it expires. Only clients judge it: an expired one must not stop a node.
-fn public(verifier: &WebPkiServerVerifier, pem: &[u8]) -> Result<(CertifiedKey, u64), String> {
-    let public = CertifiedKey::from_der(certificates(pem)?, private_key(pem)?, &provider()).map_err(in_words)?;
-    let expiry = expires(verifier, &public.cert[0])?;
-    Ok((public, expiry))
-}
-
-/// Others will accept the certificate of this node now.
-fn check(verifier: &WebPkiServerVerifier, chain: &[CertificateDer<'_>]) -> Result<(), String> {
-    let accepted = verifier.verify_server_cert(&chain[0], &chain[1..], &name(NODE_NAME), &[], UnixTime::now());
-    accepted.map(drop).map_err(in_words)
-}
-
-fn in_words(error: rustls::Error) -> String {
-    match error {
-        rustls::Error::General(why) if why.contains("private key") => {
-            "the private key must be RSA with 2048 to 4096 bits, P-256, P-384 or Ed25519".to_owned()
-        }
-        rustls::Error::InconsistentKeys(_) => "the private key belongs to another certificate".to_owned(),
-        rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
-            "it was not signed by the cluster's CA".to_owned()
-        }
-        rustls::Error::InvalidCertificate(
-            CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-        ) => format!("it is not a node's certificate: it lacks the name {NODE_NAME}"),
-        rustls::Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. }) => {
-            format!("it expired on {}", date(not_after.as_secs()))
-        }
-        rustls::Error::InvalidCertificate(CertificateError::NotValidYetContext { not_before, .. }) => {
-            format!("it is not valid before {}: is this machine's clock right?", date(not_before.as_secs()))
-        }
-        other => other.to_string(),
-    }
-}
-
-fn date(unix_s: u64) -> String {
-    let moment = lockstead_api::rfc3339(lockstead_core::WallTime(unix_s.saturating_mul(1_000)));
-    moment.split('T').next().unwrap_or_default().to_owned()
-}
-
-/// When the first certificate in a file expires, in seconds since 1970. `ca` has any CA: it is not checked.
+/// The certificates in a PEM file, in its order: at least one. They are not verified.
 ///
 /// # Errors
-/// The file that can't be read.
-pub fn expiry_of(file: &Path, ca: &Path) -> Result<u64, TlsError> {
-    let wrong = |file: &Path, why: String| TlsError { file: file.to_owned(), why };
-    let read = |file: &Path| {
-        let bytes = fs::read(file).map_err(|error| wrong(file, error.to_string()))?;
-        certificates(&bytes).map_err(|why| wrong(file, why))
-    };
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(read(ca)?);
-    let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider()).build();
-    let verifier = verifier.map_err(|error| wrong(ca, error.to_string()))?;
-    expires(&verifier, &read(file)?[0]).map_err(|why| wrong(file, why))
+/// Why the file can't be read.
+pub fn certificates_in(file: &Path) -> Result<Vec<CertificateInfo>, TlsError> {
+    let pem = fs::read(file).map_err(|error| error.to_string());
+    pem.and_then(|pem| certificates(&pem)?.iter().map(CertificateInfo::parse).collect()).map_err(wrong(file))
 }
 
-/// When a certificate expires: whoever checks it in the far future is told so.
-fn expires(verifier: &WebPkiServerVerifier, certificate: &CertificateDer<'_>) -> Result<u64, String> {
-    let then = UnixTime::since_unix_epoch(FAR);
-    match verifier.verify_server_cert(certificate, &[], &name(NODE_NAME), &[], then) {
-        Err(rustls::Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. })) => {
-            Ok(not_after.as_secs())
-        }
-        Err(error) => Err(error.to_string()),
-        Ok(_) => Ok(FAR.as_secs()),
-    }
-}
-
-/// Its own first choice for the exchange of keys, P-384, costs ten times as much.
-#[expect(deprecated, reason = "ring needs no more than a C compiler: see ADR 11")]
-fn provider() -> Arc<CryptoProvider> {
-    Arc::new(CryptoProvider { kx_groups: vec![X25519, SECP256R1], ..ring::default_provider() })
+/// When the first certificate in a file expires, in seconds since 1970. No CA is needed for that.
+///
+/// # Errors
+/// Why the file can't be read.
+pub fn expiry_of(file: &Path, _ca: &Path) -> Result<u64, TlsError> {
+    Ok(certificates_in(file)?[0].not_after_unix_s)
 }
 
 type Configs = (Arc<ServerConfig>, Arc<ServerConfig>, Arc<ClientConfig>);
 
-fn configs(
-    roots: &Arc<RootCertStore>,
-    chain: &[CertificateDer<'static>],
-    key: &PrivateKeyDer<'static>,
-    public: Option<CertifiedKey>,
-) -> Result<Configs, rustls::Error> {
+fn configs(roots: &Arc<RootCertStore>, node: &Chain, public: Option<&Chain>) -> Result<Configs, rustls::Error> {
+    let own = Arc::new(SingleCertAndKey::from(Arc::clone(&node.certified)));
     let verifier = || WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), provider());
-    let general = |error: rustls::server::VerifierBuilderError| rustls::Error::General(error.to_string());
-    let for_clients = verifier().allow_unauthenticated().build().map_err(general)?;
-    let for_peers = verifier().build().map_err(general)?;
-    let serve = |verifier| {
-        let config = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
-        let config = config.with_client_cert_verifier(verifier);
-        let mut config = config.with_single_cert(chain.to_vec(), key.clone_key())?;
-        // Nobody takes a session up again: who comes back is checked anew.
+    let for_clients = verifier().allow_unauthenticated().build().map_err(|error| general(&error))?;
+    let for_peers = verifier().build().map_err(|error| general(&error))?;
+    let serve = |verifier, versions: &[&'static SupportedProtocolVersion]| {
+        let config = ServerConfig::builder_with_provider(provider()).with_protocol_versions(versions)?;
+        let mut config = config.with_client_cert_verifier(verifier).with_cert_resolver(own.clone());
+        // No session is resumed, so that the certificate of each new connection is checked.
         config.send_tls13_tickets = 0;
+        config.session_storage = Arc::new(NoServerSessionStorage {});
         Ok::<_, rustls::Error>(config)
     };
-    let mut for_clients = serve(for_clients)?;
+    // Many proxies and health checks speak TLS 1.2 at most.
+    let (mut for_clients, for_peers) = (serve(for_clients, &[&TLS13, &TLS12])?, serve(for_peers, &[&TLS13])?);
     if let Some(public) = public {
-        for_clients.cert_resolver = Arc::new(ByName { node: for_clients.cert_resolver, public: Arc::new(public) });
+        for_clients.cert_resolver = Arc::new(ByName { node: own.clone(), public: Arc::clone(&public.certified) });
     }
     for_clients.alpn_protocols = vec![b"http/1.1".to_vec()];
-    let to_peers = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
-    let mut to_peers =
-        to_peers.with_root_certificates(Arc::clone(roots)).with_client_auth_cert(chain.to_vec(), key.clone_key())?;
-    // A session that is taken up again has the certificates of before.
+    let to_peers = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13])?;
+    let mut to_peers = to_peers.with_root_certificates(Arc::clone(roots)).with_client_cert_resolver(own);
+    // A resumed session would keep the old certificates.
     to_peers.resumption = Resumption::disabled();
-    Ok((Arc::new(for_clients), Arc::new(serve(for_peers)?), Arc::new(to_peers)))
+    Ok((Arc::new(for_clients), Arc::new(for_peers), Arc::new(to_peers)))
 }
 
 impl Certificates {
+    /// Why some connections fail, for the node's certificate, the CA and `public.pem`.
+    ///
+    /// A flaw does not stop a start, because other connections work: a single node dials nobody, and rustls, unlike
+    /// OpenSSL, ignores the dates of a CA.
+    fn flaws(&self) -> [Option<TlsError>; 3] {
+        let now_unix_s = UnixTime::now().as_secs();
+        let public = self.public.as_ref().zip(self.files.public.as_ref());
+        [
+            self.refused_as_client.clone().map(wrong(&self.files.certificate.0)),
+            out_of_date(&self.own_ca, now_unix_s).map(wrong(&self.files.ca.0)),
+            public.and_then(|(chain, (file, _))| chain.public_flaw(now_unix_s).map(wrong(file))),
+        ]
+    }
+
     /// Says what will go wrong, and what may.
     fn warn(&self) {
+        for flaw in self.flaws().into_iter().flatten() {
+            tracing::error!("other nodes or clients will refuse this node: {flaw}");
+        }
         for (key, _) in self.files.public.iter().chain([&self.files.key]) {
             if fs::metadata(key).is_ok_and(|metadata| metadata.permissions().mode() & 0o004 != 0) {
                 tracing::warn!("all users of this machine can read the key in {}", key.display());
@@ -463,11 +434,14 @@ impl Certificates {
         if let Some(expiry) = self.expiry.public_unix_s.filter(|expiry| *expiry < now + SAY_BEFORE.as_secs()) {
             tracing::warn!("clients refuse public.pem after {}: get a new one", date(expiry));
         }
-        for (whose, expiry) in [("this node", self.expiry.node_unix_s), ("the CA", self.expiry.ca_unix_s)] {
+        for ((file, _), expiry) in
+            [(&self.files.certificate, self.expiry.node_unix_s), (&self.files.ca, self.expiry.ca_unix_s)]
+        {
             if expiry < now + SAY_BEFORE.as_secs() {
                 tracing::warn!(
-                    "the certificate of {whose} expires on {}. Without a new one the cluster stops: see `lockstead cert \
+                    "a certificate in {} expires on {}. Without a new one the cluster stops: see `lockstead cert \
                      renew --help`",
+                    file.display(),
                     date(expiry)
                 );
             }

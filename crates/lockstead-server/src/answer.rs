@@ -1,7 +1,7 @@
 //! From outcomes and errors to HTTP: the only place that does so.
 
 use axum::body::Body;
-use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
+use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use lockstead_api::{
@@ -52,7 +52,10 @@ impl IntoResponse for Refused {
         let error = &self.0.error;
         let status = StatusCode::from_u16(error.code.http_status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let retry_after = error.retry_after_ms.map(|ms| [(RETRY_AFTER, ms.div_ceil(1_000).max(1))]);
-        (retry_after, json(status, &self.0)).into_response()
+        // RFC 9110, 15.5.2 demands it, and some HTTP clients fail at a 401 without it.
+        let challenge =
+            (status == StatusCode::UNAUTHORIZED).then_some([(WWW_AUTHENTICATE, r#"Bearer realm="lockstead""#)]);
+        (retry_after, challenge, json(status, &self.0)).into_response()
     }
 }
 
@@ -114,5 +117,6 @@ pub(crate) fn reason(not_ready: &NotReady) -> &'static str {
         NotReady::Founding => "founding",
         NotReady::NoLeader => "no_leader",
         NotReady::Unproven => "unproven",
+        NotReady::CertificateExpired { .. } => "certificate_expired",
     }
 }

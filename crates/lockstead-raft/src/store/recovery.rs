@@ -126,7 +126,7 @@ pub(super) fn open_sled(dir: &Path) -> Result<sled::Db, OpenError> {
 /// task is done. The lock of the data directory keeps other processes away.
 fn wait_until_free(file: &Path) -> io::Result<()> {
     for _ in 0..FREE_TRIES {
-        let tried = match File::open(file) {
+        let tried = match open_to_lock(file) {
             Ok(file) => file.try_lock(),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             Err(error) => return Err(error),
@@ -138,6 +138,11 @@ fn wait_until_free(file: &Path) -> io::Result<()> {
         }
     }
     Err(io::Error::new(io::ErrorKind::WouldBlock, "its database is locked"))
+}
+
+/// On NFS an exclusive lock needs a file that is open for writing: see flock(2).
+fn open_to_lock(file: &Path) -> io::Result<File> {
+    File::options().read(true).write(true).open(file)
 }
 
 /// Makes the directory, and removes what a crash within sled's own snapshot leaves.
@@ -188,5 +193,20 @@ fn trees_refuse(dir: &Path, error: ScanError) -> OpenError {
     match error {
         ScanError::Unreadable(why) => why.refuse(dir.join("db")),
         ScanError::Sled(error) => sled_refuses(dir, error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::fs::{OFlags, fcntl_getfl};
+
+    use super::*;
+
+    #[test]
+    fn the_database_is_locked_through_a_writable_file_as_nfs_demands() {
+        let db = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&db, "data").unwrap();
+        assert!(fcntl_getfl(open_to_lock(db.path()).unwrap()).unwrap().contains(OFlags::RDWR));
+        assert_eq!(std::fs::read(&db).unwrap(), b"data");
     }
 }
