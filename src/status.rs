@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use clap::Args;
 use futures::future::join_all;
-use lockstead_client::api::{ClusterAnswer, MemberBody, MemberRole};
+use lockstead_client::api::{ClusterAnswer, MemberBody, MemberRole, MemberVitals};
 use lockstead_client::{CallError, Client, Endpoint, Reply};
 use lockstead_core::units::in_words;
+use serde::Deserialize;
 
 use crate::calls::{Reach, block_on, client, print, print_refusal, until_signal};
 use crate::exit::{Exit, Failure};
@@ -15,6 +16,11 @@ use crate::text::plain;
 
 /// How long a node may take to say how it sees its cluster. It never waits for others.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(3);
+
+// Above these, `status` warns. They are the thresholds of deploy/prometheus/alerts.yml.
+const ROUND_TRIP_US_MAX: u64 = 200_000;
+const SYNC_US_MAX: u64 = 300_000;
+const SKEW_MS_MAX: u64 = 5_000;
 
 /// A column of a table of members: its heading and its cells.
 type Column = (&'static str, fn(&MemberBody) -> String);
@@ -41,7 +47,9 @@ pub(crate) fn run(args: &StatusArgs) -> Result<Exit, Failure> {
     if args.ready {
         return block_on(check_ready(&args.reach));
     }
-    show(&args.reach, |views| format!("{}{}", description(&views.best.outcome), views.others()))
+    show(&args.reach, |views| {
+        format!("{}{}{}", description(&views.best.outcome), measurements(&views.vitals), views.others())
+    })
 }
 
 /// Shows the members alone.
@@ -84,8 +92,16 @@ async fn check_ready(reach: &Reach) -> Result<Exit, Failure> {
 struct Views {
     /// The leader's view if it can be had: only the leader knows how far the others are.
     best: Reply<ClusterAnswer>,
+    /// What the node of that view has measured.
+    vitals: Vec<MemberVitals>,
     /// What each endpoint said.
     all: Vec<(Endpoint, Result<Reply<ClusterAnswer>, CallError>)>,
+}
+
+/// The part of a view that nodes of earlier releases don't send.
+#[derive(Default, Deserialize)]
+struct Measured {
+    vitals: Vec<MemberVitals>,
 }
 
 impl Views {
@@ -99,7 +115,10 @@ impl Views {
             Some(reply) => reply.clone(),
             None => client.cluster().await.map_err(|error| print_refusal(error, reach))?,
         };
-        Ok(Self { best: of_the_leader(&client, &best.outcome, time_max).await.unwrap_or(best), all })
+        let mut best = of_the_leader(&client, &best.outcome, time_max).await.unwrap_or(best);
+        let Measured { vitals } = serde_json::from_slice(&best.body).unwrap_or_default();
+        adopt_leaders_verdict(&mut best.outcome, &vitals);
+        Ok(Self { best, vitals, all })
     }
 
     /// Who sees it differently, and who does not answer.
@@ -114,15 +133,30 @@ impl Views {
     }
 }
 
+/// Health depends on whom the leader reaches, also if only a follower could be asked.
+fn adopt_leaders_verdict(cluster: &mut ClusterAnswer, vitals: &[MemberVitals]) {
+    for member in &mut cluster.members {
+        let answers = vitals.iter().find(|vitals| vitals.id == member.id).and_then(|vitals| vitals.answers_leader);
+        if answers.is_some() && answers != member.reachable {
+            (member.reachable, member.last_contact_ms) = (answers, None);
+        }
+    }
+}
+
 /// Of two views the one of a leader counts more, then that of a node that knows one, then the newer one.
 fn worth(cluster: &ClusterAnswer) -> (bool, bool, u64, u64) {
     (cluster.leader == Some(cluster.node_id), cluster.leader.is_some(), cluster.term, cluster.applied)
 }
 
 async fn of_the_leader(client: &Client, seen: &ClusterAnswer, time_max: Duration) -> Option<Reply<ClusterAnswer>> {
+    client.cluster_at(&leader_endpoint(seen, client.endpoints())?, time_max).await.ok()
+}
+
+/// Where a follower's leader answers. A member's address has no scheme, so it gets that of the `given` endpoints.
+fn leader_endpoint(seen: &ClusterAnswer, given: &[Endpoint]) -> Option<Endpoint> {
     let leader = seen.leader.filter(|leader| *leader != seen.node_id)?;
-    let endpoint = seen.members.iter().find(|member| member.id == leader)?.api.parse().ok()?;
-    client.cluster_at(&endpoint, time_max).await.ok()
+    let endpoint: Endpoint = seen.members.iter().find(|member| member.id == leader)?.api.parse().ok()?;
+    Some(if given.iter().any(Endpoint::is_tls) { endpoint.over_tls() } else { endpoint })
 }
 
 /// In what a node's view differs from the best one.
@@ -165,6 +199,27 @@ fn description(cluster: &ClusterAnswer) -> String {
     let facts: Vec<_> = facts.into_iter().map(|(name, fact)| [name.to_owned(), fact]).collect();
     let hold_off = if cluster.hold_off_ms > 0 { after_a_restore(cluster_id) } else { String::new() };
     format!("{}\n{hold_off}\n{}", table(&facts), member_table(cluster, [NODE, ROLE, ANSWERS, LAG, API, VERSION]))
+}
+
+/// The table of round trips, sync times and clock skews.
+fn measurements(vitals: &[MemberVitals]) -> String {
+    if vitals.is_empty() {
+        return String::new();
+    }
+    let time =
+        |us: u64, us_max| format!("{}.{} ms{}", us / 1_000, us % 1_000 / 100, if us > us_max { " (SLOW)" } else { "" });
+    let skew = |ms: i64| match ms.unsigned_abs() {
+        0..=SKEW_MS_MAX => format!("{ms:+} ms"),
+        length_ms => format!("{} {}", in_words(length_ms), if ms < 0 { "BEHIND" } else { "AHEAD" }),
+    };
+    let rows = vitals.iter().map(|member| {
+        let round_trip = member.round_trip_us.map(|us| time(us, ROUND_TRIP_US_MAX));
+        let sync = member.sync_us.map(|us| time(us, SYNC_US_MAX));
+        let cells = [Some(member.id.to_string()), round_trip, sync, member.clock_skew_ms.map(skew)];
+        cells.map(|cell| cell.unwrap_or_else(|| "?".to_owned()))
+    });
+    let headings = ["node", "round trip", "sync", "clock skew"].map(str::to_owned);
+    format!("\n\n{}", table(&std::iter::once(headings).chain(rows).collect::<Vec<_>>()))
 }
 
 fn locks(cluster: &ClusterAnswer) -> String {
@@ -357,6 +412,34 @@ node  role      answers            lag  api   version
         cluster.leader = None;
         assert!(description(&cluster).contains("NO LEADER"));
         assert!(members(&cluster).starts_with("membership 3-7, leader none known\n"));
+    }
+
+    #[test]
+    fn vitals_show_what_is_wrong_and_whom_the_leader_reaches() {
+        let Measured { vitals } = serde_json::from_str(
+            r#"{"vitals":[{"id":1,"round_trip_us":0,"sync_us":300100,"clock_skew_ms":2},
+            {"id":2,"answers_leader":true,"round_trip_us":250000,"sync_us":850,"clock_skew_ms":-61000},{"id":3}]}"#,
+        )
+        .unwrap();
+        let expected = "
+
+node  round trip       sync             clock skew
+1     0.0 ms           300.1 ms (SLOW)  +2 ms
+2     250.0 ms (SLOW)  0.8 ms           1 min 1 s BEHIND
+3     ?                ?                ?";
+        assert_eq!(measurements(&vitals), expected);
+        assert_eq!(measurements(&[]), "");
+        let mut cluster = two_nodes();
+        adopt_leaders_verdict(&mut cluster, &vitals);
+        assert_eq!(health(&cluster), "all nodes answer, no more can be lost");
+    }
+
+    #[test]
+    fn the_leader_is_asked_over_tls_if_the_follower_was() {
+        let seen = ClusterAnswer { node_id: 2, ..two_nodes() };
+        for (given, expected) in [("https://h2:1", "https://h1:1"), ("h2:1", "http://h1:1")] {
+            assert_eq!(leader_endpoint(&seen, &[given.parse().unwrap()]).unwrap().to_string(), expected);
+        }
     }
 
     #[test]

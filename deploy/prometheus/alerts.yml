@@ -5,7 +5,8 @@
 #           info     = depends on what the locks are used for: keep, change or drop it.
 # runbook:  what it means and what to do.
 #
-# The thresholds fit the default timing. With another election timeout change those marked with it.
+# The thresholds fit the default timing. It is made for round trips up to 200 ms and syncs up to 300 ms. On a fast
+# network with fast disks, lower those of the three alerts that end in Slow.
 
 groups:
   - name: lockstead-quorum
@@ -49,7 +50,7 @@ groups:
 
       - alert: LocksteadNoLeader
         # A majority runs, and none of it leads. If there are nodes that Prometheus does not reach, one of them may
-        # lead: those that follow it are ready. An election is over within a second.
+        # lead: those that follow it are ready. An election is over within seconds.
         expr: |
           sum by (cluster) (lockstead_leading{job="lockstead"}) == 0
           and sum by (cluster) (up{job="lockstead", vote!="no"}) * 2
@@ -105,7 +106,7 @@ groups:
   - name: lockstead-service
     rules:
       - alert: LocksteadUnavailable
-        # 503 is "no leader", "outcome unknown", "catching up" and "overloaded". An election is over within a second.
+        # 503 is "no leader", "outcome unknown", "catching up" and "overloaded". An election is over within seconds.
         expr: |
           sum by (cluster) (rate(lockstead_http_requests_total{job="lockstead", route=~"/v1/locks/.+", code="503"}[1m]))
             / sum by (cluster) (rate(lockstead_http_requests_total{job="lockstead", route=~"/v1/locks/.+"}[1m]))
@@ -152,6 +153,16 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }}: {{ $value }} locks are held, and nothing is committed: lock timers are paused"
           runbook: docs/operations.md#locks-not-served
+
+      - alert: LocksteadClockSkew
+        expr: max by (cluster, peer) (abs(lockstead_peer_clock_skew_seconds{job="lockstead"})) > 5
+        # Longer than NTP needs after a boot.
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.cluster }}: the wall clock of Lockstead member {{ $labels.peer }} is off by {{ $value | humanizeDuration }}"
+          runbook: docs/operations.md#a-wrong-wall-clock
 
       - alert: LocksteadRestarting
         # Each scrape counts; a count that falls is a new process.
@@ -203,9 +214,9 @@ groups:
   - name: lockstead-disk
     rules:
       - alert: LocksteadCommitSlow
-        # Election timeout: a third of election_ms.
+        # The bucket that holds the slowest supported commit: a round trip and two syncs.
         expr: |
-          histogram_quantile(0.99, sum by (cluster, le) (rate(lockstead_commit_seconds_bucket{job="lockstead"}[5m]))) > 0.1
+          histogram_quantile(0.99, sum by (cluster, le) (rate(lockstead_commit_seconds_bucket{job="lockstead"}[5m]))) > 0.82
         for: 10m
         labels:
           severity: warning
@@ -214,15 +225,25 @@ groups:
           runbook: docs/operations.md#slow-disk-or-network
 
       - alert: LocksteadSyncSlow
-        # Election timeout: a sixth of election_ms.
+        # The slowest supported sync.
         expr: |
           histogram_quantile(0.99,
-            sum by (cluster, instance, le) (rate(lockstead_log_sync_seconds_bucket{job="lockstead"}[5m]))) > 0.05
+            sum by (cluster, instance, le) (rate(lockstead_log_sync_seconds_bucket{job="lockstead"}[5m]))) > 0.3
         for: 10m
         labels:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} of {{ $labels.cluster }}: p99 log sync latency is {{ $value | humanizeDuration }}"
+          runbook: docs/operations.md#slow-disk-or-network
+
+      - alert: LocksteadRoundTripSlow
+        # The slowest supported round trip.
+        expr: lockstead_peer_round_trip_seconds{job="lockstead"} > 0.2
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} of {{ $labels.cluster }}: a round trip to member {{ $labels.peer }} takes {{ $value | humanizeDuration }}"
           runbook: docs/operations.md#slow-disk-or-network
 
       - alert: LocksteadDiskFullSoon

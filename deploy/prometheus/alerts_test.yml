@@ -572,9 +572,9 @@ tests:
     input_series:
       - series: up{job="lockstead", cluster="main", instance="a:1"}
         values: "1x120"
-      - series: lockstead_commit_seconds_bucket{job="lockstead", cluster="main", instance="a:1", le="0.1024"}
+      - series: lockstead_commit_seconds_bucket{job="lockstead", cluster="main", instance="a:1", le="0.8192"}
         values: "0+900x60 54000+1000x60"
-      - series: lockstead_commit_seconds_bucket{job="lockstead", cluster="main", instance="a:1", le="0.2048"}
+      - series: lockstead_commit_seconds_bucket{job="lockstead", cluster="main", instance="a:1", le="1.6384"}
         values: "0+1000x120"
       - series: lockstead_commit_seconds_bucket{job="lockstead", cluster="main", instance="a:1", le="+Inf"}
         values: "0+1000x120"
@@ -582,7 +582,7 @@ tests:
         values: "0+800x60 48000+999x60"
       - series: lockstead_log_sync_seconds_bucket{job="lockstead", cluster="main", instance="a:1", le="0.0032"}
         values: "0+800x60 48000+999x60"
-      - series: lockstead_log_sync_seconds_bucket{job="lockstead", cluster="main", instance="a:1", le="0.1024"}
+      - series: lockstead_log_sync_seconds_bucket{job="lockstead", cluster="main", instance="a:1", le="0.4096"}
         values: "0+1000x120"
       - series: lockstead_log_sync_seconds_bucket{job="lockstead", cluster="main", instance="a:1", le="+Inf"}
         values: "0+1000x120"
@@ -602,14 +602,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: main}
             exp_annotations:
-              summary: "main: p99 commit latency is 194.6ms"
+              summary: "main: p99 commit latency is 1.556s"
               runbook: docs/operations.md#slow-disk-or-network
       - alertname: LocksteadSyncSlow
         eval_time: 12m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: main, instance: "a:1"}
             exp_annotations:
-              summary: "a:1 of main: p99 log sync latency is 97.44ms"
+              summary: "a:1 of main: p99 log sync latency is 389.3ms"
               runbook: docs/operations.md#slow-disk-or-network
 
   - name: one disk fills within a day, one is nearly full, one has weeks left, and one is not the data's
@@ -873,3 +873,25 @@ tests:
         exp_samples:
           - {labels: '{alertname="LocksteadCertificateExpires"}', value: 1}
           - {labels: '{alertname="LocksteadCertificatesRefused"}', value: 1}
+
+  - name: one member is far away, and the clock of another is behind
+    interval: 1m
+    input_series:
+      - series: up{job="lockstead", cluster="main", instance="a:1"}
+        values: "1x20"
+      - series: lockstead_peer_round_trip_seconds{job="lockstead", cluster="main", instance="a:1", peer="2"}
+        values: "0.25+0x20"
+      - series: lockstead_peer_round_trip_seconds{job="lockstead", cluster="main", instance="a:1", peer="3"}
+        values: "0.15+0x20"
+      - series: lockstead_peer_clock_skew_seconds{job="lockstead", cluster="main", instance="a:1", peer="2"}
+        values: "2+0x20"
+      - series: lockstead_peer_clock_skew_seconds{job="lockstead", cluster="main", instance="a:1", peer="3"}
+        values: "-60+0x20"
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 9m
+      - expr: count by (alertname, peer) (ALERTS{alertstate="firing"})
+        eval_time: 11m
+        exp_samples:
+          - {labels: '{alertname="LocksteadRoundTripSlow", peer="2"}', value: 1}
+          - {labels: '{alertname="LocksteadClockSkew", peer="3"}', value: 1}

@@ -89,11 +89,11 @@ fn metrics_follow_a_member_that_dies_falls_behind_comes_back_and_is_removed() {
             && rest.iter().all(|id| shown.of_member("member_reachable", *id) == Some(1.0))
             && shown.shows(&[("voters", 3.0), ("failures_tolerated", 0.0)])
     });
-    eventually("one of those left leads, and the other knows nothing of the members", WITHIN, || {
+    eventually("one of those left leads, and the other gives the same verdict", WITHIN, || {
         let shown: Vec<_> = cluster.apis().into_iter().filter_map(Scrape::of).collect();
-        let follows = [("ready", 1.0), ("leading", 0.0), ("failures_tolerated", 1.0)];
-        let knows_nothing = |shown: &Scrape| shown.shows(&follows) && !shown.tells_of_members();
-        (same(sum(&cluster, "leading"), 1.0) && shown.iter().any(knows_nothing)).then_some(())
+        let follows = [("ready", 1.0), ("leading", 0.0), ("failures_tolerated", 0.0)];
+        let agrees = |shown: &Scrape| shown.shows(&follows) && !shown.tells_of_members();
+        (same(sum(&cluster, "leading"), 1.0) && shown.iter().any(agrees)).then_some(())
     });
     for at in 0..5 {
         take_from_any(&cluster.apis_without(victim), &format!("missed {at}"), secs(60));
@@ -188,6 +188,8 @@ fn metrics_in_the_manual() -> BTreeMap<String, BTreeSet<String>> {
 fn every_metric_stands_in_the_manual_with_its_labels_and_every_metric_of_the_manual_exists() {
     let mut cluster = Cluster::start(1);
     let api = cluster.api(1);
+    let fresh = eventually("the node answers", WITHIN, || Scrape::of(api));
+    assert!(fresh.shows(&[(r#"refusals_total{code="limit_exceeded"}"#, 0.0)]), "an alert needs the 0: {fresh:?}");
     take(&api, "L", secs(60));
     api.acquire(&json!({"name": "L"})).unwrap().must_be(409, "held");
     let waits = cluster.start_standby();

@@ -17,7 +17,7 @@ pub struct ClusterAnswer {
     pub peer: String,
     /// Which node should create the cluster, as this node sees it; null unless it waits for that.
     pub founder: Option<NodeId>,
-    /// The leader, if this node has heard of it within twice the election timeout.
+    /// The leader, if this node has heard of it within 2 s, or twice the election timeout if that is longer.
     pub leader: Option<NodeId>,
     /// The term of this node.
     pub term: u64,
@@ -29,8 +29,8 @@ pub struct ClusterAnswer {
     pub applied: u64,
     /// The clock of the locks, in milliseconds, as far as this node has applied it.
     pub lease_ms: u64,
-    /// How many more voters may fail before the majority is lost. The leader counts those that don't answer as failed;
-    /// any other node counts none.
+    /// How many more voters may fail before the majority is lost. Those that don't answer the leader count as failed.
+    /// Without word from a leader, those that don't answer this node do.
     pub failures_tolerated: u64,
     /// Its newest snapshot.
     pub snapshot: Option<SnapshotBody>,
@@ -145,4 +145,28 @@ pub struct HealthAnswer {
     /// The same, for people.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+}
+
+/// A member's network, disk and wall clock. A value is null if it is not known.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct MemberVitals {
+    /// Its id.
+    pub id: NodeId,
+    /// Whether it has answered the leader lately.
+    pub answers_leader: Option<bool>,
+    /// The round trip to it from the answering node, in microseconds: the median of the last five.
+    pub round_trip_us: Option<u64>,
+    /// The time of a sync of its log, in microseconds: the median of the last five.
+    pub sync_us: Option<u64>,
+    /// How far its wall clock is ahead of the voters' median, in milliseconds; negative if it is behind.
+    pub clock_skew_ms: Option<i64>,
+}
+
+impl MemberVitals {
+    /// A member of which nothing is known.
+    #[must_use]
+    pub fn new(id: NodeId) -> Self {
+        Self { id, answers_leader: None, round_trip_us: None, sync_us: None, clock_skew_ms: None }
+    }
 }

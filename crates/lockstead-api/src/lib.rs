@@ -18,7 +18,9 @@ mod query;
 mod read;
 mod upgrade;
 
-pub use cluster::{ClusterAnswer, HealthAnswer, MemberBody, MemberRole, SnapshotAnswer, SnapshotBody, TailBody};
+pub use cluster::{
+    ClusterAnswer, HealthAnswer, MemberBody, MemberRole, MemberVitals, SnapshotAnswer, SnapshotBody, TailBody,
+};
 pub use compat::{
     AskedAddresses, AskedTerms, ChangeTerms, ToGoBody, parse_acquire, parse_add_member, parse_addresses, parse_leader,
     parse_release, parse_renew, parse_terms,

@@ -350,7 +350,7 @@ pub struct HolderBody {
     pub key: Option<String>,
     /// How the holder shares the lock.
     pub mode: LockMode,
-    /// When the lock was granted, by the leader's wall clock: RFC 3339, UTC. For people, not for programs.
+    /// When the lock was granted, by the cluster's wall clocks: RFC 3339, UTC. For people, not for programs.
     pub acquired_at: String,
     /// What was left when the answer was written, in milliseconds.
     pub expires_in_ms: u64,

@@ -82,7 +82,7 @@ impl Contacts {
 }
 
 /// The voters of the membership in force (two sets while it is joint), and all members but this node.
-fn members(raft: &Raft) -> (Vec<BTreeSet<NodeId>>, Vec<(NodeId, Member)>) {
+pub(crate) fn members(raft: &Raft) -> (Vec<BTreeSet<NodeId>>, Vec<(NodeId, Member)>) {
     let metrics = raft.server_metrics();
     let metrics = metrics.borrow_watched();
     let membership = metrics.membership_config.membership();

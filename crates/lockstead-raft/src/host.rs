@@ -54,7 +54,7 @@ fn micros(time: Timespec) -> u64 {
     whole_us + u64::try_from(time.tv_nsec).unwrap_or(0) / 1_000
 }
 
-/// The wall clock: for people, for when keys expire, and for where fences begin.
+/// This machine's wall clock: for people, for its share in cluster time, and for where fences begin.
 #[must_use]
 pub fn wall_time() -> WallTime {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

@@ -12,6 +12,10 @@ use prometheus_client::registry::{Registry, Unit};
 use crate::compaction_metrics::CompactionMetrics;
 use crate::store::StoreMetrics;
 
+/// Their series begin at 0, because Prometheus's `increase()` can't see a counter's first value.
+const REFUSAL_CODES: [&str; 6] =
+    ["held", "limit_exceeded", "request_id_reused", "not_holder", "unauthenticated", "forbidden"];
+
 /// What a node counts of its terms as leader and of its log. Clones count together.
 #[derive(Clone, Debug)]
 pub(crate) struct ReplicaMetrics {
@@ -68,9 +72,13 @@ impl ReplicaMetrics {
             gauge.set(i64::try_from(most).unwrap_or(i64::MAX));
             gauge
         });
+        let refusals = Family::<_, Counter>::default();
+        for code in REFUSAL_CODES {
+            refusals.get_or_create(&[("code", code)]).inc_by(0);
+        }
         Self {
             grants: Counter::default(),
-            refusals: Family::default(),
+            refusals,
             wait_seconds: Histogram::new(exponential_buckets(0.001, 4.0, 10)),
             waits: WaitMetrics::default(),
             locks_max,
@@ -112,6 +120,7 @@ impl ReplicaMetrics {
             | Outcome::KeyChanged
             | Outcome::KeyRefused(_) => return,
         };
+        debug_assert!(REFUSAL_CODES.contains(&code));
         self.refusals.get_or_create(&[("code", code)]).inc();
     }
 

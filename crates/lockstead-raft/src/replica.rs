@@ -28,6 +28,7 @@ use crate::peer::{Advertised, CallLinks, Dialer, NodeCard, PeerAnswer};
 use crate::raft::{Raft, has_members};
 use crate::store::{LogStore, StateMachine};
 use crate::types::{Member, Membership};
+use crate::vitals::VitalsPoll;
 
 /// The process of a node: who it is, and how it reaches others.
 pub(crate) struct Node {
@@ -38,6 +39,7 @@ pub(crate) struct Node {
     pub(crate) links: CallLinks,
     pub(crate) may_vote: MayVote,
     pub(crate) contacts: Contacts,
+    pub(crate) vitals: VitalsPoll,
     pub(crate) metrics: ReplicaMetrics,
     pub(crate) stop_reason: watch::Sender<Option<StopReason>>,
     /// Cancelled once the node takes no more requests.

@@ -105,6 +105,7 @@ impl Replica {
             PeerCall::Mark(level) => {
                 self.mark(level).await.map_or(PeerAnswer::OutcomeUnknown, |()| PeerAnswer::AtLevel)
             }
+            PeerCall::Vitals => PeerAnswer::Vitals(self.own_vitals()),
             PeerCall::Fitness => PeerAnswer::Fitness(Fitness {
                 complete: self.machine.with(Machine::is_complete),
                 votes: self.node.may_vote.votes(),

@@ -20,8 +20,9 @@ use crate::bug;
 use crate::compaction::{Compaction, CompactionLimits};
 use crate::config::ReplicaConfig;
 use crate::contact::Contacts;
+use crate::election::Elections;
 use crate::error::{OpenError, StopReason, stop};
-use crate::host::{LocalClock, random};
+use crate::host::{LocalClock, millis, random};
 use crate::identity::Identity;
 use crate::leader::Leading;
 use crate::leader::queue::LeaderQueue;
@@ -30,10 +31,12 @@ use crate::may_vote::{MayVote, MayVoteTask};
 use crate::members::finish_joint_changes;
 use crate::metrics::ReplicaMetrics;
 use crate::peer::{CallLinks, Dialer, NodeCard, PeerNetworkFactory, PeerServer, PeerVerdict, Position, RaftHandle};
+use crate::pulse::Pulse;
 use crate::raft::{Raft, has_members, member};
 use crate::replica::{Node, Replica};
 use crate::store::{LogStore, StateMachine, StoreMetrics};
 use crate::types::{Member, TypeConfig};
+use crate::vitals::VitalsPoll;
 
 impl Replica {
     /// Opens the data directory and starts the node; peers are served on `peer_listener`.
@@ -60,7 +63,10 @@ impl Replica {
         let (peer, api) = (config.advertise_peer.clone(), config.advertise_api.clone());
         let own = Member { peer, api, ..Member::default() };
         let may_vote = MayVote::new(identity.node_id(), own, stop_reason.clone());
-        let dialer = dialer(&config, &identity, card, &may_vote);
+        // Polls go to learners too, whose view of this node may be old and must not keep it from voting.
+        let poll_dialer = dialer(&config, &identity, card, |_, _| {});
+        let judged = may_vote.clone();
+        let dialer = dialer(&config, &identity, card, move |by, verdict| judged.take_verdict(by, verdict));
         dialer.require(identity.marked());
         let network = PeerNetworkFactory::new(dialer.clone());
         let raft = start_raft(card.node_id, &config, network.clone(), log.clone(), machine.clone()).await?;
@@ -69,6 +75,7 @@ impl Replica {
         let links = CallLinks::new(dialer.clone(), tasks.clone(), stopping.clone());
         let restating = RestatingRule::new(log.clone(), config.tail_bytes_max);
         let contacts = Contacts::default();
+        let vitals = VitalsPoll::new(CallLinks::new(poll_dialer, tasks.clone(), stopping.clone()));
         let node = Node {
             config,
             identity,
@@ -77,6 +84,7 @@ impl Replica {
             links,
             may_vote,
             contacts,
+            vitals,
             metrics,
             stop_reason,
             draining,
@@ -118,9 +126,10 @@ impl Replica {
 
     fn start_tasks(self: &Arc<Self>, queue: watch::Sender<Option<LeaderQueue>>, listener: TcpListener) {
         let Node { may_vote, dialer, contacts, config, tasks, stopping, .. } = &self.node;
+        let pulse = Pulse::new();
         PeerServer {
             service: Arc::clone(self),
-            raft: self.raft_handle(),
+            raft: self.raft_handle(pulse.clone()),
             seen: dialer.seen_starts(),
             tls: config.tls.clone(),
             tracker: tasks.clone(),
@@ -136,6 +145,16 @@ impl Replica {
             silence_max: config.election() * 2,
         };
         self.spawn(may_vote_task.run());
+        let elections = Elections {
+            raft: self.raft.clone(),
+            timing: config.timing(),
+            pulse,
+            may_vote: may_vote.clone(),
+            contacts: contacts.clone(),
+            dialer: dialer.clone(),
+            sync_time: self.node.metrics.store.sync_time.clone(),
+        };
+        self.spawn(elections.run());
         self.spawn(contacts.clone().keep_asking(self.raft.clone(), dialer.clone()));
         self.spawn(self.compaction().run());
         if let Some(tls) = &config.tls {
@@ -144,6 +163,8 @@ impl Replica {
         self.spawn(finish_joint_changes(Arc::clone(self)));
         let replica = Arc::clone(self);
         self.spawn(async move { replica.keep_asking_for_a_read().await });
+        let replica = Arc::clone(self);
+        self.spawn(async move { replica.keep_polling_vitals().await });
         let replica = Arc::clone(self);
         self.spawn(async move { replica.announce_start().await });
         let replica = Arc::clone(self);
@@ -158,12 +179,12 @@ impl Replica {
         self.node.tasks.spawn(async move { stopping.run_until_cancelled(task).await });
     }
 
-    fn raft_handle(&self) -> RaftHandle<StateMachine> {
+    fn raft_handle(&self, pulse: Pulse) -> RaftHandle<StateMachine> {
         let (raft, may_vote, heard) = (self.raft.clone(), self.node.may_vote.clone(), self.node.may_vote.clone());
         let (me, incarnation) = (self.id(), self.node.card.incarnation);
         let is_member = move || member(&raft, me).is_some_and(|me| me.incarnation == incarnation);
         let may_vote = Arc::new(move || may_vote.votes() && is_member());
-        RaftHandle { raft: self.raft.clone(), may_vote, heard: Arc::new(move || heard.heard_leader()) }
+        RaftHandle { raft: self.raft.clone(), may_vote, heard: Arc::new(move || heard.heard_leader()), pulse }
     }
 
     fn compaction(&self) -> Compaction {
@@ -177,7 +198,7 @@ impl Replica {
                 bytes: config.snapshot_bytes,
                 age: Duration::from_millis(config.snapshot_age_ms),
             },
-            reach: config.election(),
+            reach: config.timing().answer(),
             data_dir: config.data_dir.clone(),
             metrics: self.node.metrics.clone(),
         }
@@ -251,9 +272,13 @@ async fn card(identity: &Identity, log: &LogStore, machine: &StateMachine) -> Re
     Ok(NodeCard { node_id, incarnation, starts, process, opened })
 }
 
-fn dialer(config: &ReplicaConfig, identity: &Arc<Identity>, card: NodeCard, may_vote: &MayVote) -> Dialer {
-    let (identity, may_vote) = (Arc::clone(identity), may_vote.clone());
-    let on_verdict = move |by: NodeId, verdict: PeerVerdict<'_>| may_vote.take_verdict(by, verdict);
+fn dialer(
+    config: &ReplicaConfig,
+    identity: &Arc<Identity>,
+    card: NodeCard,
+    on_verdict: impl Fn(NodeId, PeerVerdict<'_>) + Send + Sync + 'static,
+) -> Dialer {
+    let identity = Arc::clone(identity);
     let cluster = move || identity.cluster_id();
     Dialer::new(card, cluster, config.peer_routes.clone(), on_verdict, config.election(), config.tls.clone())
 }
@@ -290,14 +315,15 @@ async fn show_membership(raft: &Raft) -> Result<(), openraft::error::Fatal<TypeC
 }
 
 fn raft_config(config: &ReplicaConfig) -> Config {
+    let timing = config.timing();
     Config {
         cluster_name: "lockstead".to_owned(),
-        // openraft counts both election timeouts from the end of the leader's lease, which is as long as the later one:
-        // elections begin when the leader was not heard for 5/6 to all of `election_ms`. The earlier one is also the
-        // most that a vote may take.
-        heartbeat_interval: config.election_ms / 6,
-        election_timeout_min: config.election_ms / 3,
-        election_timeout_max: config.election_ms / 2,
+        // These are openraft's timeouts too. `Elections` sets the pace.
+        heartbeat_interval: millis(timing.heartbeat_answer()),
+        election_timeout_min: millis(timing.vote()),
+        election_timeout_max: millis(timing.lease()),
+        // A leader without a quorum pauses its heartbeats, or the followers that it still reaches would elect nobody.
+        quorum_loss_probe_interval: Some(2 * millis(timing.lease())),
         // Our own trigger decides when a snapshot pays.
         snapshot_policy: SnapshotPolicy::Never,
         // And our own purges: what openraft keeps on its own it counts in entries, of any size.

@@ -47,9 +47,9 @@ impl Replica {
         let (tail_entries, tail_bytes) = self.log.tail_stats();
         let leader = metrics.current_leader.filter(|leader| self.is_followed(*leader));
         let members = members(&metrics, leader, self);
-        // Whom a follower does not reach, its leader may.
-        let known = if metrics.state.is_leader() { &members[..] } else { &[] };
-        let failures_tolerated = failures_tolerated(metrics.membership_config.get_joint_config(), known);
+        // Whom a follower does not reach, its leader may. So the leader's word counts, if there is one.
+        let missed = leader.and_then(|leader| self.missed_by(leader)).unwrap_or_else(|| silent(&members));
+        let failures_tolerated = failures_tolerated(metrics.membership_config.get_joint_config(), &missed);
         ClusterAnswer {
             // A founder that was interrupted has an id, and no cluster yet.
             cluster_id: self.cluster_id().filter(|_| self.knows_members()).map(|id| id.to_string()),
@@ -94,8 +94,8 @@ impl Replica {
         if !self.machine.with(Machine::is_complete) {
             return Err(NotReady::CatchingUp);
         }
-        // Twice as long as between two questions, and as long again for a busy machine.
-        let age_max = self.node.config.election() * 6;
+        // The pause between two reads, and the time for both.
+        let age_max = self.node.config.election() * 2 + self.node.config.timing().contact() * 2;
         let is_decided = self.decided_last.borrow().is_some_and(|sent| sent.elapsed() <= age_max);
         match self.leader() {
             // Only a leader knows whether enough of them vote by now.
@@ -127,7 +127,7 @@ impl Replica {
             let is_decided = if leads {
                 self.is_followed(self.id())
             } else {
-                self.submit(Caller::Trusted, read.clone(), every).await.is_ok()
+                self.submit(Caller::Trusted, read.clone(), self.node.config.timing().contact()).await.is_ok()
             };
             if is_decided {
                 self.decided_last.send_replace(Some(sent));
@@ -141,7 +141,7 @@ impl Replica {
     /// A leader that no quorum answers is none, and so is one that calls no more: a node that is cut off goes on
     /// believing in itself, or in the one that it heard last.
     fn is_followed(&self, leader: NodeId) -> bool {
-        let age_max = self.node.config.election() * 2;
+        let age_max = self.node.config.timing().contact();
         if leader != self.id() {
             return self.node.may_vote.hears_leader(age_max);
         }
@@ -163,16 +163,19 @@ impl Replica {
     }
 }
 
+/// The members that are known not to answer.
+pub(crate) fn silent(members: &[MemberBody]) -> BTreeSet<NodeId> {
+    members.iter().filter(|member| member.reachable == Some(false)).map(|member| member.id).collect()
+}
+
 /// How many of those not known to be silent may fail so that each of these sets of voters still has a majority.
-fn failures_tolerated(sets: &[BTreeSet<NodeId>], members: &[MemberBody]) -> u64 {
-    let silent: BTreeSet<_> =
-        members.iter().filter(|member| member.reachable == Some(false)).map(|member| member.id).collect();
-    let spare = |voters: &BTreeSet<NodeId>| voters.difference(&silent).count().saturating_sub(voters.len() / 2 + 1);
+fn failures_tolerated(sets: &[BTreeSet<NodeId>], silent: &BTreeSet<NodeId>) -> u64 {
+    let spare = |voters: &BTreeSet<NodeId>| voters.difference(silent).count().saturating_sub(voters.len() / 2 + 1);
     sets.iter().map(spare).min().and_then(|spare| u64::try_from(spare).ok()).unwrap_or(0)
 }
 
 fn members(metrics: &RaftMetrics, leader: Option<NodeId>, replica: &Replica) -> Vec<MemberBody> {
-    let (reachable_within_ms, contacts) = (2 * replica.node.config.election_ms, replica.node.contacts.get());
+    let (reachable_within_ms, contacts) = (millis(replica.node.config.timing().contact()), replica.node.contacts.get());
     let membership = metrics.membership_config.membership();
     let voters: Vec<NodeId> = membership.voter_ids().collect();
     let (leads, last_log) = (metrics.state.is_leader(), metrics.last_log_index.unwrap_or(0));
@@ -194,6 +197,9 @@ fn members(metrics: &RaftMetrics, leader: Option<NodeId>, replica: &Replica) -> 
         let heard_lately = last_contact_ms.is_some_and(|age_ms| age_ms <= reachable_within_ms);
         // What a leader has not heard yet, or a node that does not lead.
         let known = contacts.get(id);
+        // A leader without a quorum pauses its heartbeats, but its probes go on.
+        let answers_probes = known.is_some_and(|contact| !contact.is_lost() && contact.age_ms() <= reachable_within_ms);
+        let heard_lately = heard_lately || (leader.is_none() && answers_probes);
         MemberBody {
             id: *id,
             role,
@@ -232,7 +238,7 @@ mod tests {
         let known = silent.iter().map(|id| (*id, Some(false))).chain([(90, Some(true)), (91, None)]);
         let members: Vec<_> = known.map(member).collect();
         let sets: Vec<BTreeSet<_>> = sets.iter().map(|set| set.iter().copied().collect()).collect();
-        assert_eq!(failures_tolerated(&sets, &members), expected, "{sets:?} without {silent:?}");
+        assert_eq!(failures_tolerated(&sets, &super::silent(&members)), expected, "{sets:?} without {silent:?}");
     }
 
     #[test]

@@ -11,7 +11,7 @@ use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, Method};
 use lockstead_api::{BREAK_PATH, ErrorBody, ErrorCode, key_hash};
 use lockstead_core::{Caller, Denied, KeyHash, Keys, Target, Verb};
-use lockstead_raft::{Role, wall_time};
+use lockstead_raft::Role;
 use tokio::time::Instant;
 
 use crate::answer::Refused;
@@ -82,12 +82,13 @@ pub(crate) fn identify<N: Node>(
 pub(crate) async fn admit<N: Node>(shared: &Shared<N>, need: Need, by: &Caller) -> Result<(), Refused> {
     if let Caller::Key(hash) = by {
         must_be_known(shared, *hash).await?;
+        shared.node.learn_cluster_time().await;
     }
     match need {
         Need::Nothing | Need::Key => Ok(()),
         // What this node knows is enough to look at it. It may be a moment behind.
         Need::ReadCluster => {
-            let judged = shared.node.with_keys(|keys| judge_for_cluster(keys, by, Verb::Read));
+            let judged = shared.node.with_keys(|keys| judge_for_cluster(&shared.node, keys, by, Verb::Read));
             judged.map_err(|denied| ErrorBody::denied(denied, Target::Cluster).into())
         }
         Need::Admin => check(shared, by, Verb::Admin).await,
@@ -111,8 +112,8 @@ async fn must_be_known<N: Locks>(shared: &Shared<N>, hash: KeyHash) -> Result<()
     Err(ErrorBody::denied(Denied::UnknownKey, Target::Cluster).into())
 }
 
-fn judge_for_cluster(keys: &Keys, by: &Caller, verb: Verb) -> Result<(), Denied> {
-    keys.judge(by, verb, Target::Cluster, wall_time()).map(drop)
+fn judge_for_cluster(node: &impl Locks, keys: &Keys, by: &Caller, verb: Verb) -> Result<(), Denied> {
+    keys.judge(by, verb, Target::Cluster, node.cluster_time()).map(drop)
 }
 
 /// Checks that somebody may do this with the whole cluster, at a moment after this call.
@@ -120,7 +121,8 @@ pub(crate) async fn check<N: Locks>(shared: &Shared<N>, by: &Caller, verb: Verb)
     if !matches!(by, Caller::Key(_)) {
         return Ok(());
     }
-    let judged = shared.node.read(|table| judge_for_cluster(table.keys(), by, verb), JUDGE_TIME_MAX).await?;
+    let judged =
+        shared.node.read(|table| judge_for_cluster(&shared.node, table.keys(), by, verb), JUDGE_TIME_MAX).await?;
     judged.map_err(|denied| ErrorBody::denied(denied, Target::Cluster).into())
 }
 
@@ -181,7 +183,7 @@ impl AuditLine {
             Caller::Admin => "the admin certificate".to_owned(),
             Caller::Trusted => "somebody".to_owned(),
             Caller::Key(hash) => shared.node.with_keys(|keys| {
-                let key = keys.in_force(*hash, wall_time())?;
+                let key = keys.in_force(*hash, shared.node.cluster_time())?;
                 Some(format!("key {}", key.name.as_str()))
             })?,
         };

@@ -8,7 +8,9 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::{Method, Uri};
 use axum::response::IntoResponse;
 use axum::routing::{get, post};
-use lockstead_api::{BACKUP_PATH, CLUSTER_PATH, ClusterAnswer, ErrorBody, ErrorCode, SNAPSHOT_PATH, SnapshotAnswer};
+use lockstead_api::{
+    BACKUP_PATH, CLUSTER_PATH, ClusterAnswer, ErrorBody, ErrorCode, MemberVitals, SNAPSHOT_PATH, SnapshotAnswer,
+};
 use lockstead_core::Level;
 use lockstead_core::level::ANNOUNCED_VERSION;
 use lockstead_raft::SnapshotError;
@@ -49,6 +51,7 @@ pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
             "cooldowns": 0, "waiting": 0, "longest_wait_ms": null,
             "hold_off_ms": 0, "founders": 0, "disk_bytes": 25_165_824, "membership": "3-17", "members": [member],
             "bootstrapping": false,
+            "vitals": [{"id": 1, "answers_leader": true, "round_trip_us": 0, "sync_us": 850, "clock_skew_ms": 0}],
         }))
         .fails_with(&[]);
     let about = "Make this node take a snapshot now and delete the log before it, whatever the limits say.";
@@ -85,12 +88,16 @@ struct View {
     cluster: ClusterAnswer,
     /// The answering node is empty, and was started to create a cluster.
     bootstrapping: bool,
+    /// The network, disk and wall clock of each member. Values that are not known are null.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    vitals: Vec<MemberVitals>,
 }
 
 async fn cluster<N: Admin>(State(shared): State<Arc<Shared<N>>>, request: Request) -> Answer {
     refuse_query(request.uri())?;
     // In this order, so that a node that has just founded a cluster never looks empty and idle.
-    let view = View { bootstrapping: shared.node.is_bootstrapping(), cluster: shared.node.view() };
+    let (bootstrapping, cluster) = (shared.node.is_bootstrapping(), shared.node.view());
+    let view = View { vitals: shared.node.vitals(&cluster), cluster, bootstrapping };
     Ok(with_etag(answer::ok(&view), view.cluster.membership))
 }
 

@@ -4,7 +4,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use lockstead_api::{ClusterAnswer, MemberBody, MemberRole};
+use lockstead_api::{ClusterAnswer, MemberBody, MemberRole, MemberVitals};
 use lockstead_raft::{NotReady, Tls};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue, EncodeLabelValue};
@@ -33,6 +33,7 @@ impl<N: Admin> Collector for ClusterMetrics<N> {
         let mut page = Page(encoder);
         page.readiness(&readiness)?;
         page.node(&view)?;
+        page.vitals(&self.node.vitals(&view))?;
         if let Some(tls) = &self.tls {
             page.certificates(tls)?;
         }
@@ -46,7 +47,7 @@ struct Page<'a>(DescriptorEncoder<'a>);
 impl Page<'_> {
     fn readiness(&mut self, readiness: &Result<(), NotReady>) -> fmt::Result {
         self.gauge("ready", "1 if this node is ready, as /readyz says.", u64::from(readiness.is_ok()))?;
-        let why = readiness.as_ref().err().map(|not_ready| (reason(not_ready), 1));
+        let why = readiness.as_ref().err().map(|not_ready| (reason(not_ready), 1_u64));
         self.family("not_ready", "1, with the reason why this node is not ready.", "reason", why)
     }
 
@@ -54,7 +55,7 @@ impl Page<'_> {
         let text = "1 if this node leads, and a majority has answered it lately.";
         self.gauge("leading", text, u64::from(view.leader == Some(view.node_id)))?;
         self.gauge("term", "The term of this node.", view.term)?;
-        let text = "How many more voters may fail. The leader counts silent ones as failed, other nodes count none.";
+        let text = "How many more voters may fail. Silent ones count as failed.";
         self.gauge("failures_tolerated", text, view.failures_tolerated)?;
         let voters = view.members.iter().filter(|member| member.role != MemberRole::Learner).count();
         self.gauge("voters", "Members that vote, as this node knows.", voters)?;
@@ -85,6 +86,21 @@ impl Page<'_> {
         self.family("member_lag_entries", "Log entries of this leader that the member lacks.", "member", lag)
     }
 
+    fn vitals(&mut self, peers: &[MemberVitals]) -> fmt::Result {
+        let seconds = |us| Duration::from_micros(us).as_secs_f64();
+        let round_trips = peers.iter().filter_map(|peer| Some((peer.id, seconds(peer.round_trip_us?))));
+        self.family("peer_round_trip_seconds", "The usual round trip to the member.", "peer", round_trips)?;
+        let syncs = peers.iter().filter_map(|peer| Some((peer.id, seconds(peer.sync_us?))));
+        self.family("peer_sync_seconds", "The usual time of a sync of the member's log.", "peer", syncs)?;
+        let skews = peers.iter().filter_map(|peer| {
+            let skew_ms = peer.clock_skew_ms?;
+            let length = Duration::from_millis(skew_ms.unsigned_abs()).as_secs_f64();
+            Some((peer.id, if skew_ms < 0 { -length } else { length }))
+        });
+        let text = "How far the member's wall clock is ahead of the voters' median.";
+        self.family("peer_clock_skew_seconds", text, "peer", skews)
+    }
+
     fn seconds(&mut self, name: &str, help: &str, length_ms: u64) -> fmt::Result {
         let mut gauge = self.0.encode_descriptor(name, help, Some(&Unit::Seconds), MetricType::Gauge)?;
         gauge.encode_gauge(&Duration::from_millis(length_ms).as_secs_f64())
@@ -95,12 +111,12 @@ impl Page<'_> {
     }
 
     /// One series per pair of a label's value and the gauge's; nothing at all without any.
-    fn family<L: EncodeLabelValue>(
+    fn family<L: EncodeLabelValue, V: EncodeGaugeValue>(
         &mut self,
         name: &str,
         help: &str,
         label: &'static str,
-        series: impl IntoIterator<Item = (L, u64)>,
+        series: impl IntoIterator<Item = (L, V)>,
     ) -> fmt::Result {
         let mut series = series.into_iter().peekable();
         if series.peek().is_none() {

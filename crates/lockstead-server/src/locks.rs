@@ -15,7 +15,6 @@ use lockstead_api::{
 };
 use lockstead_core::units::FENCE_MAX;
 use lockstead_core::{Caller, Get, Hold, HolderView, LockView, Op, Record, Table, Target, Verb};
-use lockstead_raft::wall_time;
 use serde_json::json;
 
 use crate::access::{Need, Object};
@@ -195,7 +194,8 @@ async fn read_table<N: Locks, T: Send>(
     target: Target<'_>,
     show: impl FnOnce(&Table) -> T + Send,
 ) -> Result<T, Refused> {
-    let judge_and_show = |table: &Table| table.keys().judge(by, Verb::Read, target, wall_time()).map(|_| show(table));
+    let judge_and_show =
+        |table: &Table| table.keys().judge(by, Verb::Read, target, shared.node.cluster_time()).map(|_| show(table));
     let shown = shared.node.read(judge_and_show, READ_TIME_MAX).await?;
     shown.map_err(|denied| ErrorBody::denied(denied, target).into())
 }
@@ -254,7 +254,7 @@ fn get_stale<N: Locks>(node: &N, by: &Caller, query: &GetQuery) -> Answer {
     }
     let (lock, target) = (query.lock(), Target::Lock(query.name.as_str()));
     let holders = node.read_now(|table| {
-        table.keys().judge(by, Verb::Read, target, wall_time())?;
+        table.keys().judge(by, Verb::Read, target, node.cluster_time())?;
         Ok(table.holds(&lock).iter().map(|hold| HolderView::of(hold, table.time())).collect())
     })?;
     let holders: Vec<_> = holders.map_err(|denied| ErrorBody::denied(denied, target))?;

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lockstead_api::{
-    ClusterAnswer, FinishUpgradeAnswer, MemberAnswer, MemberError, MemberRequest, SnapshotAnswer, UpgradeAnswer,
+    ClusterAnswer, FinishUpgradeAnswer, MemberAnswer, MemberError, MemberRequest, MemberVitals, SnapshotAnswer,
+    UpgradeAnswer,
 };
-use lockstead_core::{Caller, ClusterId, Keys, Level, Op, Table, Waits};
-use lockstead_raft::{LeaderView, NotReady, Replica, Reply, SnapshotError, SubmitError};
+use lockstead_core::{Caller, ClusterId, Keys, Level, Op, Table, Waits, WallTime};
+use lockstead_raft::{LeaderView, NotReady, Replica, Reply, SnapshotError, SubmitError, wall_time};
 use prometheus_client::registry::Registry;
 
 /// What clients ask of a node.
@@ -29,6 +30,16 @@ pub trait Locks: Clone + Send + Sync + 'static {
 
     /// As [`Replica::with_keys`].
     fn with_keys<T>(&self, show: impl FnOnce(&Keys) -> T) -> T;
+
+    /// As [`Replica::cluster_time`]. By default it is this machine's wall clock.
+    fn cluster_time(&self) -> WallTime {
+        wall_time()
+    }
+
+    /// As [`Replica::learn_cluster_time`].
+    fn learn_cluster_time(&self) -> impl Future<Output = ()> + Send {
+        async {}
+    }
 
     /// As [`Replica::is_cut_off`].
     fn is_cut_off(&self) -> bool;
@@ -84,6 +95,11 @@ pub trait Admin: Clone + Send + Sync + 'static {
     /// As [`Replica::view`]: never blocks.
     fn view(&self) -> ClusterAnswer;
 
+    /// As [`Replica::vitals`]. By default nothing is measured.
+    fn vitals(&self, _view: &ClusterAnswer) -> Vec<MemberVitals> {
+        Vec::new()
+    }
+
     /// As [`Replica::readiness`].
     ///
     /// # Errors
@@ -121,6 +137,14 @@ impl Locks for Arc<Replica> {
 
     fn with_keys<T>(&self, show: impl FnOnce(&Keys) -> T) -> T {
         Replica::with_keys(self, show)
+    }
+
+    fn cluster_time(&self) -> WallTime {
+        Replica::cluster_time(self)
+    }
+
+    fn learn_cluster_time(&self) -> impl Future<Output = ()> + Send {
+        Replica::learn_cluster_time(self)
     }
 
     fn is_cut_off(&self) -> bool {
@@ -171,6 +195,10 @@ impl Admin for Arc<Replica> {
 
     fn view(&self) -> ClusterAnswer {
         Replica::view(self)
+    }
+
+    fn vitals(&self, view: &ClusterAnswer) -> Vec<MemberVitals> {
+        Replica::vitals(self, view)
     }
 
     fn readiness(&self) -> Result<(), NotReady> {

@@ -27,7 +27,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::linger::Linger;
 use super::verdict::{Verdict, verdict};
 use crate::bug::{self, Bug};
-use crate::host::{ClockPair, token, wall_time};
+use crate::host::{ClockPair, token};
 use crate::leader::queue::{AnswerSender, Decision, Delivery, Inbox, Note, QueuedRequest};
 use crate::leader::term::{Term, TermEnd, quorum};
 use crate::replica::Replica;
@@ -84,6 +84,10 @@ impl LeaderTask {
             term.while_leading(sleep(QUORUM_RETRY)).await?;
         }
         term.while_leading(replica.until_founded()).await?;
+        // API keys are checked only with TLS.
+        if replica.has_tls() {
+            term.while_leading(replica.learn_cluster_time()).await?;
+        }
         term.check()?;
         Ok(Self::start(replica, term, inbox))
     }
@@ -341,7 +345,7 @@ impl LeaderTask {
     fn decide_once(&mut self) -> Drain {
         let lease = self.read_lease_time();
         let lease_latest = self.clock.latest(self.elapsed_us).max(lease);
-        let now = Now { lease, lease_latest, local: self.replica.local_clock.now(), wall: wall_time() };
+        let now = Now { lease, lease_latest, local: self.replica.local_clock.now(), wall: self.replica.cluster_time() };
         self.decided_at = self.clocks;
         let Self { replica, arbiter, last_batch, tick, .. } = self;
         replica.machine.with(|state| {

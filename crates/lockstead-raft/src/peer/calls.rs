@@ -1,11 +1,12 @@
 //! What nodes ask each other beside the calls of Raft, and the node behind the peer port, which answers.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::time::Duration;
 
 use lockstead_api::{MemberAnswer, MemberRefusal, MemberRequest};
-use lockstead_core::{Caller, ClusterId, GiveBack, Incarnation, Level, LockKey, NodeId, Op, Outcome, Waits};
+use lockstead_core::{Caller, ClusterId, GiveBack, Incarnation, Level, LockKey, NodeId, Op, Outcome, Waits, WallTime};
 use serde::{Deserialize, Serialize};
 
 use super::hello::{Advertised, NodeCard};
@@ -40,6 +41,8 @@ pub(crate) enum PeerCall {
     Raise(Level),
     /// Asks a node to mark its directory with this level.
     Mark(Level),
+    /// Asks a node for its wall clock and its health.
+    Vitals,
 }
 
 impl PeerCall {
@@ -53,7 +56,7 @@ impl PeerCall {
             | Self::Fitness
             | Self::ReadPoint
             | Self::Waits { .. } => Level::ONE,
-            Self::Raise(_) | Self::Mark(_) => Level::TWO,
+            Self::Raise(_) | Self::Mark(_) | Self::Vitals => Level::TWO,
         }
     }
 
@@ -100,6 +103,8 @@ pub(crate) enum PeerAnswer {
     Waits(Waits),
     /// The cluster is raised, or the directory is marked.
     AtLevel,
+    /// The node's wall clock and health.
+    Vitals(Vitals),
 }
 
 impl PeerAnswer {
@@ -125,6 +130,19 @@ pub(crate) struct Fitness {
     pub(crate) complete: bool,
     /// It may vote and stand for election: a peer has accepted its start, and none doubts its identity.
     pub(crate) votes: bool,
+}
+
+/// A node's wall clock and health.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Vitals {
+    /// Its own wall clock.
+    pub(crate) wall: WallTime,
+    /// The median of the voters' wall clocks, if it knows three or more.
+    pub(crate) median: Option<WallTime>,
+    /// The usual time of a sync of its log, if it has made one.
+    pub(crate) sync_us: Option<u64>,
+    /// If it leads, the members that don't answer it.
+    pub(crate) missed: Option<BTreeSet<NodeId>>,
 }
 
 /// A call as it travels: borrowed by who sends it.

@@ -239,6 +239,7 @@ fn calls_lie_in_these_bytes() {
     check_call(PeerCall::Waits { shown_max: 9 }, "06 09");
     check_call(PeerCall::Raise(Level::TWO), "07 02");
     check_call(PeerCall::Mark(Level::TWO), "08 02");
+    check_call(PeerCall::Vitals, "09");
 }
 
 #[test]
@@ -301,6 +302,9 @@ fn answers_lie_in_these_bytes() {
     let waits = Waits { requests: 5, locks: 4, longest_wait_ms: 8, shown: vec![waited_for] };
     check(PeerAnswer::Waits(waits), &format!("0b 05 04 08 01 {LOCK} 02 07"));
     check(PeerAnswer::AtLevel, "0c");
+    let vitals =
+        super::Vitals { wall: WallTime(5), median: Some(WallTime(6)), sync_us: Some(7), missed: Some([3].into()) };
+    check(PeerAnswer::Vitals(vitals), "0d 05 01 06 01 07 01 01 03");
     check_equal(&LinkAnswer::Withdrawn { number: 6 }, "01 06");
     check_equal(&LinkAnswer::Pong, "02");
 }

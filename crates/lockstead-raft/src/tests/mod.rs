@@ -7,3 +7,4 @@ mod links;
 mod requests;
 mod snapshots;
 mod upgrades;
+mod vitals;
