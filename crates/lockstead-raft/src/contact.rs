@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use lockstead_api::MemberBody;
 use lockstead_core::NodeId;
 use lockstead_core::units::in_words;
 use openraft::async_runtime::WatchReceiver as _;
@@ -88,6 +89,11 @@ pub(crate) fn members(raft: &Raft) -> (Vec<BTreeSet<NodeId>>, Vec<(NodeId, Membe
     let membership = metrics.membership_config.membership();
     let others = membership.nodes().filter(|(id, _)| *id != raft.node_id());
     (membership.get_joint_config().clone(), others.map(|(id, member)| (*id, member.clone())).collect())
+}
+
+/// The members that are known not to answer.
+pub(crate) fn silent(members: &[MemberBody]) -> BTreeSet<NodeId> {
+    members.iter().filter(|member| member.reachable == Some(false)).map(|member| member.id).collect()
 }
 
 impl Replica {

@@ -10,6 +10,7 @@ use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, sleep};
 
+use crate::contact::silent;
 use crate::error::NotReady;
 use crate::host::millis;
 use crate::leader::term::quorum;
@@ -161,11 +162,6 @@ impl Replica {
         };
         self.is_followed(known.node_id).then_some(known)
     }
-}
-
-/// The members that are known not to answer.
-pub(crate) fn silent(members: &[MemberBody]) -> BTreeSet<NodeId> {
-    members.iter().filter(|member| member.reachable == Some(false)).map(|member| member.id).collect()
 }
 
 /// How many of those not known to be silent may fail so that each of these sets of voters still has a majority.

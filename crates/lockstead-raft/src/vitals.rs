@@ -16,11 +16,10 @@ use lockstead_core::{NodeId, WallTime};
 use tokio::time::sleep;
 
 use crate::cluster_time::Clocks;
-use crate::contact::members;
+use crate::contact::{members, silent};
 use crate::host::{ClockPair, millis, wall_time};
 use crate::peer::{CallLinks, PeerAnswer, PeerCall, Vitals, lock};
 use crate::replica::Replica;
-use crate::status::silent;
 use crate::types::Member;
 
 /// The pause between two rounds.
