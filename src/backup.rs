@@ -6,12 +6,13 @@ use std::path::Path;
 
 use lockstead_client::CallError;
 use lockstead_client::api::rfc3339;
-use lockstead_core::Level;
+use lockstead_core::{Fence, HoldOff, Level};
 use lockstead_raft::{Backup, BackupMember};
 use serde_json::{Value, json};
 
 use crate::args::{BackupCommand, BackupInspectArgs, BackupSaveArgs};
 use crate::calls::{ask, block_on, client, print};
+use crate::config::TTL_MAX_MS_DEFAULT;
 use crate::exit::{Exit, Failure};
 use crate::text::{length_ms, plain, read_file};
 
@@ -110,6 +111,7 @@ fn json_of(backup: &Backup) -> Value {
         "ttl_max_ms": residue.ttl_max_ms,
         "delay_max_ms": residue.delay_max_ms,
         "hold_off_ms": residue.no_grant_before.ms_since(residue.time),
+        "restore_hold_off_ms": restore_hold_off_ms(backup),
         "retired": residue.retired,
         "keys": keys(backup).collect::<Vec<_>>(),
         "members": backup.members.iter().map(member).collect::<Vec<_>>(),
@@ -122,6 +124,10 @@ fn description(backup: &Backup) -> String {
         let (api, peer) = (plain(&member.api), plain(&member.peer));
         format!("node {} ({}), {api}, peers {peer}", member.id, role(member))
     });
+    let hold_off = match restore_hold_off_ms(backup) {
+        Some(ms) => format!("{} without grants after a restore with the default options", length_ms(ms)),
+        None => "none: it can't be restored, because the fencing tokens are used up".to_owned(),
+    };
     let rows = [
         ("cluster", backup.cluster_id.to_string()),
         ("taken at", rfc3339(backup.taken_at)),
@@ -130,13 +136,19 @@ fn description(backup: &Backup) -> String {
         ("last fence", residue.last_fence.0.to_string()),
         ("longest ttl", length_ms(residue.ttl_max_ms)),
         ("longest delay", length_ms(residue.delay_max_ms)),
-        ("hold-off", length_ms(residue.no_grant_before.ms_since(residue.time))),
+        ("hold-off", hold_off),
         ("retired", residue.retired.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")),
         ("keys", keys(backup).collect::<Vec<_>>().join(", ")),
     ];
     let rows = rows.into_iter().chain(members.map(|member| ("member", member)));
     let lines: Vec<String> = rows.map(|(name, value)| format!("{name:14} {value}").trim_end().to_owned()).collect();
     lines.join("\n")
+}
+
+/// For how long a restore with the default options grants nothing; `None` if the backup can't be restored.
+fn restore_hold_off_ms(backup: &Backup) -> Option<u64> {
+    let restored = backup.residue.reborn(Fence(0), HoldOff::Standard { ttl_max_ms: TTL_MAX_MS_DEFAULT }).ok()?;
+    Some(restored.no_grant_before.ms_since(restored.time))
 }
 
 /// The names of those that were not revoked.
@@ -189,6 +201,8 @@ mod tests {
         assert!(text.contains("taken at       2024-02-29T12:34:56.007Z\n"), "{text}");
         assert!(text.contains("retired        4, 9\n"), "{text}");
         assert!(text.ends_with("member         node 1 (voter), a:1, peers p\\u{1b}:2"), "{text}");
+        assert!(text.contains("hold-off       1day without grants after a restore"), "{text}");
+        assert_eq!(json_of(&backup)["restore_hold_off_ms"], 86_400_000);
         assert_eq!(json_of(&backup)["members"][0]["role"], "voter");
     }
 }

@@ -2,6 +2,7 @@
 //! docs/configuration.md all come from it.
 
 mod check;
+mod log_level;
 mod old_timing;
 
 use std::ffi::OsString;
@@ -14,16 +15,18 @@ use clap::{Arg, ArgAction, Args, Command, ValueEnum};
 use lockstead_client::api::is_every_address;
 use lockstead_client::{Endpoint, EndpointError};
 use toml::{Table, Value};
-use tracing_subscriber::EnvFilter;
 
 use crate::exit::Failure;
 use crate::text::read_file;
 use crate::{duration, lineage, node_id};
 
 pub(crate) use check::{Entry, NodeConfig};
+use log_level::LogLevel;
 use old_timing::OldTiming;
 
 const DAY_MS: u64 = 86_400_000;
+/// The default of `--ttl-max-ms`.
+pub(crate) const TTL_MAX_MS_DEFAULT: u64 = DAY_MS;
 const ELECTION_MS_MIN: u64 = 60;
 const TIB: u64 = 1 << 40;
 
@@ -102,7 +105,7 @@ pub(crate) struct ServeOptions {
 
     /// The longest TTL that a client can ask for, in milliseconds. With a higher value, a dead holder can block a lock
     /// for longer.
-    #[arg(long, help_heading = "Limits, the same on all nodes", value_name = "MS", default_value_t = DAY_MS,
+    #[arg(long, help_heading = "Limits, the same on all nodes", value_name = "MS", default_value_t = TTL_MAX_MS_DEFAULT,
         value_parser = whole(30_000..=30 * DAY_MS))]
     pub(crate) ttl_max_ms: u64,
     /// The most locks that can be held at once. Each takes about 400 bytes of memory on every node, plus its name, owner
@@ -114,9 +117,9 @@ pub(crate) struct ServeOptions {
     #[arg(long, value_name = "BYTES", default_value_t = 1 << 30, value_parser = whole(4_096..=TIB))]
     pub(crate) bytes_max: u64,
 
-    /// If the other nodes don't hear the leader for this long, in milliseconds, they elect a new one. It must be more
-    /// than six times a round trip between any two nodes. A higher value tolerates slower disks and networks, but a dead
-    /// leader is replaced later [default: 300].
+    /// About how long followers wait for a silent leader on a fast network, in milliseconds. Nodes add the delays that
+    /// they measure. The default works up to round trips of 200 ms and syncs of 300 ms. Only values above 3000 lengthen
+    /// Raft's timeouts, for slower networks and disks [default: 300].
     #[arg(long, help_heading = "Timing, the same on all nodes", value_name = "MS",
         value_parser = whole(ELECTION_MS_MIN..=120_000))]
     election_ms: Option<u64>,
@@ -154,9 +157,10 @@ pub(crate) struct ServeOptions {
     /// Write log lines for people (text) or for programs (json).
     #[arg(long, value_name = "FORMAT", value_enum, default_value_t = LogFormat::Text)]
     pub(crate) log_format: LogFormat,
-    /// What to log: off, error, warn, info, debug or trace, also by target as in `info,lockstead_raft=debug`.
-    #[arg(long, value_name = "FILTER", default_value = "info,openraft=off", value_parser = log_filter)]
-    pub(crate) log_level: EnvFilter,
+    /// What to log: off, error, warn, info, debug or trace, also by target as in `info,lockstead_raft=debug`. Audit
+    /// lines are always logged.
+    #[arg(long, value_name = "FILTER", default_value = log_level::DEFAULT, value_parser = log_level::parse)]
+    pub(crate) log_level: LogLevel,
     /// For tests: reach the node with this id at this address, whatever it advertises.
     #[arg(long, value_name = "N=HOST:PORT,…", value_delimiter = ',', value_parser = peer_route)]
     pub(crate) peer_route: Vec<(u64, String)>,
@@ -232,11 +236,6 @@ fn reachable(text: &str) -> Result<String, String> {
 fn peer_route(text: &str) -> Result<(u64, String), String> {
     let (id, address) = text.split_once('=').ok_or("allowed: N=HOST:PORT")?;
     Ok((node_id::parse(id)?, reachable(address)?))
-}
-
-fn log_filter(text: &str) -> Result<EnvFilter, String> {
-    let allowed = "off, error, warn, info, debug, trace, or target=level pairs separated by commas";
-    EnvFilter::try_new(text).map_err(|error| format!("{error}; allowed: {allowed}"))
 }
 
 /// Nobody writes a longer file of options.

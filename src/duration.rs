@@ -43,6 +43,13 @@ pub(crate) fn parse_wait(text: &str) -> Result<Wait, String> {
     }
 }
 
+/// Says how a length was read if it has the unit `M`, which looks like minutes and means months.
+pub(crate) fn warning(text: &str) -> Option<String> {
+    text.split(|letter: char| !letter.is_alphabetic()).find(|unit| *unit == "M")?;
+    let days = parse(text).ok()?.as_secs() / 86_400;
+    Some(format!("{text:?} is read as {days} days, because M means months. Write m for minutes, or spell out months"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -67,6 +74,13 @@ mod tests {
     fn what_is_shorter_than_a_millisecond_does_not_become_the_default() {
         assert!(parse("500us").is_err());
         assert!(parse("1ms 1us").is_err());
+    }
+
+    #[test]
+    fn a_capital_m_stays_months_and_is_warned_of() {
+        assert_eq!(parse("10M"), parse("10months"));
+        assert!(warning("1h10M 5s").unwrap().contains("304 days"));
+        assert_eq!(["10m", "10months", "10ms", "forever"].into_iter().find_map(warning), None);
     }
 
     #[test]

@@ -75,6 +75,9 @@ pub(crate) fn run(command: KeyCommand) -> Result<Exit, Failure> {
                 let new = NewKey { name, allow, expires_in: expires, locks_max };
                 let text = until_signal(client(&nodes)?.new_key(&new)).await?;
                 print(text.as_str().as_bytes()).await?;
+                for warning in new.allow.iter().filter_map(|scope| scope_warning(scope)) {
+                    say(&warning);
+                }
                 if !nodes.endpoints[0].is_tls() {
                     say("this cluster doesn't check keys, because it runs without --tls-dir");
                 }
@@ -97,6 +100,27 @@ pub(crate) fn run(command: KeyCommand) -> Result<Exit, Failure> {
     })
 }
 
+/// Says how a scope is read if it looks like a list or a pattern. A lock's name may be any text, so it is valid anyway.
+fn scope_warning(scope: &str) -> Option<String> {
+    let (_, names) = scope.split_once(':')?;
+    let prefix = names.strip_suffix('*');
+    let literal = prefix.unwrap_or(names);
+    let has_verb = [" read:", " acquire:", " admin:"].iter().any(|verb| names.contains(verb));
+    let advice = if names.contains([',', ';', '|']) || has_verb {
+        "For several scopes, repeat --allow"
+    } else if names.trim() != names || names.contains(['"', '\'']) {
+        "Spaces and quotes are part of the name"
+    } else if literal.contains(['*', '?', '[', '{', '^', '$']) || names == ".*" || names.ends_with("/.*") {
+        "The only wildcard is one * at the end"
+    } else if names.ends_with('/') {
+        "Add * for all names that begin with it"
+    } else {
+        return None;
+    };
+    let locks = if prefix.is_some() { "locks whose names begin with" } else { "the lock named" };
+    Some(format!("--allow {scope:?} covers only {locks} {literal:?}. {advice}"))
+}
+
 fn list(keys: &[KeyBody]) -> String {
     if keys.is_empty() {
         return "there are no keys".to_owned();
@@ -111,4 +135,18 @@ fn list(keys: &[KeyBody]) -> String {
     };
     let headings = ["key", "since", "old until", "expires", "most locks", "allows"].map(str::to_owned);
     table(&std::iter::once(headings).chain(keys.iter().map(row)).collect::<Vec<_>>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_scopes_that_look_like_lists_or_patterns_are_warned_of() {
+        let warning = |names| scope_warning(&format!("acquire:{names}"));
+        for names in ["a/*,b/*", "a read:b", "a/**", "*/nightly", "a/* ", " a", "a/", "a/.*", "a?", "'a'"] {
+            assert!(warning(names).is_some(), "{names}");
+        }
+        assert_eq!(["*", "a/*", "a", "a b", "a.*", "thread:1"].into_iter().find_map(warning), None);
+    }
 }

@@ -14,6 +14,7 @@ mod exit;
 mod file_locks;
 mod get;
 mod help;
+mod input;
 mod key;
 mod labels;
 mod lineage;
@@ -37,9 +38,7 @@ mod stdout;
 mod text;
 mod upgrade;
 
-use clap::FromArgMatches;
-
-use crate::args::{Cli, Command};
+use crate::args::Command;
 use crate::exit::Failure;
 use crate::member::HoldOffCommand;
 
@@ -48,9 +47,14 @@ fn main() {
 }
 
 fn run() -> Result<exit::Exit, Failure> {
-    let arguments = config::with_file(help::command(), std::env::args_os())?.get_matches();
-    match Cli::from_arg_matches(&arguments).unwrap_or_else(|error| error.exit()).command {
-        Command::Serve(options) => serve::run(options),
+    let (command, warnings) = input::read()?;
+    if !matches!(command, Command::Serve(_)) {
+        for warning in &warnings {
+            exit::say(warning);
+        }
+    }
+    match command {
+        Command::Serve(options) => serve::run(options, &warnings),
         Command::Dev(args) => dev::run(&args),
         Command::Exec(args) => exec::run(&args),
         Command::ExecHold(args) => exec::hold(&args),

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use futures::stream::{FuturesOrdered, StreamExt};
 use lockstead_client::api::ClusterAnswer;
 use lockstead_client::{Client, Endpoint};
 use lockstead_raft::{JoinAs, JoinError, Replica};
@@ -59,8 +60,11 @@ pub(super) async fn once(
 /// The peer addresses of the members that the first answering member knows.
 async fn peers(client: &Client, own: &str) -> Result<Vec<String>, JoinError> {
     let mut why = Vec::new();
-    for endpoint in client.endpoints() {
-        match client.cluster_at(endpoint, ASK).await {
+    // All at once, so that the waits for silent nodes don't add up.
+    let asking = client.endpoints().iter().map(async |endpoint| (endpoint, client.cluster_at(endpoint, ASK).await));
+    let mut answers: FuturesOrdered<_> = asking.collect();
+    while let Some((endpoint, answer)) = answers.next().await {
+        match answer {
             Ok(reply) if reply.outcome.cluster_id.is_none() && reply.outcome.peer == own => {}
             Ok(reply) => match peers_in(&reply.outcome, own) {
                 peers if peers.is_empty() => why.push(format!("{endpoint} belongs to no cluster yet")),

@@ -4,23 +4,22 @@ mod enter;
 mod found;
 mod founder;
 pub(crate) mod guard;
+mod host;
 mod join;
+mod members;
 mod own_name;
 mod ready;
 mod restore;
 
-use std::future::pending;
-use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::num::NonZero;
-use std::path::Path;
 use std::sync::Arc;
 use std::thread::available_parallelism;
 use std::time::Duration;
 
 use lockstead_client::{Client, ClientConfig, Credentials, Endpoint};
 use lockstead_raft::{Replica, ReplicaConfig, StopReason, Tls};
-use lockstead_server::ServerConfig;
+use lockstead_server::{ServerConfig, serve_while_starting};
 use tokio::net::TcpListener;
 use tokio::runtime::Builder;
 use tokio::task::JoinHandle;
@@ -32,18 +31,36 @@ use crate::exit::{Exit, Failure, say};
 use crate::logging::{self, STDERR};
 use crate::signals::{self, Signals};
 use crate::text;
+use own_name::Names;
 
-/// How long the leader may look for a successor.
-const HAND_OVER: Duration = Duration::from_secs(3);
-/// How long another node may take to say what it knows.
-const ASK: Duration = Duration::from_secs(1);
+/// How long the leader may take to hand over. That is about eight round trips and three syncs: 2.5 s if these take 200 ms
+/// and 300 ms.
+const HAND_OVER: Duration = Duration::from_secs(5);
+/// How long another node may take to say what it knows. DNS, TCP, TLS and the request take a round trip each.
+const ASK: Duration = Duration::from_secs(3);
 /// How long requests in flight may take to be answered at the end.
 const DRAIN: Duration = Duration::from_secs(3);
 
-/// Runs a node until it is told to stop or has to.
-pub(crate) fn run(options: Box<ServeOptions>) -> Result<Exit, Failure> {
-    let config = NodeConfig::new(*options).map_err(Failure::usage)?;
-    logging::start_for_a_node(config.options.log_format, config.options.log_level.clone());
+/// Runs a node until it is told to stop or has to. `warnings` are about its options, and go to its log.
+pub(crate) fn run(options: Box<ServeOptions>, warnings: &[String]) -> Result<Exit, Failure> {
+    logging::start_for_a_node(options.log_format, options.log_level.filter.clone());
+    for warning in warnings.iter().chain(&options.log_level.warnings) {
+        warn!(target: "options", "{warning}");
+    }
+    guard::end_process_on_panic();
+    guard::end_with_parent_if_asked();
+    let workers = options.workers.and_then(|said| said.try_into().ok());
+    let workers = workers.unwrap_or_else(|| workers_for(available_parallelism().map_or(1, NonZero::get)));
+    let runtime = Builder::new_multi_thread().worker_threads(workers).enable_all().build();
+    let runtime = runtime.map_err(|error| Failure::new(Exit::Internal, error))?;
+    let exit = runtime.block_on(serve(options));
+    runtime.shutdown_background();
+    exit
+}
+
+/// Checks the options, logs the main ones, and reads the certificates.
+fn prepare(options: ServeOptions) -> Result<(NodeConfig, Option<Tls>), Failure> {
+    let config = NodeConfig::new(options).map_err(Failure::usage)?;
     let options = &config.options;
     info!("lockstead {} starts, with its data in {}", env!("CARGO_PKG_VERSION"), options.data_dir.display());
     let (election_ms, ttl_max) = (options.election_ms(), text::length_ms(options.ttl_max_ms));
@@ -51,17 +68,10 @@ pub(crate) fn run(options: Box<ServeOptions>) -> Result<Exit, Failure> {
     if let Some(warning) = options.warning() {
         warn!("{warning}");
     }
-    guard::end_process_on_panic();
-    guard::end_with_parent_if_asked();
+    host::raise_descriptor_limit();
     let tls = config.options.tls_dir.as_deref().map(Tls::open).transpose();
     let tls = tls.map_err(|error| Failure::usage(format!("--tls-dir: {error}")))?;
-    let workers = config.options.workers.and_then(|said| said.try_into().ok());
-    let workers = workers.unwrap_or_else(|| workers_for(available_parallelism().map_or(1, NonZero::get)));
-    let runtime = Builder::new_multi_thread().worker_threads(workers).enable_all().build();
-    let runtime = runtime.map_err(|error| Failure::new(Exit::Internal, error))?;
-    let exit = runtime.block_on(serve(config, tls));
-    runtime.shutdown_background();
-    exit
+    Ok((config, tls))
 }
 
 /// A commit is a chain of tasks that wake each other, and waking one on another core costs more than most of them do;
@@ -84,8 +94,13 @@ enum End {
     Failed(Failure),
 }
 
-async fn serve(config: NodeConfig, tls: Option<Tls>) -> Result<Exit, Failure> {
+async fn serve(options: Box<ServeOptions>) -> Result<Exit, Failure> {
     let mut signals = Signals::catch()?;
+    tokio::select! {
+        () = host::wait_for_names(&options) => {}
+        _ = signals.next() => return Ok(Exit::Done),
+    }
+    let (config, tls) = prepare(*options)?;
     signals::outlive(tls.clone())?;
     let (node, addresses) = tokio::select! {
         started = start(&config, tls) => started?,
@@ -105,6 +120,8 @@ async fn serve(config: NodeConfig, tls: Option<Tls>) -> Result<Exit, Failure> {
 struct Addresses {
     api: String,
     peer: String,
+    /// Whether one of them has the name that the node found in `--join`.
+    is_from_join: bool,
     tls: Option<Tls>,
 }
 
@@ -121,16 +138,22 @@ impl Addresses {
 
 async fn start(config: &NodeConfig, tls: Option<Tls>) -> Result<(Node, Addresses), Failure> {
     let data_dir = &config.options.data_dir;
-    let api_listener = bind("--listen", config.listen, data_dir).await?;
-    let peer_listener = bind("--peer-listen", config.peer_listen, data_dir).await?;
-    let addresses = addresses(config, (&api_listener, &peer_listener), tls.clone()).await?;
-    let host = addresses.api.rsplit_once(':').map_or("", |(host, _)| host);
+    let api_listener = host::bind("--listen", config.listen, data_dir)?;
+    let peer_listener = host::bind("--peer-listen", config.peer_listen, data_dir)?;
+    let why = "this node waits until its name in --join resolves to its host: see its log";
+    let addresses = tokio::select! {
+        biased;
+        found = addresses(config, (&api_listener, &peer_listener), tls.clone()) => found?,
+        never = serve_while_starting(&api_listener, tls.as_ref(), why) => match never {},
+    };
+    let host = own_name::host_of(&addresses.api);
     if tls.as_ref().is_some_and(|tls| !tls.has_name(host)) {
         let advice = "make one with `lockstead cert add`";
         warn!("clients can't reach this node at https://{}: its certificate lacks that name; {advice}", addresses.api);
     }
     let opening = Replica::open(replica_config(&config.options, &addresses, tls.clone()), peer_listener);
     let replica = guard::while_opening(data_dir, opening).await?;
+    members::start_over_if_mistaken(&replica, &config.options, &addresses);
     if config.options.bootstrap {
         replica.announce_bootstrap();
     }
@@ -149,19 +172,6 @@ async fn start(config: &NodeConfig, tls: Option<Tls>) -> Result<(Node, Addresses
     };
     let server = lockstead_server::spawn(api_listener, replica.clone(), server_config, stop_serving.clone());
     Ok((Node { replica, server, stop_serving }, addresses))
-}
-
-/// An address that this host does not have may come up later, as at its start: no reason for a supervisor to give up.
-/// Addresses are taken before the data directory, so a second process of one node meets its address in use first.
-async fn bind(option: &str, address: SocketAddr, data_dir: &Path) -> Result<TcpListener, Failure> {
-    TcpListener::bind(address).await.map_err(|error| match error.kind() {
-        ErrorKind::AddrNotAvailable => Failure::new(
-            Exit::Unavailable,
-            format!("{option}: this host does not have the address {address}, or not yet"),
-        ),
-        _ => Replica::in_use(data_dir)
-            .map_or_else(|| Failure::usage(format!("{option}: {address}: {error}")), Failure::from),
-    })
 }
 
 /// What the machine calls itself, and what it is called by whoever started the node.
@@ -184,7 +194,7 @@ async fn addresses(
         Entry::Found(founders) | Entry::Restore(founders, _)
             if needs_name(advertise, api) || needs_name(advertise_peer, peer) =>
         {
-            own_name::find(founders, api.port()).await?
+            own_name::find(founders, api.port(), Names::read(&config.options.data_dir).as_ref()).await?
         }
         _ => String::new(),
     };
@@ -194,7 +204,7 @@ async fn addresses(
         None => address.to_string(),
     };
     let (api, peer) = (advertised(advertise, api), advertised(advertise_peer, peer));
-    Ok(Addresses { api, peer, tls })
+    Ok(Addresses { api, peer, is_from_join: !own_name.is_empty(), tls })
 }
 
 fn replica_config(options: &ServeOptions, addresses: &Addresses, tls: Option<Tls>) -> ReplicaConfig {
@@ -218,11 +228,11 @@ fn replica_config(options: &ServeOptions, addresses: &Addresses, tls: Option<Tls
 
 /// Enters a cluster if need be, says so when ready, and goes on until it fails.
 async fn take_part(replica: &Replica, config: &NodeConfig, addresses: &Addresses) -> Failure {
-    match enter::enter(replica, config, addresses).await {
-        Ok(()) => ready::say_when_ready(replica, addresses).await,
-        Err(failure) => return failure,
+    if let Err(failure) = enter::enter(replica, config, addresses).await {
+        return failure;
     }
-    pending().await
+    let following = members::follow(replica, &config.options, addresses);
+    match futures::future::join(following, ready::say_when_ready(replica, addresses)).await {}
 }
 
 impl Node {

@@ -1,34 +1,90 @@
-//! What others call this host, so that all founders can be started by the same command.
+//! The name of this host in `--join`, so that all founders can be started by the same command.
+//!
+//! A new node takes the name that resolves to its host. DNS may be stale at a later start, and give this host the name
+//! of another member. So a member remembers its name, and waits until that resolves to its host: if it ran earlier, it
+//! could become a leader that nobody finds.
 
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::{self, Write};
 use std::net::{SocketAddr, UdpSocket};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use futures::stream::{FuturesOrdered, StreamExt};
 use lockstead_client::Endpoint;
+use lockstead_client::api::ClusterAnswer;
+use serde::{Deserialize, Serialize};
 use tokio::net::lookup_host;
 use tokio::time::sleep;
-use tracing::info;
+use tracing::warn;
 
 use crate::exit::{Exit, Failure};
 
-const POLL: Duration = Duration::from_secs(1);
+pub(super) const POLL: Duration = Duration::from_secs(1);
 
-/// Finds the founder that has an address of this host and this port; its host, as `--join` names it. A name that is not
-/// known yet is waited for.
-pub(super) async fn find(founders: &[Endpoint], port: u16) -> Result<String, Failure> {
+/// The host names that a member remembers. The log has them too, but a node needs its addresses before it opens that.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Names {
+    own: String,
+    others: BTreeSet<String>,
+}
+
+impl Names {
+    /// The names by the membership; `None` if this node is no member, or if `founders` lacks its host.
+    pub(super) fn of(view: &ClusterAnswer, founders: &[Endpoint]) -> Option<Self> {
+        let me = view.members.iter().find(|member| member.id == view.node_id)?;
+        let listed = || founders.iter().map(Endpoint::host);
+        let own = [host_of(&me.api), host_of(&me.peer)].into_iter().find(|own| listed().any(|host| host == *own))?;
+        let all = listed().chain(view.members.iter().map(|member| host_of(&member.api)));
+        Some(Self { own: own.to_owned(), others: all.filter(|host| *host != own).map(str::to_owned).collect() })
+    }
+
+    /// A damaged file counts as none: it is written again.
+    pub(super) fn read(data_dir: &Path) -> Option<Self> {
+        serde_json::from_slice(&fs::read(file(data_dir)).ok()?).ok()
+    }
+
+    /// Writes the file whole, unless it is up to date. Blocks.
+    pub(super) fn write(&self, data_dir: &Path) -> io::Result<()> {
+        if Self::read(data_dir).as_ref() == Some(self) {
+            return Ok(());
+        }
+        let temporary = file(data_dir).with_extension("tmp");
+        let mut out = fs::File::create(&temporary)?;
+        out.write_all(&serde_json::to_vec(self)?)?;
+        out.sync_all()?;
+        fs::rename(temporary, file(data_dir))
+    }
+}
+
+fn file(data_dir: &Path) -> PathBuf {
+    data_dir.join("node/names.json")
+}
+
+pub(super) fn host_of(address: &str) -> &str {
+    address.rsplit_once(':').map_or("", |(host, _)| host)
+}
+
+/// Finds the founder that has an address of this host and this port, and returns its host. It waits for DNS as long as
+/// that takes.
+pub(super) async fn find(founders: &[Endpoint], port: u16, known: Option<&Names>) -> Result<String, Failure> {
+    let on_port = |founder: &&Endpoint| founder.authority().rsplit(':').next().map(str::parse) == Some(Ok(port));
+    let mut candidates: Vec<_> = founders.iter().filter(on_port).collect();
+    let needs_dns = candidates.iter().copied().any(is_name);
+    // A member that was moved has a new name in the list, or no longer its old one.
+    let known = known.filter(|known| needs_dns && candidates.iter().any(|founder| founder.host() == known.own));
+    if let Some(known) = known {
+        candidates.retain(|founder| !known.others.contains(founder.host()));
+        candidates.sort_by_key(|founder| founder.host() != known.own);
+    }
     let mut last = String::new();
     loop {
-        let mut unknown = Vec::new();
-        for founder in founders {
-            match lookup_host(founder.authority()).await {
-                Ok(mut addresses) => {
-                    if addresses.any(|address| address.port() == port && is_local(address)) {
-                        return Ok(founder.host().to_owned());
-                    }
-                }
-                Err(error) => unknown.push(format!("{}: {error}", founder.authority())),
-            }
-        }
-        if unknown.is_empty() {
+        let why = match first_local(&candidates).await {
+            Ok(host) => return Ok(host),
+            Err(why) => why,
+        };
+        if !needs_dns {
             // An address may come up later, as at the start of the host: no reason for a supervisor to give up.
             return Err(Failure::new(
                 Exit::Unavailable,
@@ -38,31 +94,74 @@ pub(super) async fn find(founders: &[Endpoint], port: u16) -> Result<String, Fai
                 ),
             ));
         }
-        let why = unknown.join("; ");
         if why != last {
-            info!("waiting until this host knows its own name: {why}");
+            if let Some(Names { own, .. }) = known {
+                warn!("this node is {own}, and waits for DNS: {why}. If it was moved, take {own} out of --join");
+            } else {
+                warn!("waiting until a name in --join resolves to this host: {why}");
+            }
             last = why;
         }
         sleep(POLL).await;
     }
 }
 
-/// The system gives out only addresses of its own.
-fn is_local(address: SocketAddr) -> bool {
-    UdpSocket::bind((address.ip(), 0)).is_ok()
+async fn first_local(candidates: &[&Endpoint]) -> Result<String, String> {
+    let look_up = async |founder: &&Endpoint| check_local(founder).await.map(|()| founder.host().to_owned());
+    let (mut lookups, mut reasons) = (candidates.iter().map(look_up).collect::<FuturesOrdered<_>>(), Vec::new());
+    while let Some(found) = lookups.next().await {
+        match found {
+            Ok(host) => return Ok(host),
+            Err(why) => reasons.push(why),
+        }
+    }
+    Err(reasons.join("; "))
+}
+
+/// Whether it has a host name, and not an IP address.
+pub(super) fn is_name(endpoint: &Endpoint) -> bool {
+    endpoint.authority().parse::<SocketAddr>().is_err()
+}
+
+/// Checks that it resolves to this host.
+pub(super) async fn check_local(endpoint: &Endpoint) -> Result<(), String> {
+    let host = endpoint.host();
+    let addresses = lookup_host(endpoint.authority()).await.map_err(|error| format!("{host}: {error}"))?;
+    let ips: BTreeSet<_> = addresses.map(|address| address.ip()).collect();
+    // The system gives out only addresses of its own.
+    if ips.iter().any(|ip| UdpSocket::bind((*ip, 0)).is_ok()) {
+        return Ok(());
+    }
+    let ips: Vec<_> = ips.iter().map(ToString::to_string).collect();
+    Err(format!("{host} resolves to {}, which is not this host", ips.join(", ")))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn list(addresses: &str) -> Vec<Endpoint> {
+        addresses.split(',').map(|address| address.parse().unwrap()).collect()
+    }
+
     #[tokio::test]
     async fn a_host_finds_itself_among_the_founders() {
-        let founders: Vec<Endpoint> =
-            ["192.0.2.1:7401", "localhost:7402", "127.0.0.1:7401"].map(|address| address.parse().unwrap()).into();
-        assert_eq!(find(&founders, 7_401).await.unwrap(), "127.0.0.1");
-        assert_eq!(find(&founders, 7_402).await.unwrap(), "localhost");
-        let refused = find(&founders, 7_403).await.unwrap_err();
+        let founders = list("192.0.2.1:7401,localhost:7402,127.0.0.1:7401");
+        assert_eq!(find(&founders, 7_401, None).await.unwrap(), "127.0.0.1");
+        assert_eq!(find(&founders, 7_402, None).await.unwrap(), "localhost");
+        let refused = find(&founders, 7_403, None).await.unwrap_err();
         assert!(refused.exit == Exit::Unavailable && refused.message.contains("with port 7403"), "{}", refused.message);
+    }
+
+    #[tokio::test]
+    async fn a_member_keeps_its_name_unless_it_was_moved() {
+        for (own, founders, expected) in [
+            ("127.0.0.1", "localhost:1,127.0.0.2:1,127.0.0.1:1", "127.0.0.1"),
+            ("192.0.2.1", "localhost:1,192.0.2.1:1,127.0.0.2:1", "127.0.0.2"),
+            ("192.0.2.1", "localhost:1,192.0.2.2:1", "localhost"),
+        ] {
+            let known = Names { own: own.to_owned(), others: ["localhost".to_owned()].into() };
+            assert_eq!(find(&list(founders), 1, Some(&known)).await.unwrap(), expected);
+        }
     }
 }

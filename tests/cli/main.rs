@@ -11,6 +11,8 @@ mod commands;
 mod dev;
 mod endpoints;
 mod exec;
+mod host;
+mod input;
 mod job_end;
 mod jobs;
 mod keep;

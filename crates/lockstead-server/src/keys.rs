@@ -10,8 +10,7 @@ use lockstead_api::{
     ErrorCode, KEYS_PATH, KeyAnswer, KeysAnswer, NEW_KEY_PATH, NewKeyBody, REVOKE_KEY_PATH, ROTATE_KEY_PATH,
     RevokeKeyBody, RotateKeyBody,
 };
-use lockstead_core::{Caller, KeyChange, Op};
-use lockstead_raft::wall_time;
+use lockstead_core::{Caller, KeyAction, KeyChange, Op};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
@@ -64,7 +63,7 @@ pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
 async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, request: Request) -> Answer {
     refuse_query(request.uri())?;
     let keys = shared.node.read(|table| table.keys().clone(), READ_TIME_MAX).await?;
-    Ok(answer::ok(&KeysAnswer::new(&keys, wall_time())))
+    Ok(answer::ok(&KeysAnswer::new(&keys, shared.node.cluster_time())))
 }
 
 async fn change<N: Locks, B: DeserializeOwned>(
@@ -78,6 +77,20 @@ where
 {
     let change = read(&shared.config, request, |body: B| KeyChange::try_from(body)).await?;
     let name = change.name.as_str().to_owned();
-    object.set(format!("key {name}"));
+    object.set(audited(&change));
     answer::decided(&name, shared.node.submit(by, Op::Key(change), READ_TIME_MAX).await?)
+}
+
+/// A change as its audit line shows it: all but the hash. Scopes are quoted, because they may contain line breaks.
+fn audited(change: &KeyChange) -> String {
+    let name = change.name.as_str();
+    match &change.action {
+        KeyAction::New { hash: _, scopes, expires_in_ms, locks_max } => {
+            let expires = expires_in_ms.map_or_else(|| "never".to_owned(), |ms| format!("in {ms} ms"));
+            let locks = locks_max.map(|max| format!(", holds up to {max} locks")).unwrap_or_default();
+            format!("key {name} (allows {scopes:?}, expires {expires}{locks})")
+        }
+        KeyAction::Rotate { hash: _, overlap_ms } => format!("key {name} (the old secret works for {overlap_ms} ms)"),
+        KeyAction::Revoke => format!("key {name}"),
+    }
 }

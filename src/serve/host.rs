@@ -1,0 +1,95 @@
+//! A node's share of its host: listening sockets and file descriptors.
+
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use std::path::Path;
+
+use lockstead_client::Endpoint;
+use lockstead_raft::{Replica, has_node};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tokio::net::{TcpListener, TcpSocket};
+use tokio::time::sleep;
+use tracing::warn;
+
+use super::own_name::{POLL, check_local, is_name};
+use crate::config::ServeOptions;
+use crate::exit::{Exit, Failure};
+
+/// All clients connect at once after a failover, and a dropped SYN costs a second. The kernel cuts this down to
+/// `net.core.somaxconn`.
+const BACKLOG: u32 = 65_535;
+/// As in deploy/lockstead.service.
+const DESCRIPTORS_WANTED: u64 = 65_536;
+/// 10,000 clients, and the server's reserve for peers and the log.
+const DESCRIPTORS_NEEDED: u64 = 10_000 + 128;
+
+/// Raises the soft limit of file descriptors, which is often 1,024 for the sake of programs that use `select`.
+pub(super) fn raise_descriptor_limit() {
+    let Rlimit { current: Some(mut soft), maximum } = getrlimit(Resource::Nofile) else { return };
+    let wanted = maximum.map_or(DESCRIPTORS_WANTED, |hard| hard.min(DESCRIPTORS_WANTED));
+    // rustix calls `prlimit64`. The systemd unit allows that, but not the system call `setrlimit`.
+    if soft < wanted && setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), maximum }).is_ok() {
+        soft = wanted;
+    }
+    if soft < DESCRIPTORS_NEEDED {
+        warn!(
+            "this node may open only {soft} file descriptors, so it takes fewer connections and waiting requests: raise \
+             the hard limit (ulimit -n, LimitNOFILE) to {DESCRIPTORS_WANTED}"
+        );
+    }
+}
+
+/// Waits until the names that a node listens on resolve to this host. A new node doesn't wait: there a wrong name is
+/// more likely a typo.
+pub(super) async fn wait_for_names(options: &ServeOptions) {
+    for (option, address) in [("--listen", &options.listen), ("--peer-listen", &options.peer_listen)] {
+        let Some(name) = address.parse::<Endpoint>().ok().filter(is_name) else { continue };
+        let mut last = String::new();
+        while has_node(&options.data_dir)
+            && let Err(why) = check_local(&name).await
+        {
+            if why != last {
+                warn!("{option}: waiting for DNS: {why}");
+                last = why;
+            }
+            sleep(POLL).await;
+        }
+    }
+}
+
+/// An address that this host does not have may come up later, as at its start: no reason for a supervisor to give up.
+/// Addresses are taken before the data directory, so a second process of one node meets its address in use first.
+pub(super) fn bind(option: &str, address: SocketAddr, data_dir: &Path) -> Result<TcpListener, Failure> {
+    listen(address).map_err(|error| match error.kind() {
+        ErrorKind::AddrNotAvailable => Failure::new(
+            Exit::Unavailable,
+            format!("{option}: this host does not have the address {address}, or not yet"),
+        ),
+        _ => Replica::in_use(data_dir)
+            .map_or_else(|| Failure::usage(format!("{option}: {address}: {error}")), Failure::from),
+    })
+}
+
+fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpStream;
+    use std::time::Duration;
+
+    use super::*;
+    use crate::text::read_lossy;
+
+    #[tokio::test]
+    async fn hundreds_of_clients_connect_while_none_is_accepted() {
+        let listener = listen("127.0.0.1:0".parse().unwrap()).unwrap();
+        let allowed: usize = read_lossy("/proc/sys/net/core/somaxconn").trim().parse().unwrap_or(128);
+        let connect = |_| TcpStream::connect_timeout(&listener.local_addr().unwrap(), Duration::from_secs(20));
+        (0..allowed.min(300)).map(connect).collect::<io::Result<Vec<_>>>().unwrap();
+    }
+}

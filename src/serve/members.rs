@@ -1,0 +1,113 @@
+//! Compares `--join` with the membership, which changes while the options stay.
+
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+use std::time::Duration;
+
+use futures::future::join_all;
+use lockstead_client::Endpoint;
+use lockstead_client::api::ClusterAnswer;
+use lockstead_raft::Replica;
+use tokio::net::lookup_host;
+use tokio::time::sleep;
+use tracing::warn;
+
+use super::Addresses;
+use super::own_name::Names;
+use crate::config::ServeOptions;
+use crate::logging::STDERR;
+
+const POLL: Duration = Duration::from_secs(1);
+
+/// After each change of the members' addresses: remembers them, and warns of those that `--join` lacks.
+pub(super) async fn follow(replica: &Replica, options: &ServeOptions, own: &Addresses) -> Infallible {
+    let mut last = Vec::new();
+    loop {
+        let view = replica.view();
+        let addresses: Vec<_> = view.members.iter().map(|member| member.api.clone()).collect();
+        if addresses != last {
+            remember(&view, options, own);
+            check_join(&view, options).await;
+            last = addresses;
+        }
+        sleep(POLL).await;
+    }
+}
+
+/// Stores the name that this node found in `--join`, once the membership confirms it.
+fn remember(view: &ClusterAnswer, options: &ServeOptions, own: &Addresses) {
+    let me = view.members.iter().find(|member| member.id == view.node_id);
+    if own.is_from_join
+        && me.is_some_and(|me| me.api == own.api && me.peer == own.peer)
+        && let Some(names) = Names::of(view, &options.join)
+        // This runs on the main thread, so the sync holds up no worker.
+        && let Err(error) = names.write(&options.data_dir)
+    {
+        warn!(%error, "this node can't store its name, so its next start relies on DNS");
+    }
+}
+
+/// A directory of an earlier release has no [`Names`]. If DNS has given such a member the name of another, this stores
+/// the right one and runs the program again in this process: an open node can't change its addresses.
+pub(super) fn start_over_if_mistaken(replica: &Replica, options: &ServeOptions, own: &Addresses) {
+    let view = replica.view();
+    let mut others = view.members.iter().filter(|member| member.id != view.node_id);
+    if own.is_from_join
+        && others.any(|other| other.api == own.api || other.peer == own.peer)
+        && Names::read(&options.data_dir).is_none()
+        && Names::of(&view, &options.join).is_some_and(|names| names.write(&options.data_dir).is_ok())
+        && let Ok(program) = std::env::current_exe()
+    {
+        warn!("{} resolves to this host, but is another member: starting over", own.api);
+        STDERR.flush();
+        // For the data this is the same as a kill, which is safe at any time.
+        let error = Command::new(program).args(std::env::args_os().skip(1)).exec();
+        warn!(%error, "can't start over: restart this node");
+    }
+}
+
+async fn check_join(view: &ClusterAnswer, options: &ServeOptions) {
+    let risk = match (options.bootstrap, options.join.is_empty()) {
+        (true, _) => "create a second cluster, unless a node in --join still belongs to this one",
+        (false, false) => "not find the cluster",
+        (false, true) => return,
+    };
+    let others = view.members.iter().filter(|member| member.id != view.node_id);
+    let missing = unlisted(others.map(|member| member.api.as_str()).collect(), &options.join).await.join(",");
+    if !missing.is_empty() {
+        warn!("--join misses other members: add {missing}. If this node loses its data, it may {risk}");
+    }
+}
+
+/// The addresses that `join` has neither as they are written, nor under another name.
+async fn unlisted<'a>(mut addresses: Vec<&'a str>, join: &[Endpoint]) -> Vec<&'a str> {
+    addresses.retain(|address| !join.iter().any(|listed| listed.authority().eq_ignore_ascii_case(address)));
+    if addresses.is_empty() {
+        return addresses;
+    }
+    let listed = join_all(join.iter().map(|listed| resolve(listed.authority()))).await.concat();
+    let mut missing = Vec::new();
+    for address in addresses {
+        if !resolve(address).await.iter().any(|resolved| listed.contains(resolved)) {
+            missing.push(address);
+        }
+    }
+    missing
+}
+
+async fn resolve(address: &str) -> Vec<SocketAddr> {
+    lookup_host(address).await.map(Iterator::collect).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_member_that_is_listed_under_another_name_is_not_missed() {
+        let join = ["127.0.0.1:1", "localhost:2"].map(|address| address.parse().unwrap());
+        assert_eq!(unlisted(vec!["127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"], &join).await, ["127.0.0.1:3"]);
+    }
+}
