@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use crate::harness::api::{Api, REQUEST_GRACE};
-use crate::harness::clock::{NOISE, as_ms, ms, now, pause_until, secs};
+use crate::harness::clock::{NOISE, as_ms, eventually, ms, now, pause_until, secs};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::gather::{all, client, done};
 use crate::harness::http::Answer;
@@ -149,20 +149,46 @@ fn slow_links_between_nodes_slow_answers_down_and_lose_nothing() {
     }
 }
 
-/// A leader counts a heartbeat only if it is answered before the next one, and a vote has only twice that time; to open a
-/// connection takes longer.
 #[test]
-fn nodes_that_are_far_apart_work_with_a_longer_election_timeout() {
-    for (one_way, args) in [(ms(15), &[][..]), (ms(100), &["--election-ms", "1800"])] {
-        let mut cluster = Setup::of(3).with_proxied_peers().with_args(args).start();
-        for id in cluster.ids() {
-            cluster.links_of(id).for_each(|link| link.delay(one_way));
-        }
-        let leader = cluster.leader();
-        cluster.kill_and_restart(leader);
-        cluster.wait_until_ready();
-        cluster.must_work();
+fn nodes_that_are_far_apart_work_and_fail_over_with_the_defaults() {
+    let mut cluster = Setup::of(3).with_proxied_peers().start();
+    for id in cluster.ids() {
+        cluster.links_of(id).for_each(|link| link.delay(ms(100)));
     }
+    let leader = cluster.leader();
+    cluster.kill_and_restart(leader);
+    cluster.wait_until_ready();
+    cluster.must_work();
+}
+
+#[test]
+fn a_leader_that_reaches_one_follower_does_not_block_the_majority() {
+    let mut cluster = Setup::steady(5).with_proxied_peers().start();
+    let (leader, [bridge, x, y, dead]) = cluster.leader_and_others();
+    let held = take(&cluster.api(leader), "L", secs(600));
+    cluster.node(dead).kill();
+    for (from, to) in [(leader, x), (x, leader), (leader, y), (y, leader)] {
+        cluster.link(from, to).set(Mode::Cut);
+    }
+    let majority = [bridge, x, y].map(|id| cluster.api(id));
+    insist(&majority, secs(30), |api| api.renew("L", &held.token, 600_000)).must_be_ok();
+}
+
+/// A follower that has missed its leader once has ended openraft's lease for the rest of the term.
+#[test]
+fn a_follower_that_hears_its_leader_again_supports_no_campaign() {
+    let mut cluster = Setup::steady(3).with_proxied_peers().start();
+    let (leader, followers) = cluster.leader_and_others::<2>();
+    let term = cluster.api(leader).cluster().unwrap().number("term");
+    for follower in followers {
+        cluster.link(leader, follower).set(Mode::Cut);
+        eventually("it says why it has no leader", secs(30), || {
+            cluster.node(follower).output().contains("a leader that can't reach this node").then_some(())
+        });
+        cluster.link(leader, follower).set(Mode::Pass);
+        cluster.wait_until_ready();
+    }
+    assert_eq!(cluster.api(leader).cluster().unwrap().number("term"), term);
 }
 
 /// What elections may take there, connections may as well.

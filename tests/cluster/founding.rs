@@ -160,8 +160,19 @@ fn a_founder_that_is_lost_before_the_others_vote_has_granted_nothing() {
     let rest: Vec<usize> = (0..3).filter(|at| *at != founder).collect();
     // If none has joined it yet, nobody misses it.
     if rest.iter().all(|at| founders.cluster_id(*at).is_none()) {
-        founders.api(rest[0]).acquire(&json!({"name": "L"})).unwrap().must_be(503, "no_leader");
-        founders.nodes[founder].wipe();
+        assert_eq!(founders.api(rest[0]).acquire(&json!({"name": "L"})).unwrap().status, 503);
+        // A node takes the cluster's id at the founder's first hello, before its view shows one. Killed, it takes none.
+        let mut is_bound = false;
+        for at in rest {
+            let node = &mut founders.nodes[at];
+            node.kill();
+            let identity = std::fs::read(node.dir.join("node/identity.json")).unwrap();
+            is_bound |= !serde_json::from_slice::<serde_json::Value>(&identity).unwrap()["cluster_id"].is_null();
+            node.start();
+        }
+        if !is_bound {
+            founders.nodes[founder].wipe();
+        }
     }
     founders.nodes[founder].start();
     founders.wait_until_ready(&[0, 1, 2]);

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use lockstead_core::NodeId;
 
+use crate::timing::Timing;
 use crate::tls::Tls;
 
 /// How a node takes part after joining.
@@ -30,8 +31,8 @@ pub struct ReplicaConfig {
     pub advertise_api: String,
     /// For tests: dial node N at this address instead of the one its membership names.
     pub peer_routes: BTreeMap<NodeId, String>,
-    /// The other nodes elect a new leader if they don't hear the old one for this long, in milliseconds (300). More than
-    /// six times a round trip between any two nodes.
+    /// The other nodes elect a new leader if they don't hear the old one for this long, in milliseconds (300). Nodes add
+    /// to it for the round trips and syncs that they measure.
     pub election_ms: u64,
     /// While any live record exists, a batch is logged at least this often, in milliseconds (250).
     pub tick_ms: u64,
@@ -56,6 +57,10 @@ pub struct ReplicaConfig {
 }
 
 impl ReplicaConfig {
+    pub(crate) fn timing(&self) -> Timing {
+        Timing { election: self.election() }
+    }
+
     /// The election timeout.
     pub(crate) fn election(&self) -> Duration {
         Duration::from_millis(self.election_ms)

@@ -4,12 +4,14 @@
 
 mod backup;
 mod bug;
+mod cluster_time;
 mod compaction;
 mod compaction_metrics;
 mod compat;
 mod complaints;
 mod config;
 mod contact;
+mod election;
 mod error;
 mod files;
 mod found;
@@ -24,6 +26,7 @@ mod metrics;
 #[path = "../../../tests/harness/mutations.rs"]
 mod mutations;
 mod peer;
+mod pulse;
 mod raft;
 mod read;
 mod recover;
@@ -36,8 +39,10 @@ mod status;
 mod store;
 #[cfg(test)]
 mod tests;
+mod timing;
 mod tls;
 mod types;
+mod vitals;
 
 pub use backup::{Backup, BackupError, BackupMember};
 pub use compat::{
@@ -55,5 +60,5 @@ pub use recover::{RecoverError, Recovered, recover};
 pub use replica::Replica;
 pub use snapshot_now::SnapshotError;
 pub use status::LeaderView;
-pub use tls::{ADMIN_NAME, Expiry, NODE_NAME, Role, Tls, TlsError, expiry_of};
+pub use tls::{ADMIN_NAME, CertificateInfo, Expiry, NODE_NAME, Role, Tls, TlsError, certificates_in, expiry_of};
 pub use types::Member;

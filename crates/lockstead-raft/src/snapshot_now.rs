@@ -86,7 +86,7 @@ impl Replica {
 
     async fn purge_to(&self, label: u64, ends: Instant) {
         let config = &self.node.config;
-        let upto = purge_end(&self.log, &self.raft, label, label, config.snapshot_bytes, config.election());
+        let upto = purge_end(&self.log, &self.raft, label, label, config.snapshot_bytes, config.timing().answer());
         let purged = async {
             while self.log.purged().is_none_or(|purged| purged.index() < upto) {
                 if self.raft.trigger().purge_log(upto).await.is_err() {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use lockstead_api::{ClusterAnswer, MemberBody, MemberRole, TailBody};
 use lockstead_core::{Caller, Get, LockKey, LockName, NodeId, Op};
@@ -83,6 +83,9 @@ impl Replica {
     /// # Errors
     /// [`NotReady`] with the first reason that applies.
     pub fn readiness(&self) -> Result<(), NotReady> {
+        if let Some(tls) = &self.node.config.tls {
+            tls.readiness(SystemTime::now())?;
+        }
         if self.cluster_id().is_none() || !self.knows_members() {
             return Err(NotReady::NotJoined);
         }

@@ -1,7 +1,6 @@
 //! What an orchestrator asks.
 
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use axum::extract::State;
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
@@ -43,10 +42,7 @@ async fn livez() -> Response {
 }
 
 async fn readyz<N: Admin>(State(shared): State<Arc<Shared<N>>>) -> Response {
-    let certificates = shared.config.tls.as_ref().map_or(Ok(()), |tls| tls.readiness(SystemTime::now()));
-    let Err(not_ready) = certificates.and_then(|()| shared.node.readiness()) else {
-        return answer::ok(&health("ready"));
-    };
+    let Err(not_ready) = shared.node.readiness() else { return answer::ok(&health("ready")) };
     let (reason, message) = (answer::reason(&not_ready).to_owned(), not_ready.to_string());
     let health = HealthAnswer { reason: Some(reason), message: Some(message), ..health("not_ready") };
     ([(RETRY_AFTER, "1")], answer::json(StatusCode::SERVICE_UNAVAILABLE, &health)).into_response()

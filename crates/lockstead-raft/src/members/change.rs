@@ -104,9 +104,9 @@ impl Replica {
         membership_id(&metrics.membership_config).unwrap_or(MembershipId { term: 0, index: 0 })
     }
 
-    /// How long a question to others may take so that a refusal is out within twice the election timeout.
+    /// How long a question to others may take.
     pub(super) fn answer_time_max(&self) -> Duration {
-        self.node.config.election() * 3 / 2
+        self.node.config.timing().answer()
     }
 
     // ---- whether it may be made
@@ -121,7 +121,7 @@ impl Replica {
     /// Everything committed is applied here, and a quorum takes this node for the leader: only then are the ids that
     /// were ever used known.
     pub(super) async fn check_leadership(&self, ends: Instant) -> Step<()> {
-        let time_max = (2 * self.node.config.election()).min(ends.saturating_duration_since(Instant::now()));
+        let time_max = self.node.config.timing().contact().min(ends.saturating_duration_since(Instant::now()));
         let is_led_here = || self.leader_id() == Some(self.id());
         let led = async {
             // A leader that has just been stopped for a while has still to hear who leads.

@@ -16,7 +16,7 @@ use crate::route::seen;
 use crate::types::LogId;
 
 /// How long a successor may take to lead: an election, and the way there.
-const SUCCESSION_TIME_MAX: Duration = Duration::from_secs(2);
+const SUCCESSION_TIME_MAX: Duration = Duration::from_secs(3);
 
 impl Replica {
     /// Hands leadership to `to`, or to the best voter; [`PeerAnswer::HandedOver`] once another leads.

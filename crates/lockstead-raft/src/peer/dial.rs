@@ -2,26 +2,27 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lockstead_core::{ClusterId, Incarnation, Level, NodeId};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::PeerAnswer;
 use super::frame::Connection;
 use super::hello::{
     Advertised, Hello, HelloAnswer, NodeCard, PROTOCOL, Purpose, RefusedWhy, VERSION, Welcome, check_level,
 };
-use super::starts::{PeerProcess, SeenStarts};
+use super::starts::{PeerProcess, SeenStarts, lock};
+use crate::timing::Recent;
 use crate::tls::Tls;
 use crate::types::Member;
 
 /// What a connection and its hello may take at least. Where elections may take longer, they may as well: links are
 /// slow.
-const DIAL_TIME_MIN: Duration = Duration::from_millis(500);
+const DIAL_TIME_MIN: Duration = Duration::from_millis(1_750);
 /// Whoever accepts a connection must be through with its probe within the time for a hello.
 const PROBE_TIME_MAX: Duration = Duration::from_secs(1);
 
@@ -68,6 +69,7 @@ struct Parts {
     routes: BTreeMap<NodeId, String>,
     on_verdict: Box<OnVerdict>,
     seen: SeenStarts,
+    round_trips: Mutex<BTreeMap<NodeId, Recent>>,
     dial_time_max: Duration,
     tls: Option<Tls>,
     /// See [`Dialer::require`].
@@ -108,7 +110,17 @@ impl Dialer {
         let (cluster, on_verdict) = (Box::new(cluster), Box::new(on_verdict));
         let dial_time_max = election.max(DIAL_TIME_MIN);
         let (seen, level_min) = (SeenStarts::default(), AtomicU8::new(Level::ONE.0));
-        Self(Arc::new(Parts { card, cluster, routes, on_verdict, seen, dial_time_max, tls, level_min }))
+        Self(Arc::new(Parts {
+            round_trips: Mutex::default(),
+            card,
+            cluster,
+            routes,
+            on_verdict,
+            seen,
+            dial_time_max,
+            tls,
+            level_min,
+        }))
     }
 
     /// From now on, a node that is too old for this level can only be probed.
@@ -129,6 +141,11 @@ impl Dialer {
     /// The starts of other nodes that this dialer has met, to be shared with the acceptor.
     pub(crate) fn seen_starts(&self) -> SeenStarts {
         self.0.seen.clone()
+    }
+
+    /// The last round trips to a member, measured by probes.
+    pub(crate) fn round_trip(&self, node_id: NodeId) -> Recent {
+        lock(&self.0.round_trips).entry(node_id).or_default().clone()
     }
 
     /// Opens a connection to a member.
@@ -233,6 +250,7 @@ impl Dialer {
         };
         let (cluster, version) = ((self.0.cluster)(), VERSION.to_owned());
         let hello = Hello { protocol: PROTOCOL, cluster, from: self.0.card, to, purpose, version };
+        let sent = Instant::now();
         connection.send(&hello).await?;
         match connection.receive().await? {
             HelloAnswer::Refused { why, text } => Err(DialError::Refused { why, text }),
@@ -245,6 +263,10 @@ impl Dialer {
                         .map_err(|refusal| DialError::Refused { why: refusal.why, text: refusal.text })?;
                 }
                 connection.level = Level::announced_in(&welcome.version);
+                // Other hellos may wait for a disk, or for a probe of this node.
+                if let (Purpose::Probe, Some((node_id, _))) = (purpose, to) {
+                    self.round_trip(node_id).add(sent.elapsed());
+                }
                 connection.trust();
                 Ok((connection, welcome))
             }
@@ -271,13 +293,10 @@ fn check_cluster(mine: Option<ClusterId>, theirs: Option<ClusterId>, purpose: Pu
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Mutex;
-
     use tokio::net::TcpListener;
 
     use super::*;
     use crate::peer::fakes::{FakeNode, card, dialer, member_at, serve, welcome};
-    use crate::peer::lock;
 
     const HOME: ClusterId = ClusterId(7);
 

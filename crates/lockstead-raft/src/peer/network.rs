@@ -3,8 +3,8 @@
 //! openraft makes one network for appends, one for heartbeats and one for snapshots per target, and a new one for each
 //! vote; each opens its own connection when it is first used. A call takes the connection out and puts it back once its
 //! own answer has arrived: a call that fails or is dropped leaves none behind, so no later call can read its answer.
-//! What it leaves is a connection that is still being opened, or was just opened: that takes longer than a call, and
-//! openraft drops a heartbeat after the time between two. A network that openraft drops leaves its connection to the next
+//! What it leaves is a connection that is still being opened, which may take longer than one call is given.
+//! A network that openraft drops leaves its connection to the next
 //! one: between nodes that are far apart, a vote that first had to open one would come too late.
 //!
 //! openraft keeps a network for as long as its node leads, so where the target is reached is looked up at each call.
@@ -38,13 +38,11 @@ use super::starts::{Position, lock};
 use super::wire::{RaftAnswer, RaftCall, SnapshotCall};
 use crate::types::{Entry, LogId, Member, Snapshot, SnapshotData, TypeConfig, Vote};
 
-/// The least time for an append: openraft's own (one heartbeat) would re-send whenever a follower's disk is slow, and
-/// make it slower. Heartbeats, which tell whether the follower lives, go over another connection.
-const APPEND_TIME_MIN: Duration = Duration::from_millis(500);
-/// Of a call that is waited for as long as it is given time.
-const PATIENT: Duration = Duration::MAX;
+/// The least time for an append: to send it again whenever a follower's disk is slow would make that slower. Heartbeats,
+/// which tell whether the follower lives, go over another connection.
+const APPEND_TIME_MIN: Duration = Duration::from_secs(2);
 /// The least time for a snapshot, which the target writes and syncs before it answers.
-const SNAPSHOT_TIME_MIN: Duration = Duration::from_secs(2);
+const SNAPSHOT_TIME_MIN: Duration = Duration::from_secs(5);
 /// How much later a follower may hear how far the log is committed. Nobody waits for that: under load the next entries
 /// bring it.
 const COMMIT_NEWS_LATE_MAX: Duration = Duration::from_millis(10);
@@ -145,9 +143,8 @@ enum CallError {
 }
 
 impl PeerNetwork {
-    /// One call, of which openraft may be tired after `turn` already.
-    async fn call(&mut self, call: RaftCall, turn: Duration, time_max: Duration) -> Result<RaftAnswer, CallError> {
-        match timeout(time_max, self.call_unlimited(call, turn)).await {
+    async fn call(&mut self, call: RaftCall, time_max: Duration) -> Result<RaftAnswer, CallError> {
+        match timeout(time_max, self.call_unlimited(call)).await {
             Ok(answered) => answered,
             Err(elapsed) => Err(CallError::Lost(elapsed.into())),
         }
@@ -155,19 +152,13 @@ impl PeerNetwork {
 
     /// The only call of its network: the next network may follow at once.
     async fn last_call(&mut self, call: RaftCall, time_max: Duration) -> Result<RaftAnswer, CallError> {
-        let answered = self.call(call, PATIENT, time_max).await;
+        let answered = self.call(call, time_max).await;
         self.leave();
         answered
     }
 
-    async fn call_unlimited(&mut self, call: RaftCall, turn: Duration) -> Result<RaftAnswer, CallError> {
-        let begun = Instant::now();
+    async fn call_unlimited(&mut self, call: RaftCall) -> Result<RaftAnswer, CallError> {
         let (address, mut connection) = self.take_connection().await.map_err(CallError::Dial)?;
-        // An answer takes a round trip, as at least the hello did: rather the whole of the next turn than none.
-        if begun.elapsed() > turn / 2 {
-            self.connection.open = Some((address, connection));
-            return Err(CallError::Lost(io::Error::other("the connection was opened too late for this call")));
-        }
         self.calls += 1;
         let promise = Acknowledged::of(&call);
         let peer = connection.peer().cloned();
@@ -298,8 +289,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
         let sent_up_to = cut_to_size(&mut rpc.entries);
-        let turn = option.hard_ttl();
-        match self.call(RaftCall::Append(rpc), turn, turn.max(APPEND_TIME_MIN)).await? {
+        match self.call(RaftCall::Append(rpc), option.hard_ttl().max(APPEND_TIME_MIN)).await? {
             RaftAnswer::Append(AppendEntriesResponse::Success) if sent_up_to.is_some() => {
                 Ok(AppendEntriesResponse::PartialSuccess(sent_up_to))
             }
@@ -354,7 +344,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         let call = RaftCall::Snapshot(SnapshotCall { vote, meta: snapshot.meta, data: snapshot.snapshot });
         let answer = tokio::select! {
             closed = cancel => return Err(StreamingError::Closed(closed)),
-            answer = self.call(call, PATIENT, option.hard_ttl().max(SNAPSHOT_TIME_MIN)) => answer,
+            answer = self.call(call, option.hard_ttl().max(SNAPSHOT_TIME_MIN)) => answer,
         };
         match answer.map_err(RPCError::from)? {
             RaftAnswer::Snapshot(response) => Ok(response),
@@ -367,7 +357,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         rpc: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.call(RaftCall::Transfer(rpc), PATIENT, option.hard_ttl()).await? {
+        match self.call(RaftCall::Transfer(rpc), option.hard_ttl()).await? {
             RaftAnswer::Transfer(response) => Ok(response),
             other => Err(unexpected(&other)),
         }

@@ -27,6 +27,7 @@ use super::frame::Connection;
 use super::hello::{Hello, HelloAnswer, Purpose, answer_hello};
 use super::starts::{PeerProcess, SeenStarts};
 use super::wire::{RaftAnswer, RaftCall};
+use crate::pulse::{Beat, Pulse};
 use crate::store::{check_entries, check_snapshot};
 use crate::tls::Tls;
 use crate::types::{Snapshot, SnapshotData, TypeConfig, Vote};
@@ -91,11 +92,28 @@ pub(crate) struct RaftHandle<SM: RaftStateMachine<TypeConfig, SnapshotData = Sna
     pub(crate) may_vote: Arc<dyn Fn() -> bool + Send + Sync>,
     /// Told each time that a leader has called that this node follows.
     pub(crate) heard: Arc<dyn Fn() + Send + Sync>,
+    pub(crate) pulse: Pulse,
 }
 
 impl<SM: RaftStateMachine<TypeConfig, SnapshotData = SnapshotData>> Clone for RaftHandle<SM> {
     fn clone(&self) -> Self {
-        Self { raft: self.raft.clone(), may_vote: Arc::clone(&self.may_vote), heard: Arc::clone(&self.heard) }
+        Self {
+            raft: self.raft.clone(),
+            may_vote: Arc::clone(&self.may_vote),
+            heard: Arc::clone(&self.heard),
+            pulse: self.pulse.clone(),
+        }
+    }
+}
+
+impl<SM: RaftStateMachine<TypeConfig, SnapshotData = SnapshotData>> RaftHandle<SM> {
+    /// Notes a call of the leader. One of an earlier term is no leader.
+    fn hear(&self, vote: &Vote) -> Option<Beat<'_>> {
+        let is_leader = *vote >= self.raft.server_metrics().borrow_watched().vote;
+        is_leader.then(|| {
+            (self.heard)();
+            self.pulse.beat()
+        })
     }
 }
 
@@ -105,10 +123,7 @@ impl<SM: RaftStateMachine<TypeConfig, SnapshotData = SnapshotData>> RaftPort for
     }
 
     async fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> Result<AppendEntriesResponse<TypeConfig>, String> {
-        // One of an earlier term is no leader. The answer would come only once the disk has what was sent before.
-        if rpc.vote >= self.raft.server_metrics().borrow_watched().vote {
-            (self.heard)();
-        }
+        let _until_answered = self.hear(&rpc.vote);
         self.raft.append_entries(rpc).await.map_err(|error| error.to_string())
     }
 
@@ -117,10 +132,16 @@ impl<SM: RaftStateMachine<TypeConfig, SnapshotData = SnapshotData>> RaftPort for
     }
 
     async fn pre_vote(&self, rpc: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
+        // openraft's own check is off for the rest of a term once this node has missed its leader.
+        let state = self.raft.server_metrics().borrow_watched().state;
+        if !state.is_leader() && !self.pulse.time_left().is_zero() {
+            return Err("this node still hears its leader".to_owned());
+        }
         self.raft.pre_vote(rpc).await.map_err(|error| error.to_string())
     }
 
     async fn install_snapshot(&self, vote: Vote, snapshot: Snapshot) -> Result<SnapshotResponse<TypeConfig>, String> {
+        let _until_answered = self.hear(&vote);
         self.raft.install_full_snapshot(vote, snapshot).await.map_err(|error| error.to_string())
     }
 

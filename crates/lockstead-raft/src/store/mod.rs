@@ -17,6 +17,7 @@ use lockstead_core::record::BATCH_HEADER_BYTES;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
 use crate::host::millis;
+use crate::timing::Recent;
 
 mod backlog;
 mod change;
@@ -48,6 +49,8 @@ pub(crate) const ENTRY_EXTRA_BYTES: u64 = (codec::HEAD_BYTES + BATCH_HEADER_BYTE
 pub(crate) struct StoreMetrics {
     /// How long one write and sync of the journal took, in seconds; their count is the number of groups.
     pub(crate) sync_seconds: Histogram,
+    /// The last of those times.
+    pub(crate) sync_time: Recent,
     /// How many appends, votes, truncations and purges one sync made durable.
     pub(crate) group_size: Histogram,
 }
@@ -56,6 +59,7 @@ impl StoreMetrics {
     pub(crate) fn new() -> Self {
         Self {
             sync_seconds: Histogram::new(exponential_buckets(0.000_05, 2.0, 16)),
+            sync_time: Recent::default(),
             group_size: Histogram::new(exponential_buckets(1.0, 2.0, 12)),
         }
     }

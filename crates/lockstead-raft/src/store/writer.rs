@@ -175,7 +175,9 @@ impl Writer {
             self.take(&queued.op)?;
         }
         self.write_piece()?;
-        self.metrics.sync_seconds.observe(start.elapsed().as_secs_f64());
+        let took = start.elapsed();
+        self.metrics.sync_seconds.observe(took.as_secs_f64());
+        self.metrics.sync_time.add(took);
         self.metrics.group_size.observe(f64::from(u32::try_from(group.len()).unwrap_or(u32::MAX)));
         Ok(())
     }
