@@ -24,7 +24,8 @@ Examples:
   lockstead-chaos --nodes 3 --seconds 60 --seed 7
   lockstead-chaos --faults kill-leader,cut-leader --seconds 120
   lockstead-chaos --endpoints 10.0.0.1:7401,10.0.0.2:7401,10.0.0.3:7401
-  lockstead-chaos check out/history.jsonl";
+  lockstead-chaos check out/history.jsonl
+  lockstead-chaos timing --round-trip-ms 80 --sync-ms 0,120";
 
 /// What to do.
 #[derive(Debug, Subcommand)]
@@ -33,6 +34,8 @@ pub enum Command {
     Run(RunArgs),
     /// Checks a history that was saved
     Check(CheckArgs),
+    /// Measures latency and failover with default options, on long links and slow disks
+    Timing(TimingArgs),
 }
 
 /// How a run is to be.
@@ -80,6 +83,29 @@ pub struct RunArgs {
     pub out: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) check: CheckOptions,
+}
+
+/// The conditions to measure.
+#[derive(Clone, Debug, Args)]
+pub struct TimingArgs {
+    /// Round trips between the nodes, separated by commas
+    #[arg(long, value_name = "MS", value_delimiter = ',', default_value = "0,30,80,200")]
+    pub round_trip_ms: Vec<u64>,
+    /// Times that are added to each sync, separated by commas
+    #[arg(long, value_name = "MS", value_delimiter = ',', default_value = "0,120,300")]
+    pub sync_ms: Vec<u64>,
+    /// How often the leader of each cluster is killed
+    #[arg(long, value_name = "N", default_value_t = 7, value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    pub kills: u32,
+    /// Nodes and clients speak TLS
+    #[arg(long)]
+    pub secure: bool,
+    /// The binary of the nodes [default: the lockstead beside this program, built if it is missing]
+    #[arg(long, value_name = "PATH")]
+    pub bin: Option<PathBuf>,
+    /// Where data and output of the nodes go [default: a new directory for temporary files]
+    #[arg(long, value_name = "DIR")]
+    pub out: Option<PathBuf>,
 }
 
 /// What is to be checked.

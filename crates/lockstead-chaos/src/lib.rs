@@ -1,6 +1,7 @@
 //! Clusters of real processes, faults done to them, and a checker of what their clients saw. For development only.
 
 pub mod args;
+mod availability;
 pub mod binary;
 pub mod checker;
 pub mod clock;
@@ -14,6 +15,7 @@ pub mod keys;
 pub mod observer;
 pub mod report;
 pub mod run;
+mod timing;
 pub mod tls;
 pub mod verdict;
 pub mod workload;

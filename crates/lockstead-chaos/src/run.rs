@@ -12,12 +12,14 @@ use serde::Serialize;
 use thiserror::Error;
 
 use crate::args::RunArgs;
+use crate::availability;
 use crate::binary;
 use crate::clock::{ms, now, pause_until, secs};
+use crate::cluster::disks::Disks;
 use crate::cluster::view::{View, ask, view_of};
 use crate::cluster::{Links, Setup};
 use crate::excuses::{excuse, excuse_the_unreachable};
-use crate::faults::{Striker, Struck, schedule};
+use crate::faults::{Kind, Striker, Struck, schedule};
 use crate::history::{Header, History, Writer};
 use crate::http::Conn;
 use crate::keys::Secured;
@@ -109,7 +111,9 @@ fn on_our_own(args: &RunArgs, seed: u64, out: &Path) -> Result<Run, RunError> {
     }
     let certs = args.secure.then(|| Certs::make(&binary, out.join("certs"))).transpose();
     let certs = certs.map_err(RunError::io("the certificates cannot be made"))?;
+    let disks = args.kinds().contains(&Kind::SlowSync).then(|| Disks::make(out.join("disks"))).transpose();
     let setup = Setup {
+        disks: disks.map_err(RunError::io("cc cannot build the library for slow-sync"))?,
         certs: certs.clone(),
         peers: Links::Proxied,
         clients: Links::Proxied,
@@ -134,7 +138,9 @@ fn on_our_own(args: &RunArgs, seed: u64, out: &Path) -> Result<Run, RunError> {
         (struck, broken, misused.join())
     });
     broken.extend(misused.unwrap_or_else(|_| vec!["whoever revokes keys panicked".to_owned()]));
-    work.end(&struck, broken, || cluster.wait_until_ready(RECOVERED_WITHIN))
+    let mut run = work.end(&struck, broken, || cluster.wait_until_ready(RECOVERED_WITHIN))?;
+    run.broken.extend(availability::check(&run.history, run.worked));
+    Ok(run)
 }
 
 fn node_args(args: &RunArgs) -> Vec<String> {

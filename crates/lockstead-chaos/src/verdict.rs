@@ -7,18 +7,20 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use crate::args::{CheckArgs, CheckOptions, Command, RunArgs};
+use crate::args::{CheckArgs, CheckOptions, Command, RunArgs, TimingArgs};
 use crate::checker::{self, Limits, Report, Verdict};
 use crate::clock::secs;
 use crate::history::History;
 use crate::report::{Summary, page};
 use crate::run::{HISTORY, run};
+use crate::timing;
 
 /// Does what the command line asks for, and says on stdout what came of it.
 pub fn carry_out(command: Command) -> ExitCode {
     let done = match command {
         Command::Run(args) => do_run(&args),
         Command::Check(args) => do_check(&args),
+        Command::Timing(args) => do_timing(&args),
     };
     match done {
         Ok(Verdict::Ok) => ExitCode::SUCCESS,
@@ -61,6 +63,16 @@ fn do_check(args: &CheckArgs) -> Result<Verdict, Box<dyn Error>> {
     } else {
         say(io::stdout(), format_args!("{report}verdict: {verdict}"));
     }
+    Ok(verdict)
+}
+
+fn do_timing(args: &TimingArgs) -> Result<Verdict, Box<dyn Error>> {
+    let out = out_dir(args.out.as_deref())?;
+    say(io::stderr(), format_args!("output goes to {}", out.display()));
+    let rows = timing::run(args, &out)?;
+    let verdict = if rows.iter().all(|row| row.passed) { Verdict::Ok } else { Verdict::Violation };
+    let lines: Vec<String> = rows.into_iter().map(|row| row.text).collect();
+    say(io::stdout(), format_args!("{}\n{}\n\nverdict: {verdict}", timing::HEAD, lines.join("\n")));
     Ok(verdict)
 }
 

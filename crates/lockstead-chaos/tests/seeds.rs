@@ -16,6 +16,7 @@ use std::time::Duration;
 use lockstead_chaos::binary;
 use lockstead_chaos::clock::{now, secs};
 use lockstead_chaos::cluster::{Cluster, Setup};
+use lockstead_chaos::faults::Kind;
 
 const CHAOS: &str = env!("CARGO_BIN_EXE_lockstead-chaos");
 /// A bug is found by then.
@@ -54,6 +55,12 @@ fn is_full_scale() -> bool {
 
 static LOCKSTEAD: LazyLock<PathBuf> = LazyLock::new(|| binary::for_tests().expect("lockstead can be built"));
 
+/// All kinds of faults but those that would fill most of a short run.
+fn brief_faults() -> String {
+    let brief = Kind::all().into_iter().map(Kind::row).filter(|row| *row.length_ms.end() <= 5_000);
+    format!("--faults={}", brief.map(|row| row.name).collect::<Vec<_>>().join(","))
+}
+
 /// The exit code of a run, and what it said.
 fn chaos(args: &[&str]) -> (Option<i32>, String) {
     LazyLock::force(&LOCKSTEAD);
@@ -65,14 +72,14 @@ fn chaos(args: &[&str]) -> (Option<i32>, String) {
 #[test]
 fn runs_of_30_s_end_without_a_violation() {
     for seed in 1..=scale::scaled(1, 10) {
-        let (code, said) = chaos(&["--nodes", "3", "--seconds", "30", "--seed", &seed.to_string()]);
+        let (code, said) = chaos(&["--nodes", "3", "--seconds", "30", "--seed", &seed.to_string(), &brief_faults()]);
         assert_eq!(code, Some(0), "seed {seed}: {said}");
     }
 }
 
 #[test]
 fn a_cluster_with_tls_grants_nothing_under_a_revoked_key() {
-    let (code, said) = chaos(&["--nodes", "3", "--seconds", "30", "--seed", "6", "--secure"]);
+    let (code, said) = chaos(&["--nodes", "3", "--seconds", "30", "--seed", "6", "--secure", &brief_faults()]);
     assert_eq!(code, Some(0), "{said}");
 }
 
@@ -111,11 +118,11 @@ fn leaders_that_die_in_the_middle_of_changes_of_members_cost_no_lock() {
 
 /// Runs with one seed after the other until the mistake is found.
 fn must_be_found(bug: &Bug) {
-    let begin = now();
+    let (begin, brief) = (now(), brief_faults());
     for seed in 1.. {
         let (seed, seconds) = (seed.to_string(), bug.seconds.to_string());
         let mut args = vec!["--seconds", &seconds, "--seed", &seed, "--bug", bug.name];
-        args.extend(bug.args.split_whitespace());
+        args.extend(if bug.args.is_empty() { &brief } else { bug.args }.split_whitespace());
         let (code, said) = chaos(&args);
         match code {
             Some(1) => return assert!(said.contains("--bug"), "the command that repeats it is named: {said}"),

@@ -8,10 +8,8 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 use super::node::Node;
-use super::proxy::Proxy;
 use super::{Addresses, Cluster, Links, ProxiedLinks, Setup};
 
 /// A node that runs longer than so many others take to come calls the next ones past the proxies until it is started
@@ -52,7 +50,7 @@ impl Cluster {
         let id = self.next_id;
         self.next_id += 1;
         let own = self.addresses_of(id);
-        if self.setup.clients == Links::Proxied {
+        if self.setup.clients == Links::Proxied && !self.links.clients.contains_key(&id) {
             self.links.clients.insert(id, self.setup.client_link(own.api)?);
         }
         self.commands.insert(id, self.setup.args_of(id, own, entry));
@@ -98,7 +96,7 @@ impl Cluster {
         }
         for (to, others) in self.addresses.iter().filter(|(to, _)| **to != id) {
             if let Entry::Vacant(link) = self.links.peers.entry((id, *to)) {
-                link.insert(Arc::new(Proxy::to(others.peer)?));
+                link.insert(self.setup.link(others.peer)?);
             }
         }
         Ok(())

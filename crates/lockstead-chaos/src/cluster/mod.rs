@@ -1,5 +1,6 @@
 //! A cluster of real processes on loopback, with a proxy on each link that is to be disturbed.
 
+pub mod disks;
 mod growing;
 pub mod log_pipe;
 pub mod node;
@@ -16,6 +17,7 @@ use std::time::Duration;
 
 use crate::clock::{secs, wait_for};
 use crate::tls::Certs;
+use disks::Disks;
 use node::{Launch, Node};
 use ports::free_address;
 use proxy::Proxy;
@@ -58,6 +60,10 @@ pub struct Setup {
     pub descriptors_max: BTreeMap<u64, u32>,
     /// The certificates of a cluster that speaks TLS.
     pub certs: Option<Certs>,
+    /// The disks of a cluster whose syncs can be slowed down.
+    pub disks: Option<Disks>,
+    /// The round trip that each proxy begins with.
+    pub round_trip: Duration,
 }
 
 impl Setup {
@@ -75,6 +81,8 @@ impl Setup {
             env: Vec::new(),
             descriptors_max: BTreeMap::new(),
             certs: None,
+            disks: None,
+            round_trip: Duration::ZERO,
         }
     }
 
@@ -88,7 +96,7 @@ impl Setup {
         if self.peers == Links::Proxied {
             let pairs = addresses.keys().flat_map(|from| addresses.keys().map(move |to| (*from, *to)));
             for (from, to) in pairs.filter(|(from, to)| from != to) {
-                links.peers.insert((from, to), Arc::new(Proxy::to(addresses[&to].peer)?));
+                links.peers.insert((from, to), self.link(addresses[&to].peer)?);
             }
         }
         if self.clients == Links::Proxied {
@@ -112,7 +120,16 @@ impl Setup {
     /// When there is no such binary, or no place for the output.
     pub fn start(&self) -> io::Result<Cluster> {
         let mut cluster = Cluster::nobody(self.clone());
-        let addresses: BTreeMap<u64, Addresses> = (1..=self.nodes).map(|id| (id, cluster.addresses_of(id))).collect();
+        let mut addresses: BTreeMap<u64, Addresses> =
+            (1..=self.nodes).map(|id| (id, cluster.addresses_of(id))).collect();
+        if !self.round_trip.is_zero() {
+            // Founders find each other at their client ports, which are as far away as the others.
+            for (id, founder) in &mut addresses {
+                let link = self.client_link(founder.api)?;
+                founder.api = link.address();
+                cluster.links.clients.insert(*id, link);
+            }
+        }
         for id in addresses.keys() {
             cluster.start_new(&self.entry_of(*id, &addresses))?;
         }
@@ -121,14 +138,21 @@ impl Setup {
 
     /// Puts up the proxy on the way from clients to a node.
     fn client_link(&self, api: SocketAddr) -> io::Result<Arc<Proxy>> {
-        let link = Proxy::to(api)?;
+        let link = self.link(api)?;
         self.certs.iter().for_each(|certs| certs.speak_at(link.address()));
+        Ok(link)
+    }
+
+    fn link(&self, to: SocketAddr) -> io::Result<Arc<Proxy>> {
+        let link = Proxy::to(to)?;
+        link.round_trip(self.round_trip);
         Ok(Arc::new(link))
     }
 
     fn launch(&self, id: u64, args: Vec<String>) -> Launch {
         let descriptors_max = self.descriptors_max.get(&id).copied();
-        Launch { binary: self.binary.clone(), args, env: self.env.clone(), descriptors_max, log: self.logs }
+        let env = self.env.iter().cloned().chain(self.disks.iter().flat_map(|disks| disks.env(id))).collect();
+        Launch { binary: self.binary.clone(), args, env, descriptors_max, log: self.logs }
     }
 
     /// All but its links.
@@ -250,6 +274,10 @@ impl Cluster {
     /// The proxy on the clients' link to a node, if there is one.
     pub fn client_link(&self, id: u64) -> Option<&Arc<Proxy>> {
         self.links.clients.get(&id)
+    }
+
+    pub(crate) fn disks(&self) -> io::Result<&Disks> {
+        self.setup.disks.as_ref().ok_or_else(|| io::Error::other("the nodes were started without slow disks"))
     }
 
     /// Where clients call a node: at the proxy on their link, if there is one.

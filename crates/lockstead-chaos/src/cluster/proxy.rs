@@ -4,6 +4,7 @@
 //! sends them again, or never, because the connection is given up. Nothing is reordered and no byte is changed.
 
 mod relay;
+mod wire;
 
 use std::collections::{HashMap, HashSet};
 use std::io;
@@ -76,6 +77,7 @@ impl Deeds {
 struct State {
     mode: Mode,
     pace: Pace,
+    round_trip: Duration,
     to_swallow: usize,
     swallowed: Vec<Vec<u8>>,
     next_number: u64,
@@ -131,6 +133,12 @@ impl Proxy {
     /// Each piece takes so long, in each direction.
     pub fn delay(&self, delay: Duration) {
         self.shared.state().pace.delay = delay;
+    }
+
+    /// The link is this long. Unlike with [`Self::delay`], pieces don't wait for each other, and a new connection costs a
+    /// round trip.
+    pub fn round_trip(&self, round_trip: Duration) {
+        self.shared.state().round_trip = round_trip;
     }
 
     /// No more than so many bytes pass in a second, on each connection in each direction; `None` is no bound.

@@ -15,6 +15,7 @@ use crate::dice::Dice;
 pub(super) enum Disturbance {
     Mode(Mode),
     Delay(Duration),
+    RoundTrip(Duration),
     /// So many bytes a second.
     Slow(u64),
     /// All that stands is reset, at the begin and at the end.
@@ -40,6 +41,8 @@ pub(super) enum Action {
     Members(Change),
     /// Keeps nodes from writing to their logs.
     Logs(Vec<u64>, LogTrouble),
+    /// Makes each sync of these nodes take so much longer.
+    Syncs(Vec<u64>, Duration),
 }
 
 impl Action {
@@ -47,7 +50,7 @@ impl Action {
         match self {
             Self::Kill(ids) | Self::Freeze(ids) => ids.clone(),
             Self::Restart(id) | Self::Terminate(id) => vec![*id],
-            Self::Peers(_) | Self::Client(..) | Self::Members(_) | Self::Logs(..) => Vec::new(),
+            Self::Peers(_) | Self::Client(..) | Self::Members(_) | Self::Logs(..) | Self::Syncs(..) => Vec::new(),
         }
     }
 
@@ -123,7 +126,53 @@ pub(super) fn action(kind: Kind, seed: u64, leader: Option<u64>, ids: &[u64]) ->
         Kind::KillMidChange => (Action::Members(Change::Midway(midway(&mut dice, leader, follower))), node(leader)),
         Kind::LogFull => (Action::Logs(ids.to_vec(), LogTrouble::Full), "all nodes".to_owned()),
         Kind::LogUnread => (Action::Logs(ids.to_vec(), LogTrouble::Unread), "all nodes".to_owned()),
+        Kind::CutMatrix => cut_matrix(&mut dice, leader, &followers),
+        Kind::LastingDelay => lasting_delay(&mut dice, ids),
+        Kind::SlowSync => slow_sync(&mut dice, leader, &followers),
     }
+}
+
+/// Spares the links within one majority, and cuts each of the others by chance. The followers are in random order.
+fn cut_matrix(dice: &mut Dice, leader: u64, followers: &[u64]) -> (Action, String) {
+    // The first nodes are the majority. Mostly the leader is not among them, or they would have nothing to do.
+    let mut ids = followers.to_vec();
+    ids.insert(if dice.chance(80) { ids.len() } else { 0 }, leader);
+    let (quorum, percent) = (ids.len() / 2 + 1, dice.between(&(50..=85)));
+    let mode = *dice.pick(&[Mode::Cut, Mode::Stall]);
+    let (mut links, mut names) = (Vec::new(), Vec::new());
+    for (at, &one) in ids.iter().enumerate().skip(quorum) {
+        for &other in &ids[..at] {
+            if !dice.chance(percent) {
+                continue;
+            }
+            if dice.chance(80) {
+                links.extend(among(&[one, other], Disturbance::Mode(mode)));
+                names.push(format!("{one}-{other}"));
+            } else {
+                // As behind a firewall: only one of the two can call the other.
+                let (from, to) = *dice.pick(&[(one, other), (other, one)]);
+                links.push((from, to, Disturbance::Mode(mode)));
+                names.push(format!("{from}>{to}"));
+            }
+        }
+    }
+    (Action::Peers(links), format!("leader {leader}, majority {:?}, {mode:?} {}", &ids[..quorum], names.join(" ")))
+}
+
+fn lasting_delay(dice: &mut Dice, ids: &[u64]) -> (Action, String) {
+    let round_trip = ms(dice.between(&(30..=200)));
+    (Action::Peers(among(ids, Disturbance::RoundTrip(round_trip))), format!("round trips of {round_trip:?}"))
+}
+
+fn slow_sync(dice: &mut Dice, leader: u64, followers: &[u64]) -> (Action, String) {
+    let mut ids = [&[leader], followers].concat();
+    if dice.chance(40) {
+        dice.shuffle(&mut ids);
+        ids.truncate(1 + dice.index(ids.len()));
+    }
+    let delay = ms(dice.between(&(50..=300)));
+    let target = format!("nodes {ids:?}, {delay:?}");
+    (Action::Syncs(ids, delay), target)
 }
 
 /// A leader that hears nobody, or one that nobody hears.
@@ -229,6 +278,20 @@ mod tests {
                     other => panic!("{other:?}"),
                 }
             }
+        }
+    }
+
+    #[test]
+    fn a_matrix_leaves_a_majority_whose_nodes_all_reach_each_other() {
+        for (nodes, seed) in (1..=8_u32).flat_map(|nodes| (0..50).map(move |seed| (nodes, seed))) {
+            let ids: Vec<u64> = (0..nodes.into()).collect();
+            let Action::Peers(links) = action(Kind::CutMatrix, seed, None, &ids).0 else { panic!("links") };
+            let has = |set: u32, id: &u64| set & (1 << id) != 0;
+            let mut majorities = (0..1_u32 << nodes).filter(|set| set.count_ones() > nodes / 2);
+            assert!(
+                majorities.any(|set| !links.iter().any(|(from, to, _)| has(set, from) && has(set, to))),
+                "{links:?}"
+            );
         }
     }
 

@@ -58,6 +58,12 @@ pub enum Kind {
     LogFull,
     /// Nobody reads the nodes' logs, and there is no room for more.
     LogUnread,
+    /// Random peer links are cut or stalled, but none between the nodes of one majority.
+    CutMatrix,
+    /// All peer links have a long round trip, while other faults come and go.
+    LastingDelay,
+    /// The syncs of some or all nodes are slow, while other faults come and go.
+    SlowSync,
 }
 
 /// What else may go on at the same time.
@@ -67,6 +73,10 @@ pub enum Chain {
     Main,
     /// Links that get worse: beside those of the main chain, one after the other.
     Beside,
+    /// Long links: beside all others.
+    Network,
+    /// Slow disks: beside all others.
+    Disk,
 }
 
 /// All that the schedule needs to know about a kind.
@@ -87,7 +97,7 @@ const fn row(kind: Kind, name: &'static str, chain: Chain, length_ms: RangeInclu
 }
 
 /// Every kind, in the order of [`Kind`]. A new kind is a row here, an arm where it is done, and one where it is judged.
-pub static TABLE: [Row; 25] = [
+pub static TABLE: [Row; 28] = [
     row(Kind::KillLeader, "kill-leader", Chain::Main, 800..=2_500),
     row(Kind::KillFollower, "kill-follower", Chain::Main, 500..=2_500),
     row(Kind::KillAll, "kill-all", Chain::Main, 0..=800),
@@ -113,6 +123,10 @@ pub static TABLE: [Row; 25] = [
     row(Kind::KillMidChange, "kill-mid-change", Chain::Main, 2_500..=4_000),
     row(Kind::LogFull, "log-full", Chain::Beside, 1_000..=4_000),
     row(Kind::LogUnread, "log-unread", Chain::Beside, 1_000..=4_000),
+    // These outlast the time for which a majority may grant nothing.
+    row(Kind::CutMatrix, "cut-matrix", Chain::Main, 9_000..=10_000),
+    row(Kind::LastingDelay, "lasting-delay", Chain::Network, 12_000..=20_000),
+    row(Kind::SlowSync, "slow-sync", Chain::Disk, 12_000..=20_000),
 ];
 
 impl Kind {
@@ -158,7 +172,7 @@ mod tests {
     #[test]
     fn every_kind_has_its_row_where_it_is_looked_for() {
         // The last variant: a kind that is added after it makes this fail until it has a row.
-        assert_eq!(TABLE.len(), Kind::LogUnread as usize + 1);
+        assert_eq!(TABLE.len(), Kind::SlowSync as usize + 1);
         assert!(Kind::all().into_iter().all(|kind| kind.row().kind == kind));
     }
 }

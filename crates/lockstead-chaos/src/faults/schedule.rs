@@ -10,6 +10,8 @@ use crate::dice::Dice;
 /// Between two faults of the main chain: enough for a quorum and its clients to get on.
 const MAIN_GAP_MS: RangeInclusive<u64> = 1_000..=3_000;
 const BESIDE_GAP_MS: RangeInclusive<u64> = 2_000..=7_000;
+/// Long links and slow disks hide lateness and leave fewer calls to check, so most of a run is without them.
+const LASTING_GAP_MS: RangeInclusive<u64> = 20_000..=90_000;
 /// So often nothing is done for a while: some promises are only checked where nothing disturbs them.
 const CALM_EVERY_MS: u64 = 30_000;
 /// How long these times are, at the end of each period.
@@ -44,6 +46,8 @@ pub fn schedule(seed: u64, length: Duration, kinds: &[Kind]) -> Vec<Planned> {
     let end_ms = as_ms(length).saturating_sub(CALM_END_MS);
     let mut planned = chain(Dice::new(seed, 1), end_ms, &of_chain(kinds, Chain::Main), &MAIN_GAP_MS);
     planned.extend(chain(Dice::new(seed, 2), end_ms, &of_chain(kinds, Chain::Beside), &BESIDE_GAP_MS));
+    planned.extend(chain(Dice::new(seed, 5), end_ms, &of_chain(kinds, Chain::Network), &LASTING_GAP_MS));
+    planned.extend(chain(Dice::new(seed, 6), end_ms, &of_chain(kinds, Chain::Disk), &LASTING_GAP_MS));
     planned.sort_by_key(|planned| planned.begin_ms);
     planned
 }
@@ -97,14 +101,14 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_comes_more_than_five_times_in_ten_minutes() {
+    fn every_kind_comes_at_least_four_times_in_ten_minutes() {
         for seed in 0..50 {
             let mut times = BTreeMap::new();
             for planned in schedule(seed, secs(600), &Kind::all()) {
                 *times.entry(planned.kind).or_insert(0) += 1;
             }
             for kind in Kind::all() {
-                assert!(times.get(&kind).is_some_and(|times| *times >= 5), "{kind} with seed {seed}: {times:?}");
+                assert!(times.get(&kind).is_some_and(|times| *times >= 4), "{kind} with seed {seed}: {times:?}");
             }
         }
     }
@@ -112,7 +116,7 @@ mod tests {
     #[test]
     fn faults_of_one_chain_never_overlap_and_all_end_in_time() {
         for seed in 0..50 {
-            for name in [Chain::Main, Chain::Beside] {
+            for name in [Chain::Main, Chain::Beside, Chain::Network, Chain::Disk] {
                 let planned = schedule(seed, secs(100), &of_chain(&Kind::all(), name));
                 assert!(planned.windows(2).all(|pair| pair[0].end_ms() + 1_000 <= pair[1].begin_ms), "{planned:?}");
                 assert!(planned.iter().all(|planned| planned.end_ms() <= 97_000));

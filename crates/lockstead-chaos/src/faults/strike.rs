@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 
 use super::action::{Action, Disturbance, action};
+use super::kind::Kind;
 use super::members::{Change, Done, Operator};
 use super::schedule::Planned;
 use crate::clock::{as_us, ms, pause_until, secs, wait_for};
@@ -133,6 +134,9 @@ impl<'a> Striker<'a> {
         }
         let begun = match action {
             Action::Members(change) => self.change_members(change, &mut struck),
+            _ if struck.planned.kind == Kind::CutMatrix && !self.cluster.unfinished.is_empty() => {
+                Err(io::Error::other("a change of members is unfinished, so the majority is not known"))
+            }
             _ => self.do_it(&action),
         };
         struck.note(begun);
@@ -171,6 +175,9 @@ impl<'a> Striker<'a> {
             }
             Action::Freeze(ids) => ids.iter().try_for_each(|id| self.cluster.node(*id).freeze()).map(|()| true),
             Action::Terminate(id) => self.cluster.node(*id).signal(Signal::TERM).map(|()| true),
+            Action::Syncs(ids, delay) => {
+                ids.iter().try_for_each(|id| self.cluster.disks()?.slow(*id, *delay)).map(|()| true)
+            }
             Action::Logs(ids, how) => self.cluster.trouble_logs(ids, *how),
             Action::Peers(_) | Action::Client(..) | Action::Members(_) => Ok(true),
         }
@@ -203,6 +210,7 @@ impl<'a> Striker<'a> {
         match action {
             Action::Kill(ids) => ids.iter().try_for_each(|id| self.cluster.start_node(*id)).map(|()| true),
             Action::Restart(_) | Action::Members(_) | Action::Peers(_) | Action::Client(..) => Ok(true),
+            Action::Syncs(ids, _) => self.cluster.disks()?.mend(ids),
             Action::Logs(ids, _) => self.cluster.mend_logs(ids).map(|()| true),
             Action::Freeze(ids) => ids.iter().try_for_each(|id| self.cluster.node(*id).thaw()).map(|()| true),
             Action::Terminate(id) => {
@@ -253,6 +261,7 @@ fn disturb(link: &Proxy, how: Disturbance) {
     match how {
         Disturbance::Mode(mode) => link.set(mode),
         Disturbance::Delay(delay) => link.delay(delay),
+        Disturbance::RoundTrip(round_trip) => link.round_trip(round_trip),
         Disturbance::Slow(bytes_per_s) => link.slow(Some(bytes_per_s)),
         Disturbance::Reset => link.reset_all(),
     }
@@ -263,6 +272,7 @@ fn mend(link: &Proxy, how: Disturbance) {
     match how {
         Disturbance::Mode(_) => link.set(Mode::Pass),
         Disturbance::Delay(_) => link.delay(Duration::ZERO),
+        Disturbance::RoundTrip(_) => link.round_trip(Duration::ZERO),
         Disturbance::Slow(_) => link.slow(None),
         // At its end once more: what was opened meanwhile.
         Disturbance::Reset => link.reset_all(),

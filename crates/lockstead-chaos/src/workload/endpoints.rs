@@ -56,6 +56,10 @@ impl Endpoints {
         self.read().iter().map(|endpoint| endpoint.address).collect()
     }
 
+    pub(super) fn all(&self) -> Vec<Arc<Endpoint>> {
+        self.read().clone()
+    }
+
     /// Any of them.
     pub(super) fn any(&self, dice: &mut Dice) -> Arc<Endpoint> {
         Arc::clone(dice.pick(&self.read()))

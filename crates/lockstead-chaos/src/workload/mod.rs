@@ -1,6 +1,7 @@
 //! Clients that go about their work: what they do, and how they note what they were told.
 
 mod answers;
+mod canary;
 mod client;
 mod endpoints;
 mod lanes;
@@ -44,6 +45,8 @@ pub struct Ground {
     /// The nodes that clients know of.
     pub endpoints: Endpoints,
     stop_us: AtomicU64,
+    /// When a client was last granted a new hold.
+    granted_us: AtomicU64,
     /// What they noted.
     pub recorder: Recorder,
     registers: Registers,
@@ -61,7 +64,8 @@ impl Ground {
         recorder: Recorder,
     ) -> Self {
         let (endpoints, registers) = (Endpoints::new(endpoints), Registers::default());
-        Self { origin, run, seed, crowd, endpoints, stop_us: AtomicU64::new(u64::MAX), recorder, registers }
+        let (stop_us, granted_us) = (AtomicU64::new(u64::MAX), AtomicU64::new(0));
+        Self { origin, run, seed, crowd, endpoints, stop_us, granted_us, recorder, registers }
     }
 
     fn us(&self, moment: Instant) -> u64 {
@@ -94,5 +98,6 @@ pub fn start(ground: &Arc<Ground>) -> Vec<JoinHandle<()>> {
         let work = move || Client::new(number, dice, ground).work();
         thread::Builder::new().stack_size(STACK_BYTES).spawn(work).expect("a thread for a client")
     };
-    (0..ground.crowd.clients + ground.crowd.watchers).map(start_one).collect()
+    let (clients, shared) = (ground.crowd.clients + ground.crowd.watchers, Arc::clone(ground));
+    (0..clients).map(start_one).chain([thread::spawn(move || canary::work(clients, &shared))]).collect()
 }

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
 
 use super::{Endpoint, Ground, answers};
+use crate::availability::granted_us;
 use crate::clock::{ms, now, secs};
 use crate::history::{Answer, Call, Lost, Op, Proof, Record};
 use crate::http::{Conn, request};
@@ -95,7 +97,7 @@ impl Transport {
     }
 
     pub(super) fn note(&self, ground: &Ground, ask: &Ask, sent: Instant, received: Option<Instant>, answer: Answer) {
-        ground.recorder.note(Record::Call(Call {
+        let call = Call {
             id: ground.recorder.next_id(),
             client: self.client,
             node: ask.at.node,
@@ -105,7 +107,9 @@ impl Transport {
             received_us: received.map(|received| ground.us(received)),
             answer,
             excuse: None,
-        }));
+        };
+        ground.granted_us.fetch_max(granted_us(&call).unwrap_or_default(), Ordering::Relaxed);
+        ground.recorder.note(Record::Call(call));
     }
 }
 

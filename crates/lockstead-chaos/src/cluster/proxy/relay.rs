@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use rustix::net::connect_unspec;
 
+use super::wire::Wire;
 use super::{Direction, Mode, Shared};
 use crate::clock::{ms, secs};
 
@@ -67,8 +68,9 @@ fn relay(client: &TcpStream, server: &TcpStream, shared: &Arc<Shared>) -> io::Re
 /// Passes bytes on until the connection ends, and its end as well: a reset as a reset, a close as a close.
 fn pump(mut from: TcpStream, mut to: TcpStream, number: u64, direction: Direction, shared: &Shared) {
     let mut piece = vec![0; PIECE_BYTES_MAX];
+    let mut wire = Wire::new();
     loop {
-        let read = from.read(&mut piece);
+        let read = wire.read(&mut from, &mut piece, shared);
         let Some(mut state) = shared.wait_to_pass(number, direction) else { return };
         let Ok(bytes @ 1..) = read else {
             state.open.remove(&number);

@@ -87,6 +87,19 @@ fn delays_and_slow_links_take_their_time() {
 }
 
 #[test]
+fn a_long_link_takes_one_round_trip_to_connect_and_one_for_each_answer() {
+    let proxy = echo();
+    proxy.round_trip(ms(30));
+    let begin = now();
+    let mut stream = connect(&proxy);
+    exchange(&mut stream, 1);
+    exchange(&mut stream, 100_000);
+    assert!(begin.elapsed() >= ms(90));
+    proxy.round_trip(Duration::ZERO);
+    exchange(&mut stream, 100_000);
+}
+
+#[test]
 fn a_reset_is_passed_on_as_a_reset_and_a_close_as_a_close() {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let proxy = Proxy::to(listener.local_addr().unwrap()).unwrap();
