@@ -1,7 +1,7 @@
 //! Heartbeats and elections at our own pace.
 //!
 //! openraft uses each of its intervals as a timeout too, so short ones fail on slow links and disks. They are set long
-//! ([`Timing`]), and this task sends heartbeats and starts elections sooner. openraft's own timer remains as a fallback.
+//! ([`Timing`]), and this task sends heartbeats and starts elections sooner. openraft's own timer serves only a sole voter.
 //!
 //! Invariants:
 //! 1. Only the moment of an election changes. Every campaign begins with a pre-vote, and openraft checks votes and logs.
@@ -10,6 +10,7 @@
 use std::time::Duration;
 
 use lockstead_core::NodeId;
+use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::Fatal;
 use openraft::raft::TransferLeaderRequest;
@@ -63,15 +64,18 @@ impl Elections {
         let (mut known, mut campaign_at, mut explain_at) = (None, Instant::now(), Instant::now() + EXPLAIN_AFTER);
         while !self.leads() && self.pulse.time_left().is_zero() {
             // The metrics show a vote only once it is synced.
-            let vote = self.raft.with_raft_state(|state| *state.vote_ref()).await?;
+            let (vote, cast) =
+                self.raft.with_raft_state(|state| (*state.vote_ref(), state.vote_last_modified())).await?;
             let turn = self.timing.turn(self.round_trip(), self.sync_time.usual());
             let (place, voters) = self.place_in_line(&vote);
             if known.replace(vote) != Some(vote) {
                 // A transfer to another node does nothing here but end the lease of this vote.
                 let _vote_has_changed =
                     self.raft.handle_transfer_leader(TransferLeaderRequest::new(vote, NOBODY, None)).await?;
-                let under_way = if vote.committed { Duration::ZERO } else { self.timing.vote() };
-                campaign_at = Instant::now() + under_way + turn * place;
+                // An election that is under way gets its time.
+                let age = cast.filter(|_| !vote.committed).map_or(Duration::MAX, |cast| cast.elapsed());
+                let first = self.timing.vote().saturating_sub(age) + self.timing.first_turn(self.round_trip());
+                campaign_at = Instant::now() + first + turn * place;
             } else if Instant::now() >= campaign_at && self.may_vote.votes() && self.pulse.time_left().is_zero() {
                 self.raft.trigger().elect(true).await?;
                 campaign_at = Instant::now() + turn * voters.max(2);
@@ -89,11 +93,11 @@ impl Elections {
         self.raft.server_metrics().borrow_watched().state.is_leader()
     }
 
-    /// This node's place among the voters, from 1, and their number. They go by id, and the last leader goes last.
+    /// This node's place among the voters, from 0, and their number. They go by id, and the last leader goes last.
     fn place_in_line(&self, vote: &Vote) -> (u32, u32) {
         let order = |id: NodeId| (vote.committed && id == vote.leader_id.voted_for, id);
         let own = order(*self.raft.node_id());
-        self.raft.voter_ids().fold((1, 0), |(place, all), id| (place + u32::from(order(id) < own), all + 1))
+        self.raft.voter_ids().fold((0, 0), |(place, all), id| (place + u32::from(order(id) < own), all + 1))
     }
 
     /// The usual round trip to the slowest voter.

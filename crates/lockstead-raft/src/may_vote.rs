@@ -315,8 +315,9 @@ impl MayVoteTask {
         let votes = judged == VoteRight::Accepted;
         if self.may_vote.0.votes.swap(votes, Ordering::SeqCst) != votes {
             tracing::debug!(votes, ?judged, "whether this node may vote");
-            self.raft.runtime_config().elect(votes);
         }
+        // Among several voters, openraft's random timer would cut into the turns of `Elections` and split votes.
+        self.raft.runtime_config().elect(votes && others.is_empty());
         judged
     }
 

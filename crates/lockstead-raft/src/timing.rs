@@ -49,9 +49,14 @@ impl Timing {
         self.answer() * 4 / 3
     }
 
-    /// A follower gives its leader up after this silence. A new connection with TLS takes three round trips.
+    /// A follower gives its leader up after this silence.
     pub(crate) fn silence(self, round_trip: Duration) -> Duration {
-        self.election * 2 / 3 + round_trip * 3
+        self.election * 2 / 3 + round_trip * 2
+    }
+
+    /// The time before the first campaign: enough for the other followers to give the leader up too.
+    pub(crate) fn first_turn(self, round_trip: Duration) -> Duration {
+        self.election / 6 + round_trip
     }
 
     /// The time between the campaigns of two followers: enough for the first one's vote request to reach the second.
