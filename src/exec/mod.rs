@@ -7,7 +7,7 @@
 //! - *the command* runs in a process group of its own. If exec dies, the kernel kills it. Together with all that it
 //!   starts, it is *the job* ([`job`]).
 //!
-//! In a terminal, a fourth process ([`relay`]) passes Ctrl-C on to the caller.
+//! In a terminal, a fourth process ([`mod@relay`]) passes Ctrl-C on to the caller.
 //!
 //! Invariants:
 //! 1. While the job runs, exec knows a lease that is not over, or is about to stop the job.
