@@ -306,7 +306,8 @@ fn a_command_that_wakes_up_without_its_lock_is_killed_at_once() {
     let api = cluster.api(1);
     let running = Running::start(&[api], &["L", "--ttl", "1s"]);
     let fence = api.get("L").unwrap().must_be_ok().holder_fences()[0];
-    let all = [running.pid(), running.holder(), running.group];
+    // Exec goes last: once it runs, it reaps the others.
+    let all = [running.group, running.holder(), running.pid()];
     let send_all = |signal| all.iter().for_each(|pid| kill_process(*pid, signal).unwrap());
     send_all(Signal::STOP);
     next_grant(api, "L");
