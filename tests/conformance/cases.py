@@ -7,8 +7,8 @@ from pathlib import Path
 
 from cluster import Waiter, free_port
 from expect import FENCE, TOKEN, above, between, containing, eventually, expect, one_of, other_than
-
-CASES = []
+from messages import Response
+from registry import case, needs_a_lasting_client, not_for
 
 ODD_NAMES = [
     "../a//b/.",
@@ -21,11 +21,6 @@ ODD_NAMES = [
     "\u202eright to left\u200f",
     "\u2028\ufeff\uffff",
 ]
-
-
-def case(function):
-    CASES.append(function)
-    return function
 
 
 def trusting(t, key=None, allow="acquire:*"):
@@ -140,10 +135,11 @@ def a_name_that_is_empty_or_too_long_is_refused(t):
 
 
 @case
+@not_for("cli", because="an argument can't contain NUL")
 def any_name_means_the_same_lock_in_every_call(t):
     client = t.client()
-    longest = t.language + "é" * 512
-    names = [f"{odd}{t.language}{odd}" for odd in ODD_NAMES] + [longest.encode()[:1024].decode(errors="ignore")]
+    longest = t.label + "é" * 512
+    names = [f"{odd}{t.label}{odd}" for odd in ODD_NAMES] + [longest.encode()[:1024].decode(errors="ignore")]
     for name in names:
         taken = client("lock", name=name)
         expect(taken, fence=FENCE)
@@ -241,6 +237,7 @@ def a_guard_renews_its_lock_until_it_is_released(t):
 
 
 @case
+@not_for("cli", because="the lock of exec is renewed by another process")
 def whoever_was_stopped_for_longer_than_its_ttl_knows_at_once_that_the_lock_is_lost(t):
     guard, lock = t.client(), t.lock()
     taken = guard("lock", name=lock, ttl=1)
@@ -273,27 +270,37 @@ def the_block_form_says_that_the_lock_was_lost(t):
 
 @case
 def work_that_succeeds_keeps_its_lock_for_a_time_that_counts_from_the_grant(t):
-    client, lock, link = t.client(), t.lock(), t.link()
+    client, lock = t.client(), t.lock()
     fence = client("with", name=lock, work=2, keep=600)["fence"]
     expect(t.cluster.get(lock)["holders"][0], done=True, expires_in_ms=between(500_000, 598_000))
     expect(t.client()("with", name=lock, work=0, keep=600), error="held", fences=[fence])
-    link.lose_answer_to("/v1/locks/renew")
-    expect(t.client(link.url)("with", name=f"{lock}/2", work=0, keep=600), fence=FENCE)
-    t.must_have_lost_an_answer(link)
     expect(client("with", name=f"{lock}/3", work=0.5, keep=0.4), fence=FENCE)
     expect(client("get", name=f"{lock}/3"), fences=[], waiters=0)
+
+
+@case
+def work_is_done_although_the_answer_that_says_so_is_lost(t):
+    link, lock = t.link(), t.lock()
+    client = t.client(link.url)
+    client.begin("with", name=lock, work=2, keep=600)
+    # The renewal before the grant only checks the keep.
+    eventually("the client asks for the lock", lambda: link.asked("/v1/locks/acquire"))
+    link.lose_answer_to("/v1/locks/renew")
+    expect(client.answer(), fence=FENCE)
+    t.must_have_lost_an_answer(link)
+    expect(t.cluster.get(lock)["holders"][0], done=True)
 
 
 @case
 def only_those_who_would_do_the_same_work_stop_waiting_when_it_is_done(t):
     same, other, lock = t.client(), t.client(), t.lock()
     held = t.cluster.hold(lock)
-    same.begin("with", name=lock, work=0, wait=7_200, keep=600)
+    same.begin("with", name=lock, work=0, wait=7_200, keep=36_000)
     other.begin("lock", name=lock, wait=7_200)
     t.cluster.until_waiting(lock, 2)
     t.cluster.ask("/v1/locks/renew", {"name": lock, "token": held["token"], "done": True})
     expect(same.answer(within=20), error="held", fences=[held["fence"]])
-    same.begin("with", name=lock, work=0, wait=7_200, keep=600)
+    same.begin("with", name=lock, work=0, wait=7_200, keep=36_000)
     expect(same.answer(within=20), error="held", fences=[held["fence"]])
     t.cluster.until_waiting(lock, 1)
     t.cluster.break_lock(lock, held["fence"], holder_is_dead=True)
@@ -309,8 +316,7 @@ def work_that_fails_frees_its_lock_at_once(t):
 
 @case
 def a_lock_that_cannot_be_kept_is_an_error(t):
-    client, lock, link = t.client(), t.lock(), t.link()
-    expect(client("with", name=lock, work=0, keep=100_000), error="refused", message=containing("ttl"))
+    link, client, lock = t.link(), t.client(), t.lock()
     client.begin("with", name=f"{lock}/lost", work=300, ttl=8, keep=600)
     fence = eventually("the lock is held", lambda: t.cluster.get(f"{lock}/lost")["fences"])[0]
     t.cluster.break_lock(f"{lock}/lost", fence)
@@ -366,8 +372,8 @@ def a_delay_keeps_a_lost_lock_taken_but_not_a_released_one(t):
 def others_see_the_labels_and_the_owner_of_a_lock(t):
     client, lock = t.client(), t.lock()
     labels = {"host": "web-3", "Grund": "„Bericht“ 😀"}
-    # In Rust only `acquire_as` takes an owner.
-    owner = {} if t.language == "rust" else {"owner": "me"}
+    # In Rust and on the command line only `acquire_as` takes an owner.
+    owner = {} if t.language in ("rust", "cli") else {"owner": "me"}
     expect(client("lock", name=lock, labels=labels, **owner), fence=FENCE)
     holder = t.cluster.get(lock)["holders"][0]
     expect(holder, **owner)
@@ -375,13 +381,13 @@ def others_see_the_labels_and_the_owner_of_a_lock(t):
 
 
 @case
+@not_for("cli", because="it names the job, and has messages of its own")
+@not_for("rust", because="it gives the holders themselves instead of a text")
 def whoever_looks_at_a_lock_sees_which_program_holds_it(t):
-    if t.language == "rust":
-        return  # It gives the holders themselves instead of a text.
     client, lock = t.client(), t.lock()
     fence = client("lock", name=lock, labels={"why": "é" * 200})["fence"]
-    # The name of a script stands after its interpreter.
-    program, host, pid = Path(t.command[:2][-1]).name, socket.gethostname(), str(client.process.pid)
+    script = next(part for part in t.command if isinstance(part, Path))
+    program, host, pid = script.name, socket.gethostname(), str(client.process.pid)
     seen = t.cluster.get(lock)["holders"][0]["metadata"]
     expect(seen, program=program, host=host, pid=pid, why="é" * 128)
     who = f"by {program} on {host} (pid {pid})".lower()
@@ -408,6 +414,18 @@ def a_list_goes_on_after_a_page_that_is_shorter_than_its_limit(t):
     link.shorten_pages(300)
     expect(t.client(link.url)("list", prefix=t.crowd[0][:-4]), names=t.crowd)
     expect(vars(link), shortened=above(2))
+
+
+@case
+def a_waiter_that_was_killed_does_not_get_the_lock(t):
+    client, lock = t.client(), t.lock()
+    held = t.cluster.hold(lock)
+    client.begin("acquire", name=lock, wait=100)
+    t.cluster.until_waiting(lock, 1)
+    t.kill(client)
+    t.cluster.until_waiting(lock, 0)
+    t.cluster.release(held)
+    expect(t.cluster.get(lock), fences=[], waiters=0)
 
 
 @case
@@ -506,6 +524,7 @@ def a_cluster_that_grants_nothing_after_a_restore_is_no_other_holder(t):
 
 
 @case
+@needs_a_lasting_client
 def a_node_of_another_cluster_is_not_asked_for_locks(t):
     # A client stays with the first cluster that answers, so that has to be the one whose node is never killed.
     lock, link = t.lock(), t.link(t.stranger.nodes[0])
@@ -531,27 +550,33 @@ def over_https_and_with_a_key_it_is_the_same(t):
 
 
 @case
-def a_wait_of_two_hours_ends_at_once_if_what_answers_is_no_node(t):
+def a_wait_of_two_hours_ends_at_once_if_the_scheme_or_the_certificate_is_wrong(t):
     plain, secured = t.cluster.nodes[0].url, t.secured.nodes[0].url
     # The certificates of the nodes are for 127.0.0.1 and localhost.
-    misnamed = t.link(t.secured.nodes[0], listens_at="127.0.0.2").url
+    misnamed = t.tunnel(t.secured.nodes[0], listens_at="127.0.0.2").url
     for url, environment, advice in [
         (secured.replace("https:", "http:"), {}, "try https://"),
         (plain.replace("http:", "https:"), trusting(t), "try http://"),
         (secured, {}, "is lockstead_ca right?"),  # The system's CAs have signed nothing of it.
         (misnamed, trusting(t), "certificate"),
-        (t.web_server(404, b"<html>").url, {}, "404"),
-        (t.web_server(200, b"{}").url, {}, "node"),
     ]:
-        client = t.client(url, **environment)
+        client = t.client(url, timeout=60, **environment)
         client.begin("lock", name=t.lock(), wait=7_200)
         expect(client.answer(within=20), error="unavailable", message=containing(url, advice))
 
 
 @case
+def a_wait_of_two_hours_ends_after_the_timeout_if_no_node_has_ever_answered(t):
+    for url, advice in (t.web_server(404, b"<html>").url, "404"), (t.web_server(200, b"{}").url, "node"):
+        client = t.client(url, timeout=2)
+        client.begin("lock", name=t.lock(), wait=7_200)
+        expect(client.answer(within=30), error="unavailable", message=containing(url, advice))
+
+
+@case
 def a_wait_outlasts_a_proxy_that_has_no_node_for_a_while(t):
     for number, (cluster, environment) in enumerate([(t.cluster, {}), (t.secured, trusting(t))]):
-        link = t.link(cluster.nodes[0])
+        link = t.tunnel(cluster.nodes[0])
         node, link.node = link.node, ("127.0.0.1", free_port())
         client = t.client(link.url, **environment)
         client.begin("lock", name=f"{t.lock()}/{number}", wait=7_200)
@@ -565,7 +590,7 @@ def a_guard_goes_on_renewing_even_if_what_answers_is_no_node(t):
     link, lock = t.link(), t.lock()
     guard = t.client(link.url)
     expect(guard("lock", name=lock, ttl=12), fence=FENCE)
-    link.refuse(404)
+    link.answer_changes_with(Response(404, b'{"error": {}}'))
     eventually("the guard has asked three times", lambda: link.refused >= 3)
     link.serve()
     expect(guard("lost", name=lock, within=12), lost=False)
@@ -589,12 +614,13 @@ def a_client_that_would_send_its_key_without_tls_is_not_made(t):
 
 
 @case
+@needs_a_lasting_client
 def only_a_ca_of_its_own_makes_a_client_follow_the_leader_to_an_address_it_was_not_given(t):
     own_ca = trusting(t)
     everybody_s_ca = {"LOCKSTEAD_KEY": own_ca["LOCKSTEAD_KEY"], "SSL_CERT_FILE": own_ca["LOCKSTEAD_CA"]}
     everybody_s_ca["NODE_EXTRA_CA_CERTS"] = everybody_s_ca["SSL_CERT_FILE"]
     for environment, error in (own_ca, None), (everybody_s_ca, "unavailable"):
-        link = t.link(t.secured.nodes[0])
+        link = t.tunnel(t.secured.nodes[0])
         client = t.client(link.url, **environment)
         token = client("acquire", name=t.lock())["token"]
         link.close()

@@ -63,7 +63,7 @@ class Node:
         self.command += ["--listen", self.address, "--peer-listen", self.peer_address]
         self.command += ["--data-dir", folder / f"node-{number}"]
         self.command += ["--tls-dir", certificates.of_nodes] if certificates else []
-        self.process = None
+        self.process = self.cluster_id = None
 
     def start(self):
         environment = {name: value for name, value in os.environ.items() if not name.startswith("LOCKSTEAD_")}
@@ -116,6 +116,8 @@ class Cluster:
         for node in self.nodes:
             node.start()
         self.until_ready()
+        for node in self.nodes:
+            node.cluster_id = self.nodes[0].cluster_id or self.ask("/v1/admin/cluster")["cluster_id"]
 
     def until_ready(self):
         for node in self.nodes:

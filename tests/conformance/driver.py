@@ -16,7 +16,7 @@ ROOT = Path(__file__).resolve().parents[2]
 CLIENTS = ROOT / "crates" / "clients"
 # Where cargo leaves it.
 PROGRAM = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "debug" / "lockstead"
-LANGUAGES = "go", "node", "php", "python", "asyncio", "ruby", "rust"
+LANGUAGES = "go", "node", "php", "php-sockets", "python", "asyncio", "ruby", "rust"
 ERRORS = "held", "not_holder", "refused", "unavailable"
 
 
@@ -31,6 +31,9 @@ def command_of(language, binary, folder):
             return ["node", CLIENTS / "node" / "conformance.mjs"]
         case "php":
             return ["php", CLIENTS / "php" / "conformance.php"]
+        case "php-sockets":  # PHP's client also works without the extension curl.
+            without_curl = "disable_functions=curl_multi_init,curl_init"
+            return ["php", "-d", without_curl, CLIENTS / "php" / "conformance.php", "--without-curl"]
         case "python":
             return [sys.executable, CLIENTS / "python" / "conformance.py"]
         case "asyncio":  # Python has two clients.
@@ -39,6 +42,8 @@ def command_of(language, binary, folder):
             return ["ruby", CLIENTS / "ruby" / "conformance.rb"]
         case "rust":
             return [binary.parent / "examples" / "conformance"]
+        case "cli":
+            return [binary]
 
 
 class Driver:
@@ -82,6 +87,9 @@ class Driver:
             raise Unexpected(f"expected an error of a known kind, with a message; came {shorten(answer)}")
         return answer
 
+    def threads(self):
+        return len(os.listdir(f"/proc/{self.process.pid}/task"))
+
     def stop(self):
         """No guard of it renews until it goes on, and it does not see time pass."""
         self.process.send_signal(signal.SIGSTOP)
@@ -103,6 +111,10 @@ class Driver:
     def kill(self):
         self.process.kill()
         self.process.wait()
+
+    def last_words_without_client(self):
+        self.process.stdin.close()
+        return self.last_words()
 
     def died(self):
         last_words = self.last_words()[-400:]

@@ -62,11 +62,12 @@ def expect(seen, **expected):
 
 def eventually(what, probe, within=20):
     """Waits until a condition is true, and returns what it gave."""
-    give_up = time.monotonic() + within
+    give_up, pause = time.monotonic() + within, 0.01
     while not (found := probe()):
         if time.monotonic() > give_up:
             raise Unexpected(f"expected within {within} s: {what}; it did not come")
-        time.sleep(0.01)
+        time.sleep(pause)
+        pause = min(pause * 1.2, 0.25)
     return found
 
 

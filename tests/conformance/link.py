@@ -1,52 +1,45 @@
-"""What can lie between a client and a node: a link that loses answers, and addresses that lead nowhere."""
+"""What can lie between a client and a node: proxies that inject faults, and addresses that lead nowhere."""
 
 import json
 import re
 import select
 import socket
 import threading
+import time
 from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+from messages import Request, Response
 
 LOOPBACK = "127.0.0.1"
 
 
-class Link:
-    """A proxy before one node. It hides who leads, so that clients keep coming this way."""
+class Listener:
+    """An address in front of one node, with a thread for each connection."""
 
-    def __init__(self, node, listens_at=LOOPBACK):
-        host, port = node.address.split(":")
-        self.node = host, int(port)
-        self.listener = socket.create_server((listens_at, 0), backlog=100)
+    def __init__(self, node, listens_at):
+        self.lead_to(node)
+        family = socket.AF_INET6 if ":" in listens_at else socket.AF_INET
+        self.listener = socket.create_server((listens_at, 0), family=family, backlog=100)
         self.url = url_of(self.listener, "https" if node.certificates else "http")
-        self.losing = self.refusal = self.page_len = None
-        self.lost = self.refused = self.shortened = 0
         self.clients = []
         threading.Thread(target=self.accept, daemon=True).start()
 
-    def lose_answer_to(self, path):
-        """The next request to this path takes effect, but its client hears nothing of it."""
-        self.losing = f"POST {path} ".encode()
+    def lead_to(self, node):
+        host, port = node.address.split(":")
+        self.node = host, int(port)
 
-    def shorten_pages(self, page_len):
-        """A page of a list has at most this many locks from now on, whatever limit the client asks for."""
-        self.page_len = page_len
-
-    def refuse(self, status, **error):
-        """Answers each change with this error from now on, in the node's place."""
-        body = json.dumps({"error": error})
-        head = f"HTTP/1.1 {status} Refused\r\ncontent-type: application/json\r\ncontent-length: {len(body)}"
-        self.refusal = f"{head}\r\nconnection: close\r\n\r\n{body}".encode()
-
-    def serve(self):
-        self.refusal, self.refused = None, 0
+    def drop_connections(self):
+        for client in self.clients:
+            with suppress(OSError):
+                client.shutdown(socket.SHUT_RDWR)
 
     def close(self):
         """Ends all connections, and takes no more."""
-        for end in self.listener, *self.clients:
-            with suppress(OSError):
-                end.shutdown(socket.SHUT_RDWR)
+        with suppress(OSError):
+            self.listener.shutdown(socket.SHUT_RDWR)
         self.listener.close()
+        self.drop_connections()
 
     def accept(self):
         while True:
@@ -58,46 +51,124 @@ class Link:
             threading.Thread(target=self.carry, args=[client], daemon=True).start()
 
     def carry(self, client):
-        with suppress(OSError), client, socket.create_connection(self.node) as node:
-            self.pass_on(client, node)
+        with suppress(OSError), client:
+            self.pass_on(client)
 
-    def pass_on(self, client, node):
-        losing = False
-        while True:
-            readable, _, _ = select.select([client, node], [], [])
-            if client in readable:
-                asked = client.recv(1 << 16)
-                if not asked:
-                    return
-                if self.refusal and asked.startswith(b"POST "):
-                    return self.answer_instead(client)
-                if self.losing and asked.startswith(self.losing):
-                    losing, self.losing = True, None
-                if self.page_len and asked.startswith(b"GET /v1/locks/list?"):
-                    asked, changes = re.subn(rb"(?<=[?&]limit=)\d+", b"%d" % self.page_len, asked)
-                    self.shortened += changes
-                node.sendall(asked)
-            if node in readable:
-                answered = node.recv(1 << 16)
-                if losing:
-                    self.lost += 1
-                    return
-                if not answered:
-                    return
-                client.sendall(answered.replace(b"lockstead-leader", b"lockstead-hidden"))
 
-    def answer_instead(self, client):
-        """Reads until the client closes: what lies unread at a close would take the answer with it."""
-        self.refused += 1
-        client.sendall(self.refusal)
-        client.shutdown(socket.SHUT_WR)
-        while client.recv(1 << 16):
-            pass
+class Tunnel(Listener):
+    """A TCP proxy, for nodes that speak TLS. Each new connection is silent for `delay` seconds."""
+
+    def __init__(self, node, listens_at=LOOPBACK, delay=0):
+        self.delay = delay
+        super().__init__(node, listens_at)
+
+    def pass_on(self, client):
+        time.sleep(self.delay)
+        with socket.create_connection(self.node) as node:
+            while True:
+                for end in select.select([client, node], [], [])[0]:
+                    if not (data := end.recv(1 << 16)):
+                        return
+                    (node if end is client else client).sendall(data)
+
+
+class Link(Listener):
+    """An HTTP proxy that keeps its clients' connections open, and notes their requests.
+
+    `rule` turns a request into a `Response`, into bytes after which the connection is closed, or into None, which closes
+    it at once. The link names `leader` as the leader: by default nobody, so that clients keep coming this way.
+    """
+
+    def __init__(self, node, listens_at=LOOPBACK, prefix="", leader=None):
+        self.prefix, self.leader, self.cluster_id = prefix, leader, node.cluster_id
+        self.rule, self.requests = self.forward, []
+        self.lost = self.refused = self.shortened = 0
+        super().__init__(node, listens_at)
+        self.url += prefix
+
+    def forward(self, request):
+        """The node's response. If the client leaves first, the node sees that, and this raises `OSError`."""
+        if not request.target.startswith(f"{self.prefix}/"):
+            return Response(404, b"<html>Not found</html>")
+        with socket.create_connection(self.node) as node:
+            node.sendall(request.encode(request.target.removeprefix(self.prefix)))
+            if node not in select.select([request.client, node], [], [])[0]:
+                raise ConnectionAbortedError
+            response = Response.read(node)
+        response.headers.pop("lockstead-leader", None)
+        if self.leader:
+            response.headers["lockstead-leader"] = self.leader
+        return response
+
+    def asked(self, path):
+        """The requests to this path so far."""
+        return [request for request in self.requests if request.path == path]
+
+    def spoil_answer_to(self, path, spoil):
+        """The next request to this path takes effect, but its client gets `spoil(request, response)`."""
+        once = threading.Lock()
+
+        def rule(request):
+            response = self.forward(request)
+            if request.path != path or not once.acquire(blocking=False):
+                return response
+            self.lost += 1
+            return spoil(request, response)
+
+        self.rule = rule
+
+    def lose_answer_to(self, path):
+        """The next request to this path takes effect, but its client hears nothing of it."""
+        self.spoil_answer_to(path, lambda *_: None)
+
+    def shorten_pages(self, page_len):
+        """A page of a list has at most this many locks from now on, whatever limit the client asks for."""
+
+        def rule(request):
+            request.target, changes = re.subn(r"(?<=[?&]limit=)\d+", str(page_len), request.target)
+            self.shortened += changes
+            return self.forward(request)
+
+        self.rule = rule
+
+    def error(self, status, **error):
+        """An error as a node sends it."""
+        headers = {"content-type": "application/json", "lockstead-cluster": self.cluster_id}
+        return Response(status, json.dumps({"error": error}).encode(), headers)
+
+    def refuse(self, status, **error):
+        """Answers each change with this error from now on, in the node's place."""
+        self.answer_changes_with(self.error(status, **error))
+
+    def answer_changes_with(self, response):
+        def rule(request):
+            if request.method != "POST":
+                return self.forward(request)
+            self.refused += 1
+            return response
+
+        self.rule = rule
+
+    def serve(self):
+        self.rule, self.refused = self.forward, 0
+
+    def pass_on(self, client):
+        with client.makefile("rb") as stream:
+            while True:
+                request = Request.read(client, stream)
+                self.requests.append(request)
+                response = self.rule(request)
+                request.is_answered = True
+                if not isinstance(response, Response):
+                    return client.sendall(response or b"")
+                client.sendall(response.encode())
+                if request.headers.get("connection", "").lower() == "close":
+                    return
 
 
 def url_of(listener, scheme="http"):
-    host, port = listener.getsockname()
-    return f"{scheme}://{host}:{port}"
+    host, port, *_ = listener.getsockname()
+    return f"{scheme}://[{host}]:{port}" if ":" in host else f"{scheme}://{host}:{port}"
 
 
 class Hole:

@@ -1,0 +1,161 @@
+"""The driver of the command line. Each operation is one command, and a guard is `lockstead exec` with a job that waits."""
+
+import json
+import os
+import re
+import select
+import signal
+import subprocess
+import tempfile
+import threading
+
+from expect import Answer, Like, Unexpected, shorten
+
+ERRORS = {2: "refused", 69: "unavailable", 75: "held", 76: "not_holder", 77: "refused"}
+JOB_FAILED = 42
+# A value that the command does not print. It passes every check.
+NOT_SHOWN = Like("not shown", lambda _: True)
+GUARD = 'echo "$LOCKSTEAD_FENCE"; exec cat'
+WORK = 'echo "$LOCKSTEAD_NAME" >>"${LOCKSTEAD_WORK_LOG:-/dev/null}"; sleep "$1"; echo "$LOCKSTEAD_FENCE"; exit "$2"'
+
+
+class Command:
+    """One run of the program."""
+
+    def __init__(self, words, environment):
+        self.errors = tempfile.TemporaryFile()  # noqa: SIM115 - it is read when the command has ended
+        self.process = subprocess.Popen(
+            words, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self.errors
+        )
+
+    def first_line(self, within):
+        """Empty if the command ends without one."""
+        if not select.select([self.process.stdout], [], [], within)[0]:
+            raise Unexpected(f"expected a line from {shorten(self.process.args[1:])} within {within} s; none came")
+        return self.process.stdout.readline()
+
+    def has_ended(self, within):
+        try:
+            self.process.wait(within)
+        except subprocess.TimeoutExpired:
+            return False
+        return True
+
+    def finish(self, within):
+        """Closes the input, which ends the job of a guard. Returns the exit code, the output and the messages."""
+        try:
+            output, _ = self.process.communicate(timeout=within)
+        except subprocess.TimeoutExpired:
+            raise Unexpected(f"expected {shorten(self.process.args[1:])} to end within {within} s") from None
+        self.errors.seek(0)
+        return self.process.returncode, output, self.errors.read().decode(errors="replace").strip()
+
+
+class CommandLine:
+    """Has the methods of `Driver`."""
+
+    def __init__(self, command, endpoints, timeout=None, environment=None):
+        self.program, self.timeout = command, timeout
+        self.environment = {**os.environ, "LOCKSTEAD_ENDPOINTS": endpoints, **(environment or {})}
+        self.commands, self.guards, self.request = [], {}, None
+
+    def __call__(self, op, **request):
+        self.begin(op, **request)
+        return self.answer()
+
+    def begin(self, op, **request):
+        self.request = {"op": op, **request}
+        if op in ("held", "lost", "unlock"):
+            return
+        verb, *rest = words_of(op, request)
+        timeout = [f"--timeout={duration(self.timeout)}"] if self.timeout else []
+        self.commands.append(Command([*self.program, verb, *timeout, *rest], self.environment))
+        if op == "cancel":
+            threading.Timer(request["after"], self.commands[-1].process.terminate).start()
+
+    def answer(self, within=90):
+        op, name, command = self.request["op"], self.request.get("name"), self.commands[-1]
+        if op == "held":
+            return Answer(held=not self.guards[name].has_ended(within=0), valid_for=NOT_SHOWN)
+        if op == "lost":
+            return Answer(lost=self.guards[name].has_ended(self.request["within"]))
+        if op == "lock" and (fence := command.first_line(within)):
+            self.guards[name] = command
+            return Answer(fence=int(fence), valid_for=NOT_SHOWN)
+        if op == "unlock":
+            command = self.guards.pop(name)
+        if op == "cancel":
+            command.has_ended(within)
+        return answer_of(op, *command.finish(within))
+
+    def last_words_without_client(self):
+        return self("get", name="any").get("message", "")
+
+    def end(self):
+        """The guards go with `kill`."""
+
+    def kill(self):
+        for command in self.commands:
+            command.process.kill()
+            command.process.wait()
+            for file in command.process.stdin, command.process.stdout, command.errors:
+                file.close()
+
+
+def duration(seconds):
+    return f"{round(seconds * 1_000)}ms"
+
+
+def words_of(op, request):
+    options = [f"--{key}={duration(request[key])}" for key in ("ttl", "wait", "delay", "keep") if key in request]
+    options += [f"--{key}={request[key]}" for key in ("owner", "token", "fence", "reason") if key in request]
+    options += [f"--label={key}={value}" for key, value in request.get("labels", {}).items()]
+    options += ["--holder-is-dead"] if request.get("holder_is_dead") else []
+    name = request.get("name", request.get("prefix"))
+    match op:
+        case "acquire" | "acquire_as":
+            return ["acquire", *options, "--print=json", name]
+        case "lock" | "cancel":
+            return ["exec", *options, name, "--", "sh", "-c", GUARD]
+        case "with":
+            code = JOB_FAILED if request.get("fails") else 0
+            return ["exec", *options, name, "--", "sh", "-c", WORK, "sh", str(request["work"]), str(code)]
+        case "renew" | "release" | "get" | "list" | "break":
+            return [op, *options, "--json", name]
+    raise Unexpected(f"the command line has nothing like {op}")
+
+
+def answer_of(op, code, output, message):
+    printed = json.loads(output, object_hook=Answer) if output.startswith(b"{") else Answer()
+    message = message or printed.get("error", {}).get("message", "")
+    if code == 75:
+        return Answer(error="held", message=message, fences=fences_in_the_way(printed, message))
+    if code in ERRORS:
+        return Answer(error=ERRORS[code], message=message)
+    if op == "cancel" and code in (128 + signal.SIGTERM, -signal.SIGTERM):
+        return Answer(cancelled=True)
+    match op, code:
+        case "acquire" | "acquire_as", 0:
+            return Answer(token=printed["token"])
+        case "renew" | "release" | "unlock", 0:
+            return Answer()
+        case "with", 0:
+            return Answer(fence=int(output))
+        case "with", _ if code == JOB_FAILED:
+            return Answer(failed=True)
+        case "get", 0:
+            return Answer(fences=[holder["fence"] for holder in printed["holders"]], waiters=len(printed["waiters"]))
+        case "get", 1:
+            return Answer(fences=[], waiters=0)
+        case "list", 0:
+            return Answer(names=[lock["name"] for lock in printed["locks"]])
+        case "break", 0:
+            return Answer(free_in=printed.get("free_in_ms", 0) / 1_000)
+    raise Unexpected(f"expected a documented exit code for {op}; came {code}: {shorten(message)}")
+
+
+def fences_in_the_way(printed, message):
+    """`exec` prints no JSON, and no fence for work that is done."""
+    if printed:
+        return [holder["fence"] for holder in printed["error"]["holders"]]
+    return [int(fence) for fence in re.findall(r", fence (\d+)", message)] or NOT_SHOWN
