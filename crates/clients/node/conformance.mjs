@@ -1,6 +1,7 @@
 // Does what the lines on stdin ask for, through the public API: see
 // tests/conformance.
 
+import { appendFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -15,6 +16,8 @@ import {
 const timeout = ms(process.env.LOCKSTEAD_TIMEOUT);
 const client = new Client(undefined, { timeout });
 const locks = new Map();
+const crowds = new Map();
+const workLog = process.env.LOCKSTEAD_WORK_LOG;
 
 const operations = {
   async acquire({ name, ttl, wait }) {
@@ -39,24 +42,40 @@ const operations = {
     return { token, fence, valid_for: validFor / 1_000 };
   },
   held({ name }) {
-    const { held, validFor } = locks.get(name);
-    return { held, valid_for: validFor / 1_000 };
+    const { held, validFor, lostReason } = locks.get(name);
+    return { held, valid_for: validFor / 1_000, reason: lostReason };
   },
   async lost({ name, within }) {
     const { signal } = locks.get(name);
     await sleep(ms(within), null, { signal }).catch(() => {});
-    return { lost: signal.aborted };
+    return { lost: signal.aborted, reason: locks.get(name).lostReason };
   },
   async unlock({ name }) {
     const lock = locks.get(name);
     locks.delete(name);
     await lock.release();
   },
+  async lock_many({ prefix, count, ttl }) {
+    const crowd = [];
+    crowds.set(prefix, crowd);
+    for (let number = 0; number < count; number++) {
+      crowd.push(await client.lock(`${prefix}${number}`, { ttl: ms(ttl) }));
+    }
+  },
+  held_many({ prefix }) {
+    return { held: crowds.get(prefix).filter((lock) => lock.held).length };
+  },
+  async unlock_many({ prefix }) {
+    const crowd = crowds.get(prefix);
+    crowds.delete(prefix);
+    for (const lock of crowd) await lock.release();
+  },
   async with({ name, work, fails, ttl, wait, keep }) {
     const failure = new Error("the work has failed");
     const options = { ttl: ms(ttl), wait: ms(wait), keep: ms(keep) };
     try {
       return await client.withLock(name, options, async ({ fence }, signal) => {
+        if (workLog) appendFileSync(workLog, `${name}\n`);
         await sleep(ms(work), null, { signal }).catch(() => {});
         if (fails) throw failure;
         return { fence };

@@ -24,11 +24,12 @@ export class UnavailableError extends LocksteadError {
 }
 
 /** Makes an error of the one that a node answered. */
-export function refusal({ code, message, holders = [], hold_off_ms = 0 }) {
+export function refusal(error) {
+  const { code, message, holders = [], hold_off_ms = 0, allowed } = error;
   if (code === "not_holder") return new NotHolderError(message, { code });
   // After a restore nothing is granted for a while, and nobody holds the lock.
   if (code !== "done" && (code !== "held" || hold_off_ms > 0)) {
-    return new RefusedError(message, { code });
+    return new RefusedError(message, allowed ? { code, allowed } : { code });
   }
   const left = holders.map((holder) => holder.expires_in_ms);
   const expiresIn = left.length > 0 ? Math.max(...left) : undefined;
@@ -38,7 +39,7 @@ export function refusal({ code, message, holders = [], hold_off_ms = 0 }) {
 
 /** Says who has a lock, and since when or until when. */
 function inWords({ metadata, owner, cooldown, done, ...times }) {
-  const { program, host, pid } = metadata;
+  const { program, host, pid } = metadata ?? {};
   let who = program || (owner ? `"${owner}"` : "an unnamed client");
   if (host) who += ` on ${host}`;
   if (pid) who += ` (pid ${pid})`;

@@ -6,18 +6,13 @@ export class Client {
    * Connects to nothing yet.
    *
    * @param endpoints the nodes, as in `http://10.0.0.1:7401,http://10.0.0.2:7401`;
-   * they are all http or all https. Default: LOCKSTEAD_ENDPOINTS of the
+   * they are all http or all https. A path, as in `http://proxy/locks`, goes
+   * before that of every request. Default: LOCKSTEAD_ENDPOINTS of the
    * environment, or else `http://127.0.0.1:7401`
-   * @param options.timeout after its wait, a call tries for this long to get an
-   * answer. Default 10 s. The last try may take up to 6 s more.
-   * @param options.key what https nodes may want to let you in. Default:
-   * LOCKSTEAD_KEY of the environment
-   * @param options.ca a PEM file with the certificates to trust, in place of
-   * those that Node.js knows. Default: LOCKSTEAD_CA of the environment
    */
   constructor(
-    endpoints?: string,
-    options?: { timeout?: number; key?: string; ca?: string },
+    endpoints?: string | URL | readonly (string | URL)[],
+    options?: ClientOptions,
   );
 
   /**
@@ -78,6 +73,46 @@ export class Client {
   ): Promise<{ name: string; fence: number; free_in_ms: number }>;
 }
 
+export interface ClientOptions {
+  /**
+   * After its wait, a call tries for this long to get an answer. Default 10 s.
+   * The last try may take up to 6 s more.
+   */
+  timeout?: number;
+  /**
+   * The API key that https nodes may want. Default: LOCKSTEAD_KEY_FILE of the
+   * environment, or else LOCKSTEAD_KEY.
+   */
+  key?: string;
+  /**
+   * A file with the API key, in place of `key`. It is read again when the key
+   * is refused.
+   */
+  keyFile?: string | URL;
+  /**
+   * A PEM file with the certificates to trust, in place of those that Node.js
+   * knows. Default: LOCKSTEAD_CA of the environment.
+   */
+  ca?: string | URL;
+  /** Default: nothing is logged. */
+  logger?: Logger;
+}
+
+/** `console`, or a logger like it. It never gets a token or a key. */
+export interface Logger {
+  /** Gets each try that has failed or is slow. */
+  debug(message: string): unknown;
+  /** Gets failing renewals and lost locks. */
+  warn(message: string): unknown;
+}
+
+/**
+ * - `expired`: no renewal has succeeded in time
+ * - `not_holder`: the lock was broken, or released by somebody else
+ * - `wrong_cluster`: another cluster answers now, as after a restore
+ */
+export type LostReason = "expired" | "not_holder" | "wrong_cluster";
+
 export type Work<T> = (lock: Lock, signal: AbortSignal) => T | PromiseLike<T>;
 
 export interface AcquireOptions {
@@ -85,7 +120,10 @@ export interface AcquireOptions {
   ttl?: number;
   /** How long to wait while somebody else holds it. Default 0, at most `Infinity`. */
   wait?: number;
-  /** Gives up. This leaves neither a waiter nor a lock behind. */
+  /**
+   * Gives up. This leaves neither a waiter nor a lock behind. Once you have the
+   * lock, it has no effect.
+   */
   signal?: AbortSignal;
 }
 
@@ -104,14 +142,17 @@ export interface LockOptions extends AcquireOptions {
    * Texts that others see beside the lock, of up to 256 bytes each. `host`,
    * `pid` and `program` are there unless you set them.
    */
-  labels?: Record<string, string>;
+  labels?: Record<string, Label> | Map<string, Label>;
 }
+
+export type Label = string | number | bigint | boolean;
 
 export interface WorkOptions extends LockOptions {
   /**
    * For work that is to be done once in this time: if it succeeds, nobody else
    * gets the lock until then, and those who wait to do the same work get a
-   * `HeldError` at once. See `keep` of `Lock`.
+   * `HeldError` at once. See `keep` of `Lock`. If the cluster grants no lock for
+   * so long, you get a `RefusedError` before the work starts.
    */
   keep?: number;
 }
@@ -135,6 +176,8 @@ export interface Lock extends AsyncDisposable {
   readonly validFor: number;
   /** Aborts when the lock is lost, not when you release it. */
   readonly signal: AbortSignal;
+  /** Why the lock was lost; `null` while it is held, and after a good release. */
+  readonly lostReason: LostReason | null;
   /** Rejects with a `NotHolderError` if the lock was lost before. */
   release(): Promise<void>;
   /**
@@ -143,7 +186,8 @@ export interface Lock extends AsyncDisposable {
    *
    * If this rejects, the work may be done again before: with a `NotHolderError`
    * if the lock was lost, an `UnavailableError` if no node answered, and a
-   * `RefusedError` if the cluster grants no lock for so long.
+   * `RefusedError` if the cluster grants no lock for so long. The lock is then
+   * kept for as long as the cluster allows.
    */
   keep(length: number): Promise<void>;
 }
@@ -154,6 +198,7 @@ export interface Holder {
   owner: string | null;
   /** The name of the key that the lock was taken with. */
   key: string | null;
+  /** A newer cluster may have more values, here and in `cooldown.why`. */
   mode: "exclusive" | "shared";
   /** For people: RFC 3339, by the clock of the leader. */
   acquired_at: string;

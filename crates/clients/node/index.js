@@ -1,10 +1,25 @@
 // Locks between programs on different machines, from a Lockstead cluster.
 
-import os from "node:os";
-import { basename } from "node:path";
-
-import { Cluster, newRequestId } from "./cluster.js";
+import { Acquirer } from "./acquirer.js";
+import { BREAK, GET, LIST, RELEASE, RENEW } from "./answers.js";
+import { Cluster } from "./cluster.js";
+import { parseEndpoints } from "./endpoints.js";
+import { Key } from "./key.js";
+import { Lease } from "./lease.js";
 import { Lock } from "./lock.js";
+import { Log } from "./log.js";
+import {
+  checkFence,
+  checkFlag,
+  checkString,
+  checkTerms,
+  checkTimeLimit,
+  checkTtl,
+  knownOptions,
+  LOCK_OPTIONS,
+  WORK_OPTIONS,
+} from "./options.js";
+import { Renewer } from "./renewer.js";
 
 export {
   HeldError,
@@ -14,25 +29,40 @@ export {
   UnavailableError,
 } from "./errors.js";
 
-const LABEL_BYTES_MAX = 256;
+const CLIENT_OPTIONS = ["timeout", "key", "keyFile", "ca", "logger"];
 
 export class Client {
+  #log;
   #cluster;
+  #acquirer;
+  #renewer;
 
-  constructor(
-    endpoints = process.env.LOCKSTEAD_ENDPOINTS ?? "http://127.0.0.1:7401",
-    options = {},
-  ) {
-    const { timeout = 10_000 } = options;
-    const { key = process.env.LOCKSTEAD_KEY } = options;
-    const { ca = process.env.LOCKSTEAD_CA } = options;
-    this.#cluster = new Cluster(endpoints, { timeout, key, ca });
+  constructor(endpoints, options) {
+    const log = new Log(options?.logger);
+    const known = knownOptions(options, CLIENT_OPTIONS, log);
+    const urls = parseEndpoints(endpoints, log);
+    const timeout = checkTimeLimit("timeout", known.timeout) ?? 10_000;
+    const key = new Key(known, log);
+    const { ca = process.env.LOCKSTEAD_CA } = known;
+    this.#log = log;
+    this.#cluster = new Cluster(urls, { timeout, key, ca, log });
+    this.#acquirer = new Acquirer(this.#cluster);
+    this.#renewer = new Renewer(this.#cluster);
   }
 
   async withLock(name, options, work) {
-    if (typeof options === "function") [options, work] = [{}, options];
-    const { keep = 0 } = options;
-    const lock = await this.lock(name, { unlessDone: keep > 0, ...options });
+    if (typeof options === "function") {
+      if (typeof work === "object" && work !== null) {
+        this.#log.mistake("withLock ignores options that come after the work");
+      }
+      [options, work] = [{}, options];
+    }
+    if (typeof work !== "function") {
+      throw new TypeError("work, the last argument, must be a function");
+    }
+    const terms = this.#terms(options, WORK_OPTIONS);
+    const { keep } = terms;
+    const lock = await this.#lock(name, terms);
     let result;
     try {
       result = await work(lock, lock.signal);
@@ -45,96 +75,84 @@ export class Client {
   }
 
   async lock(name, options) {
-    return new Lock(this.#cluster, await this.#take(name, options));
+    return this.#lock(name, this.#terms(options, LOCK_OPTIONS));
   }
 
   async acquire(name, options) {
-    const { answer } = await this.#take(name, options);
+    const terms = this.#terms(options, LOCK_OPTIONS);
+    const { answer } = await this.#take(name, terms);
     return answer.token;
   }
 
-  acquireAs(name, owner, options) {
-    return this.acquire(name, { ...options, owner });
+  async acquireAs(name, owner, options) {
+    const known = knownOptions(options, LOCK_OPTIONS, this.#log);
+    return this.acquire(name, { ...known, owner });
   }
 
-  async renew(name, token, { ttl } = {}) {
-    await this.#cluster.call("/v1/locks/renew", { name, token, ttl_ms: ttl });
+  async renew(name, token, options) {
+    const { ttl } = knownOptions(options, ["ttl"], this.#log);
+    const body = { ...proof(name, token), ttl_ms: checkTtl(ttl) };
+    const how = { persists: true, mustBeValid: true };
+    await this.#cluster.call(RENEW, { body, ...how });
   }
 
   async release(name, token) {
-    const body = { name, token };
-    await this.#cluster.call("/v1/locks/release", body, { done: {} });
+    await this.#cluster.call(RELEASE, { body: proof(name, token), done: {} });
   }
 
   async get(name) {
+    if (name == null) throw new TypeError(`name must be a string, not ${name}`);
     const query = new URLSearchParams({ name });
     try {
-      const { answer } = await this.#cluster.call(`/v1/locks/get?${query}`);
+      const { answer } = await this.#cluster.call(GET, { query });
       return answer;
     } catch (error) {
       if (error.code !== "not_held") throw error;
     }
   }
 
-  async *list(prefix = "") {
+  async *list(prefix) {
+    prefix ??= "";
     let after = "";
     do {
       const query = new URLSearchParams({ prefix, after, limit: 1_000 });
-      const { answer } = await this.#cluster.call(`/v1/locks/list?${query}`);
+      const { answer } = await this.#cluster.call(LIST, { query });
       yield* answer.locks;
       after = answer.next;
     } while (after);
   }
 
-  async breakLock(name, fence, reason, { holderIsDead = false } = {}) {
-    const body = { name, fence, reason, holder_is_dead: holderIsDead };
-    const done = { name, fence, free_in_ms: 0 };
-    const path = "/v1/admin/locks/break";
-    const { answer } = await this.#cluster.call(path, body, { done });
+  async breakLock(name, fence, reason, options) {
+    const { holderIsDead } = knownOptions(options, ["holderIsDead"], this.#log);
+    const body = {
+      name: checkString("name", name),
+      fence: checkFence(fence),
+      reason: checkString("reason", reason),
+      holder_is_dead: checkFlag("holderIsDead", holderIsDead) ?? false,
+    };
+    const done = { name: body.name, fence: body.fence, free_in_ms: 0 };
+    const { answer } = await this.#cluster.call(BREAK, { body, done });
     return answer;
   }
 
-  async #take(name, options = {}) {
-    const { ttl, wait, unlessDone, owner, delay, labels, signal } = options;
-    signal?.throwIfAborted();
-    const request = {
-      name,
-      ttl_ms: ttl,
-      owner,
-      delay_ms: delay,
-      unless_done: unlessDone,
-      metadata: withProgram(labels),
-      request_id: newRequestId(),
-    };
-    const path = "/v1/locks/acquire";
-    try {
-      return await this.#cluster.call(path, request, { wait, signal });
-    } catch (error) {
-      if (!signal?.aborted) throw error;
-      this.#giveBack(request).catch(() => {});
-      throw signal.reason;
-    }
+  #terms(options, known) {
+    return checkTerms(knownOptions(options, known, this.#log));
   }
 
-  /** Releases what may have been granted at the moment of the abort. */
-  async #giveBack(request) {
-    // The same request gets the same lock again.
-    const { answer } = await this.#cluster.call("/v1/locks/acquire", request);
-    // A lock that was renewed belongs to another request of the same owner.
-    if (!answer.renewed) await this.release(answer.name, answer.token);
+  async #lock(name, terms) {
+    const granted = await this.#take(name, terms);
+    const lease = new Lease(granted, this.#renewer, this.#log);
+    return new Lock(this.#cluster, lease, granted.answer.fence);
+  }
+
+  #take(name, terms) {
+    return this.#acquirer.acquire(checkString("name", name), terms);
   }
 }
 
-/** The labels of a lock: which program has it, unless the caller's own say that. */
-function withProgram(labels) {
-  const { pid, argv, argv0 } = process;
-  const program = basename(argv[1] ?? argv0);
-  const all = { host: os.hostname(), pid, program, ...labels };
-  for (const name in all) {
-    const text = String(all[name]);
-    // This encodes only whole characters.
-    const room = new Uint8Array(LABEL_BYTES_MAX);
-    all[name] = text.slice(0, new TextEncoder().encodeInto(text, room).read);
-  }
-  return all;
+function proof(name, token) {
+  return {
+    name: checkString("name", name),
+    token: checkString("token", token),
+  };
 }

@@ -11,6 +11,7 @@ import {
   type Lock,
   type LockOptions,
   type LockState,
+  type LostReason,
 } from "lockstead";
 
 const client = new Client("https://127.0.0.1:7401", {
@@ -19,12 +20,16 @@ const client = new Client("https://127.0.0.1:7401", {
   ca: "ca.pem",
 });
 new Client();
+new Client(["10.0.0.1:7401", new URL("http://proxy/locks")], {
+  keyFile: "key.txt",
+  logger: console,
+});
 const acquire: AcquireOptions = { ttl: 10_000, wait: Infinity };
 const options: LockOptions = {
   ...acquire,
   owner: "web-3",
   delay: 1_000,
-  labels: { host: "web-3" },
+  labels: { host: "web-3", order: 7 },
   signal: AbortSignal.timeout(1_000),
 };
 
@@ -40,6 +45,7 @@ const text: string = await client.withLock(
 
 const lock: Lock = await client.lock("a", { ...options, unlessDone: true });
 lock.signal.addEventListener("abort", () => console.log(lock.signal.reason));
+const why: LostReason | null = lock.lostReason;
 await lock.release();
 await lock.keep(72_000_000);
 await lock[Symbol.asyncDispose]();
@@ -85,4 +91,4 @@ try {
 await client.lock("a", { timeout: 1_000 });
 // @ts-expect-error: times are numbers
 await client.acquire("a", { ttl: "30s" });
-console.log(fence, text);
+console.log(fence, text, why);

@@ -1,41 +1,38 @@
-import { setTimeout as sleep } from "node:timers/promises";
-
-import { stopwatch, timeLeft } from "./cluster.js";
+import { RELEASE, RENEW } from "./answers.js";
+import { now } from "./clock.js";
 import { NotHolderError, UnavailableError } from "./errors.js";
+import { keepRefused, longestTtl, TTL_MIN } from "./keep.js";
+import { checkKeep } from "./options.js";
 
-// Timers stand still while the machine is suspended.
-const SLEEP_MAX = 250;
-// A lock can't be held for less.
-const KEPT_MIN = 100;
+const dropped = new FinalizationRegistry((lease) => lease.warnIfHeld());
 
 export class Lock {
   #cluster;
-  #token;
-  #latest;
-  #age = stopwatch();
+  #lease;
+  #since = now();
   #released;
-  #ended = new AbortController();
-  #lost = new AbortController();
 
-  constructor(cluster, granted) {
-    this.name = granted.answer.name;
-    this.fence = granted.answer.fence;
+  constructor(cluster, lease, fence) {
+    this.name = lease.proof.name;
+    this.fence = fence;
     this.#cluster = cluster;
-    this.#token = granted.answer.token;
-    this.#latest = granted;
-    this.#renewWhileHeld();
-    this.#sleepUntilLeft(0).then(() => this.#lose());
+    this.#lease = lease;
+    dropped.register(this, lease, lease);
   }
 
   // A getter keeps the secret out of logs.
   get token() {
-    return this.#token;
+    return this.#lease.proof.token;
   }
 
   get signal() {
-    // After a long pause its timer may not have run yet.
-    if (!this.held) this.#lose();
-    return this.#lost.signal;
+    this.#lease.checkDeadline();
+    return this.#lease.signal;
+  }
+
+  get lostReason() {
+    this.#lease.checkDeadline();
+    return this.#lease.lostReason;
   }
 
   get held() {
@@ -43,15 +40,16 @@ export class Lock {
   }
 
   get validFor() {
-    return this.#ended.signal.aborted ? 0 : Math.max(0, timeLeft(this.#latest));
+    return this.#lease.validFor;
   }
 
   release() {
     return (this.#released ??= this.#release());
   }
 
-  keep(length) {
-    return (this.#released ??= this.#release(length));
+  async keep(length) {
+    const keep = checkKeep(length);
+    await (this.#released ??= this.#release(keep));
   }
 
   async [Symbol.asyncDispose]() {
@@ -64,71 +62,40 @@ export class Lock {
   }
 
   async #release(keep = 0) {
-    const { validFor } = this;
-    if (validFor === 0) this.#lose();
-    this.#ended.abort();
     const { aborted: lost, reason } = this.signal;
-    const left = Math.round(keep - this.#age());
-    if (!lost && left >= KEPT_MIN) {
-      await this.#renew(validFor, {}, { ttl_ms: left, done: true });
-      return;
-    }
-    const options = { done: {}, background: lost };
-    const released = this.#call("/v1/locks/release", options);
+    const { validFor } = this;
+    this.#lease.end();
+    dropped.unregister(this.#lease);
+    const options = { body: this.#lease.proof, done: {}, background: lost };
     if (lost) {
       // The cluster may keep a lock for longer than its holder can count on it.
-      released.catch(() => {});
+      this.#cluster.call(RELEASE, options).catch(() => {});
       throw reason;
     }
-    await released;
-  }
-
-  async #renewWhileHeld() {
-    for (;;) {
-      await this.#sleepUntilLeft(this.#latest.answer.ttl_ms * 0.75);
-      if (!this.held) return;
-      try {
-        const { signal } = this.#ended;
-        const options = { signal, background: true };
-        const renewed = await this.#renew(this.validFor, options);
-        // A lock that is over stays over: somebody may have been told.
-        if (this.held) this.#latest = renewed;
-      } catch (error) {
-        const isOver = ["not_holder", "wrong_cluster"].includes(error.code);
-        if (isOver) return this.#lose(error.message);
-        await sleep(this.#patience, null, { ref: false });
-      }
+    const left = Math.round(keep - (now() - this.#since));
+    try {
+      if (left >= TTL_MIN) await this.#keep(keep, left, validFor);
+      else await this.#cluster.call(RELEASE, options);
+    } catch (error) {
+      if (!(error instanceof NotHolderError)) throw error;
+      throw this.#lease.recordLoss("not_holder", error.message);
     }
   }
 
-  /** Sleeps until the lock is surely held for no longer than `left`. */
-  async #sleepUntilLeft(left) {
-    for (let pause; (pause = this.validFor - left) > 0;) {
-      await sleep(Math.min(pause, SLEEP_MAX), null, { ref: false });
+  async #keep(keep, left, timeout) {
+    const { proof, patience } = this.#lease;
+    const options = { timeout, patience, persists: true };
+    const markDone = (ttl) => {
+      const body = { ...proof, ttl_ms: ttl, done: true };
+      return this.#cluster.call(RENEW, { ...options, body });
+    };
+    try {
+      await markDone(left);
+    } catch (error) {
+      if (error.code !== "invalid_ttl") throw error;
+      // The work is done, so the other machines must not start it at once.
+      await markDone(longestTtl(error.allowed));
+      throw keepRefused(keep, error.allowed);
     }
-  }
-
-  #lose(why = "no node has renewed it in time") {
-    if (this.#ended.signal.aborted) return;
-    this.#ended.abort();
-    const message = `the lock "${this.name}" is lost, stop what it protects: ${why}`;
-    this.#lost.abort(new NotHolderError(message, { code: "not_holder" }));
-  }
-
-  /** After how much silence another node is asked. */
-  get #patience() {
-    return Math.min(1_000, this.#latest.answer.ttl_ms / 8);
-  }
-
-  /** Tries until a node answers, or for `timeout`. */
-  #renew(timeout, options, terms) {
-    const patience = this.#patience;
-    const all = { timeout, patience, ...options };
-    return this.#call("/v1/locks/renew", all, terms);
-  }
-
-  #call(path, options, terms) {
-    const body = { name: this.name, token: this.#token, ...terms };
-    return this.#cluster.call(path, body, options);
   }
 }

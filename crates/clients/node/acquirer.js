@@ -1,0 +1,210 @@
+// Acquires, and the clean-up after one that may have left a lock behind.
+
+import { randomBytes } from "node:crypto";
+import os from "node:os";
+import { basename } from "node:path";
+import { setImmediate as nextTurn } from "node:timers/promises";
+
+import { ACQUIRE, deadlineOf, RELEASE } from "./answers.js";
+import { Call } from "./call.js";
+import { now } from "./clock.js";
+import { UnavailableError } from "./errors.js";
+import { KeepCheck, TTL_MIN } from "./keep.js";
+
+/**
+ * @typedef {import("./answers.js").Json} Json
+ * @typedef {import("./answers.js").Reply} Reply
+ * @typedef {import("./options.js").Terms} Terms
+ */
+
+const LABEL_BYTES_MAX = 256;
+// A failed acquire waits this long for its clean-up: the program may exit next.
+const CLEAN_UP_WAIT = 500;
+
+export class Acquirer {
+  #cluster;
+  #keepCheck;
+  /**
+   * The clean-ups that are running, by the name of the lock.
+   *
+   * @type {Map<string, Promise<unknown>>}
+   */
+  #cleanUps = new Map();
+
+  /** @param {import("./cluster.js").Cluster} cluster */
+  constructor(cluster) {
+    this.#cluster = cluster;
+    this.#keepCheck = new KeepCheck(cluster);
+  }
+
+  /**
+   * Resolves to a grant that is still valid.
+   *
+   * @param {string} name
+   * @param {Terms} terms
+   * @returns {Promise<Reply>}
+   */
+  async acquire(name, terms) {
+    const { wait, signal, owner } = terms;
+    const started = performance.now();
+    const request = {
+      name,
+      ttl_ms: terms.ttl,
+      owner,
+      delay_ms: terms.delay,
+      unless_done: terms.unlessDone,
+      metadata: withProgram(terms.labels),
+    };
+    await this.#keepCheck.check(name, terms.keep, { started, wait, signal });
+    for (;;) {
+      // The same owner would get the very grant that a clean-up then releases.
+      const limit = owner === undefined ? CLEAN_UP_WAIT : Infinity;
+      await this.#awaitCleanUp(name, limit, signal);
+      const body = { ...request, request_id: randomBytes(16).toString("hex") };
+      const reply = await this.#ask(body, { started, wait, signal });
+      if (signal?.aborted) {
+        this.#cleanUp(name, this.#release(reply.answer));
+        await this.#awaitCleanUp(name, CLEAN_UP_WAIT);
+        throw signal.reason;
+      }
+      if (deadlineOf(reply) > now()) return reply;
+      // A grant that is over already is no use, and is in the next one's way.
+      if (owner === undefined) this.#cleanUp(name, this.#release(reply.answer));
+      if (performance.now() - started >= wait + this.#cluster.timeout) {
+        const message = `no node could answer in time: each grant came too late for its ttl of ${reply.answer.ttl_ms} ms`;
+        throw new UnavailableError(message, { code: "unavailable" });
+      }
+    }
+  }
+
+  /**
+   * @param {Json} body
+   * @param {{ started: number, wait: number, signal?: AbortSignal }} options
+   */
+  async #ask(body, options) {
+    /** @type {Json[]} */
+    const strays = [];
+    const call = new Call(this.#cluster, ACQUIRE, {
+      ...options,
+      body,
+      queues: options.wait > 0,
+      onStray: (answer) => strays.push(answer),
+    });
+    try {
+      const reply = await call.reply;
+      if (call.mayHaveTakenEffect) this.#releaseStrays(strays, reply.answer);
+      return reply;
+    } catch (error) {
+      const { signal } = options;
+      if (call.mayHaveTakenEffect) await this.#afterFailure(body, error);
+      throw signal?.aborted ? signal.reason : error;
+    }
+  }
+
+  /**
+   * @param {Json[]} strays has the answers to other tries after the next turn
+   * @param {Json} grant
+   */
+  async #releaseStrays(strays, grant) {
+    await nextTurn();
+    for (const stray of strays) {
+      if (stray.fence === grant.fence) continue;
+      this.#cleanUp(grant.name, this.#release(stray));
+    }
+  }
+
+  /**
+   * @param {Json} body
+   * @param {unknown} error
+   */
+  async #afterFailure(body, error) {
+    if (!(error instanceof UnavailableError)) {
+      this.#cleanUp(body.name, this.#giveBack(body, {}));
+      await this.#awaitCleanUp(body.name, CLEAN_UP_WAIT);
+    } else if (body.owner === undefined) {
+      // An owner needs no clean-up: it gets its grant when it asks again.
+      this.#cleanUp(body.name, this.#giveBack(body, { background: true }));
+    }
+  }
+
+  /**
+   * Finds the grant that a request may have got, and releases it.
+   *
+   * @param {Json} request
+   * @param {{ background?: boolean }} options
+   */
+  async #giveBack(request, options) {
+    // By then the tries are closed, so that none of them still waits.
+    await nextTurn();
+    // The same request_id gets the same grant again. If there was none, this
+    // takes the lock, so it asks for as little as it can.
+    const least = { ttl_ms: TTL_MIN, delay_ms: undefined };
+    const body = { ...request, ...(request.owner === undefined && least) };
+    const { answer } = await this.#cluster.call(ACQUIRE, { ...options, body });
+    await this.#release(answer, options);
+  }
+
+  /**
+   * @param {Json} grant
+   * @param {{ background?: boolean }} [options]
+   */
+  async #release({ name, token, renewed }, options) {
+    // A lock that was renewed belongs to another request of the same owner.
+    if (renewed) return;
+    await this.#cluster.call(RELEASE, { ...options, body: { name, token } });
+  }
+
+  /**
+   * @param {string} name
+   * @param {Promise<void>} work if it fails, the TTL ends the lock
+   */
+  #cleanUp(name, work) {
+    const all = Promise.allSettled([this.#cleanUps.get(name), work]).then(
+      () => {
+        if (this.#cleanUps.get(name) === all) this.#cleanUps.delete(name);
+      },
+    );
+    this.#cleanUps.set(name, all);
+  }
+
+  /**
+   * @param {string} name
+   * @param {number} limit
+   * @param {AbortSignal} [signal]
+   * @returns {Promise<void> | undefined}
+   */
+  #awaitCleanUp(name, limit, signal) {
+    const cleanUp = this.#cleanUps.get(name);
+    if (!cleanUp || signal?.aborted) return undefined;
+    return new Promise((resolve) => {
+      const end = () => {
+        clearTimeout(timer);
+        signal?.removeEventListener("abort", end);
+        resolve();
+      };
+      // The timer also keeps the program running for a background clean-up.
+      const timer = setTimeout(end, Math.min(limit, 2 ** 31 - 1));
+      signal?.addEventListener("abort", end);
+      cleanUp.then(end);
+    });
+  }
+}
+
+/**
+ * The labels of a lock: which program has it, unless the caller's own say that.
+ *
+ * @param {object | undefined} labels
+ */
+function withProgram(labels) {
+  const { pid, argv, argv0 } = process;
+  const program = basename(argv[1] ?? argv0);
+  /** @type {Record<string, unknown>} */
+  const all = { host: os.hostname(), pid, program, ...labels };
+  for (const name in all) {
+    const text = String(all[name]);
+    // This encodes only whole characters.
+    const room = new Uint8Array(LABEL_BYTES_MAX);
+    all[name] = text.slice(0, new TextEncoder().encodeInto(text, room).read);
+  }
+  return all;
+}

@@ -1,0 +1,147 @@
+// The addresses of a cluster, their connections, and the order in which they
+// are asked. All calls of a client share this, so a hung node is found once.
+
+import http from "node:http";
+import https from "node:https";
+
+// For this long a failure counts against an address, and an answer for a hint.
+const MEMORY = 5_000;
+// Nodes close a connection after 75 s of silence, and proxies after a minute.
+const IDLE_MAX = 30_000;
+const IDLE_CONNECTIONS_MAX = 64;
+
+export class Address {
+  /** The time that its last request took, not counting waits for a lock. */
+  roundTrip = 0;
+  /** @type {number | undefined} */
+  failedAt;
+  answeredAt = -Infinity;
+  prefixDroppedAt = -Infinity;
+
+  /**
+   * @param {URL} url
+   * @param {Buffer | undefined} ca
+   * @param {"given" | "hint"} source
+   */
+  constructor(url, ca, source) {
+    this.origin = url.origin;
+    this.prefix = url.pathname.replace(/\/+$/, "");
+    this.isHint = source === "hint";
+    this.isSecure = url.protocol === "https:";
+    // The agent unrefs idle sockets, so they don't keep the program running.
+    this.agent = new (this.isSecure ? https : http).Agent({
+      keepAlive: true,
+      timeout: IDLE_MAX,
+      maxFreeSockets: IDLE_CONNECTIONS_MAX,
+      ca,
+    });
+  }
+
+  get name() {
+    return this.origin + this.prefix;
+  }
+
+  get hasJustFailed() {
+    return performance.now() - (this.failedAt ?? -Infinity) < MEMORY;
+  }
+
+  /** Whether our cluster has answered here lately, with no failure since. */
+  get isVerified() {
+    const isRecent = performance.now() - this.answeredAt < MEMORY;
+    return isRecent && this.failedAt === undefined;
+  }
+
+  /** Makes the next request use a new connection. */
+  closeIdle() {
+    const idle = Object.values(this.agent.freeSockets).flat();
+    for (const socket of idle) socket?.destroy();
+  }
+}
+
+export class Addresses {
+  /** The endpoints. The one that answered last comes first. */
+  given;
+  /**
+   * The leader's address, if it is none of the endpoints.
+   *
+   * @type {Address | undefined}
+   */
+  hint;
+  /** @type {Address | undefined} */
+  #leader;
+  /** @type {string | undefined} */
+  #leaderHeader;
+  #ca;
+
+  /**
+   * @param {URL[]} urls
+   * @param {Buffer | undefined} ca
+   */
+  constructor(urls, ca) {
+    const all = urls.map((url) => new Address(url, ca, "given"));
+    this.given = [...new Map(all.map((one) => [one.name, one])).values()];
+    this.#ca = ca;
+  }
+
+  /** The addresses that may be asked now, the best one first. */
+  inOrder() {
+    const failed = this.given.filter((one) => one.hasJustFailed);
+    const good = this.given.filter((one) => !failed.includes(one));
+    return [
+      ...good.filter((one) => one === this.#leader),
+      ...good.filter((one) => one !== this.#leader),
+      ...(this.hint?.isVerified ? [this.hint] : []),
+      ...failed,
+    ];
+  }
+
+  /**
+   * One call finds out whether an address works again. The others keep away.
+   *
+   * @param {Address} address
+   */
+  asking(address) {
+    if (address.failedAt !== undefined) address.failedAt = performance.now();
+  }
+
+  /** @param {Address} address */
+  answered(address) {
+    address.failedAt = undefined;
+    address.answeredAt = performance.now();
+    if (!address.isHint) this.given = [address, ...this.#without(address)];
+  }
+
+  /** @param {Address} address one that has failed, or is slow */
+  failed(address) {
+    address.failedAt = performance.now();
+    if (!address.isHint) this.given = [...this.#without(address), address];
+  }
+
+  /** @param {string} header the leader's address, as our cluster names it */
+  leaderIs(header) {
+    if (header === this.#leaderHeader || !URL.canParse(header)) return;
+    this.#leaderHeader = header;
+    const url = new URL(header);
+    this.#leader = this.given.find((one) => one.name === url.origin);
+    if (this.#leader || this.hint?.name === url.origin) return;
+    if (!this.#mayFollow(url)) return;
+    this.hint?.closeIdle();
+    this.hint = new Address(new URL(url.origin), this.#ca, "hint");
+  }
+
+  /**
+   * An https address is never left for one of http. And only an own CA vouches
+   * for any node: everybody gets a certificate from the others.
+   *
+   * @param {URL} url
+   */
+  #mayFollow({ protocol }) {
+    if (!this.given[0].isSecure) return protocol === "http:";
+    return protocol === "https:" && this.#ca !== undefined;
+  }
+
+  /** @param {Address} address */
+  #without(address) {
+    return this.given.filter((one) => one !== address);
+  }
+}

@@ -1,0 +1,166 @@
+// The meaning of a response. Only Lockstead's own, whole answer decides a call.
+
+import { harmless } from "./log.js";
+import { isRecord } from "./options.js";
+
+/**
+ * @typedef {import("./exchange.js").Response} Response
+ * @typedef {import("./exchange.js").Failure} Failure
+ * @typedef {Record<string, any>} Json
+ *
+ * @typedef {object} Verdict has one of `answer`, `error` and `trouble`
+ * @property {Json} [answer] the call has succeeded
+ * @property {Json & { code: string, message: string }} [error] it is refused
+ * @property {string} [trouble] nothing is decided, for this reason
+ * @property {boolean} [isUnchanged] the trouble is known to have had no effect
+ * @property {boolean} [isStranger] what answers is no node, nor a proxy for one
+ * @property {boolean} [isMisconfigured] the scheme or the certificate is wrong
+ * @property {string} [cluster] the id, if the response is a node's
+ * @property {string} [leader] the address that this node has for the leader
+ *
+ * @typedef {object} Reply the answer that has decided a call
+ * @property {Json} answer
+ * @property {number} sent when the request that it answers was sent
+ */
+
+export const LIVEZ = "/livez";
+export const ACQUIRE = "/v1/locks/acquire";
+export const RENEW = "/v1/locks/renew";
+export const RELEASE = "/v1/locks/release";
+export const GET = "/v1/locks/get";
+export const LIST = "/v1/locks/list";
+export const BREAK = "/v1/admin/locks/break";
+
+// With these codes a node says that it has changed nothing.
+const UNCHANGED = ["no_leader", "catching_up", "overloaded", "request_timeout"];
+// No proxy makes up these codes, so they count without the cluster's header.
+const OWN_CODES = ["held", "done", "not_holder", "not_held"];
+// The first byte of a TLS alert.
+const TLS_ALERT = 0x15;
+
+const { isInteger } = Number;
+/** @param {unknown} value */
+const isString = (value) => typeof value === "string";
+/** @param {unknown} value */
+const areRecords = (value) => Array.isArray(value) && value.every(isRecord);
+/** @param {Json} lock */
+const isLock = (lock) => isString(lock.name) && areRecords(lock.holders);
+/** @param {Json} answer */
+const hasTimes = ({ ttl_ms, expires_in_ms, waited_ms = 0 }) =>
+  [ttl_ms, expires_in_ms, waited_ms].every(isInteger) && ttl_ms > 0;
+
+/**
+ * Whether an answer has the fields that its call needs.
+ *
+ * @type {Record<string, (answer: Json) => boolean>}
+ */
+const IS_COMPLETE = {
+  [LIVEZ]: () => true,
+  [ACQUIRE]: (answer) =>
+    isString(answer.token) &&
+    isInteger(answer.fence) &&
+    typeof (answer.renewed ?? false) === "boolean" &&
+    hasTimes(answer),
+  [RENEW]: hasTimes,
+  [RELEASE]: (answer) => isString(answer.name),
+  [GET]: isLock,
+  [LIST]: ({ locks, next }) =>
+    areRecords(locks) && locks.every(isLock) && isString(next ?? ""),
+  [BREAK]: (answer) => isInteger(answer.free_in_ms),
+};
+
+/**
+ * The moment until which a lock is surely held.
+ *
+ * @param {Reply} reply a grant or a renewal
+ * @returns {number}
+ */
+export function deadlineOf({ answer, sent }) {
+  const { ttl_ms, expires_in_ms, waited_ms = 0 } = answer;
+  const margin = Math.max(10, ttl_ms / 100 + waited_ms / 1_000);
+  return sent + waited_ms + expires_in_ms - margin;
+}
+
+/**
+ * @param {Response | Failure} outcome
+ * @param {string} path what was asked, without a query
+ * @param {string} [name] the lock that the answer must be about
+ * @returns {Verdict}
+ */
+export function judge(outcome, path, name) {
+  if (!("status" in outcome)) return judgeFailure(outcome);
+  const { status, headers } = outcome;
+  const cluster = String(headers["lockstead-cluster"] ?? "") || undefined;
+  const leader = headers["lockstead-leader"]?.toString();
+  const body = parse(outcome.text);
+
+  // A node has no id until it has joined its cluster.
+  if (status === 200 && body && (cluster || path === LIVEZ)) {
+    const fits = name === undefined || body.name === name;
+    if (fits && IS_COMPLETE[path](body)) {
+      return { answer: body, cluster, leader };
+    }
+  }
+  const error = status >= 400 ? errorOf(body) : undefined;
+  const isPassing = status >= 500 || status === 408;
+  if (error && !isPassing && (cluster || OWN_CODES.includes(error.code))) {
+    return { error, cluster, leader };
+  }
+  if (error && cluster) {
+    const isUnchanged = UNCHANGED.includes(error.code);
+    return { trouble: harmless(error.message), isUnchanged, cluster, leader };
+  }
+  const said = error ? `: ${harmless(error.message)}` : "";
+  return {
+    trouble: `HTTP ${status}, but not from a Lockstead node${said}`,
+    // A proxy may lack its nodes for a while, or limit its rate.
+    isStranger: !isPassing && status !== 429,
+  };
+}
+
+/**
+ * @param {Failure} failure
+ * @returns {Verdict}
+ */
+function judgeFailure({ message, code = "", rawPacket }) {
+  /** @param {string} advice */
+  const wrong = (advice, isMisconfigured = true) => ({
+    trouble: `${advice} (${code})`,
+    isStranger: true,
+    isMisconfigured,
+  });
+  if (code.startsWith("HPE_")) {
+    return rawPacket?.[0] === TLS_ALERT
+      ? wrong("it doesn't speak HTTP: try https://")
+      : wrong("its response is not HTTP", false);
+  }
+  if (/SSL|EPROTO/.test(code))
+    return wrong("it doesn't speak TLS: try http://");
+  if (/CERT|SIGNATURE/.test(code)) {
+    return wrong("its certificate is not trusted: is LOCKSTEAD_CA right?");
+  }
+  return { trouble: harmless(message || code) };
+}
+
+/**
+ * @param {string} text
+ * @returns {Json | undefined}
+ */
+function parse(text) {
+  try {
+    const body = JSON.parse(text);
+    return isRecord(body) ? body : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * @param {Json | undefined} body
+ * @returns {Verdict["error"]}
+ */
+function errorOf(body) {
+  const { code, message = code, holders = [] } = body?.error ?? {};
+  if (!code || !isString(code) || !isString(message)) return undefined;
+  return areRecords(holders) ? { ...body?.error, message } : undefined;
+}

@@ -1,0 +1,461 @@
+// One call to the cluster: it tries addresses until one answer decides. All
+// times are in milliseconds.
+//
+// A slow try stays open while the next one starts, because it may still be the
+// first to be answered. These hold at all times:
+//
+// 1. An address has at most one open try that is not slow yet.
+// 2. There are at most two more open tries than addresses.
+// 3. A request that waits for a lock is the only open try.
+// 4. Until the call ends, a try is open or a pause is running.
+
+import { deadlineOf, judge, LIVEZ } from "./answers.js";
+import { afterReading, afterTurns, now } from "./clock.js";
+import { refusal, UnavailableError } from "./errors.js";
+import { Exchange } from "./exchange.js";
+import { watchPulse } from "./pulse.js";
+
+/**
+ * @typedef {import("./addresses.js").Address} Address
+ * @typedef {import("./answers.js").Json} Json
+ * @typedef {import("./answers.js").Reply} Reply
+ * @typedef {import("./answers.js").Verdict} Verdict
+ *
+ * @typedef {object} CallOptions
+ * @property {Json} [body] makes it a POST
+ * @property {URLSearchParams} [query]
+ * @property {number} [started] when its time began, by performance.now()
+ * @property {number} [wait] its time before `timeout` begins
+ * @property {boolean} [queues] it waits at a node for a lock, during `wait`
+ * @property {number} [timeout] default: that of the client
+ * @property {number} [patience] the silence after which the next try starts
+ * @property {boolean} [persists] it goes on even if the endpoints look wrong
+ * @property {boolean} [mustBeValid] a renewal that has run out is no answer
+ * @property {Json} [done] the answer if another try has ended the lock
+ * @property {boolean} [background] it doesn't keep the program running
+ * @property {AbortSignal} [signal]
+ * @property {(trouble: string) => void} [onTrouble] all endpoints have had some
+ * @property {(answer: Json) => void} [onStray] a try is answered after the end
+ *
+ * @typedef {object} Try
+ * @property {Address} address
+ * @property {Exchange} exchange
+ * @property {boolean} isGreeting it only asks for the id of the cluster
+ * @property {string | undefined} key
+ * @property {number} started
+ * @property {number} wait how long it may wait for the lock
+ * @property {boolean} waitsOn the call has more time to wait than this try
+ * @property {"young" | "slow" | "stale"} age
+ * @property {(() => void)[]} timers
+ */
+
+const PATIENCE = 1_000;
+// A node answers within 5 s. Only a try that is older than this is given up.
+const STALE = 6_000;
+const PAUSE_MIN = 50;
+// Proxies close connections that are silent for a minute.
+const WAIT_MAX = 50_000;
+const EXTRA_TRIES_MAX = 2;
+
+export class Call {
+  /** @type {Promise<Reply>} */
+  reply;
+  /** Whether a try that has not decided the call may have taken effect. */
+  mayHaveTakenEffect = false;
+
+  #cluster;
+  #path;
+  #options;
+  #created = performance.now();
+  #key;
+  /** @type {Set<string | undefined>} */
+  #refusedKeys = new Set();
+  /** @type {Set<Try>} */
+  #open = new Set();
+  /** @type {Set<Address>} */
+  #askedThisRound = new Set();
+  #rounds = 0;
+  #abandonedWaits = 0;
+  /** @type {Map<Address, number>} */
+  #slowTries = new Map();
+  /** @type {Map<Address, Verdict>} */
+  #troubles = new Map();
+  /** @type {NodeJS.Timeout | undefined} */
+  #pause;
+  #hasEnded = false;
+  /** @type {(reply: Reply) => void} */
+  #resolve = () => {};
+  /** @type {(error: unknown) => void} */
+  #reject = () => {};
+  #onAbort = () => this.cancel(this.#options.signal?.reason);
+  #onHint = () => this.#advance("after a pause");
+
+  /**
+   * @param {import("./cluster.js").Cluster} cluster
+   * @param {string} path
+   * @param {CallOptions} options
+   */
+  constructor(cluster, path, options) {
+    this.#cluster = cluster;
+    this.#path = path;
+    this.#options = options;
+    this.#key = cluster.key.secret;
+    this.reply = new Promise((resolve, reject) => {
+      this.#resolve = resolve;
+      this.#reject = reject;
+      options.signal?.throwIfAborted();
+      this.#start(cluster.addresses.inOrder()[0]);
+      options.signal?.addEventListener("abort", this.#onAbort);
+    });
+  }
+
+  /** @param {unknown} reason what `reply` rejects with */
+  cancel(reason) {
+    this.#end();
+    this.#reject(reason);
+  }
+
+  get #elapsed() {
+    return performance.now() - (this.#options.started ?? this.#created);
+  }
+
+  get #waitLeft() {
+    const { queues, wait = 0 } = this.#options;
+    return queues ? Math.max(0, Math.ceil(wait - this.#elapsed)) : 0;
+  }
+
+  /** Whether the time for new tries is over. */
+  get #isOver() {
+    const { wait = 0, timeout = this.#cluster.timeout } = this.#options;
+    // There is nothing to wait for if only strangers have ever answered.
+    const isHopeless = !this.#cluster.id && this.#allEndpoints("isStranger");
+    return this.#elapsed >= (isHopeless ? 0 : wait) + timeout;
+  }
+
+  /** @param {"trouble" | "isStranger" | "isMisconfigured"} finding */
+  #allEndpoints(finding) {
+    const { given } = this.#cluster.addresses;
+    return given.every((address) => this.#troubles.get(address)?.[finding]);
+  }
+
+  /**
+   * Starts the next try, if one is due.
+   *
+   * @param {"at once" | "after a pause"} nextRound
+   */
+  #advance(nextRound) {
+    const open = [...this.#open];
+    if (this.#hasEnded || open.some((one) => one.wait > 0)) return;
+    if (this.#isOver) {
+      if (open.every((one) => one.age === "stale")) this.#giveUp();
+      return;
+    }
+    const all = this.#cluster.addresses.inOrder();
+    const free = all.filter((address) => this.#hasRoomAt(address));
+    let address = free.find((one) => !this.#askedThisRound.has(one));
+    if (!address) {
+      if (nextRound === "after a pause") return this.#pauseRound();
+      this.#askedThisRound.clear();
+      [address] = free;
+      if (!address) return;
+    }
+    const earlier = open.filter((one) => one.address === address);
+    if (earlier.length > 0) {
+      // Whatever has silenced that connection may have hit the idle ones too.
+      address.closeIdle();
+      if (this.#extraTries >= EXTRA_TRIES_MAX) this.#close(earlier[0]);
+    }
+    this.#start(address);
+    // A second try at a silent address must not hold up the other addresses.
+    const isUnused = (/** @type {Address} */ other) =>
+      open.every((one) => one.address !== other);
+    if (earlier.length > 0 && free.some(isUnused)) {
+      this.#advance("after a pause");
+    }
+  }
+
+  get #extraTries() {
+    const addresses = Array.from(this.#open, (one) => one.address);
+    return addresses.length - new Set(addresses).size;
+  }
+
+  /** @param {Address} address */
+  #hasRoomAt(address) {
+    const there = [...this.#open].filter((one) => one.address === address);
+    if (there.length === 0) return true;
+    if (there.some((one) => one.age === "young")) return false;
+    return this.#extraTries < EXTRA_TRIES_MAX || there[0].age === "stale";
+  }
+
+  #pauseRound() {
+    if (this.#pause) return;
+    const { patience = PATIENCE, background } = this.#options;
+    const longest = Math.min(PAUSE_MIN * 2 ** this.#rounds++, patience);
+    const goOn = () => {
+      this.#pause = undefined;
+      this.#advance("at once");
+    };
+    this.#pause = setTimeout(goOn, longest * (1 - Math.random() / 2));
+    if (background) this.#pause.unref();
+  }
+
+  /**
+   * What is asked of one cluster must not be asked of another one as well, so
+   * a client that has no id yet greets a node first.
+   *
+   * @param {Address} address
+   */
+  #start(address, isGreeting = !this.#cluster.id) {
+    const { query, background } = this.#options;
+    const waitLeft = isGreeting ? 0 : this.#waitLeft;
+    const wait = Math.min(waitLeft, WAIT_MAX);
+    if (wait > 0) for (const other of this.#open) this.#close(other);
+    const path = isGreeting ? LIVEZ : this.#path + (query ? `?${query}` : "");
+    const body = isGreeting ? undefined : this.#body(wait);
+    const headers = this.#cluster.headers(this.#key);
+    /** @type {Try} */
+    const attempt = {
+      address,
+      exchange: new Exchange(address, path, { headers, body, background }),
+      isGreeting,
+      key: this.#key,
+      started: performance.now(),
+      wait,
+      waitsOn: waitLeft > wait,
+      age: "young",
+      timers: [],
+    };
+    this.#open.add(attempt);
+    this.#askedThisRound.add(address);
+    this.#cluster.addresses.asking(address);
+    if (wait > 0) this.#watchWait(attempt, headers);
+    else this.#watchAge(attempt);
+    attempt.exchange.outcome
+      .then((outcome) => this.#take(attempt, outcome))
+      .catch((error) => this.cancel(error));
+  }
+
+  /** @param {number} wait */
+  #body(wait) {
+    const { body, queues } = this.#options;
+    if (!queues) return body;
+    const queued = Math.floor(performance.now() - this.#created);
+    return { ...body, wait_ms: wait, queued_ms: queued };
+  }
+
+  /** @param {Try} attempt */
+  #watchAge(attempt) {
+    const { address, timers } = attempt;
+    const { patience = PATIENCE, background } = this.#options;
+    const slowTries = this.#slowTries.get(address) ?? 0;
+    const delay = Math.min(patience * 2 ** slowTries, STALE);
+    const onStale = () => {
+      attempt.age = "stale";
+      // A connecting socket keeps the program running, even after unref().
+      const connects = [...this.#open].every(
+        (one) => !one.exchange.isConnected,
+      );
+      if (background && connects) this.#giveUp();
+      else this.#advance("at once");
+    };
+    const onSlow = () => {
+      attempt.age = "slow";
+      timers.push(afterTurns(STALE - delay, onStale));
+      this.#slowTries.set(address, slowTries + 1);
+      const what = attempt.exchange.isConnected ? "answer" : "connection";
+      const trouble = `no ${what} within ${Math.round(delay)} ms`;
+      this.#note(address, { trouble });
+      this.#advance("at once");
+    };
+    timers.push(afterReading(delay, onSlow));
+  }
+
+  /**
+   * @param {Try} attempt
+   * @param {Record<string, string>} headers
+   */
+  #watchWait(attempt, headers) {
+    const { address, wait, timers } = attempt;
+    /** @param {string} trouble */
+    const abandon = (trouble) => {
+      this.#close(attempt);
+      this.#abandonedWaits += 1;
+      address.closeIdle();
+      this.#note(address, { trouble });
+      this.#advance("after a pause");
+    };
+    const limit = wait + STALE;
+    const pulse = { headers, abandoned: this.#abandonedWaits };
+    timers.push(
+      afterTurns(limit, () => abandon(`no answer within ${limit} ms`)),
+      watchPulse(address, pulse, () => abandon("it stopped answering")),
+    );
+  }
+
+  /**
+   * @param {Try} attempt
+   * @param {Awaited<Exchange["outcome"]>} outcome
+   */
+  #take(attempt, outcome) {
+    const { address, exchange, isGreeting } = attempt;
+    const found = isGreeting
+      ? judge(outcome, LIVEZ)
+      : judge(outcome, this.#path, this.#options.body?.name);
+    if (!this.#forget(attempt)) {
+      const isOurs = !isGreeting && found.cluster === this.#cluster.id;
+      if (found.answer && isOurs) this.#options.onStray?.(found.answer);
+      return;
+    }
+    const verdict = this.#cluster.learn(address, found);
+    const { answer, error, cluster } = verdict;
+    if (exchange.hasHead && attempt.wait === 0) {
+      address.roundTrip = performance.now() - attempt.started;
+    }
+    if (!answer && !error) return this.#takeTrouble(attempt, verdict);
+    if (cluster) this.#cluster.addresses.answered(address);
+    if (error?.code === "wrong_cluster") {
+      this.#cluster.addresses.failed(address);
+    }
+    if (error) this.#takeRefusal(attempt, error);
+    else if (isGreeting) this.#takeGreeting(address);
+    else if (answer) this.#takeAnswer(address, { answer, sent: exchange.sent });
+  }
+
+  /** @param {Address} address */
+  #takeGreeting(address) {
+    for (const other of this.#open) {
+      if (other.isGreeting && this.#cluster.id) this.#close(other);
+    }
+    this.#slowTries.delete(address);
+    this.#start(address, false);
+  }
+
+  /**
+   * @param {Address} address
+   * @param {Reply} reply
+   */
+  #takeAnswer(address, reply) {
+    if (this.#options.mustBeValid && deadlineOf(reply) <= now()) {
+      this.#note(address, { trouble: "the answer came too late" });
+      return this.#advance("after a pause");
+    }
+    this.#end();
+    this.#resolve(reply);
+  }
+
+  /**
+   * @param {Try} attempt
+   * @param {NonNullable<Verdict["error"]>} error
+   */
+  #takeRefusal(attempt, error) {
+    const { address } = attempt;
+    if (error.code === "held" && attempt.waitsOn) {
+      this.#rounds = 0;
+      this.#troubles.clear();
+      this.#askedThisRound.clear();
+      return this.#start(this.#cluster.addresses.inOrder()[0]);
+    }
+    if (this.#mend(attempt, error.code)) return this.#start(address);
+    this.#end();
+    const { done } = this.#options;
+    if (error.code === "not_holder" && this.mayHaveTakenEffect && done) {
+      this.#resolve({ answer: done, sent: attempt.exchange.sent });
+    } else {
+      this.#reject(refusal(error));
+    }
+  }
+
+  /**
+   * Changes the request if that may cure a refusal, and says whether it has.
+   *
+   * @param {Try} attempt
+   * @param {string} code
+   */
+  #mend({ address, key, started }, code) {
+    if (code === "not_found") return this.#cluster.dropPrefix(address, started);
+    if (code !== "unauthenticated" && code !== "forbidden") return false;
+    const other = this.#cluster.key.other(this.#refusedKeys.add(key));
+    this.#key = other ?? this.#key;
+    return other !== undefined;
+  }
+
+  /**
+   * @param {Try} attempt
+   * @param {Verdict} verdict
+   */
+  #takeTrouble({ address, exchange, isGreeting, age }, verdict) {
+    if (!isGreeting && exchange.mayHaveArrived && !verdict.isUnchanged) {
+      this.mayHaveTakenEffect = true;
+    }
+    if (exchange.wasIdle && age === "young") {
+      address.closeIdle();
+      return this.#start(address);
+    }
+    // After a good handshake, the scheme and the certificate are right.
+    if (address.isSecure && exchange.mayHaveArrived) {
+      verdict.isMisconfigured = false;
+    }
+    this.#note(address, verdict);
+    if (this.#allEndpoints("isMisconfigured") && !this.#options.persists) {
+      return this.#giveUp();
+    }
+    this.#advance("after a pause");
+  }
+
+  /**
+   * @param {Address} address one that has failed, or is slow
+   * @param {Verdict} verdict
+   */
+  #note(address, verdict) {
+    const trouble = `${address.name}: ${verdict.trouble}`;
+    this.#cluster.log.debug(`${this.#path} is not decided yet: ${trouble}`);
+    this.#cluster.addresses.failed(address);
+    if (address.isHint) return;
+    this.#troubles.set(address, verdict);
+    if (!this.#allEndpoints("trouble")) return;
+    this.#cluster.wantHint(this.#onHint);
+    this.#options.onTrouble?.(this.#allTroubles());
+  }
+
+  #allTroubles() {
+    const each = Array.from(
+      this.#troubles,
+      ([address, { trouble }]) => `${address.name}: ${trouble}`,
+    );
+    return each.join("; ") || "the time is over";
+  }
+
+  #giveUp() {
+    const message = `no node could answer: ${this.#allTroubles()}`;
+    this.cancel(new UnavailableError(message, { code: "unavailable" }));
+  }
+
+  #end() {
+    this.#hasEnded = true;
+    clearTimeout(this.#pause);
+    this.#options.signal?.removeEventListener("abort", this.#onAbort);
+    this.#cluster.forgetHint(this.#onHint);
+    for (const attempt of this.#open) this.#close(attempt);
+  }
+
+  /** @param {Try} attempt */
+  #close(attempt) {
+    const { exchange, isGreeting } = attempt;
+    this.#forget(attempt);
+    const mayCount = exchange.mayHaveArrived && !isGreeting;
+    this.mayHaveTakenEffect ||= mayCount;
+    // An answer that has arrived is still read, for `onStray`.
+    if (mayCount && this.#hasEnded) setImmediate(() => exchange.close());
+    else exchange.close();
+  }
+
+  /**
+   * Says whether the try was still open.
+   *
+   * @param {Try} attempt
+   */
+  #forget(attempt) {
+    for (const cancel of attempt.timers) cancel();
+    return this.#open.delete(attempt);
+  }
+}

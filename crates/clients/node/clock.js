@@ -1,0 +1,58 @@
+// The clock of locks, and timers for an event loop that may be blocked. All
+// times are in milliseconds. No timer here keeps the program running.
+
+import os from "node:os";
+
+// A request on a new TLS connection needs about five turns of the event loop.
+const TURNS_MIN = 8;
+
+let offset = 0;
+
+/**
+ * A monotonic clock that also counts while the machine is suspended. On Linux,
+ * performance.now() stands still then, and os.uptime() does not. Elsewhere the
+ * first goes on as well, and the second counts whole seconds.
+ */
+export function now() {
+  const uptime = process.platform === "linux" ? os.uptime() * 1_000 : 0;
+  const running = performance.now();
+  offset = Math.max(offset, uptime - running);
+  return running + offset;
+}
+
+/**
+ * Runs `action` after `delay`, once the answers that have arrived by then are
+ * read. Node.js runs timers before it reads from sockets.
+ *
+ * @param {number} delay
+ * @param {() => void} action
+ * @returns {() => void} cancels the timer
+ */
+export function afterReading(delay, action) {
+  /** @type {NodeJS.Immediate | undefined} */
+  let immediate;
+  const timer = setTimeout(() => (immediate = setImmediate(action)), delay);
+  timer.unref();
+  return () => {
+    clearTimeout(timer);
+    clearImmediate(immediate);
+  };
+}
+
+/**
+ * Runs `action` after `delay`, and after enough turns of the event loop for a
+ * whole request. A request that only lacked turns is not taken for a dead one.
+ *
+ * @param {number} delay
+ * @param {() => void} action
+ * @returns {() => void} cancels the timer
+ */
+export function afterTurns(delay, action) {
+  let turns = 0;
+  const turn = () => {
+    if (++turns === TURNS_MIN) action();
+    else cancel = afterReading(delay / TURNS_MIN, turn);
+  };
+  let cancel = afterReading(delay / TURNS_MIN, turn);
+  return () => cancel();
+}

@@ -1,0 +1,100 @@
+// One HTTP request and its response, with no time limit of its own.
+
+import http from "node:http";
+import https from "node:https";
+
+import { now } from "./clock.js";
+
+const BODY_BYTES_MAX = 32 * 1024 * 1024;
+
+/**
+ * @typedef {object} Response a whole one
+ * @property {number} status
+ * @property {http.IncomingHttpHeaders} headers
+ * @property {string} text
+ *
+ * @typedef {Error & { code?: string, rawPacket?: Buffer }} Failure
+ */
+
+export class Exchange {
+  /** The time before the first byte could leave. */
+  sent = now();
+  /** Whether the other side has accepted the connection. */
+  isConnected = false;
+  /** Whether the other side may have got the request. */
+  mayHaveArrived = false;
+  /** Whether a response has begun. */
+  hasHead = false;
+  /** @type {Promise<Response | Failure>} */
+  outcome;
+  #request;
+  #isOver = false;
+
+  /**
+   * @param {import("./addresses.js").Address} address
+   * @param {string} path
+   * @param {object} options
+   * @param {Record<string, string>} [options.headers]
+   * @param {object} [options.body] makes it a POST
+   * @param {boolean} [options.background] don't keep the program running
+   */
+  constructor(address, path, { headers, body, background }) {
+    const { isSecure, agent } = address;
+    const request = (isSecure ? https : http).request(address.name + path, {
+      agent,
+      method: body ? "POST" : "GET",
+      headers: { "content-type": "application/json", ...headers },
+    });
+    this.#request = request;
+    request.on("socket", (socket) => {
+      if (background) socket.unref();
+      this.isConnected = this.mayHaveArrived = request.reusedSocket;
+      if (request.reusedSocket) return;
+      socket.once("connect", () => (this.isConnected = true));
+      const ready = isSecure ? "secureConnect" : "connect";
+      socket.once(ready, () => (this.mayHaveArrived = true));
+    });
+    this.outcome = new Promise((resolve) => {
+      request.on("error", resolve);
+      request.on("close", () => {
+        if (!this.hasHead) resolve(new Error("the connection was closed"));
+      });
+      request.on("response", (response) => this.#read(response, resolve));
+    });
+    request.end(body && JSON.stringify(body));
+  }
+
+  /** After a failure: whether the other side may have closed it while idle. */
+  get wasIdle() {
+    return this.#request.reusedSocket && !this.hasHead;
+  }
+
+  /** Closes the connection, and so withdraws the request. */
+  close() {
+    if (!this.#isOver) this.#request.destroy();
+  }
+
+  /**
+   * @param {http.IncomingMessage} response
+   * @param {(outcome: Response | Failure) => void} resolve
+   */
+  #read(response, resolve) {
+    this.hasHead = true;
+    /** @type {Buffer[]} */
+    const chunks = [];
+    let bytes = 0;
+    response.on("data", (/** @type {Buffer} */ chunk) => {
+      chunks.push(chunk);
+      bytes += chunk.length;
+      if (bytes <= BODY_BYTES_MAX) return;
+      resolve(new Error("the response is larger than 32 MiB"));
+      this.close();
+    });
+    response.on("error", () => resolve(new Error("the response was cut off")));
+    response.on("end", () => {
+      this.#isOver = true;
+      const { statusCode: status = 0, headers } = response;
+      resolve({ status, headers, text: Buffer.concat(chunks).toString() });
+    });
+  }
+}

@@ -1,0 +1,126 @@
+// The API key: where it comes from, and what to try when it is refused.
+
+import { closeSync, openSync, readSync } from "node:fs";
+
+/** @typedef {import("./log.js").Log} Log */
+
+const FILE_BYTES_MAX = 1_024;
+
+export class Key {
+  /** @type {string | undefined} */
+  #secret;
+  /** @type {string | URL | undefined} */
+  #file;
+  /**
+   * LOCKSTEAD_KEY, while LOCKSTEAD_KEY_FILE goes before it. The file may be
+   * meant for another program, such as the command line.
+   *
+   * @type {string | undefined}
+   */
+  #spare;
+
+  /**
+   * Options go before the environment, and in each a file goes before a key.
+   *
+   * @param {{ key?: unknown, keyFile?: unknown }} options
+   * @param {Log} log
+   */
+  constructor({ key, keyFile }, log) {
+    if (keyFile) {
+      if (typeof keyFile !== "string" && !(keyFile instanceof URL)) {
+        throw new TypeError("keyFile must be a path or a file URL");
+      }
+      this.#use(keyFile);
+      return;
+    }
+    const { LOCKSTEAD_KEY, LOCKSTEAD_KEY_FILE } = process.env;
+    this.#secret = checkKey(key === undefined ? LOCKSTEAD_KEY : key);
+    if (key !== undefined || !LOCKSTEAD_KEY_FILE) return;
+    this.#spare = this.#secret;
+    try {
+      this.#use(LOCKSTEAD_KEY_FILE);
+    } catch (error) {
+      if (!this.#spare) throw error;
+      const { message } = /** @type {Error} */ (error);
+      log.warn(`${message}; LOCKSTEAD_KEY is used instead`);
+    }
+  }
+
+  get secret() {
+    return this.#secret;
+  }
+
+  /**
+   * Returns another key to try after the cluster has refused some. The file is
+   * read again, so a key can be changed while the program runs.
+   *
+   * @param {Set<string | undefined>} refused
+   */
+  other(refused) {
+    try {
+      if (this.#file) this.#use(this.#file);
+    } catch {
+      // The file is being replaced. The caller reports the refusal.
+    }
+    return [this.#secret, this.#spare].find((key) => key && !refused.has(key));
+  }
+
+  /** @param {string | URL} file */
+  #use(file) {
+    this.#secret = readKey(file);
+    this.#file = file;
+  }
+}
+
+/** @param {unknown} key */
+function checkKey(key) {
+  if (!key) return undefined;
+  if (typeof key !== "string") throw new TypeError("key must be a string");
+  if (/^[ -~]*$/.test(key.trim())) return key.trim() || undefined;
+  throw new TypeError("key must be one line of ASCII (see LOCKSTEAD_KEY)");
+}
+
+/** @param {string | URL} file */
+function readKey(file) {
+  // People mix up the key and its file.
+  const shown = String(file).replace(/lsk_[\w-]{32,}/g, "lsk_…");
+  /** @param {string} why */
+  const unusable = (why) => new Error(`the key file ${shown} ${why}`);
+  let bytes;
+  try {
+    bytes = readStart(file, FILE_BYTES_MAX + 1);
+  } catch (error) {
+    const { code } = /** @type {NodeJS.ErrnoException} */ (error);
+    throw Object.assign(unusable(`can't be read (${code})`), { code });
+  }
+  if (bytes.length > FILE_BYTES_MAX) {
+    throw unusable(`has more than ${FILE_BYTES_MAX} bytes: no key is so long`);
+  }
+  // Windows PowerShell writes UTF-16. trim() also removes a byte order mark.
+  const isUtf16 = bytes[0] === 0xff && bytes[1] === 0xfe;
+  const text = bytes.toString(isUtf16 ? "utf16le" : "utf8").trim();
+  const key = text.replace(/^(["'])(.*)\1$/, "$2");
+  if (/^lsk_[!-~]+$/.test(key)) return key;
+  throw unusable(key ? "must have one key that begins with lsk_" : "is empty");
+}
+
+/**
+ * The path may be wrong and lead to a disk, so this reads only a little.
+ *
+ * @param {string | URL} file
+ * @param {number} bytesMax
+ */
+function readStart(file, bytesMax) {
+  const bytes = Buffer.alloc(bytesMax);
+  const descriptor = openSync(file, "r");
+  try {
+    let length = 0;
+    for (;;) {
+      const read = readSync(descriptor, bytes, length, bytesMax - length, null);
+      length += read;
+      if (read === 0 || length === bytesMax) return bytes.subarray(0, length);
+    }
+  } finally {
+    closeSync(descriptor);
+  }
+}

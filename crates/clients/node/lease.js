@@ -1,0 +1,118 @@
+// The state of a lock that renews itself. The renewer holds this and not the
+// Lock, so that a Lock which the program has dropped can be noticed.
+
+import { deadlineOf } from "./answers.js";
+import { now } from "./clock.js";
+import { NotHolderError } from "./errors.js";
+
+/** @typedef {import("./index.js").LostReason} LostReason */
+
+const IN_WORDS = {
+  expired: "it has expired, because no node has renewed it in time",
+  not_holder: "it was broken, or released by somebody else",
+  wrong_cluster: "another cluster answers now",
+};
+
+export class Lease {
+  hasEnded = false;
+  /** @type {LostReason | null} */
+  lostReason = null;
+  /**
+   * What has kept its renewal from succeeding.
+   *
+   * @type {string | undefined}
+   */
+  trouble;
+  #lost = new AbortController();
+  #renewer;
+  #log;
+
+  /**
+   * @param {import("./answers.js").Reply} granted
+   * @param {import("./renewer.js").Renewer} renewer
+   * @param {import("./log.js").Log} log
+   */
+  constructor(granted, renewer, log) {
+    const { name, token, ttl_ms } = granted.answer;
+    /** @type {{ name: string, token: string }} */
+    this.proof = { name, token };
+    /** @type {number} */
+    this.ttl = ttl_ms;
+    this.deadline = deadlineOf(granted);
+    this.#renewer = renewer;
+    this.#log = log;
+    renewer.watch(this);
+  }
+
+  get signal() {
+    return this.#lost.signal;
+  }
+
+  get validFor() {
+    return this.hasEnded ? 0 : Math.max(0, this.deadline - now());
+  }
+
+  /** After how much silence another node is asked. */
+  get patience() {
+    return Math.min(1_000, this.ttl / 8);
+  }
+
+  /** After a long pause the renewer's timer may not have run yet. */
+  checkDeadline() {
+    if (this.validFor === 0) this.lose("expired");
+  }
+
+  /**
+   * @param {number} deadline
+   * @param {number} ttl
+   */
+  extend(deadline, ttl) {
+    // A lock that is over stays over: somebody may have been told.
+    this.checkDeadline();
+    if (this.hasEnded) return;
+    this.deadline = deadline;
+    this.ttl = ttl;
+    this.trouble = undefined;
+    this.#renewer.watch(this);
+  }
+
+  /** Stops the renewals. */
+  end() {
+    this.hasEnded = true;
+    this.#renewer.forget(this);
+  }
+
+  /**
+   * @param {LostReason} reason
+   * @param {string} [detail]
+   */
+  lose(reason, detail = this.trouble ?? this.#renewer.trouble) {
+    if (this.hasEnded) return;
+    this.end();
+    detail ??= "was the program paused, or its event loop blocked?";
+    this.#lost.abort(this.recordLoss(reason, detail));
+  }
+
+  /**
+   * Returns the error that tells of the loss.
+   *
+   * @param {LostReason} reason
+   * @param {string} detail
+   */
+  recordLoss(reason, detail) {
+    this.lostReason = reason;
+    const name = JSON.stringify(this.proof.name);
+    const message = `the lock ${name} is lost, stop what it protects: ${IN_WORDS[reason]} (${detail})`;
+    this.#log.warn(message);
+    return new NotHolderError(message, { code: "not_holder" });
+  }
+
+  /** Warns if the program has dropped its Lock without a release. */
+  warnIfHeld() {
+    if (this.hasEnded) return;
+    const name = JSON.stringify(this.proof.name);
+    this.#log.mistake(
+      `the lock ${name} was garbage-collected without release(): it stays held until the program ends`,
+    );
+  }
+}

@@ -1,0 +1,216 @@
+// Checks of what the caller passes in. They run before anything is sent.
+
+import { inspect } from "node:util";
+
+/** @typedef {import("./log.js").Log} Log */
+
+/**
+ * The checked options of an acquire.
+ *
+ * @typedef {object} Terms
+ * @property {number | undefined} ttl
+ * @property {number} wait
+ * @property {number} keep
+ * @property {number | undefined} delay
+ * @property {boolean | undefined} unlessDone
+ * @property {string | undefined} owner
+ * @property {object | undefined} labels
+ * @property {AbortSignal | undefined} signal
+ */
+
+export const LOCK_OPTIONS = [
+  "ttl",
+  "wait",
+  "delay",
+  "unlessDone",
+  "owner",
+  "labels",
+  "signal",
+];
+export const WORK_OPTIONS = [...LOCK_OPTIONS, "keep"];
+
+/**
+ * Returns the options that are `known`, and warns of all others.
+ *
+ * @param {unknown} options
+ * @param {string[]} known
+ * @param {Log} log
+ * @returns {Record<string, unknown>}
+ */
+export function knownOptions(options, known, log) {
+  options ??= {};
+  if (!isRecord(options)) throw wrongType("options", "an object", options);
+  for (const [name, value] of Object.entries(options)) {
+    if (known.includes(name) || value === undefined) continue;
+    const all = known.join(", ");
+    log.mistake(`the option "${name}" is ignored: this call takes ${all}`);
+  }
+  return Object.fromEntries(known.map((name) => [name, options[name]]));
+}
+
+/**
+ * @param {Record<string, unknown>} options
+ * @returns {Terms}
+ */
+export function checkTerms(options) {
+  const { owner, delay, unlessDone } = options;
+  const keep = checkKeep(options.keep);
+  return {
+    ttl: checkTtl(options.ttl),
+    wait: checkTimeLimit("wait", options.wait) ?? 0,
+    keep,
+    delay: notNegative("delay", finite("delay", delay)),
+    unlessDone: checkFlag("unlessDone", unlessDone) ?? (keep > 0 || undefined),
+    owner: owner == null ? undefined : checkString("owner", owner),
+    labels: checkLabels(options.labels),
+    signal: checkSignal(options.signal),
+  };
+}
+
+/** @param {unknown} value */
+export function checkTtl(value) {
+  const ttl = finite("ttl", value);
+  return ttl && Math.max(0, ttl);
+}
+
+/** @param {unknown} value */
+export function checkKeep(value) {
+  return notNegative("keep", finite("keep", fromSetting(value))) ?? 0;
+}
+
+/**
+ * A time limit may be infinite. A negative one is over already.
+ *
+ * @param {string} name
+ * @param {unknown} value
+ */
+export function checkTimeLimit(name, value) {
+  const limit = milliseconds(name, fromSetting(value));
+  return limit && Math.max(0, limit);
+}
+
+/**
+ * Also takes an object that is a string in JSON, such as a database id.
+ *
+ * @param {string} name
+ * @param {any} value
+ * @returns {string}
+ */
+export function checkString(name, value) {
+  const text = value?.toJSON?.() ?? value?.valueOf?.();
+  if (typeof text === "string") return text;
+  // The value may be a secret.
+  const type = value === null ? "null" : typeof value;
+  throw new TypeError(`${name} must be a string, not ${type}`);
+}
+
+/**
+ * @param {string} name
+ * @param {unknown} value
+ */
+export function checkFlag(name, value) {
+  if (value == null || typeof value === "boolean") return value ?? undefined;
+  throw wrongType(name, "true or false", value);
+}
+
+/** @param {unknown} value */
+export function checkFence(value) {
+  const fence = typeof value === "bigint" ? Number(value) : value;
+  if (Number.isInteger(fence)) return /** @type {number} */ (fence);
+  throw wrongType("fence", "an integer", value);
+}
+
+/** @param {unknown} value */
+function checkLabels(value) {
+  if (!value) return undefined;
+  if (value instanceof Map) return Object.fromEntries(value);
+  if (isRecord(value)) return value;
+  throw wrongType("labels", "an object or a Map", value);
+}
+
+/**
+ * @param {any} value
+ * @returns {AbortSignal | undefined}
+ */
+function checkSignal(value) {
+  if (value == null) return undefined;
+  // Test frameworks bring classes of their own, so instanceof won't do.
+  if (typeof value.throwIfAborted === "function") return value;
+  throw wrongType("signal", "an AbortSignal", value);
+}
+
+/**
+ * Reads `process.env.WAIT` and `isNightly && 60_000` as they are meant.
+ *
+ * @param {unknown} value
+ */
+function fromSetting(value) {
+  if (value === false) return 0;
+  if (typeof value !== "string" || value.trim() === "") return value;
+  return Number.isNaN(Number(value)) ? value : Number(value);
+}
+
+/**
+ * Takes a number, a bigint, or a duration of Temporal, Luxon or Moment.
+ *
+ * @param {string} name
+ * @param {any} value
+ */
+function milliseconds(name, value) {
+  if (value == null) return undefined;
+  const isTemporal = value[Symbol.toStringTag] === "Temporal.Duration";
+  const plain = isTemporal ? value.total("milliseconds") : value.valueOf?.();
+  if (!["number", "bigint"].includes(typeof plain) || value instanceof Date) {
+    throw wrongType(name, "a number of milliseconds", value);
+  }
+  const length = Number(plain);
+  if (Number.isNaN(length)) throw outOfRange(name, "a number", length);
+  // 0 has a meaning of its own, so nothing else is rounded to it.
+  return Math.round(length) || Math.sign(length);
+}
+
+/**
+ * @param {string} name
+ * @param {unknown} value
+ */
+function finite(name, value) {
+  const length = milliseconds(name, value);
+  if (length === undefined || Number.isFinite(length)) return length;
+  throw outOfRange(name, "finite", length);
+}
+
+/**
+ * @param {string} name
+ * @param {number | undefined} length
+ */
+function notNegative(name, length) {
+  if (length && length < 0) throw outOfRange(name, "0 or more", length);
+  return length;
+}
+
+/**
+ * @param {unknown} value
+ * @returns {value is Record<string, unknown>}
+ */
+export function isRecord(value) {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+/**
+ * @param {string} name
+ * @param {string} wanted
+ * @param {unknown} value
+ */
+function wrongType(name, wanted, value) {
+  const shown = inspect(value, { depth: -1, maxStringLength: 40 });
+  return new TypeError(`${name} must be ${wanted}, not ${shown}`);
+}
+
+/**
+ * @param {string} name
+ * @param {string} wanted
+ * @param {number} value
+ */
+function outOfRange(name, wanted, value) {
+  return new RangeError(`${name} must be ${wanted}, not ${value}`);
+}

@@ -1,0 +1,58 @@
+// The check that a node is alive while a request waits there for a lock.
+// Without it, a node that hangs would use up the whole wait.
+
+import { LIVEZ } from "./answers.js";
+import { afterReading, afterTurns } from "./clock.js";
+import { Exchange } from "./exchange.js";
+
+const INTERVAL = 1_000;
+const SILENCE_MIN = 1_000;
+const SILENCE_MAX = 6_000;
+
+/**
+ * Asks for /livez every second. Any HTTP response shows life.
+ *
+ * @param {import("./addresses.js").Address} address
+ * @param {object} options
+ * @param {Record<string, string>} options.headers
+ * @param {number} options.abandoned how many waits this call has given up
+ * @param {() => void} onSilence
+ * @returns {() => void} stops the check
+ */
+export function watchPulse(address, { headers, abandoned }, onSilence) {
+  /** @type {Exchange | undefined} */
+  let exchange;
+  let isStopped = false;
+  let cancel = afterReading(INTERVAL, probe);
+
+  async function probe() {
+    const asked = new Exchange(address, LIVEZ, { headers, background: true });
+    const started = performance.now();
+    const usual = Math.max(SILENCE_MIN, 3 * address.roundTrip);
+    const limit = Math.min(usual * 2 ** abandoned, SILENCE_MAX);
+    let isLate = false;
+    exchange = asked;
+    cancel = afterTurns(limit, () => {
+      isLate = true;
+      asked.close();
+    });
+    await asked.outcome;
+    cancel();
+    if (isStopped) return;
+    if (asked.hasHead) {
+      address.roundTrip = performance.now() - started;
+      cancel = afterReading(INTERVAL, probe);
+    } else if (asked.wasIdle && !isLate) {
+      address.closeIdle();
+      cancel = afterReading(0, probe);
+    } else {
+      onSilence();
+    }
+  }
+
+  return () => {
+    isStopped = true;
+    cancel();
+    exchange?.close();
+  };
+}

@@ -1,0 +1,102 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+
+import { Client, RefusedError } from "../index.js";
+import { direct, limit, newName, node, program, proxy } from "./support.mjs";
+
+const week = 7 * 86_400_000;
+const left = async (name) => (await direct.get(name)).holders[0].expires_in_ms;
+
+test("wrong input is named before anything is sent", limit, async (t) => {
+  const link = await proxy(t);
+  const client = new Client(link.url);
+  const wrong = {
+    keep: ["20h", NaN, Infinity, -1, true, new Date(), [5]],
+    ttl: ["30s", NaN, Infinity],
+    wait: ["1m", NaN],
+    delay: [NaN, -1],
+    owner: [7],
+    labels: ["web-3"],
+    signal: [new AbortController()],
+    unlessDone: ["yes"],
+  };
+  for (const [option, values] of Object.entries(wrong)) {
+    for (const value of values) {
+      await assert.rejects(
+        client.withLock(newName(), { [option]: value }, () => {}),
+        { name: /^(Type|Range)Error$/, message: new RegExp(`^${option} `) },
+      );
+    }
+  }
+  await assert.rejects(client.withLock(newName(), {}), TypeError);
+  assert.deepEqual(link.requests, []);
+});
+
+test("fractions, durations and numeric settings are taken", limit, async () => {
+  const name = newName();
+  const ttl = { valueOf: () => 1.1 * 3_600 * 1_000 };
+  await direct.withLock(name, { ttl, wait: "5000", keep: "7200000" }, () => {});
+  assert.ok((await left(name)) > 7_000_000);
+  await assert.rejects(direct.acquire(newName(), { ttl: 0.2 }), RefusedError);
+});
+
+test("an unknown option gets one warning", limit, async () => {
+  const call = `await client.withLock("${newName()}", { keepMs: 1 }, () => {});`;
+  const { stderr } = await program(call + call);
+  assert.equal(stderr.match(/keepMs/g)?.length, 1);
+});
+
+test("a keep that is too long is refused before the work", limit, async () => {
+  const name = newName();
+  await assert.rejects(direct.withLock(name, { keep: week }, assert.fail), {
+    name: "RefusedError",
+    message: /keep.*ttl.*--ttl-max-ms/,
+  });
+  assert.equal(await direct.get(name), undefined);
+});
+
+test("after the work, it is cut to the longest TTL", limit, async () => {
+  const lock = await direct.lock(newName());
+  await assert.rejects(lock.keep(week), RefusedError);
+  assert.ok((await direct.get(lock.name)).holders[0].done);
+  assert.ok((await left(lock.name)) > 86_000_000);
+});
+
+test("endpoints may be written in many ways", limit, async (t) => {
+  const { url } = await proxy(t, ({ path }, forward) =>
+    path.startsWith("/locks/") ? forward(path.slice(6)) : { status: 404 },
+  );
+  const all = [
+    ` ${node.toUpperCase()}// ,`,
+    `${new URL(node).host}\n${node}`,
+    [new URL(node), node],
+    `${url}/locks/`,
+    `${node}/v1`,
+  ];
+  for (const endpoints of all) {
+    await new Client(endpoints).withLock(newName(), () => {});
+  }
+  assert.throws(
+    () => new Client("http://me:sec,ret@localhost"),
+    (error) => error instanceof TypeError && !/sec/.test(error.message),
+  );
+});
+
+test("a key file that is no use is named, and its content is not", (t) => {
+  const folder = mkdtempSync(join(tmpdir(), "lockstead-"));
+  t.after(() => rmSync(folder, { recursive: true }));
+  const keyFile = join(folder, "key");
+  const make = () => new Client("https://127.0.0.1:1", { keyFile });
+  const isClear = ({ message }) =>
+    message.includes(keyFile) && !message.includes("hidden");
+  assert.throws(make, isClear);
+  for (const content of [" \n", "lsk_hidden\nmore", "lsk_hidden".repeat(200)]) {
+    writeFileSync(keyFile, content);
+    assert.throws(make, isClear);
+  }
+  writeFileSync(keyFile, "\ufeff lsk_hidden\r\n");
+  make();
+});
