@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"os"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"lockstead"
@@ -19,21 +22,18 @@ func makeReport(ctx context.Context) error { return ctx.Err() }
 
 // A job that several machines start each night, and that one of them should do.
 func Example() {
-	lock, err := client.Lock(ctx, "jobs/nightly", lockstead.Options{Wait: 2 * time.Hour, UnlessDone: true})
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+
+	onceANight := lockstead.Options{Wait: 2 * time.Hour}
+	err := client.RunOnce(ctx, "jobs/nightly", 20*time.Hour, onceANight, func(ctx context.Context, _ *lockstead.Lock) error {
+		return makeReport(ctx)
+	})
 	if errors.Is(err, lockstead.ErrHeld) {
 		return // Another machine has done it, or is still doing it.
 	}
 	if err != nil {
 		log.Fatal(err)
-	}
-	defer lock.Release()
-
-	if err := makeReport(lock.Context()); err != nil {
-		log.Print(err)
-		return
-	}
-	if err := lock.Keep(20 * time.Hour); err != nil {
-		log.Print(err)
 	}
 }
 

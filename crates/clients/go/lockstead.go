@@ -1,8 +1,9 @@
 // Package lockstead takes locks from a Lockstead cluster, so that programs on different machines don't do the same work
 // at the same time.
 //
-// [Client.Lock] is what most programs need: a lock that renews itself and says when it is lost. [Client.Acquire],
-// [Client.Renew] and [Client.Release] are for programs that keep the token and the time themselves.
+// [Client.Lock] is what most programs need: a lock that renews itself and says when it is lost. [Client.Run] and
+// [Client.RunOnce] run a function under such a lock. [Client.Acquire], [Client.Renew] and [Client.Release] are for
+// programs that keep the token and the time themselves.
 //
 // No lock can stop a program that was paused and goes on as if nothing had happened. So send [Lock.Fence] with every
 // write, and let the database refuse a lower fence than the highest it has seen.
@@ -16,16 +17,14 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"log/slog"
 	"maps"
 	"math"
-	"net"
-	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -39,84 +38,85 @@ type Client struct {
 	// lock. The last try may take 6 s longer. New sets it to 10 s; change it before the first call.
 	Timeout time.Duration
 
-	nodes     []string
-	transport *http.Transport
-	scheme    string        // of all nodes: "http" or "https"
-	ca        string        // a PEM file, or empty if the system says which certificates to trust
-	key       func() string // so that no dump of the client shows the key
-	cluster   atomic.Value  // the id of the cluster, a string, once it is known
-
-	mu       sync.Mutex
-	leader   string                   // as the last answer named it, or empty
-	failedAt map[string]time.Duration // when each node failed last, on the clock of now
+	nodes       *nodes
+	ca          string // a PEM file, or empty if the system says which certificates to trust
+	keys        keys
+	logger      *slog.Logger
+	cluster     atomic.Value // the id of the cluster, a string, once it is known
+	longestKeep atomic.Int64 // the longest keep that the cluster has accepted, a time.Duration
+	renewer     *renewer
 }
 
-// Option tells [New] how to be served at https addresses: see [Key] and [CA].
+// Option is a setting for [New]: see [Key], [KeyFile], [CA] and [Logger].
 type Option func(*Client)
 
 // Key is the key to send with each request. By default it is LOCKSTEAD_KEY of the environment.
-func Key(key string) Option { return func(c *Client) { c.key = func() string { return key } } }
+func Key(key string) Option {
+	return func(c *Client) {
+		c.keys.given = newSecret(key)
+		c.keys.current.Store(c.keys.given)
+	}
+}
+
+// KeyFile is the path of a file with the key, and takes precedence over [Key]. The file is read again when the cluster
+// refuses the key. Without both options it is LOCKSTEAD_KEY_FILE of the environment. Then LOCKSTEAD_KEY is only used if
+// that file is unusable or its key is refused.
+func KeyFile(path string) Option { return func(c *Client) { c.keys.file = &path } }
+
+// Logger gets retries at level Debug. At level Warn it gets failing renewals, lost locks, and locks that were
+// garbage-collected while held. It never gets a token or a key. By default nothing is logged.
+func Logger(logger *slog.Logger) Option {
+	return func(c *Client) { c.logger = cmp.Or(logger, slog.New(slog.DiscardHandler)) }
+}
 
 // CA is the path of a PEM file with the certificates to trust, in place of those of the system. By default it is
 // LOCKSTEAD_CA of the environment.
 func CA(path string) Option { return func(c *Client) { c.ca = path } }
 
 // New returns a client of the cluster with these nodes, as in "http://10.0.0.1:7401,http://10.0.0.2:7401". It doesn't
-// connect yet. The endpoints are all http or all https. An empty text stands for LOCKSTEAD_ENDPOINTS of the environment, or
-// else for http://127.0.0.1:7401.
+// connect yet. Commas or spaces separate the endpoints, which are all http or all https and may have a path prefix. An
+// empty text stands for LOCKSTEAD_ENDPOINTS of the environment, or else for http://127.0.0.1:7401.
 func New(endpoints string, options ...Option) (*Client, error) {
-	if endpoints == "" {
-		endpoints = "http://127.0.0.1:7401"
-		if found, isSet := os.LookupEnv("LOCKSTEAD_ENDPOINTS"); isSet {
-			endpoints = found
-		}
-	}
-	dialer := &net.Dialer{Timeout: time.Second}
-	transport := &http.Transport{DialContext: dialer.DialContext, IdleConnTimeout: 15 * time.Second}
-	c := &Client{Timeout: 10 * time.Second, transport: transport, failedAt: map[string]time.Duration{}}
-	for endpoint := range strings.SplitSeq(endpoints, ",") {
-		node := strings.TrimRight(strings.TrimSpace(endpoint), "/")
-		if !strings.Contains(node, "://") {
-			node = "http://" + node
-		}
-		u, err := url.Parse(node)
-		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-			return nil, fmt.Errorf("lockstead: %q is not an address like http://10.0.0.1:7401 "+
-				"(file:// is only for `lockstead exec` and Rust)", endpoint)
-		}
-		if c.scheme = cmp.Or(c.scheme, u.Scheme); c.scheme != u.Scheme {
-			return nil, errors.New("lockstead: the endpoints must be all https or all http")
-		}
-		c.nodes = append(c.nodes, node)
-	}
-	for _, option := range append([]Option{Key(os.Getenv("LOCKSTEAD_KEY")), CA(os.Getenv("LOCKSTEAD_CA"))}, options...) {
+	c := &Client{Timeout: 10 * time.Second}
+	c.renewer = &renewer{client: c, wake: make(chan struct{}, 1)}
+	for _, option := range append([]Option{CA(os.Getenv("LOCKSTEAD_CA")), Logger(nil)}, options...) {
 		option(c)
 	}
-	if c.scheme == "http" && c.key() != "" {
-		return nil, errors.New("lockstead: a key is only sent over https: use https endpoints, or no key (see LOCKSTEAD_KEY)")
+	addresses, err := readEndpoints(endpoints, c.logger)
+	if err != nil {
+		return nil, err
 	}
-	if c.scheme == "https" && c.ca != "" {
+	if err := c.keys.load(c.logger); err != nil {
+		return nil, err
+	}
+	if !isHTTPS(addresses[0]) && c.keys.get() != "" {
+		return nil, errors.New("lockstead: a key is only sent over https: use https endpoints, or no key " +
+			"(see LOCKSTEAD_KEY and LOCKSTEAD_KEY_FILE)")
+	}
+	var config *tls.Config
+	if isHTTPS(addresses[0]) && c.ca != "" {
 		text, err := os.ReadFile(c.ca)
 		trusted := x509.NewCertPool()
 		if !trusted.AppendCertsFromPEM(text) {
 			return nil, fmt.Errorf("lockstead: %s: %w", c.ca, cmp.Or(err, errors.New("no certificate in PEM")))
 		}
-		transport.TLSClientConfig = &tls.Config{RootCAs: trusted}
+		config = &tls.Config{RootCAs: trusted}
 	}
+	c.nodes = newNodes(addresses, config)
 	return c, nil
 }
 
 // Acquire takes a lock and returns its token, a secret. If somebody else has the lock until the wait is over, the error is
 // [ErrHeld]. The lock ends after ttl unless you renew it; 0 means 30 s.
 func (c *Client) Acquire(ctx context.Context, name string, ttl, wait time.Duration) (token string, err error) {
-	granted, _, err := c.acquire(ctx, acquisition{Name: name, TTL: milliseconds(ttl)}, wait)
+	granted, _, err := c.acquire(ctx, acquisition{Name: name, TTL: milliseconds(ttl)}, c.budget(wait))
 	return granted.Token, err
 }
 
 // AcquireAs renews the lock if this owner has it, and takes it if it is free. Otherwise the error is [ErrHeld]. Two programs
 // with the same owner both get the lock.
 func (c *Client) AcquireAs(ctx context.Context, name, owner string, ttl time.Duration) (token string, err error) {
-	granted, _, err := c.acquire(ctx, acquisition{Name: name, TTL: milliseconds(ttl), Owner: &owner}, 0)
+	granted, _, err := c.acquire(ctx, acquisition{Name: name, TTL: milliseconds(ttl), Owner: &owner}, c.budget(0))
 	return granted.Token, err
 }
 
@@ -126,12 +126,43 @@ func (c *Client) Renew(ctx context.Context, name, token string, ttl time.Duratio
 	if ttl != 0 {
 		body["ttl_ms"] = milliseconds(ttl)
 	}
-	return c.tries(0).call(ctx, "/v1/locks/renew", body, new(grant))
+	_, err := c.tries(renewRequest(body), c.budget(0)).call(ctx)
+	return err
 }
 
-// Release frees the lock.
+// Release frees the lock. If ctx has ended, it still tries for about half a second, or longer on a slow link. So a
+// deferred Release works after a cancellation.
 func (c *Client) Release(ctx context.Context, name, token string) error {
-	return c.tries(0).call(ctx, "/v1/locks/release", object{"name": name, "token": token}, new(object))
+	releasing, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() {
+		_ = sleep(releasing, c.nodes.cleanUpTime())
+		cancel()
+	})
+	defer stop()
+	err := c.release(releasing, name, token)
+	if errors.Is(err, context.Canceled) {
+		return fmt.Errorf("lockstead: %w (no node has confirmed the release)", ctx.Err())
+	}
+	return err
+}
+
+func (c *Client) release(ctx context.Context, name, token string) error {
+	_, err := c.endGrant(ctx, request{"/v1/locks/release", object{"name": name, "token": token}, decode[released]})
+	return err
+}
+
+// endGrant sends a release or a break. It returns neither an answer nor an error if another copy may have done it.
+func (c *Client) endGrant(ctx context.Context, r request) (answer, error) {
+	t := c.tries(r, c.budget(0))
+	won, err := t.call(ctx)
+	if err == nil {
+		return won.answer, nil
+	}
+	if errors.Is(err, ErrNotHolder) && t.mayHaveTakenEffect() {
+		return nil, nil
+	}
+	return nil, err
 }
 
 // LockInfo says who has a lock and who waits for it.
@@ -208,9 +239,15 @@ type Waiter struct {
 
 // Get says who has the lock and who waits for it. If it is free, there are no holders and no waiters.
 func (c *Client) Get(ctx context.Context, name string) (LockInfo, error) {
-	info := LockInfo{Name: name}
-	err := c.tries(0).call(ctx, "/v1/locks/get?"+url.Values{"name": {name}}.Encode(), nil, &info)
-	return info, err
+	get := request{path: "/v1/locks/get?" + url.Values{"name": {name}}.Encode(), decode: decode[found]}
+	won, err := c.tries(get, c.budget(0)).call(ctx)
+	if err == nil {
+		return LockInfo(won.answer.(found)), nil
+	}
+	if refused := new(Error); errors.As(err, &refused) && refused.Code == "not_held" {
+		err = nil
+	}
+	return LockInfo{Name: name}, err
 }
 
 // List returns the locks that are held and whose names begin with prefix, in the order of their names. It fetches them
@@ -219,20 +256,20 @@ func (c *Client) List(ctx context.Context, prefix string) iter.Seq2[LockInfo, er
 	return func(yield func(LockInfo, error) bool) {
 		query := url.Values{"prefix": {prefix}, "limit": {"1000"}}
 		for hasMore := true; hasMore; {
-			var page struct {
-				Locks []LockInfo
-				Next  string
-			}
-			if err := c.tries(0).call(ctx, "/v1/locks/list?"+query.Encode(), nil, &page); err != nil {
+			list := request{path: "/v1/locks/list?" + query.Encode(), decode: decode[page]}
+			won, err := c.tries(list, c.budget(0)).call(ctx)
+			if err != nil {
 				yield(LockInfo{}, err)
+				return
 			}
-			for _, info := range page.Locks {
-				if !yield(info, nil) {
+			listed := won.answer.(page)
+			for _, info := range listed.Locks {
+				if !yield(LockInfo(info), nil) {
 					return
 				}
 			}
-			hasMore = page.Next != ""
-			query.Set("after", page.Next)
+			hasMore = listed.Next != ""
+			query.Set("after", listed.Next)
 		}
 	}
 }
@@ -243,10 +280,11 @@ func (c *Client) List(ctx context.Context, prefix string) iter.Seq2[LockInfo, er
 // If holderIsDead is true, the lock is free at once. Be sure of it, or two programs will have the lock.
 func (c *Client) Break(ctx context.Context, name string, fence uint64, reason string, holderIsDead bool) (time.Duration, error) {
 	body := object{"name": name, "fence": fence, "reason": reason, "holder_is_dead": holderIsDead}
-	broken := object{}
-	err := c.tries(0).call(ctx, "/v1/admin/locks/break", body, &broken)
-	freeInMS, _ := broken["free_in_ms"].(float64)
-	return time.Duration(freeInMS) * time.Millisecond, err
+	answered, err := c.endGrant(ctx, request{"/v1/admin/locks/break", body, decode[broken]})
+	if answered == nil {
+		return 0, err
+	}
+	return time.Duration(*answered.(broken).FreeIn) * time.Millisecond, nil
 }
 
 // The kinds of errors, for [errors.Is]. For the details, use [errors.As] with an [*Error].
@@ -271,8 +309,10 @@ type Error struct {
 	Holders   []Holder      // ErrHeld: who has the lock; empty if others wait for a free one
 	ExpiresIn time.Duration // ErrHeld: when the lock will be free if nobody renews it; 0 if that isn't known
 
-	unsure   bool // ErrUnavailable: the request may have taken effect all the same
-	stranger bool // ErrUnavailable: what answers there is no node
+	unsure        bool   // ErrUnavailable: the request may have taken effect all the same
+	stranger      bool   // ErrUnavailable: what answers there is no node
+	misconfigured bool   // ErrUnavailable: the scheme is wrong, or the certificate is not trusted
+	allowed       string // ErrRefused: what the field may be, in the words of the node
 }
 
 func (e *Error) Error() string { return "lockstead: " + e.Message }

@@ -13,22 +13,22 @@ import (
 	"time"
 )
 
-// request is what a node was asked.
-type request struct {
+// asked is what a node was asked.
+type asked struct {
 	path string
 	body acquisition
 }
 
-// node returns a client of a single node, and what this is asked. Its answers are those of the test; it is silent if the
+// oneNode returns a client of a single node, and what this is asked. Its answers are those of the test; it is silent if the
 // status is 0.
-func node(t *testing.T, answer func(r request) (status int, text string)) (*Client, <-chan request) {
-	requests := make(chan request, 10)
+func oneNode(t *testing.T, answer func(r asked) (status int, text string)) (*Client, <-chan asked) {
+	requests := make(chan asked, 10)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/livez" {
 			fmt.Fprint(w, `{"status":"live"}`)
 			return
 		}
-		asked := request{path: r.URL.Path}
+		asked := asked{path: r.URL.Path}
 		if err := json.NewDecoder(r.Body).Decode(&asked.body); err != nil {
 			t.Error(err)
 		}
@@ -51,27 +51,27 @@ func node(t *testing.T, answer func(r request) (status int, text string)) (*Clie
 }
 
 func granted(ttl int64) string {
-	return fmt.Sprintf(`{"token":"t","fence":1,"ttl_ms":%d,"expires_in_ms":%d,"waited_ms":0}`, ttl, ttl)
+	return fmt.Sprintf(`{"name":"a","token":"t","fence":1,"ttl_ms":%d,"expires_in_ms":%d,"waited_ms":0}`, ttl, ttl)
 }
 
 func TestDeadline(t *testing.T) {
 	for _, test := range []struct {
-		grant grant
-		want  time.Duration
+		ttl, waited int64
+		want        time.Duration
 	}{
-		{grant{TTL: 30_000, ExpiresIn: 30_000}, 29_700 * time.Millisecond},
-		{grant{TTL: 500, ExpiresIn: 500}, 490 * time.Millisecond},
-		{grant{TTL: 2_000, ExpiresIn: 2_000, Waited: 20_000}, 21_960 * time.Millisecond},
+		{30_000, 0, 29_700 * time.Millisecond},
+		{500, 0, 490 * time.Millisecond},
+		{2_000, 20_000, 21_960 * time.Millisecond},
 	} {
-		if got := test.grant.deadline(time.Hour); got != time.Hour+test.want {
-			t.Errorf("%+v: got %v, want %v", test.grant, got-time.Hour, test.want)
+		if got := (lease{&test.ttl, &test.ttl, test.waited}).deadline(time.Hour); got != time.Hour+test.want {
+			t.Errorf("%+v: got %v, want %v", test, got-time.Hour, test.want)
 		}
 	}
 }
 
 func TestAnswerThatComesTooLateIsAskedForAgain(t *testing.T) {
 	late := true
-	client, requests := node(t, func(request) (int, string) {
+	client, requests := oneNode(t, func(asked) (int, string) {
 		if late {
 			late = false
 			time.Sleep(150 * time.Millisecond)
@@ -82,13 +82,17 @@ func TestAnswerThatComesTooLateIsAskedForAgain(t *testing.T) {
 	if _, err := client.Acquire(t.Context(), "a", 0, 0); err != nil {
 		t.Fatal(err)
 	}
-	if first, second := <-requests, <-requests; first.body.RequestID == second.body.RequestID {
+	first, release, second := <-requests, <-requests, <-requests
+	if release.path != "/v1/locks/release" {
+		t.Error("the late grant was not released")
+	}
+	if first.body.RequestID == second.body.RequestID {
 		t.Error("both requests had the same id, and so would get the same grant")
 	}
 }
 
 func TestNobodyHoldsTheLockAfterARestore(t *testing.T) {
-	client, _ := node(t, func(request) (int, string) {
+	client, _ := oneNode(t, func(asked) (int, string) {
 		return http.StatusConflict, `{"error":{"code":"held","message":"the cluster was restored","hold_off_ms":9000}}`
 	})
 	if _, err := client.Acquire(t.Context(), "a", 0, 0); !errors.Is(err, ErrRefused) || errors.Is(err, ErrHeld) {
@@ -97,7 +101,7 @@ func TestNobodyHoldsTheLockAfterARestore(t *testing.T) {
 }
 
 func TestLongWaitIsSeveralRequests(t *testing.T) {
-	client, requests := node(t, func(request) (int, string) {
+	client, requests := oneNode(t, func(asked) (int, string) {
 		time.Sleep(600 * time.Millisecond)
 		return http.StatusConflict, `{"error":{"code":"held","message":"held","holders":[{"fence":7,"expires_in_ms":1500}]}}`
 	})
@@ -113,15 +117,15 @@ func TestLongWaitIsSeveralRequests(t *testing.T) {
 }
 
 func TestCancelledAcquireIsGivenBackUnlessItHasAnOwner(t *testing.T) {
-	client, requests := node(t, func(r request) (int, string) {
+	client, requests := oneNode(t, func(r asked) (int, string) {
 		if r.body.Wait > 0 {
 			return 0, ""
 		}
 		return http.StatusOK, granted(30_000)
 	})
-	cancelled := func(options Options) request {
+	cancelled := func(options Options) asked {
 		ctx, cancel := context.WithCancel(t.Context())
-		waiting := make(chan request, 1)
+		waiting := make(chan asked, 1)
 		go func() {
 			waiting <- <-requests
 			cancel()
@@ -144,8 +148,10 @@ func TestLeaderWithoutTLSIsNotFollowedFromANodeWithTLS(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := client.learn(node, http.Header{"Lockstead-Leader": {"http://b"}}); err != nil || client.pick() != want {
-			t.Error(client.pick(), err)
+		client.nodes.followsHints = true
+		client.nodes.learnLeader("http://b")
+		if ranked := client.nodes.ranked(); ranked[0].address != node || ranked[len(ranked)-1].address != want {
+			t.Error(ranked)
 		}
 	}
 }
@@ -163,27 +169,44 @@ func TestNoDumpShowsTheKey(t *testing.T) {
 	}
 }
 
-func TestAddresses(t *testing.T) {
-	client, err := New("10.0.0.1:7401, http://locks.example.com/")
-	if err != nil || client.nodes[0] != "http://10.0.0.1:7401" || client.nodes[1] != "http://locks.example.com" {
-		t.Error(client, err)
+func addresses(client *Client) string {
+	var all []string
+	for _, n := range client.nodes.given {
+		all = append(all, n.address)
 	}
-	for _, endpoints := range []string{"http://a:1,", "file:///a", "ftp://a", "https://a,http://b"} {
-		if _, err := New(endpoints); err == nil {
-			t.Errorf("%q was taken for an address", endpoints)
+	return strings.Join(all, " ")
+}
+
+func TestAddresses(t *testing.T) {
+	for endpoints, want := range map[string]string{
+		"10.0.0.1:7401, http://locks.example.com/": "http://10.0.0.1:7401 http://locks.example.com",
+		" a:1 b:2\n,,a:1,":                         "http://a:1 http://b:2",
+		"HTTPS://Proxy/Locks//":                    "https://proxy/Locks",
+		"[::1]:7401":                               "http://[::1]:7401",
+		"http://user:hunter2@a":                    "http://a",
+	} {
+		if client, err := New(endpoints); err != nil || addresses(client) != want {
+			t.Errorf("%q: %v, %v", endpoints, client, err)
+		}
+	}
+	for _, endpoints := range []string{
+		",", "http://", "file:///a", "ftp://a", "https://a,http://b", "a?key=hunter2", "a#b", "http://user:hunter2,x@a",
+	} {
+		if _, err := New(endpoints); err == nil || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%q: %v", endpoints, err)
 		}
 	}
 }
 
 func TestAddressesOfTheEnvironment(t *testing.T) {
-	for _, endpoints := range []string{"http://a:1", ""} {
+	for endpoints, want := range map[string]string{"http://a:1": "http://a:1", "": "http://127.0.0.1:7401"} {
 		t.Setenv("LOCKSTEAD_ENDPOINTS", endpoints)
-		if client, err := New(""); (err == nil) != (endpoints != "") || err == nil && client.nodes[0] != endpoints {
+		if client, err := New(""); err != nil || addresses(client) != want {
 			t.Error(client, err)
 		}
 	}
 	os.Unsetenv("LOCKSTEAD_ENDPOINTS")
-	if client, err := New(""); err != nil || client.nodes[0] != "http://127.0.0.1:7401" {
+	if client, err := New(""); err != nil || addresses(client) != "http://127.0.0.1:7401" {
 		t.Error(client, err)
 	}
 }

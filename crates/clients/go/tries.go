@@ -1,237 +1,370 @@
 package lockstead
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
-	"net/http"
-	"net/http/httptrace"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 )
 
-// grace is how much longer than its wait a request may take. A node answers within 5 s.
-const grace = 6 * time.Second
+const (
+	// grace is how much longer than its wait a request may take. A node answers within 5 s.
+	grace = 6 * time.Second
+	// waitMax is the longest wait of one request. Proxies close connections that are silent for a minute.
+	waitMax = 50 * time.Second
+	// extraTriesMax is how many tries of a call may be open in addition to one for each node.
+	extraTriesMax = 2
+	pauseMin      = 50 * time.Millisecond
+)
 
-// tries is one call: a series of requests, one at a time, each to another node, until one of them decides.
+// budget is the time that a caller has.
+type budget struct {
+	start   time.Duration // on the clock of now
+	wait    time.Duration // how long it may wait for a lock
+	timeout time.Duration // how long it goes on trying after that
+}
+
+func (c *Client) budget(wait time.Duration) budget {
+	const longest = Forever / 4 // so that sums don't overflow
+	return budget{start: now(), wait: min(max(wait, 0), longest), timeout: min(max(c.Timeout, 0), longest)}
+}
+
+func (b budget) end() time.Duration { return b.start + b.wait + b.timeout }
+
+// tries is one call: copies of one request, sent to one node after the other until one of them decides.
+//
+//  1. A slow try stays open when the next one starts, since a slow node is not a dead one.
+//  2. A request that waits for a lock is the only open copy.
+//  3. Only a greeting is sent until the id of the cluster is known, and to a hint until it has named that id.
+//
+// One goroutine owns it. Each try has a goroutine that ends by sending to ended, so every open try must be received.
 type tries struct {
-	client   *Client
-	start    time.Duration // on the clock of now
-	wait     time.Duration // how long the call may wait for a lock
-	patience time.Duration // how long a node may be silent
-	report   []string      // what became of the last requests
-	unsure   bool          // a request that decided nothing may have taken effect all the same
-	sent     time.Duration // a moment before the last request was sent
+	client *Client
+	request
+	budget
+	patience   time.Duration // after how much silence the next try starts, at first
+	hasLock    bool          // The caller holds a lock, so it goes on whatever answers.
+	onTrouble  func(string)  // if not nil, it gets the report after each try that fails or is slow
+	open       []*try        // oldest first
+	ended      chan *try
+	visits     map[*node]*visit
+	newest     *try          // nil before the first one
+	quietUntil time.Duration // no try starts before this
+	abandoned  int           // how many waiting requests were abandoned
+	badKeys    []string
+	unsure     bool // a try that decided nothing may have taken effect all the same
 }
 
-func (c *Client) tries(wait time.Duration) *tries {
-	return &tries{client: c, start: now(), wait: wait, patience: time.Second}
+// try is one copy of the request, or a greeting.
+type try struct {
+	exchange
+	started     time.Duration
+	slowAt      time.Duration
+	isSlow      bool
+	isRepeated  bool // It replaces a try on a stale connection.
+	isClosed    bool
+	hasMoreWait bool // The caller waits for longer than this request.
+	cancel      context.CancelCauseFunc
 }
 
-func (t *tries) elapsed() time.Duration { return now() - t.start }
-
-// call asks one node after the other until one decides. Without a body it is a GET.
-func (t *tries) call(ctx context.Context, path string, body, answer any) error {
-	nodes, pause := len(t.client.nodes), 50*time.Millisecond
-	strangers := 0 // how many of the last requests met something that is no node
-	for failures := 1; ; failures++ {
-		// There is nothing to wait for if no address leads to a node. But whoever holds a lock goes on.
-		isHopeless := strangers >= nodes && path != "/v1/locks/renew"
-		if isHopeless || t.elapsed()-t.client.Timeout > t.wait {
-			return &Error{Kind: ErrUnavailable, Message: "no node could decide: " + strings.Join(t.report, "; ")}
-		}
-		node, left := t.client.pick(), max(t.wait-t.elapsed(), 0)
-		var wait time.Duration
-		if acquire, ok := body.(*acquisition); ok {
-			wait = min(left, waitMax)
-			acquire.Wait, acquire.Queued = wait.Milliseconds(), t.elapsed().Milliseconds()
-		}
-		failed := t.ask(ctx, node, path, body, answer, wait)
-		switch {
-		case failed == nil, failed.Code == "not_held": // The latter says who has a lock: nobody.
-			return nil
-		case failed.Kind == ErrNotHolder && t.unsure && path != "/v1/locks/renew":
-			return nil // An earlier try has released or broken the lock.
-		case failed.Code == "held" && left > waitMax:
-			strangers = 0
-			continue
-		case failed.Kind != ErrUnavailable:
-			return failed
-		}
-		if strangers++; !failed.stranger {
-			strangers = 0
-		}
-		t.unsure = t.unsure || failed.unsure
-		t.report = append(t.report, node+": "+failed.Message)
-		t.report = t.report[max(len(t.report)-nodes, 0):]
-		if ctx.Err() != nil {
-			return fmt.Errorf("lockstead: %w (%s)", ctx.Err(), strings.Join(t.report, "; "))
-		}
-		t.client.avoid(node)
-		if failures%nodes == 0 {
-			_ = sleep(ctx, pause-rand.N(pause/2))
-			pause, t.patience = min(2*pause, time.Second), min(2*t.patience, grace)
-		}
-	}
+// visit is what a call knows of one node.
+type visit struct {
+	startedAt time.Duration // of the newest try here
+	readyAt   time.Duration // no further try starts here before this
+	patience  time.Duration
+	pause     time.Duration
+	trouble   *Error // of the last try here that failed or was slow
 }
 
-// ask makes the request to one node.
-func (t *tries) ask(ctx context.Context, node, path string, body, answer any, wait time.Duration) *Error {
-	if t.client.cluster.Load() == nil { // The answer names it. A lock in the wrong cluster protects nothing.
-		if err := t.client.send(ctx, node, "/livez", nil, new(object), t.patience); err != nil {
-			return err
-		}
-	}
-	patience := t.patience
-	if wait > 0 {
-		patience = wait + grace
-		var abandon context.CancelCauseFunc
-		ctx, abandon = context.WithCancelCause(ctx)
-		defer abandon(nil)
-		go t.client.watch(ctx, node, abandon)
-	}
-	t.sent = now()
-	return t.client.send(ctx, node, path, body, answer, patience)
+func (c *Client) tries(r request, b budget) *tries {
+	return &tries{client: c, request: r, budget: b, patience: time.Second, ended: make(chan *try), visits: map[*node]*visit{}}
 }
 
-// watch abandons a waiting request if its node stops answering.
-func (c *Client) watch(ctx context.Context, node string, abandon context.CancelCauseFunc) {
-	for sleep(ctx, time.Second) == nil && c.send(ctx, node, "/livez", nil, new(object), time.Second) == nil {
-	}
-	abandon(errors.New("it stopped answering while the request waited"))
+// call is run, and closes the tries that are left.
+func (t *tries) call(ctx context.Context) (*try, error) {
+	defer t.closeAll()
+	return t.run(ctx)
 }
 
-// send makes one request to one node and reads the answer. If the context ends before, it closes the connection, which
-// withdraws the request. The error is ErrUnavailable if another node should be asked.
-func (c *Client) send(ctx context.Context, node, path string, body, answer any, patience time.Duration) *Error {
-	ctx, cancel := context.WithTimeoutCause(ctx, patience, fmt.Errorf("no answer within %v", patience))
-	defer cancel()
-	var connected atomic.Bool
-	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
-	ctx = httptrace.WithClientTrace(ctx, trace)
-	method, content := http.MethodGet, new(bytes.Buffer)
-	if body != nil {
-		method = http.MethodPost
-		_ = json.NewEncoder(content).Encode(body) // Texts and numbers can't fail.
-	}
-	request, err := http.NewRequestWithContext(ctx, method, node+path, content)
-	if err != nil {
-		return &Error{Kind: ErrUnavailable, Message: err.Error()}
-	}
-	request.Header.Set("Content-Type", "application/json")
-	if cluster, isKnown := c.cluster.Load().(string); isKnown {
-		request.Header.Set("Lockstead-Cluster", cluster)
-	}
-	if key := strings.TrimSpace(c.key()); key != "" {
-		request.Header.Set("Authorization", "Bearer "+key)
-	}
-	var text []byte
-	response, err := c.transport.RoundTrip(request)
-	if err == nil {
-		defer response.Body.Close()
-		text, err = io.ReadAll(response.Body)
-	}
-	if err != nil {
-		if ctx.Err() != nil {
-			err = context.Cause(ctx)
+// run returns the first try that succeeds, or the first refusal. Other tries may still be open.
+func (t *tries) run(ctx context.Context) (*try, error) {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for ctx.Err() == nil {
+		wakeAt, goesOn := t.advance(ctx)
+		if !goesOn {
+			return nil, &Error{Kind: ErrUnavailable, Message: "no node could decide: " + t.report()}
 		}
-		for sign, advice := range signsOfNoNode {
-			if strings.Contains(err.Error(), sign) {
-				return &Error{Kind: ErrUnavailable, Message: fmt.Sprintf("%s (%v)", advice, err), stranger: true}
+		timer.Reset(wakeAt - now())
+		var ended *try
+		select {
+		case ended = <-t.ended:
+		case <-ctx.Done():
+		case <-timer.C:
+			select {
+			case ended = <-t.ended: // An answer that has arrived comes before the timer.
+			default:
 			}
 		}
-		return &Error{Kind: ErrUnavailable, Message: err.Error(), unsure: body != nil && connected.Load()}
+		if ended == nil || !t.settle(ctx, ended) {
+			continue
+		}
+		if ended.err != nil {
+			return nil, ended.err
+		}
+		return ended, nil
 	}
-	if err := c.learn(node, response.Header); err != nil {
-		return err
-	}
-	isNode := path == "/livez" || response.Header.Get("Lockstead-Cluster") != ""
-	if response.StatusCode != http.StatusOK || !isNode || json.Unmarshal(text, answer) != nil {
-		return refusal(response.StatusCode, text)
-	}
-	return nil
+	return nil, fmt.Errorf("lockstead: %w%s", ctx.Err(), ifAny(" (%s)", t.report()))
 }
 
-// signsOfNoNode are parts of errors, each with what to check then.
-var signsOfNoNode = map[string]string{
-	"malformed HTTP":               "it doesn't speak HTTP: try https://",
-	"look like a TLS handshake":    "it doesn't speak TLS: try http://",
-	"failed to verify certificate": "its certificate is not trusted: is LOCKSTEAD_CA right?",
+// advance starts the tries that are due. It returns when to call it again, or false if the call has failed.
+func (t *tries) advance(ctx context.Context) (wakeAt time.Duration, goesOn bool) {
+	for {
+		wakeAt = Forever
+		for _, open := range t.open {
+			if open.wait > 0 {
+				return Forever, true // It has a time limit of its own.
+			} else if !open.isSlow && now() < open.slowAt {
+				wakeAt = min(wakeAt, open.slowAt)
+			} else if !open.isSlow && !open.isClosed {
+				open.isSlow = true
+				silence := (now() - open.started).Round(time.Millisecond)
+				t.noteTrouble(open, &Error{Message: fmt.Sprintf("no answer within %v", silence)})
+			}
+		}
+		end := t.lastStart()
+		if t.newest != nil && now() >= end {
+			heardOutAt := t.heardOutAt()
+			return heardOutAt, now() < heardOutAt
+		}
+		next, startAt := t.next()
+		if now() < startAt {
+			return min(wakeAt, startAt, end), true
+		}
+		t.begin(ctx, next, t.client.cluster.Load() == nil || next.isHint && !next.isVerified())
+	}
 }
 
-// refusal reads an answer that isn't a success.
-func refusal(status int, text []byte) *Error {
-	var answer struct {
-		Error struct {
-			Error
-			HoldOffMS int64 `json:"hold_off_ms"`
+// lastStart is the time after which no new try starts. It is early if the endpoints seem to be wrong.
+func (t *tries) lastStart() time.Duration {
+	areStrangers, areMisconfigured := true, true
+	for _, n := range t.client.nodes.ranked() {
+		trouble := t.visit(n).trouble
+		if trouble == nil {
+			return t.end()
+		} else if !n.isHint {
+			areStrangers, areMisconfigured = areStrangers && trouble.stranger, areMisconfigured && trouble.misconfigured
 		}
 	}
-	if json.Unmarshal(text, &answer) != nil || answer.Error.Code == "" {
-		message := fmt.Sprintf("HTTP status %d, but not from a Lockstead node", status)
-		// A proxy may lack its nodes for a while.
-		return &Error{Kind: ErrUnavailable, Message: message, unsure: status >= 500, stranger: status < 500}
-	}
-	refused := &answer.Error.Error
-	refused.Kind = ErrRefused
 	switch {
-	case status >= 500 || status == http.StatusRequestTimeout:
-		refused.Kind = ErrUnavailable
-		unchanged := []string{"no_leader", "catching_up", "overloaded", "request_timeout"}
-		refused.unsure = !slices.Contains(unchanged, refused.Code)
-	case refused.Code == "not_holder":
-		refused.Kind = ErrNotHolder
-	case refused.Code == "done", refused.Code == "held" && answer.Error.HoldOffMS == 0: // Or nobody has it: after a restore.
-		refused.Kind = ErrHeld
-		for _, holder := range refused.Holders {
-			refused.Message = holder.inWords()
-			refused.ExpiresIn = max(refused.ExpiresIn, holder.expiresIn())
+	case t.hasLock:
+	case areMisconfigured:
+		return t.start
+	case areStrangers && t.client.cluster.Load() == nil:
+		return t.start + t.timeout
+	}
+	return t.end()
+}
+
+// heardOutAt is when all open tries have had the time that an answer usually takes.
+func (t *tries) heardOutAt() (at time.Duration) {
+	for _, open := range t.open {
+		if !open.isClosed && !open.isVerifyingHint() {
+			at = max(at, open.started+open.node.answerTime())
 		}
 	}
-	return refused
+	return at
 }
 
-// learn reads the headers that come with every answer.
-func (c *Client) learn(node string, header http.Header) *Error {
-	cluster, leader := header.Get("Lockstead-Cluster"), header.Get("Lockstead-Leader")
-	if cluster != "" && !c.cluster.CompareAndSwap(nil, cluster) && c.cluster.Load() != cluster {
-		return &Error{Kind: ErrRefused, Code: "wrong_cluster", Message: node + " belongs to another cluster than the nodes " +
-			"before: check the endpoints, or restart this program if the cluster was restored from a backup"}
+// next returns the node to ask next, and when. Of those that are ready, it is the one that was asked the longest ago.
+func (t *tries) next() (next *node, startAt time.Duration) {
+	ranked := t.client.nodes.ranked()
+	slices.SortStableFunc(ranked, func(a, b *node) int { return cmp.Compare(t.visit(a).startedAt, t.visit(b).startedAt) })
+	earliest := max(now(), t.quietUntil)
+	startAt = Forever
+	for _, n := range ranked {
+		at := max(earliest, t.visit(n).readyAt)
+		if old := t.inTheWay(n); old != nil {
+			at = max(at, old.started+grace)
+		}
+		if at < startAt {
+			next, startAt = n, at
+		}
 	}
-	// Nodes don't know whether a proxy before them speaks TLS: never go on without it. And only an own CA vouches for any
-	// node, since everybody gets a certificate from the others.
-	isTrusted := c.scheme == "http" || c.ca != "" || slices.Contains(c.nodes, leader)
-	if !isTrusted || !strings.HasPrefix(leader, c.scheme+":") {
-		leader = ""
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.leader = leader
-	return nil
+	return next, startAt
 }
 
-// pick returns the node to ask next: the leader, unless it has just failed, or else the node that failed the longest ago.
-func (c *Client) pick() string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if failedAt, hasFailed := c.failedAt[c.leader]; c.leader != "" && (!hasFailed || now()-failedAt > 5*time.Second) {
-		return c.leader
+// inTheWay returns the try that has to be closed before another one starts at this node, or nil if there is room.
+func (t *tries) inTheWay(n *node) *try {
+	oldest, extra := map[*node]*try{}, 0
+	for _, open := range t.open {
+		if open.isClosed {
+			continue
+		} else if oldest[open.node] == nil {
+			oldest[open.node] = open
+		} else {
+			extra++
+		}
 	}
-	return slices.MinFunc(c.nodes, func(a, b string) int { return cmp.Compare(c.failedAt[a], c.failedAt[b]) })
+	if extra < extraTriesMax {
+		return nil
+	}
+	return oldest[n]
 }
 
-func (c *Client) avoid(node string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.failedAt[node] = now()
+// begin starts a try.
+func (t *tries) begin(ctx context.Context, n *node, greets bool) *try {
+	if old := t.inTheWay(n); old != nil && now() >= old.started+grace {
+		old.close()
+	}
+	v := t.visit(n)
+	x := &try{exchange: exchange{request: t.request, node: n, key: t.client.keys.get()}, started: now()}
+	if greets {
+		x.request = greeting
+	} else if body, ok := t.body.(acquisition); ok {
+		waited := x.started - t.start
+		x.wait, x.hasMoreWait = min(max(t.wait-waited, 0), waitMax).Truncate(time.Millisecond), t.wait-waited > waitMax
+		body.Wait, body.Queued = x.wait.Milliseconds(), waited.Milliseconds()
+		x.body = body
+	}
+	x.slowAt = x.started + v.patience
+	v.startedAt, v.readyAt = x.started, x.slowAt
+	if !x.isVerifyingHint() { // No call waits for a hint.
+		t.newest, t.quietUntil = x, x.slowAt
+	}
+	t.open = append(t.open, x)
+	// The owner closes the try. An acquire may want its answer after the caller has left.
+	ctx, x.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
+	doublings := min(t.abandoned, 3)
+	go func() {
+		if x.wait > 0 {
+			t.client.sendWaiting(ctx, &x.exchange, func() time.Duration { return min(n.answerTime()<<doublings, grace) })
+		} else {
+			t.client.send(ctx, &x.exchange)
+		}
+		t.ended <- x
+	}()
+	return x
 }
+
+// settle takes in a try that has ended, and says whether it decides the call.
+func (t *tries) settle(ctx context.Context, x *try) bool {
+	t.remove(x)
+	if x == t.newest {
+		t.quietUntil = 0
+	}
+	mayGoOn := ctx.Err() == nil && !t.isWaiting()
+	switch isDecided := x.err == nil || x.err.Kind != ErrUnavailable; {
+	case x.isClosed && (x.isGreeting() || !isDecided):
+	case x.isStale && !x.isRepeated && mayGoOn:
+		t.begin(ctx, x.node, x.isGreeting() || x.node.isHint).isRepeated = true
+	case !isDecided:
+		t.noteTrouble(x, x.err)
+		v := t.visit(x.node)
+		if !slices.ContainsFunc(t.open, func(open *try) bool { return open.node == x.node && !open.isSlow }) {
+			v.readyAt, v.pause = now()+v.pause-rand.N(v.pause/2), min(2*v.pause, max(t.patience, pauseMin))
+		}
+		if x.isAbandoned {
+			t.abandoned++
+		}
+	case x.err == nil && x.isGreeting():
+		for _, open := range t.open {
+			if open.isGreeting() && t.client.cluster.Load() != nil {
+				open.close()
+			}
+		}
+		if mayGoOn {
+			t.begin(ctx, x.node, false)
+		}
+	case x.err == nil:
+		return true
+	case x.err.Code == "held" && x.hasMoreWait:
+		clear(t.visits)
+		t.quietUntil = x.started + time.Second
+	case x.err.Code == "unauthenticated" || x.err.Code == "forbidden":
+		t.badKeys = append(t.badKeys, x.key)
+		if !t.client.keys.replace(t.badKeys) {
+			return true
+		} else if mayGoOn {
+			t.begin(ctx, x.node, x.isGreeting())
+		}
+	default:
+		return true
+	}
+	return false
+}
+
+// noteTrouble records that a try has failed, or is slow.
+func (t *tries) noteTrouble(x *try, trouble *Error) {
+	x.node.avoid(x.started)
+	v := t.visit(x.node)
+	if v.trouble = trouble; trouble.Kind == nil { // It is only slow.
+		v.patience = min(2*v.patience, grace)
+	}
+	path, _, _ := strings.Cut(x.path, "?")
+	t.client.logger.Debug("a try has decided nothing", "node", x.node.address, "path", path, "trouble", trouble.Message)
+	if t.onTrouble != nil {
+		t.onTrouble(t.report())
+	}
+}
+
+// report says what last went wrong at each node.
+func (t *tries) report() string {
+	var troubles []string
+	for n, v := range t.visits {
+		if v.trouble != nil {
+			troubles = append(troubles, n.address+": "+v.trouble.Message)
+		} else if slices.ContainsFunc(t.open, func(open *try) bool { return open.node == n }) {
+			troubles = append(troubles, n.address+": no answer yet")
+		}
+	}
+	slices.Sort(troubles)
+	return strings.Join(troubles, "; ")
+}
+
+func (t *tries) visit(n *node) *visit {
+	if t.visits[n] == nil {
+		t.visits[n] = &visit{patience: t.patience, pause: pauseMin}
+	}
+	return t.visits[n]
+}
+
+func (t *tries) isWaiting() bool {
+	return slices.ContainsFunc(t.open, func(open *try) bool { return open.wait > 0 })
+}
+
+// mayHaveTakenEffect says whether a copy whose answer is unknown may have reached the cluster.
+func (t *tries) mayHaveTakenEffect() bool {
+	return t.unsure || slices.ContainsFunc(t.open, func(open *try) bool { return !open.isGreeting() && open.isConnected.Load() })
+}
+
+// remove forgets a try that was received from ended.
+func (t *tries) remove(x *try) {
+	x.cancel(nil)
+	t.open = slices.DeleteFunc(t.open, func(open *try) bool { return open == x })
+	t.unsure = t.unsure || !x.isGreeting() && x.err != nil && x.err.unsure
+}
+
+// closeAll closes the open tries, and drops what comes of them.
+func (t *tries) closeAll() {
+	for _, open := range t.open {
+		open.close()
+		go func() { <-t.ended }()
+	}
+}
+
+var errClosed = errors.New("the try was given up")
+
+func (x *try) close() {
+	x.isClosed = true
+	x.cancel(errClosed)
+}
+
+func (x *try) isVerifyingHint() bool { return x.node.isHint && x.isGreeting() }
 
 // sleep returns an error if the context ends before the time is over.
 func sleep(ctx context.Context, d time.Duration) error {

@@ -2,6 +2,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,6 +24,7 @@ type request struct {
 	Fence        uint64
 	HolderIsDead bool `json:"holder_is_dead"`
 	Fails        bool
+	Count        int
 }
 
 type answer map[string]any
@@ -30,6 +32,7 @@ type answer map[string]any
 type driver struct {
 	client *lockstead.Client
 	locks  map[string]*lockstead.Lock
+	crowds map[string][]*lockstead.Lock // by prefix
 }
 
 func main() {
@@ -44,7 +47,7 @@ func main() {
 		}
 		client.Timeout = seconds(number)
 	}
-	d := driver{client, map[string]*lockstead.Lock{}}
+	d := driver{client, map[string]*lockstead.Lock{}, map[string][]*lockstead.Lock{}}
 	in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
 	for {
 		var r request
@@ -79,18 +82,24 @@ func (d driver) do(ctx context.Context, r request) (answer, error) {
 		return d.lock(ctx, r)
 	case "held":
 		lock := d.locks[r.Name]
-		return answer{"held": lock.Held(), "valid_for": lock.ValidFor().Seconds()}, nil
+		return answer{"held": lock.Held(), "valid_for": lock.ValidFor().Seconds(), "reason": reason(lock)}, nil
 	case "lost":
 		select {
 		case <-d.locks[r.Name].Context().Done():
-			return answer{"lost": true}, nil
+			return answer{"lost": true, "reason": reason(d.locks[r.Name])}, nil
 		case <-time.After(seconds(r.Within)):
-			return answer{"lost": false}, nil
+			return answer{"lost": false, "reason": nil}, nil
 		}
 	case "unlock":
 		lock := d.locks[r.Name]
 		delete(d.locks, r.Name)
 		return answer{}, lock.Release()
+	case "lock_many":
+		return answer{}, d.lockMany(ctx, r)
+	case "held_many":
+		return answer{"held": d.heldMany(r.Prefix)}, nil
+	case "unlock_many":
+		return answer{}, d.unlockMany(r.Prefix)
 	case "with":
 		return d.with(ctx, r)
 	case "cancel":
@@ -121,19 +130,19 @@ func (d driver) do(ctx context.Context, r request) (answer, error) {
 	return nil, nil
 }
 
-func (d driver) take(ctx context.Context, r request) (*lockstead.Lock, error) {
-	return d.client.Lock(ctx, r.Name, lockstead.Options{
+func (r request) options() lockstead.Options {
+	return lockstead.Options{
 		TTL:        seconds(r.TTL),
 		Wait:       seconds(r.Wait),
 		UnlessDone: r.Keep > 0,
 		Owner:      r.Owner,
 		Delay:      seconds(r.Delay),
 		Labels:     r.Labels,
-	})
+	}
 }
 
 func (d driver) lock(ctx context.Context, r request) (answer, error) {
-	lock, err := d.take(ctx, r)
+	lock, err := d.client.Lock(ctx, r.Name, r.options())
 	if err != nil {
 		return nil, err
 	}
@@ -141,20 +150,78 @@ func (d driver) lock(ctx context.Context, r request) (answer, error) {
 	return answer{"token": lock.Token, "fence": lock.Fence, "valid_for": lock.ValidFor().Seconds()}, nil
 }
 
+func (d driver) lockMany(ctx context.Context, r request) error {
+	for i := range r.Count {
+		lock, err := d.client.Lock(ctx, r.Prefix+strconv.Itoa(i), r.options())
+		if err != nil {
+			return err
+		}
+		d.crowds[r.Prefix] = append(d.crowds[r.Prefix], lock)
+	}
+	return nil
+}
+
+func (d driver) heldMany(prefix string) (held int) {
+	for _, lock := range d.crowds[prefix] {
+		if lock.Held() {
+			held++
+		}
+	}
+	return held
+}
+
+func (d driver) unlockMany(prefix string) (err error) {
+	for _, lock := range d.crowds[prefix] {
+		err = cmp.Or(err, lock.Release())
+	}
+	delete(d.crowds, prefix)
+	return err
+}
+
+var errWorkFailed = errors.New("the work failed")
+
 func (d driver) with(ctx context.Context, r request) (answer, error) {
-	lock, err := d.take(ctx, r)
-	if err != nil {
-		return nil, err
-	}
-	defer lock.Release()
-	select {
-	case <-time.After(seconds(r.Work)):
-	case <-lock.Context().Done():
-	}
-	if r.Fails {
+	var fence uint64
+	err := d.client.RunOnce(ctx, r.Name, seconds(r.Keep), r.options(), func(ctx context.Context, lock *lockstead.Lock) error {
+		logWork(r.Name)
+		fence = lock.Fence
+		select {
+		case <-time.After(seconds(r.Work)):
+		case <-ctx.Done():
+		}
+		if r.Fails {
+			return errWorkFailed
+		}
+		return nil
+	})
+	if errors.Is(err, errWorkFailed) {
 		return answer{"failed": true}, nil
 	}
-	return answer{"fence": lock.Fence}, lock.Keep(seconds(r.Keep))
+	return answer{"fence": fence}, err
+}
+
+// logWork adds a line to the file LOCKSTEAD_WORK_LOG, so that a case can count how often the work ran.
+func logWork(name string) {
+	path := os.Getenv("LOCKSTEAD_WORK_LOG")
+	if path == "" {
+		return
+	}
+	file, err := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
+	if err != nil {
+		log.Panic(err)
+	}
+	defer file.Close()
+	if _, err := file.WriteString(name + "\n"); err != nil {
+		log.Panic(err)
+	}
+}
+
+// reason is why a lock was lost, or nil.
+func reason(lock *lockstead.Lock) any {
+	if reason := lock.LostReason(); reason != "" {
+		return reason
+	}
+	return nil
 }
 
 func failure(err error) answer {

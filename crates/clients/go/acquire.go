@@ -1,0 +1,154 @@
+package lockstead
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"sync"
+	"time"
+)
+
+// acquisition is the body of an acquire.
+type acquisition struct {
+	Name       string            `json:"name"`
+	Owner      *string           `json:"owner,omitempty"`
+	TTL        int64             `json:"ttl_ms,omitempty"`
+	Delay      int64             `json:"delay_ms,omitempty"`
+	Labels     map[string]string `json:"metadata,omitempty"`
+	UnlessDone bool              `json:"unless_done"`
+	Wait       int64             `json:"wait_ms"`
+	Queued     int64             `json:"queued_ms"`  // how long it has waited already, which keeps its place in the queue
+	RequestID  string            `json:"request_id"` // The same request again gets the same grant.
+}
+
+func (a acquisition) request() request {
+	return request{path: "/v1/locks/acquire", body: a, decode: decode[grant]}
+}
+
+// acquire takes a lock, and also returns until when to count on it.
+func (c *Client) acquire(ctx context.Context, body acquisition, b budget) (grant, time.Duration, error) {
+	body.Labels = withProgram(body.Labels)
+	for {
+		var id [16]byte
+		rand.Read(id[:]) // It never fails.
+		body.RequestID = hex.EncodeToString(id[:])
+		t := c.tries(body.request(), b)
+		won, err := t.run(ctx)
+		if err == nil {
+			granted := won.answer.(grant)
+			if deadline := granted.deadline(won.sent); now() < deadline {
+				c.cleanUp(t, body, func(l *leftovers) { l.collect(granted.Fence) })
+				return granted, deadline, nil
+			}
+		}
+		// The program may exit right after an error, so the call waits a little for the clean-up.
+		switch {
+		case errors.Is(err, ErrUnavailable):
+			c.cleanUp(t, body, func(l *leftovers) { l.collect(0) })
+		case err != nil:
+			c.await(c.cleanUp(t, body, (*leftovers).search))
+		default: // The cluster may count this grant for longer than we may. It would be in the way of the next request.
+			c.await(c.cleanUp(t, body, func(l *leftovers) {
+				l.release(won, 0)
+				l.collect(0)
+			}))
+			if now() < b.end() {
+				continue
+			}
+			err = &Error{Kind: ErrUnavailable, Message: "no node could decide: " + won.node.address +
+				": the answer came after the lock had expired: use a longer TTL"}
+		}
+		return grant{}, 0, err
+	}
+}
+
+// leftovers frees the locks that copies of an acquire got, and that no caller knows of.
+type leftovers struct {
+	tries *tries
+	body  acquisition
+	busy  sync.WaitGroup
+}
+
+// cleanUp hands the tries of an acquire over to a job in the background. The channel is closed when that has ended.
+func (c *Client) cleanUp(t *tries, body acquisition, job func(*leftovers)) <-chan struct{} {
+	done := make(chan struct{})
+	// A lock with an owner is never freed: another call with that owner may have got it too, and count on it.
+	if body.Owner != nil {
+		t.closeAll()
+		close(done)
+		return done
+	}
+	for _, open := range t.open {
+		if open.isGreeting() || open.wait > 0 || !open.isConnected.Load() {
+			open.close()
+		} else {
+			// A proxy may pass this copy on even if it is closed. Only its answer shows whether it got a lock.
+			time.AfterFunc(open.started+grace-now(), func() { open.cancel(errClosed) })
+		}
+	}
+	go func() {
+		defer close(done)
+		l := &leftovers{tries: t, body: body}
+		job(l)
+		l.busy.Wait()
+	}()
+	return done
+}
+
+// await waits for a clean-up, but not for long. The clean-up goes on without the caller then.
+func (c *Client) await(done <-chan struct{}) {
+	select {
+	case <-done:
+	case <-time.After(c.nodes.cleanUpTime()):
+	}
+}
+
+// collect receives the open tries, and releases each grant but the one with the kept fence.
+func (l *leftovers) collect(kept uint64) {
+	for len(l.tries.open) > 0 {
+		l.receive(kept)
+	}
+}
+
+// search is collect, and also finds a grant whose answer is missing: the same request again gets that grant.
+func (l *leftovers) search() {
+	// A waiting copy has to be closed first, or it could get the lock after the search.
+	for len(l.tries.open) > 0 && (l.tries.isWaiting() || !l.tries.mayHaveTakenEffect()) {
+		l.receive(0)
+	}
+	if c := l.tries.client; l.tries.mayHaveTakenEffect() {
+		l.spawn(func() {
+			again := c.tries(l.body.request(), c.budget(0))
+			again.patience = c.nodes.cleanUpTime() / 2
+			won, err := again.run(context.Background())
+			<-c.cleanUp(again, l.body, func(l *leftovers) {
+				if err == nil {
+					l.release(won, 0)
+				}
+				l.collect(0)
+			})
+		})
+	}
+	l.collect(0)
+}
+
+func (l *leftovers) receive(kept uint64) {
+	ended := <-l.tries.ended
+	l.tries.remove(ended)
+	l.release(ended, kept)
+}
+
+func (l *leftovers) release(x *try, kept uint64) {
+	if granted, ok := x.answer.(grant); ok && granted.Fence != kept && !granted.Renewed {
+		l.spawn(func() { _ = l.tries.client.release(context.Background(), l.body.Name, granted.Token) })
+	}
+}
+
+func (l *leftovers) spawn(job func()) {
+	l.busy.Add(1)
+	go func() {
+		defer l.busy.Done()
+		job()
+	}()
+}

@@ -1,0 +1,121 @@
+package lockstead
+
+import (
+	"encoding/json"
+	"net/http"
+	"slices"
+	"time"
+)
+
+// answer is the body of a success. Unknown fields and values are fine, since the nodes may be newer than this client.
+type answer interface {
+	// isWhole says whether it has the fields that the call needs. If not, it decides nothing.
+	isWhole() bool
+}
+
+// decode returns a body as an answer of type T, or nil if it is something else.
+func decode[T answer](text []byte) answer {
+	var decoded *T
+	if json.Unmarshal(text, &decoded) != nil || decoded == nil || !(*decoded).isWhole() {
+		return nil
+	}
+	return *decoded
+}
+
+// isLength says whether a number of milliseconds is present, and small enough for arithmetic with time.Duration.
+func isLength(ms *int64) bool { return ms != nil && 0 <= *ms && *ms <= Forever.Milliseconds()/4 }
+
+// lease is the answer to a renewal.
+type lease struct {
+	TTL       *int64 `json:"ttl_ms"`
+	ExpiresIn *int64 `json:"expires_in_ms"`
+	Waited    int64  `json:"waited_ms"`
+}
+
+func (l lease) isWhole() bool {
+	return isLength(l.TTL) && *l.TTL > 0 && isLength(l.ExpiresIn) && isLength(&l.Waited)
+}
+
+// deadline is until when to count on the lock. It counts from the moment before the request was sent, since the answer
+// may have taken any time. The margin is for clocks that don't run at the same rate.
+func (l lease) deadline(sent time.Duration) time.Duration {
+	margin := max(*l.TTL/100+l.Waited/1000, 10)
+	return sent + time.Duration(l.Waited+*l.ExpiresIn-margin)*time.Millisecond
+}
+
+// grant is the answer to an acquire.
+type grant struct {
+	lease
+	Token   string `json:"token"`
+	Fence   uint64 `json:"fence"`
+	Renewed bool   `json:"renewed"`
+}
+
+func (g grant) isWhole() bool { return g.lease.isWhole() && g.Token != "" && g.Fence > 0 }
+
+// released is the answer to a release.
+type released struct {
+	Name string `json:"name"`
+}
+
+func (r released) isWhole() bool { return r.Name != "" }
+
+// broken is the answer to a break.
+type broken struct {
+	FreeIn *int64 `json:"free_in_ms"`
+}
+
+func (b broken) isWhole() bool { return isLength(b.FreeIn) }
+
+// found is the answer to a get.
+type found LockInfo
+
+func (f found) isWhole() bool {
+	return f.Name != "" && f.Holders != nil && !slices.ContainsFunc(f.Holders, func(h Holder) bool { return h.Fence == 0 })
+}
+
+// page is the answer to a list.
+type page struct {
+	Locks []found `json:"locks"`
+	Next  string  `json:"next"`
+}
+
+func (p page) isWhole() bool {
+	return p.Locks != nil && !slices.ContainsFunc(p.Locks, func(f found) bool { return !f.isWhole() })
+}
+
+// live is the answer to /livez. Only its headers matter.
+type live struct{}
+
+func (live) isWhole() bool { return true }
+
+// decodeError returns the error in a response, or nil if the response doesn't have the form of Lockstead's errors.
+func decodeError(status int, text []byte) *Error {
+	var body struct {
+		Error struct {
+			Code, Message, Allowed string
+			Holders                []Holder
+			HoldOffMS              int64 `json:"hold_off_ms"`
+		}
+	}
+	if status < 400 || json.Unmarshal(text, &body) != nil || body.Error.Code == "" {
+		return nil
+	}
+	refused := &Error{Kind: ErrRefused, Code: body.Error.Code, Holders: body.Error.Holders, allowed: body.Error.Allowed}
+	refused.Message = unprintable.ReplaceAllString(body.Error.Message, "?")
+	switch {
+	case status >= 500 || status == http.StatusRequestTimeout:
+		refused.Kind = ErrUnavailable
+		unchanged := []string{"no_leader", "catching_up", "overloaded", "request_timeout"}
+		refused.unsure = !slices.Contains(unchanged, refused.Code)
+	case refused.Code == "not_holder":
+		refused.Kind = ErrNotHolder
+	case refused.Code == "done", refused.Code == "held" && body.Error.HoldOffMS == 0: // Or nobody has it: after a restore.
+		refused.Kind = ErrHeld
+		for _, holder := range refused.Holders {
+			refused.Message = holder.inWords()
+			refused.ExpiresIn = max(refused.ExpiresIn, holder.expiresIn())
+		}
+	}
+	return refused
+}

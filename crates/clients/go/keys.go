@@ -1,0 +1,109 @@
+package lockstead
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+)
+
+// keyFileBytesMax limits what is read, since a wrong path may lead to a disk.
+const keyFileBytesMax = 1024
+
+var (
+	wellFormedKey = regexp.MustCompile(`^lsk_[!-~]*$`)
+	// A key is ASCII, so this turns UTF-16 into UTF-8, too.
+	withoutByteOrderMarks = strings.NewReplacer("\xef\xbb\xbf", "", "\xff\xfe", "", "\xfe\xff", "", "\x00", "")
+)
+
+// secret is a key. It is a function so that no dump of the client shows it.
+type secret func() string
+
+func newSecret(key string) secret {
+	key = strings.TrimSpace(key)
+	return func() string { return key }
+}
+
+// keys holds the API key of a client, and finds another one when the cluster refuses it.
+type keys struct {
+	given   secret  // by the option Key, or nil
+	file    *string // by the option KeyFile, or nil
+	spare   secret  // LOCKSTEAD_KEY, if LOCKSTEAD_KEY_FILE takes precedence over it
+	current atomic.Value
+}
+
+// load chooses the first key. Options come before the environment, and a file comes before a plain key.
+func (k *keys) load(logger *slog.Logger) error {
+	k.spare = newSecret("")
+	if k.given == nil {
+		k.given = newSecret(os.Getenv("LOCKSTEAD_KEY"))
+		if k.file == nil {
+			file := os.Getenv("LOCKSTEAD_KEY_FILE")
+			// The file may be meant for the command line only, so it must not lock this program out.
+			k.file, k.spare = &file, k.given
+		}
+	}
+	k.file = cmp.Or(k.file, new(string))
+	k.current.Store(k.given)
+	if *k.file == "" {
+		return nil
+	}
+	key, err := readKeyFile(*k.file)
+	switch {
+	case err == nil:
+		k.current.Store(newSecret(key))
+	case k.spare() == "":
+		return fmt.Errorf("lockstead: %w", err)
+	default:
+		logger.Warn("LOCKSTEAD_KEY is used, because LOCKSTEAD_KEY_FILE is unusable", "error", err)
+	}
+	return nil
+}
+
+func (k *keys) get() string { return k.current.Load().(secret)() }
+
+// replace switches to a key that is not among the refused ones. It returns false if there is none.
+func (k *keys) replace(refused []string) bool {
+	var fromFile string
+	if info, err := os.Stat(*k.file); err == nil && info.Mode().IsRegular() { // A pipe can be read only once.
+		fromFile, _ = readKeyFile(*k.file)
+	}
+	for _, key := range []string{k.get(), fromFile, k.spare()} {
+		if key != "" && !slices.Contains(refused, key) {
+			k.current.Store(newSecret(key))
+			return true
+		}
+	}
+	return false
+}
+
+// readKeyFile returns the key in a file, however an editor has saved it. No error shows what is in the file.
+func readKeyFile(path string) (string, error) {
+	if wellFormedKey.MatchString(path) && len(path) > 32 && !strings.ContainsAny(path, `./\`) {
+		return "", errors.New("the key file is a key, not a path: put it into LOCKSTEAD_KEY")
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return "", fmt.Errorf("can't read the key file: %w", err)
+	}
+	defer file.Close()
+	text, err := io.ReadAll(io.LimitReader(file, keyFileBytesMax+1))
+	key := strings.Trim(withoutByteOrderMarks.Replace(string(text)), " \t\r\n\"'")
+	switch {
+	case err != nil:
+		return "", fmt.Errorf("can't read the key file: %w", err)
+	case len(text) > keyFileBytesMax:
+		return "", fmt.Errorf("the key file %s is longer than %d bytes, so it holds no key", path, keyFileBytesMax)
+	case key == "":
+		return "", fmt.Errorf("the key file %s is empty", path)
+	case !wellFormedKey.MatchString(key):
+		return "", fmt.Errorf("the key file %s holds no key: a key begins with lsk_ and has no spaces", path)
+	}
+	return key, nil
+}

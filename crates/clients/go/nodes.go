@@ -1,0 +1,159 @@
+package lockstead
+
+import (
+	"cmp"
+	"crypto/tls"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	avoidedFor     = 5 * time.Second  // how long a node that has failed is not preferred
+	idleTimeMax    = 30 * time.Second // how long an unused connection stays open, and an unused hint stays verified
+	connectTimeMax = 20 * time.Second // net/http goes on connecting after its request was cancelled
+)
+
+// nodes is the list of addresses that a client may ask. All calls share it, so a node that hangs delays only the first.
+type nodes struct {
+	given        []*node
+	tls          *tls.Config
+	followsHints bool // whether to ask the leader at an address that was not given
+
+	mu     sync.Mutex
+	leader *node // a given node, the hint, or nil
+}
+
+// node is one address, with its open connections.
+type node struct {
+	address   string
+	isHint    bool // Only an answer has named it. From this machine it may lead anywhere.
+	transport *http.Transport
+
+	mu     sync.Mutex
+	health health
+}
+
+// health is the recent history of a node. Its moments are on the clock of now, and 0 means never.
+type health struct {
+	failedAt   time.Duration // reset when it decides a request
+	heardAt    time.Duration // any HTTP response
+	verifiedAt time.Duration // a response with our cluster id; reset by a failure
+	roundTrip  time.Duration
+}
+
+func newNodes(addresses []string, config *tls.Config) *nodes {
+	// Only an own CA vouches for any node, since everybody gets a certificate from the others.
+	all := &nodes{tls: config, followsHints: !isHTTPS(addresses[0]) || config != nil}
+	for _, address := range addresses {
+		all.given = append(all.given, &node{address: address, transport: all.newTransport()})
+	}
+	return all
+}
+
+// newTransport returns a pool of HTTP/1.1 connections. Closing one of those withdraws its request.
+func (all *nodes) newTransport() *http.Transport {
+	return &http.Transport{
+		DialContext:            (&net.Dialer{Timeout: connectTimeMax}).DialContext,
+		TLSClientConfig:        all.tls,
+		TLSHandshakeTimeout:    connectTimeMax,
+		IdleConnTimeout:        idleTimeMax,
+		MaxIdleConnsPerHost:    2 * renewalsAtOnceMax,
+		MaxResponseHeaderBytes: 1 << 20,
+	}
+}
+
+// learnLeader takes note of the header Lockstead-Leader, which is empty during an election.
+func (all *nodes) learnLeader(header string) {
+	address, _, err := readAddress(header)
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	isNamed := func(n *node) bool { return n.address == address }
+	switch i := slices.IndexFunc(all.given, isNamed); {
+	case i >= 0:
+		all.leader = all.given[i]
+	case all.leader != nil && all.leader.isHint && (err != nil || isNamed(all.leader)):
+		// The hint stays, since it may be the only address that works.
+	case err == nil && all.followsHints && isHTTPS(address) == isHTTPS(all.given[0].address):
+		all.leader = &node{address: address, isHint: true, transport: all.newTransport()}
+	default: // Nodes don't know whether a proxy before them speaks TLS: never go on without it.
+		all.leader = nil
+	}
+}
+
+// ranked returns all addresses in the order in which to ask them.
+func (all *nodes) ranked() []*node {
+	all.mu.Lock()
+	leader := all.leader
+	all.mu.Unlock()
+	ranked := slices.Clone(all.given)
+	if leader != nil && leader.isHint {
+		ranked = append(ranked, leader)
+	}
+	type place struct {
+		class    int
+		failedAt time.Duration
+	}
+	places := make(map[*node]place, len(ranked))
+	for _, n := range ranked {
+		h := n.history()
+		switch hasFailed := isWithin(h.failedAt, avoidedFor); {
+		case n.isHint && (hasFailed || !n.isVerified()):
+			places[n] = place{class: 4}
+		case n.isHint:
+			places[n] = place{class: 2}
+		case hasFailed:
+			places[n] = place{3, h.failedAt}
+		case n == leader:
+			places[n] = place{class: 0}
+		default:
+			places[n] = place{1, h.failedAt}
+		}
+	}
+	slices.SortStableFunc(ranked, func(a, b *node) int {
+		return cmp.Or(cmp.Compare(places[a].class, places[b].class), cmp.Compare(places[a].failedAt, places[b].failedAt))
+	})
+	return ranked
+}
+
+// cleanUpTime is how long a cancelled call may take to free its lock: enough for a few requests.
+func (all *nodes) cleanUpTime() time.Duration {
+	var roundTrip time.Duration
+	for _, n := range all.given {
+		roundTrip = max(roundTrip, n.history().roundTrip)
+	}
+	return min(500*time.Millisecond+4*roundTrip, grace)
+}
+
+func (n *node) history() health {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.health
+}
+
+func (n *node) note(change func(*health)) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	change(&n.health)
+}
+
+func (n *node) isVerified() bool { return isWithin(n.history().verifiedAt, idleTimeMax) }
+
+// answerTime is how long a request that doesn't wait usually takes here at most.
+func (n *node) answerTime() time.Duration {
+	return min(max(time.Second, 3*n.history().roundTrip), grace)
+}
+
+// avoid records that a request has failed, or is slow. If the node has been silent since that request began, its idle
+// connections are closed: a firewall may have forgotten them all.
+func (n *node) avoid(begun time.Duration) {
+	n.note(func(h *health) { h.failedAt, h.verifiedAt = now(), 0 })
+	if n.history().heardAt < begun {
+		n.transport.CloseIdleConnections()
+	}
+}
+
+// isWithin says whether a moment is less than length ago.
+func isWithin(moment, length time.Duration) bool { return moment != 0 && now()-moment < length }

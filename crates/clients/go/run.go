@@ -1,0 +1,59 @@
+package lockstead
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// Run takes a lock, runs work under it, and releases it, even if work panics. The context that work gets is cancelled
+// with ctx, and when the lock is lost.
+//
+// The error is that of [Client.Lock], of work or of [Lock.Release]. If the lock was lost, it is also [ErrNotHolder].
+func (c *Client) Run(ctx context.Context, name string, options Options, work func(context.Context, *Lock) error) error {
+	return c.RunOnce(ctx, name, 0, options, work)
+}
+
+// RunOnce is [Client.Run] for work that is to be done once in a certain time. If work succeeds, nobody gets the lock until
+// keep has passed since this program got it. If somebody else has done the work, the wait is over and the error is
+// [ErrHeld]. With a keep of 0 it is the same as Run.
+//
+// If the cluster keeps no lock for so long, the error is [ErrRefused], and work doesn't start.
+//
+// If ctx has ended when work returns, the work counts as interrupted even if it returns nil. The lock is released, and
+// the error is that of ctx. Work that knows it is complete can call [Lock.Keep] itself.
+func (c *Client) RunOnce(
+	ctx context.Context, name string, keep time.Duration, options Options, work func(context.Context, *Lock) error,
+) error {
+	if work == nil {
+		return &Error{Kind: ErrRefused, Message: "work is nil"}
+	}
+	if keep < 0 {
+		return &Error{Kind: ErrRefused, Message: fmt.Sprintf("keep is %v, but it can't be negative", keep)}
+	}
+	b := c.budget(options.Wait)
+	if err := c.checkKeep(ctx, name, keep, b); err != nil {
+		return err
+	}
+	options.UnlessDone = options.UnlessDone || keep > 0
+	lock, err := c.lock(ctx, name, options, b)
+	if err != nil {
+		return err
+	}
+	defer lock.Release()
+	if ctx.Err() != nil {
+		return fmt.Errorf("lockstead: %w", ctx.Err())
+	}
+	err = work(lock.Context(), lock)
+	if err == nil && keep > 0 && ctx.Err() != nil && !lock.ended.Load() {
+		err = fmt.Errorf("lockstead: the work was interrupted, so it doesn't count as done: %w", ctx.Err())
+	}
+	if err == nil {
+		return lock.Keep(keep)
+	}
+	if lost := lock.Release(); errors.Is(lost, ErrNotHolder) && !errors.Is(err, lost) {
+		return errors.Join(err, lost)
+	}
+	return err
+}

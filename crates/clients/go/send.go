@@ -1,0 +1,241 @@
+package lockstead
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptrace"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	livezPath      = "/livez"
+	bodyBytesMax   = 32 << 20
+	quotedBytesMax = 300
+)
+
+// request is what a call asks for.
+type request struct {
+	path   string
+	body   any // nil for a GET
+	decode func([]byte) answer
+}
+
+// greeting asks an address which cluster it belongs to, and whether it is alive.
+var greeting = request{path: livezPath, decode: decode[live]}
+
+// exchange is one request to one node, and what came of it.
+type exchange struct {
+	request
+	node *node
+	key  string
+	wait time.Duration // how long the node may hold the request in the queue of a lock
+
+	isConnected atomic.Bool // The request may have arrived. This field may be read while the exchange goes on.
+
+	sent        time.Duration // a moment before the request was sent
+	isHeard     bool          // some HTTP response has come
+	isStale     bool          // a kept connection turned out to be closed
+	isAbandoned bool          // its node stopped answering while it waited
+	answer      answer
+	err         *Error // ErrUnavailable if the exchange has decided nothing
+}
+
+func (x *exchange) isGreeting() bool { return x.path == livezPath }
+
+// send makes the request and judges the response. If the context ends before, it closes the connection, which withdraws
+// the request.
+func (c *Client) send(ctx context.Context, x *exchange) {
+	response, text, err := c.roundTrip(ctx, x)
+	if err != nil {
+		if ctx.Err() != nil {
+			err, x.isStale = context.Cause(ctx), false
+		}
+		x.err = connectionError(err)
+		x.err.unsure = x.isConnected.Load()
+		return
+	}
+	x.answer, x.err = c.judge(x, response, text)
+	if x.err == nil || x.err.Kind != ErrUnavailable {
+		x.node.note(func(h *health) {
+			if x.wait == 0 {
+				took := now() - x.sent
+				h.roundTrip = max(took, (h.roundTrip+took)/2)
+			}
+			if !x.isGreeting() {
+				h.failedAt = 0
+			}
+			h.verifiedAt = now()
+		})
+	}
+}
+
+// roundTrip returns a response with its whole body. It follows no redirect.
+func (c *Client) roundTrip(ctx context.Context, x *exchange) (*http.Response, []byte, error) {
+	var isReused, hasBegun atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GotConn: func(connection httptrace.GotConnInfo) {
+			x.isConnected.Store(true)
+			isReused.Store(connection.Reused)
+		},
+		GotFirstResponseByte: func() { hasBegun.Store(true) },
+	})
+	method, content := http.MethodGet, new(bytes.Buffer)
+	if x.body != nil {
+		method = http.MethodPost
+		_ = json.NewEncoder(content).Encode(x.body) // Strings and numbers can't fail.
+	}
+	asked, err := http.NewRequestWithContext(ctx, method, x.node.address+x.path, content)
+	if err != nil {
+		return nil, nil, err
+	}
+	asked.Header.Set("Content-Type", "application/json")
+	if !x.node.isHint || !x.isGreeting() { // A hint has to name our cluster before it is told anything.
+		if cluster, isKnown := c.cluster.Load().(string); isKnown {
+			asked.Header.Set("Lockstead-Cluster", cluster)
+		}
+		if x.key != "" {
+			asked.Header.Set("Authorization", "Bearer "+x.key)
+		}
+	}
+	x.sent = now()
+	response, err := x.node.transport.RoundTrip(asked)
+	if err != nil {
+		if x.isStale = isReused.Load() && !hasBegun.Load() && ctx.Err() == nil; x.isStale {
+			x.node.transport.CloseIdleConnections()
+		}
+		return nil, nil, err
+	}
+	defer response.Body.Close()
+	x.isHeard = true
+	x.node.note(func(h *health) { h.heardAt = now() })
+	if response.StatusCode == http.StatusSwitchingProtocols { // No context can end the reading of such a body.
+		return response, nil, nil
+	}
+	text, err := io.ReadAll(io.LimitReader(response.Body, bodyBytesMax+1))
+	if err != nil {
+		return nil, nil, fmt.Errorf("the response was cut off: %w", err)
+	}
+	if len(text) > bodyBytesMax {
+		return nil, nil, fmt.Errorf("the response is longer than %d MiB", bodyBytesMax>>20)
+	}
+	return response, text, nil
+}
+
+// judge returns what a response decides. Only Lockstead's own, whole answer decides anything.
+func (c *Client) judge(x *exchange, response *http.Response, text []byte) (answer, *Error) {
+	status, cluster := response.StatusCode, response.Header.Get("Lockstead-Cluster")
+	var decoded answer
+	if status == http.StatusOK {
+		decoded = x.decode(text)
+	}
+	refused := decodeError(status, text)
+	if decoded == nil && refused == nil {
+		return nil, strangerError(status, nil)
+	}
+	if cluster == "" {
+		// A node has no id before it has joined its cluster, and some proxies drop the headers of errors.
+		isGreeted := decoded != nil && x.isGreeting()
+		isAboutLock := refused != nil && refused.Kind != ErrUnavailable && !x.isGreeting() &&
+			slices.Contains([]string{"held", "done", "not_holder", "not_held"}, refused.Code)
+		if x.node.isHint || !isGreeted && !isAboutLock {
+			return nil, strangerError(status, refused)
+		}
+		return decoded, refused
+	}
+	if !c.cluster.CompareAndSwap(nil, cluster) && c.cluster.Load() != cluster {
+		if x.node.isHint {
+			return nil, &Error{Kind: ErrUnavailable, Message: "it belongs to another cluster"}
+		}
+		return nil, &Error{Kind: ErrRefused, Code: "wrong_cluster", Message: x.node.address + " belongs to another cluster " +
+			"than the nodes before: check the endpoints, or restart this program if the cluster was restored from a backup"}
+	}
+	// A node may refuse the name that the hint calls it by. The given endpoints still work then.
+	if x.node.isHint && refused != nil && (x.isGreeting() || refused.Code == "wrong_cluster") {
+		return nil, &Error{Kind: ErrUnavailable, Message: refused.Message}
+	}
+	c.nodes.learnLeader(response.Header.Get("Lockstead-Leader"))
+	return decoded, refused
+}
+
+// strangerError describes a response that is not a node's. A proxy may have passed the request on all the same.
+func strangerError(status int, said *Error) *Error {
+	message := fmt.Sprintf("HTTP status %d, but not from a Lockstead node", status)
+	if said != nil {
+		message += ": " + quote(said.Code+": "+said.Message)
+	}
+	// A proxy may lack its nodes for a while, or be busy.
+	isTemporary := status >= 500 || status == http.StatusRequestTimeout || status == http.StatusTooManyRequests
+	return &Error{Kind: ErrUnavailable, Message: message, unsure: true, stranger: !isTemporary}
+}
+
+// connectionError describes an exchange that has brought no whole response.
+func connectionError(err error) *Error {
+	failed := &Error{Kind: ErrUnavailable, Message: quote(err.Error())}
+	var advice string
+	switch isMalformed := strings.Contains(err.Error(), "malformed HTTP"); {
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		advice = "its certificate is not trusted: is LOCKSTEAD_CA right?"
+	case strings.Contains(err.Error(), "look like a TLS handshake"):
+		advice = "it doesn't speak TLS: try http://"
+	case isMalformed && strings.Contains(err.Error(), `"\x15\x03`): // the start of a TLS alert
+		advice = "it doesn't speak HTTP: try https://"
+	default:
+		failed.stranger = isMalformed
+		return failed
+	}
+	failed.Message, failed.stranger, failed.misconfigured = fmt.Sprintf("%s (%s)", advice, failed.Message), true, true
+	return failed
+}
+
+// secrets matches keys, tokens and request ids. A proxy may echo the request in its error.
+var secrets = regexp.MustCompile(`lsk_[!-~]+|[0-9a-f]{32}`)
+
+// quote makes a text from outside fit for messages and logs.
+func quote(text string) string {
+	const lookedAtMax = 16 * quotedBytesMax // The cut must not show half of a secret.
+	text = secrets.ReplaceAllString(text[:min(len(text), lookedAtMax)], "[secret]")
+	if len(text) > quotedBytesMax {
+		text = text[:quotedBytesMax] + "..."
+	}
+	return unprintable.ReplaceAllString(strings.ToValidUTF8(text, ""), "?")
+}
+
+var errAbandoned = errors.New("it stopped answering while the request waited")
+
+// sendWaiting is send for a request that waits for a lock. Silence is normal then, so the node is probed on another
+// connection, and the request is abandoned if a probe gets no response within patience.
+func (c *Client) sendWaiting(ctx context.Context, x *exchange, patience func() time.Duration) {
+	limit := x.wait + grace
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no answer within %v", limit))
+	defer cancel()
+	ctx, abandon := context.WithCancelCause(ctx)
+	go func() {
+		for sleep(ctx, time.Second) == nil && c.isAlive(ctx, x.node, patience()) {
+		}
+		abandon(errAbandoned)
+	}()
+	c.send(ctx, x)
+	x.isAbandoned = context.Cause(ctx) == errAbandoned
+}
+
+// isAlive says whether any HTTP response comes from a node in time.
+func (c *Client) isAlive(ctx context.Context, n *node, within time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	for {
+		probe := exchange{request: greeting, node: n, key: c.keys.get()}
+		if c.send(ctx, &probe); !probe.isStale {
+			return probe.isHeard
+		}
+	}
+}
