@@ -1,7 +1,7 @@
 <?php
 
 // Does what it reads from stdin, one JSON object per line, through the public interface: the driver of the tests that
-// all clients share.
+// all clients share. With --without-curl, the client has to use plain sockets.
 
 declare(strict_types=1);
 
@@ -15,6 +15,12 @@ use Lockstead\UnavailableException;
 
 require __DIR__ . '/autoload.php';
 
+if (in_array('--without-curl', $argv, true) && function_exists('curl_multi_init')) {
+    // Only a new process can disable functions.
+    pcntl_exec(PHP_BINARY, ['-d', 'disable_functions=curl_multi_init,curl_init', ...$argv]);
+    exit(1);
+}
+
 const KINDS = [
     HeldException::class => 'held',
     NotHolderException::class => 'not_holder',
@@ -25,6 +31,8 @@ const KINDS = [
 $client = new Client(timeout: (float) (getenv('LOCKSTEAD_TIMEOUT') ?: 10));
 /** @var array<string, Lock> $locks */
 $locks = [];
+/** @var array<string, list<Lock>> $crowds by prefix; nothing renews them */
+$crowds = [];
 
 $renewAll = static function () use (&$locks): void {
     foreach ($locks as $lock) {
@@ -44,7 +52,7 @@ $work = static function (Lock $lock, float $seconds) use ($renewAll): void {
     }
 };
 
-$answer = static function (array $request) use ($client, &$locks, $work): array {
+$answer = static function (array $request) use ($client, &$locks, &$crowds, $work): array {
     ['op' => $op, 'name' => $name] = $request + ['name' => ''];
     $options = array_diff_key($request, ['op' => 0, 'work' => 0, 'fails' => 0, 'within' => 0]);
     switch ($op) {
@@ -62,22 +70,39 @@ $answer = static function (array $request) use ($client, &$locks, $work): array 
             $lock = $locks[$name] = $client->lock(...$options);
             return ['token' => $lock->token, 'fence' => $lock->fence, 'valid_for' => $lock->validFor()];
         case 'held':
-            return ['held' => $locks[$name]->isHeld(), 'valid_for' => $locks[$name]->validFor()];
+            $lock = $locks[$name];
+            return ['held' => $lock->isHeld(), 'valid_for' => $lock->validFor(), 'reason' => $lock->lostReason()];
         case 'lost':
             try {
                 $work($locks[$name], $request['within']);
-                return ['lost' => false];
+                return ['lost' => false, 'reason' => null];
             } catch (NotHolderException) {
-                return ['lost' => true];
+                return ['lost' => true, 'reason' => $locks[$name]->lostReason()];
             }
         case 'unlock':
             $lock = $locks[$name];
             unset($locks[$name]);
             $lock->release();
             return [];
+        case 'lock_many':
+            for ($number = 0; $number < $request['count']; $number++) {
+                $crowds[$request['prefix']][] = $client->lock($request['prefix'] . $number, $request['ttl']);
+            }
+            return [];
+        case 'held_many':
+            return ['held' => count(array_filter($crowds[$request['prefix']], fn (Lock $lock) => $lock->isHeld()))];
+        case 'unlock_many':
+            foreach ($crowds[$request['prefix']] as $lock) {
+                $lock->release();
+            }
+            unset($crowds[$request['prefix']]);
+            return [];
         case 'with':
             $failure = new RuntimeException();
             $all = static function (Lock $lock) use ($work, $request, $failure): array {
+                if (getenv('LOCKSTEAD_WORK_LOG')) {
+                    file_put_contents(getenv('LOCKSTEAD_WORK_LOG'), "{$lock->name}\n", FILE_APPEND);
+                }
                 $work($lock, $request['work']);
                 return ($request['fails'] ?? false) ? throw $failure : ['fence' => $lock->fence];
             };

@@ -4,14 +4,17 @@ declare(strict_types=1);
 
 namespace Lockstead;
 
+use DateInterval;
 use Generator;
+use SplFileInfo;
 use Throwable;
 
 /**
  * Locks from a Lockstead cluster. All times are in seconds.
  *
  * A call that doesn't do what it should throws one of four exceptions: HeldException, NotHolderException,
- * RefusedException or UnavailableException. All of them are LocksteadExceptions.
+ * RefusedException or UnavailableException. All of them are LocksteadExceptions. An argument that makes no sense, such
+ * as NAN, is an InvalidArgumentException.
  *
  * The arrays that it returns are those of the HTTP interface. PHPStan, Psalm and Mago read their types from here.
  *
@@ -19,50 +22,57 @@ use Throwable;
  *     fence: int,
  *     owner: string|null,
  *     key: string|null,
- *     mode: 'exclusive'|'shared',
+ *     mode: string,
  *     acquired_at: string,
  *     expires_in_ms: int,
  *     metadata: array<string, string>,
- *     cooldown: array{why: 'expired'|'broken', reason: string|null}|null,
+ *     cooldown: array{why: string, reason: string|null}|null,
  *     done: bool
  * }
  * @psalm-type Waiter = array{owner: string|null, waiting_ms: int, metadata: array<string, string>}
  * @psalm-type HeldLock = array{name: string, holders: list<Holder>}
  * @psalm-type LockState = array{name: string, holders: list<Holder>, waiters: list<Waiter>}
  * @psalm-type BrokenLock = array{name: string, fence: int, free_in_ms: int}
- * @psalm-type Grant = array{token: string, fence: int, ttl_ms: int}
+ * @psalm-type Labels = array<string, scalar|\Stringable|\UnitEnum>
  */
 class Client
 {
-    /** Proxies close connections that are silent for a minute, so a longer wait becomes several requests. */
-    private const WAIT_SECONDS_MAX = 50.0;
-    private const LABEL_BYTES_MAX = 256;
-
     private readonly Cluster $cluster;
+    private readonly KeepLimit $keepLimit;
 
     /**
-     * Connects to nothing yet.
+     * Connects to nothing yet. Variables are read from the environment, $_ENV and $_SERVER, in this order.
      *
-     * @param string|null $endpoints nodes of one cluster, as in "http://10.0.0.1:7401,http://10.0.0.2:7401"; they are
-     *                               all http or all https; by default LOCKSTEAD_ENDPOINTS of the environment, or else
-     *                               http://127.0.0.1:7401
-     * @param float       $timeout   how long a call goes on trying if no node can answer, beyond the time for which it
-     *                               waits
-     * @param string|null $key       what https nodes may want to let you in; by default LOCKSTEAD_KEY of the
-     *                               environment
-     * @param string|null $ca        a PEM file with the certificates to trust, in place of those of the system; by
-     *                               default LOCKSTEAD_CA of the environment
+     * @param string|list<string|\Stringable>|null $endpoints
+     *     nodes of one cluster, as in "http://10.0.0.1:7401,http://10.0.0.2:7401"; they are all http or all https; by
+     *     default LOCKSTEAD_ENDPOINTS, or else http://127.0.0.1:7401
+     * @param float|DateInterval $timeout
+     *     how long a call goes on trying if no node can answer, beyond the time for which it waits
+     * @param string|null $key
+     *     what https nodes may want to let you in; by default the one in LOCKSTEAD_KEY_FILE, or else LOCKSTEAD_KEY
+     * @param string|SplFileInfo|null $ca
+     *     a PEM file with the certificates to trust, in place of those of the system; by default LOCKSTEAD_CA
+     * @param string|SplFileInfo|null $keyFile
+     *     a file with the key, in place of `key`; it is read again when the cluster refuses the key
+     * @param object|null $logger
+     *     a PSR-3 logger: `debug` for tries that fail, `warning` for failing renewals and lost or forgotten locks
      */
     public function __construct(
-        ?string $endpoints = null,
-        float $timeout = 10,
+        #[\SensitiveParameter] string|array|null $endpoints = null,
+        float|DateInterval $timeout = 10,
         #[\SensitiveParameter] ?string $key = null,
-        ?string $ca = null,
+        string|SplFileInfo|null $ca = null,
+        #[\SensitiveParameter] string|SplFileInfo|null $keyFile = null,
+        ?object $logger = null,
     ) {
-        $endpoints ??= getenv()['LOCKSTEAD_ENDPOINTS'] ?? 'http://127.0.0.1:7401';
-        $key ??= (string) getenv('LOCKSTEAD_KEY');
-        $ca ??= (string) getenv('LOCKSTEAD_CA');
-        $this->cluster = new Cluster($endpoints, $timeout, $key, $ca);
+        $endpoints ??= Environment::setting('ENDPOINTS') ?: 'http://127.0.0.1:7401';
+        $timeout = Seconds::limit('timeout', $timeout instanceof DateInterval ? Seconds::of($timeout) : $timeout);
+        $ca = (string) ($ca ?? Environment::setting('CA'));
+        $log = new Log($logger);
+        $nodes = new Nodes(Address::listFrom($endpoints), hasOwnCa: $ca !== '');
+        $keys = new Keys($key, $keyFile === null ? null : (string) $keyFile, $nodes->isSecure, $log);
+        $this->cluster = new Cluster($nodes, $timeout, $keys, $ca, $log);
+        $this->keepLimit = new KeepLimit($this->cluster);
     }
 
     /**
@@ -70,14 +80,15 @@ class Client
      *
      * @template T
      *
-     * @param callable(Lock): T     $work
-     * @param array<string, string> $labels
-     * @param float                 $keep   for work that is to be done once in this time: if it succeeds, nobody else
-     *                                      gets the lock until then; see Lock::keep()
+     * @param callable(Lock): T $work
+     * @param Labels            $labels
+     * @param float             $keep   for work that is to be done once in this time: if it returns, nobody else gets
+     *                                  the lock until then; see Lock::keep()
      *
      * @return T
      *
      * @throws NotHolderException if the lock was lost meanwhile: the work may have overlapped with somebody else's
+     * @throws RefusedException   before the work, if the cluster keeps no lock for as long as $keep
      *
      * @see Client::lock() about the options
      */
@@ -91,6 +102,12 @@ class Client
         array $labels = [],
         float $keep = 0,
     ): mixed {
+        $terms = new Terms($name, $ttl, $wait, $owner, $delay, $labels);
+        if (Seconds::toKeep($keep) > 0) {
+            $start = Cluster::now();
+            $this->keepLimit->check($name, $keep, $terms->wait);
+            $wait = max(0.0, $wait - (Cluster::now() - $start));
+        }
         $lock = $this->lock($name, $ttl, $wait, $owner, $delay, $labels, $keep > 0);
         try {
             $result = $work($lock);
@@ -122,7 +139,7 @@ class Client
      *                                      owner both get the lock
      * @param float                 $delay  how much longer the lock stays taken after it has expired or was broken, so
      *                                      that what you began can end
-     * @param array<string, string> $labels tell others who has the lock, and why, in up to 256 bytes each; `host`,
+     * @param Labels                $labels tell others who has the lock, and why, in up to 256 bytes each; `host`,
      *                                      `pid` and `program` are there unless you set them
      * @param bool                  $unlessDone for work that is to be done once, and ends with Lock::keep(): throw a
      *                                      HeldException as soon as somebody has done it
@@ -136,33 +153,40 @@ class Client
         array $labels = [],
         bool $unlessDone = false,
     ): Lock {
-        [$grant, $deadline] = $this->take($name, $ttl, $wait, $owner, $delay, $labels, $unlessDone);
-        return new Lock($this->cluster, $name, $grant['token'], $grant['fence'], $grant['ttl_ms'] / 1000, $deadline);
+        $terms = new Terms($name, $ttl, $wait, $owner, $delay, $labels, $unlessDone);
+        return (new Acquisition($this->cluster, $terms))->run(fn (Answer $grant): Lock => new Lock(
+            $this->cluster,
+            $name,
+            $grant->string('token'),
+            $grant->int('fence'),
+            $grant->int('ttl_ms') / 1000,
+            $grant->deadline(),
+        ));
     }
 
     /** Takes a lock, and returns the token for renew() and release(). Nothing renews the lock by itself. */
     public function acquire(string $name, float $ttl = 30, float $wait = 0): string
     {
-        return $this->take($name, $ttl, $wait)[0]['token'];
+        return $this->takeToken(new Terms($name, $ttl, $wait));
     }
 
     /** Takes a lock if it is free, and renews it if this owner has it already: then the token is the same. */
     public function acquireAs(string $name, string $owner, float $ttl = 30): string
     {
-        return $this->take($name, $ttl, owner: $owner)[0]['token'];
+        return $this->takeToken(new Terms($name, $ttl, owner: $owner));
     }
 
     /** Renews a lock, by its own TTL unless you give one. A renewal never shortens a lock. */
     public function renew(string $name, string $token, ?float $ttl = null): void
     {
-        $ttlMs = $ttl === null ? null : self::milliseconds($ttl);
-        $this->cluster->ask('/v1/locks/renew', ['name' => $name, 'token' => $token, 'ttl_ms' => $ttlMs]);
+        $ttlMs = $ttl === null ? null : Seconds::toMilliseconds(Seconds::finite('ttl', $ttl));
+        $this->cluster->ask(Request::RENEW, ['name' => $name, 'token' => $token, 'ttl_ms' => $ttlMs]);
     }
 
     /** Frees a lock. */
     public function release(string $name, string $token): void
     {
-        $this->cluster->ask('/v1/locks/release', ['name' => $name, 'token' => $token]);
+        $this->cluster->ask(Request::RELEASE, ['name' => $name, 'token' => $token]);
     }
 
     /**
@@ -174,7 +198,7 @@ class Client
     {
         try {
             /** @var LockState */
-            return $this->cluster->ask('/v1/locks/get?name=' . rawurlencode($name))[0];
+            return $this->cluster->ask('/v1/locks/get?name=' . rawurlencode($name))->fields;
         } catch (RefusedException $refusal) {
             return $refusal->errorCode === 'not_held' ? null : throw $refusal;
         }
@@ -190,13 +214,13 @@ class Client
         $path = '/v1/locks/list?limit=1000&prefix=' . rawurlencode($prefix);
         $after = '';
         while ($after !== null) {
-            /** @var array{locks: list<HeldLock>, next: string|null} $page */
-            $page = $this->cluster->ask("$path&after=" . rawurlencode($after))[0];
+            /** @var array{locks: list<HeldLock>, next?: string|null} $page */
+            $page = $this->cluster->ask("$path&after=" . rawurlencode($after))->fields;
             // `yield from` would repeat the keys on each page, and iterator_to_array() would lose locks.
             foreach ($page['locks'] as $lock) {
                 yield $lock;
             }
-            $after = $page['next'];
+            $after = $page['next'] ?? null;
         }
     }
 
@@ -212,85 +236,15 @@ class Client
     public function breakLock(string $name, int $fence, string $reason, bool $holderIsDead = false): array
     {
         $request = ['name' => $name, 'fence' => $fence, 'reason' => $reason, 'holder_is_dead' => $holderIsDead];
-        $answer = $this->cluster->ask('/v1/admin/locks/break', $request)[0];
+        $answer = $this->cluster->ask(Request::BREAK, $request)->fields;
         // If the answer was lost, and the lock is free when the cluster is asked again, there is no other.
         /** @var BrokenLock */
         return $answer + ['name' => $name, 'fence' => $fence, 'free_in_ms' => 0];
     }
 
-    /**
-     * @param array<string, string> $labels
-     *
-     * @return array{Grant, float} the grant, and until when the lock is surely held
-     */
-    private function take(
-        string $name,
-        float $ttl,
-        float $wait = 0,
-        ?string $owner = null,
-        float $delay = 0,
-        array $labels = [],
-        bool $unlessDone = false,
-    ): array {
-        $start = Cluster::now();
-        $until = $start + $wait + $this->cluster->timeout;
-        $terms = [
-            'name' => $name,
-            'ttl_ms' => self::milliseconds($ttl),
-            'owner' => $owner,
-            'delay_ms' => self::milliseconds($delay),
-            'metadata' => self::withProgram($labels),
-            'unless_done' => $unlessDone,
-        ];
-        $requestId = bin2hex(random_bytes(16));
-        $request = static function () use ($terms, &$requestId, $start, $wait): array {
-            $waited = Cluster::now() - $start;
-            return $terms + [
-                'request_id' => $requestId,
-                'wait_ms' => self::milliseconds(max(0, min($wait - $waited, self::WAIT_SECONDS_MAX))),
-                'queued_ms' => self::milliseconds($waited),
-            ];
-        };
-        while (true) {
-            $isLastRequest = $start + $wait - Cluster::now() <= self::WAIT_SECONDS_MAX;
-            try {
-                [$grant, $deadline] = $this->cluster->ask('/v1/locks/acquire', $request, $until);
-            } catch (LocksteadException $refusal) {
-                if ($refusal->errorCode === 'held' && !$isLastRequest) {
-                    continue;
-                }
-                throw $refusal;
-            }
-            if ($deadline > Cluster::now()) {
-                /** @var Grant $grant */
-                return [$grant, $deadline];
-            }
-            if (Cluster::now() > $until) {
-                throw new UnavailableException('The answer came after the TTL was over. Use a longer one.', false);
-            }
-            $requestId = bin2hex(random_bytes(16));
-        }
-    }
-
-    /**
-     * The labels of a lock: which program has it, unless the caller's own say that.
-     *
-     * @param array<string, string> $labels
-     *
-     * @return array<string, string>
-     */
-    private static function withProgram(array $labels): array
+    private function takeToken(Terms $terms): string
     {
-        $program = array_key_exists('SCRIPT_FILENAME', $_SERVER) ? basename($_SERVER['SCRIPT_FILENAME']) : '';
-        $labels += ['host' => (string) gethostname(), 'pid' => (string) getmypid(), 'program' => $program];
-        $cut = array_map(static fn (string $text): string => substr($text, 0, self::LABEL_BYTES_MAX), $labels);
-        // JSON leaves out the character that was cut in two.
-        $flags = JSON_INVALID_UTF8_IGNORE | JSON_THROW_ON_ERROR;
-        return array_map(static fn (string $text): string => (string) json_decode(json_encode($text, $flags)), $cut);
-    }
-
-    private static function milliseconds(float $seconds): int
-    {
-        return (int) round(min($seconds * 1000, 2 ** 53));
+        $acquisition = new Acquisition($this->cluster, $terms);
+        return $acquisition->run(static fn (Answer $grant): string => $grant->string('token'));
     }
 }

@@ -31,6 +31,8 @@ final class HeldException extends LocksteadException
      */
     private static function inWords(array $holder): string
     {
+        // Only the fence and the time are sure to be there.
+        $holder += ['metadata' => [], 'owner' => null, 'cooldown' => null, 'done' => false, 'acquired_at' => '?'];
         ['metadata' => $labels, 'owner' => $owner, 'expires_in_ms' => $left] = $holder;
         $who = ($labels['program'] ?? '') ?: ($owner ? "\"$owner\"" : 'an unnamed client');
         $who .= ($labels['host'] ?? '') ? " on $labels[host]" : '';
@@ -42,7 +44,6 @@ final class HeldException extends LocksteadException
             $holder['done'] => "the work was done by $who; free in $freeIn",
             default => "the lock is held by $who since $holder[acquired_at]",
         };
-        // No label may steer a terminal.
-        return (string) preg_replace('/[\p{C}\p{Zl}\p{Zp}]/u', '?', $text);
+        return Text::printable($text);
     }
 }

@@ -7,30 +7,24 @@ namespace Lockstead;
 /**
  * A lock that this program holds. Call renew() between the steps of your work, and release() at the end.
  *
- * A lock that is forgotten is released, also by exit().
+ * A lock that is forgotten is released, also by exit() and after a fatal error.
  */
 class Lock
 {
-    /** A lock can't be held for less. */
-    private const KEPT_SECONDS_MIN = 0.1;
-
-    private readonly int|false $process;
-    private readonly float $granted;
-    private bool $isReleased = false;
+    private readonly Hold $hold;
 
     /** @internal */
     public function __construct(
-        private readonly Cluster $cluster,
+        Cluster $cluster,
         public readonly string $name,
         /** The secret that proves that the lock is yours. */
         public readonly string $token,
         /** Send this number with every write, so that what you write to can refuse a lower one than it has seen. */
         public readonly int $fence,
-        private float $ttl,
-        private float $deadline,
+        float $ttl,
+        float $deadline,
     ) {
-        $this->process = getmypid();
-        $this->granted = Cluster::now();
+        $this->hold = new Hold($cluster, $name, $token, $ttl, $deadline);
     }
 
     public function isHeld(): bool
@@ -41,8 +35,19 @@ class Lock
     /** For how many seconds the lock is surely yours if you don't renew it. */
     public function validFor(): float
     {
-        // A forked child has the object, but not the lock.
-        return getmypid() === $this->process ? max(0.0, $this->deadline - Cluster::now()) : 0.0;
+        return $this->hold->validFor();
+    }
+
+    /**
+     * Why the lock was lost.
+     *
+     * @return 'expired'|'not_holder'|'wrong_cluster'|null `expired` if no renewal succeeded in time; `not_holder` if
+     *     the cluster says that it was broken, or released by somebody else; `wrong_cluster` if an endpoint leads to
+     *     another cluster; null while the lock is held, after its release, and in a forked child
+     */
+    public function lostReason(): ?string
+    {
+        return $this->hold->lostReason();
     }
 
     /**
@@ -55,18 +60,7 @@ class Lock
      */
     public function renew(): void
     {
-        $this->requireHeld();
-        if ($this->validFor() > $this->ttl * 3 / 4) {
-            return;
-        }
-        $reason = null;
-        try {
-            [$answer, $this->deadline] = $this->askToRenew($this->deadline);
-            $this->ttl = $answer['ttl_ms'] / 1000;
-        } catch (LocksteadException $reason) {
-            $this->deadline = 0;
-        }
-        $this->requireHeld($reason);
+        $this->hold->renew();
     }
 
     /**
@@ -86,56 +80,19 @@ class Lock
      * If this throws, the work may be done again before.
      *
      * @throws NotHolderException   if the lock was lost
-     * @throws RefusedException     if the cluster grants no lock for so long
+     * @throws RefusedException     if the cluster grants no lock for so long; it is kept for as long as it allows
      * @throws UnavailableException if no node could answer
      */
     public function keep(float $seconds): void
     {
-        if ($this->isReleased) {
-            return;
-        }
-        $this->requireHeld();
-        $this->isReleased = true;
-        [$deadline, $this->deadline] = [$this->deadline, 0];
-        $left = $this->granted + $seconds - Cluster::now();
-        if ($left < self::KEPT_SECONDS_MIN) {
-            $this->cluster->ask('/v1/locks/release', ['name' => $this->name, 'token' => $this->token]);
-        } else {
-            $this->askToRenew($deadline, ['ttl_ms' => (int) round($left * 1000), 'done' => true]);
-        }
+        $this->hold->keep($seconds);
     }
 
     public function __destruct()
     {
-        if ($this->isHeld()) {
-            try {
-                $this->release();
-            } catch (LocksteadException) {
-                // Its TTL ends it.
-            }
-        }
-    }
-
-    /**
-     * Tries until a node answers, or until the deadline.
-     *
-     * @param array<string, int|bool> $terms
-     *
-     * @return array{array{ttl_ms: int}, float} the answer, and the new deadline
-     */
-    private function askToRenew(float $deadline, array $terms = []): array
-    {
-        $body = ['name' => $this->name, 'token' => $this->token] + $terms;
-        $patience = min(1.0, $this->ttl / 8);
-        /** @var array{array{ttl_ms: int}, float} */
-        return $this->cluster->ask('/v1/locks/renew', $body, until: $deadline, patience: $patience, end: $deadline);
-    }
-
-    private function requireHeld(?LocksteadException $reason = null): void
-    {
-        if (!$this->isHeld()) {
-            $why = $reason?->getMessage() ?? 'it has expired, was broken, or belongs to another process';
-            throw new NotHolderException("The lock \"{$this->name}\" is not held any more: $why", previous: $reason);
+        // A mock has no hold.
+        if (isset($this->hold)) {
+            $this->hold->abandon();
         }
     }
 }

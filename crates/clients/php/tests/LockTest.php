@@ -6,7 +6,8 @@ namespace Lockstead\Tests;
 
 use DomainException;
 use Lockstead\Client;
-use Lockstead\Http;
+use Lockstead\NotHolderException;
+use Lockstead\RefusedException;
 use PHPUnit\Framework\TestCase;
 
 /**
@@ -61,18 +62,52 @@ final class LockTest extends TestCase
         self::assertSame('child: not held, parent: held', $said);
     }
 
-    public function testAnAnswerMayComeInChunks(): void
+    public function testAKeepThatIsTooLongKeepsTheLockForAsLongAsTheClusterAllows(): void
     {
-        $server = stream_socket_server('tcp://127.0.0.1:0');
-        $answer = function () use ($server): void {
-            $chunks = "7\r\n{\"a\":\"b\r\nA;x=y\r\n\r\ncccccc\"}\r\n0\r\nDate: today\r\n\r\n";
-            $client = stream_socket_accept($server);
-            fread($client, 1000);
-            fwrite($client, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n$chunks");
+        try {
+            $this->client->lock($this->name)->keep(6 * 86400);
+            self::fail('nothing was thrown');
+        } catch (RefusedException $refusal) {
+            self::assertStringContainsString('--ttl-max-ms', $refusal->getMessage());
+        }
+        $holder = $this->client->get($this->name)['holders'][0];
+        self::assertSame([true, 23], [$holder['done'], intdiv($holder['expires_in_ms'] - 1, 3_600_000)]);
+    }
+
+    public function testTheLoggerHearsOnceOfALostLockAndOfAForgottenOne(): void
+    {
+        $logger = new class {
+            public array $lines = [];
+
+            public function __call(string $level, array $arguments): void
+            {
+                $this->lines[$level][] = $arguments[0];
+            }
         };
-        $node = 'http://' . stream_socket_get_name($server, false);
-        [$status, , $body] = (new Http())->exchange($node, '/', null, null, 5, $answer);
-        self::assertSame([200, "{\"a\":\"b\r\ncccccc\"}"], [$status, $body]);
+        $client = new Client(logger: $logger);
+        $lock = $client->lock($this->name, ttl: 600);
+        $client->release($this->name, $lock->token);
+        try {
+            $lock->release();
+        } catch (NotHolderException) {
+            self::assertSame('not_holder', $lock->lostReason());
+        }
+        $client->lock($this->name, ttl: 600);
+        self::assertCount(2, $logger->lines['warning']);
+        self::assertStringContainsString('released by somebody else', $logger->lines['warning'][0]);
+        self::assertStringContainsString('still held', $logger->lines['warning'][1]);
+        self::assertStringNotContainsString($lock->token, json_encode($logger->lines));
+    }
+
+    public function testASubclassMayOverrideMethodsWithFloatDurations(): void
+    {
+        $client = new class extends Client {
+            public function acquire(string $name, float $ttl = 30, float $wait = 0): string
+            {
+                return 'fake';
+            }
+        };
+        self::assertSame('fake', $client->acquire($this->name));
     }
 
     public function testNoDumpAndNoErrorShowsTheKey(): void

@@ -1,0 +1,148 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Lockstead;
+
+/**
+ * One acquire, from its first request until the caller has the grant. If it ends in any other way, by a refusal, an
+ * exception from a signal handler, exit() or a fatal error, it gives back what may have been granted.
+ *
+ * @internal
+ */
+final class Acquisition
+{
+    /** Proxies close connections that are silent for a minute, so a longer wait becomes several requests. */
+    private const WAIT_SECONDS_MAX = 50.0;
+    /** Bounds each request of a cleanup, because the caller waits for it. */
+    private const CLEANUP_SECONDS_MAX = 3.0;
+    /** If the search for a grant takes a free lock, and that answer is lost too, the lock is taken for this long. */
+    private const SEARCH_TTL_MS = 1000;
+
+    private readonly int|false $process;
+    private readonly float $start;
+    private string $requestId;
+    private ?Call $call = null;
+    private ?Answer $grant = null;
+    /** Whether an earlier call with this request id may have been granted. */
+    private bool $maybeGranted = false;
+    private bool $isSettled = false;
+
+    public function __construct(private readonly Cluster $cluster, private readonly Terms $terms)
+    {
+        $this->process = getmypid();
+        $this->start = Cluster::now();
+        $this->requestId = bin2hex(random_bytes(16));
+    }
+
+    /**
+     * Gets the lock.
+     *
+     * @template T
+     *
+     * @param callable(Answer): T $accept makes the caller's result, which is responsible for the lock from then on
+     *
+     * @return T
+     *
+     * @throws LocksteadException
+     */
+    public function run(callable $accept): mixed
+    {
+        FatalErrors::register($this, $this->giveBack(...));
+        $givesBack = new Finalizer($this->giveBack(...));
+        try {
+            $result = $accept($this->obtain());
+            $this->isSettled = true;
+            return $result;
+        } catch (UnavailableException $trouble) {
+            // There is nobody to give anything back to.
+            $this->isSettled = true;
+            throw $trouble;
+        } finally {
+            unset($givesBack);
+        }
+    }
+
+    private function obtain(): Answer
+    {
+        $waitEnds = $this->start + $this->terms->wait;
+        $until = $waitEnds + $this->cluster->timeout;
+        while (true) {
+            $isLastRequest = $waitEnds - Cluster::now() <= self::WAIT_SECONDS_MAX;
+            $this->maybeGranted = $this->maybeGranted || $this->call?->maybeDone === true;
+            $fields = $this->terms->fields() + ['request_id' => $this->requestId];
+            $start = $this->start;
+            // The closure must not hold $this: a cycle would keep the call's connections open.
+            $body = static fn (): array => $fields + self::times($start, $waitEnds);
+            $call = $this->call = new Call($this->cluster, new Request(Request::ACQUIRE, $body, $until));
+            $answer = $call->run();
+            if ($answer->code === 'held' && !$isLastRequest) {
+                continue;
+            }
+            $this->grant = $answer->orThrow();
+            foreach ($call->otherAnswers as $other) {
+                if ($other->int('fence') !== $answer->int('fence')) {
+                    $this->release($other);
+                }
+            }
+            if ($answer->deadline() > Cluster::now()) {
+                return $answer;
+            }
+            $this->release($answer);
+            if (Cluster::now() > $until) {
+                throw new UnavailableException('The answer came after the TTL was over. Use a longer one.', false);
+            }
+            [$this->grant, $this->call, $this->maybeGranted] = [null, null, false];
+            $this->requestId = bin2hex(random_bytes(16));
+        }
+    }
+
+    /** @return array{wait_ms: int, queued_ms: int} */
+    private static function times(float $start, float $waitEnds): array
+    {
+        $now = Cluster::now();
+        return [
+            'wait_ms' => Seconds::toMilliseconds(max(0.0, min($waitEnds - $now, self::WAIT_SECONDS_MAX))),
+            'queued_ms' => (int) (($now - $start) * 1000),
+        ];
+    }
+
+    private function giveBack(): void
+    {
+        if ($this->isSettled || getmypid() !== $this->process) {
+            FatalErrors::forget($this);
+            return;
+        }
+        $this->call?->close();
+        $grant = $this->grant;
+        if ($grant === null && ($this->maybeGranted || $this->call?->maybeDone === true)) {
+            // The same request id gets the same grant, if there is one.
+            $search = ['request_id' => $this->requestId, 'ttl_ms' => self::SEARCH_TTL_MS, 'delay_ms' => 0];
+            $grant = $this->cleanUp(Request::ACQUIRE, $search + $this->terms->fields());
+        }
+        if ($grant !== null) {
+            $this->release($grant);
+        }
+        FatalErrors::forget($this);
+    }
+
+    /** Releases a grant, unless its owner had the lock before and may still count on it. */
+    private function release(Answer $grant): void
+    {
+        if ($grant->isNewGrant()) {
+            $this->cleanUp(Request::RELEASE, ['name' => $this->terms->name, 'token' => $grant->string('token')]);
+        }
+    }
+
+    /** @param array<string, mixed> $body */
+    private function cleanUp(string $path, array $body): ?Answer
+    {
+        $until = Cluster::now() + min($this->cluster->timeout, self::CLEANUP_SECONDS_MAX);
+        try {
+            return (new Call($this->cluster, new Request($path, $body, $until)))->run();
+        } catch (LocksteadException) {
+            // The TTL ends the lock.
+            return null;
+        }
+    }
+}

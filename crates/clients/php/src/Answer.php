@@ -1,0 +1,158 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Lockstead;
+
+/**
+ * A whole answer of a Lockstead node that decides a call: a success, or a refusal. Unknown fields and values pass.
+ *
+ * @internal
+ *
+ * @psalm-import-type Holder from Client
+ */
+final class Answer
+{
+    /** The fields that each call needs, with their types. */
+    private const FIELDS = [
+        '/livez' => ['status' => 'string'],
+        '/v1/locks/acquire' => [
+            'token' => 'string',
+            'fence' => 'int',
+            'ttl_ms' => 'int',
+            'expires_in_ms' => 'int',
+            'waited_ms' => 'int',
+        ],
+        '/v1/locks/renew' => ['ttl_ms' => 'int', 'expires_in_ms' => 'int'],
+        '/v1/locks/release' => ['name' => 'string'],
+        '/v1/locks/get' => ['name' => 'string', 'holders' => 'holders', 'waiters' => 'list'],
+        '/v1/locks/list' => ['locks' => 'locks', 'next' => '?string'],
+        '/v1/admin/locks/break' => ['fence' => 'int', 'free_in_ms' => 'int'],
+    ];
+    private const ERROR = ['code' => 'string', 'message' => 'string', 'holders' => '?holders'];
+    private const LOCK = ['name' => 'string', 'holders' => 'holders'];
+    private const HOLDER = ['fence' => 'int', 'expires_in_ms' => 'int', 'owner' => '?string', 'metadata' => '?array'];
+    /** No gateway makes these up, and some strip the headers of errors. */
+    private const CODES_WITHOUT_HEADER = ['held', 'done', 'not_holder', 'not_held'];
+    private const CODES_OF_NOTHING_DONE = ['no_leader', 'catching_up', 'overloaded', 'request_timeout'];
+
+    /**
+     * @param array<array-key, mixed> $fields the body, or the `error` in it
+     * @param string|null             $code   null for a success
+     * @param float                   $sent   when the try began that got this answer
+     */
+    public function __construct(
+        public readonly array $fields,
+        public readonly ?string $code = null,
+        private readonly float $sent = 0.0,
+    ) {
+    }
+
+    /** Judges an exchange that is over. */
+    public static function of(Exchange $exchange): self|Trouble
+    {
+        if ($exchange->trouble !== null) {
+            return $exchange->trouble;
+        }
+        $status = $exchange->status;
+        $isOfNode = $exchange->clusterId() !== null;
+        /** @var array<array-key, mixed>|scalar|null $body */
+        $body = json_decode($exchange->body, true);
+        $body = is_array($body) ? $body : [];
+        $path = explode('?', $exchange->path)[0];
+        // A node that is in no cluster yet has no id to send.
+        if ($status === 200 && ($isOfNode || $path === Exchange::LIVEZ) && self::has($body, self::FIELDS[$path])) {
+            return new self($body, null, $exchange->sent);
+        }
+        $isTemporary = $status >= 500 || $status === 408;
+        $stranger = "HTTP $status, but not from a Lockstead node";
+        if ($status < 400 || !self::has($body['error'] ?? null, self::ERROR)) {
+            return new Trouble($stranger, !$isTemporary && $status !== 429);
+        }
+        /** @var array{code: string, message: string} $error */
+        $error = $body['error'];
+        if (!$isTemporary && ($isOfNode || in_array($error['code'], self::CODES_WITHOUT_HEADER, true))) {
+            return new self($error, $error['code']);
+        }
+        $said = Text::quoted($error['message']);
+        return $isOfNode
+            ? new Trouble($said, isNothingDone: in_array($error['code'], self::CODES_OF_NOTHING_DONE, true))
+            : new Trouble("HTTP $status: $said", !$isTemporary && $status !== 429);
+    }
+
+    /** @throws LocksteadException if this is a refusal */
+    public function orThrow(): self
+    {
+        if ($this->code === null) {
+            return $this;
+        }
+        $message = Text::printable($this->string('message'));
+        /** @var list<Holder> $holders */
+        $holders = $this->fields['holders'] ?? [];
+        throw match (true) {
+            // A restored cluster grants nothing for a while, and nobody holds the lock.
+            $this->code === 'done', $this->code === 'held' && $this->int('hold_off_ms') === 0 =>
+                new HeldException($message, $this->code, $holders),
+            $this->code === 'not_holder' => new NotHolderException($message, $this->code),
+            default => new RefusedException($message, $this->code),
+        };
+    }
+
+    /** 0 if the field is missing. */
+    public function int(string $field): int
+    {
+        return is_int($this->fields[$field] ?? null) ? (int) $this->fields[$field] : 0;
+    }
+
+    /** Empty if the field is missing. */
+    public function string(string $field): string
+    {
+        return is_string($this->fields[$field] ?? null) ? (string) $this->fields[$field] : '';
+    }
+
+    /** Whether this grants a lock that its owner did not have before. */
+    public function isNewGrant(): bool
+    {
+        return $this->code === null && $this->string('token') !== '' && ($this->fields['renewed'] ?? false) === false;
+    }
+
+    /** Until when the lock is surely held, whatever the clocks do. */
+    public function deadline(): float
+    {
+        $waited = $this->int('waited_ms');
+        $margin = max(10, $this->int('ttl_ms') / 100 + $waited / 1000);
+        return $this->sent + ($waited + $this->int('expires_in_ms') - $margin) / 1000;
+    }
+
+    /** @param array<string, string> $types */
+    private static function has(mixed $object, array $types): bool
+    {
+        if (!is_array($object)) {
+            return false;
+        }
+        foreach ($types as $field => $type) {
+            if (!self::is($object[$field] ?? null, $type)) {
+                return false;
+            }
+        }
+        return true;
+    }
+
+    private static function is(mixed $value, string $type): bool
+    {
+        return match (ltrim($type, '?')) {
+            'list' => self::isListOf($value, []),
+            'holders' => self::isListOf($value, self::HOLDER),
+            'locks' => self::isListOf($value, self::LOCK),
+            default => get_debug_type($value) === ltrim($type, '?'),
+        } || ($value === null && str_starts_with($type, '?'));
+    }
+
+    /** @param array<string, string> $types */
+    private static function isListOf(mixed $list, array $types): bool
+    {
+        return is_array($list)
+            && array_is_list($list)
+            && array_filter($list, static fn (mixed $item): bool => !self::has($item, $types)) === [];
+    }
+}

@@ -1,0 +1,316 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Lockstead;
+
+/**
+ * One call to the cluster: as many tries as it takes, some of them side by side, until a node decides.
+ *
+ * A try begins with a greeting, GET /livez, if the cluster's id is unknown or the address is an unproven hint. While a
+ * request waits for a lock, no other copy of it is sent.
+ *
+ * @internal
+ */
+final class Call
+{
+    /** Whether a copy of the request has or may have taken effect. It may be so even if another one was refused. */
+    public bool $maybeDone = false;
+    /** @var list<Answer> the answers that came at the same time as the one that has decided */
+    public array $otherAnswers = [];
+
+    private readonly Transport $transport;
+    private readonly Schedule $schedule;
+    private readonly Troubles $troubles;
+    /** @var array<int, Exchange> by object id, oldest first */
+    private array $open = [];
+    private ?Watch $watch = null;
+    private int $abandonedWaits = 0;
+    private ?Key $key;
+    /** @var list<Key> */
+    private array $refusedKeys = [];
+
+    public function __construct(private readonly Cluster $cluster, private readonly Request $request)
+    {
+        $this->transport = $cluster->borrowTransport();
+        $this->schedule = new Schedule($cluster->nodes, $request->patience);
+        $this->troubles = new Troubles($cluster);
+        $this->key = $cluster->keys->first();
+    }
+
+    /**
+     * @return Answer a success or a refusal
+     *
+     * @throws UnavailableException
+     * @throws RefusedException if the request is not UTF-8
+     */
+    public function run(): Answer
+    {
+        // Input is checked before anything is sent, even a greeting.
+        $this->request->content();
+        try {
+            $answer = $this->decide();
+        } finally {
+            $this->close();
+        }
+        // Not reached if an exception, as from a signal handler, has left the transport in the middle of something.
+        $this->cluster->returnTransport($this->transport);
+        if ($answer === null) {
+            throw $this->troubles->toException($this->maybeDone);
+        }
+        $isRemoval = in_array($this->request->path, [Request::RELEASE, Request::BREAK], true);
+        // Another copy has released or broken the lock.
+        return $isRemoval && $answer->code === 'not_holder' && $this->maybeDone ? new Answer([]) : $answer;
+    }
+
+    /** Closes all tries that are open. */
+    public function close(): void
+    {
+        foreach ($this->open as $try) {
+            $this->drop($try);
+        }
+    }
+
+    private function decide(): ?Answer
+    {
+        $this->startDue();
+        while (true) {
+            $wakeAt = min($this->watch?->dueAt() ?? $this->nextTryAt(), $this->endsAt());
+            $this->transport->advance(max(0.0, min($wakeAt - Cluster::now(), 1.0)));
+            // Answers come before timers: the process may have been stopped while one arrived.
+            $answer = $this->collect();
+            if ($answer !== null) {
+                return $answer;
+            }
+            $this->checkWait();
+            if (Cluster::now() >= $this->endsAt() || (!$this->request->isOfGuard && $this->troubles->areHopeless())) {
+                foreach ($this->open as $try) {
+                    $this->giveUpOn($try);
+                }
+                return null;
+            }
+            if (Cluster::now() < $this->request->until) {
+                $this->startDue();
+            }
+        }
+    }
+
+    private function nextTryAt(): float
+    {
+        return Cluster::now() < $this->request->until ? $this->schedule->dueAt() : INF;
+    }
+
+    /** A try that began just before the end gets a moment for its answer, unless a lock is lost by then. */
+    private function endsAt(): float
+    {
+        $end = $this->request->until;
+        foreach ($this->request->isOfGuard ? [] : $this->open as $try) {
+            if ($this->cluster->nodes->isTrusted($try->node)) {
+                $end = max($end, $try->sent + $try->wait + $this->request->patience);
+            }
+        }
+        return $end;
+    }
+
+    private function startDue(): void
+    {
+        while ($this->watch === null) {
+            $node = $this->schedule->next($this->open);
+            if ($node === null) {
+                return;
+            }
+            if (!$this->makeRoom()) {
+                continue;
+            }
+            $isTrusted = $this->cluster->nodes->isTrusted($node);
+            if ($isTrusted && $this->cluster->id !== null) {
+                $this->send($node);
+            } else {
+                $key = $isTrusted ? $this->key : null;
+                $this->start(new Exchange($node, Exchange::LIVEZ, null, null, $key, 0, $this->hasTryAt($node)));
+            }
+        }
+    }
+
+    private function makeRoom(): bool
+    {
+        $oldest = array_values($this->open)[0] ?? null;
+        if ($oldest === null || count($this->open) < count($this->cluster->nodes->inOrder()) + 2) {
+            return true;
+        }
+        $isOld = Cluster::now() - $oldest->sent > Schedule::PATIENCE_SECONDS_MAX;
+        if ($isOld) {
+            $this->giveUpOn($oldest);
+        }
+        return $isOld;
+    }
+
+    private function hasTryAt(Address $node): bool
+    {
+        return array_filter($this->open, static fn (Exchange $try): bool => $try->node->url === $node->url) !== [];
+    }
+
+    private function send(Address $node): void
+    {
+        [$content, $wait] = $this->request->content();
+        // Only closing its connection withdraws a wait, and a child process may have a copy of a kept connection.
+        $isFresh = $wait > 0 || $this->hasTryAt($node);
+        $try = new Exchange($node, $this->request->path, $content, $this->cluster->id, $this->key, $wait, $isFresh);
+        if ($wait > 0) {
+            $usual = max(1.0, 3 * $this->cluster->nodes->roundTrip($node));
+            $doubled = min($usual * 2 ** min($this->abandonedWaits, 3), Schedule::PATIENCE_SECONDS_MAX);
+            $this->watch = new Watch($try, $this->transport, max($usual, $doubled));
+        }
+        $this->start($try);
+    }
+
+    private function start(Exchange $try): void
+    {
+        $this->open[spl_object_id($try)] = $try;
+        $this->transport->start($try);
+    }
+
+    private function checkWait(): void
+    {
+        $watch = $this->watch;
+        $trouble = $watch?->check();
+        if ($watch !== null && $trouble !== null) {
+            $this->abandonedWaits++;
+            $this->fail($watch->waiting, $trouble);
+        }
+    }
+
+    /** Deals with the tries that are over, and returns the first answer that decides the call. */
+    private function collect(): ?Answer
+    {
+        $answers = [];
+        foreach ($this->open as $id => $try) {
+            // A greeting that has succeeded may have closed the others.
+            if ($try->isOver && array_key_exists($id, $this->open)) {
+                $answers[] = $this->take($try);
+            }
+        }
+        $answers = array_values(array_filter($answers));
+        $this->otherAnswers = array_slice($answers, 1);
+        $this->maybeDone = $this->maybeDone || $this->otherAnswers !== [];
+        return $answers[0] ?? null;
+    }
+
+    private function take(Exchange $try): ?Answer
+    {
+        $answer = $this->judge($try);
+        if ($answer instanceof Trouble) {
+            $this->fail($try, $answer);
+            return null;
+        }
+        if ($answer->code !== 'wrong_cluster') {
+            $this->learn($try);
+        }
+        if ($try->path === Exchange::LIVEZ && $answer->code === null) {
+            $this->afterGreeting($try);
+            return null;
+        }
+        // A grant counts as taken effect until the caller has it, in case the call is interrupted before that.
+        $this->drop($try, isAccountedFor: $answer->code !== null);
+        if (in_array($answer->code, ['unauthenticated', 'forbidden'], true) && $this->changeKey($try->key)) {
+            $this->send($try->node);
+            return null;
+        }
+        return $answer;
+    }
+
+    private function judge(Exchange $try): Answer|Trouble
+    {
+        $answer = Answer::of($try);
+        [$ours, $theirs] = [$this->cluster->id, $try->clusterId()];
+        $isForeign = $ours !== null && $theirs !== null && $theirs !== $ours;
+        if ($answer instanceof Trouble) {
+            return $answer;
+        }
+        if ($this->cluster->nodes->isGiven($try->node)) {
+            $message = "{$try->node->url} belongs to cluster $theirs, and the nodes before to $ours.";
+            return $isForeign ? new Answer(['message' => "$message Check the endpoints."], 'wrong_cluster') : $answer;
+        }
+        $isProof = $theirs === $ours && $answer->code === null;
+        return $isForeign || ($try->path === Exchange::LIVEZ && !$isProof)
+            ? new Trouble("the leader's address doesn't lead to this cluster from here")
+            : $answer;
+    }
+
+    private function learn(Exchange $try): void
+    {
+        $this->cluster->id ??= $try->clusterId();
+        // Older tries elsewhere have been overtaken. The next call shouldn't begin there.
+        foreach ($this->open as $other) {
+            $isOvertaken = $other->sent < $try->sent && !$other->isOver && $other->node->url !== $try->node->url;
+            if ($isOvertaken && $other->wait <= 0) {
+                $this->cluster->nodes->failed($other->node);
+            }
+        }
+        $leader = Address::tryFrom($try->headers['lockstead-leader'] ?? '');
+        $this->cluster->nodes->answered($try->node, $try->wait > 0 ? null : Cluster::now() - $try->sent, $leader);
+    }
+
+    private function afterGreeting(Exchange $greeting): void
+    {
+        foreach ($this->open as $try) {
+            if ($try->path === Exchange::LIVEZ) {
+                $this->drop($try);
+            }
+        }
+        // The leader may have moved meanwhile, and then this address is no hint any more.
+        if ($this->watch === null && $this->cluster->nodes->isTrusted($greeting->node)) {
+            $this->schedule->began(count($this->open));
+            $this->send($greeting->node);
+        }
+    }
+
+    private function changeKey(?Key $refused): bool
+    {
+        if ($refused === null || $this->watch !== null) {
+            return false;
+        }
+        $this->refusedKeys[] = $refused;
+        $this->key = $this->cluster->keys->otherThan($this->refusedKeys);
+        return $this->key !== null;
+    }
+
+    private function giveUpOn(Exchange $try): void
+    {
+        $age = Cluster::now() - $try->sent;
+        // A try that has hardly begun says less than the one before it.
+        if ($age < $this->request->patience && $this->troubles->has($try->node)) {
+            $this->drop($try);
+        } else {
+            $this->fail($try, new Trouble(sprintf('no answer for %.1f s', $age)));
+        }
+    }
+
+    private function fail(Exchange $try, Trouble $trouble): void
+    {
+        $this->drop($try, isAccountedFor: $trouble->isNothingDone);
+        if ($this->cluster->nodes->isTrusted($try->node)) {
+            $this->schedule->failed();
+        }
+        $this->cluster->nodes->failed($try->node);
+        $this->troubles->add($try->node, $trouble);
+        $what = "{$try->node->url}: {$trouble->message}";
+        $this->cluster->log->debug('a try of ' . explode('?', $this->request->path)[0] . " failed at $what");
+        if ($this->request->isOfGuard && !$this->cluster->hasWarnedOfRenewals) {
+            $this->cluster->hasWarnedOfRenewals = true;
+            $this->cluster->log->warning("a renewal failed and is tried again: $what");
+        }
+    }
+
+    /** @param bool $isAccountedFor an answer says what the last copy of this try has done */
+    private function drop(Exchange $try, bool $isAccountedFor = false): void
+    {
+        $this->transport->cancel($try);
+        $this->maybeDone = $this->maybeDone || ($try->content !== null && $try->copies > (int) $isAccountedFor);
+        unset($this->open[spl_object_id($try)]);
+        if ($this->watch?->waiting === $try) {
+            $this->watch->close();
+            $this->watch = null;
+        }
+    }
+}

@@ -1,0 +1,171 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Lockstead;
+
+use Closure;
+use CurlHandle;
+use CurlMultiHandle;
+
+/**
+ * The transport for a PHP that has the curl extension.
+ *
+ * @internal
+ */
+final class CurlTransport implements Transport
+{
+    /** libcurl's codes for a certificate that is not trusted, and for a CA file that is unusable. */
+    private const CERTIFICATE_ERRORS = [51, 60, 77];
+
+    private readonly CurlMultiHandle $multi;
+    /** @var array<int, array{CurlHandle, Exchange}> by the object id of the handle */
+    private array $running = [];
+
+    /** @param string $ca a PEM file with the certificates to trust, or nothing for those of the system */
+    public function __construct(private readonly string $ca)
+    {
+        $this->multi = curl_multi_init();
+        curl_multi_setopt($this->multi, CURLMOPT_MAXCONNECTS, self::IDLE_CONNECTIONS_MAX);
+    }
+
+    /** Shared hosts often load the extension, but disable some of its functions. */
+    public static function isAvailable(): bool
+    {
+        $functions = [
+            'curl_error', 'curl_getinfo', 'curl_init', 'curl_multi_add_handle', 'curl_multi_exec',
+            'curl_multi_info_read', 'curl_multi_init', 'curl_multi_remove_handle', 'curl_multi_select',
+            'curl_multi_setopt', 'curl_setopt',
+        ];
+        return array_filter($functions, function_exists(...)) === $functions;
+    }
+
+    public function start(Exchange $exchange): void
+    {
+        $handle = curl_init($exchange->node->url . $exchange->path);
+        if ($handle === false) {
+            $exchange->fail(new Trouble("curl can't start a request"));
+            return;
+        }
+        // One by one, because some builds of libcurl lack some options.
+        foreach (self::options($exchange) + $this->trust() as $option => $value) {
+            curl_setopt($handle, $option, $value);
+        }
+        $this->running[spl_object_id($handle)] = [$handle, $exchange];
+        curl_multi_add_handle($this->multi, $handle);
+    }
+
+    public function advance(float $seconds): void
+    {
+        if ($this->run() || $seconds <= 0) {
+            return;
+        }
+        if (curl_multi_select($this->multi, $seconds) < 1) {
+            // Without a socket to watch, curl returns at once.
+            usleep((int) (($this->running === [] ? $seconds : 0.001) * 1e6));
+        }
+        $this->run();
+    }
+
+    public function cancel(Exchange $exchange): void
+    {
+        foreach ($this->running as [$handle, $its]) {
+            if ($its === $exchange) {
+                $this->remove($handle, $exchange);
+            }
+        }
+    }
+
+    /** @return array<int, scalar|list<string>|Closure> */
+    private static function options(Exchange $exchange): array
+    {
+        $options = [
+            CURLOPT_HTTP_VERSION => CURL_HTTP_VERSION_1_1,
+            CURLOPT_HTTPHEADER => [...$exchange->requestHeaders(), 'accept:', 'expect:'],
+            CURLOPT_PROXY => '',
+            CURLOPT_NOSIGNAL => true,
+            CURLOPT_PATH_AS_IS => true,
+            CURLOPT_FRESH_CONNECT => $exchange->isFresh,
+            CURLOPT_FORBID_REUSE => $exchange->wait > 0,
+            CURLOPT_HEADERFUNCTION => static function (CurlHandle $_, string $line) use ($exchange): int {
+                $exchange->addLine($line);
+                return $exchange->isOver ? 0 : strlen($line);
+            },
+            CURLOPT_WRITEFUNCTION => static function (CurlHandle $_, string $bytes) use ($exchange): int {
+                $exchange->addBody($bytes);
+                return $exchange->isOver ? 0 : strlen($bytes);
+            },
+        ];
+        if ($exchange->content !== null) {
+            $options[CURLOPT_POSTFIELDS] = $exchange->content;
+        }
+        // HTTP/0.9 hands over an answer that has no status line, so that a TLS alert can be told from other garbage.
+        foreach (['CURLOPT_HTTP09_ALLOWED' => 1, 'CURLOPT_MAXAGE_CONN' => self::IDLE_SECONDS_MAX] as $name => $value) {
+            if (defined($name)) {
+                $options[(int) constant($name)] = $value;
+            }
+        }
+        return $options;
+    }
+
+    /**
+     * Makes curl trust the same certificates as PHP's own streams.
+     *
+     * @return array<int, string>
+     */
+    private function trust(): array
+    {
+        if ($this->ca !== '') {
+            // curl would go on trusting the system's directory. A file in its place has no entries.
+            return [CURLOPT_CAINFO => $this->ca, CURLOPT_CAPATH => $this->ca];
+        }
+        [$file, $directory] = [(string) ini_get('openssl.cafile'), (string) ini_get('openssl.capath')];
+        if ($file !== '' || $directory !== '') {
+            return array_filter([CURLOPT_CAINFO => $file, CURLOPT_CAPATH => $directory ?: $file]);
+        }
+        [$file, $directory] = [(string) getenv('SSL_CERT_FILE', true), (string) getenv('SSL_CERT_DIR', true)];
+        return array_filter([CURLOPT_CAINFO => $file, CURLOPT_CAPATH => $directory]);
+    }
+
+    /** Does what can be done without waiting, and says whether an exchange has ended. */
+    private function run(): bool
+    {
+        [$active, $hasEnded] = [0, false];
+        curl_multi_exec($this->multi, $active);
+        while (true) {
+            /** @var array{handle: CurlHandle, result: int}|false $news */
+            $news = curl_multi_info_read($this->multi);
+            if ($news === false) {
+                return $hasEnded;
+            }
+            [$handle, $exchange] = $this->running[spl_object_id($news['handle'])];
+            $why = curl_error($handle);
+            $this->remove($handle, $exchange);
+            if ($news['result'] !== CURLE_OK) {
+                $exchange->fail(self::trouble($news['result'], $why));
+            }
+            $exchange->isOver = $hasEnded = true;
+        }
+    }
+
+    private function remove(CurlHandle $handle, Exchange $exchange): void
+    {
+        // If a kept connection closes, curl repeats the request silently. Only the number of bytes sent shows it.
+        $sentBytes = (int) curl_getinfo($handle, CURLINFO_REQUEST_SIZE);
+        $secondCopyAt = 2 * strlen($exchange->requestHead()) + strlen($exchange->content ?? '');
+        $exchange->copies = $sentBytes >= $secondCopyAt ? 2 : min(1, $sentBytes);
+        curl_multi_remove_handle($this->multi, $handle);
+        unset($this->running[spl_object_id($handle)]);
+    }
+
+    private static function trouble(int $code, string $why): Trouble
+    {
+        return match (true) {
+            in_array($code, self::CERTIFICATE_ERRORS, true) => Trouble::ofCertificate($why),
+            $code === CURLE_SSL_CONNECT_ERROR => Trouble::ofHandshake($why),
+            $code === CURLE_GOT_NOTHING => new Trouble('it closed the connection'),
+            $code === CURLE_PARTIAL_FILE => new Trouble('its answer was cut off'),
+            default => new Trouble(Text::quoted($why), $code === CURLE_UNSUPPORTED_PROTOCOL),
+        };
+    }
+}

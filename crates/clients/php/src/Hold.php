@@ -1,0 +1,192 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Lockstead;
+
+use Throwable;
+
+/**
+ * The state of a Lock, whose methods say what these do. It is an object of its own, so that it can be kept for the
+ * cleanup after a fatal error while the Lock is still destroyed when the program forgets it.
+ *
+ * @internal
+ */
+final class Hold
+{
+    private readonly int|false $process;
+    private readonly float $granted;
+    private bool $isReleased = false;
+    /** The argument of a keep() that has begun and not ended. If it is interrupted, it is repeated. */
+    private ?float $unfinishedKeep = null;
+    /** @var 'expired'|'not_holder'|'wrong_cluster'|null */
+    private ?string $lostReason = null;
+    private ?LocksteadException $lastTrouble = null;
+
+    public function __construct(
+        private readonly Cluster $cluster,
+        private readonly string $name,
+        private readonly string $token,
+        private float $ttl,
+        private float $deadline,
+    ) {
+        $this->process = getmypid();
+        $this->granted = Cluster::now();
+        FatalErrors::register($this, $this->abandon(...));
+    }
+
+    public function validFor(): float
+    {
+        return $this->isOurs() && $this->lostReason() === null ? max(0.0, $this->deadline - Cluster::now()) : 0.0;
+    }
+
+    /** @return 'expired'|'not_holder'|'wrong_cluster'|null */
+    public function lostReason(): ?string
+    {
+        if ($this->isOurs() && Cluster::now() >= $this->deadline) {
+            $this->lose(null);
+        }
+        return $this->lostReason;
+    }
+
+    public function renew(): void
+    {
+        $this->requireHeld();
+        if ($this->validFor() > $this->ttl * 3 / 4) {
+            return;
+        }
+        try {
+            $answer = $this->askToRenew()->orThrow();
+            [$this->deadline, $this->ttl] = [$answer->deadline(), $answer->int('ttl_ms') / 1000];
+            $this->cluster->hasWarnedOfRenewals = false;
+        } catch (LocksteadException $trouble) {
+            $this->lose($trouble);
+        }
+        $this->requireHeld();
+    }
+
+    public function keep(float $seconds): void
+    {
+        Seconds::toKeep($seconds);
+        if ($this->isReleased) {
+            return;
+        }
+        $this->requireHeld();
+        [$this->isReleased, $this->unfinishedKeep] = [true, $seconds];
+        try {
+            $this->end($seconds);
+            $this->unfinishedKeep = null;
+        } catch (LocksteadException $trouble) {
+            $this->unfinishedKeep = null;
+            if ($trouble instanceof NotHolderException) {
+                $this->lose($trouble);
+                throw $this->lossError();
+            }
+            throw $trouble;
+        } catch (Throwable $interruption) {
+            $this->finishKeep();
+            throw $interruption;
+        }
+    }
+
+    /** Releases the lock, if the program has not. */
+    public function abandon(): void
+    {
+        $this->finishKeep();
+        if ($this->validFor() > 0) {
+            try {
+                $this->keep(0);
+            } catch (LocksteadException) {
+                // Its TTL ends it.
+            }
+            $this->cluster->log->warning("the lock \"{$this->name}\" was still held when its object was destroyed");
+        }
+        FatalErrors::forget($this);
+    }
+
+    /** A forked child has the object, but not the lock. */
+    private function isOurs(): bool
+    {
+        return !$this->isReleased && getmypid() === $this->process;
+    }
+
+    /** Repeats a keep() or a release that a signal handler or a fatal error has interrupted. */
+    private function finishKeep(): void
+    {
+        if ($this->unfinishedKeep === null || getmypid() !== $this->process) {
+            return;
+        }
+        try {
+            $this->end($this->unfinishedKeep);
+        } catch (LocksteadException) {
+            // The first request has ended the lock, or its TTL does.
+        }
+        $this->unfinishedKeep = null;
+    }
+
+    private function end(float $keep): void
+    {
+        $left = $this->granted + $keep - Cluster::now();
+        if ($left < KeepLimit::SECONDS_MIN) {
+            $this->cluster->ask(Request::RELEASE, ['name' => $this->name, 'token' => $this->token]);
+            return;
+        }
+        $answer = $this->askToRenew(['ttl_ms' => Seconds::toMilliseconds($left), 'done' => true]);
+        if ($answer->code === 'invalid_ttl') {
+            // The work is done, so the other machines must not begin it now.
+            $this->askToRenew(['ttl_ms' => KeepLimit::maximumMs($answer), 'done' => true])->orThrow();
+            throw KeepLimit::refusal($keep, $answer);
+        }
+        $answer->orThrow();
+    }
+
+    /**
+     * Tries until a node answers, or until the deadline.
+     *
+     * @param array<string, int|bool|null> $terms
+     */
+    private function askToRenew(array $terms = []): Answer
+    {
+        $body = ['name' => $this->name, 'token' => $this->token] + $terms;
+        $request = new Request(Request::RENEW, $body, $this->deadline, min(1.0, $this->ttl / 8), isOfGuard: true);
+        return (new Call($this->cluster, $request))->run();
+    }
+
+    private function lose(?LocksteadException $trouble): void
+    {
+        if ($this->lostReason !== null) {
+            return;
+        }
+        $this->lostReason = match ($trouble?->errorCode) {
+            'not_holder' => 'not_holder',
+            'wrong_cluster' => 'wrong_cluster',
+            default => 'expired',
+        };
+        $this->lastTrouble = $trouble;
+        FatalErrors::forget($this);
+        $this->cluster->log->warning($this->lossError()->getMessage());
+    }
+
+    private function requireHeld(): void
+    {
+        if ($this->validFor() <= 0) {
+            throw $this->lossError();
+        }
+    }
+
+    private function lossError(): NotHolderException
+    {
+        $trouble = $this->lastTrouble?->getMessage();
+        $why = match ($this->lostReason()) {
+            'expired' => $trouble === null
+                ? "it has expired, because it was not renewed within its ttl of {$this->ttl} s"
+                : "it has expired, because no renewal succeeded in time. $trouble",
+            'not_holder' => 'the cluster says that it was broken, or released by somebody else',
+            'wrong_cluster' => "an endpoint leads to another cluster. $trouble",
+            null => $this->isReleased ? 'it was released' : 'it belongs to the parent of this forked process',
+        };
+        $code = $this->lostReason === 'not_holder' ? 'not_holder' : '';
+        $message = "The lock \"{$this->name}\" is not held any more: $why";
+        return new NotHolderException($message, $code, $this->lastTrouble);
+    }
+}

@@ -1,0 +1,40 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Lockstead;
+
+use InvalidArgumentException;
+
+/**
+ * The program's PSR-3 logger, if it gave one. The type is not named, so that psr/log need not be installed.
+ *
+ * @internal
+ */
+final class Log
+{
+    public function __construct(private readonly ?object $logger)
+    {
+        if ($logger !== null && !(is_callable([$logger, 'debug']) && is_callable([$logger, 'warning']))) {
+            throw new InvalidArgumentException('logger must be a PSR-3 logger, not ' . get_debug_type($logger));
+        }
+    }
+
+    public function debug(string $message): void
+    {
+        $this->write('debug', $message);
+    }
+
+    public function warning(string $message): void
+    {
+        $this->write('warning', $message);
+    }
+
+    private function write(string $level, string $message): void
+    {
+        $method = [$this->logger, $level];
+        if (is_callable($method)) {
+            $method('Lockstead: ' . Text::printable($message), []);
+        }
+    }
+}

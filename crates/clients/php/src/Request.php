@@ -1,0 +1,54 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Lockstead;
+
+use Closure;
+use JsonException;
+
+/**
+ * What a call asks, and how much time it has.
+ *
+ * @internal
+ */
+final class Request
+{
+    public const ACQUIRE = '/v1/locks/acquire';
+    public const RENEW = '/v1/locks/renew';
+    public const RELEASE = '/v1/locks/release';
+    public const BREAK = '/v1/admin/locks/break';
+
+    /**
+     * @param array<string, mixed>|(Closure(): array<string, mixed>)|null $body
+     *     what to POST; a closure makes it anew for each try; null for a GET
+     * @param float $until     no try begins later
+     * @param float $patience  after how many seconds without an answer a second try begins
+     * @param bool  $isOfGuard a lock is lost at `$until`: the call ends then, and no trouble ends it sooner
+     */
+    public function __construct(
+        public readonly string $path,
+        private readonly array|Closure|null $body,
+        public readonly float $until,
+        public readonly float $patience = 1.0,
+        public readonly bool $isOfGuard = false,
+    ) {
+    }
+
+    /**
+     * @return array{string|null, float} the body for a try that begins now, and for how many seconds it may wait
+     *
+     * @throws RefusedException
+     */
+    public function content(): array
+    {
+        /** @var array<string, mixed>|null $fields */
+        $fields = $this->body instanceof Closure ? ($this->body)() : $this->body;
+        try {
+            $json = $fields === null ? null : json_encode($fields, JSON_THROW_ON_ERROR);
+        } catch (JsonException) {
+            throw new RefusedException('Names, owners and labels must be UTF-8', 'invalid_json');
+        }
+        return [$json, (int) ($fields['wait_ms'] ?? 0) / 1000];
+    }
+}

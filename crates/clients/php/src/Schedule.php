@@ -1,0 +1,82 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Lockstead;
+
+/**
+ * The timing of the tries of one call: when the next one begins, and where.
+ *
+ * The addresses are tried in rounds, with a growing pause between them. The next address has its turn when a try has
+ * failed, or has been silent for a while. A slow try stays open, because slow is not dead.
+ *
+ * @internal
+ */
+final class Schedule
+{
+    /** Nodes give up after 5 s, so a try that is older than this is unlikely to be answered. */
+    public const PATIENCE_SECONDS_MAX = 6.0;
+
+    /** @var list<Address> the addresses that have not had their turn in this round */
+    private array $round;
+    private float $pause = 0.05;
+    private float $pauseEnds = 0.0;
+    private float $patienceEnds = 0.0;
+
+    public function __construct(private readonly Nodes $nodes, private readonly float $patience)
+    {
+        $this->round = $nodes->inOrder();
+    }
+
+    /** When next() may have an address again. */
+    public function dueAt(): float
+    {
+        return max($this->pauseEnds, $this->patienceEnds);
+    }
+
+    /**
+     * The address for a try that begins now, if one is due.
+     *
+     * @param array<int, Exchange> $open the tries that are open, oldest first
+     */
+    public function next(array $open): ?Address
+    {
+        $now = Cluster::now();
+        while ($now >= $this->dueAt()) {
+            $node = array_shift($this->round);
+            if ($node === null) {
+                $this->round = $this->nodes->inOrder();
+                $this->pauseEnds = $now + min($this->pause, $this->patience) * random_int(500, 1000) / 1000;
+                $this->pause = min($this->pause * 2, 1.0);
+                continue;
+            }
+            $there = array_values(array_filter($open, static fn (Exchange $try) => $try->node->url === $node->url));
+            $copies = count($there);
+            if ($copies > 0 && $now < $there[$copies - 1]->sent + $this->delay($copies - 1)) {
+                continue;
+            }
+            // The other addresses wait neither for an unproven hint, nor for a second try at a silent address.
+            if ($copies === 0 && $this->nodes->isTrusted($node)) {
+                $this->began(count($open));
+            }
+            return $node;
+        }
+        return null;
+    }
+
+    /** Notes a try that the next one waits for, and how many others are open beside it. */
+    public function began(int $others): void
+    {
+        $this->patienceEnds = Cluster::now() + $this->delay($others);
+    }
+
+    public function failed(): void
+    {
+        $this->patienceEnds = 0.0;
+    }
+
+    private function delay(int $doublings): float
+    {
+        return min($this->patience * 2 ** $doublings, self::PATIENCE_SECONDS_MAX);
+    }
+}

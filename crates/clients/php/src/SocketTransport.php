@@ -1,0 +1,106 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Lockstead;
+
+/**
+ * The transport for a PHP without the curl extension. It needs neither allow_url_fopen nor ext-sockets.
+ *
+ * @internal
+ */
+final class SocketTransport implements Transport
+{
+    /** @var array<int, array{Connection, Exchange}> by the object id of the exchange */
+    private array $running = [];
+    /** @var array<int, Connection> the one that was used last comes first */
+    private array $idle = [];
+
+    /** @param string $ca a PEM file with the certificates to trust, or nothing for those of the system */
+    public function __construct(private readonly string $ca)
+    {
+    }
+
+    public function start(Exchange $exchange): void
+    {
+        $kept = $exchange->isFresh ? null : $this->takeIdle($exchange->node);
+        $this->send($exchange, $kept ?? new Connection($exchange->node, $this->ca));
+    }
+
+    public function advance(float $seconds): void
+    {
+        [$read, $write, $except] = [[], [], []];
+        foreach ($this->running as $id => [$connection]) {
+            $socket = $connection->socket();
+            if ($socket === null) {
+                $seconds = 0.0;
+            } elseif ($connection->wantsToWrite()) {
+                // Windows reports a failure to connect as an exception.
+                $write[$id] = $except[$id] = $socket;
+            } else {
+                $read[$id] = $socket;
+            }
+        }
+        $microseconds = (int) ($seconds * 1e6);
+        $select = static function () use (&$read, &$write, &$except, $microseconds): int|false {
+            return stream_select($read, $write, $except, 0, $microseconds);
+        };
+        if ($read + $write === []) {
+            usleep($microseconds);
+        } elseif ((new Warnings())->during($select) === false) {
+            // A signal has come, or the process has more files open than select() can watch. Polling still works.
+            [$write, $except] = [[], []];
+            usleep(min($microseconds, 2000));
+        }
+        foreach ($this->running as $id => [$connection, $exchange]) {
+            $this->step($connection, $exchange, array_key_exists($id, $write + $except));
+        }
+    }
+
+    public function cancel(Exchange $exchange): void
+    {
+        ($this->running[spl_object_id($exchange)][0] ?? null)?->close();
+        unset($this->running[spl_object_id($exchange)]);
+    }
+
+    private function takeIdle(Address $node): ?Connection
+    {
+        foreach ($this->idle as $index => $connection) {
+            if ($connection->node->url === $node->url) {
+                unset($this->idle[$index]);
+                if ($connection->isUsable(self::IDLE_SECONDS_MAX)) {
+                    return $connection;
+                }
+            }
+        }
+        return null;
+    }
+
+    private function send(Exchange $exchange, Connection $connection): void
+    {
+        $this->running[spl_object_id($exchange)] = [$connection, $exchange];
+        $connection->begin();
+    }
+
+    private function step(Connection $connection, Exchange $exchange, bool $isWritable): void
+    {
+        $trouble = $connection->advance($exchange, $isWritable);
+        if ($trouble !== null && $connection->wasStale()) {
+            $connection->close();
+            $this->send($exchange, new Connection($exchange->node, $this->ca));
+            return;
+        }
+        if ($trouble !== null) {
+            $exchange->fail($trouble);
+        }
+        if (!$exchange->isOver) {
+            return;
+        }
+        unset($this->running[spl_object_id($exchange)]);
+        if ($exchange->trouble === null && $exchange->wait <= 0 && $connection->canBeKept()) {
+            $this->idle = array_slice([$connection, ...$this->idle], 0, self::IDLE_CONNECTIONS_MAX);
+        } else {
+            $connection->close();
+        }
+    }
+}

@@ -1,0 +1,71 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Lockstead;
+
+use BackedEnum;
+use Stringable;
+use TypeError;
+use UnitEnum;
+
+/**
+ * The options of an acquire, checked.
+ *
+ * @internal
+ */
+final class Terms
+{
+    private const LABEL_BYTES_MAX = 256;
+
+    public readonly float $wait;
+    private readonly int $ttlMs;
+    private readonly int $delayMs;
+    /** @var array<array-key, string> */
+    private readonly array $labels;
+
+    /** @param array<array-key, mixed> $labels */
+    public function __construct(
+        public readonly string $name,
+        float $ttl,
+        float $wait = 0,
+        private readonly ?string $owner = null,
+        float $delay = 0,
+        array $labels = [],
+        private readonly bool $unlessDone = false,
+    ) {
+        $this->wait = Seconds::limit('wait', $wait);
+        $this->ttlMs = Seconds::toMilliseconds(Seconds::finite('ttl', $ttl));
+        $this->delayMs = Seconds::toMilliseconds(Seconds::finite('delay', $delay));
+        $program = array_key_exists('SCRIPT_FILENAME', $_SERVER) ? basename($_SERVER['SCRIPT_FILENAME']) : '';
+        $labels += ['host' => (string) gethostname(), 'pid' => (string) getmypid(), 'program' => $program];
+        $keys = array_keys($labels);
+        $this->labels = array_combine($keys, array_map(self::label(...), $keys, $labels));
+    }
+
+    /** @return array<string, mixed> the fields that are the same in each request */
+    public function fields(): array
+    {
+        return [
+            'name' => $this->name,
+            'ttl_ms' => $this->ttlMs,
+            'owner' => $this->owner,
+            'delay_ms' => $this->delayMs,
+            'metadata' => $this->labels,
+            'unless_done' => $this->unlessDone,
+        ];
+    }
+
+    private static function label(int|string $key, mixed $value): string
+    {
+        $text = match (true) {
+            $value instanceof BackedEnum => (string) $value->value,
+            $value instanceof UnitEnum => $value->name,
+            is_scalar($value), $value instanceof Stringable => (string) $value,
+            default => throw new TypeError(
+                "labels[$key] must be a string, a number, a boolean or an enum, not " . get_debug_type($value),
+            ),
+        };
+        return Text::cut($text, self::LABEL_BYTES_MAX);
+    }
+}

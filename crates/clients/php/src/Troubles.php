@@ -1,0 +1,58 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Lockstead;
+
+/**
+ * The troubles of one call: the latest at each address, and whether they leave any hope.
+ *
+ * @internal
+ */
+final class Troubles
+{
+    /** @var array<string, Trouble> by URL */
+    private array $latest = [];
+    /** Since when all given endpoints answer as strangers. */
+    private float $strangersSince = INF;
+
+    public function __construct(private readonly Cluster $cluster)
+    {
+    }
+
+    public function add(Address $node, Trouble $trouble): void
+    {
+        $this->latest[$node->url] = $trouble;
+        $areStrangers = $this->isEverywhere(static fn (Trouble $trouble): bool => $trouble->isStranger);
+        $this->strangersSince = $areStrangers ? min($this->strangersSince, Cluster::now()) : INF;
+    }
+
+    /** Whether the endpoints are so clearly wrong that even a long wait should end. */
+    public function areHopeless(): bool
+    {
+        return $this->isEverywhere(static fn (Trouble $trouble): bool => $trouble->isPermanent)
+            || ($this->cluster->id === null && Cluster::now() - $this->strangersSince >= $this->cluster->timeout);
+    }
+
+    public function has(Address $node): bool
+    {
+        return array_key_exists($node->url, $this->latest);
+    }
+
+    public function toException(bool $maybeDone): UnavailableException
+    {
+        $lines = [];
+        foreach ($this->latest as $url => $trouble) {
+            $lines[] = "$url: {$trouble->message}";
+        }
+        $message = 'No node could answer: ' . implode('; ', $lines);
+        return new UnavailableException($message, $maybeDone, $this->strangersSince < INF);
+    }
+
+    /** @param callable(Trouble): bool $test */
+    private function isEverywhere(callable $test): bool
+    {
+        $urls = $this->cluster->nodes->givenUrls();
+        return count(array_filter(array_intersect_key($this->latest, array_flip($urls)), $test)) === count($urls);
+    }
+}

@@ -1,0 +1,95 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Lockstead\Tests;
+
+use DateInterval;
+use InvalidArgumentException;
+use Lockstead\Client;
+use Lockstead\RefusedException;
+use Lockstead\Seconds;
+use PHPUnit\Framework\TestCase;
+use SplFileInfo;
+use stdClass;
+use TypeError;
+
+/** What a program may give its client, and what it is told if that makes no sense. */
+final class InputTest extends TestCase
+{
+    public static function wrongOptions(): array
+    {
+        return [
+            ['ttl', NAN], ['ttl', INF], ['ttl', '20h'], ['wait', NAN], ['delay', NAN],
+            ['keep', NAN], ['keep', INF], ['keep', -1], ['labels', ['order' => [7]]],
+        ];
+    }
+
+    /** @dataProvider wrongOptions */
+    public function testAWrongOptionIsNamedBeforeAnythingIsSent(string $option, mixed $value): void
+    {
+        $server = stream_socket_server('tcp://127.0.0.1:0');
+        $client = new Client(stream_socket_get_name($server, false), timeout: 0);
+        try {
+            $client->with('php/never', fn () => self::fail('the work ran'), ...[$option => $value] + ['keep' => 60]);
+        } catch (InvalidArgumentException | TypeError $error) {
+            self::assertStringContainsString($option, $error->getMessage());
+        }
+        self::assertFalse(@stream_socket_accept($server, 0));
+    }
+
+    public function testATinyTtlIsNotTheDefault(): void
+    {
+        $this->expectException(RefusedException::class);
+        (new Client())->acquire('php/tiny', ttl: 0.0001);
+    }
+
+    public function testNaturalTypesAreTaken(): void
+    {
+        $client = new Client(explode(',', getenv('LOCKSTEAD_ENDPOINTS')), timeout: new DateInterval('PT30S'));
+        $labels = ['order' => 7, 'file' => new SplFileInfo('/a')];
+        $lock = $client->lock(uniqid('php/'), Seconds::of(new DateInterval('PT1H')), wait: INF, labels: $labels);
+        $seen = $client->get($lock->name)['holders'][0]['metadata'];
+        self::assertSame(['7', '/a'], [$seen['order'], $seen['file']]);
+        self::assertEqualsWithDelta(3500, $lock->validFor(), 100);
+    }
+
+    public function testVariablesMayBeInEnvOrServerButNotInARequestHeader(): void
+    {
+        require_once __DIR__ . '/Program.php';
+        $program = new Program([], 'php/free', '
+            $endpoints = getenv("LOCKSTEAD_ENDPOINTS");
+            putenv("LOCKSTEAD_ENDPOINTS=");
+            $_SERVER["HTTP_LOCKSTEAD_ENDPOINTS"] = "http://from-header";
+            foreach ([[$endpoints, ""], ["", $endpoints], ["", ""]] as $values) {
+                [$_ENV["LOCKSTEAD_ENDPOINTS"], $_SERVER["LOCKSTEAD_ENDPOINTS"]] = $values;
+                $dump = print_r(new Lockstead\Client(), true);
+                echo (int) str_contains($dump, explode(",", implode($values))[0] ?: "http://127.0.0.1:7401");
+            }
+        ');
+        self::assertSame('111', $program->said());
+    }
+
+    public static function wrongClients(): array
+    {
+        return [
+            [['endpoints' => 'http://me:se,cret@node'], 'password'],
+            [['endpoints' => 'http://node/?key=secret'], 'query'],
+            [['endpoints' => ' , '], 'empty'],
+            [['timeout' => NAN], 'timeout'],
+            [['logger' => new stdClass()], 'logger'],
+            [['endpoints' => 'https://node', 'key' => "lsk_secret\r\nheader: 1"], 'key'],
+            [['endpoints' => 'https://node', 'keyFile' => 'lsk_secret'], 'path'],
+            [['endpoints' => 'https://node', 'keyFile' => new SplFileInfo(__DIR__)], __DIR__],
+            [['endpoints' => 'http://node', 'keyFile' => __FILE__], 'https'],
+        ];
+    }
+
+    /** @dataProvider wrongClients */
+    public function testAWrongClientIsExplainedWithoutItsSecrets(array $options, string $word): void
+    {
+        $this->expectException(InvalidArgumentException::class);
+        $this->expectExceptionMessageMatches('/^(?!.*cret).*' . preg_quote($word, '/') . '/s');
+        new Client(...$options);
+    }
+}

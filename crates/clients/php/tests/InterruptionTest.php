@@ -1,0 +1,160 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Lockstead\Tests;
+
+use Lockstead\Client;
+use PHPUnit\Framework\TestCase;
+
+/**
+ * Fatal errors, signals and forks, with each transport.
+ *
+ * @requires extension pcntl
+ */
+final class InterruptionTest extends TestCase
+{
+    private const HANDLERS = [
+        'exit(0);',
+        'throw new RuntimeException("interrupted");',
+        'trigger_error("fatal", E_USER_ERROR);',
+    ];
+
+    private Client $client;
+    private string $name;
+
+    public static function transports(): array
+    {
+        require_once __DIR__ . '/Program.php';
+        return Program::TRANSPORTS;
+    }
+
+    protected function setUp(): void
+    {
+        require_once __DIR__ . '/Proxy.php';
+        $this->client = new Client();
+        $this->name = 'php/' . bin2hex(random_bytes(8));
+    }
+
+    /** @dataProvider transports */
+    public function testAFatalErrorGivesTheLockBack(array $php): void
+    {
+        $jobs = [
+            'str_repeat("x", 20 << 20);' => 'Allowed memory size',
+            'for ($all = null; true; $all = [$all, str_repeat("x", 500)]);' => 'Allowed memory size',
+            'for ($all = null; true; $all = $new) { $new = new Node(); $new->next = $all; }' => 'Allowed memory size',
+        ];
+        // This one burns a second of CPU, and the transport makes no difference to it.
+        $jobs += $php === [] ? ['set_time_limit(1); while (true);' => 'Maximum execution time'] : [];
+        $start = 'ini_set("memory_limit", "8M"); class Node { public $next; }';
+        foreach ($jobs as $job => $error) {
+            $code = "$start \$client->with(\$name, function () { $job }, ttl: 600, keep: 600);";
+            self::assertStringContainsString($error, (new Program($php, $this->name, $code))->said());
+            self::assertNull($this->client->get($this->name), $job);
+        }
+    }
+
+    /** @dataProvider transports */
+    public function testShutdownFunctionsStillHaveTheLockAfterAFatalError(array $php): void
+    {
+        $program = new Program($php, $this->name, '
+            register_shutdown_function(fn () => @trigger_error("this replaces the last error"));
+            $lock = $client->lock($name, ttl: 600);
+            register_shutdown_function(fn () => exit($client->get($name) === null ? "free" : "still held"));
+            ini_set("memory_limit", "8M");
+            str_repeat("x", 20 << 20);
+        ');
+        self::assertStringEndsWith('still held', $program->said());
+        self::assertNull($this->client->get($this->name));
+    }
+
+    /** @dataProvider transports */
+    public function testWorkThatASignalHandlerEndsIsNotDone(array $php): void
+    {
+        foreach (self::HANDLERS as $handler) {
+            $work = 'function () { echo "begun"; posix_kill(getmypid(), SIGTERM); sleep(30); }';
+            $code = self::onSignal($handler) . "\$client->with(\$name, $work, ttl: 600, keep: 600);";
+            self::assertStringStartsWith('begun', (new Program($php, $this->name, $code))->said());
+            self::assertNull($this->client->get($this->name), $handler);
+        }
+    }
+
+    /** @dataProvider transports */
+    public function testAnInterruptedAcquireGivesBackAGrantThatItHasNotSeen(array $php): void
+    {
+        foreach (self::HANDLERS as $handler) {
+            $code = self::onSignal($handler) . '$client->lock($name, ttl: 600, wait: 60);';
+            $this->signalAfter('POST /v1/locks/acquire', $php, $code);
+            self::assertNull($this->client->get($this->name), $handler);
+        }
+    }
+
+    /** @dataProvider transports */
+    public function testAnInterruptedAcquireLeavesALockThatItsOwnerHadBefore(array $php): void
+    {
+        $token = $this->client->acquireAs($this->name, 'me', ttl: 600);
+        $code = self::onSignal('exit;') . '$client->lock($name, wait: 60, owner: "me");';
+        $this->signalAfter('POST /v1/locks/acquire', $php, $code);
+        self::assertSame($token, $this->client->acquireAs($this->name, 'me'));
+    }
+
+    /** @dataProvider transports */
+    public function testAnInterruptedReleaseIsRepeated(array $php): void
+    {
+        foreach (self::HANDLERS as $handler) {
+            $code = self::onSignal($handler) . '$client->with($name, fn () => null, ttl: 600);';
+            self::assertGreaterThan(1, $this->signalAfter('POST /v1/locks/release', $php, $code), $handler);
+        }
+    }
+
+    /** @dataProvider transports */
+    public function testASignalHandlerMayCallTheClientInTheMiddleOfAnotherCall(array $php): void
+    {
+        $code = '$lock = $client->lock($name, ttl: 600);'
+            . self::onSignal('$GLOBALS["lock"]->release();')
+            . '$client->get("$name/other"); posix_kill(getmypid(), SIGKILL);';
+        $this->signalAfter('GET /v1/locks/get', $php, $code);
+        self::assertNull($this->client->get($this->name));
+    }
+
+    /** @dataProvider transports */
+    public function testAForkedChildHasItsOwnConnectionsAndItsFatalErrorReleasesNothing(array $php): void
+    {
+        $program = new Program($php, $this->name, '
+            $lock = $client->lock($name, ttl: 600);
+            $mine = "$name/" . (($child = pcntl_fork()) === 0 ? "child" : "parent");
+            $client->acquire($mine);
+            for ($calls = 0; $calls < 50; $calls++) {
+                echo $client->get($mine)["name"] === $mine ? "" : "mixed up";
+            }
+            if ($child === 0) {
+                @trigger_error("fatal", E_USER_ERROR);
+            }
+            pcntl_wait($status);
+            $lock->release();
+            echo "released by the parent";
+        ');
+        self::assertMatchesRegularExpression('/^(?!.*mixed up).*released by the parent$/s', $program->said());
+    }
+
+    private static function onSignal(string $handler): string
+    {
+        return "pcntl_async_signals(true); pcntl_signal(SIGTERM, function () { $handler });";
+    }
+
+    /** Sends SIGTERM in place of the first answer to a request. Returns how often the request came. */
+    private function signalAfter(string $start, array $php, string $code): int
+    {
+        [$proxy, $count] = [new Proxy(), 0];
+        $program = new Program($php, $this->name, $code, ['LOCKSTEAD_ENDPOINTS' => $proxy->url]);
+        $proxy->serve($program, function (string $request, string $answer) use ($start, $program, &$count): ?string {
+            if (str_starts_with($request, $start) && ++$count === 1) {
+                $program->signal(SIGTERM);
+                return null;
+            }
+            return $answer;
+        });
+        self::assertGreaterThan(0, $count);
+        return $count;
+    }
+}
