@@ -16,6 +16,7 @@ class Conformance
     timeout = ENV.fetch('LOCKSTEAD_TIMEOUT', nil)
     @client = Lockstead::Client.new(**{ timeout: timeout&.to_f }.compact)
     @locks = {}
+    @many = {}
   end
 
   def answer(request)
@@ -37,8 +38,11 @@ class Conformance
     when 'renew' then @client.renew(name, request[:token], **options) || {}
     when 'release' then @client.release(name, request[:token]) || {}
     when 'lock' then keep(@client.lock(name, **options))
-    when 'held' then { held: @locks.fetch(name).held?, valid_for: @locks.fetch(name).valid_for }
-    when 'lost' then { lost: @locks.fetch(name).wait_until_lost(request[:within]) }
+    when 'held' then @locks.fetch(name).then { { held: _1.held?, valid_for: _1.valid_for, reason: _1.lost_reason } }
+    when 'lost' then @locks.fetch(name).then { { lost: _1.wait_until_lost(request[:within]), reason: _1.lost_reason } }
+    when 'lock_many' then lock_many(request[:prefix], request[:count], options)
+    when 'held_many' then { held: @many.fetch(request[:prefix]).count(&:held?) }
+    when 'unlock_many' then @many.delete(request[:prefix]).each(&:release).then { {} }
     when 'unlock' then @locks.delete(name).release || {}
     when 'with' then @client.lock(name, **options) { |lock| work(lock, request) }
     when 'cancel' then cancel(name, options, request[:after])
@@ -54,7 +58,14 @@ class Conformance
     { token: lock.token, fence: lock.fence, valid_for: lock.valid_for }
   end
 
+  def lock_many(prefix, count, options)
+    @many[prefix] = Array.new(count) { |number| @client.lock("#{prefix}#{number}", **options) }
+    {}
+  end
+
   def work(lock, request)
+    log = ENV.fetch('LOCKSTEAD_WORK_LOG', '')
+    File.write(log, "#{request[:name]}\n", mode: 'a') unless log.empty?
     lock.wait_until_lost(request[:work])
     raise Failed if request[:fails]
 

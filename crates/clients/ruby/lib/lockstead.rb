@@ -1,7 +1,6 @@
 # frozen_string_literal: true
 
 require 'json'
-require 'monitor'
 require 'net/http'
 require 'securerandom'
 require 'socket'
@@ -49,8 +48,27 @@ module Lockstead
   def self.now = Process.clock_gettime(CLOCK) # :nodoc:
 end
 
+require_relative 'lockstead/acquisition'
 require_relative 'lockstead/answer'
-require_relative 'lockstead/cluster'
-require_relative 'lockstead/lock'
+require_relative 'lockstead/background'
+require_relative 'lockstead/bell'
+require_relative 'lockstead/call'
 require_relative 'lockstead/client'
+require_relative 'lockstead/cluster'
+require_relative 'lockstead/connection'
+require_relative 'lockstead/credentials'
+require_relative 'lockstead/endpoints'
+require_relative 'lockstead/exit_watch'
+require_relative 'lockstead/input'
+require_relative 'lockstead/lease'
+require_relative 'lockstead/lock'
+require_relative 'lockstead/log'
+require_relative 'lockstead/node'
+require_relative 'lockstead/pool'
+require_relative 'lockstead/renewer'
+require_relative 'lockstead/request'
+require_relative 'lockstead/response'
+require_relative 'lockstead/trouble'
+require_relative 'lockstead/try'
 require_relative 'lockstead/version'
+require_relative 'lockstead/wait_watch'

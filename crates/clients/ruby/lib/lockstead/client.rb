@@ -3,23 +3,25 @@
 module Lockstead
   # Takes locks from a cluster. Any number of threads may share a client.
   #
-  # All times are in seconds. Any call may raise Refused or Unavailable.
+  # All times are in seconds. Any call may raise Refused or Unavailable, and raises ArgumentError for an argument of the
+  # wrong kind. Any call may be interrupted, and works in a trap handler.
   class Client
-    # The longest wait of one request: proxies close connections that are silent for a minute.
-    WAIT_MAX = 50
-    # A longer label is cut.
-    LABEL_BYTES_MAX = 256
-    private_constant :WAIT_MAX, :LABEL_BYTES_MAX
-
-    # +endpoints+ are the nodes, as in 'http://10.0.0.1:7401,http://10.0.0.2:7401', by default LOCKSTEAD_ENDPOINTS of
-    # the environment, or else 'http://127.0.0.1:7401'. A call gives up +timeout+ seconds after its wait if no node can
-    # serve it; a request already sent may add up to 6 s.
+    # +endpoints+ are the nodes, as in 'http://10.0.0.1:7401,http://10.0.0.2:7401' or as a list. The default is
+    # LOCKSTEAD_ENDPOINTS of the environment, or else 'http://127.0.0.1:7401'. A call gives up +timeout+ seconds after
+    # its wait if no node can serve it; a request already sent may add up to 6 s.
     #
-    # Nodes at <tt>https://</tt> addresses may want a +key+. +ca+ is a PEM file with the certificates to trust, in place
-    # of those of the system.
-    def initialize(endpoints = ENV.fetch('LOCKSTEAD_ENDPOINTS', 'http://127.0.0.1:7401'), timeout: 10,
-                   key: ENV.fetch('LOCKSTEAD_KEY', nil), ca: ENV.fetch('LOCKSTEAD_CA', nil))
-      @cluster = Cluster.new(endpoints, timeout, key, ca)
+    # Nodes at <tt>https://</tt> addresses may want a +key+, or the one in +key_file+. Without either, the client takes
+    # LOCKSTEAD_KEY_FILE and LOCKSTEAD_KEY. +ca+ is a PEM file with the certificates to trust, in place of those of the
+    # system.
+    #
+    # A +logger+ gets retries as +debug+, and failing renewals and lost locks as +warn+.
+    def initialize(endpoints = nil, timeout: 10, key: Credentials::FROM_ENVIRONMENT, key_file: nil,
+                   ca: ENV.fetch('LOCKSTEAD_CA', nil), logger: nil)
+      nodes = Endpoints.parse(endpoints)
+      # This may load OpenSSL, and a trap handler can't load anything.
+      credentials = Background.run { Credentials.new(nodes.first.scheme, key:, key_file:, ca:) }
+      @cluster = Cluster.new(nodes, credentials, Input.seconds_or_infinity(:timeout, timeout), Log.new(logger))
+      @shared = Acquisition::Shared.new(@cluster, Renewer.new(@cluster), 0, {}.compare_by_identity)
     end
 
     # Holds a lock while the block runs, and returns what the block returns. Raises NotHolder if the lock was lost
@@ -34,46 +36,40 @@ module Lockstead
     #            unless you set them
     # +keep+:: for work that is to be done once in so many seconds: nobody else gets the lock until then, and as soon as
     #          somebody has done the work, the others stop waiting and raise Held. But the lock is released if the block
-    #          raises, or is left by +return+ or +break+; +exit+ is a success. Without a block, call Lock#keep yourself
-    def lock(name, ttl: 30, wait: 0, owner: nil, delay: 0, labels: {}, keep: 0)
-      request = { name:, ttl_ms: ms(ttl), owner:, delay_ms: ms(delay), metadata: labels, unless_done: keep.positive? }
-      lock = Lock.new(@cluster, take(request, wait))
-      return lock unless block_given?
-
-      begin
-        result = yield lock
-        done = true
-        result
-      rescue Exception => e # rubocop:disable Lint/RescueException -- it is passed on
-        done = e.is_a?(SystemExit) && e.success?
-        raise
-      ensure
-        # Timeout.timeout ends the block like a +return+ does, so neither counts as success.
-        finish(lock, (e unless done), done ? keep : 0)
-      end
+    #          raises, or is left by +return+ or +break+. +exit+ is a success, unless it comes from a trap handler or
+    #          another thread. Without a block, call Lock#keep yourself. If the cluster does not keep locks for so long,
+    #          Refused is raised before the lock is taken
+    def lock(name, ttl: 30, wait: 0, owner: nil, delay: 0, labels: {}, keep: 0, &work)
+      keep = Input.keep(keep)
+      acquisition = prepare(name, ttl:, wait:, owner:, labels:, keep:, delay_ms: Input.milliseconds(:delay, delay),
+                                  unless_done: keep.positive?)
+      work ? hold(acquisition, keep, &work) : hand_over(acquisition) { Lock.watched(acquisition.lease) }
     end
 
     # Takes a lock that you renew and release yourself, and returns its token. Raises Held if somebody else has it.
-    def acquire(name, ttl: 30, wait: 0) = take({ name:, ttl_ms: ms(ttl) }, wait).value[:token]
+    def acquire(name, ttl: 30, wait: 0) = take_token(prepare(name, ttl:, wait:))
 
     # Renews the lock if this owner has it, takes it if it is free, and raises Held otherwise. Returns its token.
-    def acquire_as(name, owner, ttl: 30) = take({ name:, owner:, ttl_ms: ms(ttl) }, 0).value[:token]
+    def acquire_as(name, owner, ttl: 30) = take_token(prepare(name, ttl:, owner:))
 
     # Makes the lock last for +ttl+ from now on, by default its own. Raises NotHolder if it isn't yours any more.
     def renew(name, token, ttl: nil)
-      @cluster.call('/v1/locks/renew', { name:, token:, ttl_ms: ttl && ms(ttl) }.compact).value
+      ttl_ms = Input.milliseconds(:ttl, ttl) if ttl
+      call(Request.renew(Input.string(:name, name), Input.string(:token, token), ttl_ms:), persistent: true).value
       nil
     end
 
     # Releases the lock. Raises NotHolder if it wasn't yours any more.
     def release(name, token)
-      @cluster.call('/v1/locks/release', { name:, token: }).value_unless_done
+      request = Request.release(Input.string(:name, name), Input.string(:token, token))
+      # Nothing cancels this: a release goes on if its caller is interrupted.
+      Background.run { ask(request, Bell.new) }.value_unless_done
       nil
     end
 
     # Who has the lock and who waits for it, as the API says it; nil if nobody does.
     def get(name)
-      answer = @cluster.call("/v1/locks/get?#{URI.encode_www_form(name:)}")
+      answer = call(Request.get(Input.string(:name, name.is_a?(Numeric) ? name.to_s : name)))
       answer.value unless answer.code == 'not_held'
     end
 
@@ -83,7 +79,7 @@ module Lockstead
 
       after = ''
       while after
-        page = @cluster.call("/v1/locks/list?#{URI.encode_www_form(prefix:, after:, limit: 1000)}").value
+        page = call(Request.list(prefix, after)).value
         page[:locks].each(&block)
         after = page[:next]
       end
@@ -92,13 +88,67 @@ module Lockstead
     # Takes the lock away from the holder with this fence, who can't renew it any more. Nobody else gets it while that
     # holder may still count on it, unless you say that the holder is dead. Raises NotHolder if nobody has this fence.
     def break_lock(name, fence, reason, holder_is_dead: false)
-      answer = @cluster.call('/v1/admin/locks/break', { name:, fence:, reason:, holder_is_dead: })
-      answer.value_unless_done || { name:, fence:, free_in_ms: 0 }
+      fields = { name: Input.string(:name, name), fence: Input.integer(:fence, fence),
+                 reason: Input.string(:reason, reason), holder_is_dead: Input.boolean(:holder_is_dead, holder_is_dead) }
+      call(Request.break_lock(fields)).value_unless_done || { name:, fence:, free_in_ms: 0 }
     end
+
+    # The key and the tokens are secrets, and stay out of logs.
+    def inspect = "#<#{self.class} #{@cluster.endpoints.map(&:url).join(',')}>"
 
     private
 
-    def ms(seconds) = (seconds * 1000).round
+    def call(request, **terms)
+      bell = Bell.new
+      answer = Background.run { ask(request, bell, **terms) }
+    ensure
+      bell&.cancel unless answer
+    end
+
+    def ask(request, bell, **terms)
+      @cluster.call(request, bell, **terms)
+    ensure
+      @cluster.log.flush
+    end
+
+    def prepare(name, ttl:, wait: 0, owner: nil, labels: {}, keep: 0, **fields)
+      fields = { name: Input.string(:name, name), ttl_ms: Input.milliseconds(:ttl, ttl), metadata: Input.labels(labels),
+                 owner: (Input.string(:owner, owner) unless owner.nil?), **fields }
+      Acquisition.new(@shared, fields, wait: Input.seconds_or_infinity(:wait, wait), keep:)
+    end
+
+    def take_token(acquisition) = hand_over(acquisition) { acquisition.grant.value[:token] }
+
+    def hand_over(acquisition)
+      result = yield
+    ensure
+      acquisition.abandon unless result
+    end
+
+    # An interruption can strike in an +ensure+ too, and cut it short. So a second one finishes in the background what
+    # the first one has not.
+    def hold(acquisition, keep)
+      exits = ExitWatch.new($!) # rubocop:disable Style/SpecialGlobalVars -- English would add globals to the program
+      begin
+        lock = Lock.new(acquisition.lease)
+        exits.start if keep.positive?
+        kept = 0
+        result = yield lock
+        kept = keep
+        result
+      rescue Exception => e # rubocop:disable Lint/RescueException -- it is passed on
+        exits.success?(e) ? kept &&= keep : error = e
+        raise
+      ensure
+        # Timeout.timeout ends the block like a +return+ does, so neither counts as success.
+        finish(lock, error, kept) if kept
+        finished = !kept.nil?
+        exits.stop
+      end
+    ensure
+      acquisition.abandon(kept) unless finished
+      exits&.stop
+    end
 
     # An error of the work says more than how the lock ended, and a release that nobody answers does no harm.
     def finish(lock, error, keep)
@@ -107,55 +157,6 @@ module Lockstead
       raise if keep.positive?
     rescue Error
       raise unless error
-    end
-
-    def take(request, wait)
-      metadata = with_program(request[:metadata].to_h)
-      request = request.merge(metadata:, request_id: SecureRandom.hex(16)).compact
-      answer = ask_until_granted(request, wait)
-    rescue Error => e
-      raise
-    ensure
-      # With neither, the caller was interrupted, for example by Timeout.timeout.
-      give_back(request) unless answer || e
-    end
-
-    # The labels of a lock: which program has it, unless the caller's own say that.
-    def with_program(labels)
-      program = { 'host' => Socket.gethostname, 'pid' => Process.pid, 'program' => File.basename($PROGRAM_NAME) }
-      program.merge(labels.transform_keys(&:to_s)).transform_values do |text|
-        # The scrub removes the character that was cut in two.
-        text.to_s.encode('UTF-8', invalid: :replace, undef: :replace).byteslice(0, LABEL_BYTES_MAX).scrub('')
-      end
-    end
-
-    # All tries have the same id, so that an answer that was lost doesn't cost the lock, and say how long it has been
-    # waited for, which keeps the place in the queue.
-    def ask_until_granted(request, wait)
-      start = Lockstead.now
-      give_up = start + wait + @cluster.timeout
-      loop do
-        answer = @cluster.call('/v1/locks/acquire', give_up:) do
-          waited = Lockstead.now - start
-          { **request, queued_ms: ms(waited), wait_ms: ms((wait - waited).clamp(0, WAIT_MAX)) }
-        end
-        next if answer.code == 'held' && Lockstead.now - start < wait
-        return answer if answer.deadline > Lockstead.now
-        raise Unavailable, 'the lock had expired when the answer came: use a longer TTL' if Lockstead.now > give_up
-
-        request[:request_id] = SecureRandom.hex(16)
-      end
-    end
-
-    # The lock may have been granted just when the caller was interrupted. The same request finds it then.
-    def give_back(request)
-      Thread.new do
-        grant = @cluster.call('/v1/locks/acquire', request).value
-        # If it was renewed, its owner had it before.
-        release(grant[:name], grant[:token]) unless grant[:renewed]
-      rescue StandardError
-        nil # It ends with its TTL.
-      end
     end
   end
 end

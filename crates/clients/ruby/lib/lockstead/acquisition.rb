@@ -1,0 +1,169 @@
+# frozen_string_literal: true
+
+module Lockstead
+  # One attempt to take a lock. The caller's thread calls +grant+ or +lease+, and +abandon+ if it does not take over the
+  # result. Whatever was granted, or may have been, is then given back.
+  class Acquisition # :nodoc:
+    # No lock has this token.
+    NO_TOKEN = '0' * 32
+    # The shortest time between two requests that wait, in seconds.
+    ASK_INTERVAL = 0.1
+
+    # What all acquisitions of a client share: the longest keep that the cluster has allowed, and the acquisitions with
+    # an owner whose grant is still being given back.
+    Shared = Struct.new(:cluster, :renewer, :keep_checked, :unsettled)
+
+    def initialize(shared, fields, wait: 0, keep: 0)
+      @shared = shared
+      @cluster = shared.cluster
+      @fields = fields.compact
+      @wait = [wait, 0].max
+      @keep = keep
+      @bell = Bell.new
+      @mutex = Mutex.new
+      @pid = Process.pid
+    end
+
+    # The Answer that grants the lock.
+    def grant = Background.run { @mutex.synchronize { take } }
+
+    # The lock, which is being renewed.
+    def lease
+      Background.run do
+        @mutex.synchronize do
+          next unless take
+
+          @lease = Lease.new(@cluster, @shared.renewer, @grant)
+          @shared.renewer.add(@lease)
+          @lease
+        end
+      end
+    end
+
+    # Stops asking and gives the lock back, without waiting for that. It may be called at any time, and repeatedly.
+    # Once the work has begun, +keep+ says for how many seconds to keep the lock, or 0 to release it.
+    def abandon(keep = nil)
+      return if @pid != Process.pid
+
+      @keep_at_end = keep
+      @shared.unsettled[self] = true if @fields[:owner]
+      @bell.cancel
+      Background.start { settle }
+    end
+
+    protected
+
+    def same_owner?(fields) = @pid == Process.pid && @fields.slice(:name, :owner) == fields.slice(:name, :owner)
+
+    # Gives back what there is to give back, or waits until another thread has done that.
+    def settle
+      @mutex.synchronize do
+        next if @settled
+
+        @settled = true
+        give_back
+      end
+    rescue Error => e
+      @cluster.log.debug("#{@fields[:name].inspect} could not be given back, and ends with its TTL: #{e.message}")
+    ensure
+      @shared.unsettled.delete(self)
+    end
+
+    private
+
+    # Returns nil if it was abandoned.
+    def take
+      return if @bell.cancelled?
+
+      settle_earlier_ones
+      start = Lockstead.now
+      @give_up = start + @wait + @cluster.timeout
+      check_keep
+      ask_until_granted(start..(start + @wait))
+    rescue Unavailable
+      @unsure = false # There is no node to give anything back to.
+      raise
+    ensure
+      @cluster.log.flush
+    end
+
+    # The same owner gets the same grant. So an earlier acquisition that gives its grant back would release this one's.
+    def settle_earlier_ones
+      earlier = @shared.unsettled.keys - [self]
+      earlier.each { |other| other.settle if other.same_owner?(@fields) } unless @bell.cancelled?
+    end
+
+    # A keep that is refused only after the work would let every machine do the work. The check changes nothing.
+    def check_keep
+      return if @keep < Lease::KEPT_MIN || @keep <= @shared.keep_checked
+
+      request = Request.renew(@fields[:name], NO_TOKEN, ttl_ms: Input.milliseconds(:keep, @keep), done: true)
+      answer = @cluster.call(request, @bell, give_up: @give_up)
+      # The acquire meets any other refusal too.
+      case answer&.code
+      when 'invalid_ttl' then raise answer.keep_refused(@keep)
+      when 'not_holder' then @shared.keep_checked = [@shared.keep_checked, @keep].max
+      end
+    end
+
+    # All tries have the same id, so that an answer that was lost doesn't cost the lock.
+    def ask_until_granted(queued)
+      @fields = @fields.merge(request_id: SecureRandom.hex(16))
+      while (answer = ask(queued))
+        if answer.code == 'held' && Lockstead.now < queued.end
+          @bell.wait_until(answer.sent + ASK_INTERVAL) until Lockstead.now >= answer.sent + ASK_INTERVAL
+        elsif answer.deadline > Lockstead.now
+          return @grant = answer
+        else
+          discard_expired(answer)
+        end
+      end
+    end
+
+    def ask(queued)
+      call = Call.new(@cluster, Request.acquire(@fields, queued), @bell, give_up: @give_up)
+      answer = call.run
+    ensure
+      @unsure ||= call.unsure?
+      strays = call.other_answers.reject { |other| other.code || other.body[:fence] == answer&.body&.[](:fence) }
+      strays.each { |stray| release_later(stray) }
+    end
+
+    def discard_expired(grant)
+      if Lockstead.now > @give_up
+        release_later(grant)
+        raise Unavailable, 'the lock had expired when the answer came: use a longer TTL'
+      end
+
+      release(grant)
+      @fields = @fields.merge(request_id: SecureRandom.hex(16))
+    end
+
+    # If no answer came, the same request finds the grant. A lease that no work has used is only dropped if its
+    # owner had the lock before.
+    def give_back
+      if @lease && (@keep_at_end || !@grant.body[:renewed])
+        @lease.finish(@keep_at_end || 0)
+      elsif @lease
+        @lease.lose('not_holder')
+        @shared.renewer.remove(@lease)
+      elsif @grant || @unsure
+        release(@grant || @cluster.call(Request.acquire(@fields)))
+      end
+    end
+
+    def release_later(grant)
+      Background.start do
+        release(grant)
+      rescue Error
+        nil # It ends with its TTL.
+      end
+    end
+
+    # If the grant was a renewal, its owner had the lock before.
+    def release(grant)
+      @cluster.call(Request.release(grant.body[:name], grant.body[:token])) unless grant.code || grant.body[:renewed]
+    end
+  end
+  private_constant :Acquisition
+end

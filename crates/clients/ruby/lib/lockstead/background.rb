@@ -1,0 +1,62 @@
+# frozen_string_literal: true
+
+module Lockstead
+  # The threads in which the client does its work.
+  #
+  # A caller's thread can be interrupted at any instruction: by Timeout.timeout, Thread#raise or Thread#kill, and by a
+  # trap handler, which Thread.handle_interrupt does not hold back. A trap handler may not lock a Mutex either. So a
+  # caller's thread only starts one of these threads and waits for it. All mutexes and sockets are used in here.
+  #
+  # These threads hold back all interrupts, so a release that has begun is finished even if the program ends.
+  module Background # :nodoc:
+    class << self
+      # Runs the block in a new thread and returns that thread. Returns nil, without running the block, if Ruby starts
+      # no more threads, as at the end of the program.
+      def thread(&)
+        # A new thread inherits the mask.
+        thread = Thread.handle_interrupt(Object => :never) { Thread.new(&) }
+        thread.name = 'lockstead'
+        thread
+      rescue ThreadError
+        nil
+      end
+
+      # As +thread+, but the block runs in this thread if there can be no other.
+      def start(&block)
+        started = thread(&block)
+        Thread.handle_interrupt(Object => :never) { block.call } unless started
+        started
+      end
+
+      # Returns what the block returns, or raises what it raises. If the caller is interrupted, the block goes on.
+      def run
+        result = nil
+        error = Unavailable.new('the process was forked during the call')
+        start do
+          result = yield
+          error = nil
+        rescue StandardError => e
+          error = e
+        end&.join
+        return result unless error
+
+        error.set_backtrace([*error.backtrace, *caller])
+        raise error
+      end
+
+      # Lets Thread#raise and the end of the program stop the block.
+      def interruptible(&) = Thread.handle_interrupt(Object => :immediate, &)
+
+      # Whether the program has ended, and Ruby only waits for the remaining threads.
+      def exiting? = !Thread.main.alive?
+
+      # Whether this code runs in a trap handler. Ruby has no direct way to ask.
+      def in_trap?
+        Mutex.new.synchronize { false }
+      rescue ThreadError
+        true
+      end
+    end
+  end
+  private_constant :Background
+end

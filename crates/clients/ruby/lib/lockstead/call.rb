@@ -1,0 +1,281 @@
+# frozen_string_literal: true
+
+module Lockstead
+  # The tries of one request, until a node decides.
+  #
+  # A try that fails is followed by one at the next node, with a pause after each round. A try that is slow stays open
+  # while the next one starts, and the first answer wins. A try that waits for a lock is the only one.
+  #
+  # One background thread drives a call: +run+ does that to the end, and +advance+ does what is due without blocking.
+  class Call # :nodoc:
+    # For how long a request may be unanswered after its wait, in seconds: the nodes themselves give up after 5.
+    GRACE = 6
+    # For how long new tries are started once the program has ended, in seconds.
+    EXIT_MAX = 3
+    KEY_REFUSED = %w[unauthenticated forbidden].freeze
+
+    # The open tries, the oldest first.
+    attr_reader :tries
+
+    # No try begins after +give_up+, except the first. After +patience+ seconds without an answer the next node is
+    # asked. +pause+ is the first pause between rounds. A +persistent+ call goes on even if every address is wrong.
+    def initialize(cluster, request, bell, give_up: Lockstead.now + cluster.timeout, patience: 1, pause: 0.05,
+                   persistent: false)
+      @cluster = cluster
+      @request = request
+      @bell = bell
+      @give_up = give_up
+      @patience = patience
+      @pause = [pause, patience].min
+      @persistent = persistent
+      @started = @next_at = Lockstead.now
+      @tries = []
+      @ended = []
+      @slow = []
+      @asked = []
+      @troubles = {}
+      @refused_keys = []
+      @probe_factor = 1
+    end
+
+    # Returns the Answer, or raises Unavailable. Returns nil if the bell is cancelled before there is an answer.
+    def run
+      until @bell.cancelled?
+        answer = advance
+        return answer if answer
+
+        @bell.wait_until(wake_at)
+      end
+      hear_out
+    ensure
+      close
+    end
+
+    # Returns the Answer if there is one, or raises Unavailable. A block is asked before a try starts beside open ones,
+    # and says whether there is room for one more at that node.
+    def advance(&)
+      answer = collect
+      return answer if answer
+
+      now = Lockstead.now
+      @give_up = [@give_up, now + EXIT_MAX].min if Background.exiting?
+      @watch ? check_wait(now) : note_slow_tries(now)
+      raise unavailable if over?(now)
+
+      start_next(now, &) if may_start?(now)
+      nil
+    end
+
+    # When +advance+ has something to do, unless the bell rings before.
+    def wake_at
+      return @watch.wake_at if @watch
+
+      now = Lockstead.now
+      return last_answer_due if now >= @give_up
+
+      slow_at = (@tries - @slow).map { |try| try.started + @patience }
+      [@crowded ? now + @pause : @next_at, @give_up, *slow_at].min
+    end
+
+    def close
+      @watch&.close
+      @watch = nil
+      @tries.each(&:close)
+      @ended.concat(@tries)
+      @tries = []
+    end
+
+    # Closes the oldest try if its answer is overdue. Returns whether it did.
+    def close_overdue_try(now)
+      oldest = @tries.first
+      return false unless oldest && now - oldest.started > GRACE
+
+      abandon(oldest)
+      true
+    end
+
+    # Whether every node has been tried in vain, and the pause after that is over; or an answer is overdue.
+    def stalled?(now) = @tries.empty? ? @paused && @asked.empty? && now >= @next_at : now - @tries.first.started > GRACE
+
+    # Whether every endpoint has failed or is slow.
+    def failing? = @cluster.endpoints.all? { |node| @troubles.key?(node) }
+
+    # After +close+: whether a try other than the answered one may have taken effect, and what such tries were answered.
+    def unsure? = @unsure || @ended.any?(&:may_have_taken_effect?)
+    def other_answers = @ended.map(&:outcome).grep(Answer)
+
+    # What went wrong at each endpoint; nil if nothing did.
+    def trouble
+      @troubles.map { |node, trouble| "#{node.url}: #{trouble.message}" }.join('; ') if @troubles.any?
+    end
+
+    private
+
+    def unavailable = Unavailable.new("no node could serve the request: #{trouble || 'no answer'}")
+
+    def collect
+      while (try = @tries.find(&:outcome))
+        forget(try)
+        outcome = try.outcome
+        next failed(try, outcome) if outcome.is_a?(Trouble)
+        next ask_again(try.node) if another_key?(try)
+
+        try.node.answered unless outcome.code == 'wrong_cluster'
+        close
+        outcome.unsure = unsure?
+        return outcome
+      end
+    end
+
+    # A request that is on its way can't be withdrawn, so its answer is the surest way to learn what it did.
+    def hear_out
+      limit = Lockstead.now + @patience
+      until (answer = collect) || @watch || @tries.none?(&:sent) || Lockstead.now >= limit
+        @bell.wait_until(limit)
+      end
+      answer
+    end
+
+    def another_key?(try)
+      KEY_REFUSED.include?(try.outcome.code) && @cluster.credentials.replace_key(@refused_keys << try.key)
+    end
+
+    def forget(try)
+      @tries.delete(try)
+      @slow.delete(try)
+      return unless @watch&.try == try
+
+      @watch.close
+      @watch = nil
+    end
+
+    def abandon(try)
+      try.close
+      forget(try)
+      @ended << try if try.may_have_taken_effect?
+    end
+
+    def failed(try, trouble)
+      @unsure ||= try.may_have_taken_effect?
+      if trouble.kind == :stale
+        try.node.pool.close_older_than(Float::INFINITY)
+        ask_again(try.node)
+      else
+        note(try.node, trouble)
+        @next_at = Lockstead.now if try == @latest
+      end
+    end
+
+    def ask_again(node)
+      @again = node
+      @next_at = Lockstead.now
+    end
+
+    def note(node, trouble)
+      node.failed
+      @troubles[node] = trouble if @cluster.given?(node)
+      @cluster.log.debug("#{@request} at #{node.url}: #{trouble.message}")
+    end
+
+    # The idle connections of a silent node may be dead too, as after a firewall forgot them.
+    def note_silence(try, trouble)
+      try.node.pool.close_older_than(try.started)
+      note(try.node, trouble)
+    end
+
+    def note_slow_tries(now)
+      @tries.each do |try|
+        next if now - try.started < @patience || @slow.include?(try)
+
+        @slow << try
+        note_silence(try, Trouble.new("no answer within #{@patience.round(3)} s"))
+      end
+    end
+
+    def check_wait(now)
+      try = @watch.try
+      trouble = @watch.check(now)
+      return unless trouble
+
+      try.close
+      return if try.outcome.is_a?(Answer) # It came at the last moment, and has rung the bell.
+
+      abandon(try)
+      note_silence(try, trouble)
+      @probe_factor = [@probe_factor * 2, GRACE].min
+      @next_at = now
+    end
+
+    def over?(now)
+      return false if @watch || @latest.nil? || @again || @tries.any?(&:outcome)
+
+      now >= @give_up ? now >= last_answer_due : !@persistent && hopeless?(now)
+    end
+
+    def last_answer_due = @tries.map { |try| (try.sent || try.started) + GRACE }.max || @give_up
+
+    # Whether the addresses are wrong, so that a long wait would be in vain.
+    def hopeless?(now)
+      return false unless failing?
+
+      kinds = @troubles.values.map(&:kind)
+      return true if kinds.all?(:misconfigured)
+
+      @cluster.id.nil? && (kinds - %i[stranger misconfigured]).empty? && now - @started >= @cluster.timeout
+    end
+
+    def may_start?(now)
+      return false if @watch
+      return true if @latest.nil? || @again
+
+      hint = @cluster.proven_hint if @hint_wanted
+      now < @give_up && (now >= @next_at || (hint && !@asked.include?(hint)))
+    end
+
+    def start_next(now)
+      @hint_wanted = false
+      node = @again || next_node(now) || next_round(now)
+      @again = nil
+      return unless node
+
+      @crowded = @tries.any? && !(room?(now) && (!block_given? || yield(node)))
+      start(node, now) unless @crowded
+    end
+
+    def room?(now) = @tries.size < @cluster.endpoints.size + 2 || close_overdue_try(now)
+
+    # The time before another try at the same node doubles with each one that is open there.
+    def next_node(now)
+      @cluster.nodes.find do |node|
+        next false if @asked.include?(node)
+
+        open = @tries.select { |try| try.node == node }
+        open.empty? || now - open.last.started >= [@patience * (2**(open.size - 1)), GRACE].min
+      end
+    end
+
+    # Returns the first node of the new round, or nil if the round begins with a pause.
+    def next_round(now)
+      @cluster.check_hint(@bell)
+      @hint_wanted = @cluster.proven_hint.nil?
+      @asked.clear
+      node = next_node(now) if @tries.include?(@latest)
+      return node if node
+
+      @next_at = now + (@pause * rand(0.5..1.0))
+      @pause = [@pause * 2, @patience].min
+      @paused = true
+      @crowded = false
+      nil
+    end
+
+    def start(node, now)
+      @latest = Try.new(@cluster, node, @request, @bell, fresh: @tries.any? { |try| try.node == node })
+      @tries << @latest
+      @asked << node
+      @next_at = now + @patience
+      @watch = WaitWatch.new(@cluster, @latest, @bell, @probe_factor) if @latest.wait.positive?
+    end
+  end
+  private_constant :Call
+end

@@ -1,0 +1,89 @@
+# frozen_string_literal: true
+
+module Lockstead
+  # The API key to send, and the certificates to trust.
+  #
+  # A key file comes before a key, as on the command line. If the cluster refuses the key, the file is read again, and
+  # then the other key is tried. So a program with a good LOCKSTEAD_KEY works whatever LOCKSTEAD_KEY_FILE says.
+  class Credentials # :nodoc:
+    # The default of the option +key+. It differs from nil, which means no key at all.
+    FROM_ENVIRONMENT = Object.new.freeze
+    # The path may be wrong and lead to a disk, so only this much is read.
+    KEY_BYTES_MAX = 4096
+
+    attr_reader :cert_store
+
+    def initialize(scheme, key:, key_file:, ca:)
+      @file = Input.path(:key_file, key_file)
+      optional = !@file
+      if key.equal?(FROM_ENVIRONMENT)
+        key = ENV.fetch('LOCKSTEAD_KEY', nil)
+        @file ||= Input.path('LOCKSTEAD_KEY_FILE', ENV.fetch('LOCKSTEAD_KEY_FILE', nil))
+      end
+      given = checked(key.to_s.scrub.strip)
+      if scheme == 'http' && (given || @file)
+        raise ArgumentError, 'a key is only sent over https: use https endpoints, or no key ' \
+                             '(see LOCKSTEAD_KEY and LOCKSTEAD_KEY_FILE)'
+      end
+
+      @given = hide(given)
+      @current = hide(optional && given ? read_if_possible || given : read)
+      @cert_store = load_certificates(Input.path(:ca, ca)) if scheme == 'https'
+    end
+
+    def key = @current.call
+
+    # Changes to a key other than those that the cluster has refused. Returns whether there is one.
+    def replace_key(refused)
+      other = ([read_if_possible, @given.call].compact - refused).first
+      @current = hide(other) if other
+      !other.nil?
+    end
+
+    private
+
+    # A lambda, so that no dump of a client shows the key.
+    def hide(key) = -> { key }
+
+    def checked(key)
+      raise ArgumentError, 'key must not have line breaks or control characters' if key.match?(/[[:cntrl:]]/)
+
+      key unless key.empty?
+    end
+
+    def read_if_possible
+      read
+    rescue ArgumentError
+      nil
+    end
+
+    def read
+      return unless @file
+
+      bytes = File.binread(@file, KEY_BYTES_MAX + 1).to_s
+      raise ArgumentError, "the key file #{@file} has more than #{KEY_BYTES_MAX} bytes" if bytes.size > KEY_BYTES_MAX
+
+      key = decode(bytes).strip.sub(/\A(["'])(.*)\1\z/, '\2')
+      raise ArgumentError, "the key file #{@file} is empty" if key.empty?
+      raise ArgumentError, "the key file #{@file} must have one key and nothing else" unless key.match?(/\A[!-~]+\z/)
+
+      key
+    rescue SystemCallError => e
+      raise ArgumentError, "the key file #{@file} can't be read: #{e.class.new.message}"
+    end
+
+    # Editors on Windows write a BOM, and PowerShell writes UTF-16.
+    def decode(bytes)
+      encoding = bytes.start_with?("\xFF\xFE".b, "\xFE\xFF".b) ? Encoding::UTF_16 : Encoding::UTF_8
+      bytes.dup.force_encoding(encoding).encode(Encoding::UTF_8, invalid: :replace).scrub.delete_prefix("\uFEFF")
+    end
+
+    def load_certificates(file)
+      return unless file
+      raise ArgumentError, "the certificates to trust can't be read from #{file}" unless File.readable?(file)
+
+      OpenSSL::X509::Store.new.add_file(file)
+    end
+  end
+  private_constant :Credentials
+end

@@ -1,0 +1,166 @@
+# frozen_string_literal: true
+
+module Lockstead
+  # The state of a lock that was granted. The renewer holds this, so that the Lock can be garbage-collected.
+  #
+  # It has no mutex, because trap handlers read it. Every way to end appends to a list, and the first entry counts.
+  class Lease # :nodoc:
+    # The longest sleep before a deadline, in seconds: timers stand still while the machine is suspended.
+    NAP = 0.25
+    # A trap handler can't wait on a condition variable. It looks again after so many seconds.
+    TRAP_NAP = 0.01
+    # A lock can't be held for less, in seconds.
+    KEPT_MIN = 0.1
+    LOSSES = {
+      'expired' => 'it expired, because no renewal succeeded in time',
+      'not_holder' => 'the cluster says that it was broken, or released by somebody else',
+      'wrong_cluster' => 'a node of another cluster answered'
+    }.freeze
+
+    attr_reader :name, :fence, :token, :deadline
+    # What last kept a renewal from succeeding, in words.
+    attr_accessor :trouble
+
+    def initialize(cluster, renewer, grant)
+      @cluster = cluster
+      @renewer = renewer
+      @name, @fence, @token = grant.value.values_at(:name, :fence, :token)
+      @ttl = grant.ttl
+      @granted = Lockstead.now
+      @deadline = grant.deadline
+      @pid = Process.pid
+      @endings = []
+      @unreported = [true]
+      @ended = ConditionVariable.new
+    end
+
+    def held? = valid_for.positive?
+
+    def valid_for
+      return 0 unless @endings.empty? && !inherited?
+
+      left = @deadline - Lockstead.now
+      lose('expired') unless left.positive?
+      @endings.empty? ? left : 0
+    end
+
+    def lost_reason = lost? ? @endings.first || 'not_holder' : @reason_at_finish
+
+    # Whether the lock ended before +finish+ was called.
+    def lost? = !held? && (@endings.empty? || LOSSES.key?(@endings.first))
+
+    def wait_until_lost(timeout)
+      give_up = Lockstead.now + timeout
+      while (left = [valid_for, give_up - Lockstead.now].min).positive?
+        nap(left)
+      end
+      lost?
+    end
+
+    # Whether this is a forked child's copy.
+    def inherited? = Process.pid != @pid
+
+    # A renewal is due when a quarter of the TTL is over.
+    def due = @deadline - (@ttl * 0.75)
+
+    # After how many seconds without an answer another node is asked.
+    def patience = (@ttl / 8).clamp(0.01, 1)
+
+    # A lock that is lost stays lost: somebody may have been told.
+    def prolong(renewal)
+      return unless held?
+
+      @ttl = renewal.ttl
+      @deadline = [@deadline, renewal.deadline].max
+      @trouble = nil
+    end
+
+    def lose(reason) = conclude(reason)
+
+    # Logs the loss, if there is one, and only once. Only for background threads.
+    def report_loss
+      @cluster.log.warn("#{name.inspect} was lost: #{loss_in_words}") if lost_reason && @unreported.pop
+    end
+
+    # Keeps the lock as done until +seconds+ after the grant, or releases it if that time is over. Only the first call
+    # does anything. Only for background threads.
+    def finish(seconds)
+      first = held? && conclude(Object.new)
+      @renewer.remove(self)
+      raise NotHolder, lost_message if lost?
+      return unless first
+
+      left = @granted + seconds - Lockstead.now
+      answer = left < KEPT_MIN ? release : keep(left, seconds)
+      return answer&.value unless answer&.code == 'not_holder'
+
+      @reason_at_finish = answer.code
+      raise NotHolder, lost_message
+    ensure
+      report_loss
+      @cluster.log.flush
+    end
+
+    # Warns that the program has dropped the Lock. It runs in a finalizer, and finalizers also run at exit.
+    def dropped
+      return if Background.exiting? || !held?
+
+      message = "the lock #{name.inspect} was garbage-collected while held. It stays held until the program ends: " \
+                'release it, or keep a reference to it'
+      Background.thread do
+        @cluster.log.warn(message)
+        Background.interruptible { warn "lockstead: warning: #{message}" }
+      rescue IOError, SystemCallError
+        nil # Nobody reads stderr.
+      end
+    end
+
+    # The token is a secret, and stays out of logs.
+    def inspect = "#<#{self.class} #{name.inspect}>"
+
+    private
+
+    # Returns whether this is the ending that counts.
+    def conclude(ending)
+      @endings << ending if @endings.empty?
+      @ended.broadcast
+      @endings.first.equal?(ending)
+    end
+
+    # The mutex is only there because the condition variable needs one. A broadcast that is missed costs one nap.
+    def nap(seconds)
+      return sleep([seconds, TRAP_NAP].min) if Background.in_trap?
+
+      mutex = Mutex.new
+      mutex.synchronize { @ended.wait(mutex, [seconds, NAP].min) if @endings.empty? }
+    end
+
+    # Returns nil if another try may have released the lock.
+    def release
+      answer = @cluster.call(Request.release(name, token))
+      answer unless answer.unsure && answer.code == 'not_holder'
+    end
+
+    # If the time is too long, the lock is kept for as long as possible: the others must not do the work again at once.
+    def keep(left, seconds)
+      answer = mark_done(Input.milliseconds(:keep, left))
+      return answer unless answer.code == 'invalid_ttl'
+
+      longest = mark_done(answer.ttl_ms_max)
+      longest.code ? longest : raise(answer.keep_refused(seconds))
+    end
+
+    def mark_done(ttl_ms)
+      @cluster.call(Request.renew(name, token, ttl_ms:, done: true), give_up: @deadline, patience:, persistent: true)
+    end
+
+    def lost_message = "#{name} was lost before it was released: #{loss_in_words}. Check what was done last"
+
+    def loss_in_words
+      words = LOSSES.fetch(lost_reason)
+      cause = trouble || @renewer.trouble
+      lost_reason == 'expired' && cause ? "#{words} (#{cause})" : words
+    end
+  end
+  private_constant :Lease
+end

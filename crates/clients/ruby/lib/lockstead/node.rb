@@ -1,0 +1,41 @@
+# frozen_string_literal: true
+
+module Lockstead
+  # One address, and what all calls of a client have learnt about it.
+  #
+  # Threads share it without a mutex: what it remembers is only ever replaced as a whole.
+  class Node # :nodoc:
+    # For how long a node that failed is not asked first, in seconds.
+    AVOID = 5
+    # For how long a response proves that the address belongs to the cluster, in seconds.
+    PROOF_LASTS = 30
+
+    attr_reader :scheme, :hostname, :port, :prefix, :url, :pool, :failed_at
+    # How long the last request took that did not wait for a lock, in seconds; nil before the first response.
+    attr_accessor :round_trip
+
+    def initialize(scheme, host, port, prefix)
+      @scheme = scheme
+      @hostname = host.delete('[]')
+      @port = port
+      @prefix = prefix
+      @url = "#{scheme}://#{host}:#{port}#{prefix}"
+      @pool = Pool.new
+      @failed_at = @answered_at = -Float::INFINITY
+    end
+
+    # Notes a response from the right cluster.
+    def answered
+      @answered_at = Lockstead.now
+      @failed_at = -Float::INFINITY
+    end
+
+    # Notes a failure, or a response that is overdue.
+    def failed = @failed_at = Lockstead.now
+
+    def avoided? = Lockstead.now - @failed_at < AVOID
+
+    def proven? = @failed_at < @answered_at && Lockstead.now - @answered_at < PROOF_LASTS
+  end
+  private_constant :Node
+end

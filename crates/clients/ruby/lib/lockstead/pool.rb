@@ -1,0 +1,39 @@
+# frozen_string_literal: true
+
+module Lockstead
+  # The idle connections to one node. Only background threads may use it.
+  class Pool # :nodoc:
+    SIZE_MAX = 16
+
+    def initialize
+      @mutex = Mutex.new
+      @idle = []
+    end
+
+    # The connection that was used last, so that those which are not needed grow old and are closed.
+    def take
+      @mutex.synchronize do
+        while (connection = @idle.pop)
+          return connection if connection.reusable?
+
+          connection.close
+        end
+      end
+    end
+
+    def put(connection)
+      return connection.close unless connection.reusable?
+
+      @mutex.synchronize do
+        @idle << connection
+        @idle.shift.close until @idle.empty? || (@idle.size <= SIZE_MAX && @idle.first.reusable?)
+      end
+    end
+
+    # Closes the connections that were last used before +time+.
+    def close_older_than(time)
+      @mutex.synchronize { @idle.shift.close while @idle.any? && @idle.first.idle_since < time }
+    end
+  end
+  private_constant :Pool
+end

@@ -1,0 +1,57 @@
+# frozen_string_literal: true
+
+module Lockstead
+  # One call of the API: what is sent, and which fields its response must have.
+  class Request # :nodoc:
+    # The longest wait of one request, in seconds: proxies close connections that are silent for a minute.
+    WAIT_MAX = 50
+
+    # Shapes of responses. Each checks the fields that the client or its caller reads.
+    HOLDERS = lambda do |list|
+      list.is_a?(Array) && list.all? { _1 in { fence: Integer, expires_in_ms: Integer } } &&
+        list.all? { _1[:metadata] in Hash | nil }
+    end
+    RENEWED = ->(body) { body in { ttl_ms: Integer, expires_in_ms: Integer } }
+    GRANTED = lambda do |body|
+      (body in { name: String, token: String, fence: Integer }) && RENEWED.call(body) &&
+        (body.values_at(:waited_ms, :renewed) in [Integer | nil, true | false | nil])
+    end
+    NAMED = ->(body) { body in { name: String } }
+    FOUND = ->(body) { body in { name: String, holders: HOLDERS } }
+    PAGE = ->(body) { (body in { locks: Array => locks, next: String | nil }) && locks.all?(NAMED) }
+    BROKEN = ->(body) { body in { fence: Integer, free_in_ms: Integer } }
+
+    class << self
+      # +queued+ is the time from when the caller began to wait for the lock until it stops.
+      def acquire(fields, queued = nil) = new('/v1/locks/acquire', GRANTED, fields, queued)
+      def renew(name, token, **terms) = new('/v1/locks/renew', RENEWED, { name:, token:, **terms }.compact)
+      def release(name, token) = new('/v1/locks/release', NAMED, { name:, token: })
+      def break_lock(fields) = new('/v1/admin/locks/break', BROKEN, fields)
+      def get(name) = new("/v1/locks/get?#{URI.encode_www_form(name:)}", FOUND)
+      def list(prefix, after) = new("/v1/locks/list?#{URI.encode_www_form(prefix:, after:, limit: 1000)}", PAGE)
+    end
+
+    attr_reader :path, :shape
+
+    def initialize(path, shape, fields = nil, queued = nil)
+      @path = path
+      @shape = shape
+      @fields = fields
+      @queued = queued
+    end
+
+    # For how many seconds a try that is sent now may wait for the lock.
+    def wait = @queued ? (@queued.end - Lockstead.now).clamp(0, WAIT_MAX) : 0
+
+    # The JSON of a try that is sent now; nil for a GET. +queued_ms+ keeps the place in the queue.
+    def body
+      return @fields && JSON.generate(@fields) unless @queued
+
+      queued_ms = ((Lockstead.now - @queued.begin) * 1000).round
+      JSON.generate({ **@fields, queued_ms:, wait_ms: (wait * 1000).ceil })
+    end
+
+    def to_s = path[/[^?]*/]
+  end
+  private_constant :Request
+end

@@ -1,0 +1,57 @@
+# frozen_string_literal: true
+
+module Lockstead
+  # A whole HTTP response, from a node or from anything else.
+  class Response # :nodoc:
+    # With these codes nothing was changed.
+    NOTHING_DONE = %w[no_leader catching_up overloaded request_timeout].freeze
+    # No proxy makes up these codes, so they count without the header of the cluster.
+    OWN_CODES = %w[held done not_holder not_held].freeze
+
+    attr_reader :cluster_id, :leader
+
+    def initialize(http)
+      @status = http.code.to_i
+      @text = http.body.to_s
+      @cluster_id, @leader = %w[lockstead-cluster lockstead-leader].map { |name| http[name] unless http[name] == '' }
+    end
+
+    # The JSON of the response, if it is a node's decision. A success must have this +shape+. Raises Trouble otherwise.
+    def decision(shape)
+      body = parse
+      return body if @status == 200 && cluster_id && shape.call(body) && !body.key?(:error)
+
+      error = body[:error] if body in { error: { code: String } }
+      return body if error && refusal?(error)
+      raise Trouble.new(error[:message] || error[:code], kind_for(error[:code])) if error && cluster_id
+
+      raise foreign(error)
+    end
+
+    private
+
+    def parse
+      JSON.parse(@text.dup.force_encoding(Encoding::UTF_8).scrub, symbolize_names: true)
+    rescue JSON::ParserError, EncodingError
+      nil
+    end
+
+    def refusal?(error)
+      return false unless (400..499).cover?(@status) && @status != 408
+      return false if %w[held done].include?(error[:code]) && !Request::HOLDERS.call(error[:holders])
+
+      cluster_id || (OWN_CODES.include?(error[:code]) && error[:message].is_a?(String))
+    end
+
+    def kind_for(code) = NOTHING_DONE.include?(code) ? :declined : :failed
+
+    # A proxy may be busy, or lack its nodes for a while. That does not show that the address is wrong.
+    def foreign(error)
+      passing = @status >= 500 || [408, 429].include?(@status)
+      words = Trouble.printable(error&.fetch(:message, nil) || @text.b[0, 1000].split.join(' '), 100)
+      Trouble.new("HTTP #{@status}, but not the answer of a Lockstead node#{" (#{words})" unless words.empty?}",
+                  passing ? :failed : :stranger)
+    end
+  end
+  private_constant :Response
+end

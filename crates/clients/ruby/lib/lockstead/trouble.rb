@@ -1,0 +1,30 @@
+# frozen_string_literal: true
+
+module Lockstead
+  # The reason why a try decided nothing. Its +kind+ is one of:
+  #
+  # +:declined+:: a node said that it did nothing
+  # +:stale+:: a reused connection was closed
+  # +:stranger+:: something other than a node answered
+  # +:misconfigured+:: the scheme is wrong, or the certificate is not trusted
+  # +:failed+:: anything else
+  class Trouble < StandardError # :nodoc:
+    # Tokens, request ids and keys, which a proxy may repeat in its error page.
+    SECRET = /\h{32,}|lsk_[[:graph:]]{8,}/
+
+    # Makes text from the network fit for messages and logs: short, and without secrets or control characters.
+    def self.printable(text, length_max = 200)
+      text = text.to_s.byteslice(0, length_max * 8).force_encoding(Encoding::UTF_8).scrub('?')
+      text = text.gsub(SECRET, '[secret]').gsub(/[\p{C}\p{Zl}\p{Zp}]/, '?')
+      text.size > length_max ? "#{text[0, length_max]}..." : text
+    end
+
+    attr_reader :kind
+
+    def initialize(message, kind = :failed)
+      super(Trouble.printable(message, 300))
+      @kind = kind
+    end
+  end
+  private_constant :Trouble
+end

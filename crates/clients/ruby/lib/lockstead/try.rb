@@ -1,0 +1,147 @@
+# frozen_string_literal: true
+
+module Lockstead
+  # One request to one node, in a thread of its own. It rings a bell when it has an outcome.
+  class Try # :nodoc:
+    # Stops a try. Unlike Thread#kill, an error makes Net::HTTP close a socket that is still connecting.
+    class Closed < StandardError; end
+
+    # The limit for each step of a try that has no thread, in seconds: nobody could close it.
+    INLINE_STEP_MAX = 2
+    # How long +close+ waits for the thread, in seconds. A DNS lookup can't be interrupted.
+    CLOSE_MAX = 0.1
+    # Compression is off, so that the limit on a response's size holds.
+    HEADERS = { 'content-type' => 'application/json', 'accept-encoding' => 'identity' }.freeze
+
+    # +sent+ is when the request left, or nil. +outcome+ is an Answer or a Trouble, or nil while the try is open.
+    attr_reader :node, :started, :sent, :outcome, :wait
+
+    # Without a +request+ it only asks for /livez. With +fresh+ it uses a new connection. +limit+ is for each step, in
+    # seconds.
+    def initialize(cluster, node, request, bell, fresh: false, limit: nil)
+      @cluster = cluster
+      @node = node
+      @request = request
+      @bell = bell
+      @fresh = fresh
+      @started = Lockstead.now
+      @wait = request ? request.wait : 0
+      @thread = Background.thread { perform { Background.interruptible { talk(limit) } } }
+      perform { talk(INLINE_STEP_MAX) } unless @thread
+    end
+
+    # The key that was sent.
+    def key = @key&.call
+
+    # Whether the head of any HTTP response has come.
+    def heard? = @heard
+
+    def may_have_taken_effect? = !sent.nil? && !(outcome.is_a?(Trouble) && outcome.kind == :declined)
+
+    def open? = outcome.nil? && @thread&.alive?
+
+    # Closes the connection, which withdraws a request that waits. An answer that has come stays.
+    def close
+      return unless open?
+
+      @thread.raise(Closed, 'no answer')
+      @thread.join(CLOSE_MAX)
+    end
+
+    private
+
+    def perform
+      @connection = (node.pool.take unless @fresh) || Connection.new(node, @cluster.credentials.cert_store)
+      @reused = !@connection.idle_since.nil?
+      outcome = yield
+    rescue StandardError => e
+      outcome = e.is_a?(Trouble) ? e : Trouble.new(e.message)
+    ensure
+      outcome && @whole ? node.pool.put(@connection) : @connection&.close
+      @outcome = outcome || Trouble.new('the program is ending')
+      @bell.ring
+    end
+
+    # The first try asks for the id of the cluster before, so that no other cluster can ever grant a lock.
+    def talk(limit)
+      @connection.open(limit)
+      return probe unless @request
+
+      probe unless @cluster.id
+      key = @cluster.credentials.key
+      @key = -> { key }
+      response = @cluster.ours?(@probed) ? send_request(key) : @probed
+      Answer.new(@cluster.ours?(response) ? response.decision(@request.shape) : wrong_cluster, sent)
+    rescue Trouble, Closed
+      raise
+    rescue StandardError => e
+      raise diagnose(e)
+    end
+
+    # An address that the cluster named gets no key with this: it may lead to anybody.
+    def probe
+      @probed = exchange('/livez', nil, (@cluster.credentials.key if @cluster.given?(node)))
+      node.round_trip = Lockstead.now - started
+      node.answered if !@request && @probed.cluster_id && @cluster.ours?(@probed)
+      Answer.new({}, started)
+    end
+
+    def send_request(key)
+      @sent = Lockstead.now
+      response = exchange(@request.path, @request.body, key)
+      node.round_trip = Lockstead.now - sent if wait.zero?
+      response
+    end
+
+    def exchange(path, body, key)
+      headers = HEADERS.dup
+      headers['lockstead-cluster'] = @cluster.id if @cluster.id
+      headers['authorization'] = "Bearer #{key}" if key
+      @whole = false
+      response = @connection.exchange(path, body, headers) { @heard = true }
+      @whole = true
+      @cluster.learn(response)
+      response
+    end
+
+    def wrong_cluster
+      raise Trouble, 'it belongs to another cluster' unless @cluster.given?(node)
+
+      message = "#{node.url} belongs to another cluster than the nodes before it: check the endpoints. If the " \
+                'cluster was restored from a backup, make a new client.'
+      { error: { code: 'wrong_cluster', message: } }
+    end
+
+    def diagnose(error)
+      # Net::HTTP connects again if it sees that a kept connection is closed.
+      @sent = nil if error.is_a?(Errno::ECONNREFUSED)
+      return Trouble.new(error.message, :stale) if @reused && !@heard && !error.is_a?(Timeout::Error)
+
+      advice = advice(error.message)
+      return Trouble.new("#{advice} (#{error.message})", :misconfigured) if advice
+
+      Trouble.new(error.message, error.is_a?(Net::HTTPBadResponse) ? :stranger : :failed)
+    end
+
+    # What to check if whoever answers is no node; nil if the connection was only lost.
+    def advice(message)
+      case message.scrub
+      when /certificate verify failed/ then 'its certificate is not trusted: is LOCKSTEAD_CA right?'
+      when /does not match the server certificate/ then 'its certificate is for another name'
+      when /SSL_connect .*(wrong version|unknown protocol|record|packet length)/ then "it doesn't speak TLS: try http://"
+      when /end of file|wrong status/ then "it doesn't speak HTTP: try https://" if tls?
+      end
+    end
+
+    # Whether TLS is spoken at an address of http. Nothing is sent, so it doesn't matter who is there.
+    def tls?
+      return false if node.scheme == 'https' || node.round_trip
+
+      options = { use_ssl: true, verify_mode: OpenSSL::SSL::VERIFY_NONE, open_timeout: INLINE_STEP_MAX }
+      Net::HTTP.start(node.hostname, node.port, nil, **options) { true }
+    rescue StandardError
+      false
+    end
+  end
+  private_constant :Try
+end

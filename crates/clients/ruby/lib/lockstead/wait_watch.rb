@@ -1,0 +1,57 @@
+# frozen_string_literal: true
+
+module Lockstead
+  # The watch over a try that waits for a lock. A node that hangs keeps its connections open, so it is asked every
+  # second, on another connection, whether it still answers.
+  class WaitWatch # :nodoc:
+    INTERVAL = 1
+
+    attr_reader :try
+
+    # A probe may take three round trips, or a second if that is longer. The +factor+ stretches that.
+    def initialize(cluster, try, bell, factor)
+      @cluster = cluster
+      @try = try
+      @bell = bell
+      @factor = factor
+      @probe = nil
+      @probe_at = try.started + INTERVAL
+    end
+
+    # Starts a probe if one is due. Returns a Trouble if the try is to be given up, and nil otherwise.
+    def check(now)
+      return Trouble.new('no answer at the end of the wait') if now >= overdue_at
+
+      if @probe
+        judge(now)
+      elsif now >= @probe_at
+        @probe = Try.new(@cluster, try.node, nil, @bell)
+        nil
+      end
+    end
+
+    def wake_at = [@probe ? @probe.started + allowed : @probe_at, overdue_at].min
+
+    def close = @probe&.close
+
+    private
+
+    def overdue_at = (try.sent || try.started) + try.wait + Call::GRACE
+
+    def allowed = [[3 * try.node.round_trip.to_f, 1].max * @factor, Call::GRACE].min
+
+    def judge(now)
+      outcome = @probe.outcome
+      overdue = now >= @probe.started + allowed
+      return unless outcome || overdue
+      return outcome || Trouble.new("no answer within #{allowed.round(1)} s") unless @probe.heard? || stale?(outcome)
+
+      close
+      @probe_at = @probe.heard? ? now + INTERVAL : now
+      @probe = nil
+    end
+
+    def stale?(outcome) = outcome.is_a?(Trouble) && outcome.kind == :stale
+  end
+  private_constant :WaitWatch
+end

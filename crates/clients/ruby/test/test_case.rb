@@ -1,0 +1,56 @@
+# frozen_string_literal: true
+
+require 'minitest/autorun'
+require 'open3'
+require 'timeout'
+require_relative '../lib/lockstead'
+require_relative 'fake_node'
+
+# A test with a node and a client of it.
+class TestCase < Minitest::Test
+  LIB = File.expand_path('../lib', __dir__)
+
+  # A logger that keeps its messages.
+  Recorder = Struct.new(:debugs, :warnings) do
+    def debug(message) = debugs << message
+    def warn(message) = warnings << message
+  end
+
+  def setup
+    @node = FakeNode.new
+    @log = Recorder.new([], [])
+    @client = Lockstead::Client.new(@node.url, logger: @log)
+  end
+
+  def teardown = @node.close
+
+  private
+
+  def eventually(what)
+    give_up = Lockstead.now + 30
+    until yield
+      flunk "never happened: #{what}" if Lockstead.now > give_up
+      sleep 0.005
+    end
+    pass
+  end
+
+  # Runs a program in which +client+ is a client of the node, and returns all that it printed.
+  def program(code)
+    code = "$stdout.sync = true; client = Lockstead::Client.new(#{@node.url.inspect})\n#{code}"
+    Open3.popen2e(RbConfig.ruby, '--disable-gems', '-w', "-I#{LIB}", '-rlockstead', '-e', code) do |_, output, process|
+      yield process.pid if block_given?
+      Timeout.timeout(60) { output.read }
+    ensure
+      Process.kill('KILL', process.pid) unless process.join(5)
+    end
+  end
+
+  def with_environment(variables)
+    before = ENV.to_h
+    ENV.update(variables)
+    yield
+  ensure
+    ENV.replace(before)
+  end
+end
