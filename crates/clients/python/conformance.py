@@ -46,7 +46,14 @@ async def is_lost(lock: Any, within: float) -> bool:
         return False
 
 
+def note_run(name: str) -> None:
+    if path := os.environ.get("LOCKSTEAD_WORK_LOG"):
+        with open(path, "a", encoding="utf-8") as log:
+            log.write(f"{name}\n")
+
+
 async def do(lock: Any, work: float, fails: bool) -> None:
+    note_run(lock.name)
     await is_lost(lock, work)
     if fails:
         raise Failed
@@ -70,7 +77,23 @@ async def lock_unless_cancelled(client: Any, name: str, wait: float, after: floa
     return taken[0] if taken else None
 
 
+async def perform_on_many(
+    client: Any, locks: dict[str, Any], op: str, prefix: str, count: int = 0, **options: Any
+) -> dict[str, Any]:
+    names = [name for name in locks if name.startswith(prefix)]
+    if op == "held_many":
+        return {"held": sum(locks[name].held for name in names)}
+    if op == "unlock_many":
+        for name in names:
+            await result(locks.pop(name).release())
+    for number in range(count):
+        locks[f"{prefix}{number}"] = await result(client.lock(f"{prefix}{number}", **options))
+    return {}
+
+
 async def perform(client: Any, locks: dict[str, Any], op: str, name: str = "", **options: Any) -> dict[str, Any]:
+    if op in ("lock_many", "held_many", "unlock_many"):
+        return await perform_on_many(client, locks, op, **options)
     if op in ("acquire", "acquire_as"):
         return {"token": await result(getattr(client, op)(name, **options))}
     if op in ("renew", "release"):
@@ -84,9 +107,9 @@ async def perform(client: Any, locks: dict[str, Any], op: str, name: str = "", *
         locks[name] = lock
         return {"token": lock.token, "fence": lock.fence, "valid_for": lock.valid_for}
     if op == "held":
-        return {"held": locks[name].held, "valid_for": locks[name].valid_for}
+        return {"held": locks[name].held, "valid_for": locks[name].valid_for, "reason": locks[name].lost_reason}
     if op == "lost":
-        return {"lost": await is_lost(locks[name], options["within"])}
+        return {"lost": await is_lost(locks[name], options["within"]), "reason": locks[name].lost_reason}
     if op == "unlock":
         await result(locks.pop(name).release())
         return {}

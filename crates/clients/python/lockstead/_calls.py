@@ -1,343 +1,285 @@
-"""The calls: whom to ask, for how long, and what an answer means. Nothing here does any I/O.
-
-A call is a generator. It yields a `Request` to be sent and gets the `Answer`, or yields a number of seconds to pause.
-`Client` does that with sockets and threads, `AsyncClient` with asyncio.
-"""
+"""The calls of the API, as steps that both clients run, and the cleaning up after one that was interrupted."""
 
 from __future__ import annotations
 
-import math
+import asyncio
 import os
-import random
+import re
 import secrets
-import socket
 import sys
-import time
-from collections.abc import Callable, Generator, Iterator
-from contextlib import contextmanager, suppress
-from typing import TypeVar, Union
-from urllib.parse import quote, urlencode, urlsplit
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from typing import Any
+from urllib.parse import quote, urlencode
 
-from ._http import LIVEZ, NO_NODE, Access, Answer, Json, Request
-from .errors import Error, Held, NotHolder, Refused, Unavailable
+from . import _inputs
+from ._access import Access, Path
+from ._address import read_endpoints
+from ._answers import ACQUIRE, BREAK, GET, LIST, LIVEZ, RELEASE, RENEW, Answer, as_error
+from ._ask import Ask, Budget, Reply
+from ._cluster import Cluster
+from ._hold import Hold, deadline_of
+from ._inputs import Duration, Json, Terms, ms
+from ._loop import LoopRenewer
+from ._steps import Steps, Wait, log, now
+from ._thread import RenewerThread
+from .errors import Error, Refused, Unavailable
 
-T = TypeVar("T")
-H = TypeVar("H", bound="Hold")
-Steps = Generator[Union[Request, float], Answer, T]
-# When the request was sent that got an answer, and the answer.
-Reply = tuple[float, Json]
-
-ACQUIRE = "/v1/locks/acquire"
-RENEW = "/v1/locks/renew"
-RELEASE = "/v1/locks/release"
-BREAK = "/v1/admin/locks/break"
-
-# The longest wait of one request: proxies close connections that are silent for a minute.
-WAIT_MAX = 50.0
-# The longest pause before a deadline: timers stand still while the machine is suspended, and TTLs don't.
-NAP_MAX = 0.25
-# How long a cancelled acquire takes to give back what it got, before it does so in the background.
-GIVE_BACK_MAX = 1.0
+TIMEOUT = 10.0
+# How long an interrupted call waits for its cleaning up, before it leaves that to the background.
+CLEAN_UP_MAX = 1.0
+CLEAN_UP_POLL = 0.002
 # A lock can't be held for less.
 KEPT_MIN = 0.1
-# After these a request has surely changed nothing.
-UNCHANGED = (NO_NODE, "not_sent", "no_leader", "catching_up", "overloaded", "request_timeout")
+# No lock is ever held with this token.
+NO_TOKEN = "0" * 32
 
 
-def now() -> float:
-    """Seconds on a clock that doesn't jump, and that counts while the machine is suspended."""
-    if sys.platform == "linux":
-        return time.clock_gettime(time.CLOCK_BOOTTIME)
-    if sys.platform == "darwin":
-        return time.clock_gettime(time.CLOCK_MONOTONIC)
-    return time.monotonic()
+class Claim:
+    """An acquire under way, and what would have to be undone if it ended now."""
+
+    def __init__(self, terms: Terms) -> None:
+        self.terms = terms
+        # The request, for as long as a copy of it may have been granted.
+        self.request: Json | None = None
+        self.hold: Hold | None = None
 
 
-def acquire_request(
-    name: str, ttl: float, owner: str | None = None, delay: float = 0.0, labels: dict[str, str] | None = None
-) -> Json:
-    return {"name": name, "ttl_ms": _ms(ttl), "owner": owner, "delay_ms": _ms(delay), "metadata": _labels(labels or {})}
+class _Background:
+    """A client's work in the background. A forked child starts without any."""
 
-
-class Hold:
-    """A lock that was granted, as far as this program can tell without asking."""
-
-    def __init__(self, calls: Calls, sent: float, answer: Json, keep: float = 0.0) -> None:
-        self._calls = calls
-        self.name: str = answer["name"]
-        self.token: str = answer["token"]
-        self.fence: int = answer["fence"]
-        self._ttl: float = answer["ttl_ms"] / 1000
-        self._granted = now()
-        self._deadline = _deadline(sent, answer)
-        self._keep = keep
-        self._lost = False
-        self._released = False
-        self._pid = os.getpid()
-
-    @property
-    def held(self) -> bool:
-        """Whether the lock is surely yours at this moment. Once it isn't, it never is again."""
-        return self.valid_for > 0
-
-    @property
-    def valid_for(self) -> float:
-        """How many seconds the lock is surely yours if no further renewal succeeds."""
-        if self._is_given_up():
-            return 0.0
-        left = self._deadline - now()
-        if left <= 0:
-            self._lost = True  # For good, even if a renewal is answered at this very moment.
-        return 0.0 if self._lost else left
-
-    def _give_up(self) -> bool:
-        """Ends the renewals. Returns whether the lock is still to be released; if it was lost, raises `NotHolder`."""
-        if self._is_given_up():
-            return False
-        was_held, self._released = self.held, True
-        if not was_held:
-            raise NotHolder(f"the lock {self.name!r} was lost: what you did last may overlap with its next holder")
-        return True
-
-    @contextmanager
-    def _end_of_block(self, error: BaseException | None) -> Iterator[float]:
-        """Says how long to keep the lock after a `with` block. `sys.exit()` in there is a success."""
-        is_success = error is None or (isinstance(error, SystemExit) and error.code in (None, 0))
-        keep = self._keep if is_success else 0.0
-        try:
-            yield keep
-        except Error as trouble:
-            # An error of the work says more. And a lock that nobody released ends with its TTL.
-            if is_success and (keep or not isinstance(trouble, Unavailable)):
-                raise
-
-    def _is_given_up(self) -> bool:
-        """A forked child doesn't have the lock: it would release what its parent still needs."""
-        return self._released or os.getpid() != self._pid
+    def __init__(self, cluster: Cluster) -> None:
+        self.thread = RenewerThread(cluster)
+        self.loops: dict[asyncio.AbstractEventLoop, LoopRenewer] = {}
+        # The acquires with an owner that are being undone.
+        self.undoing: set[Claim] = set()
 
 
 class Calls:
-    """The calls to one cluster, and what they have learnt about it."""
+    """The calls to one cluster."""
 
-    def __init__(self, endpoints: str | None, timeout: float, key: str | None = None, ca: str | None = None) -> None:
-        if endpoints is None:
-            endpoints = os.environ.get("LOCKSTEAD_ENDPOINTS", "http://127.0.0.1:7401")
-        self._nodes = [_node(endpoint) for endpoint in endpoints.split(",")]
-        self._timeout = timeout
-        key = os.environ.get("LOCKSTEAD_KEY", "") if key is None else key
-        ca = os.environ.get("LOCKSTEAD_CA", "") if ca is None else ca
-        schemes = {urlsplit(node).scheme for node in self._nodes}
-        if len(schemes) > 1:
-            raise ValueError("the endpoints must be all https or all http")
-        if key and schemes != {"https"}:
-            raise ValueError("a key is only sent over https: use https endpoints, or no key (see LOCKSTEAD_KEY)")
-        self._access = Access(key.strip(), ca) if schemes == {"https"} else None
-        # Only our own CA vouches for any node. A certificate that every system trusts is easy to get.
-        self._follows_any_leader = self._access is None or bool(ca)
-        self._cluster: str | None = None
-        self._leader: str | None = None
-        # When each node failed last.
-        self._failed: dict[str, float] = {}
+    def __init__(
+        self,
+        endpoints: str | Iterable[str] | None,
+        timeout: Duration | None,
+        key: str | None,
+        key_file: Path | None,
+        ca: Path | None,
+    ) -> None:
+        addresses = read_endpoints(endpoints)
+        self._timeout = TIMEOUT if timeout is None else max(0.0, _inputs.seconds("timeout", timeout))
+        self._cluster = Cluster(addresses, Access(addresses[0].scheme, key, key_file, ca))
+        self._keep_allowed = 0.0
+        self._backgrounds: dict[int, _Background] = {}
 
-    def acquire(self, request: Json, wait: float) -> Steps[Reply]:
-        """Takes a lock. The `request_id` that got it stays in `request`, for `give_back`."""
-        end = now() + wait
+    def __getstate__(self) -> dict[str, Any]:
+        return {**vars(self), "_backgrounds": {}}
+
+    @property
+    def _background(self) -> _Background:
+        pid = os.getpid()
+        return self._backgrounds.get(pid) or self._backgrounds.setdefault(pid, _Background(self._cluster))
+
+    def renew_in_thread(self, hold: Hold) -> None:
+        self._background.thread.renew(hold)
+
+    def renew_in_loop(self, hold: Hold) -> None:
+        loops, loop = self._background.loops, asyncio.get_running_loop()
+        if loop not in loops:
+            for closed in [other for other in loops.copy() if other.is_closed()]:
+                loops.pop(closed, None)
+            loops[loop] = LoopRenewer(self._cluster, loop)
+        loops[loop].renew(hold)
+
+    def acquire(self, claim: Claim) -> Steps[Hold]:
+        """Takes a lock. If this raises or is interrupted, run `undo`."""
+        terms = claim.terms
+        budget = Budget.of(self._timeout, terms.wait)
+        yield from self._learn_cluster(budget)
+        yield from self._check_keep(terms, budget)
+        # An owner would get the very grant that is being released.
+        while any((old.terms.name, old.terms.owner) == (terms.name, terms.owner) for old in self._undoing()):
+            if now() > budget.end + CLEAN_UP_MAX:
+                raise Unavailable("no node has yet undone an interrupted acquire of this lock and owner")
+            yield Wait(now() + CLEAN_UP_POLL)
         while True:
-            request["request_id"] = secrets.token_hex(16)
-            reply = yield from self._ask(ACQUIRE, request, wait=max(0.0, end - now()))
-            if _deadline(*reply) > now():
-                return reply
-            if now() > end + self._timeout:
+            claim.request = {**terms.request(), "request_id": secrets.token_hex(16)}
+            ask = Ask(self._cluster, ACQUIRE, claim.request, budget)
+            try:
+                reply = yield from ask.run()
+            except Error as error:
+                if isinstance(error, Unavailable) or not ask.is_unsure:
+                    claim.request = None
+                raise
+            if reply.answer.status != 200:
+                claim.request = claim.request if ask.is_unsure else None
+                raise as_error(reply.answer)
+            for other in ask.others:
+                if other.status == 200 and other.body["fence"] != reply.answer.body["fence"]:
+                    yield from self._release_grant(other)
+            if deadline_of(reply) > now():
+                claim.hold = Hold(reply)
+                return claim.hold
+            yield from self._release_grant(reply.answer)
+            if now() > budget.end:
+                claim.request = None
                 raise Unavailable("the answer came after the lock had expired: use a longer ttl")
 
-    def give_back(self, request: Json) -> Steps[None]:
-        """Releases what a cancelled acquire may have got at that very moment: the same request finds it."""
-        with suppress(Exception):  # If this fails, the TTL ends the lock.
-            _, answer = yield from self._ask(ACQUIRE, request)
-            if not answer["renewed"]:  # Else this owner had the lock before.
-                yield from self.release(answer["name"], answer["token"])
+    def undo(self, claim: Claim) -> Steps[None]:
+        """Releases what an acquire has got, or may have got, although it didn't return."""
+        if claim.hold:
+            claim.hold.give_up()
+        request, claim.request = claim.request, None
+        if request is None:
+            return
 
-    def renew_while_held(self, hold: Hold) -> Steps[None]:
-        """Renews a lock whenever a quarter of its TTL is over, until it is released or lost."""
-        while hold.held:
-            early = hold.valid_for - 0.75 * hold._ttl
-            if early > 0:
-                yield min(early, NAP_MAX)
-                continue
+        def give_back() -> Steps[None]:
+            undoing = self._background.undoing
             try:
-                reply = yield from self._insist(hold, lambda: not hold.held)
-            except NotHolder:
-                hold._lost = True
-            except Refused as error:
-                if error.code == "wrong_cluster":
-                    hold._lost = True
-                yield NAP_MAX
-            except Unavailable:
-                pass  # The lock was released or lost meanwhile.
-            else:
-                if hold.held:
-                    hold._deadline = max(hold._deadline, _deadline(*reply))
+                if claim.terms.owner is not None:
+                    undoing.add(claim)
+                # The same request finds the grant.
+                _, answer = yield from Ask(self._cluster, ACQUIRE, request, Budget.of(self._time_to_clean_up)).run()
+                if answer.status == 200:
+                    yield from self._release_grant(answer)
+            finally:
+                undoing.discard(claim)
+
+        yield from self.clean_up(give_back)
+
+    def clean_up(self, chore: Callable[[], Steps[None]]) -> Steps[None]:
+        """Runs a chore in the background, where nothing interrupts it, and waits a moment for it."""
+        done: list[bool] = []
+
+        def steps() -> Steps[None]:
+            try:
+                yield from chore()
+            except Error as error:
+                log.debug("cleaning up after an interrupted call has failed: %s", error)
+            finally:
+                done.append(True)
+
+        thread, end = self._background.thread, now() + CLEAN_UP_MAX
+        try:
+            if sys.is_finalizing():
+                raise RuntimeError("threads no longer run")
+            thread.add(steps())
+        except RuntimeError:
+            for wait in steps():
+                if now() > end:
+                    return
+                yield wait
+        while not done and now() < end and not thread.is_current:
+            yield Wait(now() + CLEAN_UP_POLL)
 
     def end(self, hold: Hold, keep: float) -> Steps[None]:
         """Releases a lock, or keeps it from everyone until `keep` seconds after its grant."""
-        left = hold._granted + keep - now()
+        left = hold.granted + keep - now()
         if left < KEPT_MIN:
-            yield from self.release(hold.name, hold.token)
+            answer = yield from self._remove(RELEASE, {"name": hold.name, "token": hold.token})
         else:
-            yield from self._insist(hold, lambda: now() > hold._deadline, ttl_ms=_ms(left), done=True)
+            answer = yield from self._mark_done(hold, ms(left))
+        if answer.code == "invalid_ttl":
+            # The other hosts must not do the work at once, so the lock is kept for as long as it can be.
+            allowed = re.search(r"\d+ to (\d{1,18})", f"{answer.body.get('allowed')} {answer.body['message']}")
+            kept_ms = min(int(allowed[1]), ms(left)) if allowed else ms(hold.ttl)
+            is_kept = (yield from self._mark_done(hold, kept_ms)).status == 200
+            raise _keep_refused(keep, answer, f" The lock is kept for {kept_ms / 1000:g} s instead." if is_kept else "")
+        _body(answer)
 
-    def _insist(self, hold: Hold, is_too_late: Callable[[], bool], **terms: int) -> Steps[Reply]:
-        """Renews a lock: tries until a node answers or it is too late."""
-        request = {"name": hold.name, "token": hold.token, **terms}
-        return (yield from self._ask(RENEW, request, patience=min(1.0, hold._ttl / 8), is_too_late=is_too_late))
-
-    def renew(self, name: str, token: str, ttl: float | None) -> Steps[None]:
-        ttl_ms = None if ttl is None else _ms(ttl)
-        yield from self._ask(RENEW, {"name": name, "token": token, "ttl_ms": ttl_ms})
+    def renew(self, name: str, token: str, ttl: Duration | None) -> Steps[None]:
+        request = {**_proof(name, token), "ttl_ms": None if ttl is None else _inputs.ttl_ms(ttl)}
+        _body((yield from self._ask(RENEW, request)))
 
     def release(self, name: str, token: str) -> Steps[None]:
-        yield from self._ask(RELEASE, {"name": name, "token": token})
+        _body((yield from self._remove(RELEASE, _proof(name, token))))
 
     def get(self, name: str) -> Steps[Json | None]:
-        _, answer = yield from self._ask("/v1/locks/get?" + urlencode({"name": name}, quote_via=quote))
-        return answer or None
+        answer = yield from self._ask(f"{GET}?{_query(name=name)}")
+        return None if answer.code == "not_held" else _body(answer)
 
     def page(self, prefix: str, after: str) -> Steps[Json]:
         """One page of the locks that are held."""
-        query = urlencode({"prefix": prefix, "after": after, "limit": 1000}, quote_via=quote)
-        _, answer = yield from self._ask("/v1/locks/list?" + query)
-        return answer
+        return _body((yield from self._ask(f"{LIST}?{_query(prefix=prefix, after=after, limit=1000)}")))
 
     def break_lock(self, name: str, fence: int, reason: str, holder_is_dead: bool) -> Steps[Json]:
-        request = {"name": name, "fence": fence, "reason": reason, "holder_is_dead": holder_is_dead}
-        _, answer = yield from self._ask(BREAK, request)
-        return {"name": name, "fence": fence, "free_in_ms": 0, **answer}
+        request = {
+            "name": _inputs.string("name", name),
+            "fence": _inputs.integer("fence", fence),
+            "reason": _inputs.string("reason", reason),
+            "holder_is_dead": _inputs.boolean("holder_is_dead", holder_is_dead),
+        }
+        return {"name": name, "fence": fence, "free_in_ms": 0, **_body((yield from self._remove(BREAK, request)))}
 
-    def _ask(
-        self,
-        path: str,
-        body: Json | None = None,
-        *,
-        wait: float = 0.0,
-        patience: float = 1.0,
-        is_too_late: Callable[[], bool] | None = None,
-    ) -> Steps[Reply]:
-        """Asks one node after the other until one decides, or until `timeout` seconds after the wait."""
-        started, pause = now(), 0.05
-        is_too_late = is_too_late or (lambda: now() > started + wait + self._timeout)
-        troubles: dict[str, str] = {}
-        failures, strangers, unsure = 0, 0, False
-        if self._cluster is None and path != LIVEZ:
-            # The first request must not take a lock in a wrong cluster. This tells which one is ours.
-            yield from self._ask(LIVEZ, wait=wait)
-        while True:
-            node, sent = self._pick(), now()
-            request = Request(node, path, body, self._cluster, patience, access=self._access)
-            left = max(0.0, started + wait - sent)
-            if path == ACQUIRE:
-                request = _with_wait(request, min(left, WAIT_MAX), sent - started)
-            answer = yield request
-            if answer.status == 200 and answer.cluster is None and path != LIVEZ:
-                answer = Answer(0, NO_NODE, {"message": "HTTP 200, but not from a Lockstead node"})
-            strangers = strangers + 1 if answer.code == NO_NODE else 0
-            if answer.status:
-                self._learn(node, answer)
-            if answer.status == 200:
-                return sent, answer.body
-            if 400 <= answer.status < 500 and answer.status != 408:
-                if answer.code == "held" and left > WAIT_MAX:
-                    continue
-                # Nobody has the lock, or an earlier try has taken it from its holder.
-                if answer.code == "not_held" or (answer.code == "not_holder" and unsure and path in (RELEASE, BREAK)):
-                    return sent, {}
-                raise _error(answer)
-            unsure = unsure or answer.code not in UNCHANGED
-            troubles[node] = answer.body["message"]
-            self._failed[node] = now()
-            failures += 1
-            if failures % len(self._nodes) == 0:
-                yield pause * random.uniform(0.5, 1.0)
-                pause, patience = min(2 * pause, 1.0), min(2 * patience, 6.0)
-            # There is nothing to wait for if all that answer are strangers. But whoever holds a lock goes on.
-            if is_too_late() or (strangers >= len(self._nodes) and path != RENEW):
-                details = "; ".join(f"{node}: {trouble}" for node, trouble in troubles.items())
-                raise Unavailable(f"no node could serve the request: {details}")
+    @property
+    def _time_to_clean_up(self) -> float:
+        return min(max(self._timeout, CLEAN_UP_MAX), 60.0)
 
-    def _pick(self) -> str:
-        """The leader, unless it failed a moment ago. Else the node whose last failure is the longest ago."""
-        if self._leader is not None and now() - self._failed.get(self._leader, -math.inf) >= 5:
-            return self._leader
-        return min(self._nodes, key=lambda node: self._failed.get(node, -math.inf))
+    def _undoing(self) -> set[Claim]:
+        return self._background.undoing.copy()
 
-    def _learn(self, node: str, answer: Answer) -> None:
-        """Remembers who leads, and to which cluster the nodes belong."""
-        if self._cluster is None:
-            self._cluster = answer.cluster
-        if answer.code == "wrong_cluster" or answer.cluster not in (None, self._cluster):
-            message = f"{node} belongs to another cluster than the nodes asked before: check the endpoints"
-            raise Refused(f"{message}, or start this program again if the cluster was restored", "wrong_cluster")
-        leader = answer.leader or ""
-        is_same_scheme = leader.startswith("https:" if self._access else "http:")
-        self._leader = leader if is_same_scheme and (self._follows_any_leader or leader in self._nodes) else None
+    def _learn_cluster(self, budget: Budget) -> Steps[None]:
+        """The first request must not take a lock in a wrong cluster. This tells which one is ours."""
+        if self._cluster.id is None:
+            _body((yield from Ask(self._cluster, LIVEZ, None, budget).run()).answer)
+
+    def _check_keep(self, terms: Terms, budget: Budget) -> Steps[None]:
+        """A keep that is refused only after the work would let every host do the work."""
+        if terms.keep < KEPT_MIN or terms.keep <= self._keep_allowed:
+            return
+        request = {"name": terms.name, "token": NO_TOKEN, "ttl_ms": ms(terms.keep), "done": True}
+        _, answer = yield from Ask(self._cluster, RENEW, request, budget).run()
+        if answer.code == "invalid_ttl":
+            raise _keep_refused(terms.keep, answer)
+        if answer.code == "not_holder":  # The acquire meets any other refusal too.
+            self._keep_allowed = max(self._keep_allowed, terms.keep)
+
+    def _mark_done(self, hold: Hold, ttl_ms: int) -> Steps[Answer]:
+        request = {"name": hold.name, "token": hold.token, "ttl_ms": ttl_ms, "done": True}
+        budget = Budget.of(hold.deadline - now())
+        reply: Reply = yield from Ask(self._cluster, RENEW, request, budget, ttl=hold.ttl).run()
+        return reply.answer
+
+    def _release_grant(self, grant: Answer) -> Steps[None]:
+        """Releases a grant that nobody will use, unless its owner had the lock before. Else the TTL ends it."""
+        if not grant.body["renewed"]:
+            request = {"name": grant.body["name"], "token": grant.body["token"]}
+            with suppress(Error):
+                yield from Ask(self._cluster, RELEASE, request, Budget.of(self._time_to_clean_up)).run()
+
+    def _ask(self, path: str, body: Json | None = None) -> Steps[Answer]:
+        budget = Budget.of(self._timeout)
+        yield from self._learn_cluster(budget)
+        return (yield from Ask(self._cluster, path, body, budget).run()).answer
+
+    def _remove(self, path: str, body: Json) -> Steps[Answer]:
+        """A release or a break. If the holder is gone, another copy of the request may be the reason."""
+        budget = Budget.of(self._timeout)
+        yield from self._learn_cluster(budget)
+        ask = Ask(self._cluster, path, body, budget)
+        _, answer = yield from ask.run()
+        if answer.code == "not_held" or (answer.code == "not_holder" and ask.is_unsure):
+            return Answer(200, "", {})
+        return answer
 
 
-def _node(endpoint: str) -> str:
-    """The full address of a node, for which `host:port` is enough."""
-    node = endpoint.strip().rstrip("/")
-    node = node if "://" in node else f"http://{node}"
-    url = urlsplit(node)
-    if url.scheme not in ("http", "https") or not url.hostname or url.port == 0 or url.path:
-        why = "is not an address like http://10.0.0.1:7401 (file:// is only for `lockstead exec` and Rust)"
-        raise ValueError(f"{endpoint!r} {why}")
-    return node
+def _body(answer: Answer) -> Json:
+    if answer.status != 200:
+        raise as_error(answer)
+    return answer.body
 
 
-def _with_wait(request: Request, wait: float, queued: float) -> Request:
-    """The same request, which waits for a lock after it has been in the queue for a while."""
-    body = {**(request.body or {}), "wait_ms": _ms(wait), "queued_ms": _ms(queued)}
-    return request._replace(body=body, patience=wait + 6 if wait else request.patience, waits=wait > 0)
+def _proof(name: str, token: str) -> Json:
+    return {"name": _inputs.string("name", name), "token": _inputs.string("token", token)}
 
 
-def _deadline(sent: float, answer: Json) -> float:
-    """Until when to count on a lock. The margin covers clocks that run at different rates."""
-    waited_ms: int = answer.get("waited_ms", 0)
-    margin_ms = max(10, answer["ttl_ms"] / 100 + waited_ms / 1000)
-    valid_ms: float = waited_ms + answer["expires_in_ms"] - margin_ms
-    return sent + valid_ms / 1000
+def _query(**fields: object) -> str:
+    for field, value in fields.items():
+        if value is None:
+            raise _inputs.wrong_type(field, "a string", value)
+    return urlencode(fields, quote_via=quote)
 
 
-def _error(answer: Answer) -> Error:
-    """What a refusal means. After a restore nothing is granted at all, although nobody holds the lock."""
-    message = answer.body["message"]
-    if answer.code == "not_holder":
-        return NotHolder(message)
-    if answer.code == "done" or (answer.code == "held" and not answer.body.get("hold_off_ms")):
-        holders = answer.body["holders"]
-        message = _in_words(holders[0]) if holders else message
-        return Held(message, holders, max((holder["expires_in_ms"] / 1000 for holder in holders), default=None))
-    return Refused(message, answer.code)
-
-
-def _in_words(holder: Json) -> str:
-    """Says who has a lock, and since when or until when, without characters that could steer a terminal."""
-    labels, owner, seconds = holder["metadata"], holder["owner"], holder["expires_in_ms"] // 1000
-    who = labels.get("program") or (f'"{owner}"' if owner else "an unnamed client")
-    who += f" on {labels['host']}" if labels.get("host") else ""
-    who += f" (pid {labels['pid']})" if labels.get("pid") else ""
-    free_in = f"{seconds // 3600} h {seconds // 60 % 60} min" if seconds >= 3600 else f"{seconds} s"
-    who = "".join(letter if letter.isprintable() else "?" for letter in who)
-    if not holder["cooldown"] and not holder["done"]:
-        return f"the lock is held by {who} since {holder['acquired_at']}"
-    what = "the lock was lost" if holder["cooldown"] else "the work was done"
-    return f"{what} by {who}; free in {free_in}"
-
-
-def _labels(own: dict[str, str]) -> dict[str, str]:
-    """The labels of a lock: which program has it, unless the caller's own say that. Longer ones are cut."""
-    program = os.path.basename("".join(sys.argv[:1]))
-    labels = {"host": socket.gethostname(), "pid": str(os.getpid()), "program": program, **own}
-    return {key: text.encode(errors="replace")[:256].decode(errors="ignore") for key, text in labels.items()}
-
-
-def _ms(seconds: float) -> int:
-    return round(seconds * 1000)
+def _keep_refused(keep: float, answer: Answer, outcome: str = "") -> Refused:
+    message = f"keep is {keep:g} s, which is longer than the longest ttl of this cluster ({as_error(answer)})."
+    return Refused(f"{message}{outcome} To allow more, start the nodes with a higher --ttl-max-ms", answer.code)

@@ -1,122 +1,139 @@
-"""What both clients send and receive, as bytes."""
+"""Requests and responses as bytes. `http.client` writes and parses them, but never waits for a socket."""
 
 from __future__ import annotations
 
-import io
 import json
 import socket
-import ssl
-from http.client import HTTPException, HTTPResponse
+from http.client import HTTPConnection, HTTPException, HTTPResponse
 from typing import Any, NamedTuple, cast
-from urllib.parse import urlsplit
 
-Json = dict[str, Any]
+from ._address import Address
+from ._inputs import Json
 
-LIVEZ = "/livez"
-CONNECT_MAX = 1.0
-# What is raised if no whole answer comes.
-NO_ANSWER = (OSError, HTTPException, ValueError)
-# The code of an answer that is not from a node. To ask there again won't help.
-NO_NODE = "no_node"
-# What to check if TLS fails. Other kinds of `SSLError` mean only that the connection was lost.
-ADVICE: dict[type[BaseException], str] = {
-    ssl.SSLError: "it doesn't speak TLS: try http://",
-    ssl.SSLCertVerificationError: "its certificate is not trusted: is LOCKSTEAD_CA right?",
-}
+RESPONSE_BYTES_MAX = 32 << 20
+# A TLS alert or handshake begins like this.
+TLS_RECORDS = (b"\x15\x03", b"\x16\x03")
 
 
-class Access:
-    """What it takes to be served over https. No dump of a request shows the key that is in here."""
-
-    def __init__(self, key: str, ca: str) -> None:
-        self.key = key
-        try:
-            self.tls = ssl.create_default_context(cafile=ca or None)
-        except OSError as error:
-            error.filename = ca  # Else nobody knows which file is missing.
-            raise
-
-
-class Request(NamedTuple):
-    """What a node is asked, on a connection of its own."""
-
-    node: str
-    path: str
-    body: Json | None = None
-    cluster: str | None = None
-    patience: float = 1.0  # How long it may be unanswered.
-    waits: bool = False  # For a lock. Meanwhile the node has to answer /livez every second.
-    access: Access | None = None  # None for http.
-
-
-class Answer(NamedTuple):
-    """What a node said. An error has a code, and its body is what stands below `error`."""
+class Response(NamedTuple):
+    """A whole response."""
 
     status: int
-    code: str
-    body: Json
-    leader: str | None = None
-    cluster: str | None = None
+    body: bytes
+    cluster: str | None
+    leader: str | None
+    is_reusable: bool  # Its connection can take another request.
 
 
-def no_answer(error: BaseException, sent: bool) -> Answer:
-    """What stands for an answer that didn't come. A request that wasn't sent can't have changed anything."""
-    if type(error) in ADVICE and not sent:
-        return Answer(0, NO_NODE, {"message": f"{ADVICE[type(error)]} ({error})"})
-    return Answer(0, "no_answer" if sent else "not_sent", {"message": str(error) or "timed out"})
+class Garbage(HTTPException):
+    """What came is not HTTP."""
 
 
-def livez(request: Request) -> Request:
-    """Asks the node of another request whether it is alive."""
-    return Request(request.node, LIVEZ, access=request.access)
+class SpeaksTls(Garbage):
+    """What came is TLS."""
 
 
-def address(request: Request) -> tuple[str, int, ssl.SSLContext | None]:
-    """Where to connect to, and how."""
-    url, access = urlsplit(request.node), request.access
-    return url.hostname or "", url.port or (443 if access else 80), access.tls if access else None
+def encode(address: Address, path: str, body: Json | None, cluster: str | None, key: str) -> bytes:
+    """The request, in one piece."""
+    headers = {"host": address.authority if address.host.isascii() else address.authority.encode("idna").decode()}
+    if body is not None:
+        headers["content-type"] = "application/json"
+    if cluster is not None:
+        headers["lockstead-cluster"] = cluster
+    if key:
+        headers["authorization"] = f"Bearer {key}"
+    writer = _Writer(address.host, address.port)
+    data = None if body is None else json.dumps(body).encode()
+    writer.request("GET" if body is None else "POST", address.prefix + path, data, headers)
+    return writer.written
 
 
-def encode(request: Request) -> bytes:
-    """The request as it is sent."""
-    body = b"" if request.body is None else json.dumps(request.body).encode()
-    head = [
-        f"{'GET' if request.body is None else 'POST'} {request.path} HTTP/1.1",
-        f"host: {urlsplit(request.node).netloc}",
-        "connection: close",
-        "content-type: application/json",
-        f"content-length: {len(body)}",
-    ]
-    if request.cluster is not None:
-        head.append(f"lockstead-cluster: {request.cluster}")
-    if request.access and request.access.key:
-        head.append(f"authorization: Bearer {request.access.key}")
-    return "\r\n".join([*head, "", ""]).encode() + body
+class Reader:
+    """Collects the bytes of one response, until it is whole."""
+
+    def __init__(self) -> None:
+        self.received = bytearray()
+        self._needed = 1
+        self._is_chunked = False
+
+    def add(self, data: bytes) -> None:
+        self.received += data
+        if len(self.received) > RESPONSE_BYTES_MAX:
+            raise Garbage("the response is too large")
+
+    def response(self, *, is_closed: bool) -> Response | None:
+        """None if more has to come. Raises `HTTPException` if this can't become a whole response."""
+        if self.received.startswith(TLS_RECORDS):
+            raise SpeaksTls("it doesn't speak HTTP: try https://")
+        if not b"HTTP/".startswith(self.received[:5]):
+            raise Garbage("it doesn't speak HTTP")
+        # Each parse starts at the first byte, so there is none while it can't succeed.
+        may_be_whole = self.received.endswith((b"\n\r\n", b"\n\n")) if self._is_chunked else True
+        if not is_closed and (len(self.received) < self._needed or not may_be_whole):
+            return None
+        try:
+            return self._parse(_Received(self.received, is_closed))
+        except _Short as short:
+            self._needed = short.needed
+            return None
+
+    def _parse(self, source: _Received) -> Response:
+        while True:
+            with HTTPResponse(cast(socket.socket, source)) as response:
+                response.begin()
+                if response.status < 200:  # An interim response: the real one follows.
+                    continue
+                self._is_chunked = response.chunked
+                body = response.read()
+                cluster, leader = response.getheader("lockstead-cluster"), response.getheader("lockstead-leader")
+                is_id = cluster and cluster.isascii() and cluster.isprintable()
+                is_reusable = not response.will_close and not source.is_closed and source.at == len(self.received)
+                return Response(response.status, body, cluster if is_id else None, leader, is_reusable)
 
 
-def decode(received: bytes) -> Answer:
-    """The answer, from all that came before the node closed the connection."""
-    if received[:5] not in (b"", b"HTTP/"):
-        return Answer(0, NO_NODE, {"message": "it doesn't speak HTTP: try https://"})
-    response = HTTPResponse(cast(socket.socket, _Received(received)))
-    response.begin()
-    leader, cluster = response.getheader("lockstead-leader"), response.getheader("lockstead-cluster")
-    try:
-        body = json.loads(response.read())
-        if response.status == 200:
-            return Answer(200, "", dict(body), leader, cluster)
-        error = {"message": f"HTTP {response.status}", **body["error"]}
-        return Answer(response.status, error["code"], error, leader, cluster)
-    except (LookupError, TypeError, ValueError):
-        code = NO_NODE if response.status < 500 else "no_answer"  # A proxy may lack its nodes for a while.
-        return Answer(0, code, {"message": f"HTTP {response.status}, but not from a Lockstead node"})
+class _Writer(HTTPConnection):
+    """A connection that collects what it would send."""
+
+    written = b""
+
+    def send(self, data: Any) -> None:
+        self.written += data
+
+
+class _Short(Exception):
+    """The parser needs this many bytes in all to go on."""
+
+    def __init__(self, needed: int) -> None:
+        self.needed = needed
 
 
 class _Received:
-    """All that `HTTPResponse` needs of a socket."""
+    """All that `HTTPResponse` needs of a socket and its file. Where a socket would block, this raises `_Short`."""
 
-    def __init__(self, received: bytes) -> None:
+    def __init__(self, received: bytearray, is_closed: bool) -> None:
         self._received = received
+        self.is_closed = is_closed
+        self.at = 0
 
-    def makefile(self, _mode: str) -> io.BytesIO:
-        return io.BytesIO(self._received)
+    def makefile(self, _mode: str) -> _Received:
+        return self
+
+    def readline(self, limit: int) -> bytes:
+        end = self._received.find(b"\n", self.at, self.at + limit)
+        return self.read(end + 1 - self.at if end >= 0 else min(limit, len(self._received) + 1 - self.at))
+
+    def read(self, size: int | None = None) -> bytes:
+        if size is not None and not 0 <= size <= RESPONSE_BYTES_MAX:
+            raise Garbage("the response has an impossible length")
+        end = len(self._received) + 1 if size is None else self.at + size
+        if end > len(self._received) and not self.is_closed:
+            raise _Short(end)
+        data = bytes(self._received[self.at : end])
+        self.at += len(data)
+        return data
+
+    def flush(self) -> None:
+        pass
+
+    def close(self) -> None:
+        pass

@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import AsyncIterator, Coroutine, Generator
-from typing import Any, cast, final
+from collections.abc import AsyncIterator, Callable, Iterable
 
-from ._calls import GIVE_BACK_MAX, NAP_MAX, Calls, H, Hold, Steps, T, acquire_request
-from ._http import CONNECT_MAX, NO_ANSWER, Answer, Json, Request, address, decode, encode, livez, no_answer
+from ._access import Path
+from ._awaiting import AsyncLock, Taking, take, take_token
+from ._calls import TIMEOUT, Calls
+from ._decorator import F, decorator
+from ._inputs import Duration, Json, Labels, terms
+from ._interrupts import is_called_by_with
+from ._loop import run
+
+__all__ = ["AsyncClient", "AsyncLock", "Taking"]
 
 
 class AsyncClient:
@@ -18,34 +23,54 @@ class AsyncClient:
     """
 
     def __init__(
-        self, endpoints: str | None = None, *, timeout: float = 10.0, key: str | None = None, ca: str | None = None
+        self,
+        endpoints: str | Iterable[str] | None = None,
+        *,
+        timeout: Duration = TIMEOUT,
+        key: str | None = None,
+        ca: Path | None = None,
+        key_file: Path | None = None,
     ) -> None:
-        self._calls = Calls(endpoints, timeout, key, ca)
+        self._calls = Calls(endpoints, timeout, key, key_file, ca)
 
     def lock(
         self,
         name: str,
         *,
-        ttl: float = 30.0,
-        wait: float = 0.0,
+        ttl: Duration = 30.0,
+        wait: Duration = 0.0,
         owner: str | None = None,
-        delay: float = 0.0,
-        labels: dict[str, str] | None = None,
-        keep: float = 0.0,
+        delay: Duration = 0.0,
+        labels: Labels | None = None,
+        keep: Duration = 0.0,
     ) -> Taking:
         """As `Client.lock`: `async with client.lock(name) as lock`, or `lock = await client.lock(name)`."""
-        request = acquire_request(name, ttl, owner, delay, labels)
-        return Taking(self._acquire(AsyncLock, {**request, "unless_done": keep > 0}, wait, keep))
+        wanted = terms(name, ttl, wait, owner, delay, labels, keep)
+        return Taking(take(self._calls, wanted, is_for_block=is_called_by_with()))
 
-    async def acquire(self, name: str, *, ttl: float = 30.0, wait: float = 0.0) -> str:
+    def locked(
+        self,
+        name: str,
+        *,
+        ttl: Duration = 30.0,
+        wait: Duration = 0.0,
+        owner: str | None = None,
+        delay: Duration = 0.0,
+        labels: Labels | None = None,
+        keep: Duration = 0.0,
+    ) -> Callable[[F], F]:
+        """As `Client.locked`. A function that is not `async` blocks while it takes the lock."""
+        return decorator(self._calls, terms(name, ttl, wait, owner, delay, labels, keep))
+
+    async def acquire(self, name: str, *, ttl: Duration = 30.0, wait: Duration = 0.0) -> str:
         """As `Client.acquire`."""
-        return (await self._acquire(Hold, acquire_request(name, ttl), wait)).token
+        return await take_token(self._calls, terms(name, ttl, wait))
 
-    async def acquire_as(self, name: str, owner: str, *, ttl: float = 30.0) -> str:
+    async def acquire_as(self, name: str, owner: str, *, ttl: Duration = 30.0) -> str:
         """As `Client.acquire_as`."""
-        return (await self._acquire(Hold, acquire_request(name, ttl, owner))).token
+        return await take_token(self._calls, terms(name, ttl, owner=owner))
 
-    async def renew(self, name: str, token: str, *, ttl: float | None = None) -> None:
+    async def renew(self, name: str, token: str, *, ttl: Duration | None = None) -> None:
         """As `Client.renew`."""
         await run(self._calls.renew(name, token, ttl))
 
@@ -69,128 +94,3 @@ class AsyncClient:
     async def break_lock(self, name: str, fence: int, reason: str, *, holder_is_dead: bool = False) -> Json:
         """As `Client.break_lock`."""
         return await run(self._calls.break_lock(name, fence, reason, holder_is_dead))
-
-    async def _acquire(self, kind: type[H], request: Json, wait: float = 0.0, keep: float = 0.0) -> H:
-        try:
-            return kind(self._calls, *await run(self._calls.acquire(request, wait)), keep)
-        except asyncio.CancelledError:
-            await asyncio.wait({in_background(run(self._calls.give_back(request)))}, timeout=GIVE_BACK_MAX)
-            raise
-
-
-@final
-class AsyncLock(Hold):
-    """`Lock` for asyncio, renewed by a task."""
-
-    def __init__(self, calls: Calls, sent: float, answer: Json, keep: float = 0.0) -> None:
-        super().__init__(calls, sent, answer, keep)
-        self._keeper = in_background(run(calls.renew_while_held(self)))
-
-    async def wait_until_lost(self) -> bool:
-        """Waits until the lock is lost or released. Returns whether it is lost."""
-        while self.held:
-            await asyncio.wait({self._keeper}, timeout=min(self.valid_for, NAP_MAX))
-        return self._lost
-
-    async def release(self) -> None:
-        """As `Lock.release`. If this is cancelled, the lock is released all the same."""
-        await self.keep(0.0)
-
-    async def keep(self, seconds: float) -> None:
-        """As `Lock.keep`. If this is cancelled, the lock is kept all the same."""
-        if self._give_up():
-            await asyncio.shield(in_background(self._end(seconds)))
-
-    async def _end(self, keep: float) -> None:
-        self._keeper.cancel()
-        await asyncio.wait({self._keeper})  # A renewal that is under way ends first.
-        await run(self._calls.end(self, keep))
-
-    async def __aenter__(self) -> AsyncLock:
-        return self
-
-    async def __aexit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
-        with self._end_of_block(error) as keep:
-            await self.keep(keep)
-
-
-class Taking:
-    """What `AsyncClient.lock` returns, for `await` and `async with`."""
-
-    def __init__(self, taking: Coroutine[Any, Any, AsyncLock]) -> None:
-        self._taking = taking
-
-    def __await__(self) -> Generator[Any, Any, AsyncLock]:
-        return self._taking.__await__()
-
-    async def __aenter__(self) -> AsyncLock:
-        self._lock = await self._taking
-        return self._lock
-
-    async def __aexit__(self, kind: object, error: BaseException | None, trace: object) -> None:
-        await self._lock.__aexit__(kind, error, trace)
-
-
-_tasks: set[asyncio.Task[Any]] = set()
-
-
-def in_background(work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
-    """Starts a task, and keeps it: the event loop alone might forget it."""
-    task = asyncio.create_task(work)
-    _tasks.add(task)
-    task.add_done_callback(_tasks.discard)
-    return task
-
-
-async def run(call: Steps[T]) -> T:
-    """Does what a call wants done, until it returns."""
-    try:
-        step = next(call)
-        while True:
-            if isinstance(step, Request):
-                step = call.send(await send(step))
-            else:
-                await asyncio.sleep(step)
-                step = next(call)
-    except StopIteration as end:
-        return cast(T, end.value)
-
-
-async def send(request: Request) -> Answer:
-    """Sends a request. While it waits for a lock, the node has to show every second that it is alive."""
-    exchange = asyncio.create_task(_exchange(request))
-    try:
-        while True:
-            done, _ = await asyncio.wait({exchange}, timeout=1.0)
-            if done:
-                return exchange.result()
-            if request.waits and not (await send(livez(request))).status:
-                return no_answer(TimeoutError(), sent=True)
-    finally:
-        exchange.cancel()
-
-
-async def _exchange(request: Request) -> Answer:
-    """One request on a connection of its own. Closing that withdraws the request.
-
-    It runs as a task of its own: if that is cancelled, the time is over, or nobody wants the answer any more.
-    """
-    data, sent = encode(request), False
-    host, port, tls = address(request)
-    loop, task = asyncio.get_running_loop(), asyncio.current_task()
-    assert task is not None
-    timer = loop.call_later(min(CONNECT_MAX, request.patience), task.cancel)
-    try:
-        reader, writer = await asyncio.open_connection(host, port, ssl=tls)
-        timer.cancel()
-        timer = loop.call_later(request.patience, task.cancel)
-        try:
-            sent = True
-            writer.write(data)
-            return decode(await reader.read())
-        finally:
-            writer.transport.abort()
-    except (asyncio.CancelledError, *NO_ANSWER) as error:
-        return no_answer(error, sent)
-    finally:
-        timer.cancel()

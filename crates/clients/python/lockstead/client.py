@@ -2,44 +2,52 @@
 
 from __future__ import annotations
 
-import math
-import socket
-import threading
-import time
-from collections.abc import Callable, Iterator
-from typing import cast, final
+from collections.abc import Callable, Iterable, Iterator
 
-from ._calls import GIVE_BACK_MAX, NAP_MAX, Calls, H, Hold, Steps, T, acquire_request, now
-from ._http import CONNECT_MAX, NO_ANSWER, Answer, Json, Request, address, decode, encode, livez, no_answer
-from .errors import Error
+from ._access import Path
+from ._blocking import Lock, take, take_token
+from ._calls import TIMEOUT, Calls, Claim
+from ._decorator import F, decorator
+from ._inputs import Duration, Json, Labels, terms
+from ._interrupts import is_called_by_with
+from ._steps import run
+
+__all__ = ["Client", "Lock"]
 
 
 class Client:
     """A client of one cluster. Threads can share it.
 
-    `endpoints` are the addresses of its nodes, as in `http://10.0.0.1:7401,http://10.0.0.2:7401`, by default
-    LOCKSTEAD_ENDPOINTS of the environment, or else `http://127.0.0.1:7401`. If no node can serve a call, the client tries
-    again for `timeout` seconds, and then raises `Unavailable`.
+    `endpoints` are the addresses of its nodes, as a list or as in `http://10.0.0.1:7401,http://10.0.0.2:7401`, by
+    default LOCKSTEAD_ENDPOINTS of the environment, or else `http://127.0.0.1:7401`. If no node can serve a call, the
+    client tries again for `timeout` seconds, and then raises `Unavailable`. Every duration may also be a `timedelta`.
 
-    Nodes at `https://` addresses may want a `key`, by default LOCKSTEAD_KEY of the environment. `ca` is a PEM file with the
-    certificates to trust in place of those of the system, by default LOCKSTEAD_CA.
+    Nodes at `https://` addresses may want a `key`, or one from a `key_file`: by default LOCKSTEAD_KEY_FILE or
+    LOCKSTEAD_KEY of the environment. `ca` is a PEM file with the certificates to trust in place of those of the system,
+    by default LOCKSTEAD_CA.
     """
 
     def __init__(
-        self, endpoints: str | None = None, *, timeout: float = 10.0, key: str | None = None, ca: str | None = None
+        self,
+        endpoints: str | Iterable[str] | None = None,
+        *,
+        timeout: Duration = TIMEOUT,
+        key: str | None = None,
+        ca: Path | None = None,
+        key_file: Path | None = None,
     ) -> None:
-        self._calls = Calls(endpoints, timeout, key, ca)
+        self._calls = Calls(endpoints, timeout, key, key_file, ca)
 
     def lock(
         self,
         name: str,
         *,
-        ttl: float = 30.0,
-        wait: float = 0.0,
+        ttl: Duration = 30.0,
+        wait: Duration = 0.0,
         owner: str | None = None,
-        delay: float = 0.0,
-        labels: dict[str, str] | None = None,
-        keep: float = 0.0,
+        delay: Duration = 0.0,
+        labels: Labels | None = None,
+        keep: Duration = 0.0,
     ) -> Lock:
         """Takes a lock that renews itself until the end of a `with` block, or until `Lock.release`.
 
@@ -50,20 +58,41 @@ class Client:
 
         `keep` is for work that is to be done once in so many seconds: see `Lock.keep`. It takes the place of the
         release at the end of the `with` block, unless that raises. As soon as somebody else has done the work, the wait
-        is over, and this raises `Held`.
+        is over, and this raises `Held`. If the cluster keeps no lock for so long, this raises `Refused` at once.
         """
-        request = acquire_request(name, ttl, owner, delay, labels)
-        return self._acquire(Lock, {**request, "unless_done": keep > 0}, wait, keep)
+        claim = Claim(terms(name, ttl, wait, owner, delay, labels, keep))
+        try:
+            return take(self._calls, claim, is_for_block=is_called_by_with())
+        except BaseException:  # A signal handler may also raise just after `take` has returned.
+            run(self._calls.undo(claim))
+            raise
 
-    def acquire(self, name: str, *, ttl: float = 30.0, wait: float = 0.0) -> str:
+    def locked(
+        self,
+        name: str,
+        *,
+        ttl: Duration = 30.0,
+        wait: Duration = 0.0,
+        owner: str | None = None,
+        delay: Duration = 0.0,
+        labels: Labels | None = None,
+        keep: Duration = 0.0,
+    ) -> Callable[[F], F]:
+        """A decorator: each call of the function runs in a `with` block of `lock`, and may raise its errors.
+
+        For an `async def`, the lock is taken as `AsyncClient` does.
+        """
+        return decorator(self._calls, terms(name, ttl, wait, owner, delay, labels, keep))
+
+    def acquire(self, name: str, *, ttl: Duration = 30.0, wait: Duration = 0.0) -> str:
         """Takes a lock and returns its token. It expires after `ttl` seconds unless you renew it."""
-        return self._acquire(Hold, acquire_request(name, ttl), wait).token
+        return take_token(self._calls, terms(name, ttl, wait))
 
-    def acquire_as(self, name: str, owner: str, *, ttl: float = 30.0) -> str:
+    def acquire_as(self, name: str, owner: str, *, ttl: Duration = 30.0) -> str:
         """Renews the lock if this owner has it, takes it if it is free, and raises `Held` otherwise."""
-        return self._acquire(Hold, acquire_request(name, ttl, owner)).token
+        return take_token(self._calls, terms(name, ttl, owner=owner))
 
-    def renew(self, name: str, token: str, *, ttl: float | None = None) -> None:
+    def renew(self, name: str, token: str, *, ttl: Duration | None = None) -> None:
         """Makes a lock last for `ttl` seconds from now, by default as long as when it was taken. Never shortens it."""
         run(self._calls.renew(name, token, ttl))
 
@@ -90,100 +119,3 @@ class Client:
         frees it at once.
         """
         return run(self._calls.break_lock(name, fence, reason, holder_is_dead))
-
-    def _acquire(self, kind: type[H], request: Json, wait: float = 0.0, keep: float = 0.0) -> H:
-        try:
-            return kind(self._calls, *run(self._calls.acquire(request, wait)), keep)
-        except (Error, TypeError):  # The latter for a name or label that is no text: nothing was sent.
-            raise
-        except BaseException:  # Ctrl-C, or whatever a signal handler raises.
-            giving_back = threading.Thread(target=run, args=[self._calls.give_back(request)], daemon=True)
-            giving_back.start()
-            giving_back.join(GIVE_BACK_MAX)
-            raise
-
-
-@final
-class Lock(Hold):
-    """A lock that is held, and renewed by a thread. Use it in a `with` block, or call `release`.
-
-    Send `fence` with every write to what the lock protects, and let that refuse a lower one than it has seen. `token`
-    is a secret.
-    """
-
-    def __init__(self, calls: Calls, sent: float, answer: Json, keep: float = 0.0) -> None:
-        super().__init__(calls, sent, answer, keep)
-        self._stop = threading.Event()
-        self._keeper = threading.Thread(target=run, args=[calls.renew_while_held(self), self._stop.wait], daemon=True)
-        self._keeper.start()
-
-    def wait_until_lost(self, timeout: float = math.inf) -> bool:
-        """Waits until the lock is lost or released, at most `timeout` seconds. Returns whether it is lost."""
-        end = now() + timeout
-        while self.held and now() < end:
-            self._keeper.join(min(self.valid_for, end - now(), NAP_MAX))
-        return self._lost
-
-    def release(self) -> None:
-        """Releases the lock. Raises `NotHolder` if it was lost before. Calling it again does nothing."""
-        self.keep(0.0)
-
-    def keep(self, seconds: float) -> None:
-        """Instead of a release: nobody gets the lock until so many seconds after you got it.
-
-        If this raises, the work may be done again before: `NotHolder` if the lock was lost, `Unavailable` if no node
-        answered, `Refused` if the cluster grants no lock for so long.
-        """
-        if self._give_up():
-            self._stop.set()
-            self._keeper.join()  # A renewal that is under way ends first.
-            run(self._calls.end(self, seconds))
-
-    def __enter__(self) -> Lock:
-        return self
-
-    def __exit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
-        with self._end_of_block(error) as keep:
-            self.keep(keep)
-
-
-def run(call: Steps[T], pause: Callable[[float], object] = time.sleep) -> T:
-    """Does what a call wants done, until it returns."""
-    try:
-        step = next(call)
-        while True:
-            if isinstance(step, Request):
-                step = call.send(send(step))
-            else:
-                pause(step)
-                step = next(call)
-    except StopIteration as end:
-        return cast(T, end.value)
-
-
-def send(request: Request) -> Answer:
-    """Sends a request on a connection of its own. Closing that withdraws the request."""
-    data, received, sent = encode(request), bytearray(), False
-    host, port, tls = address(request)
-    try:
-        sock = socket.create_connection((host, port), min(CONNECT_MAX, request.patience))
-        with tls.wrap_socket(sock, server_hostname=host) if tls else sock as connection:
-            sent = True
-            connection.sendall(data)
-            while chunk := _receive(connection, request):
-                received += chunk
-        return decode(bytes(received))
-    except NO_ANSWER as error:
-        return no_answer(error, sent)
-
-
-def _receive(connection: socket.socket, request: Request) -> bytes:
-    """The next bytes of the answer. While a lock is waited for, the node has to show every second that it is alive."""
-    end = now() + request.patience
-    connection.settimeout(1.0 if request.waits else request.patience)
-    while True:
-        try:
-            return connection.recv(1 << 16)
-        except socket.timeout:
-            if not request.waits or now() > end or not send(livez(request)).status:
-                raise

@@ -1,0 +1,91 @@
+"""The API key and the trusted certificates, for nodes at https addresses."""
+
+from __future__ import annotations
+
+import os
+import ssl
+from collections.abc import Container
+from typing import Union
+
+from ._inputs import path, string
+from ._steps import log
+
+Path = Union[str, "os.PathLike[str]"]
+
+KEY_FILE_BYTES_MAX = 4096
+
+
+class Access:
+    """What it takes to be served. No dump shows the key that is in here.
+
+    Options come before variables, and a key file comes before a key. If both variables are set, LOCKSTEAD_KEY is used
+    whenever the file fails: the file may be meant for the command line only.
+    """
+
+    def __init__(self, scheme: str, key: str | None, key_file: Path | None, ca: Path | None) -> None:
+        self._file = "" if key_file is None else path("key_file", key_file)
+        self._spare = ""
+        self.key = "" if key is None else string("key", key)
+        if key is None and not self._file:
+            self.key = self._spare = os.environ.get("LOCKSTEAD_KEY", "")
+            self._file = os.environ.get("LOCKSTEAD_KEY_FILE", "") if key_file is None else ""
+        ca = os.environ.get("LOCKSTEAD_CA", "") if ca is None else path("ca", ca)
+        self.has_own_ca = bool(ca)
+        self.tls: ssl.SSLContext | None = None
+
+        if scheme == "http":
+            if self.key or key_file:
+                raise ValueError("a key is only sent over https: use https endpoints, or no key (see LOCKSTEAD_KEY)")
+            if self._file:
+                log.warning("LOCKSTEAD_KEY_FILE is ignored: a key is only sent over https")
+                self._file = ""
+            return
+
+        self.key, self._spare = _checked(self.key, "the key"), self._spare.strip()
+        try:
+            self.key = _read(self._file) if self._file else self.key
+        except (OSError, ValueError) as error:
+            if not self._spare:
+                raise
+            log.warning("using LOCKSTEAD_KEY, because LOCKSTEAD_KEY_FILE is of no use: %s", error)
+        try:
+            self.tls = ssl.create_default_context(cafile=ca or None)
+        except OSError as error:
+            error.filename = ca  # Else nobody knows which file is missing.
+            raise
+
+    def replace_key(self, refused: Container[str]) -> bool:
+        """Changes to a key that was not refused, if there is one. The file is read again: the key may be rotated."""
+        try:
+            # A pipe can be read only once.
+            from_file = _read(self._file) if os.path.isfile(self._file) else ""
+        except (OSError, ValueError):
+            from_file = ""
+        for key in self.key, from_file, self._spare:
+            if key and key not in refused:
+                self.key = key
+                return True
+        return False
+
+
+def _read(file: str) -> str:
+    if file.startswith("lsk_") and not os.path.exists(file):
+        raise ValueError("the key file must be the path of a file, not the key itself")
+    try:
+        with open(file, "rb") as opened:
+            content = opened.read(KEY_FILE_BYTES_MAX + 1)
+    except OSError as error:
+        raise OSError(error.errno, f"can't read the key file: {error.strerror}", file) from None
+    if len(content) > KEY_FILE_BYTES_MAX:
+        raise ValueError(f"the key file {file} is too large: it should have one line, the key")
+    key = _checked(content.decode("utf-8-sig", errors="replace"), f"the key file {file}")
+    if not key:
+        raise ValueError(f"the key file {file} is empty")
+    return key
+
+
+def _checked(key: str, source: str) -> str:
+    key = key.strip()
+    if not (key.isascii() and key.isprintable()):
+        raise ValueError(f"{source} must be one line of ASCII, as in lsk_...")
+    return key

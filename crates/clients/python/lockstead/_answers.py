@@ -1,0 +1,147 @@
+"""The meaning of a response. Only a node's own, whole answer decides a call."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable
+from typing import NamedTuple
+
+from ._exchange import Fault, Trouble
+from ._http import Response
+from ._inputs import Json
+from ._interrupts import is_from_handler
+from .errors import Error, Held, NotHolder, Refused
+
+LIVEZ = "/livez"
+ACQUIRE = "/v1/locks/acquire"
+RENEW = "/v1/locks/renew"
+RELEASE = "/v1/locks/release"
+GET = "/v1/locks/get"
+LIST = "/v1/locks/list"
+BREAK = "/v1/admin/locks/break"
+
+# No proxy makes these up, so they count even without the header `lockstead-cluster`.
+UNMISTAKABLE = ("held", "done", "not_holder", "not_held")
+# After these a request has surely changed nothing.
+UNCHANGED = ("no_leader", "catching_up", "overloaded", "request_timeout")
+QUOTED_LETTERS_MAX = 200
+
+
+class Answer(NamedTuple):
+    """What a node said. An error has a code, and its body is what stands below `error`."""
+
+    status: int
+    code: str
+    body: Json
+
+    @property
+    def decides(self) -> bool:
+        return self.status < 500 and self.status != 408
+
+
+def read(path: str, request: Json | None, response: Response, key: str) -> Answer | Trouble:
+    """The answer to a request, if the response is one."""
+    status = response.status
+    body = _object(response.body)
+    is_signed = response.cluster is not None
+
+    # A node has no cluster id before it has joined, and a proxy may answer /livez itself.
+    if status == 200 and body is not None and (is_signed or path == LIVEZ) and _is_answer_to(path, request, body):
+        return Answer(status, "", body)
+
+    body = body or {}
+    refusal = body["error"] if isinstance(body.get("error"), dict) else {}
+    code, message = refusal.get("code"), refusal.get("message", body.get("message"))
+    is_error = status >= 400 and isinstance(code, str) and isinstance(refusal.get("message"), str)
+    if is_error and (is_signed or (code in UNMISTAKABLE and status in (404, 409))):
+        return Answer(status, refusal["code"], refusal)
+
+    fault = Fault.PASSING if status in (408, 429) or status >= 500 else Fault.STRANGER
+    if is_signed:  # Most likely a proxy has damaged a node's answer.
+        return Trouble(Fault.PASSING, f"HTTP {status}, but not a whole answer of a Lockstead node")
+    said = f" ({_quoted(message, key)})" if isinstance(message, str) else ""
+    return Trouble(fault, f"HTTP {status}, but not from a Lockstead node{said}")
+
+
+def as_trouble(answer: Answer) -> Trouble:
+    """An answer that doesn't decide."""
+    return Trouble(Fault.PASSING, _printable(answer.body["message"]), answer.code in UNCHANGED)
+
+
+def as_error(answer: Answer) -> Error:
+    """What a refusal means. After a restore nothing is granted at all, although nobody holds the lock."""
+    message = _printable(answer.body["message"])
+    if answer.code == "not_holder":
+        return NotHolder(message)
+    if answer.code == "done" or (answer.code == "held" and not answer.body.get("hold_off_ms")):
+        holders = answer.body["holders"] if _is_objects(answer.body.get("holders")) else []
+        times = [holder["expires_in_ms"] / 1000 for holder in holders if _is_count(holder.get("expires_in_ms"))]
+        return Held(_in_words(holders[0]) if holders else message, holders, max(times, default=None))
+    return Refused(message, answer.code)
+
+
+def _object(data: bytes) -> Json | None:
+    try:
+        parsed = json.loads(data)
+    except (ValueError, RecursionError) as error:
+        if is_from_handler(error):
+            raise
+        return None
+    return parsed if isinstance(parsed, dict) else None
+
+
+def _is_count(value: object) -> bool:
+    return type(value) is int and 0 <= value < 1 << 64
+
+
+def _is_string(value: object) -> bool:
+    return isinstance(value, str) and value != ""
+
+
+def _is_objects(value: object) -> bool:
+    return isinstance(value, list) and all(isinstance(item, dict) for item in value)
+
+
+_TERM: dict[str, Callable[[object], bool]] = {"fence": _is_count, "ttl_ms": _is_count, "expires_in_ms": _is_count}
+FIELDS: dict[str, dict[str, Callable[[object], bool]]] = {
+    LIVEZ: {},
+    ACQUIRE: {**_TERM, "token": _is_string, "waited_ms": _is_count, "renewed": lambda value: type(value) is bool},
+    RENEW: _TERM,
+    RELEASE: {},
+    GET: {"name": _is_string, "holders": _is_objects, "waiters": _is_objects},
+    LIST: {"locks": _is_objects, "next": lambda value: value is None or _is_string(value)},
+    BREAK: {"fence": _is_count, "free_in_ms": _is_count},
+}
+
+
+def _is_answer_to(path: str, request: Json | None, body: Json) -> bool:
+    if request is not None and body.get("name") != request["name"]:
+        return False
+    return all(field in body and fits(body[field]) for field, fits in FIELDS[path.partition("?")[0]].items())
+
+
+def _in_words(holder: Json) -> str:
+    """Says who has a lock, and since when or until when."""
+    labels = holder["metadata"] if isinstance(holder.get("metadata"), dict) else {}
+    owner = holder.get("owner")
+    who = str(labels.get("program") or (f'"{owner}"' if owner else "an unnamed client"))
+    who += f" on {labels['host']}" if labels.get("host") else ""
+    who += f" (pid {labels['pid']})" if labels.get("pid") else ""
+    if not holder.get("cooldown") and not holder.get("done"):
+        return _printable(f"the lock is held by {who} since {holder.get('acquired_at', 'an unknown time')}")
+    seconds = holder["expires_in_ms"] // 1000 if _is_count(holder.get("expires_in_ms")) else 0
+    free_in = f"{seconds // 3600} h {seconds // 60 % 60} min" if seconds >= 3600 else f"{seconds} s"
+    what = "the lock was lost" if holder.get("cooldown") else "the work was done"
+    return _printable(f"{what} by {who}; free in {free_in}")
+
+
+def _quoted(text: str, key: str) -> str:
+    """A proxy's text, short and without secrets: it may repeat the request."""
+    text = re.sub("[0-9a-f]{32,}", "...", text.replace(key, "...") if key else text)
+    return _printable(text[:QUOTED_LETTERS_MAX])
+
+
+def _printable(text: str) -> str:
+    """The text without characters that could steer a terminal."""
+    return "".join(letter if letter.isprintable() else "?" for letter in text[:2000])

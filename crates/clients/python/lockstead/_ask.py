@@ -1,0 +1,341 @@
+"""The tries of one request: which node is asked when, and which answer decides.
+
+Invariants:
+1. A slow try stays open while others are started. The first deciding answer wins.
+2. An acquire that waits has one open try. Its node is probed instead.
+3. The leader's hint gets nothing but a bare /livez before it has shown our cluster id. Nothing waits for that.
+"""
+
+from __future__ import annotations
+
+import math
+import random
+from typing import NamedTuple
+
+from . import _answers
+from ._address import Address
+from ._answers import ACQUIRE, LIVEZ, UNMISTAKABLE, Answer
+from ._cluster import Cluster
+from ._exchange import Exchange, Fault, Trouble
+from ._http import Response, encode
+from ._inputs import Json, ms
+from ._steps import Steps, Wait, log, now
+from .errors import Refused, Unavailable
+
+# The longest wait of one request: proxies close connections that are silent for a minute.
+WAIT_MAX = 50.0
+# After this a try counts as slow. Every try gets this long, even at the end of the caller's time.
+SLOW = 1.0
+# A node that works answers within this, even if it has no leader.
+ANSWER_MAX = 6.0
+PAUSE_MIN = 0.05
+# How often a try looks whether its name has been resolved.
+LOOKUP_POLL = 0.005
+SILENT = Trouble(Fault.PASSING, "timed out")
+
+
+class Budget(NamedTuple):
+    """The time of a call, which all its requests share. The fields are times of `now`."""
+
+    started: float
+    wait_end: float
+    end: float
+    # The end if only strangers answer, and no node ever has.
+    strangers_end: float
+
+    @classmethod
+    def of(cls, timeout: float, wait: float = 0.0) -> Budget:
+        started = now()
+        return cls(started, started + wait, started + wait + timeout, started + timeout)
+
+
+class Reply(NamedTuple):
+    """A deciding answer, and when the try was begun that got it."""
+
+    sent: float
+    answer: Answer
+
+
+class _Try:
+    def __init__(self, exchange: Exchange, key: str, wait: float) -> None:
+        self.exchange = exchange
+        self.address = exchange.address
+        self.key = key
+        self.wait = wait  # How long the node may keep it in the queue.
+        self.is_slow = False
+        self.probe: Exchange | None = None
+        self.probe_at = exchange.started + SLOW
+
+    def close(self) -> None:
+        self.exchange.close()
+        if self.probe:
+            self.probe.close()
+
+
+class Ask:
+    """One request, tried until a node decides it or the time is over.
+
+    For a lock that is held, give its `ttl`. Tries then follow each other faster, and nothing ends them early.
+    """
+
+    def __init__(
+        self, cluster: Cluster, path: str, body: Json | None, budget: Budget, *, ttl: float | None = None
+    ) -> None:
+        self._cluster, self._path, self._body, self._budget = cluster, path, body, budget
+        self._insists = ttl is not None
+        self._slow = SLOW if ttl is None else min(SLOW, ttl / 8)
+        # A try other than the deciding one may have taken effect.
+        self.is_unsure = False
+        # Deciding answers that came together with the one that won.
+        self.others: list[Answer] = []
+        self._tries: list[_Try] = []
+        self._hint_check: Exchange | None = None
+        self._hint_check_at = -math.inf
+        self._next_start = -math.inf
+        self._last_start: dict[Address, float] = {}
+        self._not_before: dict[Address, float] = {}
+        self._pauses: dict[Address, float] = {}
+        self._troubles: dict[Address, Trouble] = {}
+        self._refused_keys: set[str] = set()
+        self._waits_abandoned = 0
+        self._wrong_cluster: Refused | None = None
+        # A try is to start even if the time is over: the first one, or one that only continues another.
+        self._is_try_owed = True
+
+    def run(self) -> Steps[Reply]:
+        """Raises `Unavailable` if no node decides, and `Refused` if an endpoint belongs to another cluster."""
+        try:
+            while True:
+                # What has arrived is read before any timer is looked at.
+                if reply := self._collect():
+                    return reply
+                self._check_hint()
+                wake = min([self._watch(one) for one in self._tries.copy()], default=math.inf)
+                wake = min(wake, self._give_up_at())
+                if now() >= self._give_up_at():
+                    raise Unavailable(f"no node could serve the request: {self.troubles()}")
+                wake = min(wake, self._start_if_due())
+                yield self._wait(wake)
+        finally:
+            for one in self._tries:
+                self.is_unsure = self.is_unsure or one.exchange.is_sent
+                one.close()
+            if self._hint_check:
+                self._hint_check.close()
+
+    def troubles(self) -> str:
+        """What each endpoint has done last."""
+        troubles = {**dict.fromkeys((one.address for one in self._tries), SILENT), **self._troubles}
+        endpoints = [address for address in self._cluster.endpoints if address in troubles] or list(troubles)
+        return "; ".join(f"{address}: {troubles[address].message}" for address in endpoints)
+
+    def _collect(self) -> Reply | None:
+        replies = []
+        for one in self._tries.copy():
+            one.exchange.advance()
+            if one.exchange.outcome is not None:
+                self._tries.remove(one)
+                one.close()
+                if answer := self._judge(one, one.exchange.outcome):
+                    replies.append(Reply(one.exchange.started, answer))
+        if not replies and self._wrong_cluster:
+            raise self._wrong_cluster
+        if not replies:
+            return None
+        replies.sort(key=lambda reply: self._worth(reply.answer))
+        self.others = [reply.answer for reply in replies[:-1]]
+        return replies[-1]
+
+    def _worth(self, answer: Answer) -> int:
+        """A success beats a refusal, and a later grant beats one that must have ended before it."""
+        if answer.status != 200:
+            return -1
+        return int(answer.body["fence"]) if self._path == ACQUIRE else 0
+
+    def _judge(self, one: _Try, outcome: Response | Trouble) -> Answer | None:
+        """The answer of a try that has ended, if it decides."""
+        cluster = self._cluster
+        if isinstance(outcome, Trouble):
+            return self._failed(one, outcome)
+        answer = _answers.read(self._path, self._body, outcome, one.key)
+        if isinstance(answer, Trouble):
+            return self._failed(one, answer)
+
+        cluster.id = cluster.id or outcome.cluster
+        is_foreign = answer.code == "wrong_cluster" or outcome.cluster not in (None, cluster.id)
+        if one.address not in cluster.endpoints and (is_foreign or outcome.cluster is None):
+            return self._failed(one, Trouble(Fault.STRANGER, "it is no node of this cluster"))
+        if is_foreign:
+            cluster.has_failed(one.address)
+            message = f"{one.address} belongs to another cluster than the nodes asked before: check the endpoints"
+            advice = "or start this program again if the cluster was restored"
+            self._wrong_cluster = Refused(f"{message}, {advice}", "wrong_cluster")
+            return None
+        cluster.learn_leader(outcome.leader)
+        if not answer.decides:
+            return self._failed(one, _answers.as_trouble(answer))
+
+        if answer.code in ("unauthenticated", "forbidden"):
+            self._refused_keys.add(one.key)
+            if cluster.access.replace_key(self._refused_keys):
+                return self._failed(one, Trouble(Fault.STALE, "the key was refused", changed_nothing=True))
+        cluster.has_served(one.address)
+        if not one.wait and (answer.status == 200 or answer.code in UNMISTAKABLE):
+            cluster.round_trips[one.address] = now() - one.exchange.started
+        if answer.code == "held" and one.wait >= WAIT_MAX:  # The wait goes on in the next request.
+            self._next_start, self._is_try_owed = -math.inf, True
+            self._not_before[one.address] = one.exchange.started + SLOW
+            self._last_start[one.address] = -math.inf
+            self._troubles.pop(one.address, None)
+            return None
+        return answer
+
+    def _failed(self, one: _Try, trouble: Trouble) -> Answer | None:
+        """Notes a try that has decided nothing, and lets the next one start."""
+        address = one.address
+        log.debug("%s: trying again after %s: %s", self._path.partition("?")[0], address, trouble.message)
+        self.is_unsure = self.is_unsure or (one.exchange.is_sent and not trouble.changed_nothing)
+        self._troubles[address] = trouble
+        self._next_start = -math.inf
+        if trouble.fault is Fault.STALE:
+            self._not_before[address] = self._last_start[address] = -math.inf
+            self._is_try_owed = True
+            return None
+        self._cluster.has_failed(address)
+        pause = self._pauses[address] = min(2 * self._pauses.get(address, PAUSE_MIN / 2), self._slow)
+        self._not_before[address] = now() + pause * random.uniform(0.5, 1.0)
+        return None
+
+    def _watch(self, one: _Try) -> float:
+        """Looks after an open try. Returns when to do so again."""
+        if one.wait:
+            return self._probe(one)
+        slow_at = one.exchange.started + self._slow
+        if one.is_slow:
+            return math.inf
+        if now() < slow_at:
+            return slow_at
+        one.is_slow = True
+        log.debug("%s: %s is slow", self._path.partition("?")[0], one.address)
+        self._cluster.has_failed(one.address)
+        # If a firewall has forgotten this connection, it has forgotten the idle ones too.
+        self._cluster.pool.close_older(one.address, self._slow)
+        return math.inf
+
+    def _probe(self, one: _Try) -> float:
+        """Abandons a wait if its node shows no life, or doesn't answer when the wait is over."""
+        if one.probe is None and now() >= one.probe_at:
+            one.probe = self._livez(one.address, one.key, may_reuse=True)
+        end, wake = one.exchange.moved + one.wait + ANSWER_MAX, one.probe_at
+        if one.probe:
+            one.probe.advance()
+            outcome = one.probe.outcome
+            if isinstance(outcome, Response):
+                self._cluster.round_trips[one.address] = now() - one.probe.started
+                one.probe, one.probe_at = None, now() + SLOW
+                wake = one.probe_at
+            elif outcome and outcome.fault is Fault.STALE:
+                one.probe, wake = None, -math.inf
+            else:
+                patience = max(SLOW, 3 * self._cluster.round_trips.get(one.address, 0.0))
+                patience = min(patience * 2 ** min(self._waits_abandoned, 3), ANSWER_MAX)
+                wake = end = min(end, -math.inf if outcome else one.probe.moved + patience)
+        if now() < end:
+            return min(end, wake)
+        self._waits_abandoned += 1
+        self._cluster.pool.close_older(one.address, 0.0)
+        self._abandon(one)
+        return math.inf
+
+    def _abandon(self, one: _Try) -> None:
+        self._tries.remove(one)
+        one.close()
+        self._failed(one, SILENT)
+
+    def _check_hint(self) -> None:
+        """Finds out whether the hint leads to our cluster, once all endpoints have failed or are slow."""
+        cluster, check = self._cluster, self._hint_check
+        if check is None:
+            if cluster.hint is None or cluster.verified or now() < self._hint_check_at:
+                return
+            slow = {one.address for one in self._tries if not one.wait and now() >= one.exchange.started + self._slow}
+            if not all(address in self._troubles or address in slow for address in cluster.endpoints):
+                return
+            check = self._hint_check = self._livez(cluster.hint, key="", may_reuse=False)
+        check.advance()
+        if check.outcome is None and now() < check.moved + ANSWER_MAX and check.address == cluster.hint:
+            return
+        check.close()
+        self._hint_check, self._hint_check_at = None, now() + self._slow
+        outcome = check.outcome
+        is_ours = isinstance(outcome, Response) and outcome.status == 200 and outcome.cluster == cluster.id
+        if is_ours and cluster.id is not None and check.address == cluster.hint:
+            cluster.verified = check.address
+            cluster.has_served(check.address)
+            self._next_start = -math.inf
+
+    def _give_up_at(self) -> float:
+        """When the call is over, as things stand."""
+        if self._is_try_owed:
+            return math.inf
+        end = self._budget.end
+        faults = {self._troubles.get(address, SILENT).fault for address in self._cluster.endpoints}
+        if not self._insists and faults == {Fault.MISCONFIGURED} and not self._cluster.verified:
+            return -math.inf
+        if self._cluster.id is None and faults <= {Fault.MISCONFIGURED, Fault.STRANGER}:
+            end = min(end, self._budget.strangers_end)
+        if any(one.wait for one in self._tries):
+            return math.inf
+        return max([end, *(one.exchange.moved + SLOW for one in self._tries)])
+
+    def _start_if_due(self) -> float:
+        """Starts the next try if it is time for it. Returns when to look again."""
+        if any(one.wait for one in self._tries) or (now() >= self._budget.end and not self._is_try_owed):
+            return math.inf
+        addresses = self._cluster.addresses()
+        due = max(self._next_start, min(self._not_before.get(address, -math.inf) for address in addresses))
+        is_full = len(self._tries) >= len(addresses) + 2
+        if is_full:
+            due = max(due, self._tries[0].exchange.moved + ANSWER_MAX)
+        if now() < due:
+            return due
+        rested = [address for address in addresses if self._not_before.get(address, -math.inf) <= now()]
+        if is_full:
+            self._abandon(self._tries[0])
+        self._start(min(rested, key=lambda address: self._last_start.get(address, -math.inf)))
+        return self._tries[-1].exchange.started + self._slow
+
+    def _start(self, address: Address) -> None:
+        cluster, body, started, wait = self._cluster, self._body, now(), 0.0
+        if self._path == ACQUIRE:
+            wait = round(min(max(0.0, self._budget.wait_end - started), WAIT_MAX), 3)
+            body = {**(body or {}), "wait_ms": ms(wait), "queued_ms": ms(started - self._budget.started)}
+        key = cluster.access.key
+        last = self._troubles.get(address)
+        is_suspect = last is not None and (last is SILENT or last.fault is Fault.STALE)
+        is_suspect = is_suspect or any(one.address == address for one in self._tries)
+        exchange = Exchange(
+            cluster.pool, address, lambda: encode(address, self._path, body, cluster.id, key), may_reuse=not is_suspect
+        )
+        delay = min(self._slow * 2 ** len(self._tries), ANSWER_MAX)
+        self._next_start = self._not_before[address] = started + delay
+        self._last_start[address], self._is_try_owed = started, False
+        self._tries.append(_Try(exchange, key, wait))
+        exchange.advance()
+
+    def _livez(self, address: Address, key: str, *, may_reuse: bool) -> Exchange:
+        return Exchange(
+            self._cluster.pool, address, lambda: encode(address, LIVEZ, None, None, key), may_reuse=may_reuse
+        )
+
+    def _wait(self, until: float) -> Wait:
+        exchanges = [self._hint_check, *(exchange for one in self._tries for exchange in (one.exchange, one.probe))]
+        sockets = []
+        for exchange in filter(None, exchanges):
+            if exchange.outcome is not None:
+                until = -math.inf
+            elif exchange.interest is None:
+                until = min(until, now() + max(LOOKUP_POLL, (now() - exchange.started) / 10))
+            else:
+                sockets.append(exchange.interest)
+        return Wait(until, sockets)

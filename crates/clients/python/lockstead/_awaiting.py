@@ -1,0 +1,122 @@
+"""The guard for asyncio, and how it is taken."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+from collections.abc import Coroutine, Generator
+from typing import Any, final
+
+from . import _inputs, _loop, _steps
+from ._calls import Calls, Claim
+from ._guard import Guard
+from ._inputs import Duration, Terms
+from ._steps import Steps
+from .errors import Error
+
+
+async def take(calls: Calls, terms: Terms, *, is_for_block: bool) -> AsyncLock:
+    claim = Claim(terms)
+    try:
+        hold = await _loop.run(calls.acquire(claim))
+        lock = AsyncLock(calls, hold, terms.keep, is_for_block=is_for_block)
+        calls.renew_in_loop(hold)
+        return lock
+    except BaseException as error:
+        await _clean_up(calls.undo(claim), error)
+        raise
+
+
+async def take_token(calls: Calls, terms: Terms) -> str:
+    claim = Claim(terms)
+    try:
+        return (await _loop.run(calls.acquire(claim))).token
+    except BaseException as error:
+        await _clean_up(calls.undo(claim), error)
+        raise
+
+
+async def _clean_up(steps: Steps[None], error: BaseException) -> None:
+    """A coroutine that is being closed can't await any more. It blocks for that moment instead."""
+    if isinstance(error, GeneratorExit):
+        _steps.run(steps)
+    else:
+        await _loop.run(steps)
+
+
+def _is_in_loop() -> bool:
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return False
+    return True
+
+
+@final
+class AsyncLock(Guard):
+    """`Lock` for asyncio, renewed by the event loop in which it was taken."""
+
+    async def wait_until_lost(self) -> bool:
+        """Waits until the lock is lost or released. Returns whether it is lost."""
+        loop = asyncio.get_running_loop()
+        ended: asyncio.Future[None] = loop.create_future()
+        notify = functools.partial(_loop.call_soon, loop, _loop.wake, ended)
+        self._hold.watchers.add(notify)
+        try:
+            while self.held:
+                await asyncio.wait({ended}, timeout=min(self.valid_for, _steps.NAP_MAX))
+        finally:
+            self._hold.watchers.discard(notify)
+        return self.lost_reason is not None
+
+    async def release(self) -> None:
+        """As `Lock.release`. If this is cancelled, the lock is released all the same."""
+        await self.keep(0.0)
+
+    async def keep(self, seconds: Duration) -> None:
+        """As `Lock.keep`. If this is cancelled, the lock is kept all the same."""
+        keep = _inputs.keep_seconds(seconds)
+        if not self._is_to_be_ended():
+            return
+        if not _is_in_loop():  # The task of an `async with` is collected after its loop has ended.
+            return _steps.run(self._end_in_background(keep))
+        try:
+            await _loop.run(self._end(keep))
+        except Error:
+            raise
+        except BaseException as error:
+            await _clean_up(self._end_in_background(keep), error)
+            raise
+
+    async def __aenter__(self) -> AsyncLock:
+        return self
+
+    async def __aexit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
+        with self._end_of_block(error) as keep:
+            await self.keep(keep)
+
+
+class Taking(Coroutine[Any, Any, AsyncLock]):
+    """What `AsyncClient.lock` returns: a coroutine that also works in `async with`."""
+
+    def __init__(self, taking: Coroutine[Any, Any, AsyncLock]) -> None:
+        self._taking = taking
+
+    def __await__(self) -> Generator[Any, Any, AsyncLock]:
+        return self._taking.__await__()
+
+    def send(self, value: Any) -> Any:
+        return self._taking.send(value)
+
+    def throw(self, *error: Any) -> Any:
+        return self._taking.throw(*error)
+
+    def close(self) -> None:
+        self._taking.close()
+
+    async def __aenter__(self) -> AsyncLock:
+        self._lock = await self._taking
+        return self._lock
+
+    async def __aexit__(self, kind: object, error: BaseException | None, trace: object) -> None:
+        await self._lock.__aexit__(kind, error, trace)

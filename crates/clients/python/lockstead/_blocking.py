@@ -1,0 +1,122 @@
+"""The guard for programs without asyncio, and how it is taken.
+
+A signal handler may raise between any two instructions. These cover the life of a `with` statement without a gap:
+1. Until the guard is returned, `take` undoes the acquire.
+2. Until `__enter__` has run, only the statement has the guard. If that drops it, the lock is released.
+3. Until the lock is given up, only the statement has the bound `__exit__`. If it drops that, the lock is released.
+4. After that, `keep` hands its work to the background.
+"""
+
+from __future__ import annotations
+
+import functools
+import math
+import threading
+import weakref
+from collections.abc import Callable
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, final
+
+from . import _inputs
+from ._calls import Calls, Claim
+from ._guard import Guard, release_orphan
+from ._inputs import Duration, Terms
+from ._steps import NAP_MAX, now, run
+from .errors import Error
+
+
+def take(calls: Calls, claim: Claim, *, is_for_block: bool) -> Lock:
+    try:
+        hold = run(calls.acquire(claim))
+        lock = Lock(calls, hold, claim.terms.keep, is_for_block=is_for_block)
+        calls.renew_in_thread(hold)
+        return lock
+    except BaseException:  # Also Ctrl-C, or whatever a signal handler raises.
+        run(calls.undo(claim))
+        raise
+
+
+def take_token(calls: Calls, terms: Terms) -> str:
+    claim = Claim(terms)
+    try:
+        return run(calls.acquire(claim)).token
+    except BaseException:
+        run(calls.undo(claim))
+        raise
+
+
+class _WatchedExit:
+    """A method that is bound anew at each lookup, and leaves a weak reference to that in the guard."""
+
+    def __init__(self, method: Callable[..., None]) -> None:
+        self._method = method
+
+    def __get__(self, lock: Lock | None, _owner: object = None) -> Callable[..., Any]:
+        if lock is None:
+            return self._method
+        bound = functools.partial(self._method, lock)
+        lock._bound_exit = weakref.ref(bound)
+        return bound
+
+
+@final
+class Lock(Guard):
+    """A lock that is held, and renewed in the background. Use it in a `with` block, or call `release`.
+
+    Send `fence` with every write to what the lock protects, and let that refuse a lower one than it has seen. `token`
+    is a secret.
+    """
+
+    _bound_exit: Callable[[], object] | None = None
+
+    def wait_until_lost(self, timeout: Duration | None = math.inf) -> bool:
+        """Waits until the lock is lost or released, at most `timeout` seconds. Returns whether it is lost."""
+        end = math.inf if timeout is None else now() + _inputs.seconds("timeout", timeout)
+        ended = threading.Lock()  # An `Event` would deadlock if a signal handler released the lock.
+        ended.acquire()
+
+        def notify() -> None:
+            with suppress(RuntimeError):
+                ended.release()
+
+        self._hold.watchers.add(notify)
+        try:
+            while self.held and now() < end:
+                ended.acquire(timeout=max(0.0, min(self.valid_for, end - now(), NAP_MAX)))
+        finally:
+            self._hold.watchers.discard(notify)
+        return self.lost_reason is not None
+
+    def release(self) -> None:
+        """Releases the lock. Raises `NotHolder` if it was lost before. Calling it again does nothing."""
+        self.keep(0.0)
+
+    def keep(self, seconds: Duration) -> None:
+        """Instead of a release: nobody gets the lock until so many seconds after you got it.
+
+        If this raises, the work may be done again before: `NotHolder` if the lock was lost, `Unavailable` if no node
+        answered, `Refused` if the cluster grants no lock for so long. It is then kept for as long as the cluster allows.
+        """
+        keep = _inputs.keep_seconds(seconds)
+        if not self._is_to_be_ended():
+            return
+        try:
+            run(self._end(keep))
+        except Error:
+            raise
+        except BaseException:
+            run(self._end_in_background(keep))
+            raise
+
+    def __enter__(self) -> Lock:
+        # A `with` statement has looked up `__exit__` just now, and keeps it until its end.
+        if bound := self._bound_exit and self._bound_exit():
+            self._hold.alarms.append(weakref.ref(bound, functools.partial(release_orphan, self._calls, self._hold)))
+        return self
+
+    def __exit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
+        with self._end_of_block(error) as keep:
+            self.keep(keep)
+
+    if not TYPE_CHECKING:
+        __exit__ = _WatchedExit(__exit__)

@@ -1,0 +1,76 @@
+"""A client's knowledge of its cluster: which one it is, who leads, and which addresses work."""
+
+from __future__ import annotations
+
+import math
+import os
+from typing import Any
+
+from ._access import Access
+from ._address import Address, parse
+from ._connections import Pool
+from ._steps import now
+
+# For so long a failure outweighs that an address is the leader's, or was given by the caller.
+FAILURE_COUNTS_FOR = 5.0
+
+
+class Cluster:
+    """What all calls of a client have learnt, so that each of them need not learn it again."""
+
+    def __init__(self, endpoints: list[Address], access: Access) -> None:
+        self.endpoints = endpoints
+        self.access = access
+        self.id: str | None = None
+        # The leader's address, if it is none of the endpoints. From here it may lead anywhere.
+        self.hint: Address | None = None
+        # The hint, once a node of this cluster has answered there.
+        self.verified: Address | None = None
+        self.round_trips: dict[Address, float] = {}
+        self._leader: Address | None = None
+        self._leader_header: str | None = None
+        self._failed: dict[Address, float] = {}
+        self._pools: dict[int, Pool] = {}
+
+    def __getstate__(self) -> dict[str, Any]:
+        return {**vars(self), "_pools": {}}
+
+    @property
+    def pool(self) -> Pool:
+        """The connections of this process."""
+        pid = os.getpid()
+        return self._pools.get(pid) or self._pools.setdefault(pid, Pool(self.access.tls))
+
+    def addresses(self) -> list[Address]:
+        """Where a request may go, the best first. Of those that failed, the best is the one that failed first."""
+        recently = now() - FAILURE_COUNTS_FOR
+
+        def rank(address: Address) -> tuple[int, float]:
+            failed = self._failed.get(address, -math.inf)
+            if failed > recently:
+                return 3, failed
+            return 0 if address == self._leader else 1 if address in self.endpoints else 2, failed
+
+        verified = self.verified
+        return sorted(self.endpoints if verified is None else [*self.endpoints, verified], key=rank)
+
+    def has_failed(self, address: Address) -> None:
+        """The address has not answered, or is slow."""
+        self._failed[address] = now()
+        if address == self.verified:
+            self.verified = None
+
+    def has_served(self, address: Address) -> None:
+        self._failed.pop(address, None)
+
+    def learn_leader(self, header: str | None) -> None:
+        if header == self._leader_header:
+            return
+        self._leader_header = header
+        leader = parse(header) if header and "://" in header and header.isprintable() else None
+        self._leader = leader if leader in self.endpoints else None
+        # Only our own CA vouches for any node. A certificate that every system trusts is easy to get.
+        is_safe = self.access.tls is None or self.access.has_own_ca
+        if leader is not None and leader != self.hint:
+            is_hint = is_safe and leader not in self.endpoints and leader.scheme == self.endpoints[0].scheme
+            self.hint, self.verified = leader if is_hint else None, None

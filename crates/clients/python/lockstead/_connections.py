@@ -1,0 +1,202 @@
+"""Connections that never block, and the pool that keeps them open between requests."""
+
+from __future__ import annotations
+
+import os
+import socket
+import ssl
+import threading
+import weakref
+from collections import deque
+from collections.abc import Generator
+from contextlib import suppress
+from typing import Any, Optional
+
+from ._address import Address
+from ._interrupts import is_from_handler
+from ._steps import Interest, T, now, ready
+
+# Work on one connection. It yields the socket to wait for, or None while a name is looked up.
+Progress = Generator[Optional[Interest], None, T]
+
+IDLE_MAX = 30.0
+IDLE_PER_ADDRESS_MAX = 64
+WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
+
+
+class Connection:
+    """A socket of the process that opened it."""
+
+    def __init__(self, family: int) -> None:
+        self.socket = socket.socket(family, socket.SOCK_STREAM)
+        self.idle_since = 0.0
+        self._pid = os.getpid()
+        _open.add(self)
+
+    def connect(self, target: Any) -> Progress[None]:
+        self.socket.setblocking(False)
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        with suppress(BlockingIOError):
+            self.socket.connect(target)
+        writable = Interest(self.socket.fileno(), writes=True)
+        while not ready([writable]):
+            yield writable
+        if code := self.socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+            raise OSError(code, os.strerror(code))
+
+    def start_tls(self, tls: ssl.SSLContext, host: str) -> Progress[None]:
+        self.socket = tls.wrap_socket(self.socket, server_hostname=host, do_handshake_on_connect=False)
+        while True:
+            try:
+                return self.socket.do_handshake()
+            except WOULD_BLOCK as blocked:
+                writes = isinstance(blocked, ssl.SSLWantWriteError)
+            yield Interest(self.socket.fileno(), writes)
+
+    def send(self, data: bytes) -> Progress[None]:
+        while data:
+            try:
+                data = data[self.socket.send(data) :]
+                continue
+            except WOULD_BLOCK as blocked:
+                writes = not isinstance(blocked, ssl.SSLWantReadError)
+            yield Interest(self.socket.fileno(), writes)
+
+    def receive(self) -> bytes | None:
+        """The next bytes: none if the other end has closed, and None if there are none yet."""
+        try:
+            return self.socket.recv(1 << 16)
+        except WOULD_BLOCK:
+            return None
+
+    def close(self) -> None:
+        """The node sees this even if a child has a copy of the socket. But a child leaves its parent's one open."""
+        _open.discard(self)
+        try:
+            if self._pid == os.getpid():
+                self.socket.shutdown(socket.SHUT_RDWR)
+        except OSError as error:
+            if is_from_handler(error):
+                raise
+        finally:
+            self.socket.close()
+
+
+class Pool:
+    """The idle connections of one client in one process."""
+
+    def __init__(self, tls: ssl.SSLContext | None) -> None:
+        self._tls = tls
+        self._idle: dict[Address, deque[Connection]] = {}
+        self._lookups: dict[Address, _Lookup] = {}
+        # The IP address at which each name's latest connection was begun and has not succeeded.
+        self._unproven: dict[Address, Any] = {}
+        weakref.finalize(self, _close_idle, self._idle, 0.0)
+
+    def take(self, address: Address) -> Connection | None:
+        """An idle connection that still looks open."""
+        _close_idle(self._idle, IDLE_MAX)
+        while True:
+            try:
+                connection = self._idle[address].pop()
+            except LookupError:
+                return None
+            descriptor = connection.socket.fileno()
+            if descriptor >= 0 and not ready([Interest(descriptor, writes=False)]):
+                return connection
+            connection.close()
+
+    def put(self, address: Address, connection: Connection) -> None:
+        idle = self._idle.setdefault(address, deque())
+        if len(idle) >= IDLE_PER_ADDRESS_MAX:
+            connection.close()
+        else:
+            connection.idle_since = now()
+            idle.append(connection)
+
+    def close_old(self) -> None:
+        _close_idle(self._idle, IDLE_MAX)
+
+    def close_older(self, address: Address, age: float) -> None:
+        _close_idle({address: self._idle.get(address, deque())}, age)
+
+    def open(self, address: Address) -> Progress[Connection]:
+        """A new connection. If a name has several IP addresses, one that was silent last time is tried last."""
+        targets = yield from self._resolve(address)
+        found = [target for _, target in targets]
+        unproven = self._unproven.get(address)
+        first = found.index(unproven) + 1 if unproven in found else 0
+        targets = targets[first:] + targets[:first]
+        while True:
+            family, target = targets.pop(0)
+            self._unproven[address] = target
+            connection, is_connected = None, False
+            try:
+                connection = Connection(family)
+                yield from connection.connect(target)
+                is_connected = True
+                self._unproven.pop(address, None)
+                if self._tls:
+                    yield from connection.start_tls(self._tls, address.host)
+                return connection
+            except BaseException as error:
+                if connection:
+                    connection.close()
+                if is_connected or not targets or not isinstance(error, OSError) or is_from_handler(error):
+                    raise
+
+    def _resolve(self, address: Address) -> Progress[list[tuple[int, Any]]]:
+        with suppress(socket.gaierror):
+            return _look_up(address, socket.AI_NUMERICHOST)
+        lookup = self._lookups.get(address)
+        if lookup is None or lookup.result is not None:
+            lookup = _Lookup(address)
+            self._lookups[address] = lookup
+        while lookup.result is None:
+            yield None
+        if isinstance(lookup.result, str):
+            raise OSError(lookup.result)
+        return lookup.result
+
+
+class _Lookup:
+    """A lookup of a name, in a thread because it may block for long. All tries at that name share it."""
+
+    def __init__(self, address: Address) -> None:
+        self.result: list[tuple[int, Any]] | str | None = None
+        try:
+            threading.Thread(target=self._run, args=[address], name="lockstead-lookup", daemon=True).start()
+        except RuntimeError as error:  # No thread starts while the interpreter shuts down.
+            if is_from_handler(error):
+                raise
+            self._run(address)
+
+    def _run(self, address: Address) -> None:
+        try:
+            self.result = _look_up(address) or "the name has no address"
+        except (OSError, ValueError) as error:
+            self.result = str(error)
+
+
+def _look_up(address: Address, flags: int = 0) -> list[tuple[int, Any]]:
+    found = socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM, flags=flags)
+    return [(family, target) for family, _, _, _, target in found]
+
+
+def _close_idle(idle: dict[Address, deque[Connection]], age: float) -> None:
+    since = now() - age
+    for connections in list(idle.values()):
+        with suppress(IndexError):  # Another thread may take the last one at any moment.
+            while connections and connections[0].idle_since <= since:
+                connections.popleft().close()
+
+
+def _close_in_child() -> None:
+    """Otherwise a child would keep its parent in the queue of a lock, even after the parent's death."""
+    for connection in list(_open):
+        connection.close()
+
+
+_open: weakref.WeakSet[Connection] = weakref.WeakSet()
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_close_in_child)

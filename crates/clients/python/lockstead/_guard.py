@@ -1,0 +1,100 @@
+"""The part of a lock's guard that is the same with and without asyncio."""
+
+from __future__ import annotations
+
+import functools
+import warnings
+import weakref
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from ._calls import Calls
+from ._hold import Hold, LostReason
+from ._interrupts import is_success
+from ._steps import Steps, log, run
+from .errors import Error, NotHolder, Unavailable
+
+
+class Guard:
+    """A lock that was granted. `is_for_block` says that a `with` statement is about to take the guard."""
+
+    def __init__(self, calls: Calls, hold: Hold, keep: float, *, is_for_block: bool) -> None:
+        self.name: str = hold.name
+        self.token: str = hold.token
+        self.fence: int = hold.fence
+        self._calls = calls
+        self._hold = hold
+        self._keep = keep
+        # A callback instead of `__del__`, so that none runs after a release: it would swallow a KeyboardInterrupt.
+        alarm = release_orphan if is_for_block else _warn_of_orphan
+        hold.alarms.append(weakref.ref(self, functools.partial(alarm, calls, hold)))
+
+    @property
+    def held(self) -> bool:
+        """Whether the lock is surely yours at this moment. Once it isn't, it never is again."""
+        return self.valid_for > 0
+
+    @property
+    def valid_for(self) -> float:
+        """How many seconds the lock is surely yours if no further renewal succeeds."""
+        return self._hold.valid_for()
+
+    @property
+    def lost_reason(self) -> LostReason | None:
+        """Why the lock was lost. None while it is held, and after it was released.
+
+        `expired`: no renewal succeeded in time. `not_holder`: the cluster says so, because the lock was broken or
+        released by someone else. `wrong_cluster`: the nodes that answer belong to another cluster.
+        """
+        self._hold.valid_for()
+        return self._hold.lost_reason
+
+    def _is_to_be_ended(self) -> bool:
+        """Whether the lock is still to be released. If it was lost, this raises `NotHolder`, once."""
+        if self._hold.is_given_up:
+            return False
+        if not self.held:
+            self._hold.give_up()
+            raise self._hold.error()
+        return True
+
+    def _end(self, keep: float) -> Steps[None]:
+        self._hold.give_up()
+        try:
+            yield from self._calls.end(self._hold, keep)
+        except NotHolder:
+            self._hold.lose("not_holder")
+            raise self._hold.error() from None
+
+    def _end_in_background(self, keep: float) -> Steps[None]:
+        """Takes over from an `_end` that was interrupted."""
+        self._hold.give_up()
+        yield from self._calls.clean_up(functools.partial(self._calls.end, self._hold, keep))
+
+    @contextmanager
+    def _end_of_block(self, error: BaseException | None) -> Iterator[float]:
+        """Says how long to keep the lock after a `with` block. `sys.exit()` in there is a success."""
+        succeeded = is_success(error)
+        keep = self._keep if succeeded else 0.0
+        try:
+            yield keep
+        except Error as trouble:
+            # An error of the work says more. And a lock that nobody released ends with its TTL.
+            if succeeded and (keep or not isinstance(trouble, Unavailable)):
+                raise
+            if isinstance(trouble, Unavailable):
+                log.warning("the lock %r was not released, and will expire: %s", self.name, trouble)
+
+
+def release_orphan(calls: Calls, hold: Hold, _reference: object) -> None:
+    """Releases a lock whose `with` statement is over, but was interrupted before it could do that."""
+    if hold.is_active:
+        hold.give_up()
+        run(calls.clean_up(functools.partial(calls.end, hold, 0.0)))
+
+
+def _warn_of_orphan(_calls: Calls, hold: Hold, _reference: object) -> None:
+    if hold.valid_for():
+        message = f"the lock {hold.name!r} was garbage-collected without a release, and is still being renewed"
+        log.warning("%s", message)
+        warnings.warn(message, ResourceWarning, stacklevel=2)

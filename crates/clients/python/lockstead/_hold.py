@@ -1,0 +1,91 @@
+"""The state of a lock that was granted, as far as this program can tell without asking."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from typing import Literal
+
+from ._ask import Reply
+from ._steps import log, now
+from .errors import NotHolder
+
+LostReason = Literal["expired", "not_holder", "wrong_cluster"]
+
+IN_WORDS: dict[LostReason, str] = {
+    "expired": "it expired, because no renewal succeeded in time",
+    "not_holder": "the cluster says that it was broken, or released by someone else, or has expired",
+    "wrong_cluster": "the nodes that answer now belong to another cluster",
+}
+
+
+class Hold:
+    """A grant. The guard that the caller has, and the renewer, both refer to it."""
+
+    def __init__(self, reply: Reply) -> None:
+        grant = reply.answer.body
+        self.name: str = grant["name"]
+        self.token: str = grant["token"]
+        self.fence: int = grant["fence"]
+        self.ttl: float = grant["ttl_ms"] / 1000
+        self.granted = now()
+        self.deadline = deadline_of(reply)
+        self.lost_reason: LostReason | None = None
+        # Says what is wrong with the renewals, while something is.
+        self.trouble: Callable[[], str] | None = None
+        # Each is called once, in any thread, when the lock is lost or given up.
+        self.watchers: set[Callable[[], object]] = set()
+        # Weak references with callbacks. They last as long as the lock is held.
+        self.alarms: list[object] = []
+        self._is_given_up = False
+        self._pid = os.getpid()
+
+    @property
+    def is_active(self) -> bool:
+        """Neither given up nor known to be lost. A forked child would release what its parent still needs."""
+        return not self.is_given_up and self.lost_reason is None
+
+    @property
+    def is_given_up(self) -> bool:
+        return self._is_given_up or os.getpid() != self._pid
+
+    def valid_for(self) -> float:
+        left = self.deadline - now()
+        if left <= 0 and self.is_active:
+            self.lose("expired")  # For good, even if a renewal is answered at this very moment.
+        return left if left > 0 and self.is_active else 0.0
+
+    def lose(self, reason: LostReason) -> None:
+        if self.lost_reason is None:
+            self.lost_reason = reason
+            self._ended()
+            log.warning("%s", self._loss())
+
+    def give_up(self) -> None:
+        """Ends the renewals."""
+        self._is_given_up = True
+        self._ended()
+
+    def error(self) -> NotHolder:
+        return NotHolder(f"{self._loss()}. What you did last may overlap with its next holder")
+
+    def _loss(self) -> str:
+        reason, trouble = self.lost_reason or "not_holder", self.trouble
+        details = trouble() if trouble and reason == "expired" else ""
+        return f"the lock {self.name!r} was lost: {IN_WORDS[reason]}" + (f" ({details})" if details else "")
+
+    def _ended(self) -> None:
+        self.alarms.clear()
+        for watcher in self.watchers.copy():
+            watcher()
+        self.watchers.clear()
+
+
+def deadline_of(reply: Reply) -> float:
+    """Until when to count on a lock. The margin covers clocks that run at different rates."""
+    answer = reply.answer.body
+    # Only a grant has waited.
+    waited_ms: int = answer["waited_ms"] if "token" in answer and type(answer.get("waited_ms")) is int else 0
+    margin_ms = max(10, answer["ttl_ms"] / 100 + waited_ms / 1000)
+    valid_ms: float = waited_ms + answer["expires_in_ms"] - margin_ms
+    return reply.sent + valid_ms / 1000

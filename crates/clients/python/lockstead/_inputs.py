@@ -1,0 +1,153 @@
+"""The checks of a caller's arguments. They run before anything is sent."""
+
+from __future__ import annotations
+
+import enum
+import json
+import math
+import numbers
+import operator
+import os
+import socket
+import sys
+import uuid
+from collections.abc import Mapping
+from datetime import timedelta
+from typing import Any, NamedTuple, SupportsFloat, Union
+
+Json = dict[str, Any]
+Duration = Union[float, timedelta]
+Labels = Mapping[str, Union[str, float, enum.Enum, uuid.UUID, "os.PathLike[str]"]]
+
+LABEL_BYTES_MAX = 256
+
+
+class Terms(NamedTuple):
+    """What an acquire asks for. Times are in seconds."""
+
+    name: str
+    ttl_ms: int
+    wait: float
+    owner: str | None
+    delay_ms: int
+    labels: dict[str, str]
+    keep: float
+
+    def request(self) -> Json:
+        """The body of the request. The labels say which program has the lock, unless the caller's own say that."""
+        program = os.path.basename("".join(sys.argv[:1]))
+        labels = {"host": socket.gethostname(), "pid": str(os.getpid()), "program": program, **self.labels}
+        cut = {
+            key: label.encode(errors="replace")[:LABEL_BYTES_MAX].decode(errors="ignore")
+            for key, label in labels.items()
+        }
+        body = {"name": self.name, "ttl_ms": self.ttl_ms, "owner": self.owner, "delay_ms": self.delay_ms}
+        return {**body, "metadata": cut, "unless_done": self.keep > 0}
+
+
+def terms(
+    name: str,
+    ttl: Duration,
+    wait: Duration = 0.0,
+    owner: str | None = None,
+    delay: Duration = 0.0,
+    labels: Labels | None = None,
+    keep: Duration = 0.0,
+) -> Terms:
+    return Terms(
+        name=string("name", name),
+        ttl_ms=ttl_ms(ttl),
+        wait=max(0.0, seconds("wait", wait)),
+        owner=None if owner is None else string("owner", owner),
+        delay_ms=ms(_finite("delay", delay)),
+        labels=_labels(labels or {}),
+        keep=keep_seconds(keep),
+    )
+
+
+def string(option: str, value: object) -> str:
+    if not isinstance(value, str):
+        raise wrong_type(option, "a string", value)
+    return value
+
+
+def integer(option: str, value: Any) -> int:
+    if isinstance(value, bool) or not hasattr(value, "__index__"):
+        raise wrong_type(option, "an integer", value)
+    return operator.index(value)
+
+
+def boolean(option: str, value: object) -> bool:
+    if value is not None and not isinstance(value, bool):
+        raise wrong_type(option, "True or False", value)
+    return bool(value)
+
+
+def path(option: str, value: object) -> str:
+    if not isinstance(value, (str, bytes, os.PathLike)):
+        raise wrong_type(option, "the path of a file", value)
+    return os.fsdecode(value)
+
+
+def seconds(option: str, value: object) -> float:
+    """A duration, which may be negative or infinite."""
+    if isinstance(value, timedelta):
+        value = value.total_seconds()
+    if isinstance(value, (str, bytes, complex)) or not isinstance(value, SupportsFloat):
+        raise wrong_type(option, "a number of seconds or a timedelta", value)
+    try:
+        number = float(value)
+    except OverflowError:
+        raise ValueError(f"{option} is too large") from None
+    if math.isnan(number):
+        raise ValueError(f"{option} must be a number of seconds, not NaN")
+    return number
+
+
+def ttl_ms(ttl: object) -> int:
+    """A tiny TTL is not rounded to 0, because that means 30 s."""
+    number = _finite("ttl", ttl)
+    return max(1, ms(number)) if number > 0 else 0
+
+
+def keep_seconds(keep: object) -> float:
+    number = _finite("keep", keep)
+    if number < 0:
+        raise ValueError(f"keep must not be negative, but is {number:g} s")
+    return number
+
+
+def ms(duration: float) -> int:
+    return round(duration * 1000)
+
+
+def wrong_type(option: str, wanted: str, value: object) -> TypeError:
+    """The message leaves the value out, because it may be a secret."""
+    return TypeError(f"{option} must be {wanted}, not {type(value).__name__}")
+
+
+def _finite(option: str, value: object) -> float:
+    number = seconds(option, value)
+    if math.isinf(number * 1000):
+        raise ValueError(f"{option} must be a finite number of seconds, not {number:g}")
+    return number
+
+
+def _labels(labels: object) -> dict[str, str]:
+    if not isinstance(labels, Mapping):
+        raise wrong_type("labels", "a dict", labels)
+    return {_label("a key of labels", key): _label(f"labels[{key!r}]", value) for key, value in labels.items()}
+
+
+def _label(option: str, value: object) -> str:
+    if isinstance(value, enum.Enum):
+        value = value.value
+    if isinstance(value, str):
+        return value
+    if isinstance(value, bool):
+        return json.dumps(value)
+    if isinstance(value, os.PathLike):
+        return os.fsdecode(value)
+    if isinstance(value, (numbers.Number, uuid.UUID)):
+        return str(value)
+    raise wrong_type(option, "a string, a number or a boolean", value)

@@ -1,0 +1,87 @@
+"""The detection of exceptions that signal handlers raise.
+
+Python runs a handler between any two instructions of the main thread, and tells nobody. Only the traceback shows it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import dis
+import functools
+import inspect
+import signal
+import sys
+import traceback
+from types import CodeType, FrameType
+
+HANDLE_RUN = asyncio.Handle._run.__code__
+# The instructions with which `with` and `async with` begin, in the versions of Python.
+WITH = {"SETUP_WITH", "BEFORE_WITH", "BEFORE_ASYNC_WITH", "LOAD_SPECIAL"}
+
+
+def is_success(error: BaseException | None) -> bool:
+    """Whether a block that ended like this has done its work. An exit with 0 has, unless a signal caused it."""
+    if error is None:
+        return True
+    if not isinstance(error, SystemExit) or error.code not in (None, 0):
+        return False
+    # `except KeyboardInterrupt: sys.exit(0)` is an interruption too.
+    seen: set[int] = set()
+    while error is not None and id(error) not in seen:
+        if isinstance(error, (KeyboardInterrupt, asyncio.CancelledError)) or is_from_handler(error):
+            return False
+        seen.add(id(error))
+        error = error.__context__
+    return True
+
+
+def is_from_handler(error: BaseException) -> bool:
+    """Whether a signal handler raised this. The frame that caught it doesn't count: a handler may take locks itself."""
+    frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
+    return any(_is_handler(frame) or _is_handler_of_loop(frame) for frame in frames[1:])
+
+
+def is_called_by_with() -> bool:
+    """Whether the result of the calling function goes straight into a `with` statement."""
+    caller = sys._getframe(1).f_back
+    if caller is None:
+        return False
+    code = caller.f_code.co_code
+    for at in range(caller.f_lasti + 2, len(code), 2):
+        instruction = dis.opname[code[at]]
+        if instruction not in ("CACHE", "COPY", "EXTENDED_ARG"):
+            return instruction in WITH
+    return False
+
+
+def _is_handler(frame: FrameType) -> bool:
+    """A handler is known by its arguments, a signal and a frame. That works even if it is no longer installed."""
+    names, rest, _, variables = inspect.getargvalues(frame)
+    arguments = [variables.get(name) for name in names]
+    if rest and type(variables.get(rest)) is tuple:
+        arguments += variables[rest]
+    if any(type(argument) is FrameType for argument in arguments):
+        return True
+    # As in `del signum, frame`.
+    deleted = [name for name in [*names, rest] if name and name not in variables]
+    is_named_so = any("sig" in name for name in names) and any(name.endswith("frame") for name in deleted)
+    return is_named_so or (bool(deleted) and frame.f_code in _installed())
+
+
+def _installed() -> list[CodeType | None]:
+    codes = []
+    for number in signal.valid_signals():
+        handler = signal.getsignal(number)
+        while isinstance(handler, functools.partial):
+            handler = handler.func
+        codes.append(getattr(handler, "__code__", None))
+    return codes
+
+
+def _is_handler_of_loop(frame: FrameType) -> bool:
+    """Whether an event loop runs a callback of `add_signal_handler` in this frame."""
+    handle = frame.f_locals.get("self") if frame.f_code is HANDLE_RUN else None
+    if handle is None or isinstance(handle, asyncio.TimerHandle):
+        return False
+    # A loop forgets its handlers when it is closed. What remains to be seen is that the callback is no task.
+    return not asyncio.isfuture(getattr(getattr(handle, "_callback", None), "__self__", None))

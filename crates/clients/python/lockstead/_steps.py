@@ -1,0 +1,83 @@
+"""Calls as generators, so that one implementation serves threads and event loops.
+
+A call never blocks. It yields a `Wait`, and is resumed when one of those sockets is ready or the time has come. It may
+also be resumed earlier. `run` does the waiting for a thread, and `_loop.run` for asyncio.
+
+A signal handler may call the client while the code that it interrupted is in the client too. So this package has no
+mutex to wait for: threads share only what one operation on a dict, a set or a deque can change.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+import select
+import sys
+import time
+from collections.abc import Generator, Sequence
+from typing import NamedTuple, TypeVar, cast
+
+# The longest sleep: timers stand still while the machine is suspended, and TTLs don't.
+NAP_MAX = 1.0
+
+log = logging.getLogger("lockstead")
+log.addHandler(logging.NullHandler())
+
+
+class Interest(NamedTuple):
+    """A socket to wait for."""
+
+    descriptor: int
+    writes: bool
+
+
+class Wait(NamedTuple):
+    """A pause that ends at a time of `now`, or when one of the sockets is ready."""
+
+    until: float
+    sockets: Sequence[Interest] = ()
+
+    @property
+    def nap(self) -> float:
+        return min(max(0.0, self.until - now()), NAP_MAX)
+
+
+T = TypeVar("T")
+Steps = Generator[Wait, None, T]
+
+
+def now() -> float:
+    """Seconds on a clock that doesn't jump, and that counts while the machine is suspended."""
+    if sys.platform == "linux":
+        return time.clock_gettime(time.CLOCK_BOOTTIME)
+    if sys.platform == "darwin":
+        return time.clock_gettime(time.CLOCK_MONOTONIC)
+    return time.monotonic()
+
+
+def run(call: Steps[T]) -> T:
+    """Runs a call to its end in this thread."""
+    try:
+        while True:
+            wait = next(call)
+            ready(wait.sockets, wait.nap)
+    except StopIteration as end:
+        return cast(T, end.value)
+    finally:
+        call.close()
+
+
+def ready(sockets: Sequence[Interest], timeout: float = 0.0) -> set[int]:
+    """The descriptors that are ready, or become so within `timeout` seconds."""
+    if not sockets:
+        if timeout:
+            time.sleep(timeout)
+        return set()
+    if hasattr(select, "poll"):  # `select` fails for descriptors above 1023.
+        poll = select.poll()
+        for descriptor, writes in sockets:
+            poll.register(descriptor, select.POLLOUT if writes else select.POLLIN)
+        return {descriptor for descriptor, _ in poll.poll(math.ceil(timeout * 1000))}
+    reading = [descriptor for descriptor, writes in sockets if not writes]
+    writing = [descriptor for descriptor, writes in sockets if writes]
+    return {descriptor for found in select.select(reading, writing, writing, timeout) for descriptor in found}

@@ -1,0 +1,99 @@
+"""Renewals in the background, and lost locks."""
+
+import asyncio
+import gc
+import logging
+import threading
+import time
+
+import pytest
+from support import PATIENCE, eventually, forward, response
+
+import lockstead
+
+
+def lasting(proxy, change=lambda asked, said: said.whole()):
+    """Makes each lock due for renewal at once, although it has a minute left. Ask for a TTL of 80 s."""
+
+    def answer(asked):
+        said = forward(asked)
+        if asked.path.endswith("acquire"):
+            said = said._replace(body=said.body.replace(b'"ttl_ms":80000', b'"ttl_ms":160000'))
+        return change(asked, said)
+
+    proxy.answer = answer
+    return lockstead.Client(proxy.url, timeout=PATIENCE)
+
+
+def test_many_locks_need_one_thread_and_it_ends_with_them(client, name):
+    before = set(threading.enumerate())
+    locks = [client.lock(f"{name}/{number}", ttl=3600) for number in range(50)]
+    eventually(lambda: len(set(threading.enumerate()) - before) == 1)
+    for lock in locks:
+        lock.release()
+    eventually(lambda: not set(threading.enumerate()) - before)
+
+
+def test_stuck_renewals_do_not_hold_up_another(proxy, name, caplog):
+    def change(asked, said):
+        return proxy.hang() if asked.path.endswith("renew") and asked.body["name"] != name else said.whole()
+
+    client = lasting(proxy, change)
+    locks = [client.lock(each, ttl=80) for each in [*(f"{name}/{number}" for number in range(40)), name]]
+    eventually(lambda: name in [body["name"] for body in proxy.bodies("renew")])
+    for lock in locks:
+        lock.release()
+    assert len(caplog.records) < 10
+
+
+@pytest.mark.parametrize("reason", ["not_holder", "wrong_cluster"])
+def test_a_lock_says_why_it_was_lost(proxy, name, reason, caplog):
+    def change(asked, said):
+        refusal = b'{"error": {"code": "%s", "message": "no"}}' % reason.encode()
+        return (said._replace(status=409, body=refusal) if asked.path.endswith("renew") else said).whole()
+
+    caplog.set_level(logging.DEBUG, "lockstead")
+    lock = lasting(proxy, change).lock(name, ttl=80)
+    assert lock.wait_until_lost(PATIENCE)
+    assert lock.lost_reason == reason
+    with pytest.raises(lockstead.NotHolder, match="broken" if reason == "not_holder" else "another cluster"):
+        lock.release()
+    eventually(lambda: "was lost" in caplog.text)
+    assert lock.token not in caplog.text
+
+
+@pytest.mark.skipif(not hasattr(time, "CLOCK_BOOTTIME"), reason="needs the clock of Linux")
+def test_a_lock_that_ran_out_during_a_suspend_stays_lost_and_names_the_last_trouble(proxy, name, monkeypatch):
+    client = lasting(proxy, lambda asked, said: response(502, b"") if asked.path.endswith("renew") else said.whole())
+    lock = client.lock(name, ttl=80)
+    eventually(lambda: len(proxy.bodies("renew")) > 5)
+    assert lock.lost_reason is None
+    with monkeypatch.context() as suspended:
+        suspended.setattr(time, "clock_gettime", lambda clock, real=time.clock_gettime: real(clock) + 3600)
+        assert not lock.held
+    assert (lock.held, lock.lost_reason) == (False, "expired")
+    with pytest.raises(lockstead.NotHolder, match=r"expired.*HTTP 502"):
+        lock.release()
+
+
+def test_a_dropped_guard_is_warned_of_and_still_renewed(proxy, client, name):
+    def drop():
+        lasting(proxy).lock(name, ttl=80)
+        gc.collect()
+
+    with pytest.warns(ResourceWarning, match=name):
+        drop()
+    eventually(lambda: proxy.bodies("renew"))
+
+
+def test_a_busy_event_loop_renews(proxy, name):
+    async def main():
+        async with lockstead.AsyncClient(proxy.url, timeout=PATIENCE).lock(name, ttl=80) as lock:
+            end = time.monotonic() + lock.valid_for
+            # Only a renewal moves the end.
+            while lock.held and time.monotonic() + lock.valid_for < end + 0.5:
+                time.sleep(0.4)  # noqa: ASYNC251 - the point of this test
+                await asyncio.sleep(0)
+
+    lasting(proxy)
+    asyncio.run(main())
