@@ -27,6 +27,19 @@ class InterruptionTest < TestCase
     assert_empty @node.locks
   end
 
+  def test_no_lock_is_left_behind_by_several_interruptions_at_once
+    @node.intercept { |_, fields, perform| perform.call && :silence if fields[:wait_ms]&.positive? }
+    (2..6).each do |count|
+      thread = Thread.new do
+        Thread.current.report_on_exception = false
+        @client.lock('x', wait: 60) { nil }
+      end
+      eventually('the lock is granted') { @node.locks.any? }
+      count.times { thread.raise(Strike) }
+      eventually('the lock is given back') { @node.locks.empty? }
+    end
+  end
+
   def test_a_lock_is_not_kept_if_its_thread_is_killed
     begun = Queue.new
     thread = Thread.new { @client.lock('x', keep: 60) { (begun << true) && sleep } }

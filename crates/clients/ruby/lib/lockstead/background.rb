@@ -9,12 +9,17 @@ module Lockstead
   #
   # These threads hold back all interrupts, so a release that has begun is finished even if the program ends.
   module Background # :nodoc:
+    # Masks for Thread.handle_interrupt. Ruby looks for interrupts at every branch and return. So an +ensure+ is only
+    # safe from a further one if that call, with a constant mask, is the first thing that it does.
+    DEFER = { Object => :never }.freeze
+    ALLOW = { Object => :immediate }.freeze
+
     class << self
       # Runs the block in a new thread and returns that thread. Returns nil, without running the block, if Ruby starts
       # no more threads, as at the end of the program.
       def thread(&)
         # A new thread inherits the mask.
-        thread = Thread.handle_interrupt(Object => :never) { Thread.new(&) }
+        thread = Thread.handle_interrupt(DEFER) { Thread.new(&) }
         thread.name = 'lockstead'
         thread
       rescue ThreadError
@@ -24,7 +29,7 @@ module Lockstead
       # As +thread+, but the block runs in this thread if there can be no other.
       def start(&block)
         started = thread(&block)
-        Thread.handle_interrupt(Object => :never) { block.call } unless started
+        Thread.handle_interrupt(DEFER) { block.call } unless started
         started
       end
 
@@ -45,7 +50,7 @@ module Lockstead
       end
 
       # Lets Thread#raise and the end of the program stop the block.
-      def interruptible(&) = Thread.handle_interrupt(Object => :immediate, &)
+      def interruptible(&) = Thread.handle_interrupt(ALLOW, &)
 
       # Whether the program has ended, and Ruby only waits for the remaining threads.
       def exiting? = !Thread.main.alive?

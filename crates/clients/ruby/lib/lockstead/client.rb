@@ -102,7 +102,7 @@ module Lockstead
       bell = Bell.new
       answer = Background.run { ask(request, bell, **terms) }
     ensure
-      bell&.cancel unless answer
+      Thread.handle_interrupt(Background::DEFER) { bell&.cancel unless answer }
     end
 
     def ask(request, bell, **terms)
@@ -122,11 +122,11 @@ module Lockstead
     def hand_over(acquisition)
       result = yield
     ensure
-      acquisition.abandon unless result
+      Thread.handle_interrupt(Background::DEFER) { acquisition.abandon unless result }
     end
 
     # An interruption can strike in an +ensure+ too, and cut it short. So a second one finishes in the background what
-    # the first one has not.
+    # the first one has not. The work itself runs with the caller's own interrupt mask.
     def hold(acquisition, keep)
       exits = ExitWatch.new($!) # rubocop:disable Style/SpecialGlobalVars -- English would add globals to the program
       begin
@@ -146,8 +146,10 @@ module Lockstead
         exits.stop
       end
     ensure
-      acquisition.abandon(kept) unless finished
-      exits&.stop
+      Thread.handle_interrupt(Background::DEFER) do
+        acquisition.abandon(kept) unless finished
+        exits&.stop
+      end
     end
 
     # An error of the work says more than how the lock ended, and a release that nobody answers does no harm.

@@ -79,7 +79,7 @@ module Lockstead
 
     # Logs the loss, if there is one, and only once. Only for background threads.
     def report_loss
-      @cluster.log.warn("#{name.inspect} was lost: #{loss_in_words}") if lost_reason && @unreported.pop
+      @cluster.log.loss("#{name.inspect} was lost: #{loss_in_words}") if lost_reason && @unreported.pop
     end
 
     # Keeps the lock as done until +seconds+ after the grant, or releases it if that time is over. Only the first call

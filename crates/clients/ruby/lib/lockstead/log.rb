@@ -10,6 +10,9 @@ module Lockstead
     BACKLOG_MAX = 10_000
     # How long a call waits for its messages to be written, in seconds.
     FLUSH_MAX = 0.1
+    # How many lost locks get a warning of their own within so many seconds.
+    LOSSES_MAX = 5
+    LOSSES_INTERVAL = 60
 
     def initialize(logger)
       unless logger.nil? || (logger.respond_to?(:debug) && logger.respond_to?(:warn))
@@ -20,11 +23,26 @@ module Lockstead
       @mutex = Mutex.new
       @backlog = []
       @writer = nil
+      @losses = 0
+      @losses_since = -Float::INFINITY
       @pid = Process.pid
     end
 
     def debug(message) = add(:debug, message)
     def warn(message) = add(:warn, message)
+
+    # A warning about a lost lock. An outage may cost a thousand locks at once, so most of those are only +debug+.
+    def loss(message)
+      count = @mutex.synchronize do
+        if Lockstead.now - @losses_since > LOSSES_INTERVAL
+          @losses_since = Lockstead.now
+          @losses = 0
+        end
+        @losses += 1
+      end
+      count <= LOSSES_MAX ? warn(message) : debug(message)
+      warn('more locks were lost: the debug log names them') if count == LOSSES_MAX + 1
+    end
 
     def flush = @writer&.join(FLUSH_MAX)
 
