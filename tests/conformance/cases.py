@@ -394,7 +394,7 @@ def whoever_looks_at_a_lock_sees_which_program_holds_it(t):
     expect(client("acquire", name=lock), error="held", message=containing(f"the lock is held {who} since 2"))
     t.cluster.break_lock(lock, fence)
     expect(client("acquire", name=lock), error="held", message=containing(f"the lock was lost {who}; free in "))
-    client("with", name=f"{lock}/2", work=0, keep=72_000)
+    client("with", name=f"{lock}/2", work=0, keep=71_000)
     done = containing(f"the work was done {who}; free in 19")  # hours
     expect(client("acquire", name=f"{lock}/2"), error="held", message=done)
     t.cluster.ask("/v1/locks/acquire", {"name": f"{lock}/3", "owner": "me"})

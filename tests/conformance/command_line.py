@@ -8,6 +8,7 @@ import signal
 import subprocess
 import tempfile
 import threading
+import time
 
 from expect import Answer, Like, Unexpected, shorten
 
@@ -57,11 +58,14 @@ class CommandLine:
     def __init__(self, command, endpoints, timeout=None, environment=None):
         self.program, self.timeout = command, timeout
         self.environment = {**os.environ, "LOCKSTEAD_ENDPOINTS": endpoints, **(environment or {})}
-        self.commands, self.guards, self.request = [], {}, None
+        self.commands, self.guards, self.request, self.last_call_seconds = [], {}, None, 0
 
     def __call__(self, op, **request):
+        begun = time.monotonic()
         self.begin(op, **request)
-        return self.answer()
+        answer = self.answer()
+        self.last_call_seconds = time.monotonic() - begun
+        return answer
 
     def begin(self, op, **request):
         self.request = {"op": op, **request}

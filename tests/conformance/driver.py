@@ -7,10 +7,12 @@ import signal
 import subprocess
 import sys
 import tempfile
+import threading
 import time
+from contextlib import suppress
 from pathlib import Path
 
-from expect import Answer, Unexpected, shorten
+from expect import Answer, Unexpected, eventually, shorten
 
 ROOT = Path(__file__).resolve().parents[2]
 CLIENTS = ROOT / "crates" / "clients"
@@ -18,6 +20,8 @@ CLIENTS = ROOT / "crates" / "clients"
 PROGRAM = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "debug" / "lockstead"
 LANGUAGES = "go", "node", "php", "php-sockets", "python", "asyncio", "ruby", "rust"
 ERRORS = "held", "not_holder", "refused", "unavailable"
+# To start is most of a driver's work. Dozens of starts at once would make the nodes and the other drivers late.
+STARTING = threading.Semaphore(min(len(os.sched_getaffinity(0)), 4))
 
 
 def command_of(language, binary, folder):
@@ -54,15 +58,27 @@ class Driver:
         if timeout is not None:
             environment["LOCKSTEAD_TIMEOUT"] = str(timeout)
         self.errors = tempfile.TemporaryFile()  # noqa: SIM115 - it is read when the driver has died
-        self.process = subprocess.Popen(
-            command, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self.errors
-        )
-        self.request, self.unread = None, b""
+        with STARTING:
+            self.process = subprocess.Popen(
+                command, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self.errors
+            )
+            eventually("the driver has started", self.is_idle, within=90)
+        self.request, self.unread, self.last_call_seconds = None, b"", 0
+
+    def is_idle(self):
+        """Whether none of its threads runs or waits for a disk."""
+        with suppress(OSError):  # A thread has just ended.
+            stats = [task.joinpath("stat").read_text() for task in Path(f"/proc/{self.process.pid}/task").iterdir()]
+            return not any(stat.rpartition(") ")[2][0] in "RD" for stat in stats)
+        return False
 
     def __call__(self, op, **request):
         """Does something, and returns what came of it."""
+        begun = time.monotonic()
         self.begin(op, **request)
-        return self.answer()
+        answer = self.answer()
+        self.last_call_seconds = time.monotonic() - begun
+        return answer
 
     def begin(self, op, **request):
         self.request = {"op": op, **request}

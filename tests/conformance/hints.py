@@ -26,7 +26,7 @@ def a_wrong_address_of_the_leader_does_not_disturb_calls(t):
         token = client("acquire", name=lock)["token"]
         expect(client("renew", name=lock, token=token))
         expect(client("release", name=lock, token=token))
-        expect(client("with", name=lock, work=1.5, ttl=5, wait=60), fence=FENCE)
+        expect(client("with", name=lock, work=2.5, ttl=8, wait=60), fence=FENCE)
         expect(t.cluster.get(lock), fences=[])
         must_have_got_no_secret(leader)
 

@@ -22,7 +22,7 @@ def the_reason_for_the_loss_of_a_broken_lock_is_not_holder(t):
 def the_reason_for_a_loss_without_renewals_is_expired(t):
     link, lock = t.link(), t.lock()
     guard = t.client(link.url)
-    expect(guard("lock", name=lock, ttl=4), fence=FENCE)
+    expect(guard("lock", name=lock, ttl=6), fence=FENCE)
     link.refuse(503, code="no_leader", message="no leader with a majority answered in time")
     expect(guard("lost", name=lock, within=30), lost=True, reason="expired")
     link.serve()
@@ -45,7 +45,7 @@ def the_reason_for_a_loss_at_a_node_of_another_cluster_is_wrong_cluster(t):
 def the_error_for_an_expired_lock_names_the_last_trouble(t):
     link, lock = t.link(), t.lock()
     client = t.client(link.url, timeout=5)
-    client.begin("with", name=lock, work=300, ttl=4)
+    client.begin("with", name=lock, work=300, ttl=6)
     eventually("the guard renews", lambda: link.asked("/v1/locks/renew"))
     link.refuse(503, code="no_leader", message="no leader with a majority answered in time")
     expect(client.answer(), error="not_holder", message=containing("leader"))

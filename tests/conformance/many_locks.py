@@ -16,8 +16,9 @@ def connections_are_kept_open(t):
         expect(client("lock", name=lock), fence=FENCE)
         expect(client("acquire", name=lock), error="held")
         expect(client("unlock", name=lock))
-    # On a busy machine a slow call gets a second connection.
-    expect({"connections": len(link.clients)}, connections=between(1, 15))
+    # On a busy machine a call may get a second try, which costs a connection.
+    second_tries = sum(request.method == "POST" for request in link.requests) - 30
+    expect({"connections": len(link.clients)}, connections=between(1, 5 + 2 * second_tries))
 
 
 @case
@@ -60,7 +61,7 @@ def a_renewal_that_is_stuck_does_not_hold_up_the_others(t):
 
     link.rule = swallow_renewals_of_one_lock
     client = t.client(link.url)
-    expect(client("lock_many", prefix=prefix, count=5, ttl=8))
+    expect(client("lock_many", prefix=prefix, count=5, ttl=12))
     expect(client("lock", name=stuck, ttl=12), fence=FENCE)
     expect(client("lost", name=stuck, within=30), lost=True, reason="expired")
     expect(client("held_many", prefix=prefix), held=5)

@@ -36,7 +36,7 @@ CROWD = 1_100
 # A lock that is released while no node leads goes to whoever asks the next leader first.
 ABOUT_ORDER = "in_the_order_of_arrival", "keeps_its_place", "in_turn"
 # More at once would only make each other late.
-CASES_AT_ONCE, DISTURBED_AT_ONCE = 40, 3
+CASES_AT_ONCE, CASES_AT_ONCE_PER_CLIENT, DISTURBED_AT_ONCE = 40, 10, 3
 
 
 def main():
@@ -76,7 +76,7 @@ def run(args, folder):
     commands = {language: command_of(language, binary, folder) for language in args.languages}
     # Nodes end with the thread that started them, so the threads of the pools have to last until the end.
     with (
-        ThreadPoolExecutor(CASES_AT_ONCE) as calm,
+        ThreadPoolExecutor(min(CASES_AT_ONCE, CASES_AT_ONCE_PER_CLIENT * len(args.languages))) as calm,
         ThreadPoolExecutor(DISTURBED_AT_ONCE) as disturbed,
         ThreadPoolExecutor(1) as killer,
         ExitStack() as ends,

@@ -39,8 +39,12 @@ class Setting:
 
     @property
     def gone(self):
-        """What a release or a break says of a lock that is gone. If its first answer was lost, it may be the reason."""
-        return Like("not_holder or nothing", {None, "not_holder"}.__contains__) if self.kills else "not_holder"
+        """What a release or a break says of a lock that is gone.
+
+        A client that has sent it twice, because the answer was lost or took a second, assumes that the first copy did it.
+        """
+        is_unsure = self.kills or any(driver.last_call_seconds >= 1 for driver in self.drivers)
+        return Like("not_holder or nothing", {None, "not_holder"}.__contains__) if is_unsure else "not_holder"
 
     @property
     def secured(self):

@@ -119,9 +119,9 @@ def an_acquire_that_is_refused_gives_back_what_its_second_copy_was_granted(t):
     copies, is_free, is_granted = itertools.count(1), threading.Event(), threading.Event()
 
     def refuse_the_first_and_grant_the_second(request):
-        copy = next(copies) if request.path == ACQUIRE else None
-        if copy == 2:
-            is_free.wait(30)
+        copy = next(copies) if request.path == ACQUIRE else 0
+        if copy >= 2:
+            (is_free if copy == 2 else is_granted).wait(30)
         response = link.forward(request)
         if copy == 1:
             t.cluster.release(held)
