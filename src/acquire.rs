@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use lockstead_client::{Acquire, AcquireOutcome, CallError, Granted, Held, Wait};
+use lockstead_client::{Acquire, AcquireOutcome, CallError, Client, Granted, Held, Reply, Wait};
 use lockstead_core::HoldOff;
+use tokio::time::sleep;
 
-use crate::calls::{Nodes, Reach, block_on, client, print, print_refusal, until_signal};
+use crate::calls::{Nodes, Reach, block_on, client, print, print_refusal, signal};
 use crate::exit::{Exit, Failure, say};
 use crate::text::{length, length_ms, quoted};
 use crate::{duration, labels, stdout};
@@ -82,8 +83,7 @@ async fn acquire(args: AcquireArgs) -> Result<Exit, Failure> {
         ..Acquire::default()
     };
     let client = client(&reach.nodes)?;
-    let call = async { client.acquire(&request).await.map_err(|error| with_way_out(print_refusal(error, &reach))) };
-    let reply = until_signal(call).await?;
+    let reply = unless_signal(&client, &request).await?.map_err(|error| with_way_out(print_refusal(error, &reach)))?;
     match &reply.outcome {
         AcquireOutcome::Granted(granted) => {
             let text = match wanted {
@@ -105,6 +105,26 @@ async fn acquire(args: AcquireArgs) -> Result<Exit, Failure> {
                 _ => Exit::Refused,
             })
         }
+    }
+}
+
+/// Acquires, unless a signal comes first. A grant that crosses the signal is released before the process ends.
+async fn unless_signal(
+    client: &Client,
+    request: &Acquire,
+) -> Result<Result<Reply<AcquireOutcome>, CallError>, Failure> {
+    let too_late = async {
+        signal().await;
+        sleep(GIVE_BACK).await;
+    };
+    let answer = tokio::select! {
+        biased;
+        answer = client.acquire_unless(request, async { drop(signal().await) }) => answer.transpose(),
+        () = too_late => None,
+    };
+    match answer {
+        Some(answer) => Ok(answer),
+        None => Err(signal().await),
     }
 }
 

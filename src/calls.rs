@@ -1,5 +1,7 @@
 //! What the commands that call a cluster have in common.
 
+pub(crate) mod endpoints;
+
 use std::env;
 use std::ffi::OsString;
 use std::future::Future;
@@ -7,39 +9,74 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{ArgMatches, Args, Command, FromArgMatches};
 use lockstead_client::{CallError, Client, ClientConfig, Credentials, Endpoint, Key};
 use lockstead_core::ClusterId;
+use nix::sys::signal::Signal::{SIGINT, SIGTERM};
+use rustix::process::{Signal, getppid};
 use tokio::sync::watch;
 
+use crate::exec::inbox::{Inbox, Received, Sender, end_by_interrupt};
 use crate::exit::{Exit, Failure};
-use crate::signals::Signals;
 use crate::{duration, logging, text};
 
 tokio::task_local! {
-    /// The end that the first signal asked for. One that comes between two calls ends the next one.
-    static ASKED_TO_END: watch::Receiver<Option<Exit>>;
+    /// The first signal that asked for the end. One that comes between two calls ends the next one.
+    static ASKED_TO_END: watch::Receiver<Option<Received>>;
 }
 
 /// How to reach a cluster.
-#[derive(Args, Clone, Debug)]
-#[command(next_help_heading = "Cluster")]
+#[derive(Clone, Debug)]
 pub(crate) struct Nodes {
+    /// At least one.
+    pub(crate) endpoints: Vec<Endpoint>,
+    pub(crate) access: Access,
+    pub(crate) timeout: Duration,
+}
+
+/// How to reach a cluster, as given.
+#[derive(Args)]
+#[command(next_help_heading = "Cluster")]
+struct NodesArgs {
     /// Nodes of one cluster, separated by commas. Any of them finds the leader.
     #[arg(
         long,
         env = "LOCKSTEAD_ENDPOINTS",
         value_name = "URLS",
-        value_delimiter = ',',
-        default_value = "http://127.0.0.1:7401"
+        value_parser = endpoints::Parser(|text| Endpoint::parse_list(&text.to_string_lossy())),
+        default_value = endpoints::DEFAULT
     )]
-    pub(crate) endpoints: Vec<Endpoint>,
+    endpoints: Vec<EndpointList>,
     #[command(flatten)]
-    pub(crate) access: Access,
+    access: Access,
     /// Start no new request after this time, not counting the wait for a lock. If a request is still unanswered at that
     /// moment, wait up to 6s longer for its answer.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "10s")]
-    pub(crate) timeout: Duration,
+    timeout: Duration,
+}
+
+/// One value of `--endpoints`. With this name clap takes it for one value, not for a group of them.
+type EndpointList = Vec<Endpoint>;
+
+impl Args for Nodes {
+    fn augment_args(command: Command) -> Command {
+        NodesArgs::augment_args(command)
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        NodesArgs::augment_args_for_update(command)
+    }
+}
+
+impl FromArgMatches for Nodes {
+    fn from_arg_matches(given: &ArgMatches) -> Result<Self, clap::Error> {
+        let NodesArgs { endpoints, access, timeout } = NodesArgs::from_arg_matches(given)?;
+        Ok(Self { endpoints: endpoints.concat(), access, timeout })
+    }
+
+    fn update_from_arg_matches(&mut self, given: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(given).map(|nodes| *self = nodes)
+    }
 }
 
 /// What a cluster with TLS wants to see. The key itself is no option: every user of the machine could read it there.
@@ -97,10 +134,16 @@ pub(crate) fn client(nodes: &Nodes) -> Result<Client, Failure> {
 pub(crate) fn block_on(command: impl Future<Output = Result<Exit, Failure>>) -> Result<Exit, Failure> {
     logging::start_for_a_call();
     on_this_thread(async {
-        let mut signals = Signals::catch()?;
+        let inbox = Inbox::open([SIGINT, SIGTERM])?;
         let (end, asked_to_end) = watch::channel(None);
-        tokio::spawn(async move { end.send_replace(Some(signals.next().await.into())) });
-        ASKED_TO_END.scope(asked_to_end, command).await
+        tokio::spawn(async move { end.send_replace(Some(inbox.next().await)) });
+        let exit = ASKED_TO_END.scope(asked_to_end.clone(), command).await.unwrap_or_else(Failure::report);
+        // A caller that has sent the signal itself gets the exit code.
+        let is_news_to_caller = asked_to_end.borrow().is_some_and(|it| it.sender != Sender::Process(getppid()));
+        if exit == Signal::INT.into() && is_news_to_caller {
+            end_by_interrupt();
+        }
+        Ok(exit)
     })
 }
 
@@ -116,14 +159,18 @@ pub(crate) fn on_this_thread(command: impl Future<Output = Result<Exit, Failure>
 
 /// A call, unless a signal comes first: then the call is dropped, which withdraws it.
 pub(crate) async fn until_signal<T, E: Into<Failure>>(call: impl Future<Output = Result<T, E>>) -> Result<T, Failure> {
-    let mut asked_to_end = ASKED_TO_END.with(Clone::clone);
     tokio::select! {
         biased;
         outcome = call => outcome.map_err(Into::into),
-        Ok(end) = asked_to_end.wait_for(Option::is_some) => {
-            Err(Failure::new((*end).unwrap_or(Exit::Internal), "ended by a signal"))
-        }
+        failure = signal() => Err(failure),
     }
+}
+
+/// Waits until a signal has asked for the end.
+pub(crate) async fn signal() -> Failure {
+    let mut asked_to_end = ASKED_TO_END.with(Clone::clone);
+    let received = asked_to_end.wait_for(Option::is_some).await.ok().and_then(|received| *received);
+    Failure::new(received.map_or(Exit::Internal, |received| received.signal.into()), "ended by a signal")
 }
 
 /// As [`until_signal`], for a call whose refusal is printed with `--json`.

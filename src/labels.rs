@@ -100,7 +100,10 @@ pub(crate) fn cooldown(body: &HolderBody) -> String {
         Some(CooldownBody { why: CooldownWhy::Broken, reason }) => {
             format!("broken ({})", quoted(reason.as_deref().unwrap_or_default()))
         }
-        _ => "expired".to_owned(),
+        cooldown => match cooldown.as_ref().and_then(CooldownBody::unknown_why) {
+            Some(why) => format!("lost ({})", quoted(why)),
+            None => "expired".to_owned(),
+        },
     };
     format!("free in {}; {why} while held by {}", in_words(body.expires_in_ms), holder(body))
 }

@@ -3,8 +3,9 @@
 use std::collections::HashMap;
 
 use lockstead_client::api::{BreakBody, CooldownBody, CooldownWhy, HolderBody, ListAnswer, ListedLock, WaitingAnswer};
-use lockstead_client::{BreakOutcome, CallError, Client};
+use lockstead_client::{BreakOutcome, CallError, Client, Reply};
 use lockstead_core::units::in_words;
+use serde_json::{Value, json};
 
 use crate::args::{BreakArgs, ListArgs, WaitingArgs};
 use crate::calls::{ask, block_on, client, print, until_signal};
@@ -21,11 +22,11 @@ pub(crate) fn run(args: &ListArgs) -> Result<Exit, Failure> {
             Place::Cluster(nodes) => client(&nodes)?,
             Place::Directory(directory) => return file_locks::list(&directory, &args.prefix, args.json).await,
         };
-        let mut locks = until_signal(list(&client, &args.prefix)).await?;
+        let pages = until_signal(list(&client, &args.prefix)).await?;
         if args.json {
-            let all = serde_json::to_vec(&ListAnswer { locks, next: None });
-            return print(&all.map_err(|error| Failure::new(Exit::Internal, error))?).await.map(|()| Exit::Done);
+            return print(as_one_page(&pages).as_bytes()).await.map(|()| Exit::Done);
         }
+        let mut locks: Vec<_> = pages.into_iter().flat_map(|page| page.outcome.locks).collect();
         // The holders are shown even if nobody can say who waits.
         let waiting = until_signal(async { Ok::<_, CallError>(client.waiting().await.ok()) }).await?;
         let waiting = waiting.map(|reply| reply.outcome).unwrap_or_default();
@@ -40,16 +41,27 @@ pub(crate) fn run(args: &ListArgs) -> Result<Exit, Failure> {
 }
 
 /// All pages.
-async fn list(client: &Client, prefix: &str) -> Result<Vec<ListedLock>, CallError> {
-    let (mut locks, mut after) = (Vec::new(), String::new());
-    loop {
-        let page = client.list(prefix, &after).await?.outcome;
-        locks.extend(page.locks);
-        match page.next {
-            Some(next) => after = next,
-            None => return Ok(locks),
-        }
+async fn list(client: &Client, prefix: &str) -> Result<Vec<Reply<ListAnswer>>, CallError> {
+    let (mut pages, mut after) = (Vec::new(), Some(String::new()));
+    while let Some(last) = after {
+        let page = client.list(prefix, &last).await?;
+        after = page.outcome.next.clone();
+        pages.push(page);
     }
+    Ok(pages)
+}
+
+/// The JSON of all pages, with the fields and values that only a newer node knows.
+fn as_one_page(pages: &[Reply<ListAnswer>]) -> String {
+    if let [page] = pages {
+        return String::from_utf8_lossy(&page.body).into_owned();
+    }
+    let locks =
+        pages.iter().filter_map(|page| match serde_json::from_slice::<Value>(&page.body).ok()?["locks"].take() {
+            Value::Array(locks) => Some(locks),
+            _ => None,
+        });
+    json!({"locks": locks.flatten().collect::<Vec<_>>(), "next": null}).to_string()
 }
 
 fn since(lock: &ListedLock) -> &str {
@@ -74,8 +86,12 @@ fn description(locks: &[ListedLock], waiting: &WaitingAnswer, show: fn(&HolderBo
 
 fn lines(holder: &HolderBody, show: fn(&HolderBody) -> String) -> String {
     let fence = holder.fence.0;
-    if let Some(CooldownBody { why, reason }) = &holder.cooldown {
-        let why = if *why == CooldownWhy::Broken { "broken" } else { "expired" };
+    if let Some(cooldown @ CooldownBody { why, reason }) = &holder.cooldown {
+        let why = match why {
+            CooldownWhy::Broken => "broken",
+            CooldownWhy::Expired if cooldown.unknown_why().is_some() => "lost",
+            CooldownWhy::Expired => "expired",
+        };
         let reason = reason.as_ref().map_or_else(String::new, |reason| format!("\n  reason: {}", plain(reason)));
         let left = in_words(holder.expires_in_ms);
         return format!("  free in {left}\n  {why} while held {}{reason}\n  fence {fence}", show(holder));

@@ -3,7 +3,6 @@
 use std::io::{self, IsTerminal};
 use std::sync::LazyLock;
 
-use tracing::level_filters::LevelFilter;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::SubscriberBuilder;
 use tracing_subscriber::fmt::format::{DefaultFields, Format};
@@ -27,7 +26,8 @@ pub(crate) fn start_for_a_node(format: LogFormat, filter: EnvFilter) {
 
 /// A command says on stderr, in one short line, why it takes long.
 pub(crate) fn start_for_a_call() {
-    let filter = EnvFilter::default().add_directive(LevelFilter::WARN.into());
+    // `exec` says by itself that its lock is lost.
+    let filter = EnvFilter::new("warn,lockstead_client::hold=off");
     to_stderr(filter).without_time().with_target(false).init();
 }
 

@@ -1,15 +1,14 @@
 //! The `--endpoints` of commands that work with file locks too.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use clap::builder::{OsStringValueParser, TypedValueParser};
 use lockstead_client::{Endpoint, EndpointError, directory_of};
 
-use crate::calls::{Access, Nodes};
+use crate::calls::{Access, Nodes, endpoints};
 use crate::duration;
 use crate::exit::Failure;
 
@@ -23,8 +22,8 @@ pub(crate) struct PlaceArgs {
         long,
         env = "LOCKSTEAD_ENDPOINTS",
         value_name = "URLS",
-        value_parser = OsStringValueParser::new().try_map(|text: OsString| Address::parse(&text)),
-        default_value = "http://127.0.0.1:7401"
+        value_parser = endpoints::Parser(Address::parse),
+        default_value = endpoints::DEFAULT
     )]
     endpoints: Vec<Address>,
     #[command(flatten)]
@@ -65,7 +64,7 @@ impl Address {
     fn parse(given: &OsStr) -> Result<Self, EndpointError> {
         let text = given.to_string_lossy();
         let Some(directory) = directory_of(&text)? else {
-            return text.split(',').map(str::parse).collect::<Result<_, _>>().map(Self::Nodes);
+            return Endpoint::parse_list(&text).map(Self::Nodes);
         };
         // A path that is not UTF-8 has lost bytes in `text`.
         let bytes = given.as_bytes().trim_ascii().strip_prefix(b"file:").filter(|_| given.to_str().is_none());

@@ -1,6 +1,6 @@
 //! `lockstead status`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::Args;
@@ -23,15 +23,18 @@ const SYNC_US_MAX: u64 = 300_000;
 const SKEW_MS_MAX: u64 = 5_000;
 
 /// A column of a table of members: its heading and its cells.
-type Column = (&'static str, fn(&MemberBody) -> String);
+type Column = (&'static str, fn(&MemberBody, &NewRoles) -> String);
 
-const NODE: Column = ("node", |member| member.id.to_string());
+/// The roles that only a newer node knows, by node id. Whether such a member votes is not known here.
+type NewRoles = BTreeMap<u64, String>;
+
+const NODE: Column = ("node", |member, _| member.id.to_string());
 const ROLE: Column = ("role", role);
-const ANSWERS: Column = ("answers", answers);
-const LAG: Column = ("lag", |member| member.lag.map_or_else(|| "?".to_owned(), |lag| lag.to_string()));
-const API: Column = ("api", |member| plain(&member.api));
-const PEER: Column = ("peer", |member| plain(&member.peer));
-const VERSION: Column = ("version", |member| plain(&member.version));
+const ANSWERS: Column = ("answers", |member, _| answers(member));
+const LAG: Column = ("lag", |member, _| member.lag.map_or_else(|| "?".to_owned(), |lag| lag.to_string()));
+const API: Column = ("api", |member, _| plain(&member.api));
+const PEER: Column = ("peer", |member, _| plain(&member.peer));
+const VERSION: Column = ("version", |member, _| plain(&member.version));
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct StatusArgs {
@@ -48,13 +51,14 @@ pub(crate) fn run(args: &StatusArgs) -> Result<Exit, Failure> {
         return block_on(check_ready(&args.reach));
     }
     show(&args.reach, |views| {
-        format!("{}{}{}", description(&views.best.outcome), measurements(&views.vitals), views.others())
+        let description = description(&views.best.outcome, &views.new_roles);
+        format!("{description}{}{}", measurements(&views.vitals), views.others())
     })
 }
 
 /// Shows the members alone.
 pub(crate) fn list_members(reach: &Reach) -> Result<Exit, Failure> {
-    show(reach, |views| members(&views.best.outcome))
+    show(reach, |views| members(&views.best.outcome, &views.new_roles))
 }
 
 fn show(reach: &Reach, describe: fn(&Views) -> String) -> Result<Exit, Failure> {
@@ -66,7 +70,8 @@ fn show(reach: &Reach, describe: fn(&Views) -> String) -> Result<Exit, Failure> 
             print(describe(&views).as_bytes()).await?;
         }
         let cluster = &views.best.outcome;
-        let grants = cluster.leader.is_some() && missing(cluster) == 0 && cluster.founders == 0;
+        let grants =
+            cluster.leader.is_some() && surely_missing(cluster, &views.new_roles) == 0 && cluster.founders == 0;
         Ok(if grants { Exit::Done } else { Exit::Unavailable })
     })
 }
@@ -94,6 +99,7 @@ struct Views {
     best: Reply<ClusterAnswer>,
     /// What the node of that view has measured.
     vitals: Vec<MemberVitals>,
+    new_roles: NewRoles,
     /// What each endpoint said.
     all: Vec<(Endpoint, Result<Reply<ClusterAnswer>, CallError>)>,
 }
@@ -118,7 +124,7 @@ impl Views {
         let mut best = of_the_leader(&client, &best.outcome, time_max).await.unwrap_or(best);
         let Measured { vitals } = serde_json::from_slice(&best.body).unwrap_or_default();
         adopt_leaders_verdict(&mut best.outcome, &vitals);
-        Ok(Self { best, vitals, all })
+        Ok(Self { new_roles: new_roles(&best.body), best, vitals, all })
     }
 
     /// Who sees it differently, and who does not answer.
@@ -131,6 +137,13 @@ impl Views {
         let lines: Vec<_> = lines.collect();
         if lines.is_empty() { String::new() } else { format!("\n\n{}", lines.join("\n")) }
     }
+}
+
+fn new_roles(body: &[u8]) -> NewRoles {
+    let said: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
+    let members = said["members"].as_array().into_iter().flatten();
+    let roles = members.filter_map(|member| Some((member["id"].as_u64()?, plain(member["role"].as_str()?))));
+    roles.filter(|(_, role)| !matches!(role.as_str(), "leader" | "follower" | "learner")).collect()
 }
 
 /// Health depends on whom the leader reaches, also if only a follower could be asked.
@@ -179,7 +192,7 @@ fn difference(best: &ClusterAnswer, view: &ClusterAnswer) -> Option<String> {
     (!differences.is_empty()).then(|| format!("node {node} {}", differences.join(", and ")))
 }
 
-fn description(cluster: &ClusterAnswer) -> String {
+fn description(cluster: &ClusterAnswer, new_roles: &NewRoles) -> String {
     let Some(cluster_id) = &cluster.cluster_id else { return no_cluster(cluster) };
     let snapshot = cluster.snapshot.map_or_else(
         || "none".to_owned(),
@@ -190,7 +203,7 @@ fn description(cluster: &ClusterAnswer) -> String {
         ("cluster", format!("{}, as node {} sees it", plain(cluster_id), cluster.node_id)),
         ("leader", format!("{}, term {}", leader(cluster), cluster.term)),
         ("membership", cluster.membership.map_or_else(|| "none known".to_owned(), |membership| membership.to_string())),
-        ("health", health(cluster)),
+        ("health", health(cluster, new_roles)),
         ("locks", locks(cluster)),
         ("log", format!("applied {} of {}, {tail} kept", cluster.applied, cluster.last_log)),
         ("snapshot", snapshot),
@@ -198,7 +211,8 @@ fn description(cluster: &ClusterAnswer) -> String {
     ];
     let facts: Vec<_> = facts.into_iter().map(|(name, fact)| [name.to_owned(), fact]).collect();
     let hold_off = if cluster.hold_off_ms > 0 { after_a_restore(cluster_id) } else { String::new() };
-    format!("{}\n{hold_off}\n{}", table(&facts), member_table(cluster, [NODE, ROLE, ANSWERS, LAG, API, VERSION]))
+    let members = member_table(cluster, new_roles, [NODE, ROLE, ANSWERS, LAG, API, VERSION]);
+    format!("{}\n{hold_off}\n{members}", table(&facts))
 }
 
 /// The table of round trips, sync times and clock skews.
@@ -250,9 +264,9 @@ all dead, run
     )
 }
 
-fn members(cluster: &ClusterAnswer) -> String {
+fn members(cluster: &ClusterAnswer, new_roles: &NewRoles) -> String {
     let Some(membership) = cluster.membership else { return no_cluster(cluster) };
-    let table = member_table(cluster, [NODE, ROLE, ANSWERS, API, PEER]);
+    let table = member_table(cluster, new_roles, [NODE, ROLE, ANSWERS, API, PEER]);
     format!("membership {membership}, leader {}\n\n{table}", leader(cluster))
 }
 
@@ -265,14 +279,14 @@ fn leader(cluster: &ClusterAnswer) -> String {
 }
 
 /// The one line that an operator looks for first.
-fn health(cluster: &ClusterAnswer) -> String {
+fn health(cluster: &ClusterAnswer, new_roles: &NewRoles) -> String {
     let silent: Vec<_> = silent(cluster).into_iter().collect();
     let may_go = match cluster.failures_tolerated {
         0 => "no more can be lost".to_owned(),
         1 => "1 more can be lost".to_owned(),
         more => format!("{more} more can be lost"),
     };
-    match (missing(cluster), cluster.leader) {
+    match (surely_missing(cluster, new_roles), cluster.leader) {
         (1, _) => "NO MAJORITY: no locks are granted until one more node is back".to_owned(),
         (missing @ 2.., _) => format!("NO MAJORITY: no locks are granted until {missing} more nodes are back"),
         (0, None) => "NO LEADER: no locks are granted or renewed".to_owned(),
@@ -301,6 +315,11 @@ pub(crate) fn missing(cluster: &ClusterAnswer) -> usize {
     if voters.is_empty() { 0 } else { (voters.len() / 2 + 1).saturating_sub(answering) }
 }
 
+/// As [`missing`], but 0 if it is not known who votes.
+fn surely_missing(cluster: &ClusterAnswer, new_roles: &NewRoles) -> usize {
+    if new_roles.is_empty() { missing(cluster) } else { 0 }
+}
+
 fn nodes(ids: &[u64]) -> String {
     let ids: Vec<_> = ids.iter().map(u64::to_string).collect();
     match ids.split_last() {
@@ -321,13 +340,16 @@ fn bytes(bytes: u64) -> String {
     format!("{rest} {unit}")
 }
 
-fn member_table<const N: usize>(cluster: &ClusterAnswer, columns: [Column; N]) -> String {
+fn member_table<const N: usize>(cluster: &ClusterAnswer, new_roles: &NewRoles, columns: [Column; N]) -> String {
     let headings = columns.map(|(heading, _)| heading.to_owned());
-    let rows = cluster.members.iter().map(|member| columns.map(|(_, cell)| cell(member)));
+    let rows = cluster.members.iter().map(|member| columns.map(|(_, cell)| cell(member, new_roles)));
     table(&std::iter::once(headings).chain(rows).collect::<Vec<_>>())
 }
 
-fn role(member: &MemberBody) -> String {
+fn role(member: &MemberBody, new_roles: &NewRoles) -> String {
+    if let Some(role) = new_roles.get(&member.id) {
+        return role.clone();
+    }
     match member.role {
         MemberRole::Leader => "leader".to_owned(),
         MemberRole::Follower => "follower".to_owned(),
@@ -402,16 +424,16 @@ disk        20 KiB
 node  role      answers            lag  api   version
 1     leader    yes                0    h1:1  0.1.0
 2     follower  not for 1 min 1 s  5    h2:1  0.1.0";
-        assert_eq!(description(&cluster), expected);
+        assert_eq!(description(&cluster, &NewRoles::new()), expected);
         cluster.members[1].role = MemberRole::Learner;
-        assert_eq!(health(&cluster), "node 2 DOES NOT ANSWER, no more can be lost");
+        assert_eq!(health(&cluster, &NewRoles::new()), "node 2 DOES NOT ANSWER, no more can be lost");
         cluster.hold_off_ms = 86_399_000;
-        let held_off = description(&cluster);
+        let held_off = description(&cluster, &NewRoles::new());
         assert!(held_off.contains("NO LOCKS ARE GRANTED for another 23 h 59 min\n"), "{held_off}");
         assert!(held_off.contains("\n  lockstead hold-off end --confirm c\n\nnode"), "{held_off}");
         cluster.leader = None;
-        assert!(description(&cluster).contains("NO LEADER"));
-        assert!(members(&cluster).starts_with("membership 3-7, leader none known\n"));
+        assert!(description(&cluster, &NewRoles::new()).contains("NO LEADER"));
+        assert!(members(&cluster, &NewRoles::new()).starts_with("membership 3-7, leader none known\n"));
     }
 
     #[test]
@@ -431,7 +453,7 @@ node  round trip       sync             clock skew
         assert_eq!(measurements(&[]), "");
         let mut cluster = two_nodes();
         adopt_leaders_verdict(&mut cluster, &vitals);
-        assert_eq!(health(&cluster), "all nodes answer, no more can be lost");
+        assert_eq!(health(&cluster, &NewRoles::new()), "all nodes answer, no more can be lost");
     }
 
     #[test]

@@ -5,10 +5,8 @@ use std::os::fd::RawFd;
 use std::path::Path;
 use std::time::Duration;
 
-use lockstead_client::api::{CooldownBody, ErrorCode, HolderBody};
-use lockstead_client::{
-    AcquireError, CallError, Claim, Client, Freshness, GetOutcome, Guard, Held, ReleaseError, Renew, Wait,
-};
+use lockstead_client::api::{CooldownBody, CooldownWhy, HolderBody};
+use lockstead_client::{AcquireError, Client, Freshness, GetOutcome, Guard, Held, ReleaseError, Wait};
 use rustix::process::{Pid, getppid, setsid};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -18,11 +16,12 @@ use super::messages::{ExecMessage, HolderMessage, Messages};
 use super::refusal::{self, SAY_AFTER};
 use super::times::Times;
 use crate::acquire::{held_line, limit_line};
-use crate::calls::{block_on, client};
+use crate::calls::{client, on_this_thread};
 use crate::exit::{Exit, Failure, say};
 use crate::place::Place;
-use crate::text::{length, plain, quoted};
-use crate::{labels, mark};
+use crate::signals::Signals;
+use crate::text::{plain, quoted};
+use crate::{labels, logging, mark};
 
 /// How often the holder looks for a renewal that exec waits for.
 const POLL: Duration = Duration::from_millis(20);
@@ -42,7 +41,9 @@ pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
     if let Place::Directory(directory) = &place {
         close_descriptors_outside(directory);
     }
-    block_on(async move {
+    logging::start_for_a_call();
+    on_this_thread(async move {
+        let _without_effect = Signals::catch()?;
         let mut messages = Messages::of_standard_streams()
             .map_err(|error| Failure::usage(format!("this is a part of `lockstead exec`: {error}")))?;
         let Place::Cluster(nodes) = place else {
@@ -50,9 +51,6 @@ pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
             return Ok(Exit::Done);
         };
         let client = client(&nodes)?;
-        if let Some(keep) = args.keep {
-            check_keep(&client, &args.name, keep).await?;
-        }
         let acquired = tokio::select! {
             biased;
             acquired = acquire(args, &client, &mut messages) => acquired,
@@ -102,7 +100,7 @@ async fn hold_file(messages: &mut Messages, times: Times, exec: Pid) {
 /// Takes the lock; `None` if exec ends first.
 async fn acquire(args: &ExecArgs, client: &Client, messages: &mut Messages) -> Result<Option<Guard>, AcquireError> {
     let lock = client.lock(&args.name).ttl(args.ttl).delay(args.delay);
-    let lock = if args.keep.is_some() { lock.unless_done() } else { lock };
+    let lock = if let Some(keep) = args.keep { lock.will_keep(keep) } else { lock };
     let labels = labels::of_the_command(&args.command, args.labels.clone());
     let lock = labels.into_iter().fold(lock, |lock, (key, value)| lock.label(key, value));
     let mut attempt = async |wait: Wait| {
@@ -123,24 +121,6 @@ async fn acquire(args: &ExecArgs, client: &Client, messages: &mut Messages) -> R
 
 fn encloses_this_exec(held: &Held) -> bool {
     held.holders.iter().any(|holder| !holder.done && mark::enclosing_fences().contains(&holder.fence.0))
-}
-
-/// Checks that the cluster allows this TTL, before the command runs. No lock has this token, so nothing changes.
-async fn check_keep(client: &Client, name: &str, keep: Duration) -> Result<(), Failure> {
-    let renew =
-        Renew { name: name.to_owned(), claim: Claim::Token("0".repeat(32).into()), ttl: Some(keep), done: true };
-    match timeout(LAST_CALL_TIME_MAX, client.renew(&renew)).await {
-        Ok(Err(CallError::BadRequest(refusal))) if refusal.code() == ErrorCode::InvalidTtl => {
-            let allowed = refusal.body.error.allowed.unwrap_or_default();
-            Err(Failure::usage(format!(
-                "this cluster does not keep locks for {}. In milliseconds it can be {allowed}. To allow more, start the \
-                 nodes with a higher --ttl-max-ms. After a restore, nothing is granted for as long",
-                length(keep)
-            )))
-        }
-        // The acquire meets other trouble too.
-        _ => Ok(()),
-    }
 }
 
 /// Somebody at a terminal wants to know what exec waits for.
@@ -262,8 +242,9 @@ async fn give_up(name: &str, guard: Guard, client: &Client) -> Exit {
     match timeout(LAST_CALL_TIME_MAX, guard.release()).await {
         Ok(Ok(())) => say(&format!("no node had answered in time to renew {shown}")),
         Ok(Err(ReleaseError::NotHolder)) => match holder(name, client).await {
-            Some(HolderBody { cooldown: Some(CooldownBody { reason: Some(reason), .. }), .. }) => {
-                say(&format!("{shown} was broken: {}", plain(&reason)));
+            Some(HolderBody { cooldown: Some(CooldownBody { why, reason: Some(reason) }), .. }) => {
+                let how = if why == CooldownWhy::Broken { "broken" } else { "lost" };
+                say(&format!("{shown} was {how}: {}", plain(&reason)));
             }
             Some(HolderBody { cooldown: Some(_), .. }) => say(&format!("{shown} had expired")),
             None => say(&format!("{shown} had expired, or was broken")),

@@ -1,4 +1,4 @@
-//! The signals that reach exec.
+//! The signals that reach exec, and the other commands that call a cluster.
 //!
 //! They are blocked and read from a signalfd. That works whatever mask exec has inherited, also as PID 1, and tells who sent
 //! them. Their dispositions stay as they are, so the command inherits those of the caller.
@@ -15,20 +15,20 @@ use tokio::io::unix::AsyncFd;
 use crate::exit::{Exit, Failure};
 use crate::logging::STDERR;
 
-pub(super) struct Inbox {
+pub(crate) struct Inbox {
     signals: AsyncFd<SignalFd>,
     /// The mask with which this process was started.
-    pub(super) inherited_mask: SigSet,
+    pub(crate) inherited_mask: SigSet,
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct Received {
-    pub(super) signal: Signal,
-    pub(super) sender: Sender,
+pub(crate) struct Received {
+    pub(crate) signal: Signal,
+    pub(crate) sender: Sender,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Sender {
+pub(crate) enum Sender {
     Terminal,
     /// `None` outside of this PID namespace.
     Process(Option<Pid>),
@@ -37,7 +37,7 @@ pub(super) enum Sender {
 impl Inbox {
     /// Must be called before a thread is started, which would not have the signals blocked.
     #[expect(deprecated, reason = "`AsyncFd::new` is sound for an owned descriptor, and its successor is unsafe")]
-    pub(super) fn open(signals: impl IntoIterator<Item = Maskable>) -> Result<Self, Failure> {
+    pub(crate) fn open(signals: impl IntoIterator<Item = Maskable>) -> Result<Self, Failure> {
         let signals = SigSet::from_iter(signals);
         let open = || {
             let inherited_mask = SigSet::thread_get_mask()?;
@@ -50,7 +50,7 @@ impl Inbox {
     }
 
     /// Waits for the next one. Nothing is lost if this is cancelled.
-    pub(super) async fn next(&self) -> Received {
+    pub(crate) async fn next(&self) -> Received {
         loop {
             if let Some(received) = self.take() {
                 return received;
@@ -63,7 +63,7 @@ impl Inbox {
     }
 
     /// One that has arrived already.
-    pub(super) fn take(&self) -> Option<Received> {
+    pub(crate) fn take(&self) -> Option<Received> {
         let info = self.signals.get_ref().read_signal().ok()??;
         let sender = match info.ssi_code {
             SI_KERNEL => Sender::Terminal,
@@ -74,14 +74,14 @@ impl Inbox {
 }
 
 /// Lets a pending signal take its default action.
-pub(super) fn let_through(signal: Maskable) {
+pub(crate) fn let_through(signal: Maskable) {
     let signal = SigSet::from(signal);
     let _valid_set = (signal.thread_unblock(), signal.thread_block());
 }
 
 /// Ends this process by SIGINT, unless it is PID 1. After Ctrl-C, bash goes on with its script or loop if the program that it
 /// waited for has exited, even with 130.
-pub(super) fn end_by_interrupt() {
+pub(crate) fn end_by_interrupt() {
     STDERR.flush();
     let _valid_signal = raise(Maskable::SIGINT);
     let_through(Maskable::SIGINT);

@@ -17,7 +17,7 @@ pub(crate) mod args;
 mod children;
 mod command;
 mod holder;
-mod inbox;
+pub(crate) mod inbox;
 mod job;
 mod lock;
 mod messages;

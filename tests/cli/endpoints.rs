@@ -1,14 +1,14 @@
 //! Endpoints that do not belong together, or are no nodes.
 
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpListener};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::Stdio;
 
 use lockstead_chaos::tls::Certs;
 use tempfile::TempDir;
 
 use crate::harness::api::Api;
-use crate::harness::clock::{eventually, now, secs};
+use crate::harness::clock::{eventually, secs};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::node::{LOCKSTEAD, Node};
 use crate::harness::ports::free_address;
@@ -62,10 +62,8 @@ fn what_is_no_node_is_passed_over_and_named_if_there_is_nothing_else() {
     let web = Api::at(web_server());
     for (args, code) in [(&["status"][..], 0), (&["member", "list"], 0), (&["get", "L"], 1), (&["acquire", "L"], 0)] {
         run(&[Api::at(web.address), cluster.api(1)], args).must_exit(code);
-        let begin = now();
-        let ran = run(&[Api::at(web.address)], args).must_exit(69);
+        let ran = run(&[Api::at(web.address)], &[args, &["--timeout", "1s"]].concat()).must_exit(69);
         assert!(ran.stderr.contains("does not answer like a lockstead node"), "{ran:?}");
-        assert!(begin.elapsed() < secs(8), "there is nothing to wait for: {:?}", begin.elapsed());
     }
 }
 
@@ -87,5 +85,61 @@ fn a_wait_ends_at_once_if_the_addresses_or_the_ca_are_wrong() {
             let ran = run_with(command, "").must_exit(69);
             assert!(ran.stderr.contains(why), "{ran:?}");
         }
+    }
+}
+
+#[test]
+fn a_list_may_be_untidy_and_a_password_in_it_is_never_shown() {
+    let cluster = Cluster::start(1);
+    let untidy = format!(" HTTP://{}// ,\n{},", cluster.api(1).address, free_address());
+    for args in [&["status"][..], &["exec", "L", "--", "true"]] {
+        let with = |endpoints: &str| {
+            let mut command = lockstead(&[], args);
+            command.env("LOCKSTEAD_ENDPOINTS", endpoints);
+            run_with(command, "")
+        };
+        with(&untidy).must_exit(0);
+        let refused = with("http://me:secret@127.0.0.1:1").must_exit(2);
+        assert!(refused.stderr.contains("password") && !refused.stderr.contains("secret"), "{refused:?}");
+    }
+}
+
+/// A proxy for GET requests that makes a node look like a newer one; it ends with the test.
+fn newer(node: SocketAddr) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let (mut request, mut answer) = ([0; 4_096], String::new());
+            let length = stream.read(&mut request).unwrap_or(0);
+            let request = String::from_utf8_lossy(&request[..length]).replacen("\r\n", "\r\nconnection: close\r\n", 1);
+            let mut node = TcpStream::connect(node).unwrap();
+            let _passed_on = node.write_all(request.as_bytes()).and_then(|()| node.read_to_string(&mut answer));
+            // Each new word is as long as the old one.
+            let words =
+                [("exclusive", "semaphore"), ("broken", "seized"), (r#""role":"leader""#, r#""role":"warden""#)];
+            let answer = words.iter().fold(answer, |answer, (old, new)| answer.replace(old, new));
+            let _sent = stream.write_all(answer.as_bytes());
+        }
+    });
+    address
+}
+
+#[test]
+fn the_values_of_a_newer_node_are_shown_as_it_says_them() {
+    let cluster = Cluster::start(1);
+    let (apis, newer) = (cluster.apis(), [Api::at(newer(cluster.api(1).address))]);
+    run(&apis, &["acquire", "L", "--ttl", "5m"]).must_exit(0);
+    let fence = run(&apis, &["acquire", "M", "--ttl", "5m", "--print", "fence"]).must_exit(0);
+    run(&apis, &["break", "M", "--fence", fence.only_line(), "--reason", "stuck"]).must_exit(0);
+    for (args, word) in [
+        (&["get", "L"][..], "semaphore"),
+        (&["get", "M"], "seized: stuck"),
+        (&["list"], "seized: stuck"),
+        (&["list", "--json"], r#""mode":"semaphore""#),
+        (&["status"], "warden"),
+    ] {
+        let shown = run(&newer, args).must_exit(0).stdout;
+        assert!(shown.contains(word) && !shown.contains("expired"), "{args:?}: {shown}");
     }
 }

@@ -2,7 +2,8 @@
 
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
-use std::process::Stdio;
+use std::os::unix::process::ExitStatusExt;
+use std::process::{Command, Stdio};
 
 use crate::harness::api::Api;
 use crate::harness::clock::{NOISE, eventually, now, secs};
@@ -196,4 +197,17 @@ fn a_waiting_command_that_is_interrupted_leaves_the_queue() {
         assert_eq!(status.code(), Some(code));
         cluster.wait_until_waiting(0);
     }
+}
+
+/// After Ctrl-C, bash goes on with its script unless the command has died of the signal.
+#[test]
+fn a_wait_dies_of_an_interrupt_that_its_caller_has_not_sent() {
+    let cluster = Cluster::start(1);
+    run(&cluster.apis(), &["acquire", "L", "--ttl", "5m"]).must_exit(0);
+    let mut command = lockstead(&cluster.apis(), &["acquire", "L", "--wait", "forever"]);
+    let mut waiter = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    cluster.wait_until_waiting(1);
+    Command::new("sh").args(["-c", &format!("kill -INT {}", waiter.id())]).status().unwrap();
+    assert_eq!(waiter.wait().unwrap().signal(), Some(Signal::INT.as_raw()));
+    cluster.wait_until_waiting(0);
 }

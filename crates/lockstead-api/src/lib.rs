@@ -13,6 +13,7 @@ mod members;
 #[cfg(test)]
 #[path = "../../../tests/harness/mutations.rs"]
 mod mutations;
+mod newer;
 mod operate;
 mod query;
 mod read;

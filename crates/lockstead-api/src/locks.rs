@@ -318,7 +318,7 @@ impl GetAnswer {
 }
 
 /// How a holder shares the lock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[schemars(inline)]
 pub enum LockMode {
@@ -364,7 +364,7 @@ pub struct HolderBody {
 }
 
 /// Why a holder lost its lock, which is not free yet.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(inline)]
 pub struct CooldownBody {
     /// How it was lost.
@@ -374,7 +374,7 @@ pub struct CooldownBody {
 }
 
 /// How a holder lost its lock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[schemars(inline)]
 pub enum CooldownWhy {

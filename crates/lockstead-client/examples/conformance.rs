@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, HashMap};
 use std::env;
 use std::error::Error;
 use std::fmt::Display;
-use std::io;
+use std::fs::OpenOptions;
+use std::io::{self, Write};
 use std::time::Duration;
 
+use futures::future::join_all;
 use lockstead_client::api::{BreakBody, HolderBody};
 use lockstead_client::{
     Acquire, AcquireError, AcquireOutcome, BreakOutcome, CallError, Client, ClientConfig, Credentials, Endpoint,
@@ -37,12 +39,12 @@ struct Request {
     fence: u64,
     reason: String,
     holder_is_dead: bool,
+    count: usize,
 }
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let endpoints: Vec<Endpoint> =
-        env::var("LOCKSTEAD_ENDPOINTS")?.split(',').map(str::parse).collect::<Result<_, _>>()?;
+    let endpoints = Endpoint::parse_list(&env::var("LOCKSTEAD_ENDPOINTS")?)?;
     let credentials = Credentials::from_env(&endpoints)?;
     let mut config = ClientConfig { credentials, ..ClientConfig::default() };
     if let Ok(seconds) = env::var("LOCKSTEAD_TIMEOUT") {
@@ -68,20 +70,22 @@ async fn carry_out(client: &Client, guards: &mut HashMap<String, Guard>, request
         "lock" => keep(guards, request.name, lock.acquire().await?),
         "held" => {
             let guard = &guards[&request.name];
-            json!({"held": guard.is_held(), "valid_for": valid_for(guard)})
+            json!({"held": guard.is_held(), "valid_for": valid_for(guard), "reason": reason(guard)})
         }
         "lost" => {
             let lost = timeout(Duration::from_secs_f64(request.within), guards[&request.name].lost()).await;
-            json!({"lost": lost.is_ok()})
+            json!({"lost": lost.is_ok(), "reason": reason(&guards[&request.name])})
         }
         "unlock" => {
             let guard = guards.remove(&request.name).expect("a guard is released once");
             guard.release().await.map(|()| json!({}))?
         }
+        "lock_many" | "held_many" | "unlock_many" => many(client, guards, request).await?,
         "with" if request.fails || request.keep > 0.0 => work_and_keep(&lock, &request).await?,
         "with" => {
             let work = Duration::from_secs_f64(request.work);
             let fence = lock.run(|fence| async move {
+                log_work(&request.name);
                 sleep(work).await;
                 fence
             });
@@ -105,6 +109,7 @@ async fn carry_out(client: &Client, guards: &mut HashMap<String, Guard>, request
 async fn work_and_keep(lock: &Lock, request: &Request) -> Result<Value, Failure> {
     let guard = lock.acquire().await?;
     let fence = guard.fence();
+    log_work(&request.name);
     if timeout(Duration::from_secs_f64(request.work), guard.lost()).await.is_ok() {
         return Err(RunError::Lost.into());
     }
@@ -114,6 +119,40 @@ async fn work_and_keep(lock: &Lock, request: &Request) -> Result<Value, Failure>
     Ok(guard.keep(Duration::from_secs_f64(request.keep)).await.map(|()| json!({"fence": fence}))?)
 }
 
+/// Lets a case count how often the work has run.
+fn log_work(name: &str) {
+    if let Some(path) = env::var_os("LOCKSTEAD_WORK_LOG") {
+        let mut log = OpenOptions::new().create(true).append(true).open(path).expect("the work log can be opened");
+        log.write_all(format!("{name}\n").as_bytes()).expect("the work log can be written");
+    }
+}
+
+/// Takes, counts or releases the guards whose names begin with a prefix.
+async fn many(client: &Client, guards: &mut HashMap<String, Guard>, mut request: Request) -> Result<Value, Failure> {
+    let prefix = request.prefix.clone();
+    match request.op.as_str() {
+        "lock_many" => {
+            for number in 0..request.count {
+                request.name = format!("{prefix}{number}");
+                guards.insert(request.name.clone(), lock_of(client, &request).acquire().await?);
+            }
+        }
+        "held_many" => {
+            let held = guards.iter().filter(|(name, guard)| name.starts_with(&prefix) && guard.is_held());
+            return Ok(json!({"held": held.count()}));
+        }
+        _ => {
+            let releases = guards.extract_if(|name, _| name.starts_with(&prefix)).map(|(_, guard)| guard.release());
+            join_all(releases).await.into_iter().collect::<Result<(), _>>()?;
+        }
+    }
+    Ok(json!({}))
+}
+
+fn reason(guard: &Guard) -> Option<&'static str> {
+    guard.lost_reason().map(|reason| reason.as_str())
+}
+
 fn lock_of(client: &Client, request: &Request) -> Lock {
     let (wait, delay) = (Duration::from_secs_f64(request.wait), Duration::from_secs_f64(request.delay));
     let mut lock = client.lock(&request.name).wait(wait).delay(delay);
@@ -121,7 +160,7 @@ fn lock_of(client: &Client, request: &Request) -> Lock {
         lock = lock.ttl(Duration::from_secs_f64(ttl));
     }
     if request.keep > 0.0 {
-        lock = lock.unless_done();
+        lock = lock.will_keep(Duration::from_secs_f64(request.keep));
     }
     request.labels.iter().fold(lock, |lock, (key, value)| lock.label(key, value))
 }

@@ -21,6 +21,7 @@ use lockstead_api::Secret;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::error::{AcquireError, ReleaseError, RenewError};
+use crate::hold::LostReason;
 use crate::outcome::{Granted, Renewed};
 use crate::request::Wait;
 
@@ -84,6 +85,18 @@ impl Lock {
     #[must_use]
     pub fn delay(self, delay: Duration) -> Self {
         Self { lock: self.lock.delay(delay), ..self }
+    }
+
+    /// Refuses at once if somebody has done the work: [`crate::Lock::unless_done`].
+    #[must_use]
+    pub fn unless_done(self) -> Self {
+        Self { lock: self.lock.unless_done(), ..self }
+    }
+
+    /// Checks before the work that the lock can be kept for `length`: [`crate::Lock::will_keep`].
+    #[must_use]
+    pub fn will_keep(self, length: Duration) -> Self {
+        Self { lock: self.lock.will_keep(length), ..self }
     }
 
     /// Tells others who holds the lock, and why.
@@ -159,6 +172,12 @@ impl Guard {
     #[must_use]
     pub fn is_held(&self) -> bool {
         self.guard.is_held()
+    }
+
+    /// Why the lock is lost; `None` while it is held.
+    #[must_use]
+    pub fn lost_reason(&self) -> Option<LostReason> {
+        self.guard.lost_reason()
     }
 
     /// Releases the lock.

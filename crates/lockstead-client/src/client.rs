@@ -3,29 +3,33 @@
 use std::fmt::Write as _;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use hyper::{Method, StatusCode};
 use lockstead_api::{
-    ACQUIRE_PATH, AcquireAnswer, BACKUP_PATH, CLUSTER_PATH, ClusterAnswer, ErrorBody, ErrorCode, GET_PATH, GetAnswer,
-    HealthAnswer, RELEASE_PATH, RENEW_PATH, ReleaseAnswer, ReleaseBody, RenewAnswer, RenewBody, Secret,
+    BACKUP_PATH, CLUSTER_PATH, ClusterAnswer, ErrorBody, ErrorCode, GET_PATH, GetAnswer, HealthAnswer, RELEASE_PATH,
+    RENEW_PATH, ReleaseAnswer, ReleaseBody, RenewAnswer, RenewBody, Secret,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::acquire::Withdrawals;
+use crate::asker::{Asker, Plan};
 use crate::credentials::Credentials;
 use crate::endpoint::{Endpoint, EndpointError};
 use crate::error::{CallError, Refusal};
-use crate::exchange::{Call, Exchange};
+use crate::exchange::{Call, Connection, Exchange, Sending};
 use crate::files::directory_of;
+use crate::hold::Turns;
 use crate::lease::Lease;
-use crate::outcome::{AcquireOutcome, GetOutcome, Granted, Held, ReleaseOutcome, RenewOutcome, Renewed, Reply};
-use crate::random;
-use crate::request::{Acquire, Claim, Freshness, Renew, whole_ms};
+use crate::outcome::{GetOutcome, ReleaseOutcome, RenewOutcome, Renewed, Reply};
+use crate::request::{Claim, Freshness, Renew, whole_ms};
 use crate::route::Router;
-use crate::tries::{Copies, Decided, Plan, Tries};
+use crate::tries::{Copies, Decided, Tries};
+use crate::verdict::is_json;
 
 /// How a client behaves.
 #[derive(Clone, Debug)]
@@ -48,7 +52,7 @@ impl Default for ClientConfig {
 /// be repeated.
 ///
 /// Dropping the future of a call drops its connection, by which the cluster withdraws the request: a waiting acquire
-/// leaves the queue, a grant that raced the drop is given back or ends with its TTL.
+/// leaves the queue, and a grant that raced the drop is released.
 ///
 /// [`Client::lock`] is what most programs need. The other calls answer as the HTTP interface does, its JSON included.
 ///
@@ -56,16 +60,27 @@ impl Default for ClientConfig {
 #[derive(Clone, Debug)]
 pub struct Client {
     exchange: Exchange,
-    router: Arc<Router>,
+    pub(crate) router: Arc<Router>,
+    pub(crate) shared: Arc<Shared>,
     config: ClientConfig,
     /// Where its guards take locks, if not from a cluster.
     pub(crate) directory: Option<Arc<Path>>,
 }
 
+/// What the clones of a client have in common, beside connections and routes.
+#[derive(Debug, Default)]
+pub(crate) struct Shared {
+    pub(crate) turns: Turns,
+    pub(crate) withdrawals: Withdrawals,
+    /// The longest keep that the cluster has allowed.
+    pub(crate) longest_keep_ms: AtomicU64,
+}
+
 impl Client {
     /// A client of the cluster that these nodes belong to, as in `http://10.0.0.1:7401,http://10.0.0.2:7401`, or of the
-    /// locks of this machine in a directory, as in `file:///var/lock/app`. For `https://` the environment names the file of
-    /// the CA and the key: see [`Credentials::from_env`]. Connects to nothing yet.
+    /// locks of this machine in a directory, as in `file:///var/lock/app`. See [`Endpoint::parse_list`] for the
+    /// forms of an address. For `https://` the environment names the file of the CA and the key: see
+    /// [`Credentials::from_env`]. Connects to nothing yet.
     ///
     /// # Errors
     /// The first address or file that can't be used.
@@ -73,7 +88,7 @@ impl Client {
         if let Some(directory) = directory_of(endpoints)? {
             return Ok(Self { directory: Some(directory.into()), ..Self::new(Vec::new(), ClientConfig::default()) });
         }
-        let endpoints = endpoints.split(',').map(str::parse).collect::<Result<Vec<Endpoint>, _>>()?;
+        let endpoints = Endpoint::parse_list(endpoints)?;
         let credentials = Credentials::from_env(&endpoints)?;
         Ok(Self::new(endpoints, ClientConfig { credentials, ..ClientConfig::default() }))
     }
@@ -84,60 +99,13 @@ impl Client {
     pub fn new(endpoints: Vec<Endpoint>, config: ClientConfig) -> Self {
         let exchange = Exchange::new(&config.credentials);
         let router = Router::new(endpoints, config.credentials.leaders);
-        Self { exchange, router: Arc::new(router), config, directory: None }
+        Self { exchange, router: Arc::new(router), shared: Arc::default(), config, directory: None }
     }
 
     /// The nodes it was given.
     #[must_use]
     pub fn endpoints(&self) -> &[Endpoint] {
         self.router.endpoints()
-    }
-
-    /// Takes a lock, trying for `wait` + [`ClientConfig::timeout`]. All tries carry one request id and the time already
-    /// waited, so a lost answer costs neither the grant nor the place in the queue.
-    ///
-    /// # Errors
-    /// [`CallError`]; an unknown outcome names the request id.
-    pub async fn acquire(&self, request: &Acquire) -> Result<Reply<AcquireOutcome>, CallError> {
-        self.acquire_boxed(request).await
-    }
-
-    /// A future is compiled in each crate that polls it. Boxed, the frequent calls are compiled and optimised here.
-    #[inline(never)]
-    fn acquire_boxed<'a>(&'a self, request: &'a Acquire) -> BoxFuture<'a, Result<Reply<AcquireOutcome>, CallError>> {
-        Box::pin(async move {
-            let request_id = request.request_id.clone().map_or_else(random::request_id, Ok)?;
-            let length = request.wait.length();
-            let copies = if length == Some(Duration::ZERO) { Copies::Many } else { Copies::One };
-            let mut tries = self.tries_for(copies, length);
-            self.acquire_in_turns(request, &request_id, &mut tries)
-                .await
-                .map_err(|error| with_request_id(error, request_id))
-        })
-    }
-
-    /// Requests of at most 50 s of waiting each, until the whole wait is over.
-    async fn acquire_in_turns(
-        &self,
-        request: &Acquire,
-        request_id: &str,
-        tries: &mut Tries<'_>,
-    ) -> Result<Reply<AcquireOutcome>, CallError> {
-        loop {
-            let asked_at = tries.elapsed();
-            let decided = tries.until_decided(|waited| acquire_plan(request, request_id, waited)).await?;
-            let reply = acquire_reply(&decided, request_id)?;
-            let goes_on = match &reply.outcome {
-                AcquireOutcome::Granted(_) => false,
-                // The copy may have got the lock since. Asked again, it is there, or the copy is closed by then.
-                _ if decided.left_copy => tries.have_time(),
-                AcquireOutcome::Held(held) => !held.is_done && request.wait.next(asked_at).more,
-                AcquireOutcome::LimitExceeded { .. } => false,
-            };
-            if !goes_on {
-                return Ok(reply);
-            }
-        }
     }
 
     /// Ends a hold. If another try may have done so, "not holder" counts as released.
@@ -148,6 +116,7 @@ impl Client {
         self.release_boxed(name, token.into()).await
     }
 
+    /// A future is compiled in each crate that polls it. Boxed, the frequent calls are compiled and optimised here.
     #[inline(never)]
     fn release_boxed<'a>(
         &'a self,
@@ -190,7 +159,7 @@ impl Client {
         silence: Duration,
         time_left: Duration,
     ) -> Result<RenewOutcome, CallError> {
-        let tries = Tries::of_a_renewal((&self.exchange, &self.router), silence, time_left);
+        let tries = Tries::of_a_renewal(self.asker(), silence, time_left);
         Ok(renew_by(tries, request).await?.outcome)
     }
 
@@ -224,8 +193,8 @@ impl Client {
     /// # Errors
     /// [`CallError`], never an unknown outcome.
     pub async fn backup(&self) -> Result<Bytes, CallError> {
-        let call = Call { check: |_| Ok(()), ..get::<()>(BACKUP_PATH.to_owned()) };
-        let decided = self.tries().until_decided(|_| plan(&call)).await.map_err(of_a_read)?;
+        let call = Call::get_any(BACKUP_PATH.to_owned());
+        let decided = self.tries_of_a_long_call().until_decided(|_| plan(&call)).await.map_err(of_a_read)?;
         match decided.said.status {
             StatusCode::OK => Ok(decided.said.body),
             _ => Err(refused(&decided)),
@@ -256,22 +225,31 @@ impl Client {
     }
 
     async fn one_try(&self, endpoint: &Endpoint, path: &str, time_max: Duration) -> Result<Decided, CallError> {
-        let said = self.exchange.send(endpoint, &get::<()>(path.to_owned()), None, time_max).await;
+        let sending = Sending::new(Connection::Pooled, time_max);
+        let said = self.exchange.send(endpoint, &Call::get_any(path.to_owned()), None, &sending).await;
         let said = said.map_err(|silence| CallError::Unreachable { last: format!("{endpoint}: {silence}") })?;
-        Ok(Decided { said, endpoint: endpoint.clone(), left_copy: false })
+        Ok(Decided { said, endpoint: endpoint.clone(), left_copy: false, others: Vec::new() })
     }
 
     pub(crate) fn tries(&self) -> Tries<'_> {
         self.tries_for(Copies::Many, Some(Duration::ZERO))
     }
 
+    pub(crate) fn tries_of_a_long_call(&self) -> Tries<'_> {
+        self.tries_for(Copies::OnePerNode, Some(Duration::ZERO))
+    }
+
     /// The tries of a call that waits at the node; `None` for ever.
     pub(crate) fn tries_for(&self, copies: Copies, wait: Option<Duration>) -> Tries<'_> {
-        Tries::new((&self.exchange, &self.router), copies, wait, self.config.timeout)
+        Tries::new(self.asker(), copies, wait, self.config.timeout)
+    }
+
+    fn asker(&self) -> Asker<'_> {
+        Asker { exchange: &self.exchange, router: &self.router }
     }
 }
 
-async fn renew_by(mut tries: Tries<'_>, request: &Renew) -> Result<Reply<RenewOutcome>, CallError> {
+pub(crate) async fn renew_by(mut tries: Tries<'_>, request: &Renew) -> Result<Reply<RenewOutcome>, CallError> {
     let call = post::<RenewAnswer>(RENEW_PATH, &renew_body(request));
     let decided = tries.until_decided(|_| plan(&call)).await?;
     let outcome = match decided.said.status {
@@ -280,45 +258,6 @@ async fn renew_by(mut tries: Tries<'_>, request: &Renew) -> Result<Reply<RenewOu
         _ => return Err(refused(&decided)),
     };
     Ok(Reply { outcome, body: decided.said.body })
-}
-
-fn acquire_plan(request: &Acquire, request_id: &str, waited: Duration) -> Plan {
-    Plan {
-        call: post::<AcquireAnswer>(ACQUIRE_PATH, &request.body(request_id, waited)),
-        wait: request.wait.next(waited).ask,
-    }
-}
-
-fn acquire_reply(decided: &Decided, request_id: &str) -> Result<Reply<AcquireOutcome>, CallError> {
-    let outcome = match decided.said.status {
-        StatusCode::OK => AcquireOutcome::Granted(granted(decided, request_id)?),
-        StatusCode::CONFLICT => held(decided)?,
-        StatusCode::TOO_MANY_REQUESTS => limit_exceeded(decided)?,
-        _ => return Err(refused(decided)),
-    };
-    Ok(Reply { outcome, body: decided.said.body.clone() })
-}
-
-fn granted(decided: &Decided, request_id: &str) -> Result<Granted, CallError> {
-    let answer: AcquireAnswer = read(decided)?;
-    let lease = Lease::new(decided.said.sent, answer.waited_ms, answer.expires_in_ms, answer.ttl_ms);
-    Ok(Granted { answer, lease, request_id: request_id.to_owned() })
-}
-
-fn held(decided: &Decided) -> Result<AcquireOutcome, CallError> {
-    let ErrorBody { error } = read(decided)?;
-    if !matches!(error.code, ErrorCode::Held | ErrorCode::Done) {
-        return Err(refused(decided));
-    }
-    let (holders, queue_len) = (error.holders.unwrap_or_default(), error.queue_len.unwrap_or(0));
-    let (hold_off_ms, is_done) = (error.hold_off_ms.unwrap_or(0), error.code == ErrorCode::Done);
-    Ok(AcquireOutcome::Held(Held { holders, queue_len, hold_off_ms, is_done }))
-}
-
-fn limit_exceeded(decided: &Decided) -> Result<AcquireOutcome, CallError> {
-    let ErrorBody { error } = with_code(decided, ErrorCode::LimitExceeded, read(decided)?)?;
-    let (limit, current) = (error.limit.unwrap_or(0), error.current.unwrap_or(0));
-    Ok(AcquireOutcome::LimitExceeded { what: error.what.unwrap_or_default(), limit, current, message: error.message })
 }
 
 fn renew_body(request: &Renew) -> RenewBody {
@@ -347,7 +286,7 @@ pub(crate) fn not_holder<T>(decided: &Decided, outcome: T) -> Result<T, CallErro
 }
 
 /// The outcome if the answer carries this code; else it is a refusal of another kind.
-fn with_code<T>(decided: &Decided, code: ErrorCode, outcome: T) -> Result<T, CallError> {
+pub(crate) fn with_code<T>(decided: &Decided, code: ErrorCode, outcome: T) -> Result<T, CallError> {
     if read::<ErrorBody>(decided)?.error.code == code { Ok(outcome) } else { Err(refused(decided)) }
 }
 
@@ -367,13 +306,6 @@ fn not_understood(decided: &Decided, why: String) -> CallError {
     CallError::NotUnderstood { endpoint: decided.endpoint.to_string(), why }
 }
 
-fn with_request_id(error: CallError, request_id: String) -> CallError {
-    match error {
-        CallError::OutcomeUnknown { last, .. } => CallError::OutcomeUnknown { request_id: Some(request_id), last },
-        other => other,
-    }
-}
-
 /// A read changes nothing, so there is no outcome to be unknown.
 pub(crate) fn of_a_read(error: CallError) -> CallError {
     match error {
@@ -388,17 +320,12 @@ pub(crate) fn plan(call: &Call) -> Plan {
 
 /// Asks for an answer of type `T`.
 pub(crate) fn get<T: DeserializeOwned>(path: String) -> Call {
-    Call { method: Method::GET, path, body: Bytes::new(), if_match: None, check: json::<T> }
+    Call { method: Method::GET, path, body: Bytes::new(), if_match: None, check: is_json::<T> }
 }
 
 pub(crate) fn post<T: DeserializeOwned>(path: &str, body: &impl Serialize) -> Call {
     let body = serde_json::to_vec(body).unwrap_or_default();
-    Call { method: Method::POST, path: path.to_owned(), body: body.into(), if_match: None, check: json::<T> }
-}
-
-/// An answer of type `T` is expected.
-pub(crate) fn json<T: DeserializeOwned>(body: &Bytes) -> Result<(), String> {
-    serde_json::from_slice::<T>(body).map(drop).map_err(|error| error.to_string())
+    Call { method: Method::POST, path: path.to_owned(), body: body.into(), if_match: None, check: is_json::<T> }
 }
 
 fn get_path(name: &str, freshness: Freshness) -> String {

@@ -132,14 +132,25 @@ impl Credentials {
         Ok(Self { tls: Some(Arc::new(tls)), leaders, node_name: None, key })
     }
 
-    /// As the environment says: the file of the CA in `LOCKSTEAD_CA`, the key in `LOCKSTEAD_KEY`.
+    /// As the environment says: the file of the CA in `LOCKSTEAD_CA`, the key in `LOCKSTEAD_KEY` or in the file
+    /// `LOCKSTEAD_KEY_FILE`. If both are set, the file is read once the cluster refuses the other key. An empty variable
+    /// counts as unset.
     ///
     /// # Errors
     /// As [`Credentials::read`].
     pub fn from_env(nodes: &[Endpoint]) -> Result<Self, EndpointError> {
         let said = |variable| std::env::var_os(variable).filter(|value| !value.is_empty());
         let key = said("LOCKSTEAD_KEY").map(|key| Key::Secret(Secret::from(&*key.to_string_lossy())));
-        Self::read(nodes, said("LOCKSTEAD_CA").as_deref().map(Path::new), None, key)
+        let mut file = said("LOCKSTEAD_KEY_FILE").map(PathBuf::from);
+        if !nodes.iter().any(Endpoint::is_tls) && file.take().is_some() {
+            tracing::warn!("LOCKSTEAD_KEY_FILE is ignored: keys are for https:// addresses only");
+        }
+        let key = key.or_else(|| file.clone().map(Key::File));
+        let mut credentials = Self::read(nodes, said("LOCKSTEAD_CA").as_deref().map(Path::new), None, key)?;
+        if let Some(key) = credentials.key.as_mut().and_then(Arc::get_mut) {
+            key.file = file;
+        }
+        Ok(credentials)
     }
 
     /// Those of a node. The certificates of all nodes bear this name, whatever their addresses are.

@@ -2,7 +2,8 @@
 
 use std::error::Error;
 use std::io;
-use std::sync::Arc;
+use std::pin::pin;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,12 +12,14 @@ use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, IF_MATCH};
 use hyper::{Method, Request, Response, StatusCode, body::Incoming};
 use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::client::legacy::connect::{CaptureConnection, HttpConnector, capture_connection};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use lockstead_api::{CLUSTER_HEADER, LEADER_HEADER};
 use rustix::net::sockopt::set_socket_linger;
 use rustls::{AlertDescription, CertificateError, RootCertStore};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout};
 use tower::ServiceExt;
 use tower::util::MapResponse;
 
@@ -24,9 +27,16 @@ use crate::clock::Moment;
 use crate::credentials::{Credentials, KeyInUse, tls};
 use crate::endpoint::Endpoint;
 
-const CONNECT: Duration = Duration::from_secs(1);
+/// The addresses of one host name share this time, so a dead one does not keep a client from the next.
+const CONNECT: Duration = Duration::from_secs(6);
 const IDLE: Duration = Duration::from_secs(15);
-const ANSWER_BYTES_MAX: usize = 16 << 20;
+const IDLE_PER_NODE_MAX: usize = 64;
+const ANSWER_BYTES_MAX: usize = 32 << 20;
+/// A timer that fires this late shows that the runtime was blocked.
+const LATE: Duration = Duration::from_millis(100);
+/// How often a try gets more time for that reason, and how much.
+const EXTENSIONS_MAX: usize = 3;
+const EXTENSION: Duration = Duration::from_millis(500);
 
 /// What is asked of a node.
 #[derive(Clone, Debug)]
@@ -38,8 +48,58 @@ pub(crate) struct Call {
     pub(crate) body: Bytes,
     /// The header `if-match`.
     pub(crate) if_match: Option<String>,
-    /// Says what is odd with the body of a 200.
-    pub(crate) check: fn(&Bytes) -> Result<(), String>,
+    /// Whether the body of a 200 is an answer to this call.
+    pub(crate) check: fn(&Bytes) -> bool,
+}
+
+impl Call {
+    /// A GET whose answer may have any body.
+    pub(crate) fn get_any(path: String) -> Self {
+        Self { method: Method::GET, path, body: Bytes::new(), if_match: None, check: |_| true }
+    }
+}
+
+/// Which connection a request takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Connection {
+    /// An idle one, if there is one.
+    Pooled,
+    /// A new one, which is closed after the answer.
+    New,
+}
+
+/// How a request is sent, and how far it has come.
+#[derive(Debug)]
+pub(crate) struct Sending {
+    pub(crate) connection: Connection,
+    /// For connecting, the TLS handshake and the answer together.
+    time_max: Duration,
+    captured: Mutex<Option<CaptureConnection>>,
+}
+
+impl Sending {
+    pub(crate) fn new(connection: Connection, time_max: Duration) -> Self {
+        Self { connection, time_max, captured: Mutex::default() }
+    }
+
+    /// Until then the node knows nothing of the request.
+    pub(crate) fn has_connected(&self) -> bool {
+        let captured = self.captured.lock().unwrap_or_else(PoisonError::into_inner);
+        captured.as_ref().is_some_and(|captured| captured.connection_metadata().is_some())
+    }
+
+    fn watch(&self, request: &mut Request<Full<Bytes>>) {
+        *self.captured.lock().unwrap_or_else(PoisonError::into_inner) = Some(capture_connection(request));
+    }
+
+    fn timed_out(&self) -> Silence {
+        let ms = self.time_max.as_millis();
+        if self.has_connected() {
+            Silence::NoAnswer(format!("no answer within {ms} ms"))
+        } else {
+            Silence::NotSent(format!("no connection within {ms} ms"))
+        }
+    }
 }
 
 /// What a node said.
@@ -63,6 +123,12 @@ pub(crate) enum Silence {
     /// The connection was lost, or no answer came in time: it may or may not have taken effect.
     #[error("{0}")]
     NoAnswer(String),
+    /// The response began, and was cut off or too long.
+    #[error("{0}")]
+    Broken(String),
+    /// What came back is garbage, or TLS.
+    #[error("it doesn't speak HTTP: try https://")]
+    NotHttp,
     /// Whoever is there can't be talked to, and trying again won't help.
     #[error("{0}")]
     Odd(String),
@@ -74,8 +140,14 @@ type Connector = HttpsConnector<MapResponse<HttpConnector, fn(Stream) -> Stream>
 /// Connections to all nodes, kept alive between requests.
 #[derive(Clone, Debug)]
 pub(crate) struct Exchange {
-    http: Client<Connector, Full<Bytes>>,
+    clients: Arc<Clients>,
     key: Option<Arc<KeyInUse>>,
+}
+
+#[derive(Debug)]
+struct Clients {
+    pooled: Client<Connector, Full<Bytes>>,
+    unpooled: Client<Connector, Full<Bytes>>,
 }
 
 impl Exchange {
@@ -84,11 +156,28 @@ impl Exchange {
         connector.enforce_http(false);
         connector.set_nodelay(true);
         connector.set_connect_timeout(Some(CONNECT));
-        let http = Client::builder(TokioExecutor::new())
-            .pool_idle_timeout(IDLE)
-            .pool_timer(TokioTimer::new())
-            .build(over_tls(credentials, connector.map_response(forget_at_close as fn(Stream) -> Stream)));
-        Self { http, key: credentials.key.clone() }
+        let connector = over_tls(credentials, connector.map_response(forget_at_close as fn(Stream) -> Stream));
+        let mut builder = Client::builder(TokioExecutor::new());
+        builder.pool_idle_timeout(IDLE).pool_timer(TokioTimer::new());
+        let pooled = builder.pool_max_idle_per_host(IDLE_PER_NODE_MAX).build(connector.clone());
+        let unpooled = builder.pool_max_idle_per_host(0).build(connector);
+        Self { clients: Arc::new(Clients { pooled, unpooled }), key: credentials.key.clone() }
+    }
+
+    /// The same connections, for an address that may not be a node's.
+    pub(crate) fn without_key(&self) -> Self {
+        Self { clients: Arc::clone(&self.clients), key: None }
+    }
+
+    /// Whether an `http://` endpoint answers with a TLS record. hyper does not show the bytes that it can't parse.
+    pub(crate) async fn expects_tls(endpoint: &Endpoint) -> bool {
+        let first_bytes = async {
+            let mut stream = TcpStream::connect(endpoint.authority()).await?;
+            stream.write_all(b"GET /livez HTTP/1.0\r\n\r\n").await?;
+            stream.read_u16().await.map(u16::to_be_bytes)
+        };
+        // An alert or a handshake, and the major version.
+        !endpoint.is_tls() && matches!(timeout(CONNECT, first_bytes).await, Ok(Ok([21 | 22, 3])))
     }
 
     /// Sends a request and reads the whole answer. Dropping the future drops the connection, by which the node learns
@@ -100,31 +189,53 @@ impl Exchange {
         endpoint: &Endpoint,
         call: &Call,
         cluster: Option<&str>,
-        time_max: Duration,
+        sending: &Sending,
     ) -> Result<Said, Silence> {
         let key = self.key.as_ref().filter(|_| endpoint.is_tls());
         loop {
             let shown = key.map(|key| key.header());
             let request = request(endpoint, call, cluster, shown.as_ref());
-            let request = request.map_err(|error| Silence::NotSent(error.to_string()))?;
-            let sent = Moment::now();
-            let said = tokio::time::timeout(time_max, self.answer(request, sent)).await;
-            let said = said
-                .unwrap_or_else(|_| Err(Silence::NoAnswer(format!("no answer within {} ms", time_max.as_millis()))))?;
-            let refused = shown.filter(|_| said.status == StatusCode::UNAUTHORIZED);
+            let mut request = request.map_err(|error| Silence::NotSent(error.to_string()))?;
+            sending.watch(&mut request);
+            let answer = self.answer(request, sending.connection, Moment::now());
+            let said = within(sending.time_max, answer).await.ok_or_else(|| sending.timed_out())??;
+            let refused = shown.filter(|_| said.status == StatusCode::UNAUTHORIZED && said.cluster.is_some());
             if !key.zip(refused).is_some_and(|(key, refused)| key.has_changed(&refused)) {
                 return Ok(said);
             }
         }
     }
 
-    async fn answer(&self, request: Request<Full<Bytes>>, sent: Moment) -> Result<Said, Silence> {
-        let response = self.http.request(request).await.map_err(|error| silence(&error))?;
+    async fn answer(
+        &self,
+        request: Request<Full<Bytes>>,
+        connection: Connection,
+        sent: Moment,
+    ) -> Result<Said, Silence> {
+        let http = match connection {
+            Connection::Pooled => &self.clients.pooled,
+            Connection::New => &self.clients.unpooled,
+        };
+        let response = http.request(request).await.map_err(|error| silence(&error))?;
         let (status, leader, cluster) = (response.status(), leader(&response), cluster(&response));
         let body = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await;
-        let body = body.map_err(|error| Silence::NoAnswer(format!("the answer broke off: {error}")))?;
+        let body = body.map_err(|error| Silence::Broken(format!("the answer broke off: {error}")))?;
         Ok(Said { status, body: body.to_bytes(), leader, cluster, sent })
     }
+}
+
+/// A timeout that allows for a blocked runtime. The answer may have arrived meanwhile, and another task has to read it.
+async fn within<T>(time_max: Duration, work: impl Future<Output = T>) -> Option<T> {
+    let (mut work, mut time_max) = (pin!(work), time_max);
+    for _ in 0..=EXTENSIONS_MAX {
+        let started = Instant::now();
+        match timeout(time_max, &mut work).await {
+            Ok(done) => return Some(done),
+            Err(_) if started.elapsed().saturating_sub(time_max) < LATE => break,
+            Err(_) => time_max = EXTENSION,
+        }
+    }
+    None
 }
 
 /// Speaks TLS with `https://` addresses.
@@ -173,12 +284,15 @@ fn leader(response: &Response<Incoming>) -> Option<Endpoint> {
 }
 
 fn cluster(response: &Response<Incoming>) -> Option<String> {
-    Some(response.headers().get(CLUSTER_HEADER)?.to_str().ok()?.to_owned())
+    Some(response.headers().get(CLUSTER_HEADER)?.to_str().ok()?.to_owned()).filter(|id| !id.is_empty())
 }
 
 fn silence(error: &hyper_util::client::legacy::Error) -> Silence {
     if let Some(why) = oddity(error) {
         return Silence::Odd(why);
+    }
+    if error.source().and_then(|cause| cause.downcast_ref()).is_some_and(hyper::Error::is_parse) {
+        return Silence::NotHttp;
     }
     let why = innermost(error);
     if error.is_connect() { Silence::NotSent(why) } else { Silence::NoAnswer(why) }
@@ -195,6 +309,8 @@ fn oddity(error: &(dyn Error + 'static)) -> Option<String> {
             rustls::Error::AlertReceived(AlertDescription::ProtocolVersion | AlertDescription::HandshakeFailure)
             | rustls::Error::PeerIncompatible(_),
         ) => Some("it shares no TLS version or cipher with this client: if it is a proxy, turn on TLS 1.3".to_owned()),
+        // Passing trouble, perhaps after the request was sent.
+        Some(rustls::Error::DecryptError | rustls::Error::AlertReceived(AlertDescription::InternalError)) => None,
         Some(rustls::Error::AlertReceived(alert)) => {
             let advice = match alert {
                 AlertDescription::CertificateExpired => "it has expired, or is not valid yet",
@@ -204,9 +320,6 @@ fn oddity(error: &(dyn Error + 'static)) -> Option<String> {
             Some(format!("it refuses the certificate of this client ({alert:?}): {advice}"))
         }
         Some(tls) => Some(tls.to_string()),
-        None if error.downcast_ref::<hyper::Error>().is_some_and(hyper::Error::is_parse) => {
-            Some("it doesn't speak HTTP: try https://".to_owned())
-        }
         None => oddity(cause(error)?),
     }
 }

@@ -1,24 +1,17 @@
 //! A lock that renews itself.
 
-use std::future::pending;
+use std::sync::Arc;
 use std::time::Duration;
 
-use lockstead_api::Secret;
 use lockstead_flock::FileLock;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
-use tokio::time::sleep;
 
 use crate::client::Client;
-use crate::clock::Moment;
 use crate::error::{CallError, ReleaseError};
+use crate::hold::{Hold, Loss, LostReason, until_over};
 use crate::lease::Lease;
-use crate::outcome::{Granted, ReleaseOutcome, RenewOutcome};
-use crate::request::{Claim, Renew};
-use crate::tries::SILENCE;
-
-/// A lock can't be held for less.
-const KEPT_MIN: Duration = Duration::from_millis(100);
+use crate::outcome::Granted;
 
 /// A lock that is held, and renewed until it is released or dropped.
 ///
@@ -31,6 +24,7 @@ const KEPT_MIN: Duration = Duration::from_millis(100);
 pub struct Guard {
     fence: u64,
     lease: watch::Receiver<Lease>,
+    loss: Arc<Loss>,
     /// For how long to keep the lock, from its grant. If this ends without a word, the lock is released.
     keep: oneshot::Sender<Duration>,
     /// Renews the lock, then releases or keeps it.
@@ -40,18 +34,11 @@ pub struct Guard {
 impl Guard {
     /// Starts to renew what was granted.
     pub(crate) fn of_grant(client: Client, granted: &Granted) -> Self {
-        let (lease, watched) = watch::channel(granted.lease);
         let (keep, given_up) = oneshot::channel();
-        let hold = Hold {
-            client,
-            name: granted.answer.name.clone(),
-            token: granted.answer.token.into(),
-            ttl: Duration::from_millis(granted.answer.ttl_ms),
-            granted: Moment::now(),
-            lease,
-        };
+        let hold = Hold::new(client, granted);
+        let (lease, loss) = (hold.lease.subscribe(), Arc::clone(&hold.loss));
         let keeper = tokio::spawn(hold.renew_until(given_up));
-        Self { fence: granted.answer.fence.0, lease: watched, keep, keeper }
+        Self { fence: granted.answer.fence.0, lease, loss, keep, keeper }
     }
 
     /// Holds a lock in a file. The kernel does it, so there is nothing to renew.
@@ -68,7 +55,7 @@ impl Guard {
                 Err(_) => released,
             }
         });
-        Self { fence, lease, keep, keeper }
+        Self { fence, lease, loss: Arc::default(), keep, keeper }
     }
 
     /// The number to send with every write to what the lock protects. It rises with each grant, and stays through
@@ -82,6 +69,12 @@ impl Guard {
     #[must_use]
     pub fn is_held(&self) -> bool {
         !self.lease().valid_for().is_zero()
+    }
+
+    /// Why the lock is lost; `None` while it is held.
+    #[must_use]
+    pub fn lost_reason(&self) -> Option<LostReason> {
+        (!self.is_held()).then(|| self.loss.reason().clone())
     }
 
     /// How long to count on the lock if no further renewal succeeds.
@@ -110,110 +103,11 @@ impl Guard {
     /// be done once in that time. It is never kept for less than the rest of its TTL, and released if `length` is over.
     ///
     /// # Errors
-    /// [`ReleaseError`]: the lock was lost, or may be, so the work may be done again within that time.
+    /// [`ReleaseError`]: the lock was lost, or may be, so the work may be done again within that time. If the cluster
+    /// refuses `length`, the lock is kept for as long as it allows; [`crate::Lock::will_keep`] finds that out before the
+    /// work.
     pub async fn keep(self, length: Duration) -> Result<(), ReleaseError> {
         let _ended_with_the_runtime = self.keep.send(length);
         self.keeper.await.unwrap_or_else(|_| Err(CallError::shut_down().into()))
-    }
-}
-
-/// Waits until a lease is over, by the clock or because it was ended.
-async fn until_over(lease: &mut watch::Receiver<Lease>) {
-    loop {
-        let known = *lease.borrow_and_update();
-        tokio::select! {
-            () = known.until_left(Duration::ZERO) => return,
-            Ok(()) = lease.changed() => {}
-        }
-    }
-}
-
-/// What the keeper of a guard knows.
-struct Hold {
-    client: Client,
-    name: String,
-    token: Secret,
-    ttl: Duration,
-    /// Read after the grant had come.
-    granted: Moment,
-    lease: watch::Sender<Lease>,
-}
-
-impl Hold {
-    /// Renews until the guard is gone, then keeps the lock or releases it: nothing is sent after that.
-    async fn renew_until(self, given_up: oneshot::Receiver<Duration>) -> Result<(), ReleaseError> {
-        let renewing = async {
-            self.renew_while_held().await;
-            pending::<()>().await;
-        };
-        let kept = tokio::select! {
-            biased;
-            kept = given_up => kept.unwrap_or_default(),
-            () = renewing => Duration::ZERO,
-        };
-        let left = kept.saturating_sub(Moment::now().since(self.granted));
-        if left >= KEPT_MIN {
-            return self.keep_for(left).await;
-        }
-        match self.client.release(&self.name, self.token).await?.outcome {
-            ReleaseOutcome::Released => Ok(()),
-            ReleaseOutcome::NotHolder => Err(ReleaseError::NotHolder),
-        }
-    }
-
-    fn renewal(&self) -> Renew {
-        Renew { name: self.name.clone(), claim: Claim::Token(self.token.clone()), ttl: None, done: false }
-    }
-
-    /// After how much silence another node is asked.
-    fn silence(&self) -> Duration {
-        SILENCE.min(self.ttl / 8)
-    }
-
-    /// One last renewal, tried until a node answers or the lock may be lost.
-    async fn keep_for(&self, left: Duration) -> Result<(), ReleaseError> {
-        let valid_for = self.lease.borrow().valid_for();
-        let last = Renew { ttl: Some(left), done: true, ..self.renewal() };
-        match self.client.renew_until_answered(&last, self.silence(), valid_for).await? {
-            RenewOutcome::Renewed(_) => Ok(()),
-            RenewOutcome::NotHolder => Err(ReleaseError::NotHolder),
-        }
-    }
-
-    /// Renews at a quarter of the TTL, then asks again every second (or eighth of the TTL) until a node answers.
-    async fn renew_while_held(&self) {
-        let (request, silence) = (self.renewal(), self.silence());
-        let mut lease = self.lease.subscribe();
-        loop {
-            let known = *lease.borrow_and_update();
-            known.until_left(self.ttl * 3 / 4).await;
-            let renewal = tokio::select! {
-                renewal = self.client.renew_until_answered(&request, silence, known.valid_for()) => renewal,
-                () = until_over(&mut lease) => return,
-            };
-            match renewal {
-                Ok(RenewOutcome::Renewed(renewed)) => self.prolong(renewed.lease),
-                // Another cluster at the same address is this one, restored: its old locks are over.
-                Err(error @ CallError::OtherCluster { .. }) => {
-                    tracing::warn!("{error}");
-                    return self.lease.send_modify(Lease::end);
-                }
-                Ok(RenewOutcome::NotHolder) => return self.lease.send_modify(Lease::end),
-                // What answers is no node, or not one that understands.
-                Err(_) => sleep(silence).await,
-            }
-        }
-    }
-
-    /// A lease that is over stays over: somebody may have been told.
-    fn prolong(&self, renewed: Lease) {
-        self.lease.send_if_modified(|lease| {
-            let now = Moment::now();
-            let goes_on = !lease.valid_at(now).is_zero() && renewed.valid_at(now) > lease.valid_at(now);
-            if goes_on {
-                *lease = renewed;
-            }
-            goes_on
-        });
     }
 }

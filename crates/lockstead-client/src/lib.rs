@@ -25,8 +25,11 @@
 //! [`blocking`] the same for programs without `async`. Whatever the lock protects should refuse a fence lower than the
 //! highest it has seen: no lock can stop a program that was paused and goes on as if nothing had happened.
 //!
-//! A [`Client`] sends each call to the leader. If a node has no majority, or is silent for a second, it tries the next one
-//! until the call's time is over. A [`CallError`] means that no usable answer came.
+//! A [`Client`] sends each call to the leader, once it has seen that the leader's address works from here. If a node has
+//! no majority, or is silent for a second, it also tries the next one, until the call's time is over. Whatever a proxy
+//! says in place of a node is retried too. A [`CallError`] means that no usable answer came.
+//!
+//! It logs through `tracing`: retries at the level debug, failing renewals and lost locks as warnings.
 //!
 //! `Client::connect("file:///var/lock/app")` takes the locks of one machine instead, in files of that directory. Only
 //! guards work with them.
@@ -36,10 +39,12 @@
 //! 2. A [`Lease`] counts from before the answered try was sent, on the clock that ran further, minus a margin.
 //! 3. An owner is never made up.
 //! 4. A change of the members that may have taken effect is not sent again.
-//! 5. A client talks to one cluster: the first whose id it hears. An answer of another one is an error. It hears it
-//!    before it sends what may wait; of what may not, an answer that was lost leaves it unheard.
+//! 5. A client talks to one cluster: the first whose id it hears. Another one at a given endpoint is an error. It
+//!    hears it before it sends what may wait; of what may not, an answer that was lost leaves it unheard.
 //! 6. A guard that is lost is never held again, and one that is released or dropped sends no renewal.
 
+mod acquire;
+mod asker;
 mod backoff;
 pub mod blocking;
 mod client;
@@ -51,6 +56,8 @@ mod error;
 mod exchange;
 mod files;
 mod guard;
+mod hold;
+mod keep;
 mod keys;
 mod lease;
 mod lock;
@@ -63,6 +70,7 @@ mod route;
 mod tries;
 mod troubles;
 mod upgrade;
+mod verdict;
 
 pub use client::{Client, ClientConfig};
 pub use clock::Moment;
@@ -72,6 +80,7 @@ pub use endpoint::{Endpoint, EndpointError};
 pub use error::{AcquireError, CallError, Refusal, ReleaseError, RenewError, RunError};
 pub use files::directory_of;
 pub use guard::Guard;
+pub use hold::LostReason;
 pub use keys::NewKey;
 pub use lease::Lease;
 pub use lock::Lock;

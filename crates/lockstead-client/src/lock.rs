@@ -1,20 +1,22 @@
 //! A lock by its name: the front door.
 
 use std::collections::BTreeMap;
-use std::future::Future;
+use std::future::{Future, pending};
+use std::pin::pin;
 use std::time::Duration;
 use std::{env, process};
 
 use lockstead_api::Secret;
 use rustix::system::uname;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
+use crate::acquire::Unseen;
 use crate::client::Client;
 use crate::error::{AcquireError, CallError, ReleaseError, RenewError, RunError};
 use crate::files;
 use crate::guard::Guard;
 use crate::outcome::{AcquireOutcome, Granted, ReleaseOutcome, RenewOutcome, Renewed};
-use crate::random;
 use crate::request::{Acquire, Claim, Renew, Wait};
 
 /// A lock by its name, and how to take it. By default its TTL is 30 s, and nothing waits.
@@ -25,6 +27,8 @@ use crate::request::{Acquire, Claim, Renew, Wait};
 pub struct Lock {
     client: Client,
     request: Acquire,
+    /// For how long the lock will be kept after its work.
+    keep: Option<Duration>,
 }
 
 impl Client {
@@ -32,7 +36,7 @@ impl Client {
     #[must_use]
     pub fn lock(&self, name: impl Into<String>) -> Lock {
         let request = Acquire { name: name.into(), metadata: this_program(), ..Acquire::default() };
-        Lock { client: self.clone(), request }
+        Lock { client: self.clone(), request, keep: None }
     }
 
     /// Runs `work` while holding a lock: [`Lock::run`] of a lock that is taken as it comes.
@@ -91,6 +95,13 @@ impl Lock {
         self
     }
 
+    /// As [`Lock::unless_done`], for work that will end with [`Guard::keep`] for `length`. If the cluster does not keep
+    /// locks for so long, [`Lock::acquire`] is refused, before any work has begun.
+    #[must_use]
+    pub fn will_keep(self, length: Duration) -> Self {
+        Self { keep: Some(length), ..self.unless_done() }
+    }
+
     /// Tells others why the lock is held; the host, the process id and the program are told anyway. 4 KiB for all of them.
     #[must_use]
     pub fn label(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
@@ -112,6 +123,10 @@ impl Lock {
     /// # Errors
     /// [`AcquireError`].
     pub async fn acquire(&self) -> Result<Guard, AcquireError> {
+        if self.request.request_id.is_some() {
+            // Without a task, a drop is known at once. The next call with this id then waits for the withdrawal.
+            return self.acquire_unless(pending()).await?.ok_or_else(|| CallError::shut_down().into());
+        }
         let (mut caller, answer) = oneshot::channel();
         let lock = self.clone();
         tokio::spawn(async move {
@@ -135,18 +150,16 @@ impl Lock {
                 () = given_up => Ok(None),
             };
         }
-        let request_id = self.request.request_id.clone().map_or_else(random::request_id, Ok)?;
-        let request = Acquire { request_id: Some(request_id), ..self.request.clone() };
-        tokio::select! {
+        let mut given_up = pin!(given_up);
+        let request = tokio::select! {
             biased;
-            granted = self.take(&request) => return Ok(Some(Guard::of_grant(self.client.clone(), &granted?))),
-            () = given_up => {}
+            request = self.checked(self.request.clone()) => request?,
+            () = &mut given_up => return Ok(None),
+        };
+        match self.client.acquire_or_withdraw(&request, Unseen::IsReleased, given_up).await? {
+            Some(reply) => Ok(Some(Guard::of_grant(self.client.clone(), &granted(reply.outcome)?))),
+            None => Ok(None),
         }
-        // A node cannot know that nobody has read its answer. The same request finds the grant, if there is one.
-        if let Ok(granted) = self.take(&Acquire { wait: Wait::No, ..request }).await {
-            let _ended_by_its_ttl = self.release(granted.token()).await;
-        }
-        Ok(None)
     }
 
     /// Takes the lock, runs `work` with its fence, and releases it. If the lock is lost, `work` is dropped at its next
@@ -173,7 +186,7 @@ impl Lock {
     /// # Errors
     /// [`AcquireError`].
     pub async fn try_acquire(&self) -> Result<Granted, AcquireError> {
-        self.take(&Acquire { wait: Wait::No, ..self.request.clone() }).await
+        self.take(Acquire { wait: Wait::No, ..self.request.clone() }).await
     }
 
     /// As [`Lock::try_acquire`], and renews the lock if this owner holds it already: same token, same fence. Two programs
@@ -182,7 +195,7 @@ impl Lock {
     /// # Errors
     /// [`AcquireError`].
     pub async fn acquire_as(&self, owner: impl Into<String>) -> Result<Granted, AcquireError> {
-        self.take(&Acquire { owner: Some(owner.into()), wait: Wait::No, ..self.request.clone() }).await
+        self.take(Acquire { owner: Some(owner.into()), wait: Wait::No, ..self.request.clone() }).await
     }
 
     /// Prolongs a hold, by the TTL given here or else by its own. It never ends sooner than before.
@@ -198,22 +211,39 @@ impl Lock {
         }
     }
 
-    /// Ends a hold.
+    /// Ends a hold. It goes on if this is dropped.
     ///
     /// # Errors
     /// [`ReleaseError`].
     pub async fn release(&self, token: impl Into<Secret>) -> Result<(), ReleaseError> {
-        match self.client.release(&self.request.name, token).await?.outcome {
+        let (client, name, token) = (self.client.clone(), self.request.name.clone(), token.into());
+        let release = tokio::spawn(async move { client.release(&name, token).await });
+        match release.await.map_err(|_| CallError::shut_down())??.outcome {
             ReleaseOutcome::Released => Ok(()),
             ReleaseOutcome::NotHolder => Err(ReleaseError::NotHolder),
         }
     }
 
-    async fn take(&self, request: &Acquire) -> Result<Granted, AcquireError> {
-        match self.client.acquire(request).await?.outcome {
-            AcquireOutcome::Granted(granted) => Ok(granted),
-            AcquireOutcome::Held(held) => Err(AcquireError::Held(held)),
-            AcquireOutcome::LimitExceeded { message, .. } => Err(AcquireError::LimitExceeded(message)),
+    async fn take(&self, request: Acquire) -> Result<Granted, AcquireError> {
+        granted(self.client.acquire(&self.checked(request).await?).await?.outcome)
+    }
+
+    /// Checks the keep, if there is one. The time that this takes is part of the request's wait.
+    async fn checked(&self, mut request: Acquire) -> Result<Acquire, CallError> {
+        let Some(keep) = self.keep else { return Ok(request) };
+        let started = Instant::now();
+        self.client.check_keep(&request.name, keep, request.wait).await?;
+        if let Wait::UpTo(length) = &mut request.wait {
+            *length = length.saturating_sub(started.elapsed());
         }
+        Ok(request)
+    }
+}
+
+fn granted(outcome: AcquireOutcome) -> Result<Granted, AcquireError> {
+    match outcome {
+        AcquireOutcome::Granted(granted) => Ok(granted),
+        AcquireOutcome::Held(held) => Err(AcquireError::Held(held)),
+        AcquireOutcome::LimitExceeded { message, .. } => Err(AcquireError::LimitExceeded(message)),
     }
 }

@@ -10,11 +10,13 @@ use lockstead_api::{
 };
 use serde::Serialize;
 
-use crate::client::{Client, json as answer, read, refused};
+use crate::asker::Plan;
+use crate::client::{Client, read, refused};
 use crate::error::CallError;
 use crate::exchange::Call;
 use crate::outcome::Reply;
-use crate::tries::{Copies, Plan};
+use crate::tries::Copies;
+use crate::verdict::is_json;
 
 impl Client {
     /// Changes the membership, or who leads. The client repeats it only while it has surely changed nothing: a second
@@ -67,7 +69,7 @@ fn call(MemberRequest { change, if_match, force, .. }: &MemberRequest, wait: Dur
         }
     };
     let if_match = if_match.map(|membership| format!("\"{membership}\""));
-    Call { method, path, body, if_match, check: answer::<MemberAnswer> }
+    Call { method, path, body, if_match, check: is_json::<MemberAnswer> }
 }
 
 fn json(body: &impl Serialize) -> Bytes {

@@ -127,8 +127,10 @@ impl Acquire {
     }
 }
 
+/// A TTL, rounded. Only zero becomes 0, which means the default.
 pub(crate) fn whole_ms(length: Duration) -> i64 {
-    i64::try_from(length.as_millis()).unwrap_or(i64::MAX)
+    let rounded = (length.as_nanos() + 500_000) / 1_000_000;
+    i64::try_from(rounded).unwrap_or(i64::MAX).max((!length.is_zero()).into())
 }
 
 pub(crate) fn unsigned_ms(length: Duration) -> u64 {
@@ -157,6 +159,13 @@ mod tests {
     fn no_wait_asks_for_none_and_forever_always_asks_for_more() {
         check(Wait::No, 0, 0, false);
         check(Wait::Forever, 1_000_000, 50, true);
+    }
+
+    #[test]
+    fn a_ttl_is_rounded_but_never_to_the_default() {
+        let micros = [0, 1, 99_499, 99_500].map(Duration::from_micros);
+        assert_eq!(micros.map(whole_ms), [0, 1, 99, 100]);
+        assert_eq!(whole_ms(Duration::MAX), i64::MAX);
     }
 
     #[test]

@@ -1,5 +1,9 @@
-//! Which node the next try goes to.
+//! The order in which nodes are asked, and all else that the calls of one client learn about them.
+//!
+//! The leader's address is a hint: seen from here it may be silent, or lead to something else. Unless it is one of the
+//! given endpoints, it is not asked before it has shown that it belongs to this cluster.
 
+use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -7,11 +11,15 @@ use tokio::time::Instant;
 
 use crate::endpoint::Endpoint;
 
-/// How long a leader that could not be used is not taken from a header again. Any node forwards, so nothing is lost; a
-/// leader whose advertised address is out of this client's reach would else cost a failed try per call.
+/// How long a node that has failed is asked after the others, even if it is the leader. Any node forwards, so nothing
+/// is lost.
 const AVOID: Duration = Duration::from_secs(5);
+/// How long the check of a hint may take, and how often it is repeated while it fails.
+pub(crate) const HINT_CHECK: Duration = Duration::from_secs(5);
+/// A client warns of trouble with its nodes at most this often, however many calls meet it.
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The configured endpoints in a ring, and the leader as the nodes last named it.
+/// The given endpoints in a ring, and the leader as the nodes last named it.
 #[derive(Debug)]
 pub(crate) struct Router {
     endpoints: Vec<Endpoint>,
@@ -33,33 +41,84 @@ pub(crate) enum Leaders {
 struct State {
     position: usize,
     leader: Option<Endpoint>,
-    avoided: Option<(Endpoint, Instant)>,
+    hint: Option<Hint>,
+    /// Only of the given endpoints and the hint.
+    health: HashMap<Endpoint, Health>,
     /// The first cluster that a node named.
     cluster: Option<String>,
+    /// What went wrong last, unless a node has answered since.
+    trouble: Option<String>,
+    warned_at: Option<Instant>,
+}
+
+/// A leader's address that is none of the given endpoints.
+#[derive(Debug)]
+struct Hint {
+    endpoint: Endpoint,
+    /// When to check it; `None` once it has passed.
+    check_at: Option<Instant>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Health {
+    failed_at: Option<Instant>,
+    round_trip: Duration,
 }
 
 impl Router {
     pub(crate) fn new(endpoints: Vec<Endpoint>, leaders: Leaders) -> Self {
-        Self { endpoints, leaders, state: Mutex::default() }
+        let health = endpoints.iter().map(|endpoint| (endpoint.clone(), Health::default())).collect();
+        Self { endpoints, leaders, state: Mutex::new(State { health, ..State::default() }) }
     }
 
-    /// The leader if it is known, else the endpoint that last did not fail, else the next one: the first of them that
-    /// `may` be asked.
+    /// The leader, else the endpoint that last did not fail, else the next one, else the hint: the first of them that
+    /// `may` be asked. Those that have just failed come last, in the order of their failures.
     pub(crate) fn pick(&self, may: impl Fn(&Endpoint) -> bool) -> Option<Endpoint> {
         let state = self.state();
         let (before, after) = self.endpoints.split_at(state.position);
-        state.leader.iter().chain(after).chain(before).find(|endpoint| may(endpoint)).cloned()
+        let hint = state.hint.as_ref().filter(|hint| hint.check_at.is_none()).map(|hint| &hint.endpoint);
+        let leader = state.leader.as_ref().filter(|leader| self.is_given(leader) || hint == Some(leader));
+        let failed_at = |endpoint: &&Endpoint| {
+            state.health.get(*endpoint).and_then(|health| health.failed_at).filter(|at| at.elapsed() < AVOID)
+        };
+        let all = leader.into_iter().chain(after).chain(before).chain(hint);
+        all.filter(|endpoint| may(endpoint)).min_by_key(failed_at).cloned()
     }
 
     /// Takes in that a node named a leader.
     pub(crate) fn learn_leader(&self, leader: &Endpoint) {
-        let mut state = self.state();
-        let avoided = state.avoided.as_ref().is_some_and(|(who, until)| who == leader && Instant::now() < *until);
+        let is_given = self.is_given(leader);
         // No token leaves TLS.
         let is_like_us = self.endpoints.iter().all(|known| known.is_tls() == leader.is_tls());
-        let is_believed = self.leaders == Leaders::Any && is_like_us || self.endpoints.contains(leader);
-        if !avoided && is_believed {
-            state.leader = Some(leader.clone());
+        let is_believed = is_given || self.leaders == Leaders::Any && is_like_us;
+        let mut state = self.state();
+        if !is_believed || state.leader.as_ref() == Some(leader) {
+            return;
+        }
+        state.leader = Some(leader.clone());
+        if let Some(former) = state.hint.take_if(|hint| hint.endpoint != *leader) {
+            state.health.remove(&former.endpoint);
+        }
+        if !is_given && state.hint.is_none() {
+            state.health.insert(leader.clone(), Health::default());
+            state.hint = Some(Hint { endpoint: leader.clone(), check_at: Some(Instant::now()) });
+        }
+    }
+
+    /// The hint, if the caller is to check it now.
+    pub(crate) fn hint_to_check(&self) -> Option<Endpoint> {
+        let mut state = self.state();
+        let hint = state.hint.as_mut().filter(|hint| hint.check_at.is_some_and(|at| at <= Instant::now()))?;
+        hint.check_at = Some(Instant::now() + HINT_CHECK);
+        Some(hint.endpoint.clone())
+    }
+
+    /// Takes in that the hint answers as a node of `cluster`.
+    pub(crate) fn hint_belongs_to(&self, endpoint: &Endpoint, cluster: &str) {
+        let mut state = self.state();
+        let is_ours = state.cluster.as_deref() == Some(cluster);
+        if let Some(hint) = state.hint.as_mut().filter(|hint| is_ours && hint.endpoint == *endpoint) {
+            hint.check_at = None;
         }
     }
 
@@ -76,17 +135,63 @@ impl Router {
     /// Takes in that a node could not serve a request: the next try goes elsewhere.
     pub(crate) fn failed(&self, endpoint: &Endpoint) {
         let mut state = self.state();
-        if state.leader.as_ref() == Some(endpoint) {
-            state.leader = None;
+        state.leader.take_if(|leader| leader == endpoint);
+        if let Some(health) = state.health.get_mut(endpoint) {
+            health.failed_at = Some(Instant::now());
         }
-        state.avoided = Some((endpoint.clone(), Instant::now() + AVOID));
+        if let Some(hint) = state.hint.as_mut().filter(|hint| hint.endpoint == *endpoint) {
+            hint.check_at.get_or_insert_with(Instant::now);
+        }
         if self.endpoints.get(state.position) == Some(endpoint) {
             state.position = (state.position + 1) % self.endpoints.len();
         }
     }
 
+    /// Takes in that a node has decided a call.
+    pub(crate) fn served(&self, endpoint: &Endpoint) {
+        let mut state = self.state();
+        state.trouble = None;
+        if let Some(health) = state.health.get_mut(endpoint) {
+            health.failed_at = None;
+        }
+    }
+
+    /// Takes in how long a request took that did not wait at the node.
+    pub(crate) fn learn_round_trip(&self, endpoint: &Endpoint, round_trip: Duration) {
+        if let Some(health) = self.state().health.get_mut(endpoint) {
+            health.round_trip = round_trip;
+        }
+    }
+
+    pub(crate) fn round_trip(&self, endpoint: &Endpoint) -> Duration {
+        self.state().health.get(endpoint).map(|health| health.round_trip).unwrap_or_default()
+    }
+
+    /// Remembers what went wrong, for guards that expire because of it.
+    pub(crate) fn set_trouble(&self, trouble: String) {
+        self.state().trouble = Some(trouble);
+    }
+
+    pub(crate) fn trouble(&self) -> Option<String> {
+        self.state().trouble.clone()
+    }
+
+    /// Whether the caller may log a warning now.
+    pub(crate) fn may_warn(&self) -> bool {
+        let mut state = self.state();
+        let may = state.warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL);
+        if may {
+            state.warned_at = Some(Instant::now());
+        }
+        may
+    }
+
     pub(crate) fn endpoints(&self) -> &[Endpoint] {
         &self.endpoints
+    }
+
+    pub(crate) fn is_given(&self, endpoint: &Endpoint) -> bool {
+        self.endpoints.contains(endpoint)
     }
 
     /// The state is whole between any two statements, so a poisoned lock is as good as any.
@@ -99,63 +204,60 @@ impl Router {
 mod tests {
     use super::*;
 
-    /// Runs a script of `fail NAME` and `leader NAME` steps and says where the next try goes.
-    fn check(script: &str, expected: &str) {
-        let endpoint = |name: &str| format!("{name}:1").parse::<Endpoint>().unwrap();
+    fn endpoint(name: &str) -> Endpoint {
+        format!("{name}:1").parse().unwrap()
+    }
+
+    /// Runs a script of steps such as `fail a`, and says in which order the nodes are asked then.
+    async fn check(script: &str, expected: &str) {
         let router = Router::new(vec![endpoint("a"), endpoint("b"), endpoint("c")], Leaders::Any);
+        router.learn_cluster("ours");
         for step in script.split(", ").filter(|step| !step.is_empty()) {
             match step.split_once(' ') {
                 Some(("fail", name)) => router.failed(&endpoint(name)),
                 Some(("leader", name)) => router.learn_leader(&endpoint(name)),
+                Some((cluster @ ("ours" | "theirs"), name)) => router.hint_belongs_to(&endpoint(name), cluster),
+                Some(("wait", seconds)) => tokio::time::advance(Duration::from_secs(seconds.parse().unwrap())).await,
                 _ => panic!("unknown step {step}"),
             }
+            tokio::time::advance(Duration::from_millis(1)).await;
         }
-        assert_eq!(router.pick(|_| true), Some(endpoint(expected)), "{script}");
-    }
-
-    #[test]
-    fn the_first_endpoint_is_tried_first_and_the_others_follow_in_a_ring() {
-        check("", "a");
-        check("fail a", "b");
-        check("fail a, fail b", "c");
-        check("fail a, fail b, fail c", "a");
-    }
-
-    #[test]
-    fn the_leader_is_followed_until_it_fails() {
-        check("leader c", "c");
-        check("leader z", "z");
-        check("leader z, fail z", "a");
-        check("leader a, fail a", "b");
-    }
-
-    #[test]
-    fn beside_the_leader_the_endpoints_are_asked_in_their_order() {
-        let endpoint = |name: &str| format!("{name}:1").parse::<Endpoint>().unwrap();
-        let router = Router::new(vec![endpoint("a"), endpoint("b"), endpoint("c")], Leaders::Any);
-        router.failed(&endpoint("a"));
-        router.learn_leader(&endpoint("c"));
         let mut asked = Vec::new();
         while let Some(next) = router.pick(|endpoint| !asked.contains(endpoint)) {
             asked.push(next);
         }
-        assert_eq!(asked, [endpoint("c"), endpoint("b"), endpoint("a")]);
-    }
-
-    #[test]
-    fn a_leader_that_just_failed_is_not_believed_again_at_once() {
-        check("leader z, fail z, leader z", "a");
-        check("fail a, leader a", "b");
-        check("leader z, fail z, leader y", "y");
+        assert_eq!(asked.iter().map(Endpoint::host).collect::<String>(), expected, "{script}");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn after_a_while_it_is_believed_again() {
-        let endpoint: Endpoint = "z:1".parse().unwrap();
-        let router = Router::new(vec!["a:1".parse().unwrap()], Leaders::Any);
-        router.failed(&endpoint);
-        tokio::time::advance(AVOID).await;
-        router.learn_leader(&endpoint);
-        assert_eq!(router.pick(|_| true), Some(endpoint));
+    async fn the_first_endpoint_is_tried_first_and_the_others_follow_in_a_ring() {
+        check("", "abc").await;
+        check("fail a", "bca").await;
+        check("fail a, fail b", "cab").await;
+        check("fail a, fail b, fail c", "abc").await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_leader_is_followed_until_it_fails() {
+        check("leader c", "cab").await;
+        check("fail a, leader c", "cba").await;
+        check("leader a, fail a", "bca").await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_leader_that_has_failed_is_not_preferred_for_a_while() {
+        check("fail a, leader a", "bca").await;
+        check("fail a, fail b, leader a", "cab").await;
+        check("fail a, wait 5, leader a", "abc").await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_address_that_was_not_given_is_asked_only_while_it_is_known_to_be_ours() {
+        check("leader z", "abc").await;
+        check("leader z, theirs z", "abc").await;
+        check("leader z, ours z", "zabc").await;
+        check("leader z, ours z, fail z, leader z", "abc").await;
+        check("leader z, ours z, fail z, ours z, leader z", "abcz").await;
+        check("leader z, leader y, ours z", "abc").await;
     }
 }

@@ -1,55 +1,56 @@
 //! One call as a series of tries.
 //!
-//! A node that hangs keeps its connections open and says nothing. So a try that has been silent for a second is
-//! followed by the next one at another node, and the first answer counts. What may be done with the silent one is
-//! different: see [`Copies`].
+//! A node that hangs keeps its connections open and says nothing, and so does one behind a slow link. So a try that has
+//! been silent for a second stays open, and another one joins it: at the next node, or else at the same one on a new
+//! connection. The first answer counts. Some requests must not be at two nodes at once: see [`Copies`].
 //!
 //! What a node was asked must not be asked of another cluster: a lock held in the one is free in the other. So a
 //! request says for which cluster it is meant, once a node has said which that is, and one of another refuses it. An
-//! answer says so; the first request, if its answer may be long in coming, is preceded by a question.
+//! answer says so; the first request, if its answer may be long in coming, is preceded by a greeting.
+//!
+//! Invariants:
+//! 1. At most one first try for each node is open, and [`Pace::repeats_max`] repeats.
+//! 2. Only a repeat is closed to make room. So a slow node always has the call's whole time to answer.
 
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use lockstead_api::REQUEST_GRACE_MS;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep_until};
 
+use crate::asker::{Asker, Plan};
 use crate::backoff::Backoff;
-use crate::client::get;
 use crate::endpoint::Endpoint;
 use crate::error::CallError;
-use crate::exchange::{Call, Exchange, Said, Silence};
-use crate::route::Router;
-use crate::troubles::{Trouble, Troubles, trouble_in};
+use crate::exchange::{Connection, Said, Sending};
+use crate::troubles::{Trouble, Troubles};
 
 /// How long after the end of its wait a request may be unanswered: the node's own limit and a second for the way. Cut
 /// earlier, a node that would have said that nothing was changed leaves an unknown outcome.
 const ANSWER_GRACE: Duration = Duration::from_millis(REQUEST_GRACE_MS + 1_000);
 /// After this time without an answer another node is asked. Longer than a change of leader takes.
 pub(crate) const SILENCE: Duration = Duration::from_secs(1);
-/// How many tries of a renewal wait for their answers at once.
-const TRIES_AT_ONCE: u32 = 3;
-/// How often a node that has a waiting request is asked whether it still answers.
-const ASK_WHILE_WAITING: Duration = Duration::from_secs(2);
+/// How many repeats of a call, and of a renewal, wait for their answers at once.
+const REPEATS_MAX: usize = 2;
+const RENEWAL_REPEATS_MAX: u8 = 4;
 
-/// A request and how long it waits at the node.
-pub(crate) struct Plan {
-    pub(crate) call: Call,
-    pub(crate) wait: Duration,
-}
-
-/// How many nodes may have a request at once.
+/// How many copies of a request may be on their way at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Copies {
     /// Any number: what one of them does, the others find done.
     Many,
+    /// One for each node: the request is known to take long, and a second one would only be in its way.
+    OnePerNode,
     /// One: the request waits, and is closed at one node before it goes on at another. Of a grant that answered two
     /// connections, each would be taken for a repetition of the other, and none given back if both are lost.
     One,
     /// One, and none after it that may have taken effect: a second one could undo what was done since.
     Once,
-    /// As many as it takes, at the same node too: a renewal must get through as soon as anything does.
+    /// Any number, whatever answers: a renewal must get through as soon as anything does.
     Insist,
 }
 
@@ -57,248 +58,359 @@ pub(crate) enum Copies {
 pub(crate) struct Decided {
     pub(crate) said: Said,
     pub(crate) endpoint: Endpoint,
-    /// Another node had the request as well, and had not answered: it may have taken effect there first.
+    /// Another copy of the request was on its way: it may have taken effect too.
     pub(crate) left_copy: bool,
+    /// The answers to other copies that had arrived by then.
+    pub(crate) others: Vec<Said>,
 }
 
 /// The tries of one call: node after node, with pauses, until one decides or the deadline comes. A try that has begun
 /// before it is heard out.
 pub(crate) struct Tries<'a> {
     asker: Asker<'a>,
+    copies: Copies,
+    started: Instant,
     /// No try begins after this.
     deadline: Option<Instant>,
+    /// For how long nothing but strangers may answer a client that has never heard a node.
+    timeout: Duration,
+    pace: Pace,
+    /// How many waits were closed without an answer.
+    abandoned: u32,
     backoff: Backoff,
     troubles: Troubles,
 }
 
-/// What each try of a call needs.
-#[derive(Clone, Copy)]
-struct Asker<'a> {
-    exchange: &'a Exchange,
-    router: &'a Router,
-    copies: Copies,
-    started: Instant,
+/// When tries begin and end while nobody answers.
+struct Pace {
     /// After this time without an answer the next node is asked.
     silence: Duration,
-    /// How long a try may be unanswered after the end of its wait.
+    /// After this time a node is asked again. It doubles with each repeat, up to `repeat_after_max`.
+    repeat_after: Duration,
+    repeat_after_max: Duration,
+    repeats_max: usize,
+    /// No younger repeat is closed to make room.
+    repeat_age_min: Duration,
+    /// How long a try may be unanswered after the end of its wait, even past the deadline.
     answer_grace: Duration,
-    /// When the last try ends.
-    end: Option<Instant>,
 }
 
-/// A node that has the request and has not answered.
-#[derive(Clone, PartialEq, Eq)]
-struct Open {
+/// A try that has not been answered.
+struct Open<'a> {
     endpoint: Endpoint,
     asked: Instant,
+    stage: Stage,
+    sending: Arc<Sending>,
+    /// The router knows that the node is slow.
+    is_reported: bool,
+    answer: BoxFuture<'a, Result<Answer, Trouble>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Greeting,
+    Request,
+    /// The request, to an endpoint whose answer to the greeting was no node's.
+    RequestToStranger,
+}
+
+enum Answer {
+    Greeted { is_node: bool },
+    Decides(Said),
+}
+
+/// The next try. A repeat has a new connection: one that was open while packets were lost may stay silent long after
+/// the node answers again.
+struct Next {
+    endpoint: Endpoint,
+    connection: Connection,
+    at: Instant,
 }
 
 impl<'a> Tries<'a> {
     /// Tries of a call that waits for `wait`, `None` for ever; they begin until `timeout` after it.
-    pub(crate) fn new(
-        (exchange, router): (&'a Exchange, &'a Router),
-        copies: Copies,
-        wait: Option<Duration>,
-        timeout: Duration,
-    ) -> Self {
+    pub(crate) fn new(asker: Asker<'a>, copies: Copies, wait: Option<Duration>, timeout: Duration) -> Self {
         let started = Instant::now();
         let deadline = wait.and_then(|wait| started.checked_add(wait.saturating_add(timeout)));
-        let answer_grace = if wait.is_some() { ANSWER_GRACE.min(timeout) } else { ANSWER_GRACE };
-        let end = deadline.and_then(|deadline| deadline.checked_add(answer_grace));
-        let asker = Asker { exchange, router, copies, started, silence: SILENCE, answer_grace, end };
-        Self { asker, deadline, backoff: Backoff::new(), troubles: Troubles::default() }
+        let pace = Pace {
+            silence: SILENCE,
+            repeat_after: SILENCE,
+            repeat_after_max: ANSWER_GRACE,
+            repeats_max: if copies == Copies::OnePerNode { 0 } else { REPEATS_MAX },
+            repeat_age_min: ANSWER_GRACE,
+            answer_grace: if wait.is_some() { ANSWER_GRACE.min(timeout) } else { ANSWER_GRACE },
+        };
+        let (backoff, troubles) = (Backoff::new(), Troubles::default());
+        Self { asker, copies, started, deadline, timeout, pace, abandoned: 0, backoff, troubles }
     }
 
-    /// Tries of a renewal, until `time_max` has passed. A new one begins after each `silence`, on a connection of its
-    /// own: one that was open while packets were lost may stay silent long after the others answer.
-    pub(crate) fn of_a_renewal(
-        (exchange, router): (&'a Exchange, &'a Router),
-        silence: Duration,
-        time_max: Duration,
-    ) -> Self {
-        let tries = Self::new((exchange, router), Copies::Insist, Some(Duration::ZERO), time_max);
-        Self { asker: Asker { silence, answer_grace: silence * TRIES_AT_ONCE, ..tries.asker }, ..tries }
+    /// Tries of a renewal, until `time_max` has passed. They don't slow down: after an outage a lock has little time
+    /// left, so a new one begins after each `silence`.
+    pub(crate) fn of_a_renewal(asker: Asker<'a>, silence: Duration, time_max: Duration) -> Self {
+        let age = silence * u32::from(RENEWAL_REPEATS_MAX);
+        let pace = Pace {
+            silence,
+            repeat_after: silence,
+            repeat_after_max: silence,
+            repeats_max: RENEWAL_REPEATS_MAX.into(),
+            repeat_age_min: age,
+            answer_grace: age,
+        };
+        Self { pace, ..Self::new(asker, Copies::Insist, Some(Duration::ZERO), time_max) }
     }
 
     /// How long the call has lasted, in whole milliseconds: what is left of a wait is then whole, too.
     pub(crate) fn elapsed(&self) -> Duration {
-        self.asker.elapsed()
+        Duration::from_millis(u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX))
     }
 
     /// Whether another try may begin now.
     pub(crate) fn have_time(&self) -> bool {
-        self.in_time(Instant::now()).is_some()
+        self.is_in_time(Instant::now())
     }
 
     /// Whether an earlier try may have taken effect.
     pub(crate) fn outcome_was_unknown(&self) -> bool {
-        self.troubles.outcome_unknown()
+        self.troubles.may_have_taken_effect()
     }
 
     /// Tries until a node decides; what other nodes still have of the request is then closed. `plan` makes the request
     /// from the time already spent.
     pub(crate) async fn until_decided(&mut self, plan: impl Fn(Duration) -> Plan) -> Result<Decided, CallError> {
-        let (asker, plan) = (self.asker, &plan);
-        let (mut answers, mut open) = (FuturesUnordered::new(), Vec::<Open>::new());
-        let mut next_at = Some(Instant::now());
+        let mut open = Vec::<Open<'a>>::new();
+        // `None` before the first try, which begins whatever the time.
+        let mut paused_until = None;
+        // Repeats have a pause of their own: a node that fails again and again must not put them off.
+        let mut repeats_paused_until = self.started;
         loop {
-            let next = asker.next_endpoint(&open).zip(next_at);
+            let next = self.next(&open, paused_until, repeats_paused_until);
+            if next.is_none() && open.is_empty() {
+                return Err(self.error());
+            }
             tokio::select! {
                 biased;
-                Some((answered, answer)) = answers.next() => {
-                    open.retain(|open| *open != answered);
-                    match answer {
-                        Ok(said) => return Ok(self.decided(said, answered.endpoint, !open.is_empty())),
-                        Err(trouble) => self.note(&answered.endpoint, trouble, &open)?,
+                (answered, answer) = first_answer(&mut open) => match answer {
+                    Ok(Answer::Decides(said)) => return Ok(self.decided(said, answered, open)),
+                    Ok(Answer::Greeted { is_node }) => {
+                        let stage = if is_node { Stage::Request } else { Stage::RequestToStranger };
+                        open = vec![self.request(answered.endpoint, Connection::Pooled, stage, plan(self.elapsed()))];
                     }
-                    next_at = self.next_at(&open);
+                    Err(trouble) => {
+                        self.note(&answered, trouble)?;
+                        let until = Instant::now() + self.backoff.next_pause();
+                        paused_until = Some(until);
+                        if answered.is_repeat() {
+                            repeats_paused_until = until;
+                        }
+                    }
+                },
+                Some(next) = due(next) => {
+                    paused_until.get_or_insert_with(Instant::now);
+                    self.begin(next, &mut open, &plan);
                 }
-                Some(endpoint) = due(next) => {
-                    self.note_silence(&open);
-                    let next = Open { endpoint, asked: Instant::now() };
-                    open.push(next.clone());
-                    answers.push(async move {
-                        let answer = asker.ask(&next.endpoint, plan).await;
-                        (next, answer)
-                    });
-                    next_at = self.in_time(Instant::now() + asker.silence);
-                }
-                else => return Err(self.troubles.error()),
             }
         }
     }
 
-    fn decided(&mut self, said: Said, endpoint: Endpoint, left_copy: bool) -> Decided {
+    /// Whichever is due first: a try at a node that has none, or a repeat.
+    fn next(&self, open: &[Open<'_>], paused_until: Option<Instant>, repeats_paused_until: Instant) -> Option<Next> {
+        if self.has_one_copy() && open.iter().any(|open| open.stage != Stage::Greeting) {
+            return None;
+        }
+        let endpoint = self.asker.router.pick(|endpoint| open.iter().all(|open| open.endpoint != *endpoint));
+        let Some(paused_until) = paused_until else {
+            return Some(Next { endpoint: endpoint?, connection: Connection::Pooled, at: Instant::now() });
+        };
+        let youngest = open.iter().rfind(|open| !open.is_repeat());
+        let at = youngest.map_or(paused_until, |youngest| paused_until.max(youngest.asked + self.pace.silence));
+        let first = endpoint.map(|endpoint| Next { endpoint, connection: Connection::Pooled, at });
+        let next = first.into_iter().chain(self.next_repeat(open, repeats_paused_until)).min_by_key(|next| next.at);
+        next.filter(|next| self.is_in_time(next.at.max(Instant::now())))
+    }
+
+    fn next_repeat(&self, open: &[Open<'_>], paused_until: Instant) -> Option<Next> {
+        let mut at = paused_until.max(open.last()?.asked + self.pace.repeat_after);
+        let mut repeats = open.iter().filter(|open| open.is_repeat());
+        if repeats.clone().count() >= self.pace.repeats_max {
+            at = at.max(repeats.next()?.asked + self.pace.repeat_age_min);
+        }
+        let last_asked = |endpoint: &&Endpoint| open.iter().rposition(|open| open.endpoint == **endpoint);
+        // A hint that is silent has to pass its check again.
+        let given = open.iter().map(|open| &open.endpoint).filter(|endpoint| self.asker.router.is_given(endpoint));
+        Some(Next { endpoint: given.min_by_key(last_asked)?.clone(), connection: Connection::New, at })
+    }
+
+    fn begin(&mut self, mut next: Next, open: &mut Vec<Open<'a>>, plan: impl Fn(Duration) -> Plan) {
+        self.note_silence(open);
+        self.asker.check_hint();
+        // Other calls may have learnt more since this try was planned.
+        if let Some(endpoint) = self.asker.router.pick(|endpoint| open.iter().all(|open| open.endpoint != *endpoint))
+            && (next.connection == Connection::Pooled || !self.troubles.has_tried(&endpoint))
+        {
+            (next.endpoint, next.connection) = (endpoint, Connection::Pooled);
+        }
+        if next.connection == Connection::New {
+            self.make_room(open);
+        } else {
+            self.troubles.say_so_if_they_last(self.asker.router);
+        }
+        let greets = match self.copies {
+            // An answer that comes at once names the cluster as well.
+            Copies::Many | Copies::OnePerNode | Copies::Insist => false,
+            Copies::One => self.asker.router.cluster().is_none(),
+            Copies::Once => true,
+        };
+        if greets {
+            open.push(self.greeting(next.endpoint, next.connection));
+            return;
+        }
+        if self.has_one_copy() {
+            open.clear();
+        }
+        open.push(self.request(next.endpoint, next.connection, Stage::Request, plan(self.elapsed())));
+    }
+
+    /// Prepares for a repeat.
+    fn make_room(&mut self, open: &mut Vec<Open<'_>>) {
+        self.pace.repeat_after = (self.pace.repeat_after * 2).min(self.pace.repeat_after_max);
+        if open.iter().filter(|open| open.is_repeat()).count() >= self.pace.repeats_max
+            && let Some(oldest) = open.iter().position(Open::is_repeat)
+            && open.remove(oldest).may_take_effect()
+        {
+            self.troubles.note_closed_copy();
+        }
+    }
+
+    fn greeting(&self, endpoint: Endpoint, connection: Connection) -> Open<'a> {
+        let sending = Arc::new(Sending::new(connection, self.pace.answer_grace));
+        let (asker, to, how) = (self.asker, endpoint.clone(), Arc::clone(&sending));
+        let answer = async move { asker.greet(&to, &how).await.map(|is_node| Answer::Greeted { is_node }) }.boxed();
+        Open { endpoint, asked: Instant::now(), stage: Stage::Greeting, sending, is_reported: false, answer }
+    }
+
+    fn request(&self, endpoint: Endpoint, connection: Connection, stage: Stage, plan: Plan) -> Open<'a> {
+        let sending = Arc::new(Sending::new(connection, self.time_for(plan.wait)));
+        let (asker, to, how) = (self.asker, endpoint.clone(), Arc::clone(&sending));
+        let (is_watched, abandoned) = (self.copies == Copies::One, self.abandoned);
+        let answer = Box::pin(async move {
+            tokio::select! {
+                biased;
+                said = asker.ask(&to, &plan, &how) => said.map(Answer::Decides),
+                why = asker.until_silent(&to, abandoned), if is_watched => {
+                    Err(if how.has_connected() { Trouble::Unknown(why) } else { Trouble::NotSent(why) })
+                }
+            }
+        });
+        Open { endpoint, asked: Instant::now(), stage, sending, is_reported: false, answer }
+    }
+
+    /// How long a request that waits for `wait` at the node may take.
+    fn time_for(&self, wait: Duration) -> Duration {
+        let grace = self.pace.answer_grace;
+        let until = |at: Option<Instant>| at.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()));
+        if self.has_one_copy() {
+            // No other try can begin while this one is open.
+            wait.saturating_add(grace).min(until(self.deadline.and_then(|deadline| deadline.checked_add(grace))))
+        } else {
+            until(self.deadline).max(grace)
+        }
+    }
+
+    fn decided(&mut self, said: Said, answered: Open<'_>, open: Vec<Open<'_>>) -> Decided {
+        self.asker.router.served(&answered.endpoint);
         self.backoff = Backoff::new();
         self.troubles.are_over();
-        Decided { said, endpoint, left_copy }
+        let left_copy = open.iter().any(Open::may_take_effect);
+        if left_copy {
+            // If the call asks again, an answer that is just as slow must leave no copy.
+            self.pace.silence = self.pace.silence.max(answered.asked.elapsed() * 2);
+            self.pace.repeat_after = self.pace.repeat_after.max(self.pace.silence);
+        }
+        // A try that has not connected yet must not be polled: that would send it.
+        let arrived = open.into_iter().filter(Open::may_take_effect).filter_map(|open| open.answer.now_or_never());
+        let others =
+            arrived.filter_map(|answer| if let Ok(Answer::Decides(said)) = answer { Some(said) } else { None });
+        Decided { said, endpoint: answered.endpoint, left_copy, others: others.collect() }
     }
 
     /// Takes in a try that settles nothing; an error if no other one can.
-    fn note(&mut self, endpoint: &Endpoint, trouble: Trouble, open: &[Open]) -> Result<(), CallError> {
-        if let Trouble::OtherCluster { expected, found } = trouble {
-            return Err(CallError::OtherCluster { endpoint: endpoint.to_string(), expected, found });
-        }
-        self.asker.router.failed(endpoint);
-        self.troubles.note(endpoint, trouble);
-        // Whoever holds a lock goes on for as long as it lasts.
-        let may_give_up = open.is_empty() && self.asker.copies != Copies::Insist;
-        let nobody_is_a_node = may_give_up && self.troubles.odd_in_a_row() >= self.asker.router.endpoints().len();
-        let was_the_only_one = self.asker.copies == Copies::Once && self.troubles.outcome_unknown();
-        if nobody_is_a_node || was_the_only_one { Err(self.troubles.error()) } else { Ok(()) }
-    }
-
-    /// Another node is asked only once all that were asked before have been silent for long enough.
-    fn note_silence(&mut self, open: &[Open]) {
-        for Open { endpoint, asked } in open {
-            self.asker.router.failed(endpoint);
-            self.troubles.note_silence(endpoint, *asked);
-        }
-        self.troubles.say_so_if_they_last();
-    }
-
-    /// When the next try begins after one that settled nothing: after a pause, and not before the youngest of the
-    /// others has had its time. `None` if that is too late.
-    fn next_at(&mut self, open: &[Open]) -> Option<Instant> {
-        let paused = Instant::now() + self.backoff.next_pause();
-        self.in_time(open.last().map_or(paused, |youngest| paused.max(youngest.asked + self.asker.silence)))
-    }
-
-    fn in_time(&self, at: Instant) -> Option<Instant> {
-        self.deadline.is_none_or(|deadline| at < deadline).then_some(at)
-    }
-}
-
-/// Waits until it is time to ask the next node; `None` if there is none to ask.
-async fn due(next: Option<(Endpoint, Instant)>) -> Option<Endpoint> {
-    let (endpoint, at) = next?;
-    // The shortest sleep takes a millisecond: longer than many an answer.
-    if at > Instant::now() {
-        sleep_until(at).await;
-    }
-    Some(endpoint)
-}
-
-impl Asker<'_> {
-    fn elapsed(self) -> Duration {
-        Duration::from_millis(u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX))
-    }
-
-    /// Who can have the request beside those that have it.
-    fn next_endpoint(self, open: &[Open]) -> Option<Endpoint> {
-        match (self.copies, open) {
-            (Copies::One | Copies::Once, [_, ..]) => None,
-            (Copies::Insist, [oldest, ..]) => self.pick_beside(open).or_else(|| Some(oldest.endpoint.clone())),
-            (_, open) => self.pick_beside(open),
-        }
-    }
-
-    fn pick_beside(self, open: &[Open]) -> Option<Endpoint> {
-        self.router.pick(|endpoint| open.iter().all(|open| open.endpoint != *endpoint))
-    }
-
-    async fn ask(self, endpoint: &Endpoint, plan: impl Fn(Duration) -> Plan) -> Result<Said, Trouble> {
-        let ask_first = match self.copies {
-            // An answer that comes at once says it as well.
-            Copies::Many | Copies::Insist => false,
-            Copies::One => self.router.cluster().is_none(),
-            Copies::Once => true,
+    fn note(&mut self, Open { endpoint, stage, asked, .. }: &Open<'_>, trouble: Trouble) -> Result<(), CallError> {
+        let router = self.asker.router;
+        let trouble = match trouble {
+            Trouble::OtherCluster { expected, found } if router.is_given(endpoint) => {
+                return Err(CallError::OtherCluster { endpoint: endpoint.to_string(), expected, found });
+            }
+            // Two responses in a row were no node's, so no node has seen the change.
+            Trouble::Stranger(why) if self.copies == Copies::Once && *stage == Stage::RequestToStranger => {
+                Trouble::Odd(why)
+            }
+            other => other,
         };
-        if ask_first {
-            self.ask_for_the_cluster(endpoint).await?;
+        if asked.elapsed() >= SILENCE && matches!(trouble, Trouble::Unknown(_) | Trouble::NotSent(_)) {
+            self.abandoned = self.abandoned.saturating_add(1);
         }
-        let (Plan { call, wait }, cluster) = (plan(self.elapsed()), self.router.cluster());
-        let said = self.exchange.send(endpoint, &call, cluster.as_deref(), self.time_for(wait));
-        let said = match self.copies {
-            Copies::One => tokio::select! {
-                biased;
-                said = said => said,
-                silence = self.until_silent(endpoint) => Err(silence),
-            },
-            Copies::Many | Copies::Once | Copies::Insist => said.await,
-        }?;
-        self.learn_cluster(&said)?;
-        if let Some(leader) = &said.leader {
-            self.router.learn_leader(leader);
-        }
-        match trouble_in(&said, call.check) {
-            Some(trouble) => Err(trouble),
-            None => Ok(said),
+        router.failed(endpoint);
+        self.troubles.note(router, endpoint, trouble);
+        let is_hopeless = match self.copies {
+            // Whoever holds a lock goes on for as long as it lasts.
+            Copies::Insist => false,
+            Copies::Once if self.troubles.may_have_taken_effect() => true,
+            _ => self.troubles.show_wrong_endpoints(router, self.timeout),
+        };
+        if is_hopeless { Err(self.error()) } else { Ok(()) }
+    }
+
+    fn note_silence(&mut self, open: &mut [Open<'_>]) {
+        for open in open.iter_mut().filter(|open| !open.is_repeat()) {
+            if !std::mem::replace(&mut open.is_reported, true) {
+                self.asker.router.failed(&open.endpoint);
+            }
+            self.troubles.note_silence(self.asker.router, &open.endpoint, open.asked);
         }
     }
 
-    /// A node that does not answer this was not sent the request itself.
-    async fn ask_for_the_cluster(self, endpoint: &Endpoint) -> Result<(), Trouble> {
-        let said = self.is_alive(endpoint, self.time_for(Duration::ZERO).min(SILENCE)).await;
-        match said {
-            Ok(said) => self.learn_cluster(&said),
-            Err(Silence::Odd(why)) => Err(Trouble::Odd(why)),
-            Err(Silence::NotSent(why) | Silence::NoAnswer(why)) => Err(Trouble::NotSent(why)),
-        }
+    fn error(&self) -> CallError {
+        self.troubles.error(self.asker.router)
     }
 
-    /// Ends when a node that has a waiting request does not answer any more: the wait alone would not show it.
-    async fn until_silent(self, endpoint: &Endpoint) -> Silence {
-        loop {
-            sleep(ASK_WHILE_WAITING).await;
-            if let Err(silence) = self.is_alive(endpoint, SILENCE).await {
-                return Silence::NoAnswer(format!("it stopped answering during the wait: {silence}"));
+    fn has_one_copy(&self) -> bool {
+        matches!(self.copies, Copies::One | Copies::Once)
+    }
+
+    fn is_in_time(&self, at: Instant) -> bool {
+        self.deadline.is_none_or(|deadline| at < deadline)
+    }
+}
+
+impl Open<'_> {
+    fn is_repeat(&self) -> bool {
+        self.sending.connection == Connection::New
+    }
+
+    fn may_take_effect(&self) -> bool {
+        self.stage != Stage::Greeting && self.sending.has_connected()
+    }
+}
+
+/// Waits for the first try that ends, and takes it out.
+async fn first_answer<'a>(open: &mut Vec<Open<'a>>) -> (Open<'a>, Result<Answer, Trouble>) {
+    poll_fn(|context| {
+        for at in 0..open.len() {
+            if let Poll::Ready(answer) = open[at].answer.poll_unpin(context) {
+                return Poll::Ready((open.remove(at), answer));
             }
         }
-    }
+        Poll::Pending
+    })
+    .await
+}
 
-    async fn is_alive(self, endpoint: &Endpoint, time_max: Duration) -> Result<Said, Silence> {
-        self.exchange.send(endpoint, &get::<()>("/livez".to_owned()), None, time_max).await
+/// Waits until it is time for the next try; `None` if there is none.
+async fn due(next: Option<Next>) -> Option<Next> {
+    let next = next?;
+    // The shortest sleep takes a millisecond: longer than many an answer.
+    if next.at > Instant::now() {
+        sleep_until(next.at).await;
     }
-
-    fn learn_cluster(self, said: &Said) -> Result<(), Trouble> {
-        let Some(found) = &said.cluster else { return Ok(()) };
-        let expected = self.router.learn_cluster(found);
-        if expected == *found { Ok(()) } else { Err(Trouble::OtherCluster { expected, found: found.clone() }) }
-    }
-
-    fn time_for(self, wait: Duration) -> Duration {
-        let time_max = wait.saturating_add(self.answer_grace);
-        self.end.map_or(time_max, |end| time_max.min(end.saturating_duration_since(Instant::now())))
-    }
+    Some(next)
 }

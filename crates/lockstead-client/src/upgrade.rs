@@ -4,7 +4,7 @@ use bytes::Bytes;
 use hyper::StatusCode;
 use lockstead_api::{BACKUP_PATH, FinishUpgradeAnswer, UPGRADE_FINISH_PATH, UPGRADE_PATH, UpgradeAnswer};
 
-use crate::client::{Client, get, of_a_read, plan, post, read, refused};
+use crate::client::{Client, of_a_read, plan, post, read, refused};
 use crate::error::CallError;
 use crate::exchange::Call;
 use crate::outcome::Reply;
@@ -24,7 +24,7 @@ impl Client {
     /// [`CallError`]. A refusal with `node_unreachable` names the members that are down or too old.
     pub async fn finish_upgrade(&self) -> Result<Reply<FinishUpgradeAnswer>, CallError> {
         let call = post::<FinishUpgradeAnswer>(UPGRADE_FINISH_PATH, &serde_json::Map::new());
-        let decided = self.tries().until_decided(|_| plan(&call)).await?;
+        let decided = self.tries_of_a_long_call().until_decided(|_| plan(&call)).await?;
         match decided.said.status {
             StatusCode::OK => Ok(Reply { outcome: read(&decided)?, body: decided.said.body }),
             _ => Err(refused(&decided)),
@@ -36,8 +36,8 @@ impl Client {
     /// # Errors
     /// [`CallError`], never an unknown outcome.
     pub async fn backup_up_to(&self, level_max: u8) -> Result<Bytes, CallError> {
-        let call = Call { check: |_| Ok(()), ..get::<()>(format!("{BACKUP_PATH}?level={level_max}")) };
-        let decided = self.tries().until_decided(|_| plan(&call)).await.map_err(of_a_read)?;
+        let call = Call::get_any(format!("{BACKUP_PATH}?level={level_max}"));
+        let decided = self.tries_of_a_long_call().until_decided(|_| plan(&call)).await.map_err(of_a_read)?;
         match decided.said.status {
             StatusCode::OK => Ok(decided.said.body),
             // A node of version 0.1.0 takes no query here, and its cluster is at level 1.

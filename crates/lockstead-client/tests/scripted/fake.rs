@@ -1,7 +1,7 @@
 //! A node that answers by script and remembers what it was asked.
 #![expect(clippy::unwrap_used, reason = "a fake node that fails ends its test")]
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::vec::IntoIter;
@@ -16,8 +16,10 @@ use tokio::sync::Semaphore;
 pub(crate) enum Step {
     /// Answers with a status, a body and perhaps a leader.
     Say(u16, String, Option<String>),
-    /// Answers 200 as a node of this cluster.
-    SayFrom(&'static str, String),
+    /// Answers as a proxy does, without a node's headers.
+    Stranger(u16, String),
+    /// Sends these bytes, and closes the connection.
+    Raw(String),
     /// Answers after this time.
     SayAfter(Duration, u16, String),
     /// Closes the connection without an answer.
@@ -36,19 +38,18 @@ pub(crate) struct FakeNode {
 }
 
 struct State {
-    who: Who,
+    /// `None` for a server that is no node.
+    cluster: Option<&'static str>,
+    /// How long each answer is on its way.
+    delay: Mutex<Duration>,
     script: Mutex<IntoIter<Step>>,
     asked: Mutex<Vec<Asked>>,
     is_frozen: AtomicBool,
+    /// Requests to this path get no answer.
+    silent_path: Mutex<&'static str>,
+    hanging: AtomicUsize,
     /// One for each request that was given up before it was answered.
     given_up: Semaphore,
-}
-
-/// What the node answers beside its script to the question to which cluster it belongs.
-#[derive(Clone, Copy)]
-enum Who {
-    Nothing,
-    Member(&'static str),
 }
 
 #[derive(Clone, Debug)]
@@ -78,12 +79,32 @@ fn error_body(code: &str) -> String {
 impl FakeNode {
     /// Starts a node; once its script is over it answers 500 to everything.
     pub(crate) async fn start(script: Vec<Step>) -> Self {
-        Self::start_as(Who::Nothing, script).await
+        Self::start_in("one", script).await
     }
 
     /// Starts a node of this cluster.
     pub(crate) async fn start_in(cluster: &'static str, script: Vec<Step>) -> Self {
-        Self::start_as(Who::Member(cluster), script).await
+        Self::start_as(Some(cluster), script).await
+    }
+
+    /// Starts a server that is no node, and gives the same answer again and again.
+    pub(crate) async fn start_stranger(status: u16, body: &str) -> Self {
+        Self::start_as(None, (0..1_000).map(|_| say(status, body)).collect()).await
+    }
+
+    /// From now on it keeps silent about requests to this path.
+    pub(crate) fn hang_at(&self, path: &'static str) {
+        *self.state.silent_path.lock().unwrap() = path;
+    }
+
+    /// How many connections wait for an answer that will not come.
+    pub(crate) fn hanging(&self) -> usize {
+        self.state.hanging.load(Ordering::Relaxed)
+    }
+
+    /// From now on each answer takes this long.
+    pub(crate) fn slow_down(&self, delay: Duration) {
+        *self.state.delay.lock().unwrap() = delay;
     }
 
     /// Starts a node that takes connections and answers nothing.
@@ -93,14 +114,17 @@ impl FakeNode {
         node
     }
 
-    async fn start_as(who: Who, script: Vec<Step>) -> Self {
+    async fn start_as(cluster: Option<&'static str>, script: Vec<Step>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let endpoint = listener.local_addr().unwrap().to_string().parse().unwrap();
         let state = Arc::new(State {
-            who,
+            cluster,
+            delay: Mutex::default(),
             script: Mutex::new(script.into_iter()),
             asked: Mutex::default(),
             is_frozen: AtomicBool::new(false),
+            silent_path: Mutex::default(),
+            hanging: AtomicUsize::new(0),
             given_up: Semaphore::new(0),
         });
         tokio::spawn(serve(listener, Arc::clone(&state)));
@@ -124,6 +148,16 @@ impl FakeNode {
     }
 }
 
+/// Waits until something is true.
+pub(crate) async fn until(is_true: impl Fn() -> bool) {
+    let polling = async {
+        while !is_true() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), polling).await.unwrap();
+}
+
 /// An address where nobody listens.
 pub(crate) async fn nobody() -> Endpoint {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -137,23 +171,23 @@ async fn serve(listener: TcpListener, state: Arc<State>) {
             let mut stream = BufReader::new(stream);
             while let Some(request) = read_request(&mut stream).await {
                 let is_who = request.target == WHO;
+                let is_silent = request.target == *state.silent_path.lock().unwrap();
                 state.asked.lock().unwrap().push(request);
-                if state.is_frozen.load(Ordering::Relaxed) {
+                if is_silent || state.is_frozen.load(Ordering::Relaxed) {
                     return state.keep_silent(&mut stream).await;
                 }
-                if is_who {
-                    say_who(&mut stream, state.who).await;
-                    continue;
+                let step = if is_who { Some(say(200, "{}")) } else { state.script.lock().unwrap().next() };
+                let delay = *state.delay.lock().unwrap();
+                if !delay.is_zero() {
+                    tokio::time::sleep(delay).await;
                 }
-                let step = state.script.lock().unwrap().next().unwrap_or(say(500, "the script is over"));
-                match step {
-                    Step::Say(status, body, leader) => answer(&mut stream, status, &body, leader).await,
-                    Step::SayFrom(cluster, body) => {
-                        answer_with(&mut stream, 200, &body, &format!("lockstead-cluster: {cluster}\r\n")).await;
-                    }
+                match step.unwrap_or(say(500, "the script is over")) {
+                    Step::Say(status, body, leader) => state.answer(&mut stream, status, &body, leader).await,
+                    Step::Stranger(status, body) => answer_with(&mut stream, status, &body, "").await,
+                    Step::Raw(text) => return drop(stream.write_all(text.as_bytes()).await),
                     Step::SayAfter(pause, status, body) => {
                         tokio::time::sleep(pause).await;
-                        answer(&mut stream, status, &body, None).await;
+                        state.answer(&mut stream, status, &body, None).await;
                     }
                     Step::HangUp => return,
                     Step::Hang => return state.keep_silent(&mut stream).await,
@@ -168,17 +202,18 @@ async fn serve(listener: TcpListener, state: Arc<State>) {
 }
 
 impl State {
+    async fn answer(&self, stream: &mut BufReader<TcpStream>, status: u16, body: &str, leader: Option<String>) {
+        let leader = leader.map(|leader| format!("lockstead-leader: {leader}\r\n"));
+        let cluster = self.cluster.map(|cluster| format!("lockstead-cluster: {cluster}\r\n"));
+        answer_with(stream, status, body, &leader.into_iter().chain(cluster).collect::<String>()).await;
+    }
+
     async fn keep_silent(&self, stream: &mut BufReader<TcpStream>) {
+        self.hanging.fetch_add(1, Ordering::Relaxed);
         // A close and a reset are the same to it.
         let _closed = stream.read(&mut [0]).await;
+        self.hanging.fetch_sub(1, Ordering::Relaxed);
         self.given_up.add_permits(1);
-    }
-}
-
-async fn say_who(stream: &mut BufReader<TcpStream>, who: Who) {
-    match who {
-        Who::Nothing => answer_with(stream, 200, "{}", "").await,
-        Who::Member(cluster) => answer_with(stream, 200, "{}", &format!("lockstead-cluster: {cluster}\r\n")).await,
     }
 }
 
@@ -202,12 +237,7 @@ async fn read_request(stream: &mut BufReader<TcpStream>) -> Option<Asked> {
     Some(Asked { target, cluster, body: serde_json::from_slice(&body).unwrap_or(Value::Null) })
 }
 
-async fn answer(stream: &mut BufReader<TcpStream>, status: u16, body: &str, leader: Option<String>) {
-    let leader = leader.map(|leader| format!("lockstead-leader: {leader}\r\n")).unwrap_or_default();
-    answer_with(stream, status, body, &leader).await;
-}
-
 async fn answer_with(stream: &mut BufReader<TcpStream>, status: u16, body: &str, headers: &str) {
     let text = format!("HTTP/1.1 {status} X\r\ncontent-length: {}\r\n{headers}\r\n{body}", body.len());
-    stream.write_all(text.as_bytes()).await.unwrap();
+    let _client_has_left = stream.write_all(text.as_bytes()).await;
 }

@@ -2,14 +2,16 @@
 
 use std::time::Duration;
 
-use lockstead_client::{AcquireError, Client, ReleaseError, RunError, blocking};
+use lockstead_client::{AcquireError, Client, LostReason, ReleaseError, RunError, blocking};
 
-use crate::fake::{FakeNode, Step, error, say};
+use crate::fake::{FakeNode, Step, error, say, until};
 use crate::{HELD, client};
 
 const GRANT: &str = r#"{"name":"l","token":"000102030405060708090a0b0c0d0e0f","fence":7,"ttl_ms":4000,"expires_in_ms":4000,"waited_ms":0,"renewed":false}"#;
 const RENEWAL: &str = r#"{"name":"l","fence":7,"ttl_ms":4000,"expires_in_ms":4000}"#;
 const RELEASED: &str = r#"{"name":"l"}"#;
+const TOO_LONG: &str =
+    r#"{"error":{"code":"invalid_ttl","message":"m","allowed":"an integer from 100 to 60000, or 0 or less"}}"#;
 
 /// A node that grants, answers the steps after that, and releases.
 async fn granting(steps: Vec<Step>) -> FakeNode {
@@ -54,7 +56,7 @@ async fn a_lock_that_is_over_is_lost_at_once_and_for_good() {
     let left = guard.lease();
     guard.lost().await;
     assert!(!left.valid_for().is_zero(), "it was lost before its time");
-    assert!(!guard.is_held());
+    assert_eq!((guard.is_held(), guard.lost_reason()), (false, Some(LostReason::NotHolder)));
     assert_eq!(guard.release().await, Err(ReleaseError::NotHolder));
 }
 
@@ -92,4 +94,98 @@ async fn it_works_without_async() {
     };
     assert_eq!(tokio::task::spawn_blocking(without).await.unwrap().unwrap(), Some(7));
     assert_eq!(blocking::Client::connect("a:1,b").unwrap_err().kind(), std::io::ErrorKind::InvalidInput);
+}
+
+#[tokio::test]
+async fn a_lock_that_expires_names_the_last_trouble() {
+    let steps = [say(200, &GRANT.replace("4000", "2000"))].into_iter().chain((0..99).map(|_| error(503, "no_leader")));
+    let node = FakeNode::start(steps.collect()).await;
+    let guard = client(&[&node.endpoint]).lock("l").acquire().await.unwrap();
+    guard.lost().await;
+    let reason = guard.lost_reason().unwrap();
+    assert!(reason.as_str() == "expired" && reason.to_string().contains("no_leader"), "{reason}");
+}
+
+#[tokio::test]
+async fn a_keep_is_checked_before_the_acquire_and_only_once() {
+    let node =
+        FakeNode::start(vec![say(400, TOO_LONG), error(409, "not_holder"), say(409, HELD), say(409, HELD)]).await;
+    let lock = client(&[&node.endpoint]).lock("l");
+    let refused = lock.clone().will_keep(Duration::from_hours(1)).acquire().await.unwrap_err().to_string();
+    assert!(["keep", "1 min", "--ttl-max-ms"].iter().all(|part| refused.contains(part)), "{refused}");
+    for seconds in [60, 30] {
+        let held = lock.clone().will_keep(Duration::from_secs(seconds)).acquire().await;
+        assert!(matches!(held, Err(AcquireError::Held(_))), "{held:?}");
+    }
+    assert_eq!(calls(&node), ["renew", "renew", "acquire", "acquire"]);
+    assert_eq!(node.asked()[2].body["unless_done"], true);
+}
+
+#[tokio::test]
+async fn a_keep_that_is_refused_after_the_work_lasts_as_long_as_the_cluster_allows() {
+    let node = FakeNode::start(vec![say(200, crate::GRANT), say(400, TOO_LONG), say(200, RENEWAL)]).await;
+    let guard = client(&[&node.endpoint]).lock("l").acquire().await.unwrap();
+    let refused = guard.keep(Duration::from_hours(1)).await.unwrap_err();
+    assert!(refused.to_string().contains("--ttl-max-ms"), "{refused}");
+    let last = &node.asked()[2].body;
+    assert_eq!((&last["ttl_ms"], &last["done"]), (&60_000.into(), &true.into()));
+}
+
+/// Drops a call once the node has its request.
+async fn drop_when_sent<T>(node: &FakeNode, call: impl Future<Output = T>) {
+    tokio::select! {
+        biased;
+        () = until(|| !node.asked().is_empty()) => {}
+        _ = call => panic!("it was answered"),
+    }
+}
+
+#[tokio::test]
+async fn a_dropped_acquire_of_any_kind_releases_what_it_got() {
+    for kind in ["acquire", "acquire_unless", "try_acquire", "acquire_as"] {
+        let node = FakeNode::start(vec![Step::Hang, say(200, GRANT), say(200, RELEASED)]).await;
+        let lock = client(&[&node.endpoint]).lock("l");
+        match kind {
+            "acquire" => drop_when_sent(&node, lock.acquire()).await,
+            "acquire_unless" => drop_when_sent(&node, lock.acquire_unless(std::future::pending())).await,
+            "try_acquire" => drop_when_sent(&node, lock.try_acquire()).await,
+            _ => drop_when_sent(&node, lock.acquire_as("me")).await,
+        }
+        until(|| calls(&node).len() >= 3).await;
+        assert_eq!(calls(&node), ["acquire", "acquire", "release"], "{kind}");
+        assert_eq!(node.asked()[0].body["request_id"], node.asked()[1].body["request_id"]);
+    }
+}
+
+#[tokio::test]
+async fn a_dropped_acquire_never_releases_the_lock_of_the_next_call() {
+    let renewed = GRANT.replace("false", "true");
+    let node = FakeNode::start(vec![Step::Hang, say(200, &renewed), say(200, &renewed)]).await;
+    let lock = client(&[&node.endpoint]).lock("l");
+    drop_when_sent(&node, lock.acquire_as("me")).await;
+    lock.acquire_as("me").await.unwrap();
+    assert_eq!(calls(&node), ["acquire"; 3], "the owner had it before");
+
+    let node = FakeNode::start(vec![Step::Hang, say(200, GRANT), say(200, RELEASED), say(200, GRANT)]).await;
+    let lock = client(&[&node.endpoint]).lock("l").request_id("0123456789abcdef");
+    drop_when_sent(&node, lock.acquire()).await;
+    let _guard = lock.acquire().await.unwrap();
+    assert_eq!(calls(&node), ["acquire", "acquire", "release", "acquire"]);
+}
+
+#[tokio::test]
+async fn many_guards_do_not_renew_all_at_once() {
+    const GUARDS: usize = 200;
+    // Each is due at once, and has a minute left.
+    let due = GRANT.replace(r#""ttl_ms":4000"#, r#""ttl_ms":600000"#).replace("4000", "66000");
+    let node = FakeNode::start((0..GUARDS).map(|_| say(200, &due)).collect()).await;
+    node.hang_at("/v1/locks/renew");
+    let (lock, mut guards) = (client(&[&node.endpoint]).lock("l"), Vec::new());
+    for _ in 0..GUARDS {
+        guards.push(lock.acquire().await.unwrap());
+    }
+    let renewals = || calls(&node).len() - GUARDS;
+    until(|| renewals() >= 32).await;
+    // 32 renewals, each with at most 4 repeats.
+    assert!(node.hanging() <= 32 * 5, "{}", node.hanging());
 }

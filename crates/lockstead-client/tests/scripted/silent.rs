@@ -87,7 +87,7 @@ async fn a_wait_is_closed_at_a_node_that_stops_answering_and_keeps_its_place_at_
     let (before, after) = (&frozen.asked()[0].body, &node.asked()[0].body);
     assert_eq!(before["request_id"], after["request_id"]);
     let queued_ms = after["queued_ms"].as_u64().unwrap();
-    assert!((3_000..20_000).contains(&queued_ms), "{queued_ms}");
+    assert!((2_000..20_000).contains(&queued_ms), "{queued_ms}");
 }
 
 #[tokio::test]

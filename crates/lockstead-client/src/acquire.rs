@@ -1,0 +1,267 @@
+//! The acquire call, and the release of grants that nobody will use.
+//!
+//! A node cannot know that nobody has read its answer. So a call that is dropped sends its request once more, without a
+//! wait. That finds the grant, if there is one, and the client releases it.
+
+use std::collections::HashMap;
+use std::future::{Future, pending};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use hyper::StatusCode;
+use lockstead_api::{ACQUIRE_PATH, AcquireAnswer, ErrorBody, ErrorCode};
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+
+use crate::asker::Plan;
+use crate::client::{Client, post, read, refused, with_code};
+use crate::error::CallError;
+use crate::lease::Lease;
+use crate::outcome::{AcquireOutcome, Granted, Held, Reply};
+use crate::random;
+use crate::request::{Acquire, Wait};
+use crate::tries::{Copies, Decided};
+
+/// How often a refusal is checked again because another copy of the request may have got the lock.
+const RECHECKS_MAX: u32 = 2;
+
+/// Who releases a grant that the caller has not seen.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Unseen {
+    /// The client.
+    IsReleased,
+    /// Nobody: the caller has chosen the request id, and may have the grant from an earlier call.
+    IsKept,
+}
+
+/// The locks whose unseen grants are being released, if a later call could get the same grant by its owner or request
+/// id. That call has to wait, or its lock would be released under it. Each withdrawal holds a receiver.
+#[derive(Debug, Default)]
+pub(crate) struct Withdrawals(Mutex<HashMap<String, watch::Sender<()>>>);
+
+/// A request that may have been granted. Dropping it releases that grant in the background.
+struct Pending<'a> {
+    client: &'a Client,
+    request: &'a Acquire,
+    request_id: &'a str,
+    unseen: Unseen,
+    runtime: Handle,
+    may_be_granted: AtomicBool,
+}
+
+impl Client {
+    /// Takes a lock, trying for `wait` + [`crate::ClientConfig::timeout`]. All tries carry one request id and the time
+    /// already waited, so a lost answer costs neither the grant nor the place in the queue.
+    ///
+    /// If this call is dropped, a grant that it has just got is released in the background. With a
+    /// [`Acquire::request_id`] it is not: the same request brings it.
+    ///
+    /// # Errors
+    /// [`CallError`]; an unknown outcome names the request id.
+    pub async fn acquire(&self, request: &Acquire) -> Result<Reply<AcquireOutcome>, CallError> {
+        self.acquire_unless(request, pending()).await?.ok_or_else(CallError::shut_down)
+    }
+
+    /// As [`Client::acquire`], unless `given_up` ends first. Then the answer is `None`, and comes once a grant that the
+    /// request has just got is released. For programs that are about to end.
+    ///
+    /// # Errors
+    /// As of [`Client::acquire`].
+    pub async fn acquire_unless(
+        &self,
+        request: &Acquire,
+        given_up: impl Future<Output = ()>,
+    ) -> Result<Option<Reply<AcquireOutcome>>, CallError> {
+        let unseen = if request.request_id.is_some() { Unseen::IsKept } else { Unseen::IsReleased };
+        self.acquire_or_withdraw(request, unseen, given_up).await
+    }
+
+    pub(crate) async fn acquire_or_withdraw(
+        &self,
+        request: &Acquire,
+        unseen: Unseen,
+        given_up: impl Future<Output = ()>,
+    ) -> Result<Option<Reply<AcquireOutcome>>, CallError> {
+        let request_id = request.request_id.clone().map_or_else(random::request_id, Ok)?;
+        let pending = Pending::new(self, request, &request_id, unseen);
+        tokio::select! {
+            biased;
+            reply = pending.send() => return reply.map(Some),
+            () = given_up => {}
+        }
+        if let Some(withdrawal) = pending.withdraw() {
+            let _ended_with_the_runtime = withdrawal.await;
+        }
+        Ok(None)
+    }
+
+    /// Releases a grant that nobody will use. One that only renewed its owner's lock is in use already.
+    async fn give_back(&self, grant: &AcquireAnswer) {
+        if !grant.renewed
+            && let Err(error) = self.release(&grant.name, grant.token).await
+        {
+            tracing::debug!("an unused grant of {:?} expires by itself: {error}", grant.name);
+        }
+    }
+}
+
+impl<'a> Pending<'a> {
+    fn new(client: &'a Client, request: &'a Acquire, request_id: &'a str, unseen: Unseen) -> Self {
+        Self { client, request, request_id, unseen, runtime: Handle::current(), may_be_granted: false.into() }
+    }
+
+    /// A future is compiled in each crate that polls it. Boxed, the frequent calls are compiled and optimised here.
+    #[inline(never)]
+    fn send(&self) -> BoxFuture<'_, Result<Reply<AcquireOutcome>, CallError>> {
+        Box::pin(async move {
+            if self.can_be_repeated() {
+                self.client.shared.withdrawals.until_over(&self.request.name).await;
+            }
+            self.send_in_turns().await.map_err(|error| {
+                // The caller is told the request id, and may still ask for the grant.
+                self.may_be_granted.store(false, Ordering::Relaxed);
+                with_request_id(error, self.request_id)
+            })
+        })
+    }
+
+    /// Requests of at most 50 s of waiting each, until the whole wait is over.
+    async fn send_in_turns(&self) -> Result<Reply<AcquireOutcome>, CallError> {
+        let (request, mut rechecks) = (self.request, 0);
+        let length = request.wait.length();
+        let copies = if length == Some(Duration::ZERO) { Copies::Many } else { Copies::One };
+        let mut tries = self.client.tries_for(copies, length);
+        loop {
+            let asked_at = tries.elapsed();
+            let decided = tries.until_decided(|waited| self.plan(waited)).await?;
+            let reply = reply(&decided, self.request_id)?;
+            let goes_on = match &reply.outcome {
+                AcquireOutcome::Granted(granted) => {
+                    self.may_be_granted.store(false, Ordering::Relaxed);
+                    self.release_others(&decided, granted);
+                    return Ok(reply);
+                }
+                // The copy may have got the lock since. Asked again, it is there, or the copy is closed by then.
+                _ if decided.left_copy => {
+                    rechecks += 1;
+                    rechecks <= RECHECKS_MAX && tries.have_time()
+                }
+                AcquireOutcome::Held(held) => !held.is_done && request.wait.next(asked_at).more,
+                AcquireOutcome::LimitExceeded { .. } => false,
+            };
+            self.may_be_granted.store(decided.left_copy, Ordering::Relaxed);
+            if !goes_on {
+                return Ok(reply);
+            }
+        }
+    }
+
+    fn plan(&self, waited: Duration) -> Plan {
+        self.may_be_granted.store(true, Ordering::Relaxed);
+        let call = post::<AcquireAnswer>(ACQUIRE_PATH, &self.request.body(self.request_id, waited));
+        Plan { call, wait: self.request.wait.next(waited).ask }
+    }
+
+    /// A copy gets a grant of its own if the first one was over when it arrived.
+    fn release_others(&self, decided: &Decided, granted: &Granted) {
+        let grants = decided.others.iter().filter_map(|said| serde_json::from_slice::<AcquireAnswer>(&said.body).ok());
+        for grant in grants.filter(|grant| grant.fence != granted.answer.fence) {
+            let (client, running) = (self.client.clone(), self.announce_withdrawal());
+            self.runtime.spawn(async move {
+                client.give_back(&grant).await;
+                drop(running);
+            });
+        }
+    }
+
+    /// Starts to find and release the grant, if there may be one.
+    fn withdraw(&self) -> Option<JoinHandle<()>> {
+        if !self.may_be_granted.swap(false, Ordering::Relaxed) || self.unseen == Unseen::IsKept {
+            return None;
+        }
+        let (client, request_id, running) =
+            (self.client.clone(), self.request_id.to_owned(), self.announce_withdrawal());
+        let request = Acquire { wait: Wait::No, ..self.request.clone() };
+        Some(self.runtime.spawn(async move {
+            let found = Pending::new(&client, &request, &request_id, Unseen::IsKept).send_in_turns().await;
+            if let Ok(Reply { outcome: AcquireOutcome::Granted(granted), .. }) = found {
+                client.give_back(&granted.answer).await;
+            }
+            drop(running);
+        }))
+    }
+
+    fn announce_withdrawal(&self) -> Option<watch::Receiver<()>> {
+        self.can_be_repeated().then(|| self.client.shared.withdrawals.begin(&self.request.name))
+    }
+
+    /// Whether another call can get the same grant.
+    fn can_be_repeated(&self) -> bool {
+        self.request.owner.is_some() || self.request.request_id.is_some()
+    }
+}
+
+impl Drop for Pending<'_> {
+    fn drop(&mut self) {
+        self.withdraw();
+    }
+}
+
+impl Withdrawals {
+    fn begin(&self, name: &str) -> watch::Receiver<()> {
+        let mut running = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        running.retain(|_, withdrawals| !withdrawals.is_closed());
+        running.entry(name.to_owned()).or_default().subscribe()
+    }
+
+    async fn until_over(&self, name: &str) {
+        let running = self.0.lock().unwrap_or_else(PoisonError::into_inner).get(name).cloned();
+        if let Some(withdrawals) = running {
+            withdrawals.closed().await;
+        }
+    }
+}
+
+fn reply(decided: &Decided, request_id: &str) -> Result<Reply<AcquireOutcome>, CallError> {
+    let outcome = match decided.said.status {
+        StatusCode::OK => AcquireOutcome::Granted(granted(decided, request_id)?),
+        StatusCode::CONFLICT => held(decided)?,
+        StatusCode::TOO_MANY_REQUESTS => limit_exceeded(decided)?,
+        _ => return Err(refused(decided)),
+    };
+    Ok(Reply { outcome, body: decided.said.body.clone() })
+}
+
+fn granted(decided: &Decided, request_id: &str) -> Result<Granted, CallError> {
+    let answer: AcquireAnswer = read(decided)?;
+    let lease = Lease::new(decided.said.sent, answer.waited_ms, answer.expires_in_ms, answer.ttl_ms);
+    Ok(Granted { answer, lease, request_id: request_id.to_owned() })
+}
+
+fn held(decided: &Decided) -> Result<AcquireOutcome, CallError> {
+    let ErrorBody { error } = read(decided)?;
+    if !matches!(error.code, ErrorCode::Held | ErrorCode::Done) {
+        return Err(refused(decided));
+    }
+    let (holders, queue_len) = (error.holders.unwrap_or_default(), error.queue_len.unwrap_or(0));
+    let (hold_off_ms, is_done) = (error.hold_off_ms.unwrap_or(0), error.code == ErrorCode::Done);
+    Ok(AcquireOutcome::Held(Held { holders, queue_len, hold_off_ms, is_done }))
+}
+
+fn limit_exceeded(decided: &Decided) -> Result<AcquireOutcome, CallError> {
+    let ErrorBody { error } = with_code(decided, ErrorCode::LimitExceeded, read(decided)?)?;
+    let (limit, current) = (error.limit.unwrap_or(0), error.current.unwrap_or(0));
+    Ok(AcquireOutcome::LimitExceeded { what: error.what.unwrap_or_default(), limit, current, message: error.message })
+}
+
+fn with_request_id(error: CallError, request_id: &str) -> CallError {
+    match error {
+        CallError::OutcomeUnknown { last, .. } => {
+            CallError::OutcomeUnknown { request_id: Some(request_id.to_owned()), last }
+        }
+        other => other,
+    }
+}

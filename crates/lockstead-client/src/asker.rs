@@ -1,0 +1,118 @@
+//! One try of a call: what goes to one node, and what the client learns from the response.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use crate::endpoint::Endpoint;
+use crate::exchange::{Call, Connection, Exchange, Said, Sending, Silence};
+use crate::route::{HINT_CHECK, Router};
+use crate::troubles::Trouble;
+use crate::verdict::trouble_in;
+
+/// When a node that has a waiting request is first asked whether it still answers, and how often after that.
+const PROBE_FIRST: Duration = Duration::from_secs(1);
+const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+/// The time that it has for the answer, at least and at most.
+const PROBE_TIME_MIN: Duration = Duration::from_secs(1);
+const PROBE_TIME_MAX: Duration = Duration::from_secs(6);
+
+/// The connections of a client, and what it knows about its nodes.
+#[derive(Clone, Copy)]
+pub(crate) struct Asker<'a> {
+    pub(crate) exchange: &'a Exchange,
+    pub(crate) router: &'a Arc<Router>,
+}
+
+/// A request and how long it waits at the node.
+pub(crate) struct Plan {
+    pub(crate) call: Call,
+    pub(crate) wait: Duration,
+}
+
+impl Asker<'_> {
+    /// Sends a request; its answer if that decides the call.
+    pub(crate) async fn ask(self, endpoint: &Endpoint, plan: &Plan, sending: &Sending) -> Result<Said, Trouble> {
+        let (cluster, asked) = (self.router.cluster(), Instant::now());
+        let said = match self.exchange.send(endpoint, &plan.call, cluster.as_deref(), sending).await {
+            Ok(said) => said,
+            Err(silence) => return Err(self.explain(endpoint, silence).await),
+        };
+        self.learn_cluster(&said)?;
+        if let Some(leader) = &said.leader {
+            self.router.learn_leader(leader);
+        }
+        if let Some(trouble) = trouble_in(&said, &plan.call, cluster.as_deref()) {
+            return Err(trouble);
+        }
+        if plan.wait.is_zero() {
+            self.router.learn_round_trip(endpoint, asked.elapsed());
+        }
+        Ok(said)
+    }
+
+    /// Asks for the cluster before a request is sent; whether the response named one. Any response will do: a proxy may
+    /// pass on nothing but `/v1`.
+    pub(crate) async fn greet(self, endpoint: &Endpoint, sending: &Sending) -> Result<bool, Trouble> {
+        match self.is_alive(endpoint, sending).await {
+            Ok(said) => self.learn_cluster(&said).map(|()| said.cluster.is_some()),
+            Err(Silence::Broken(_) | Silence::NotHttp) => Ok(false),
+            Err(Silence::Odd(why)) => Err(Trouble::Odd(why)),
+            Err(Silence::NotSent(why) | Silence::NoAnswer(why)) => Err(Trouble::NotSent(why)),
+        }
+    }
+
+    /// Ends when a node that has a waiting request does not answer any more: the wait alone would not show it. Each wait
+    /// that was `abandoned` before doubles the time for an answer, because the link may only be slow.
+    pub(crate) async fn until_silent(self, endpoint: &Endpoint, abandoned: u32) -> String {
+        sleep(PROBE_FIRST).await;
+        loop {
+            let usual = PROBE_TIME_MIN.max(self.router.round_trip(endpoint) * 3);
+            let time_max = usual.saturating_mul(2_u32.saturating_pow(abandoned)).min(PROBE_TIME_MAX);
+            let answer = self.is_alive(endpoint, &Sending::new(Connection::Pooled, time_max)).await;
+            if let Err(silence @ (Silence::NotSent(_) | Silence::NoAnswer(_))) = answer {
+                return format!("it stopped answering during the wait: {silence}");
+            }
+            sleep(PROBE_INTERVAL).await;
+        }
+    }
+
+    /// Finds out in the background whether the leader's address leads to this cluster, if that is due.
+    pub(crate) fn check_hint(self) {
+        let Some(hint) = self.router.hint_to_check() else { return };
+        let (exchange, router) = (self.exchange.without_key(), Arc::clone(self.router));
+        tokio::spawn(async move {
+            let sending = Sending::new(Connection::Pooled, HINT_CHECK);
+            match (Asker { exchange: &exchange, router: &router }).is_alive(&hint, &sending).await {
+                Ok(Said { status, cluster: Some(cluster), .. }) if status.is_success() => {
+                    router.hint_belongs_to(&hint, &cluster);
+                }
+                _ => tracing::debug!("no node answers at the leader's address {hint}, so it is not used"),
+            }
+        });
+    }
+
+    async fn is_alive(self, endpoint: &Endpoint, sending: &Sending) -> Result<Said, Silence> {
+        let asked = Instant::now();
+        let said = self.exchange.send(endpoint, &Call::get_any("/livez".to_owned()), None, sending).await?;
+        self.router.learn_round_trip(endpoint, asked.elapsed());
+        Ok(said)
+    }
+
+    async fn explain(self, endpoint: &Endpoint, silence: Silence) -> Trouble {
+        match silence {
+            Silence::NotSent(why) => Trouble::NotSent(why),
+            Silence::NoAnswer(why) | Silence::Broken(why) => Trouble::Unknown(why),
+            Silence::Odd(why) => Trouble::Odd(why),
+            Silence::NotHttp if Exchange::expects_tls(endpoint).await => Trouble::Odd(silence.to_string()),
+            Silence::NotHttp => Trouble::Stranger("its answer is not HTTP".to_owned()),
+        }
+    }
+
+    fn learn_cluster(self, said: &Said) -> Result<(), Trouble> {
+        let Some(found) = &said.cluster else { return Ok(()) };
+        let expected = self.router.learn_cluster(found);
+        if expected == *found { Ok(()) } else { Err(Trouble::OtherCluster { expected, found: found.clone() }) }
+    }
+}

@@ -1,0 +1,251 @@
+//! The task behind a guard: it renews the lock, and releases or keeps it at the end.
+
+use std::fmt;
+use std::future::pending;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use lockstead_api::Secret;
+use tokio::sync::{Semaphore, SemaphorePermit, oneshot, watch};
+use tokio::time::{sleep, timeout};
+
+use crate::client::Client;
+use crate::clock::Moment;
+use crate::error::{CallError, ReleaseError};
+use crate::keep::{KEEP_MIN, keep};
+use crate::lease::Lease;
+use crate::outcome::{Granted, ReleaseOutcome, RenewOutcome};
+use crate::request::{Claim, Renew};
+use crate::route::Router;
+use crate::tries::SILENCE;
+
+/// How often a guard looks at the clock that counts on while the machine is suspended.
+const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
+/// How many renewals of one client are sent at once, and as many releases. This bounds its connections.
+const AT_ONCE: usize = 32;
+/// How many more renewals are sent if they have waited for an eighth of their TTL.
+const URGENT_AT_ONCE: usize = 16;
+
+/// Why a guard has lost its lock.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum LostReason {
+    /// No renewal succeeded in time.
+    #[non_exhaustive]
+    Expired {
+        /// What the last tries met. `None` if none has failed, as when the program was paused.
+        last_trouble: Option<String>,
+    },
+    /// The cluster says that the lock is not held any more: somebody has broken or released it.
+    NotHolder,
+    /// The endpoints lead to another cluster now, as after a restore.
+    WrongCluster,
+}
+
+/// Why the lease of a guard is over. The first reason stays.
+#[derive(Debug, Default)]
+pub(crate) struct Loss {
+    reason: OnceLock<LostReason>,
+    router: Option<Arc<Router>>,
+}
+
+/// The turns that the guards of one client take, in FIFO order.
+#[derive(Debug)]
+pub(crate) struct Turns {
+    renewals: Semaphore,
+    urgent: Semaphore,
+    ends: Semaphore,
+}
+
+/// What the task knows.
+pub(crate) struct Hold {
+    client: Client,
+    name: String,
+    token: Secret,
+    ttl: Duration,
+    /// Read after the grant had come.
+    granted: Moment,
+    pub(crate) lease: watch::Sender<Lease>,
+    pub(crate) loss: Arc<Loss>,
+}
+
+impl LostReason {
+    /// The reason as the clients of all languages name it: `expired`, `not_holder` or `wrong_cluster`.
+    #[must_use]
+    pub fn as_str(&self) -> &'static str {
+        match self {
+            Self::Expired { .. } => "expired",
+            Self::NotHolder => "not_holder",
+            Self::WrongCluster => "wrong_cluster",
+        }
+    }
+}
+
+impl fmt::Display for LostReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Expired { last_trouble: None } => f.write_str("it expired: no renewal succeeded in time"),
+            Self::Expired { last_trouble: Some(last) } => write!(f, "it expired: no renewal succeeded in time: {last}"),
+            Self::NotHolder => f.write_str("the cluster says that it was broken, or released by somebody else"),
+            Self::WrongCluster => f.write_str("the endpoints lead to another cluster now"),
+        }
+    }
+}
+
+impl Loss {
+    /// The reason for a lease that is over. Unless somebody has ended it, it has expired.
+    pub(crate) fn reason(&self) -> &LostReason {
+        let last_trouble = || self.router.as_ref().and_then(|router| router.trouble());
+        self.reason.get_or_init(|| LostReason::Expired { last_trouble: last_trouble() })
+    }
+}
+
+impl Default for Turns {
+    fn default() -> Self {
+        let [renewals, urgent, ends] = [AT_ONCE, URGENT_AT_ONCE, AT_ONCE].map(Semaphore::new);
+        Self { renewals, urgent, ends }
+    }
+}
+
+impl Turns {
+    /// Waits until a renewal that is due may be sent. The second queue is for locks with a short TTL, which can't wait
+    /// until those before them have given up on a silent node.
+    async fn of_a_renewal(&self, ttl: Duration) -> Option<SemaphorePermit<'_>> {
+        let urgent = async {
+            sleep(ttl / 8).await;
+            self.urgent.acquire().await
+        };
+        tokio::select! {
+            biased;
+            turn = self.renewals.acquire() => turn.ok(),
+            turn = urgent => turn.ok(),
+        }
+    }
+
+    /// Waits until a release may be sent, but not for long: its caller has a timeout.
+    async fn of_an_end(&self, time_max: Duration) -> Option<SemaphorePermit<'_>> {
+        timeout(time_max, self.ends.acquire()).await.ok()?.ok()
+    }
+}
+
+impl Hold {
+    pub(crate) fn new(client: Client, granted: &Granted) -> Self {
+        Self {
+            name: granted.answer.name.clone(),
+            token: granted.answer.token.into(),
+            ttl: Duration::from_millis(granted.answer.ttl_ms),
+            granted: Moment::now(),
+            lease: watch::Sender::new(granted.lease),
+            loss: Arc::new(Loss { reason: OnceLock::new(), router: Some(Arc::clone(&client.router)) }),
+            client,
+        }
+    }
+
+    /// Renews until the guard is gone, then keeps the lock or releases it: nothing is sent after that.
+    pub(crate) async fn renew_until(self, given_up: oneshot::Receiver<Duration>) -> Result<(), ReleaseError> {
+        let renewing = async {
+            self.renew_while_held().await;
+            tracing::warn!("the lock {:?} is lost: {}", self.name, self.loss.reason());
+            pending::<()>().await;
+        };
+        let kept = tokio::select! {
+            biased;
+            kept = given_up => kept.unwrap_or_default(),
+            () = renewing => Duration::ZERO,
+        };
+        let _turn = self.client.shared.turns.of_an_end(self.silence()).await;
+        let left = kept.saturating_sub(Moment::now().since(self.granted));
+        if left >= KEEP_MIN {
+            return match keep(kept, left, |ttl| self.renew_as_done(ttl)).await? {
+                RenewOutcome::Renewed(_) => Ok(()),
+                RenewOutcome::NotHolder => Err(ReleaseError::NotHolder),
+            };
+        }
+        match self.client.release(&self.name, self.token.clone()).await?.outcome {
+            // After a lost answer, "not holder" counts as released. This guard may know better.
+            ReleaseOutcome::Released if self.loss.reason.get() != Some(&LostReason::NotHolder) => Ok(()),
+            ReleaseOutcome::Released | ReleaseOutcome::NotHolder => Err(ReleaseError::NotHolder),
+        }
+    }
+
+    fn renewal(&self) -> Renew {
+        Renew { name: self.name.clone(), claim: Claim::Token(self.token.clone()), ttl: None, done: false }
+    }
+
+    /// After how much silence another node is asked.
+    fn silence(&self) -> Duration {
+        SILENCE.min(self.ttl / 8)
+    }
+
+    /// Tries until a node answers or the lock may be lost.
+    async fn renew(&self, request: &Renew) -> Result<RenewOutcome, CallError> {
+        let valid_for = self.lease.borrow().valid_for();
+        self.client.renew_until_answered(request, self.silence(), valid_for).await
+    }
+
+    async fn renew_as_done(&self, ttl: Duration) -> Result<RenewOutcome, CallError> {
+        self.renew(&Renew { ttl: Some(ttl), done: true, ..self.renewal() }).await
+    }
+
+    /// Renews at a quarter of the TTL, then asks again every second (or eighth of the TTL) until a node answers.
+    async fn renew_while_held(&self) {
+        let request = self.renewal();
+        let mut lease = self.lease.subscribe();
+        loop {
+            let known = *lease.borrow_and_update();
+            known.until_left_looking_every(self.ttl * 3 / 4, CLOCK_INTERVAL).await;
+            let in_turn = async {
+                let _turn = self.client.shared.turns.of_a_renewal(self.ttl).await;
+                self.renew(&request).await
+            };
+            let renewal = tokio::select! {
+                biased;
+                () = until_over(&mut lease) => return,
+                renewal = in_turn => renewal,
+            };
+            match renewal {
+                Ok(RenewOutcome::Renewed(renewed)) => self.prolong(renewed.lease),
+                // Another cluster at the same address is this one, restored: its old locks are over.
+                Err(CallError::OtherCluster { .. }) => return self.end(LostReason::WrongCluster),
+                Ok(RenewOutcome::NotHolder) => return self.end(LostReason::NotHolder),
+                Err(error) => {
+                    if let CallError::BadRequest(_) = error {
+                        self.client.router.set_trouble(error.to_string());
+                    }
+                    if self.client.router.may_warn() {
+                        tracing::warn!("the lock {:?} can't be renewed: {error}", self.name);
+                    }
+                    sleep(self.silence()).await;
+                }
+            }
+        }
+    }
+
+    /// A lease that is over stays over: somebody may have been told.
+    fn prolong(&self, renewed: Lease) {
+        self.lease.send_if_modified(|lease| {
+            let now = Moment::now();
+            let goes_on = !lease.valid_at(now).is_zero() && renewed.valid_at(now) > lease.valid_at(now);
+            if goes_on {
+                *lease = renewed;
+            }
+            goes_on
+        });
+    }
+
+    fn end(&self, reason: LostReason) {
+        self.loss.reason.get_or_init(|| reason);
+        self.lease.send_modify(Lease::end);
+    }
+}
+
+/// Waits until a lease is over, by the clock or because it was ended.
+pub(crate) async fn until_over(lease: &mut watch::Receiver<Lease>) {
+    loop {
+        let known = *lease.borrow_and_update();
+        tokio::select! {
+            () = known.until_left_looking_every(Duration::ZERO, CLOCK_INTERVAL) => return,
+            Ok(()) = lease.changed() => {}
+        }
+    }
+}

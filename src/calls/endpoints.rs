@@ -1,0 +1,43 @@
+//! The value of `--endpoints`, read as the client libraries read it.
+
+use std::ffi::{OsStr, OsString};
+
+use clap::builder::{OsStringValueParser, TypedValueParser};
+use clap::error::{ContextKind, ContextValue};
+use clap::parser::ValueSource;
+use clap::{Arg, Command, Error};
+use lockstead_client::EndpointError;
+
+/// The node that is asked if none is given.
+pub(crate) const DEFAULT: &str = "http://127.0.0.1:7401";
+
+/// Reads the value with this function. An empty variable counts as unset, and an error never shows a password.
+#[derive(Clone)]
+pub(crate) struct Parser<T>(pub(crate) fn(&OsStr) -> Result<T, EndpointError>);
+
+impl<T: Clone + Send + Sync + 'static> TypedValueParser for Parser<T> {
+    type Value = T;
+
+    fn parse_ref(&self, command: &Command, option: Option<&Arg>, value: &OsStr) -> Result<T, Error> {
+        let parse = self.0;
+        let parsed = OsStringValueParser::new().try_map(move |text: OsString| parse(&text));
+        parsed.parse_ref(command, option, value).map_err(|mut error| {
+            // clap would repeat the whole value.
+            if let Err(EndpointError { text, .. }) = parse(value) {
+                error.insert(ContextKind::InvalidValue, ContextValue::String(text));
+            }
+            error
+        })
+    }
+
+    fn parse_ref_(
+        &self,
+        command: &Command,
+        option: Option<&Arg>,
+        value: &OsStr,
+        from: ValueSource,
+    ) -> Result<T, Error> {
+        let is_unset = from == ValueSource::EnvVariable && value.is_empty();
+        self.parse_ref(command, option, if is_unset { DEFAULT.as_ref() } else { value })
+    }
+}
