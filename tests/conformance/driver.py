@@ -54,7 +54,9 @@ class Driver:
     """A program with a client of its own. It does one thing at a time, and its guards go on renewing meanwhile."""
 
     def __init__(self, command, endpoints, timeout=None, environment=None):
-        environment = {**os.environ, "LOCKSTEAD_ENDPOINTS": endpoints, **(environment or {})}
+        # Node.js would parse this machine's extra CAs at every start, which takes longer than the rest of it.
+        inherited = {name: value for name, value in os.environ.items() if name != "NODE_EXTRA_CA_CERTS"}
+        environment = {**inherited, "LOCKSTEAD_ENDPOINTS": endpoints, **(environment or {})}
         if timeout is not None:
             environment["LOCKSTEAD_TIMEOUT"] = str(timeout)
         self.errors = tempfile.TemporaryFile()  # noqa: SIM115 - it is read when the driver has died
