@@ -26,13 +26,15 @@ final class Warnings
      */
     public function during(Closure $action): mixed
     {
-        set_error_handler(function (int $_, string $warning): bool {
+        $note = function (int $_, string $warning): bool {
             if ($this->first === '') {
                 $this->first = strtr((string) preg_replace('/^\w+\(.*?\): /', '', $warning), "\n", ' ');
             }
             return true;
-        });
+        };
         try {
+            // A signal handler may run meanwhile. Its own errors are not ours to swallow.
+            set_error_handler($note, E_WARNING | E_NOTICE);
             return $action();
         } finally {
             restore_error_handler();

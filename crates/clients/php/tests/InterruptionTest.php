@@ -42,11 +42,11 @@ final class InterruptionTest extends TestCase
         $jobs = [
             'str_repeat("x", 20 << 20);' => 'Allowed memory size',
             'for ($all = null; true; $all = [$all, str_repeat("x", 500)]);' => 'Allowed memory size',
-            'for ($all = null; true; $all = $new) { $new = new Node(); $new->next = $all; }' => 'Allowed memory size',
+            'while (true) { $GLOBALS["all"][random_int(0, 99)][] = new stdClass(); }' => 'Allowed memory size',
         ];
         // This one burns a second of CPU, and the transport makes no difference to it.
         $jobs += $php === [] ? ['set_time_limit(1); while (true);' => 'Maximum execution time'] : [];
-        $start = 'ini_set("memory_limit", "8M"); class Node { public $next; }';
+        $start = 'ini_set("memory_limit", "8M");';
         foreach ($jobs as $job => $error) {
             $code = "$start \$client->with(\$name, function () { $job }, ttl: 600, keep: 600);";
             self::assertStringContainsString($error, (new Program($php, $this->name, $code))->said());
