@@ -73,9 +73,12 @@ module Lockstead
       now = Lockstead.now
       return last_answer_due if now >= @give_up
 
-      slow_at = (@tries - @slow).map { |try| try.started + @patience }
-      [@crowded ? now + @pause : @next_at, @give_up, *slow_at].min
+      next_slow = @tries.find { |try| !@slow.include?(try) }
+      [@crowded ? now + @pause : @next_at, @give_up, next_slow ? next_slow.started + @patience : @give_up].min
     end
+
+    # Whether the only try is open and not yet slow, so that +advance+ has nothing to do.
+    def quiet?(now) = @tries.size == 1 && @latest.outcome.nil? && !@watch && now < @next_at
 
     def close
       @watch&.close

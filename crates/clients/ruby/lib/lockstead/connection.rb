@@ -36,6 +36,15 @@ module Lockstead
       end
     end
 
+    # A POST that can be sent again with another body. It formats its head only once, and is sent in one write. That
+    # matters with hundreds of renewals per second.
+    class Post < Net::HTTP::Post
+      def exec(socket, version, path)
+        @head ||= "POST #{path} HTTP/#{version}\r\n#{each_capitalized.map { "#{_1}: #{_2}\r\n" }.join}"
+        socket.write("#{@head}Content-Length: #{body.bytesize}\r\n\r\n".b << body.b)
+      end
+    end
+
     # A count of this process's forks. A child has a copy of every socket that was open, and the node does not see such
     # a connection close. A request that waited on it would stay in the queue after its program died.
     module Forks
@@ -72,9 +81,9 @@ module Lockstead
 
     # Posts +body+; without one it is a GET. Yields as soon as the head of the response has come.
     def exchange(path, body, headers)
-      request = (body ? Net::HTTP::Post : Net::HTTP::Get).new(@node.prefix + path, headers)
+      request = body ? post(path, body, headers) : Net::HTTP::Get.new(@node.prefix + path, headers)
       @http.allow(HEAD_BYTES_MAX)
-      response = @http.request(request, body) do
+      response = @http.request(request) do
         @http.allow(BODY_BYTES_MAX)
         yield
       end
@@ -96,6 +105,13 @@ module Lockstead
     end
 
     private
+
+    def post(path, body, headers)
+      @post = Post.new(@node.prefix + path, headers) unless @posted == [path, headers]
+      @posted = [path, headers]
+      @post.body = body
+      @post
+    end
 
     # Net::HTTP accepts a body that is shorter than its Content-Length.
     def check_length(response)

@@ -25,7 +25,7 @@ module Lockstead
       @cluster = cluster
       @renewer = renewer
       @name, @fence, @token = grant.value.values_at(:name, :fence, :token)
-      @ttl = grant.ttl
+      @ttl = [grant.ttl, KEPT_MIN].max
       @granted = Lockstead.now
       @deadline = grant.deadline
       @pid = Process.pid
@@ -60,17 +60,21 @@ module Lockstead
     # Whether this is a forked child's copy.
     def inherited? = Process.pid != @pid
 
-    # A renewal is due when a quarter of the TTL is over.
-    def due = @deadline - (@ttl * 0.75)
+    # A renewal is due when a quarter of the TTL is over. The time is rounded up, so that the renewals of many locks run
+    # together: waking up costs more CPU than a renewal does.
+    def due
+      step = [@ttl / 40, 0.25].min
+      ((@deadline - (@ttl * 0.75)) / step).ceil * step
+    end
 
     # After how many seconds without an answer another node is asked.
-    def patience = (@ttl / 8).clamp(0.01, 1)
+    def patience = [@ttl / 8, 1].min
 
     # A lock that is lost stays lost: somebody may have been told.
     def prolong(renewal)
       return unless held?
 
-      @ttl = renewal.ttl
+      @ttl = [renewal.ttl, KEPT_MIN].max
       @deadline = [@deadline, renewal.deadline].max
       @trouble = nil
     end

@@ -61,7 +61,7 @@ module Lockstead
       loop do
         now = Lockstead.now
         make_way(now)
-        @calls.to_a.each { |lease, call| advance(lease, call) }
+        @calls.to_a.each { |lease, call| advance(lease, call) unless call.quiet?(now) && lease.held? }
         take_due(now).each { |lease| start(lease) }
         wake_at = next_turn
         break unless wake_at
