@@ -40,8 +40,8 @@ module Lockstead
     # matters with hundreds of renewals per second.
     class Post < Net::HTTP::Post
       def exec(socket, version, path)
-        @head ||= "POST #{path} HTTP/#{version}\r\n#{each_capitalized.map { "#{_1}: #{_2}\r\n" }.join}"
-        socket.write("#{@head}Content-Length: #{body.bytesize}\r\n\r\n".b << body.b)
+        @lines ||= each_capitalized.map { |name, value| "#{name}: #{value}\r\n" }.join
+        socket.write("POST #{path} HTTP/#{version}\r\n#{@lines}Content-Length: #{body.bytesize}\r\n\r\n".b << body.b)
       end
     end
 

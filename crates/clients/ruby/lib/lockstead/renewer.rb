@@ -4,12 +4,12 @@ module Lockstead
   # The renewals of all locks of a client. One thread takes them from a queue that is ordered by due time, and drives
   # their calls. It ends when no lock is held.
   #
-  # Each open try has a thread. With the renewer's own, the log's and the hint check's, there are at most 16.
+  # Each open try has a thread. With the renewer's own and the hint check's, there are at most 16.
   #
   # Only background threads may use it.
   class Renewer # :nodoc:
     # How many locks are being renewed at a time.
-    RENEWALS_MAX = 9
+    RENEWALS_MAX = 10
     # How many further tries there are beside slow ones. No node gets them all, because it may hang too.
     EXTRA_TRIES_MAX = 4
     # The shortest time between two warnings about failing renewals, in seconds.
