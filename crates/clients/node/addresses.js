@@ -4,6 +4,8 @@
 import http from "node:http";
 import https from "node:https";
 
+/** @typedef {import("node:tls").SecureContext} SecureContext */
+
 // For this long a failure counts against an address, and an answer for a hint.
 const MEMORY = 5_000;
 // Nodes close a connection after 75 s of silence, and proxies after a minute.
@@ -20,7 +22,7 @@ export class Address {
 
   /**
    * @param {URL} url
-   * @param {Buffer | undefined} ca
+   * @param {SecureContext | undefined} ca
    * @param {"given" | "hint"} source
    */
   constructor(url, ca, source) {
@@ -33,7 +35,7 @@ export class Address {
       keepAlive: true,
       timeout: IDLE_MAX,
       maxFreeSockets: IDLE_CONNECTIONS_MAX,
-      ca,
+      ...(ca && { secureContext: ca }),
     });
   }
 
@@ -51,10 +53,17 @@ export class Address {
     return isRecent && this.failedAt === undefined;
   }
 
+  get hasIdle() {
+    return this.#idle.some((socket) => !socket?.destroyed);
+  }
+
   /** Makes the next request use a new connection. */
   closeIdle() {
-    const idle = Object.values(this.agent.freeSockets).flat();
-    for (const socket of idle) socket?.destroy();
+    for (const socket of this.#idle) socket?.destroy();
+  }
+
+  get #idle() {
+    return Object.values(this.agent.freeSockets).flat();
   }
 }
 
@@ -75,7 +84,7 @@ export class Addresses {
 
   /**
    * @param {URL[]} urls
-   * @param {Buffer | undefined} ca
+   * @param {SecureContext | undefined} ca
    */
   constructor(urls, ca) {
     const all = urls.map((url) => new Address(url, ca, "given"));

@@ -83,6 +83,8 @@ export class Call {
   /** @type {NodeJS.Timeout | undefined} */
   #pause;
   #hasEnded = false;
+  /** A release or break has heard `not_holder`, and waits for its other tries. */
+  #isGone = false;
   /** @type {(reply: Reply) => void} */
   #resolve = () => {};
   /** @type {(error: unknown) => void} */
@@ -113,6 +115,21 @@ export class Call {
   cancel(reason) {
     this.#end();
     this.#reject(reason);
+  }
+
+  /**
+   * If the only try has long been waiting for its new connection, starts a
+   * second one on an idle connection. Says whether it has.
+   */
+  useIdleConnection() {
+    const [only, other] = this.#open;
+    if (!only || other || only.exchange.mayHaveArrived) return false;
+    const { patience = PATIENCE } = this.#options;
+    if (performance.now() - only.started < patience) return false;
+    if (!only.address.hasIdle) return false;
+    only.age = "slow";
+    this.#start(only.address);
+    return true;
   }
 
   get #elapsed() {
@@ -146,6 +163,7 @@ export class Call {
   #advance(nextRound) {
     const open = [...this.#open];
     if (this.#hasEnded || open.some((one) => one.wait > 0)) return;
+    if (this.#isGone) return this.#countAsDone();
     if (this.#isOver) {
       if (open.every((one) => one.age === "stale")) this.#giveUp();
       return;
@@ -161,8 +179,9 @@ export class Call {
     }
     const earlier = open.filter((one) => one.address === address);
     if (earlier.length > 0) {
-      // Whatever has silenced that connection may have hit the idle ones too.
-      address.closeIdle();
+      // Whatever has silenced that connection may have hit the idle ones too,
+      // unless one of them has been answered since.
+      if (address.answeredAt < earlier[0].started) address.closeIdle();
       if (this.#extraTries >= EXTRA_TRIES_MAX) this.#close(earlier[0]);
     }
     this.#start(address);
@@ -245,7 +264,7 @@ export class Call {
 
   /** @param {Try} attempt */
   #watchAge(attempt) {
-    const { address, timers } = attempt;
+    const { address, exchange, timers } = attempt;
     const { patience = PATIENCE, background } = this.#options;
     const slowTries = this.#slowTries.get(address) ?? 0;
     const delay = Math.min(patience * 2 ** slowTries, STALE);
@@ -258,13 +277,21 @@ export class Call {
       if (background && connects) this.#giveUp();
       else this.#advance("at once");
     };
+    let { steps } = exchange;
     const onSlow = () => {
+      // On a blocked event loop, a new connection takes one step in each turn.
+      const wasBlocked = performance.now() - attempt.started > 1.5 * delay;
+      if (wasBlocked && exchange.steps > steps) {
+        steps = exchange.steps;
+        timers.push(afterReading(delay, onSlow));
+        return;
+      }
       attempt.age = "slow";
       timers.push(afterTurns(STALE - delay, onStale));
       this.#slowTries.set(address, slowTries + 1);
-      const what = attempt.exchange.isConnected ? "answer" : "connection";
+      const what = exchange.isConnected ? "answer" : "connection";
       const trouble = `no ${what} within ${Math.round(delay)} ms`;
-      this.#note(address, { trouble });
+      this.#note(address, { trouble }, attempt.started);
       this.#advance("at once");
     };
     timers.push(afterReading(delay, onSlow));
@@ -356,13 +383,32 @@ export class Call {
       return this.#start(this.#cluster.addresses.inOrder()[0]);
     }
     if (this.#mend(attempt, error.code)) return this.#start(address);
-    this.#end();
-    const { done } = this.#options;
-    if (error.code === "not_holder" && this.mayHaveTakenEffect && done) {
-      this.#resolve({ answer: done, sent: attempt.exchange.sent });
-    } else {
-      this.#reject(refusal(error));
+    if (error.code === "not_holder" && this.#options.done) {
+      return this.#takeNotHolder(attempt, error);
     }
+    this.cancel(refusal(error));
+  }
+
+  /**
+   * The lock is gone, which is a success if another try may be the reason.
+   *
+   * @param {Try} attempt
+   * @param {NonNullable<Verdict["error"]>} error
+   */
+  #takeNotHolder({ started }, error) {
+    const others = [...this.#open];
+    // Later tries are about to be answered too, and then there is no doubt.
+    const areLater = others.every((other) => other.started > started);
+    this.#isGone = true;
+    if (others.length > 0 && areLater && !this.mayHaveTakenEffect) return;
+    this.#end();
+    if (this.mayHaveTakenEffect) this.#countAsDone();
+    else this.#reject(refusal(error));
+  }
+
+  #countAsDone() {
+    this.#end();
+    this.#resolve({ answer: this.#options.done ?? {}, sent: now() });
   }
 
   /**
@@ -405,11 +451,12 @@ export class Call {
   /**
    * @param {Address} address one that has failed, or is slow
    * @param {Verdict} verdict
+   * @param {number} since a later answer to another call shows that it works
    */
-  #note(address, verdict) {
+  #note(address, verdict, since = Infinity) {
     const trouble = `${address.name}: ${verdict.trouble}`;
     this.#cluster.log.debug(`${this.#path} is not decided yet: ${trouble}`);
-    this.#cluster.addresses.failed(address);
+    if (address.answeredAt < since) this.#cluster.addresses.failed(address);
     if (address.isHint) return;
     this.#troubles.set(address, verdict);
     if (!this.#allEndpoints("trouble")) return;

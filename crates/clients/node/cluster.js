@@ -2,6 +2,7 @@
 // the cluster. All times are in milliseconds.
 
 import { readFileSync } from "node:fs";
+import { createSecureContext } from "node:tls";
 
 import { Addresses } from "./addresses.js";
 import { judge, LIVEZ } from "./answers.js";
@@ -45,7 +46,7 @@ export class Cluster {
         "a key is only sent over https: use https endpoints, or no key (see LOCKSTEAD_KEY and LOCKSTEAD_KEY_FILE)",
       );
     }
-    const trusted = secure && ca ? readFileSync(ca) : undefined;
+    const trusted = secure && ca ? trusting(ca) : undefined;
     this.addresses = new Addresses(urls, trusted);
     this.timeout = timeout;
     this.key = key;
@@ -152,4 +153,16 @@ export class Cluster {
       this.log.debug(`the leader can't be reached at ${hint.name}`);
     }
   }
+}
+
+/**
+ * The TLS settings for an own CA, made once for all connections.
+ *
+ * @param {string | URL} file
+ */
+function trusting(file) {
+  // Nodes want P-256. Offering it first saves a round trip, which on a blocked
+  // event loop would take the handshake beyond the 10 s that a node allows.
+  const ecdhCurve = "P-256:X25519:P-384:P-521";
+  return createSecureContext({ ca: readFileSync(file), ecdhCurve });
 }

@@ -23,6 +23,8 @@ export class Exchange {
   isConnected = false;
   /** Whether the other side may have got the request. */
   mayHaveArrived = false;
+  /** How many steps towards a new connection it has made. */
+  steps = 0;
   /** Whether a response has begun. */
   hasHead = false;
   /** @type {Promise<Response | Failure>} */
@@ -50,6 +52,9 @@ export class Exchange {
       if (background) socket.unref();
       this.isConnected = this.mayHaveArrived = request.reusedSocket;
       if (request.reusedSocket) return;
+      for (const step of ["lookup", "connect", "secureConnect"]) {
+        socket.once(step, () => (this.steps += 1));
+      }
       socket.once("connect", () => (this.isConnected = true));
       const ready = isSecure ? "secureConnect" : "connect";
       socket.once(ready, () => (this.mayHaveArrived = true));

@@ -116,6 +116,11 @@ export class Renewer {
       this.#takeFailure(lease, /** @type {NodeJS.ErrnoException} */ (error));
     }
     this.#inFlight.delete(lease);
+    // On a blocked event loop a new connection may take longer than a node
+    // allows, so the one that is free now goes to the oldest renewal without.
+    for (const other of this.#inFlight.values()) {
+      if (other.useIdleConnection()) break;
+    }
     this.#renewWhatIsDue(now());
   }
 

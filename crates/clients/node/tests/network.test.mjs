@@ -61,6 +61,23 @@ describe("behind a proxy", { concurrency: true, ...limit }, () => {
     assert.equal(lock.lostReason, null);
   });
 
+  test("a release that both tries find too late is an error", async (t) => {
+    const releases = () => link.requests.filter(({ body }) => body);
+    const link = await proxy(t, async ({ body }, forward) => {
+      const isFirst = body && releases().length === 1;
+      if (isFirst) await until(() => releases().length > 1);
+      else if (body) await until(() => link.hasAnswered);
+      const response = await forward();
+      link.hasAnswered ||= isFirst;
+      return response;
+    });
+    const release = new Client(link.url, patient).release(
+      newName(),
+      "0".repeat(32),
+    );
+    await assert.rejects(release, { name: "NotHolderError" });
+  });
+
   test("a stranger at the leader's address gets no secret", async (t) => {
     const stranger = await proxy(t, () => ({ status: 404 }));
     const link = await proxy(t, (request, forward) =>

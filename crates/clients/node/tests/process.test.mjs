@@ -9,8 +9,8 @@ describe("in a process of its own", { concurrency: true, ...limit }, () => {
     // Each step is longer than a try may be silent. Together they outlast the TTL.
     await program(`
       await client.withLock("${newName()}", { ttl: 8_000 }, async () => {
-        for (let step = 0; step < 7; step++) {
-          Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_200);
+        for (let step = 0; step < 4; step++) {
+          Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_100);
           await new Promise(setImmediate);
         }
       });`);
