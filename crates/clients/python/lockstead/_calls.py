@@ -21,8 +21,8 @@ from ._cluster import Cluster
 from ._hold import Hold, deadline_of
 from ._inputs import Duration, Json, Terms, ms
 from ._loop import LoopRenewer
+from ._renewer_thread import RenewerThread
 from ._steps import Steps, Wait, log, now
-from ._thread import RenewerThread
 from .errors import Error, Refused, Unavailable
 
 TIMEOUT = 10.0

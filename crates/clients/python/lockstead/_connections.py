@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import socket
 import ssl
-import threading
 import weakref
 from collections import deque
 from collections.abc import Generator
@@ -13,7 +12,7 @@ from contextlib import suppress
 from typing import Any, Optional
 
 from ._address import Address
-from ._interrupts import is_from_handler
+from ._interrupts import is_from_handler, start_thread
 from ._steps import Interest, T, now, ready
 
 # Work on one connection. It yields the socket to wait for, or None while a name is looked up.
@@ -165,7 +164,7 @@ class _Lookup:
     def __init__(self, address: Address) -> None:
         self.result: list[tuple[int, Any]] | str | None = None
         try:
-            threading.Thread(target=self._run, args=[address], name="lockstead-lookup", daemon=True).start()
+            start_thread("lockstead-lookup", lambda: self._run(address))
         except RuntimeError as error:  # No thread starts while the interpreter shuts down.
             if is_from_handler(error):
                 raise

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import sys
 import warnings
 import weakref
 from collections.abc import Iterator
@@ -94,7 +95,7 @@ def release_orphan(calls: Calls, hold: Hold, _reference: object) -> None:
 
 
 def _warn_of_orphan(_calls: Calls, hold: Hold, _reference: object) -> None:
-    if hold.valid_for():
+    if not sys.is_finalizing() and hold.valid_for():
         message = f"the lock {hold.name!r} was garbage-collected without a release, and is still being renewed"
         log.warning("%s", message)
         warnings.warn(message, ResourceWarning, stacklevel=2)

@@ -1,17 +1,20 @@
-"""The detection of exceptions that signal handlers raise.
+"""Exceptions that signal handlers raise: how to know them, and how to be safe from them.
 
 Python runs a handler between any two instructions of the main thread, and tells nobody. Only the traceback shows it.
 """
 
 from __future__ import annotations
 
+import _thread
 import asyncio
 import dis
 import functools
 import inspect
 import signal
 import sys
+import threading
 import traceback
+from collections.abc import Callable
 from types import CodeType, FrameType
 
 HANDLE_RUN = asyncio.Handle._run.__code__
@@ -52,6 +55,27 @@ def is_called_by_with() -> bool:
         if instruction not in ("CACHE", "COPY", "EXTENDED_ARG"):
             return instruction in WITH
     return False
+
+
+def start_thread(name: str, work: Callable[[], None]) -> None:
+    """Starts a daemon thread, or raises `RuntimeError`.
+
+    An exception in the middle of `Thread.start` breaks the new thread. So a bare thread calls it, where no handler runs.
+    """
+    started = threading.Lock()
+    started.acquire()
+
+    def start() -> None:
+        try:
+            threading.Thread(target=work, name=name, daemon=True).start()
+        except RuntimeError:
+            started.release()
+            work()
+        else:
+            started.release()
+
+    _thread.start_new_thread(start, ())
+    started.acquire(timeout=1.0)
 
 
 def _is_handler(frame: FrameType) -> bool:

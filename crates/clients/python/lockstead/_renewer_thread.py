@@ -8,6 +8,7 @@ from contextlib import suppress
 
 from ._cluster import Cluster
 from ._hold import Hold
+from ._interrupts import start_thread
 from ._renewer import Renewer
 from ._steps import Interest, Steps, ready
 
@@ -35,7 +36,7 @@ class RenewerThread:
         """Raises `RuntimeError` if no thread can be started."""
         self._tell(work)
         if not self._running.locked():
-            threading.Thread(target=self._run, name="lockstead-renewer", daemon=True).start()
+            start_thread("lockstead-renewer", self._run)
 
     def _tell(self, work: Hold | Steps[None]) -> None:
         self._renewer.inbox.append(work)
@@ -49,7 +50,7 @@ class RenewerThread:
                 self._ident = threading.get_ident()
                 self._work()
             finally:
-                self._bell = self._ident = None
+                self._ident = None
                 self._running.release()
 
     def _work(self) -> None:
@@ -68,7 +69,7 @@ class RenewerThread:
 
 
 class _Bell:
-    """Wakes a thread that waits for sockets. It closes when nobody can ring it any more."""
+    """Wakes a thread that waits for sockets. It lasts as long as its client, because any thread may ring it."""
 
     _ends: tuple[socket.socket, ...] = ()
 
