@@ -4,14 +4,15 @@ use std::ffi::{OsStr, OsString};
 
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::error::{ContextKind, ContextValue};
-use clap::parser::ValueSource;
 use clap::{Arg, Command, Error};
 use lockstead_client::EndpointError;
 
 /// The node that is asked if none is given.
 pub(crate) const DEFAULT: &str = "http://127.0.0.1:7401";
 
-/// Reads the value with this function. An empty variable counts as unset, and an error never shows a password.
+/// Reads the value with this function. An error never shows a password.
+///
+/// An empty variable is an error, not the default: a node on this host may belong to another cluster.
 #[derive(Clone)]
 pub(crate) struct Parser<T>(pub(crate) fn(&OsStr) -> Result<T, EndpointError>);
 
@@ -28,16 +29,5 @@ impl<T: Clone + Send + Sync + 'static> TypedValueParser for Parser<T> {
             }
             error
         })
-    }
-
-    fn parse_ref_(
-        &self,
-        command: &Command,
-        option: Option<&Arg>,
-        value: &OsStr,
-        from: ValueSource,
-    ) -> Result<T, Error> {
-        let is_unset = from == ValueSource::EnvVariable && value.is_empty();
-        self.parse_ref(command, option, if is_unset { DEFAULT.as_ref() } else { value })
     }
 }

@@ -29,6 +29,7 @@ pub(crate) enum Trouble {
 
 /// What the tries of one call met.
 #[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts, not states")]
 pub(crate) struct Troubles {
     since: Option<Instant>,
     said_so: bool,
