@@ -82,7 +82,7 @@ class Proxy(ThreadingHTTPServer):
             self.server.asked.append(asked)
             answer = self.server.answer(asked)
             self.wfile.write(answer)
-            self.close_connection = not answer.startswith(b"HTTP/") or b"\r\nclosing:" in answer
+            self.close_connection |= not answer.startswith(b"HTTP/") or b"\r\nclosing:" in answer
 
         do_POST = do_GET
 
