@@ -5,8 +5,10 @@ use std::ffi::OsStr;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgMatches, Command, FromArgMatches};
+use lockstead_raft::has_node;
 
 use crate::args::{self, Cli};
+use crate::config::ServeOptions;
 use crate::exit::Failure;
 use crate::text::plain;
 use crate::{config, duration, help};
@@ -30,17 +32,26 @@ pub(crate) fn read() -> Result<(args::Command, Vec<String>), Failure> {
     let mut all = config::with_file(all, env::args_os())?;
     let given = all.try_get_matches_from_mut(env::args_os()).unwrap_or_else(|error| with_variable(error).exit());
     let command = Cli::from_arg_matches(&given).unwrap_or_else(|error| error.exit()).command;
-    let mut warnings = warnings(&all, &given, &known);
     if let args::Command::Serve(options) = &command {
-        if is_empty("LOCKSTEAD_JOIN") && options.bootstrap && options.join.is_empty() {
-            // Each node would create a cluster, and all of these would grant the same locks.
-            return Err(Failure::usage("LOCKSTEAD_JOIN is empty: list all nodes, or unset it for a cluster of one"));
-        }
-        if is_empty("LOCKSTEAD_TLS_DIR") && options.tls_dir.is_none() {
-            warnings.push("LOCKSTEAD_TLS_DIR is empty, so this node runs without TLS".to_owned());
-        }
+        check_empty_variables(options).map_err(Failure::usage)?;
     }
-    Ok((command, warnings))
+    Ok((command, warnings(&all, &given, &known)))
+}
+
+/// Refuses an empty variable if it would be dangerous to take it as unset. A template may have lost its value.
+fn check_empty_variables(options: &ServeOptions) -> Result<(), &'static str> {
+    if is_empty("LOCKSTEAD_JOIN") && options.bootstrap && options.join.is_empty() {
+        // Each node would create a cluster, and all of these would grant the same locks.
+        return Err("LOCKSTEAD_JOIN is empty: list all nodes, or unset it for a cluster of one");
+    }
+    if is_empty("LOCKSTEAD_RESTORE") && options.bootstrap && options.restore.is_none() && !has_node(&options.data_dir) {
+        // A new cluster has no hold-off, so it would grant locks that the old holders still count on.
+        return Err("LOCKSTEAD_RESTORE is empty: name the backup, or unset it to start without one");
+    }
+    if is_empty("LOCKSTEAD_TLS_DIR") && options.tls_dir.is_none() {
+        return Err("LOCKSTEAD_TLS_DIR is empty: name the directory, or unset it to run without TLS");
+    }
+    Ok(())
 }
 
 fn is_empty(variable: impl AsRef<OsStr>) -> bool {

@@ -17,9 +17,9 @@ fn serve(variables: &[(&str, &str)]) -> String {
 
 #[test]
 fn empty_variables_count_as_unset_and_misspelt_ones_are_named() {
-    let empty = ["RESTORE", "CONFIG", "LEARNER", "ELECTION_MS", "JOIN", "TLS_DIR"].map(|name| (name, ""));
+    let empty = ["RESTORE", "CONFIG", "LEARNER", "ELECTION_MS", "JOIN"].map(|name| (name, ""));
     let said = serve(&[&empty[..], &[("LOG_LEVEL", "off"), ("NODEID", "1")]].concat());
-    for expected in ["belongs to no cluster", "without TLS", "NODEID is ignored: did you mean LOCKSTEAD_NODE_ID?"] {
+    for expected in ["belongs to no cluster", "NODEID is ignored: did you mean LOCKSTEAD_NODE_ID?"] {
         assert!(said.contains(expected), "{said}");
     }
 }
@@ -27,6 +27,10 @@ fn empty_variables_count_as_unset_and_misspelt_ones_are_named() {
 #[test]
 fn a_refused_variable_is_named() {
     assert!(serve(&[("JOIN", ""), ("BOOTSTRAP", "true")]).contains("LOCKSTEAD_JOIN is empty"));
+    // A founder can't be a learner, so this node ends even if the empty variable goes unnoticed.
+    let founder = [("RESTORE", ""), ("BOOTSTRAP", "true"), ("LEARNER", "true")];
+    assert!(serve(&founder).contains("LOCKSTEAD_RESTORE is empty"));
+    assert!(serve(&[("TLS_DIR", "")]).contains("LOCKSTEAD_TLS_DIR is empty: name"));
     assert!(serve(&[("LEARNER", "perhaps")]).contains("LOCKSTEAD_LEARNER"));
     assert!(run(&[], &["status"]).must_exit(2).stderr.contains("LOCKSTEAD_ENDPOINTS"));
 }
