@@ -12,7 +12,6 @@ use lockstead_core::{ClusterId, Level, NodeId, Residue, WallTime, encoding};
 use serde::{Deserialize, Serialize};
 
 use crate::error::SubmitError;
-use crate::host::wall_time;
 use crate::replica::Replica;
 use crate::types::{Member, StoredMembership};
 
@@ -144,6 +143,8 @@ impl Replica {
     /// [`SubmitError::CatchingUp`].
     pub fn back_up(&self) -> Result<Backup, SubmitError> {
         let cluster_id = self.node.identity.cluster_id().ok_or(SubmitError::CatchingUp)?;
+        // A restore refuses a clock that is behind this time, so one clock that is ahead must not set it.
+        let taken_at = self.cluster_time();
         let machine = self.machine.lock();
         if !machine.is_complete() {
             return Err(SubmitError::CatchingUp);
@@ -151,7 +152,7 @@ impl Replica {
         let label = self.machine.label_now(&machine).ok_or(SubmitError::CatchingUp)?;
         Ok(Backup {
             cluster_id,
-            taken_at: wall_time(),
+            taken_at,
             index: label.index(),
             term: label.committed_leader_id().term,
             built_at: machine.applied_index(),

@@ -1,7 +1,7 @@
 //! Who leads and which members answer, as this node knows it, and what its log says of that.
 //!
 //! Every node asks every other member, whoever leads. So the one that is left of a lost majority knows whom it waits for,
-//! and since when. This is for people: nothing is decided by it, but that a node ends when its openraft has.
+//! and since when. This paces elections and informs people. No vote, grant or read rests on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -51,6 +51,10 @@ pub(crate) struct Contacts(Arc<Mutex<BTreeMap<NodeId, Contact>>>);
 impl Contacts {
     pub(crate) fn get(&self) -> BTreeMap<NodeId, Contact> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn is_lost(&self, id: NodeId) -> bool {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&id).is_some_and(|contact| contact.is_lost())
     }
 
     /// Asks all members again and again, and logs what changes, until it is dropped.

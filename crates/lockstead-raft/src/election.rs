@@ -100,14 +100,15 @@ impl Elections {
         self.raft.voter_ids().fold((0, 0), |(place, all), id| (place + u32::from(order(id) < own), all + 1))
     }
 
-    /// The usual round trip to the slowest voter.
+    /// The usual round trip to the slowest voter that answers. The last round trips of a lost one were often slow.
     fn round_trip(&self) -> Duration {
-        self.raft.voter_ids().map(|id| self.dialer.round_trip(id).usual()).max().unwrap_or_default()
+        let answering = self.raft.voter_ids().filter(|id| !self.contacts.is_lost(*id));
+        answering.map(|id| self.dialer.round_trip(id).usual()).max().unwrap_or_default()
     }
 
     fn reason(&self) -> String {
-        let (contacts, voters) = (self.contacts.get(), self.raft.voter_ids().count());
-        let lost: Vec<_> = self.raft.voter_ids().filter(|id| contacts.get(id).is_some_and(|it| it.is_lost())).collect();
+        let voters = self.raft.voter_ids().count();
+        let lost: Vec<_> = self.raft.voter_ids().filter(|id| self.contacts.is_lost(*id)).collect();
         let (round_trip, sync) = (self.round_trip(), self.sync_time.usual());
         let measured = format!("round trip {} ms, sync {} ms", round_trip.as_millis(), sync.as_millis());
         if 2 * lost.len() >= voters {

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
@@ -95,12 +96,14 @@ impl Replica {
             if id == self.id() {
                 (shown.round_trip_us, shown.sync_us) = (Some(0), self.sync_us());
                 shown.clock_skew_ms = clocks.own.0.checked_signed_diff(clocks.median().0);
-            } else if contacts.get(&id).is_some_and(|contact| !contact.is_lost()) {
-                shown.round_trip_us = measured_us(self.node.dialer.round_trip(id).usual());
-                if let Some(reading) = self.readings().get(&id).filter(|reading| self.is_fresh(reading)) {
-                    shown.sync_us = reading.vitals.sync_us;
-                    shown.clock_skew_ms = reading.advance(reading.vitals.wall).0.checked_signed_diff(clocks.median().0);
-                }
+                return shown;
+            }
+            let answers = contacts.get(&id).is_some_and(|contact| !contact.is_lost());
+            shown.round_trip_us = measured_us(self.node.dialer.round_trip(id).usual()).filter(|_| answers);
+            if let Some(reading) = self.readings().get(&id) {
+                shown.sync_us = reading.vitals.sync_us.filter(|_| answers && self.is_fresh(reading));
+                // The clock of a member that is down still counts, so it is still shown.
+                shown.clock_skew_ms = reading.advance(reading.vitals.wall).0.checked_signed_diff(clocks.median().0);
             }
             shown
         };
@@ -118,14 +121,30 @@ impl Replica {
         Vitals { wall: clocks.own, median: clocks.to_report(), sync_us: self.sync_us(), missed }
     }
 
-    /// Polls all members again and again, until it is dropped.
+    /// Polls all members again and again, until it is dropped. Each has its own pace, so a silent one delays no other.
     pub(crate) async fn keep_polling_vitals(&self) {
+        let (mut polls, mut busy, mut asked) = (FuturesUnordered::new(), BTreeSet::new(), BTreeSet::new());
         loop {
             let (has_quorum, (_, others)) = (self.leader().is_some(), members(&self.raft));
             self.readings().retain(|id, _| others.iter().any(|(other, _)| other == id));
-            futures::future::join_all(others.iter().map(|(id, member)| self.poll(*id, member))).await;
-            self.node.vitals.has_asked_all.fetch_or(has_quorum && !others.is_empty(), Ordering::SeqCst);
-            sleep(POLL_AGAIN).await;
+            let has_asked_all = !others.is_empty() && others.iter().all(|(id, _)| asked.contains(id));
+            self.node.vitals.has_asked_all.fetch_or(has_asked_all, Ordering::SeqCst);
+            for (id, member) in others.into_iter().filter(|(id, _)| busy.insert(*id)) {
+                polls.push(async move {
+                    self.poll(id, &member).await;
+                    (id, has_quorum)
+                });
+            }
+            let mut pause = pin!(sleep(POLL_AGAIN));
+            loop {
+                tokio::select! {
+                    () = &mut pause => break,
+                    Some((id, had_quorum)) = polls.next() => {
+                        busy.remove(&id);
+                        asked.extend(had_quorum.then_some(id));
+                    }
+                }
+            }
         }
     }
 
@@ -158,7 +177,7 @@ impl Replica {
         (view.leader == Some(self.id())).then(|| silent(&view.members))
     }
 
-    /// A silent member holds each round up, so a reading may be older than one timeout.
+    /// One poll may be lost on a busy machine, so a reading may be older than one timeout.
     fn is_fresh(&self, reading: &Reading) -> bool {
         reading.age() <= self.node.config.timing().contact() * 2
     }

@@ -41,6 +41,7 @@ async fn one_wrong_clock_is_shown_and_neither_revives_a_key_nor_ends_one() {
     for error_ms in [-DAY_MS, DAY_MS] {
         set_clock(node, error_ms);
         assert_eq!((works(node, expired).await, works(node, valid).await), (false, true), "{error_ms}");
+        assert!(node.back_up().unwrap().taken_at.0.abs_diff(wall_time().0) < HOUR_MS, "a backup has cluster time");
     }
     let blames_leader = |id| {
         let MemberVitals { round_trip_us, sync_us, clock_skew_ms, .. } = shown(cluster.node(id), leader);
@@ -70,4 +71,33 @@ async fn a_follower_gives_the_leaders_verdict_whomever_it_reaches_itself() {
             || (view.failures_tolerated == 0 && shown(node, missed).answers_leader == Some(false))
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_wrong_clock_of_a_voter_that_is_down_is_still_shown() {
+    let mut cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    let wrong = cluster.others(leader)[0];
+    set_clock(cluster.node(wrong), DAY_MS);
+    let is_blamed = |node| shown(node, wrong).clock_skew_ms.is_some_and(|skew_ms| skew_ms > DAY_MS * 3 / 4);
+    until("the wrong clock is shown", || is_blamed(cluster.node(leader))).await;
+    cluster.stop(wrong).await;
+    let node = cluster.node(leader);
+    until("the voter is lost", || shown(node, wrong).round_trip_us.is_none()).await;
+    assert!(shown(node, wrong).clock_skew_ms.is_some_and(|skew_ms| skew_ms > DAY_MS * 3 / 4));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_last_round_trips_of_a_lost_voter_delay_no_election() {
+    let mut cluster = Cluster::start(5).await;
+    let leader = cluster.leader().await;
+    let [lost, ref rest @ ..] = cluster.others(leader)[..] else { panic!("four followers") };
+    cluster.stop(lost).await;
+    for node in rest.iter().map(|id| cluster.node(*id)) {
+        until("the voter is lost", || node.node.contacts.is_lost(lost)).await;
+        (0..5).for_each(|_| node.node.dialer.round_trip(lost).add(Duration::from_hours(1)));
+    }
+    let rest = rest.to_vec();
+    cluster.stop(leader).await;
+    until("another node leads", || rest.iter().any(|id| cluster.node(*id).view().leader == Some(*id))).await;
 }
