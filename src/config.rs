@@ -172,6 +172,12 @@ impl ServeOptions {
         self.election_ms.or(self.old_timing.election_ms()).unwrap_or(300)
     }
 
+    /// The addresses in `--join`, with the scheme that this node speaks.
+    pub(crate) fn join_endpoints(&self) -> Vec<Endpoint> {
+        let over_tls = |endpoint: Endpoint| if self.tls_dir.is_some() { endpoint.over_tls() } else { endpoint };
+        self.join.iter().cloned().map(over_tls).collect()
+    }
+
     /// A warning for the log, if options are set that have no effect.
     pub(crate) fn warning(&self) -> Option<&'static str> {
         let both = self.election_ms.and(self.old_timing.election_ms());

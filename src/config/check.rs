@@ -95,9 +95,7 @@ fn advertised(
 
 fn entry(options: &ServeOptions) -> Result<Entry, String> {
     let &ServeOptions { bootstrap, standby, learner, .. } = options;
-    let is_tls = options.tls_dir.is_some();
-    let over_tls = |endpoint: Endpoint| if is_tls { endpoint.over_tls() } else { endpoint };
-    let (join, restoring) = (options.join.iter().cloned().map(over_tls).collect::<Vec<_>>(), restoring(options)?);
+    let (join, restoring) = (options.join_endpoints(), restoring(options)?);
     match (restoring, join.is_empty()) {
         (None, true) if standby && !bootstrap => Ok(Entry::Standby),
         _ if standby => Err("--standby: not together with --bootstrap, --join or --restore".to_owned()),

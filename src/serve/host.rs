@@ -1,13 +1,15 @@
 //! A node's share of its host: listening sockets and file descriptors.
 
+use std::convert::Infallible;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::path::Path;
 
 use lockstead_client::Endpoint;
-use lockstead_raft::{Replica, has_node};
+use lockstead_raft::{Replica, Tls, has_node};
+use lockstead_server::serve_while_starting;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::net::{TcpListener, TcpSocket, lookup_host};
 use tokio::time::sleep;
 use tracing::warn;
 
@@ -42,19 +44,39 @@ pub(super) fn raise_descriptor_limit() {
 /// Waits until the names that a node listens on resolve to this host. A new node doesn't wait: there a wrong name is
 /// more likely a typo.
 pub(super) async fn wait_for_names(options: &ServeOptions) {
-    for (option, address) in [("--listen", &options.listen), ("--peer-listen", &options.peer_listen)] {
-        let Some(name) = address.parse::<Endpoint>().ok().filter(is_name) else { continue };
-        let mut last = String::new();
-        while has_node(&options.data_dir)
-            && let Err(why) = check_local(&name).await
-        {
-            if why != last {
-                warn!("{option}: waiting for DNS: {why}");
-                last = why;
-            }
-            sleep(POLL).await;
+    if !has_node(&options.data_dir) {
+        return;
+    }
+    wait_for_name("--listen", &options.listen).await;
+    if why_not_local(&options.peer_listen).await.is_some() {
+        tokio::select! {
+            () = wait_for_name("--peer-listen", &options.peer_listen) => {}
+            // If that fails, the start reports the same error after the wait.
+            Some(never) = answer_health_checks(options) => match never {},
         }
     }
+}
+
+async fn wait_for_name(option: &str, address: &str) {
+    let mut last = String::new();
+    while let Some(why) = why_not_local(address).await {
+        if why != last {
+            warn!("{option}: waiting for DNS: {why}");
+            last = why;
+        }
+        sleep(POLL).await;
+    }
+}
+
+async fn why_not_local(address: &str) -> Option<String> {
+    check_local(&address.parse::<Endpoint>().ok().filter(is_name)?).await.err()
+}
+
+async fn answer_health_checks(options: &ServeOptions) -> Option<Infallible> {
+    let listener = listen(lookup_host(&options.listen).await.ok()?.next()?).ok()?;
+    let tls = options.tls_dir.as_deref().map(Tls::open).transpose().ok()?;
+    let why = "this node waits until the name in --peer-listen resolves to its host: see its log";
+    Some(serve_while_starting(&listener, tls.as_ref(), why).await)
 }
 
 /// An address that this host does not have may come up later, as at its start: no reason for a supervisor to give up.

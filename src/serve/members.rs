@@ -7,15 +7,15 @@ use std::process::Command;
 use std::time::Duration;
 
 use futures::future::join_all;
-use lockstead_client::Endpoint;
 use lockstead_client::api::ClusterAnswer;
+use lockstead_client::{Client, Endpoint};
 use lockstead_raft::Replica;
 use tokio::net::lookup_host;
 use tokio::time::sleep;
 use tracing::warn;
 
-use super::Addresses;
 use super::own_name::Names;
+use super::{ASK, Addresses};
 use crate::config::ServeOptions;
 use crate::logging::STDERR;
 
@@ -29,7 +29,7 @@ pub(super) async fn follow(replica: &Replica, options: &ServeOptions, own: &Addr
         let addresses: Vec<_> = view.members.iter().map(|member| member.api.clone()).collect();
         if addresses != last {
             remember(&view, options, own);
-            check_join(&view, options).await;
+            check_join(&view, options, own).await;
             last = addresses;
         }
         sleep(POLL).await;
@@ -68,17 +68,30 @@ pub(super) fn start_over_if_mistaken(replica: &Replica, options: &ServeOptions, 
     }
 }
 
-async fn check_join(view: &ClusterAnswer, options: &ServeOptions) {
+async fn check_join(view: &ClusterAnswer, options: &ServeOptions, own: &Addresses) {
     let risk = match (options.bootstrap, options.join.is_empty()) {
         (true, _) => "create a second cluster, unless a node in --join still belongs to this one",
         (false, false) => "not find the cluster",
         (false, true) => return,
     };
     let others = view.members.iter().filter(|member| member.id != view.node_id);
-    let missing = unlisted(others.map(|member| member.api.as_str()).collect(), &options.join).await.join(",");
+    let mut missing = unlisted(others.map(|member| member.api.as_str()).collect(), &options.join).await;
+    if !missing.is_empty() && !options.join.is_empty() {
+        // An address in the list may be a proxy in front of a member.
+        let reached = ids_at(&own.client(&options.join_endpoints()), view).await;
+        missing.retain(|api| !view.members.iter().any(|member| member.api == *api && reached.contains(&member.id)));
+    }
     if !missing.is_empty() {
+        let missing = missing.join(",");
         warn!("--join misses other members: add {missing}. If this node loses its data, it may {risk}");
     }
+}
+
+/// The members of this cluster that answer at the client's endpoints.
+async fn ids_at(client: &Client, view: &ClusterAnswer) -> Vec<u64> {
+    let answers = join_all(client.endpoints().iter().map(|endpoint| client.cluster_at(endpoint, ASK))).await;
+    let nodes = answers.into_iter().filter_map(|answer| Some(answer.ok()?.outcome));
+    nodes.filter(|node| node.cluster_id == view.cluster_id).map(|node| node.node_id).collect()
 }
 
 /// The addresses that `join` has neither as they are written, nor under another name.

@@ -11,6 +11,7 @@ use crate::harness::clock::{eventually, secs};
 use crate::harness::cluster::Cluster;
 use crate::harness::node::{LOCKSTEAD, Node};
 use crate::harness::ports::free_address;
+use crate::harness::proxy::Proxy;
 
 fn words(line: &str) -> Vec<String> {
     line.split(' ').map(str::to_owned).collect()
@@ -42,6 +43,25 @@ fn a_member_whose_host_has_the_name_of_another_waits_and_is_live() {
     assert!(node.wait_for_exit(secs(20)).success());
 }
 
+/// The resolver refuses a name with an empty label by itself, without asking a server.
+#[test]
+fn a_member_is_live_while_the_name_of_its_peer_port_does_not_resolve() {
+    let (home, api) = (TempDir::new().unwrap(), free_address());
+    let node_at = |peer: &str| {
+        let mut node =
+            Node::new(1, api, home.path(), words(&format!("serve --bootstrap --listen {api} --peer-listen {peer}")));
+        node.start();
+        node
+    };
+    let mut first = node_at(&free_address().to_string());
+    wait_for_line(&first, "ready: node");
+    first.kill();
+    let node = node_at("no..name:7501");
+    wait_for_line(&node, "--peer-listen: waiting for DNS");
+    eventually("it is live", secs(30), || node.api().call("GET", "/livez", None, secs(0)).ok()).must_be_ok();
+    assert_eq!(node.api().reason_not_ready().as_deref(), Some("no_leader"));
+}
+
 #[test]
 fn a_member_keeps_its_name_when_another_resolves_to_its_host_too() {
     let (home, api, peer) = (TempDir::new().unwrap(), free_address(), free_address());
@@ -65,6 +85,19 @@ fn a_member_warns_when_its_join_misses_a_new_member() {
     let line = format!("--join misses other members: add {}.", cluster.node(added).api_address);
     wait_for_line(cluster.node(1), &line);
     assert!(!cluster.node(added).output().contains("--join misses"));
+}
+
+#[test]
+fn a_member_that_join_names_by_its_proxy_is_not_missed() {
+    let mut cluster = Cluster::start(1);
+    let (home, api, peer) = (TempDir::new().unwrap(), free_address(), free_address());
+    let proxy = Proxy::to(cluster.node(1).api_address);
+    let line = format!("serve --node-id 7 --listen {api} --peer-listen {peer} --join {}", proxy.address());
+    let mut node = Node::new(7, api, home.path(), words(&line));
+    node.start();
+    wait_for_line(&node, "ready: node");
+    let added = cluster.start_joiner();
+    wait_for_line(&node, &format!("--join misses other members: add {}.", cluster.node(added).api_address));
 }
 
 #[test]
