@@ -1,5 +1,6 @@
 //! The command line.
 
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -380,6 +381,10 @@ pub(crate) struct DevArgs {
     /// client port + 100.
     #[arg(long, default_value_t = 7401, value_parser = clap::value_parser!(u16).range(1..=65_400))]
     pub(crate) port: u16,
+    /// The IP address on which the nodes serve clients. In a container, use 0.0.0.0. Without --secure, anyone who can
+    /// reach it can take every lock.
+    #[arg(long, value_name = "IP", default_value = "127.0.0.1", value_parser = crate::dev::parse_ip)]
+    pub(crate) listen: IpAddr,
     /// Don't start a killed node again. By default it starts after 3 s.
     #[arg(long)]
     pub(crate) no_restart: bool,

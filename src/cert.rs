@@ -66,8 +66,8 @@ pub(crate) struct Names(Vec<String>);
 
 impl Names {
     /// Those of all nodes of `lockstead dev`.
-    pub(crate) fn of_this_machine() -> Self {
-        Self(vec!["localhost".to_owned()])
+    pub(crate) fn of_this_machine(address: IpAddr) -> Self {
+        Self(vec!["localhost".to_owned(), address.to_string()])
     }
 
     /// The name of the node's directory. A shell would expand a star.

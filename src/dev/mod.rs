@@ -5,7 +5,7 @@ mod node;
 
 use std::fs;
 use std::io;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -80,12 +80,17 @@ struct Cluster<'a> {
 impl<'a> Cluster<'a> {
     fn start(args: &'a DevArgs, data_dir: &Path) -> Result<Self, Failure> {
         let ports = args.port..args.port + args.nodes;
-        ports.clone().flat_map(|port| [port, port + PEER_PORT_OFFSET]).try_for_each(check_free)?;
+        let addresses = |port| [(args.listen, port), (Ipv4Addr::LOCALHOST.into(), port + PEER_PORT_OFFSET)];
+        ports.clone().flat_map(addresses).map(SocketAddr::from).try_for_each(check_free)?;
+        let host = reached_at(args.listen);
         let certs = args.secure.then(|| data_dir.join("certs"));
         let scheme = if certs.is_some() { "https" } else { "http" };
-        let endpoints: Vec<_> = ports.map(|port| format!("{scheme}://127.0.0.1:{port}")).collect();
+        let endpoints: Vec<_> = ports.map(|port| format!("{scheme}://{}", SocketAddr::new(host, port))).collect();
         let endpoints = endpoints.join(",");
-        let client = client(&endpoints, certs.as_deref())?;
+        let client = client(&endpoints, host, certs.as_deref())?;
+        if !args.secure && !args.listen.is_loopback() {
+            print(&format!("anyone who can reach {} can take every lock: add --secure to prevent that", args.listen));
+        }
         print(&format!("the nodes write their logs to {}/node-*.log", shell_word(data_dir)));
         let nodes = (1..=args.nodes).map(|id| Node::start(id, args, data_dir, &endpoints)).collect::<Result<_, _>>()?;
         Ok(Self { nodes, client, certs })
@@ -170,11 +175,11 @@ impl<'a> Cluster<'a> {
 }
 
 /// A client that may look at all nodes. Makes the certificates if there are none yet.
-fn client(endpoints: &str, certs: Option<&Path>) -> Result<Client, Failure> {
+fn client(endpoints: &str, host: IpAddr, certs: Option<&Path>) -> Result<Client, Failure> {
     let endpoints: Vec<_> = endpoints.split(',').map(str::parse).collect::<Result<_, _>>().map_err(Failure::usage)?;
     let Some(certs) = certs else { return Ok(Client::new(endpoints, ClientConfig::default())) };
     if !certs.exists() {
-        cert::new(certs, &[cert::Names::of_this_machine()])?;
+        cert::new(certs, &[cert::Names::of_this_machine(host)])?;
     }
     let credentials = Credentials::read(&endpoints, Some(&certs.join("ca.pem")), Some(&certs.join("admin.pem")), None);
     let credentials = credentials.map_err(Failure::usage)?;
@@ -182,12 +187,30 @@ fn client(endpoints: &str, certs: Option<&Path>) -> Result<Client, Failure> {
 }
 
 /// Checked before any node starts: if a node of another cluster had one of the ports, the nodes would join that cluster.
-fn check_free(port: u16) -> Result<(), Failure> {
-    let taken = |error| {
+fn check_free(address: SocketAddr) -> Result<(), Failure> {
+    let taken = |error: io::Error| {
+        if error.kind() == io::ErrorKind::AddrNotAvailable {
+            return Failure::usage(format!("--listen: this host does not have the address {}", address.ip()));
+        }
         let advice = "Is another `lockstead dev` running? Choose other ports, as in --port 9000";
-        Failure::usage(format!("port {port} can't be used: {error}. {advice}"))
+        Failure::usage(format!("port {} can't be used: {error}. {advice}", address.port()))
     };
-    TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map(drop).map_err(taken)
+    TcpListener::bind(address).map(drop).map_err(taken)
+}
+
+/// Reads the value of `--listen`.
+pub(crate) fn parse_ip(text: &str) -> Result<IpAddr, &'static str> {
+    let bare = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
+    bare.parse().map_err(|_| "allowed: an IP address without a port, as in 0.0.0.0. The port is --port")
+}
+
+/// The address that the nodes advertise. Loopback also works through a container's published ports.
+fn reached_at(listen: IpAddr) -> IpAddr {
+    match listen {
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
+        one => one,
+    }
 }
 
 /// Writes a line to stdout.

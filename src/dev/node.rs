@@ -4,6 +4,7 @@ use std::env;
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Seek, SeekFrom};
 use std::mem::take;
+use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -11,7 +12,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{PEER_PORT_OFFSET, print};
+use super::{PEER_PORT_OFFSET, print, reached_at};
 use crate::args::DevArgs;
 use crate::exit::{Exit, Failure};
 use crate::text::plain;
@@ -57,7 +58,8 @@ impl<'a> Node<'a> {
         }
         command.env("LOCKSTEAD_EXIT_WITH_PARENT", std::process::id().to_string());
         command.args(["serve", "--bootstrap", "--node-id", &id.to_string()]);
-        command.args(["--listen", &format!("127.0.0.1:{port}")]);
+        command.args(["--listen", &SocketAddr::new(args.listen, port).to_string()]);
+        command.args(["--advertise", &SocketAddr::new(reached_at(args.listen), port).to_string()]);
         command.args(["--peer-listen", &format!("127.0.0.1:{}", port + PEER_PORT_OFFSET)]);
         if args.nodes > 1 {
             command.args(["--join", endpoints]);
@@ -65,6 +67,8 @@ impl<'a> Node<'a> {
         command.arg("--data-dir").arg(data_dir.join(format!("node-{id}")));
         if args.secure {
             command.arg("--tls-dir").arg(data_dir.join("certs/localhost"));
+        } else if !args.listen.is_loopback() {
+            command.arg("--allow-unauthenticated");
         }
         command.stdin(Stdio::null()).stdout(log_end.try_clone()?).stderr(log_end);
         // Ctrl-C is for this process alone.

@@ -268,3 +268,20 @@ fn dev_under_nohup_outlives_its_terminal() {
     dev.kill(1);
     dev.says("node 1 runs again", 1);
 }
+
+#[test]
+fn the_nodes_serve_clients_at_the_address_that_is_given() {
+    let mut dev = Dev::start(1, &["--listen", "127.0.0.2"]);
+    dev.says(&format!("LOCKSTEAD_ENDPOINTS=http://127.0.0.2:{}", dev.port), 1);
+    assert!(Api::at(([127, 0, 0, 2], dev.port).into()).is_ready() && !dev.apis(1)[0].is_ready());
+    assert!(dev.interrupt().success());
+
+    let mut dev = Dev::start(3, &["--listen", "0.0.0.0", "--secure"]);
+    dev.says(&format!("LOCKSTEAD_ENDPOINTS=https://127.0.0.1:{}", dev.port), 1);
+    std::net::TcpStream::connect((Ipv4Addr::new(127, 0, 0, 2), dev.port)).unwrap();
+    std::net::TcpStream::connect((Ipv4Addr::new(127, 0, 0, 2), dev.port + 100)).unwrap_err();
+    assert!(dev.interrupt().success());
+
+    let refused = crate::run::run(&[], &["dev", "--listen", "0.0.0.0:7401"]).must_exit(2);
+    assert!(refused.stderr.contains("The port is --port"), "{refused:?}");
+}
