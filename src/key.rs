@@ -1,5 +1,7 @@
 //! `lockstead key`: what each program may do.
 
+mod apply;
+
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
@@ -16,6 +18,8 @@ use crate::text::plain;
 pub(crate) enum KeyCommand {
     /// Make an API key for a program, and print it. It is shown only once.
     New(NewKeyArgs),
+    /// Make an API key with the secret in a file, or give the key that secret. Repeating it changes nothing.
+    Apply(apply::ApplyKeyArgs),
     /// List the API keys.
     List(KeyListArgs),
     /// Replace the secret of an API key, and print the new one.
@@ -29,7 +33,7 @@ pub(crate) struct NewKeyArgs {
     /// Its name: the program that uses it.
     pub(crate) name: String,
     /// What it allows: read, acquire or admin, and which locks. `acquire:jobs/*` is for all locks whose names begin with
-    /// jobs/. `read:*` includes the state of the cluster and its metrics, `admin:*` is everything. Repeat it for more.
+    /// jobs/. `read:*` includes the state of the cluster, its metrics and backups, `admin:*` is everything. Repeat it for more.
     #[arg(long, value_name = "VERB:NAMES", required = true)]
     pub(crate) allow: Vec<String>,
     /// Refuse it after this time, as in 90days.
@@ -75,13 +79,9 @@ pub(crate) fn run(command: KeyCommand) -> Result<Exit, Failure> {
                 let new = NewKey { name, allow, expires_in: expires, locks_max };
                 let text = until_signal(client(&nodes)?.new_key(&new)).await?;
                 print(text.as_str().as_bytes()).await?;
-                for warning in new.allow.iter().filter_map(|scope| scope_warning(scope)) {
-                    say(&warning);
-                }
-                if !nodes.endpoints[0].is_tls() {
-                    say("this cluster doesn't check keys, because it runs without --tls-dir");
-                }
+                warn_of_mistakes(&new, &nodes);
             }
+            KeyCommand::Apply(args) => apply::run(args).await?,
             KeyCommand::Rotate(RotateKeyArgs { name, overlap, nodes }) => {
                 let text = until_signal(client(&nodes)?.rotate_key(&name, overlap)).await?;
                 print(text.as_str().as_bytes()).await?;
@@ -98,6 +98,15 @@ pub(crate) fn run(command: KeyCommand) -> Result<Exit, Failure> {
         }
         Ok(Exit::Done)
     })
+}
+
+fn warn_of_mistakes(new: &NewKey, nodes: &Nodes) {
+    for warning in new.allow.iter().filter_map(|scope| scope_warning(scope)) {
+        say(&warning);
+    }
+    if !nodes.endpoints[0].is_tls() {
+        say("this cluster doesn't check keys, because it runs without --tls-dir");
+    }
 }
 
 /// Says how a scope is read if it looks like a list or a pattern. A lock's name may be any text, so it is valid anyway.

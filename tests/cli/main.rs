@@ -16,6 +16,7 @@ mod input;
 mod job_end;
 mod jobs;
 mod keep;
+mod keys;
 mod member;
 mod on_file;
 mod releases;

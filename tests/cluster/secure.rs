@@ -31,9 +31,11 @@ fn need_of(route: &str) -> Option<(&str, &str)> {
         "GET /livez" | "GET /readyz" => None,
         "GET /v1/locks/get" | "GET /v1/locks/check" => Some(("read", LOCK)),
         "GET /v1/locks/list" => Some(("read", "jobs/*")),
-        "GET /metrics" | "GET /v1/locks/waiting" | "GET /v1/admin/cluster" | "GET /v1/admin/upgrade" => {
-            Some(("read", "*"))
-        }
+        "GET /metrics"
+        | "GET /v1/locks/waiting"
+        | "GET /v1/admin/cluster"
+        | "GET /v1/admin/upgrade"
+        | "GET /v1/admin/backup" => Some(("read", "*")),
         "POST /v1/locks/acquire" | "POST /v1/locks/renew" | "POST /v1/locks/release" => Some(("acquire", LOCK)),
         "POST /v1/admin/locks/break" => Some(("admin", LOCK)),
         _ => Some(("admin", "*")),

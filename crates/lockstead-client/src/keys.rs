@@ -1,4 +1,4 @@
-//! Keys of programs. Their secrets are made up here, and only their hashes are sent.
+//! Keys of programs. Only the hashes of their secrets are sent.
 
 use std::time::Duration;
 
@@ -34,16 +34,23 @@ impl Client {
     /// # Errors
     /// [`CallError`]. If the outcome is unknown, revoke the key and make another one.
     pub async fn new_key(&self, new: &NewKey) -> Result<Secret, CallError> {
-        let text = random::key()?;
+        let secret = random::key()?;
+        self.new_key_with(new, &secret).await.map(|()| secret)
+    }
+
+    /// Makes a key with a secret of your own, which must be `lsk_` and at least 32 random bytes. Repeating it is harmless.
+    ///
+    /// # Errors
+    /// [`CallError`]. If the outcome is unknown, do it again.
+    pub async fn new_key_with(&self, new: &NewKey, secret: &Secret) -> Result<(), CallError> {
         let body = NewKeyBody {
             key: new.name.clone(),
-            sha256: key_hash_hex(key_hash(text.as_str())),
+            sha256: key_hash_hex(key_hash(secret.as_str())),
             allow: new.allow.clone(),
             expires_in_ms: new.expires_in.map(unsigned_ms),
             locks_max: new.locks_max,
         };
-        self.change_key(NEW_KEY_PATH, &body).await?;
-        Ok(text)
+        self.change_key(NEW_KEY_PATH, &body).await
     }
 
     /// Gives a key a new secret. The old one is taken for `overlap` more.
@@ -51,11 +58,18 @@ impl Client {
     /// # Errors
     /// [`CallError`]. If the outcome is unknown, do it again.
     pub async fn rotate_key(&self, name: &str, overlap: Duration) -> Result<Secret, CallError> {
-        let text = random::key()?;
-        let sha256 = key_hash_hex(key_hash(text.as_str()));
+        let secret = random::key()?;
+        self.rotate_key_to(name, &secret, overlap).await.map(|()| secret)
+    }
+
+    /// As [`Self::rotate_key`], with a secret of your own. Repeating it is harmless.
+    ///
+    /// # Errors
+    /// [`CallError`]. If the outcome is unknown, do it again.
+    pub async fn rotate_key_to(&self, name: &str, secret: &Secret, overlap: Duration) -> Result<(), CallError> {
+        let sha256 = key_hash_hex(key_hash(secret.as_str()));
         let body = RotateKeyBody { key: name.to_owned(), sha256, overlap_ms: Some(unsigned_ms(overlap)) };
-        self.change_key(ROTATE_KEY_PATH, &body).await?;
-        Ok(text)
+        self.change_key(ROTATE_KEY_PATH, &body).await
     }
 
     /// Revokes a key: afterwards no lock is taken or renewed with it.

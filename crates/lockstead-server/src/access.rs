@@ -32,6 +32,8 @@ pub(crate) enum Need {
     Nothing,
     /// To read the whole cluster. Nodes find each other by it, and need no key.
     ReadCluster,
+    /// To read the whole cluster, with a key that the leader confirms: a backup has the hashes of all keys.
+    Backup,
     /// To change the cluster.
     Admin,
     /// A key. The leader checks what it allows.
@@ -50,7 +52,7 @@ pub(crate) struct Route {
 impl Route {
     /// Whether each call leaves an [`AuditLine`], and not only those that are forbidden.
     pub(crate) fn is_audited(&self) -> bool {
-        self.need == Need::Admin || self.path == BREAK_PATH
+        matches!(self.need, Need::Admin | Need::Backup) || self.path == BREAK_PATH
     }
 }
 
@@ -91,6 +93,7 @@ pub(crate) async fn admit<N: Node>(shared: &Shared<N>, need: Need, by: &Caller) 
             let judged = shared.node.with_keys(|keys| judge_for_cluster(&shared.node, keys, by, Verb::Read));
             judged.map_err(|denied| ErrorBody::denied(denied, Target::Cluster).into())
         }
+        Need::Backup => check(shared, by, Verb::Read).await,
         Need::Admin => check(shared, by, Verb::Admin).await,
     }
 }

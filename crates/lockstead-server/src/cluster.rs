@@ -62,7 +62,7 @@ pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
         .fails_with(&[]);
     let about = "Get a backup: the highest fence and similar data, but no locks. See `lockstead backup save`.";
     calls
-        .add(Need::Admin, Method::GET, BACKUP_PATH, about, get(backup::<N>))
+        .add(Need::Backup, Method::GET, BACKUP_PATH, about, get(backup::<N>))
         .takes_parameter(
             "query",
             "level",
