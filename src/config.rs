@@ -81,6 +81,10 @@ pub(crate) struct ServeOptions {
     /// Wait until an operator adds this node with `lockstead member add`.
     #[arg(long)]
     pub(crate) standby: bool,
+    /// Let a new node replace the member that had its addresses, once that member has been silent for 30 s. The leader
+    /// decides this, so set it on all nodes.
+    #[arg(long)]
+    pub(crate) replace_lost: bool,
 
     /// With --bootstrap: create the cluster from this backup. Once that is done, the option is ignored.
     #[arg(long, help_heading = "Restore a backup", value_name = "FILE")]

@@ -1,5 +1,7 @@
 //! `lockstead member`: who belongs to the cluster, and who leads it.
 
+mod remove;
+
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
@@ -44,7 +46,7 @@ pub(crate) enum MemberCommand {
     Demote(OneArgs),
     /// Remove a node for good. Its id is never used again, and its process exits with code 12.
     #[command(after_help = EXIT_CODES)]
-    Remove(OneArgs),
+    Remove(remove::RemoveArgs),
     /// Make another node the leader.
     #[command(after_help = EXIT_CODES)]
     Transfer(TransferArgs),
@@ -184,9 +186,7 @@ pub(crate) fn run(command: MemberCommand) -> Result<Exit, Failure> {
         MemberCommand::Demote(OneArgs { id, terms }) => {
             change(MemberChange::Demote { id }, format!("node {id} is a learner"), NO_WAIT, terms)
         }
-        MemberCommand::Remove(OneArgs { id, terms }) => {
-            change(MemberChange::Remove { id }, format!("node {id} is removed"), NO_WAIT, terms)
-        }
+        MemberCommand::Remove(args) => remove::run(args),
         MemberCommand::Transfer(TransferArgs { to, terms }) => {
             change(MemberChange::Lead { to }, "leadership was handed over".to_owned(), NO_WAIT, terms)
         }
@@ -203,27 +203,29 @@ fn change(change: MemberChange, done: String, wait: Duration, args: TermsArgs) -
     let TermsArgs { if_membership, force, reach } = args;
     let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
     let request = MemberRequest { change, if_match: if_membership, wait_ms, force };
-    block_on(async move {
-        let client = client(&reach.nodes)?;
-        let call = async {
-            let reply = client.change_members(&request).await;
-            reply.map_err(|error| failure(print_refusal(error, &reach), &request.change))
+    block_on(async move { make(&client(&reach.nodes)?, &request, done, &reach).await.map(|_| Exit::Done) })
+}
+
+/// Makes one change and prints the answer. Returns the membership after it.
+async fn make(client: &Client, request: &MemberRequest, done: String, reach: &Reach) -> Result<MembershipId, Failure> {
+    let call = async {
+        let reply = client.change_members(request).await;
+        reply.map_err(|error| failure(print_refusal(error, reach), &request.change))
+    };
+    let reply = until_signal(call).await?;
+    if let Some(warning) = &reply.outcome.warning {
+        say(&format!("note: {}", plain(warning)));
+    }
+    if reach.json {
+        print(&reply.body).await?;
+    } else {
+        let done = match request.change {
+            MemberChange::Add { id, .. } if !reply.outcome.changed => what_it_is(client, id).await.unwrap_or(done),
+            _ => done,
         };
-        let reply = until_signal(call).await?;
-        if let Some(warning) = &reply.outcome.warning {
-            say(&format!("note: {}", plain(warning)));
-        }
-        if reach.json {
-            print(&reply.body).await?;
-        } else {
-            let done = match request.change {
-                MemberChange::Add { id, .. } if !reply.outcome.changed => what_it_is(&client, id).await.unwrap_or(done),
-                _ => done,
-            };
-            print(line(&reply.outcome, &request.change, &done).as_bytes()).await?;
-        }
-        Ok(Exit::Done)
-    })
+        print(line(&reply.outcome, &request.change, &done).as_bytes()).await?;
+    }
+    Ok(reply.outcome.membership)
 }
 
 /// A member that was to be added may have its vote already.

@@ -222,6 +222,7 @@ fn replica_config(options: &ServeOptions, addresses: &Addresses, tls: Option<Tls
         snapshot_bytes: options.snapshot_bytes,
         snapshot_age_ms: options.snapshot_age_ms,
         tail_bytes_max: options.tail_bytes_max,
+        replaces_lost: options.replace_lost,
         tls,
     }
 }

@@ -1,6 +1,8 @@
 //! member list, add, promote, demote, remove, transfer.
 
+use crate::harness::clock::{eventually, secs};
 use crate::harness::cluster::{Cluster, Setup};
+use crate::harness::node::Node;
 use crate::run::run;
 
 #[test]
@@ -59,4 +61,32 @@ fn a_refusal_that_time_may_change_is_75_and_a_mistake_is_2() {
         let ran = run(&apis, args).must_exit(code);
         assert!(ran.stdout.is_empty() && ran.stderr.contains(expected), "{args:?}: {ran:?}");
     }
+}
+
+#[test]
+fn members_are_removed_by_address_and_those_that_are_down_go_first() {
+    let mut cluster = Setup::steady(5).start();
+    let (leader, [kept, also_kept, down, also_down]) = cluster.leader_and_others::<4>();
+    let apis = [cluster.api(leader), cluster.api(kept), cluster.api(also_kept)];
+    let by_api = |id| cluster.api(id).address.to_string();
+    let (leader_api, down_api) = (by_api(leader), format!("http://{}", by_api(down)));
+    let down_peer = cluster.node(also_down).peer_address().to_owned();
+    cluster.each(&[down, also_down], Node::kill);
+    eventually("the leader misses both", secs(30), || {
+        let members = apis[0].cluster().ok()?.body["members"].as_array()?.clone();
+        (members.iter().filter(|member| member["reachable"] == false).count() == 2).then_some(())
+    });
+
+    let mistake = run(&apis, &["member", "remove", &down_api, "localhost:1"]).must_exit(2);
+    assert!(
+        mistake.stdout.is_empty() && mistake.stderr.contains("no member has the address localhost:1"),
+        "{mistake:?}"
+    );
+    // In the order given, the first removal would lose the quorum.
+    let remove = ["member", "remove", "--missing-ok", &leader_api, &down_api, &down_peer, &down_api];
+    let removed = run(&apis, &remove).must_exit(0);
+    let ids: Vec<u64> = removed.stdout.lines().map(|line| line.split(' ').nth(1).unwrap().parse().unwrap()).collect();
+    assert_eq!(ids, [down.min(also_down), down.max(also_down), leader], "{removed:?}");
+    let again = run(&apis[1..], &remove).must_exit(0);
+    assert!(again.stdout.is_empty() && again.stderr.contains(&leader_api), "{again:?}");
 }

@@ -178,3 +178,30 @@ fn a_founder_that_is_lost_before_the_others_vote_has_granted_nothing() {
     founders.wait_until_ready(&[0, 1, 2]);
     assert!((0..3).all(|at| founders.cluster_id(at) == founders.cluster_id(0)));
 }
+
+#[test]
+fn with_replace_lost_an_empty_node_takes_the_place_of_a_lost_member_and_one_that_is_down_stays() {
+    let mut all = Founders::new(5, |_, _| false);
+    for node in &mut all.nodes {
+        node.add_args(&["--replace-lost".to_owned()]);
+        node.start();
+    }
+    all.wait_until_ready(&[0, 1, 2, 3, 4]);
+    let held = take(&all.api(0), "kept", secs(600));
+    let (lost, down) = (all.id(3), all.id(4));
+    let killed = now();
+    all.nodes[3..].iter_mut().for_each(Node::kill);
+    all.nodes[3].wipe();
+    all.nodes[3].start();
+    let waits = format!("node {lost} is a member at {}. It is replaced once", all.nodes[3].peer_address());
+    eventually("it says why it waits", secs(30), || all.nodes[3].output().contains(&waits).then_some(()));
+
+    let new = all.id(3);
+    eventually("it is a member", secs(90), || all.api(0).role_of(new));
+    // The last answer of the lost member came a little before the kill.
+    assert!(killed.elapsed() >= secs(25));
+    assert_eq!((all.api(0).role_of(lost), all.api(0).role_of(down).is_some()), (None, true));
+    all.nodes[4].start();
+    all.wait_until_ready(&[0, 1, 2, 3, 4]);
+    insist(&[all.api(3)], secs(20), |api| api.renew("kept", &held.token, 600_000)).must_be_ok();
+}

@@ -54,6 +54,8 @@ pub struct ReplicaConfig {
     pub tail_bytes_max: u64,
     /// The certificates by which nodes know each other; `None`: anybody may pass for one.
     pub tls: Option<Tls>,
+    /// As the leader, it removes a member that has been silent for 30 s when a new node with its addresses asks to join.
+    pub replaces_lost: bool,
 }
 
 impl ReplicaConfig {

@@ -71,6 +71,10 @@ impl Replica {
             MemberChange::Add { id, peer, api } => {
                 if member(&self.raft, *id).is_none() {
                     self.check_match(request)?;
+                    // A removal would change the membership that the caller expects.
+                    if self.node.config.replaces_lost && request.if_match.is_none() {
+                        self.make_room(*id, peer, api, term, ends).await?;
+                    }
                     self.check_addresses(*id, (peer, api))?;
                 }
                 newcomer = term.while_leading(self.newcomer(*id, peer, api, wait_ends.min(ends))).await??;

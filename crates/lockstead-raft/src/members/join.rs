@@ -61,11 +61,12 @@ impl Replica {
     /// Asks one member after another.
     async fn be_added(&self, peers: &[String]) -> Result<(), JoinError> {
         let mut last = JoinError::NotYet("no member was named".to_owned());
+        let mut leader_said = None;
         for address in peers {
             let asked = self.node.dialer.ask_to_join(address, &self.node.advertised(), CALL_TIME_MAX).await;
             last = match asked {
                 Ok(PeerAnswer::Changed(_)) => return Ok(()),
-                Ok(PeerAnswer::Refused(why)) => refused(why),
+                Ok(PeerAnswer::Refused(why)) => refused(leader_said.insert(why).clone()),
                 // Never an advice to empty it: it may hold locks.
                 Ok(_) => {
                     JoinError::NotYet(format!("{address} has no leader: its cluster waits for more of its members"))
@@ -76,10 +77,11 @@ impl Replica {
                 Err(why) => JoinError::NotYet(format!("{address}: {why}")),
             };
             if matches!(last, JoinError::Refused(_)) {
-                break;
+                return Err(last);
             }
         }
-        Err(last)
+        // The leader's reason says more than that another member is down.
+        Err(leader_said.map_or(last, refused))
     }
 
     /// A node that was a member ends as a removed one; an empty node under a used id is refused.

@@ -2,7 +2,8 @@
 //!
 //! Any node takes a request and passes it to the leader ([`request`]), which decides and performs it ([`plan`],
 //! [`change`], [`handover`]). A node that is to be added is looked at before ([`newcomer`]). A node that joins by itself
-//! asks for the same changes ([`join`]). Raising the cluster's level takes the same turn as a change ([`upgrade`]).
+//! asks for the same changes ([`join`]), and may take the place of a lost member ([`replace`]).
+//! Raising the cluster's level takes the same turn as a change ([`upgrade`]).
 //!
 //! Invariants:
 //! 1. One change at a time, each through openraft's joint consensus; a joint membership that a lost leader left behind
@@ -23,6 +24,7 @@ mod join;
 mod newcomer;
 mod plan;
 mod quorum;
+mod replace;
 mod request;
 mod upgrade;
 

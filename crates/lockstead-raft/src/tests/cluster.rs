@@ -121,6 +121,7 @@ impl Cluster {
             snapshot_age_ms: self.limits.snapshot_age_ms,
             tail_bytes_max: self.limits.tail_bytes_max,
             tls: None,
+            replaces_lost: false,
         }
     }
 
