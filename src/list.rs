@@ -45,7 +45,7 @@ async fn list(client: &Client, prefix: &str) -> Result<Vec<Reply<ListAnswer>>, C
     let (mut pages, mut after) = (Vec::new(), Some(String::new()));
     while let Some(last) = after {
         let page = client.list(prefix, &last).await?;
-        after = page.outcome.next.clone();
+        after.clone_from(&page.outcome.next);
         pages.push(page);
     }
     Ok(pages)
