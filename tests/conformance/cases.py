@@ -281,12 +281,9 @@ def work_that_succeeds_keeps_its_lock_for_a_time_that_counts_from_the_grant(t):
 @case
 def work_is_done_although_the_answer_that_says_so_is_lost(t):
     link, lock = t.link(), t.lock()
-    client = t.client(link.url)
-    client.begin("with", name=lock, work=2, keep=600)
     # The renewal before the grant only checks the keep.
-    eventually("the client asks for the lock", lambda: link.asked("/v1/locks/acquire"))
-    link.lose_answer_to("/v1/locks/renew")
-    expect(client.answer(), fence=FENCE)
+    link.at_the_next_acquire(lambda: link.lose_answer_to("/v1/locks/renew"))
+    expect(t.client(link.url)("with", name=lock, work=0, keep=600), fence=FENCE)
     t.must_have_lost_an_answer(link)
     expect(t.cluster.get(lock)["holders"][0], done=True)
 
@@ -321,11 +318,9 @@ def a_lock_that_cannot_be_kept_is_an_error(t):
     fence = eventually("the lock is held", lambda: t.cluster.get(f"{lock}/lost")["fences"])[0]
     t.cluster.break_lock(f"{lock}/lost", fence)
     expect(client.answer(), error="not_holder")
-    client = t.client(link.url)
-    client.begin("with", name=f"{lock}/silent", work=1, ttl=3, keep=600)
-    eventually("the lock is held", lambda: t.cluster.get(f"{lock}/silent")["fences"])
-    link.refuse(503, code="no_leader", message="no leader with a majority answered in time")
-    expect(client.answer(), error=one_of("not_holder", "unavailable"))
+    link.at_the_next_acquire(lambda: link.refuse(503, code="no_leader", message="no leader answered in time"))
+    seen = t.client(link.url)("with", name=f"{lock}/silent", work=1, ttl=3, keep=600)
+    expect(seen, error=one_of("not_holder", "unavailable"))
 
 
 @case

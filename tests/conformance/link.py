@@ -121,6 +121,16 @@ class Link(Listener):
         """The next request to this path takes effect, but its client hears nothing of it."""
         self.spoil_answer_to(path, lambda *_: None)
 
+    def at_the_next_acquire(self, action):
+        """Calls `action` before the client has the response, so that no work can begin earlier."""
+
+        def act(_, response):
+            self.lost = 0
+            action()
+            return response
+
+        self.spoil_answer_to("/v1/locks/acquire", act)
+
     def shorten_pages(self, page_len):
         """A page of a list has at most this many locks from now on, whatever limit the client asks for."""
 
