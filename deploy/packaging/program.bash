@@ -1,0 +1,114 @@
+# shellcheck shell=bash disable=SC2154 # The variables are those of deploy/release.
+# The static program, and the parts of a release that hold it. Each function works for the CPU in `arch`.
+
+declare -A machine_of=([amd64]=x86_64 [arm64]=aarch64)
+declare -A elf_machine_of=([amd64]=X86-64 [arm64]=AArch64)
+
+this_arch() { uname -m | sed 's/^x86_64$/amd64/; s/^aarch64$/arm64/'; }
+is_foreign() { [[ $arch != "$(this_arch)" ]]; }
+rust_target() { echo "${machine_of[$arch]}-unknown-linux-gnu"; }
+
+# The name of gcc or of one of the binutils.
+gnu() { if is_foreign; then echo "${machine_of[$arch]}-linux-gnu-$1"; else echo "$1"; fi; }
+
+tools_for_program() {
+    echo readelf "$(gnu strip)"
+    [[ -n $prebuilt ]] || echo cargo rustc "$(gnu gcc)"
+    if is_foreign; then echo "qemu-${machine_of[$arch]}"; fi
+}
+
+check_rust_target() {
+    [[ -d $(rustc --print target-libdir --target "$(rust_target)") ]] ||
+        fail "Rust can't build for $arch. Run: rustup target add $(rust_target)"
+}
+
+run_program() {
+    if is_foreign; then "qemu-${machine_of[$arch]}" "$program" "$@"; else "$program" "$@"; fi
+}
+
+# Only the last step, the link, differs from `cargo build --profile dist`.
+compile() {
+    local linker=()
+    if is_foreign; then linker=(--config "target.$(rust_target).linker='$(gnu gcc)'"); fi
+    cargo rustc --locked --profile dist --target "$(rust_target)" --target-dir "$target" "${linker[@]}" \
+        --bin lockstead -- -C target-feature=+crt-static -C link-arg=deploy/packaging/resolver.c
+}
+
+# Leaves the stripped program in `program`, and its manual pages and completions in `share`.
+prepare_program() {
+    local source=${prebuilt:-$target/$(rust_target)/dist/lockstead} headers said
+    program=$work/$arch/lockstead share=$work/$arch/share
+    [[ -n $prebuilt ]] || compile
+    headers=$(LC_ALL=C readelf --file-header --program-headers "$source" 2>/dev/null) || fail "$source is not a program"
+    [[ $headers == *"${elf_machine_of[$arch]}"* ]] || fail "$source is not a program for $arch. Give its --arch"
+    [[ $headers != *INTERP* ]] || fail "$source needs shared libraries, and the packages bring none. Give a static one"
+
+    mkdir -p "$share"/{man/man1,bash-completion/completions,zsh/site-functions,fish/vendor_completions.d}
+    "$(gnu strip)" -o "$program" "$source"
+    chmod 755 "$program"
+    said=$(run_program --version) || fail "$source doesn't run"
+    [[ $said == "lockstead $version" ]] || fail "$source is '${said%%$'\n'*}', not 'lockstead $version'"
+    run_program man "$share/man/man1" >/dev/null
+    run_program completion bash >"$share/bash-completion/completions/lockstead"
+    run_program completion zsh >"$share/zsh/site-functions/_lockstead"
+    run_program completion fish >"$share/fish/vendor_completions.d/lockstead.fish"
+}
+
+# Laid out as in "Install on a host with systemd" of docs/deploy.md.
+make_tarball() {
+    local tree=$work/lockstead-$version-linux-$arch
+    mkdir -p "$tree/deploy"
+    cp -r "$program" "$share" LICENSE "$tree"
+    cp deploy/lockstead.service deploy/lockstead.toml "$tree/deploy"
+    pack "$tree"
+}
+
+make_deb() {
+    # With a tilde, dpkg sorts 1.0.0~rc1 before 1.0.0.
+    local tree=$work/$arch/deb deb_version=${version/-/\~} size_kib
+    install -D -m 755 "$program" "$tree/usr/bin/lockstead"
+    install -D -m 644 deploy/lockstead.toml "$tree/etc/lockstead/lockstead.toml"
+    cp -r "$share" "$tree/usr"
+    mv "$tree"/usr/share/zsh/{site-functions,vendor-completions}
+    gzip --no-name -9 "$tree"/usr/share/man/man1/*
+    install -D -m 644 LICENSE "$tree/usr/share/doc/lockstead/copyright"
+    gzip --no-name -9 <CHANGELOG.md >"$tree/usr/share/doc/lockstead/changelog.gz"
+    mkdir -p "$tree/usr/lib/systemd/system"
+    sed 's|/usr/local/bin/|/usr/bin/|' deploy/lockstead.service >"$tree/usr/lib/systemd/system/lockstead.service"
+
+    size_kib=$(du --summarize --apparent-size --block-size=1K "$tree" | cut -f1)
+    install -D -m 755 -t "$tree/DEBIAN" deploy/packaging/deb/{postinst,prerm,postrm}
+    sed "s/@VERSION@/$deb_version/; s/@ARCH@/$arch/; s/@SIZE@/$size_kib/" deploy/packaging/deb/control \
+        >"$tree/DEBIAN/control"
+    echo /etc/lockstead/lockstead.toml >"$tree/DEBIAN/conffiles"
+    (cd "$tree" && find usr -type f -print0 | LC_ALL=C sort -z | xargs -0 md5sum >DEBIAN/md5sums)
+    # A setgid bit may come from the output folder, and dpkg-deb refuses it.
+    chmod -R g-s "$tree"
+    dpkg-deb --root-owner-group -Zgzip --build "$tree" "$made/lockstead_${deb_version}_$arch.deb" >/dev/null
+}
+
+make_wheel() {
+    local tree=$work/$arch/wheel
+    cp -r deploy/packaging/wheel "$tree"
+    cp "$program" LICENSE "$tree"
+    (cd "$tree" && VERSION=$version MACHINE=${machine_of[$arch]} quietly hatchling build -t wheel --directory "$made")
+}
+
+# In Docker's format, because the OCI format has no field for the health check. Podman and containerd read it too.
+make_image() {
+    local tree=$work/$arch/image name=localhost/lockstead:$version
+    # A store of its own leaves the user's images alone. The driver vfs needs no mounts.
+    local buildah=(buildah --root "$tree/store" --runroot "$tree/run" --storage-driver vfs)
+    grep -qF "$name}" deploy/compose.yaml || wrong_version deploy/compose.yaml
+    mkdir -p "$tree"/context/{data,root/tmp,root/usr/bin}
+    cp "$program" LICENSE "$tree/context/root"
+    ln -s /lockstead "$tree/context/root/usr/bin/lockstead"
+    chmod -R g-s "$tree"
+    chmod 1777 "$tree/context/root/tmp"
+    "${buildah[@]}" bud --quiet --pull-never --format docker --platform "linux/$arch" --timestamp "$SOURCE_DATE_EPOCH" \
+        --label "org.opencontainers.image.version=$version" --file deploy/Containerfile --tag "$name" "$tree/context" \
+        >/dev/null
+    # By a relative path, because a colon would end it.
+    (cd "$made" && "${buildah[@]}" push --quiet "$name" "docker-archive:lockstead-$version-image-$arch.tar:$name")
+    install -m 644 deploy/compose.yaml "$made/lockstead-$version-compose.yaml"
+}
