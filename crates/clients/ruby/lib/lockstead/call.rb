@@ -191,9 +191,11 @@ module Lockstead
         next if now - try.started < @patience || @slow.include?(try)
 
         @slow << try
-        note_silence(try, Trouble.new("no answer within #{@patience.round(3)} s"))
+        note_silence(try, Trouble.new("no answer within #{@patience.round(3)} s")) unless misconfigured?(try.node)
       end
     end
+
+    def misconfigured?(node) = @troubles[node]&.kind == :misconfigured
 
     def check_wait(now)
       try = @watch.try

@@ -137,7 +137,7 @@ module Lockstead
     def tls?
       return false if node.scheme == 'https' || node.round_trip
 
-      options = { use_ssl: true, verify_mode: OpenSSL::SSL::VERIFY_NONE, open_timeout: INLINE_STEP_MAX }
+      options = { use_ssl: true, verify_mode: OpenSSL::SSL::VERIFY_NONE, open_timeout: Call::GRACE }
       Net::HTTP.start(node.hostname, node.port, nil, **options) { true }
     rescue StandardError
       false
