@@ -12,10 +12,11 @@ use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
 use clap::{Arg, ArgAction, Args, Command, ValueEnum};
+use lockstead_client::Endpoint;
 use lockstead_client::api::is_every_address;
-use lockstead_client::{Endpoint, EndpointError};
 use toml::{Table, Value};
 
+use crate::calls::endpoints::member_address;
 use crate::exit::Failure;
 use crate::text::read_file;
 use crate::{duration, lineage, node_id};
@@ -236,7 +237,7 @@ fn whole(allowed: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, String> +
 }
 
 fn reachable(text: &str) -> Result<String, String> {
-    let endpoint: Endpoint = text.parse().map_err(|error: EndpointError| error.to_string())?;
+    let endpoint = member_address(text)?;
     if is_every_address(endpoint.host()) {
         return Err("nobody can be reached there; allowed: HOST:PORT of this host".to_owned());
     }

@@ -43,8 +43,8 @@ pub(crate) fn run(args: &ListArgs) -> Result<Exit, Failure> {
 /// All pages.
 async fn list(client: &Client, prefix: &str) -> Result<Vec<Reply<ListAnswer>>, CallError> {
     let (mut pages, mut after) = (Vec::new(), Some(String::new()));
-    while let Some(last) = after {
-        let page = client.list(prefix, &last).await?;
+    while let Some(last) = &after {
+        let page = client.list(prefix, last).await?;
         after.clone_from(&page.outcome.next);
         pages.push(page);
     }

@@ -9,6 +9,7 @@ use lockstead_client::api::{ErrorCode, MemberAnswer, MemberChange, MemberRequest
 use lockstead_client::{CallError, Client, Endpoint};
 use lockstead_core::ClusterId;
 
+use crate::calls::endpoints::member_address;
 use crate::calls::{Reach, block_on, client, cluster_id, print, print_refusal, until_signal};
 use crate::exit::{Exit, Failure, say};
 use crate::text::plain;
@@ -86,10 +87,10 @@ pub(crate) struct MoveArgs {
 #[derive(Args, Clone, Debug)]
 struct AddressesArgs {
     /// Where the other nodes reach it.
-    #[arg(long, value_name = "HOST:PORT")]
+    #[arg(long, value_name = "HOST:PORT", value_parser = member_address)]
     peer: Endpoint,
     /// Where clients reach it.
-    #[arg(long, value_name = "HOST:PORT")]
+    #[arg(long, value_name = "HOST:PORT", value_parser = member_address)]
     api: Endpoint,
 }
 

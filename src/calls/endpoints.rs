@@ -5,7 +5,7 @@ use std::ffi::{OsStr, OsString};
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, Command, Error};
-use lockstead_client::EndpointError;
+use lockstead_client::{Endpoint, EndpointError};
 
 /// The node that is asked if none is given.
 pub(crate) const DEFAULT: &str = "http://127.0.0.1:7401";
@@ -30,4 +30,13 @@ impl<T: Clone + Send + Sync + 'static> TypedValueParser for Parser<T> {
             error
         })
     }
+}
+
+/// Reads the address at which a member is known. Only endpoints can have a path, for a proxy.
+pub(crate) fn member_address(text: &str) -> Result<Endpoint, String> {
+    let address: Endpoint = text.parse().map_err(|error: EndpointError| error.to_string())?;
+    if !address.prefix().is_empty() {
+        return Err("a member's address has no path; allowed: HOST:PORT".to_owned());
+    }
+    Ok(address)
 }

@@ -12,6 +12,7 @@ use lockstead_client::{Client, Endpoint};
 use tokio::time::{Instant, sleep};
 
 use super::{TermsArgs, make};
+use crate::calls::endpoints::member_address;
 use crate::calls::{block_on, client, until_signal};
 use crate::exit::{Exit, Failure, say};
 use crate::node_id;
@@ -40,7 +41,7 @@ enum Named {
 
 fn parse(text: &str) -> Result<Named, String> {
     if text.contains(':') {
-        return text.parse::<Endpoint>().map(Named::Address).map_err(|error| error.why);
+        return member_address(text).map(Named::Address);
     }
     node_id::parse(text).map(Named::Id).map_err(|why| format!("{why}, or HOST:PORT"))
 }

@@ -57,6 +57,7 @@ fn a_refusal_that_time_may_change_is_75_and_a_mistake_is_2() {
         (&["member", "remove", "9", "--force", "not an id"], 2, "force"),
         (&["member", "promote", "0"], 2, "1 to 9007199254740991"),
         (&["member", "add", "2"], 2, "--peer"),
+        (&["member", "add", "2", "--peer", "localhost:1", "--api", "http://localhost:2/locks"], 2, "has no path"),
     ] {
         let ran = run(&apis, args).must_exit(code);
         assert!(ran.stdout.is_empty() && ran.stderr.contains(expected), "{args:?}: {ran:?}");

@@ -139,9 +139,9 @@ impl Replica {
             loop {
                 tokio::select! {
                     () = &mut pause => break,
-                    Some((id, had_quorum)) = polls.next() => {
+                    Some((id, counts)) = polls.next() => {
                         busy.remove(&id);
-                        asked.extend(had_quorum.then_some(id));
+                        asked.extend(counts.then_some(id));
                     }
                 }
             }
