@@ -1,0 +1,86 @@
+{{- /* Refusals that values.schema.json can't express, or can't explain. This file renders nothing. */ -}}
+{{- $name := include "lockstead.name" . }}
+{{- $namespace := .Release.Namespace }}
+{{- $replicas := int .Values.replicas }}
+{{- $tls := .Values.tls }}
+
+{{- /* Values that don't go together. */}}
+{{- if and (eq $tls.source "secret") (not (and $tls.nodeSecret $tls.adminSecret)) }}
+  {{- fail "tls.source=secret needs tls.nodeSecret and tls.adminSecret." }}
+{{- end }}
+{{- if and (ne $tls.source "secret") (or $tls.nodeSecret $tls.adminSecret) }}
+  {{- fail "tls.nodeSecret and tls.adminSecret need tls.source=secret." }}
+{{- end }}
+{{- if and (ne $tls.source "cert-manager") $tls.issuerRef }}
+  {{- fail "tls.issuerRef needs tls.source=cert-manager." }}
+{{- end }}
+{{- if and (eq $tls.source "none") .Values.keys }}
+  {{- fail "keys need TLS: with tls.source=none the nodes check no keys." }}
+{{- end }}
+{{- if has "admin.lockstead" ($tls.extraNames | default list | join " " | lower | splitList " ") }}
+  {{- fail "tls.extraNames can't have admin.lockstead: every node would be an administrator." }}
+{{- end }}
+{{- if and .Values.restore.secret (not .Values.restore.keys) }}
+  {{- fail "restore.secret needs restore.keys: keep or drop the API keys in the backup." }}
+{{- end }}
+{{- $own := "node-id|data-dir|(peer-)?listen|advertise(-peer)?|tls-dir|bootstrap|join|learner|standby|restore|replace-lost" }}
+{{- range .Values.extraArgs }}
+  {{- if regexMatch (printf "^--(%s|config)(=|$)" $own) . }}
+    {{- fail (printf "extraArgs can't have %s: the chart decides how a node finds its place in the cluster." .) }}
+  {{- end }}
+{{- end }}
+{{- range $label, $_ := .Values.podLabels }}
+  {{- if or (hasKey (include "lockstead.nodeLabels" $ | fromYaml) $label) (eq $label "lockstead/size") }}
+    {{- fail (printf "podLabels can't have %s: the chart selects its pods by it." $label) }}
+  {{- end }}
+{{- end }}
+
+{{- /* Changes that the running nodes or their volumes wouldn't survive. Under `helm template`, lookup finds nothing. */}}
+{{- $running := lookup "apps/v1" "StatefulSet" $namespace $name }}
+{{- $claims := dict }}
+{{- range $ordinal := until 7 }}
+  {{- $claim := lookup "v1" "PersistentVolumeClaim" $namespace (printf "data-%s-%d" $name $ordinal) }}
+  {{- if and $claim (not (dig "metadata" "deletionTimestamp" "" $claim)) }}
+    {{- $_ := set $claims (toString $ordinal) $claim }}
+  {{- end }}
+{{- end }}
+{{- $startOver := printf "uninstall the release, and delete the claims data-%s-*. That forgets all held locks: see docs/kubernetes.md#restore" $name }}
+
+{{- range concat (values $claims) (dig "spec" "volumeClaimTemplates" list $running) }}
+  {{- if ne (dig "metadata" "labels" "lockstead/size" "" .) (include "lockstead.size" $) }}
+    {{- fail (printf "A cluster can't be scaled to or from one node, and replicas is %d. To start a new cluster, %s" $replicas $startOver) }}
+  {{- end }}
+  {{- $domain := dig "metadata" "annotations" "lockstead/cluster-domain" "" . }}
+  {{- if ne $domain $.Values.clusterDomain }}
+    {{- fail (printf "clusterDomain must stay %s, because it is part of each member's address. To start a new cluster, %s" $domain $startOver) }}
+  {{- end }}
+{{- end }}
+
+{{- if $running }}
+  {{- $source := dig "metadata" "annotations" "lockstead/tls-source" "" $running }}
+  {{- if ne $source $tls.source }}
+    {{- fail (printf "An upgrade can't change tls.source from %s, because old and new nodes would refuse each other. Uninstall the release and install it again: the data stays." $source) }}
+  {{- end }}
+  {{- /* Pods may join between the hook and their deletion. The rest must be a quorum even then. */}}
+  {{- if and (eq $replicas 3) (gt (int $running.spec.replicas) 5) }}
+    {{- fail (printf "Scale down from %d to %d in two steps: first to 5." (int $running.spec.replicas) $replicas) }}
+  {{- end }}
+  {{- $admin := include "lockstead.adminSecret" . }}
+  {{- if and (gt (int $running.spec.replicas) $replicas) (ne $source "none") (not (lookup "v1" "Secret" $namespace $admin)) }}
+    {{- fail (printf "Scaling down needs the Secret %s, which is missing. Upgrade with replicas=%d first." $admin (int $running.spec.replicas)) }}
+  {{- end }}
+  {{- range $ordinal, $claim := $claims }}
+    {{- if and (ge (int $ordinal) (int $running.spec.replicas)) (lt (int $ordinal) $replicas) }}
+      {{- fail (printf "The claim %s has the data of a removed node. Wait until it is gone, or delete it, before you scale up." $claim.metadata.name) }}
+    {{- end }}
+  {{- end }}
+{{- else }}
+  {{- if and $claims .Values.restore.secret }}
+    {{- fail (printf "A restore needs empty volumes. Delete the claims data-%s-* first, or leave out restore.secret to go on with their data." $name) }}
+  {{- end }}
+  {{- range $ordinal := list 6 5 4 3 }}
+    {{- if and (hasKey $claims (toString $ordinal)) (ge $ordinal $replicas) }}
+      {{- fail (printf "The claim data-%s-%d is left from a larger cluster. Install with replicas=%d, then scale down." $name $ordinal (ternary 7 5 (ge $ordinal 5))) }}
+    {{- end }}
+  {{- end }}
+{{- end }}

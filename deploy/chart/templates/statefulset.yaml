@@ -1,0 +1,157 @@
+{{- $name := include "lockstead.name" . }}
+{{- $tls := ne .Values.tls.source "none" }}
+{{- $several := gt (int .Values.replicas) 1 }}
+{{- $scheme := include "lockstead.scheme" . | upper }}
+{{- if $several }}
+# The list is outside the pod template, so that scaling restarts no node. Each node reads it at its next start.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "lockstead.metadata" (list . "") | nindent 2 }}
+data:
+  join: {{ include "lockstead.endpoints" . | replace (printf "%s://" (lower $scheme)) "" | quote }}
+---
+{{- end }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  {{- include "lockstead.metadata" (list . "") | nindent 2 }}
+  annotations:
+    lockstead/tls-source: {{ .Values.tls.source }}
+spec:
+  replicas: {{ int .Values.replicas }}
+  serviceName: {{ $name }}-nodes
+  # No node is ready until a quorum runs.
+  podManagementPolicy: Parallel
+  persistentVolumeClaimRetentionPolicy:
+    # A removed node can't start on its old data.
+    whenScaled: Delete
+    whenDeleted: Retain
+  selector:
+    matchLabels:
+      {{- include "lockstead.nodeLabels" . | nindent 6 }}
+      # A selector is immutable, so Kubernetes itself refuses to scale to or from one node.
+      lockstead/size: {{ include "lockstead.size" . }}
+  template:
+    metadata:
+      labels:
+        {{- include "lockstead.nodeLabels" . | nindent 8 }}
+        lockstead/size: {{ include "lockstead.size" . }}
+        {{- with .Values.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
+    spec:
+      {{- include "lockstead.pod" . | nindent 6 }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints: {{ toJson . }}
+      {{- end }}
+      affinity:
+        {{- with .Values.nodeAffinity }}
+        nodeAffinity: {{ toJson . }}
+        {{- end }}
+        {{- $nodes := dict "matchLabels" (include "lockstead.nodeLabels" . | fromYaml) | toJson }}
+        podAntiAffinity:
+          {{- if eq .Values.antiAffinity "required" }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector: {{ $nodes }}
+          {{- end }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: {{ . }}
+                labelSelector: {{ $nodes }}
+            {{- end }}
+      containers:
+        - name: lockstead
+          {{- include "lockstead.container" . | nindent 10 }}
+          args:
+            - serve
+            - --data-dir=/data
+            - --listen={{ .Values.listen }}:7401
+            - --peer-listen={{ .Values.listen }}:7501
+            - --advertise=$(POD_NAME).{{ include "lockstead.nodeDomain" . }}:7401
+            - --advertise-peer=$(POD_NAME).{{ include "lockstead.nodeDomain" . }}:7501
+            - {{ ternary "--tls-dir=/tls" "--allow-unauthenticated" $tls }}
+            - --bootstrap
+            {{- if $several }}
+            - --join=$(JOIN)
+            - --replace-lost
+            {{- end }}
+            {{- if .Values.restore.secret }}
+            - --config=/restore/$(POD_NAME).toml
+            {{- end }}
+            {{- range .Values.extraArgs }}
+            - {{ quote . }}
+            {{- end }}
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: {fieldPath: metadata.name}
+            {{- if $several }}
+            - name: JOIN
+              valueFrom:
+                configMapKeyRef: {name: {{ $name }}, key: join}
+            {{- end }}
+          ports:
+            - {name: client, containerPort: 7401}
+            - {name: peer, containerPort: 7501}
+          startupProbe:
+            httpGet: {path: /livez, port: client, scheme: {{ $scheme }}}
+            periodSeconds: 2
+            timeoutSeconds: 3
+            failureThreshold: 150
+          # Not /readyz: a node that is not ready waits for the others, and a restart doesn't help it.
+          livenessProbe:
+            httpGet: {path: /livez, port: client, scheme: {{ $scheme }}}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: client, scheme: {{ $scheme }}}
+            periodSeconds: 2
+            timeoutSeconds: 3
+            failureThreshold: 3
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            {{- if $tls }}
+            - {name: tls, mountPath: /tls, readOnly: true}
+            {{- end }}
+            {{- if .Values.restore.secret }}
+            - {name: restore, mountPath: /restore, readOnly: true}
+            - {name: backup, mountPath: /backup, readOnly: true}
+            {{- end }}
+      {{- if or $tls .Values.restore.secret }}
+      volumes:
+        {{- if $tls }}
+        {{- include "lockstead.secretVolume" (list "tls" (include "lockstead.nodeSecret" .) "ca.crt" "tls.crt" "tls.key") | nindent 8 }}
+        {{- end }}
+        {{- with .Values.restore.secret }}
+        {{- include "lockstead.secretVolume" (list "backup" . "backup") | nindent 8 }}
+        - name: restore
+          configMap: {name: {{ $name }}-restore}
+        {{- end }}
+      {{- end }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+        # Claims outlive the release. checks.yaml compares these with the values of the next one.
+        labels:
+          lockstead/size: {{ include "lockstead.size" . }}
+        annotations:
+          lockstead/cluster-domain: {{ quote .Values.clusterDomain }}
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ quote .Values.storage.size }}

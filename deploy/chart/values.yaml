@@ -1,0 +1,115 @@
+# The manual is docs/kubernetes.md in Lockstead's repository.
+
+# 1, 3, 5 or 7. Change it with `helm upgrade`, never with `kubectl scale`: the volumes of removed pods are deleted.
+# A release can't be scaled to or from 1.
+replicas: 3
+
+image:
+  # Push the image to your own registry, and name it here.
+  repository: localhost/lockstead
+  # Default: the chart's appVersion. To pin a digest, write 0.2.0@sha256:...
+  tag: ""
+  pullPolicy: IfNotPresent
+  # Names of Secrets.
+  pullSecrets: []
+
+tls:
+  # Who makes the certificates. An upgrade can't change it.
+  #   helm          the chart, with its own CA. Not for `helm template`, which would make a new CA each time
+  #   cert-manager  cert-manager 1.15 or later
+  #   secret        you: see nodeSecret and adminSecret
+  #   none          no TLS and no keys. Every pod that reaches the nodes can take any lock, and destroy the cluster
+  source: helm
+  # With helm and cert-manager: more names and addresses by which clients call the nodes, such as a load balancer's.
+  extraNames: []
+  extraIPs: []
+  # With helm and cert-manager: how long the certificates of the nodes and of the administrator last.
+  days: 1825
+  # With cert-manager: your issuer, as in {name: locks, kind: Issuer}. It must sign for nothing else.
+  # Default: the chart has cert-manager make a CA.
+  issuerRef: {}
+  # With secret: a Secret with tls.crt, tls.key and ca.crt.
+  nodeSecret: ""
+  # With secret: a Secret with ca.crt and tls-combined.pem, the administrator's certificate and private key.
+  adminSecret: ""
+
+# API keys by name. They are applied after each install and upgrade.
+keys: {}
+#  billing:
+#    allow: ["acquire:billing/*"]   # can't be changed later
+#    locksMax: 1000                 # optional; can't be changed later
+#    overlap: 24h                   # optional: how long the old secret works after a change
+#    existingSecret: billing-locks  # optional: your Secret, with the entry `key`. Default: the chart makes one
+
+# Each node's volume. An upgrade can't change it.
+storage:
+  size: 2Gi
+  # Default: the cluster's default class.
+  className: ""
+
+# Create the cluster from a backup, at install. Remove these values when the cluster is ready.
+restore:
+  # A Secret with the entry `backup`.
+  secret: ""
+  # keep or drop the API keys in the backup. If you keep them, those that were revoked since work again.
+  keys: ""
+
+# The Service for clients.
+service:
+  type: ClusterIP
+  annotations: {}
+
+# The DNS domain of the Kubernetes cluster. It is part of each member's address, so it can't be changed later.
+clusterDomain: cluster.local
+# "[::]" if pods have IPv6 addresses.
+listen: 0.0.0.0
+
+# More options of `lockstead serve`, as in ["--ttl-max-ms=3600000", "--log-format=json"].
+extraArgs: []
+
+# No CPU limit, because a throttled leader delays every renewal. Memory grows with the number of held locks.
+resources:
+  requests:
+    cpu: 100m
+    memory: 256Mi
+
+# required: one node per host. preferred: nodes may share a host, as in a test cluster.
+antiAffinity: required
+nodeAffinity: {}
+topologySpreadConstraints: []
+podAnnotations: {}
+podLabels: {}
+
+# These apply to the nodes and to the hooks.
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+# Set the three IDs to null where the platform assigns them.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  # Otherwise each start would let the group read the log, which holds tokens.
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+
+hooks:
+  # For example, to keep a service mesh from adding a sidecar.
+  podAnnotations: {}
+  resources:
+    requests:
+      cpu: 10m
+      memory: 32Mi
+
+# For the Prometheus Operator.
+monitoring:
+  # A ServiceMonitor. With TLS it gets the API key `prometheus`, which you may also define in `keys`.
+  serviceMonitor: false
+  # A PrometheusRule. The alerts cover all releases, so turn them on in one.
+  alerts: false
+  # The labels by which your Prometheus selects these two.
+  labels: {}
+  # The label `cluster` of the metrics. Default: NAMESPACE/NAME.
+  cluster: ""
