@@ -1,7 +1,8 @@
 //! The acquire call, and the release of grants that nobody will use.
 //!
 //! A node cannot know that nobody has read its answer. So a call that is dropped sends its request once more, without a
-//! wait. That finds the grant, if there is one, and the client releases it.
+//! wait. That finds the grant, if there is one, and the client releases it. A grant with an owner is never released that
+//! way: another program with the same owner may be counting on it already.
 
 use std::collections::HashMap;
 use std::future::{Future, pending};
@@ -37,8 +38,8 @@ pub(crate) enum Unseen {
     IsKept,
 }
 
-/// The locks whose unseen grants are being released, if a later call could get the same grant by its owner or request
-/// id. That call has to wait, or its lock would be released under it. Each withdrawal holds a receiver.
+/// The locks whose unseen grants are being released, if a later call could get the same grant by its request id.
+/// That call has to wait, or its lock would be released under it. Each withdrawal holds a receiver.
 #[derive(Debug, Default)]
 pub(crate) struct Withdrawals(Mutex<HashMap<String, watch::Sender<()>>>);
 
@@ -56,8 +57,8 @@ impl Client {
     /// Takes a lock, trying for `wait` + [`crate::ClientConfig::timeout`]. All tries carry one request id and the time
     /// already waited, so a lost answer costs neither the grant nor the place in the queue.
     ///
-    /// If this call is dropped, a grant that it has just got is released in the background. With a
-    /// [`Acquire::request_id`] it is not: the same request brings it.
+    /// If this call is dropped, a grant that it has just got is released in the background. With an
+    /// [`Acquire::owner`] or a [`Acquire::request_id`] it is not: the same request brings it.
     ///
     /// # Errors
     /// [`CallError`]; an unknown outcome names the request id.
@@ -98,11 +99,9 @@ impl Client {
         Ok(None)
     }
 
-    /// Releases a grant that nobody will use. One that only renewed its owner's lock is in use already.
+    /// Releases a grant that nobody will use.
     async fn give_back(&self, grant: &AcquireAnswer) {
-        if !grant.renewed
-            && let Err(error) = self.release(&grant.name, grant.token).await
-        {
+        if let Err(error) = self.release(&grant.name, grant.token).await {
             tracing::debug!("an unused grant of {:?} expires by itself: {error}", grant.name);
         }
     }
@@ -168,7 +167,7 @@ impl<'a> Pending<'a> {
     /// A copy gets a grant of its own if the first one was over when it arrived.
     fn release_others(&self, decided: &Decided, granted: &Granted) {
         let grants = decided.others.iter().filter_map(|said| serde_json::from_slice::<AcquireAnswer>(&said.body).ok());
-        for grant in grants.filter(|grant| grant.fence != granted.answer.fence) {
+        for grant in grants.filter(|grant| grant.fence != granted.answer.fence && self.request.owner.is_none()) {
             let (client, running) = (self.client.clone(), self.announce_withdrawal());
             self.runtime.spawn(async move {
                 client.give_back(&grant).await;
@@ -179,7 +178,8 @@ impl<'a> Pending<'a> {
 
     /// Starts to find and release the grant, if there may be one.
     fn withdraw(&self) -> Option<JoinHandle<()>> {
-        if !self.may_be_granted.swap(false, Ordering::Relaxed) || self.unseen == Unseen::IsKept {
+        let is_kept = self.unseen == Unseen::IsKept || self.request.owner.is_some();
+        if !self.may_be_granted.swap(false, Ordering::Relaxed) || is_kept {
             return None;
         }
         let (client, request_id, running) =
@@ -198,9 +198,9 @@ impl<'a> Pending<'a> {
         self.can_be_repeated().then(|| self.client.shared.withdrawals.begin(&self.request.name))
     }
 
-    /// Whether another call can get the same grant.
+    /// Whether another call can get a grant that is being released.
     fn can_be_repeated(&self) -> bool {
-        self.request.owner.is_some() || self.request.request_id.is_some()
+        self.request.request_id.is_some()
     }
 }
 

@@ -133,8 +133,7 @@ impl Credentials {
     }
 
     /// As the environment says: the file of the CA in `LOCKSTEAD_CA`, the key in `LOCKSTEAD_KEY` or in the file
-    /// `LOCKSTEAD_KEY_FILE`. If both are set, the file is read once the cluster refuses the other key. An empty variable
-    /// counts as unset.
+    /// `LOCKSTEAD_KEY_FILE`. If both are set, the file is ignored. An empty variable counts as unset.
     ///
     /// # Errors
     /// As [`Credentials::read`].
@@ -145,12 +144,7 @@ impl Credentials {
         if !nodes.iter().any(Endpoint::is_tls) && file.take().is_some() {
             tracing::warn!("LOCKSTEAD_KEY_FILE is ignored: keys are for https:// addresses only");
         }
-        let key = key.or_else(|| file.clone().map(Key::File));
-        let mut credentials = Self::read(nodes, said("LOCKSTEAD_CA").as_deref().map(Path::new), None, key)?;
-        if let Some(key) = credentials.key.as_mut().and_then(Arc::get_mut) {
-            key.file = file;
-        }
-        Ok(credentials)
+        Self::read(nodes, said("LOCKSTEAD_CA").as_deref().map(Path::new), None, key.or(file.map(Key::File)))
     }
 
     /// Those of a node. The certificates of all nodes bear this name, whatever their addresses are.

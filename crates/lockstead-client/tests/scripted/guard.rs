@@ -141,15 +141,14 @@ async fn drop_when_sent<T>(node: &FakeNode, call: impl Future<Output = T>) {
 }
 
 #[tokio::test]
-async fn a_dropped_acquire_of_any_kind_releases_what_it_got() {
-    for kind in ["acquire", "acquire_unless", "try_acquire", "acquire_as"] {
+async fn a_dropped_acquire_without_an_owner_releases_what_it_got() {
+    for kind in ["acquire", "acquire_unless", "try_acquire"] {
         let node = FakeNode::start(vec![Step::Hang, say(200, GRANT), say(200, RELEASED)]).await;
         let lock = client(&[&node.endpoint]).lock("l");
         match kind {
             "acquire" => drop_when_sent(&node, lock.acquire()).await,
             "acquire_unless" => drop_when_sent(&node, lock.acquire_unless(std::future::pending())).await,
-            "try_acquire" => drop_when_sent(&node, lock.try_acquire()).await,
-            _ => drop_when_sent(&node, lock.acquire_as("me")).await,
+            _ => drop_when_sent(&node, lock.try_acquire()).await,
         }
         until(|| calls(&node).len() >= 3).await;
         assert_eq!(calls(&node), ["acquire", "acquire", "release"], "{kind}");
@@ -159,12 +158,11 @@ async fn a_dropped_acquire_of_any_kind_releases_what_it_got() {
 
 #[tokio::test]
 async fn a_dropped_acquire_never_releases_the_lock_of_the_next_call() {
-    let renewed = GRANT.replace("false", "true");
-    let node = FakeNode::start(vec![Step::Hang, say(200, &renewed), say(200, &renewed)]).await;
+    let node = FakeNode::start(vec![Step::Hang, say(200, GRANT), say(200, RELEASED), say(200, GRANT)]).await;
     let lock = client(&[&node.endpoint]).lock("l");
     drop_when_sent(&node, lock.acquire_as("me")).await;
     lock.acquire_as("me").await.unwrap();
-    assert_eq!(calls(&node), ["acquire"; 3], "the owner had it before");
+    assert_eq!(calls(&node), ["acquire"; 2], "another program of this owner may have the grant");
 
     let node = FakeNode::start(vec![Step::Hang, say(200, GRANT), say(200, RELEASED), say(200, GRANT)]).await;
     let lock = client(&[&node.endpoint]).lock("l").request_id("0123456789abcdef");
