@@ -97,3 +97,22 @@ def a_key_in_the_environment_works_whatever_the_key_file_is(t):
     for file in other, other.with_name("missing"):
         client = t.client(t.secured.endpoints, **trusting(t), LOCKSTEAD_KEY_FILE=str(file))
         expect(client("acquire", name=f"{t.lock()}/{file.name}"), token=TOKEN)
+
+
+@case
+@not_for("cli", because="its key file wins over LOCKSTEAD_KEY")
+@not_for("rust", because="it reads the key file when LOCKSTEAD_KEY is refused")
+def the_key_file_does_not_stand_in_for_a_key_in_the_environment(t):
+    file = t.file("key", trusting(t)["LOCKSTEAD_KEY"].encode())
+    client = t.client(t.secured.endpoints, **trusting(t, key="lsk_wrong"), LOCKSTEAD_KEY_FILE=str(file))
+    expect(client("acquire", name=t.lock()), error="refused")
+
+
+@case
+@not_for("cli", because="it refuses any key with http")
+def the_key_file_of_the_environment_is_ignored_with_http(t):
+    link, file = t.link(), t.file("key", b"lsk_secret")
+    for each in file, file.with_name("missing"):
+        client = t.client(link.url, LOCKSTEAD_KEY_FILE=str(each))
+        expect(client("acquire", name=f"{t.lock()}/{each.name}"), token=TOKEN)
+    expect({"keys_sent": sum("authorization" in request.headers for request in link.requests)}, keys_sent=0)

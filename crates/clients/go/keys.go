@@ -1,7 +1,6 @@
 package lockstead
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -30,39 +29,34 @@ func newSecret(key string) secret {
 	return func() string { return key }
 }
 
-// keys holds the API key of a client, and finds another one when the cluster refuses it.
+// keys holds the API key of a client, and reads its file again when the cluster refuses it.
 type keys struct {
-	given   secret  // by the option Key, or nil
-	file    *string // by the option KeyFile, or nil
-	spare   secret  // LOCKSTEAD_KEY, if LOCKSTEAD_KEY_FILE takes precedence over it
+	given   secret // by the option Key, or nil
+	file    string
 	current atomic.Value
 }
 
-// load chooses the first key. Options come before the environment, and a file comes before a plain key.
-func (k *keys) load(logger *slog.Logger) error {
-	k.spare = newSecret("")
+// load chooses the first key: by the options, or else LOCKSTEAD_KEY, or else LOCKSTEAD_KEY_FILE.
+func (k *keys) load(isHTTPS bool, logger *slog.Logger) error {
 	if k.given == nil {
 		k.given = newSecret(os.Getenv("LOCKSTEAD_KEY"))
-		if k.file == nil {
-			file := os.Getenv("LOCKSTEAD_KEY_FILE")
-			// The file may be meant for the command line only, so it must not lock this program out.
-			k.file, k.spare = &file, k.given
+		if file := os.Getenv("LOCKSTEAD_KEY_FILE"); file != "" && k.file == "" && k.given() == "" {
+			if isHTTPS {
+				k.file = file
+			} else {
+				logger.Warn("LOCKSTEAD_KEY_FILE is ignored: a key is only sent over https")
+			}
 		}
 	}
-	k.file = cmp.Or(k.file, new(string))
 	k.current.Store(k.given)
-	if *k.file == "" {
+	if k.file == "" {
 		return nil
 	}
-	key, err := readKeyFile(*k.file)
-	switch {
-	case err == nil:
-		k.current.Store(newSecret(key))
-	case k.spare() == "":
+	key, err := readKeyFile(k.file)
+	if err != nil {
 		return fmt.Errorf("lockstead: %w", err)
-	default:
-		logger.Warn("LOCKSTEAD_KEY is used, because LOCKSTEAD_KEY_FILE is unusable", "error", err)
 	}
+	k.current.Store(newSecret(key))
 	return nil
 }
 
@@ -71,10 +65,10 @@ func (k *keys) get() string { return k.current.Load().(secret)() }
 // replace switches to a key that is not among the refused ones. It returns false if there is none.
 func (k *keys) replace(refused []string) bool {
 	var fromFile string
-	if info, err := os.Stat(*k.file); err == nil && info.Mode().IsRegular() { // A pipe can be read only once.
-		fromFile, _ = readKeyFile(*k.file)
+	if info, err := os.Stat(k.file); err == nil && info.Mode().IsRegular() { // A pipe can be read only once.
+		fromFile, _ = readKeyFile(k.file)
 	}
-	for _, key := range []string{k.get(), fromFile, k.spare()} {
+	for _, key := range []string{k.get(), fromFile} {
 		if key != "" && !slices.Contains(refused, key) {
 			k.current.Store(newSecret(key))
 			return true

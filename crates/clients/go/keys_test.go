@@ -37,12 +37,11 @@ func secured(t *testing.T) string {
 	return node.URL
 }
 
-func TestKeyComesFromTheFileOrElseFromTheVariable(t *testing.T) {
+func TestKeyComesFromTheVariableOrElseFromTheFile(t *testing.T) {
 	node := secured(t)
 	for name, test := range map[string]struct{ file, variable string }{
 		"saved by an editor": {"\ufeff lsk_good \r\n", ""},
 		"UTF-16":             {"\xff\xfel\x00s\x00k\x00_\x00g\x00o\x00o\x00d\x00", ""},
-		"wrong variable":     {"lsk_good", "lsk_bad"},
 		"wrong file":         {"lsk_bad", "lsk_good"},
 		"empty file":         {"", "lsk_good"},
 	} {

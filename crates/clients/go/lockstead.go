@@ -59,9 +59,9 @@ func Key(key string) Option {
 }
 
 // KeyFile is the path of a file with the key, and takes precedence over [Key]. The file is read again when the cluster
-// refuses the key. Without both options it is LOCKSTEAD_KEY_FILE of the environment. Then LOCKSTEAD_KEY is only used if
-// that file is unusable or its key is refused.
-func KeyFile(path string) Option { return func(c *Client) { c.keys.file = &path } }
+// refuses the key. Without both options and without LOCKSTEAD_KEY, it is LOCKSTEAD_KEY_FILE of the environment. That
+// variable is ignored with http endpoints.
+func KeyFile(path string) Option { return func(c *Client) { c.keys.file = path } }
 
 // Logger gets retries at level Debug. At level Warn it gets failing renewals, lost locks, and locks that were
 // garbage-collected while held. It never gets a token or a key. By default nothing is logged.
@@ -86,12 +86,11 @@ func New(endpoints string, options ...Option) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.keys.load(c.logger); err != nil {
+	if err := c.keys.load(isHTTPS(addresses[0]), c.logger); err != nil {
 		return nil, err
 	}
 	if !isHTTPS(addresses[0]) && c.keys.get() != "" {
-		return nil, errors.New("lockstead: a key is only sent over https: use https endpoints, or no key " +
-			"(see LOCKSTEAD_KEY and LOCKSTEAD_KEY_FILE)")
+		return nil, errors.New("lockstead: a key is only sent over https: use https endpoints, or no key (see LOCKSTEAD_KEY)")
 	}
 	var config *tls.Config
 	if isHTTPS(addresses[0]) && c.ca != "" {

@@ -55,21 +55,20 @@ export class Acquirer {
       unless_done: terms.unlessDone,
       metadata: withProgram(terms.labels),
     };
+    const cleansUp = mayCleanUp(request);
     await this.#keepCheck.check(name, terms.keep, { started, wait, signal });
     for (;;) {
-      // The same owner would get the very grant that a clean-up then releases.
-      const limit = owner === undefined ? CLEAN_UP_WAIT : Infinity;
-      await this.#awaitCleanUp(name, limit, signal);
+      await this.#awaitCleanUp(name, signal);
       const body = { ...request, request_id: randomBytes(16).toString("hex") };
       const reply = await this.#ask(body, { started, wait, signal });
       if (signal?.aborted) {
-        this.#cleanUp(name, this.#release(reply.answer));
-        await this.#awaitCleanUp(name, CLEAN_UP_WAIT);
+        if (cleansUp) this.#cleanUp(name, this.#release(reply.answer));
+        await this.#awaitCleanUp(name);
         throw signal.reason;
       }
       if (deadlineOf(reply) > now()) return reply;
       // A grant that is over already is no use, and is in the next one's way.
-      if (owner === undefined) this.#cleanUp(name, this.#release(reply.answer));
+      if (cleansUp) this.#cleanUp(name, this.#release(reply.answer));
       if (performance.now() - started >= wait + this.#cluster.timeout) {
         const message = `no node could answer in time: each grant came too late for its ttl of ${reply.answer.ttl_ms} ms`;
         throw new UnavailableError(message, { code: "unavailable" });
@@ -90,13 +89,14 @@ export class Acquirer {
       queues: options.wait > 0,
       onStray: (answer) => strays.push(answer),
     });
+    const needsCleanUp = () => call.mayHaveTakenEffect && mayCleanUp(body);
     try {
       const reply = await call.reply;
-      if (call.mayHaveTakenEffect) this.#releaseStrays(strays, reply.answer);
+      if (needsCleanUp()) this.#releaseStrays(strays, reply.answer);
       return reply;
     } catch (error) {
       const { signal } = options;
-      if (call.mayHaveTakenEffect) await this.#afterFailure(body, error);
+      if (needsCleanUp()) await this.#afterFailure(body, error);
       throw signal?.aborted ? signal.reason : error;
     }
   }
@@ -118,13 +118,9 @@ export class Acquirer {
    * @param {unknown} error
    */
   async #afterFailure(body, error) {
-    if (!(error instanceof UnavailableError)) {
-      this.#cleanUp(body.name, this.#giveBack(body, {}));
-      await this.#awaitCleanUp(body.name, CLEAN_UP_WAIT);
-    } else if (body.owner === undefined) {
-      // An owner needs no clean-up: it gets its grant when it asks again.
-      this.#cleanUp(body.name, this.#giveBack(body, { background: true }));
-    }
+    const background = error instanceof UnavailableError;
+    this.#cleanUp(body.name, this.#giveBack(body, { background }));
+    if (!background) await this.#awaitCleanUp(body.name);
   }
 
   /**
@@ -138,8 +134,7 @@ export class Acquirer {
     await nextTurn();
     // The same request_id gets the same grant again. If there was none, this
     // takes the lock, so it asks for as little as it can.
-    const least = { ttl_ms: TTL_MIN, delay_ms: undefined };
-    const body = { ...request, ...(request.owner === undefined && least) };
+    const body = { ...request, ttl_ms: TTL_MIN, delay_ms: undefined };
     const { answer } = await this.#cluster.call(ACQUIRE, { ...options, body });
     await this.#release(answer, options);
   }
@@ -149,7 +144,7 @@ export class Acquirer {
    * @param {{ background?: boolean }} [options]
    */
   async #release({ name, token, renewed }, options) {
-    // A lock that was renewed belongs to another request of the same owner.
+    // A lock that was only renewed is in use already.
     if (renewed) return;
     await this.#cluster.call(RELEASE, { ...options, body: { name, token } });
   }
@@ -169,11 +164,10 @@ export class Acquirer {
 
   /**
    * @param {string} name
-   * @param {number} limit
    * @param {AbortSignal} [signal]
    * @returns {Promise<void> | undefined}
    */
-  #awaitCleanUp(name, limit, signal) {
+  #awaitCleanUp(name, signal) {
     const cleanUp = this.#cleanUps.get(name);
     if (!cleanUp || signal?.aborted) return undefined;
     return new Promise((resolve) => {
@@ -183,11 +177,21 @@ export class Acquirer {
         resolve();
       };
       // The timer also keeps the program running for a background clean-up.
-      const timer = setTimeout(end, Math.min(limit, 2 ** 31 - 1));
+      const timer = setTimeout(end, CLEAN_UP_WAIT);
       signal?.addEventListener("abort", end);
       cleanUp.then(end);
     });
   }
+}
+
+/**
+ * A grant with an owner is never released unasked: another program with that
+ * owner may have got it too, and count on it.
+ *
+ * @param {Json} request
+ */
+function mayCleanUp({ owner }) {
+  return owner === undefined;
 }
 
 /**

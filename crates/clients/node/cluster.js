@@ -43,7 +43,7 @@ export class Cluster {
     const secure = urls[0].protocol === "https:";
     if (key.secret && !secure) {
       throw new TypeError(
-        "a key is only sent over https: use https endpoints, or no key (see LOCKSTEAD_KEY and LOCKSTEAD_KEY_FILE)",
+        "a key is only sent over https: use https endpoints, or no key (see LOCKSTEAD_KEY)",
       );
     }
     const trusted = secure && ca ? trusting(ca) : undefined;

@@ -80,8 +80,8 @@ export interface ClientOptions {
    */
   timeout?: number;
   /**
-   * The API key that https nodes may want. Default: LOCKSTEAD_KEY_FILE of the
-   * environment, or else LOCKSTEAD_KEY.
+   * The API key that https nodes may want. Default: LOCKSTEAD_KEY of the
+   * environment, or else the key in the file that LOCKSTEAD_KEY_FILE names.
    */
   key?: string;
   /**

@@ -42,7 +42,7 @@ export class Client {
     const known = knownOptions(options, CLIENT_OPTIONS, log);
     const urls = parseEndpoints(endpoints, log);
     const timeout = checkTimeLimit("timeout", known.timeout) ?? 10_000;
-    const key = new Key(known, log);
+    const key = new Key(known, urls[0].protocol === "https:", log);
     const { ca = process.env.LOCKSTEAD_CA } = known;
     this.#log = log;
     this.#cluster = new Cluster(urls, { timeout, key, ca, log });

@@ -1,6 +1,6 @@
-// The API key: where it comes from, and what to try when it is refused.
+// The API key: where it comes from, and how it is changed.
 
-import { closeSync, openSync, readSync } from "node:fs";
+import { closeSync, openSync, readSync, statSync } from "node:fs";
 
 /** @typedef {import("./log.js").Log} Log */
 
@@ -11,21 +11,15 @@ export class Key {
   #secret;
   /** @type {string | URL | undefined} */
   #file;
-  /**
-   * LOCKSTEAD_KEY, while LOCKSTEAD_KEY_FILE goes before it. The file may be
-   * meant for another program, such as the command line.
-   *
-   * @type {string | undefined}
-   */
-  #spare;
 
   /**
-   * Options go before the environment, and in each a file goes before a key.
+   * The options come first, then LOCKSTEAD_KEY, then LOCKSTEAD_KEY_FILE.
    *
    * @param {{ key?: unknown, keyFile?: unknown }} options
+   * @param {boolean} secure whether the endpoints are https
    * @param {Log} log
    */
-  constructor({ key, keyFile }, log) {
+  constructor({ key, keyFile }, secure, log) {
     if (keyFile) {
       if (typeof keyFile !== "string" && !(keyFile instanceof URL)) {
         throw new TypeError("keyFile must be a path or a file URL");
@@ -35,15 +29,9 @@ export class Key {
     }
     const { LOCKSTEAD_KEY, LOCKSTEAD_KEY_FILE } = process.env;
     this.#secret = checkKey(key === undefined ? LOCKSTEAD_KEY : key);
-    if (key !== undefined || !LOCKSTEAD_KEY_FILE) return;
-    this.#spare = this.#secret;
-    try {
-      this.#use(LOCKSTEAD_KEY_FILE);
-    } catch (error) {
-      if (!this.#spare) throw error;
-      const { message } = /** @type {Error} */ (error);
-      log.warn(`${message}; LOCKSTEAD_KEY is used instead`);
-    }
+    if (key !== undefined || this.#secret || !LOCKSTEAD_KEY_FILE) return;
+    if (secure) this.#use(LOCKSTEAD_KEY_FILE);
+    else log.warn("LOCKSTEAD_KEY_FILE is ignored: a key needs https");
   }
 
   get secret() {
@@ -58,11 +46,12 @@ export class Key {
    */
   other(refused) {
     try {
-      if (this.#file) this.#use(this.#file);
+      // A pipe can be read only once.
+      if (this.#file && statSync(this.#file).isFile()) this.#use(this.#file);
     } catch {
       // The file is being replaced. The caller reports the refusal.
     }
-    return [this.#secret, this.#spare].find((key) => key && !refused.has(key));
+    return refused.has(this.#secret) ? undefined : this.#secret;
   }
 
   /** @param {string | URL} file */

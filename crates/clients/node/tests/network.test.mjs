@@ -113,20 +113,21 @@ describe("behind a proxy", { concurrency: true, ...limit }, () => {
     await until(async () => !(await direct.get(name)));
   });
 
-  test("the clean-up of an abort spares the owner's next lock", async (t) => {
+  test("an abort leaves the lock of an owner", async (t) => {
     const [name, stop] = [newName(), new AbortController()];
-    const link = await proxy(t, async ({ path }, forward) => {
-      if (path.endsWith("/release")) await sleep(700);
+    const [ttl, { signal }] = [600_000, stop];
+    let token;
+    const link = await proxy(t, async (request, forward) => {
       const response = await forward();
-      if (path.endsWith("/acquire")) stop.abort();
-      if (path.endsWith("/release")) link.hasReleased = true;
-      return response;
+      if (!isAcquire(request) || signal.aborted) return response;
+      token = await direct.acquireAs(name, "me", { ttl });
+      stop.abort();
+      return never;
     });
     const client = new Client(link.url, patient);
-    await assert.rejects(client.acquireAs(name, "me", { signal: stop.signal }));
-    const token = await client.acquireAs(name, "me");
-    await until(() => link.hasReleased);
-    await direct.renew(name, token);
+    await assert.rejects(client.acquireAs(name, "me", { ttl, signal }));
+    await client.renew(name, token);
+    assert.equal(link.requests.filter(isAcquire).length, 1);
   });
 
   test("a lost lock says why, and the log has no secret", async (t) => {

@@ -6,7 +6,8 @@ namespace Lockstead;
 
 /**
  * One acquire, from its first request until the caller has the grant. If it ends in any other way, by a refusal, an
- * exception from a signal handler, exit() or a fatal error, it gives back what may have been granted.
+ * exception from a signal handler, exit() or a fatal error, it gives back what may have been granted. But a grant
+ * with an owner stays: another program with that owner may have got it too, and count on it.
  *
  * @internal
  */
@@ -109,7 +110,7 @@ final class Acquisition
 
     private function giveBack(): void
     {
-        if ($this->isSettled || getmypid() !== $this->process) {
+        if ($this->isSettled || $this->terms->owner !== null || getmypid() !== $this->process) {
             FatalErrors::forget($this);
             return;
         }
@@ -126,10 +127,9 @@ final class Acquisition
         FatalErrors::forget($this);
     }
 
-    /** Releases a grant, unless its owner had the lock before and may still count on it. */
     private function release(Answer $grant): void
     {
-        if ($grant->isNewGrant()) {
+        if ($this->terms->owner === null && $grant->isNewGrant()) {
             $this->cleanUp(Request::RELEASE, ['name' => $this->terms->name, 'token' => $grant->string('token')]);
         }
     }

@@ -49,7 +49,7 @@ class Client
      * @param float|DateInterval $timeout
      *     how long a call goes on trying if no node can answer, beyond the time for which it waits
      * @param string|null $key
-     *     what https nodes may want to let you in; by default the one in LOCKSTEAD_KEY_FILE, or else LOCKSTEAD_KEY
+     *     what https nodes may want to let you in; by default LOCKSTEAD_KEY, or else the one in LOCKSTEAD_KEY_FILE
      * @param string|SplFileInfo|null $ca
      *     a PEM file with the certificates to trust, in place of those of the system; by default LOCKSTEAD_CA
      * @param string|SplFileInfo|null $keyFile

@@ -7,17 +7,16 @@ namespace Lockstead;
 use InvalidArgumentException;
 
 /**
- * The API keys of a client. The options come first, then LOCKSTEAD_KEY_FILE, then LOCKSTEAD_KEY.
+ * The API key of a client. The options come first, then LOCKSTEAD_KEY, then LOCKSTEAD_KEY_FILE.
  *
  * A program may inherit a LOCKSTEAD_KEY_FILE that is meant for the command line. So the variable is ignored with http
- * endpoints, and LOCKSTEAD_KEY stands in if the file is unusable or its key is refused.
+ * endpoints.
  *
  * @internal
  */
 final class Keys
 {
-    private ?Key $given = null;
-    private ?Key $inFile = null;
+    private ?Key $current = null;
     private string $path = '';
 
     public function __construct(
@@ -30,13 +29,16 @@ final class Keys
         if ($hasFile && ($key ?? '') !== '') {
             throw new InvalidArgumentException('Give either key or keyFile, not both');
         }
-        $file ??= $key === null ? Environment::setting('KEY_FILE') : '';
-        $key ??= $hasFile ? '' : Environment::setting('KEY');
+        if ($key === null && !$hasFile) {
+            $key = Environment::setting('KEY');
+            $file = trim($key) === '' ? Environment::setting('KEY_FILE') : '';
+        }
+        [$key, $file] = [$key ?? '', $file ?? ''];
         if (!$isSecure && ($key !== '' || $hasFile)) {
             $advice = 'use https endpoints, or no key (see LOCKSTEAD_KEY)';
             throw new InvalidArgumentException("A key is only sent over https: $advice");
         }
-        $this->given = trim($key) === '' ? null : new Key($key);
+        $this->current = trim($key) === '' ? null : new Key($key);
         if ($file === '') {
             return;
         }
@@ -44,20 +46,13 @@ final class Keys
             $log->warning('LOCKSTEAD_KEY_FILE is ignored, because a key is only sent over https');
             return;
         }
-        try {
-            $this->inFile = Key::fromFile($file);
-            $this->path = $file;
-        } catch (InvalidArgumentException $unusable) {
-            if ($this->given === null) {
-                throw $unusable;
-            }
-            $log->warning("{$unusable->getMessage()}. Using LOCKSTEAD_KEY instead");
-        }
+        $this->current = Key::fromFile($file);
+        $this->path = $file;
     }
 
     public function first(): ?Key
     {
-        return $this->inFile ?? $this->given;
+        return $this->current;
     }
 
     /**
@@ -68,16 +63,12 @@ final class Keys
     public function otherThan(array $refused): ?Key
     {
         try {
-            $this->inFile = $this->path === '' ? null : Key::fromFile($this->path);
+            // A pipe can be read only once.
+            $this->current = is_file($this->path) ? Key::fromFile($this->path) : $this->current;
         } catch (InvalidArgumentException) {
             // The file may be in the middle of a rewrite. The cluster's refusal is the error to report.
         }
         $headers = array_map(static fn (Key $key): string => $key->header(), $refused);
-        foreach ([$this->inFile, $this->given] as $key) {
-            if ($key !== null && !in_array($key->header(), $headers, true)) {
-                return $key;
-            }
-        }
-        return null;
+        return in_array($this->current?->header(), $headers, true) ? null : $this->current;
     }
 }

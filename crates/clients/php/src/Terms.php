@@ -29,7 +29,7 @@ final class Terms
         public readonly string $name,
         float $ttl,
         float $wait = 0,
-        private readonly ?string $owner = null,
+        public readonly ?string $owner = null,
         float $delay = 0,
         array $labels = [],
         private readonly bool $unlessDone = false,

@@ -90,12 +90,11 @@ final class InterruptionTest extends TestCase
     }
 
     /** @dataProvider transports */
-    public function testAnInterruptedAcquireLeavesALockThatItsOwnerHadBefore(array $php): void
+    public function testAnInterruptedAcquireLeavesTheLockOfAnOwner(array $php): void
     {
-        $token = $this->client->acquireAs($this->name, 'me', ttl: 600);
-        $code = self::onSignal('exit;') . '$client->lock($name, wait: 60, owner: "me");';
-        $this->signalAfter('POST /v1/locks/acquire', $php, $code);
-        self::assertSame($token, $this->client->acquireAs($this->name, 'me'));
+        $code = self::onSignal('exit;') . '$client->lock($name, ttl: 600, wait: 60, owner: "me");';
+        self::assertSame(1, $this->signalAfter('POST /v1/locks/acquire', $php, $code));
+        self::assertNotNull($this->client->get($this->name));
     }
 
     /** @dataProvider transports */

@@ -18,17 +18,15 @@ KEY_FILE_BYTES_MAX = 4096
 class Access:
     """What it takes to be served. No dump shows the key that is in here.
 
-    Options come before variables, and a key file comes before a key. If both variables are set, LOCKSTEAD_KEY is used
-    whenever the file fails: the file may be meant for the command line only.
+    The options come first, then LOCKSTEAD_KEY, then LOCKSTEAD_KEY_FILE.
     """
 
     def __init__(self, scheme: str, key: str | None, key_file: Path | None, ca: Path | None) -> None:
         self._file = "" if key_file is None else path("key_file", key_file)
-        self._spare = ""
         self.key = "" if key is None else string("key", key)
         if key is None and not self._file:
-            self.key = self._spare = os.environ.get("LOCKSTEAD_KEY", "")
-            self._file = os.environ.get("LOCKSTEAD_KEY_FILE", "") if key_file is None else ""
+            self.key = os.environ.get("LOCKSTEAD_KEY", "")
+            self._file = "" if self.key.strip() else os.environ.get("LOCKSTEAD_KEY_FILE", "")
         ca = os.environ.get("LOCKSTEAD_CA", "") if ca is None else path("ca", ca)
         self.has_own_ca = bool(ca)
         self.tls: ssl.SSLContext | None = None
@@ -41,13 +39,7 @@ class Access:
                 self._file = ""
             return
 
-        self.key, self._spare = _checked(self.key, "the key"), self._spare.strip()
-        try:
-            self.key = _read(self._file) if self._file else self.key
-        except (OSError, ValueError) as error:
-            if not self._spare:
-                raise
-            log.warning("using LOCKSTEAD_KEY, because LOCKSTEAD_KEY_FILE is of no use: %s", error)
+        self.key = _read(self._file) if self._file else _checked(self.key, "the key")
         try:
             self.tls = ssl.create_default_context(cafile=ca or None)
         except OSError as error:
@@ -61,7 +53,7 @@ class Access:
             from_file = _read(self._file) if os.path.isfile(self._file) else ""
         except (OSError, ValueError):
             from_file = ""
-        for key in self.key, from_file, self._spare:
+        for key in self.key, from_file:
             if key and key not in refused:
                 self.key = key
                 return True

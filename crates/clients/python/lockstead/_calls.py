@@ -51,8 +51,6 @@ class _Background:
     def __init__(self, cluster: Cluster) -> None:
         self.thread = RenewerThread(cluster)
         self.loops: dict[asyncio.AbstractEventLoop, LoopRenewer] = {}
-        # The acquires with an owner that are being undone.
-        self.undoing: set[Claim] = set()
 
 
 class Calls:
@@ -97,11 +95,6 @@ class Calls:
         budget = Budget.of(self._timeout, terms.wait)
         yield from self._learn_cluster(budget)
         yield from self._check_keep(terms, budget)
-        # An owner would get the very grant that is being released.
-        while any((old.terms.name, old.terms.owner) == (terms.name, terms.owner) for old in self._undoing()):
-            if now() > budget.end + CLEAN_UP_MAX:
-                raise Unavailable("no node has yet undone an interrupted acquire of this lock and owner")
-            yield Wait(now() + CLEAN_UP_POLL)
         while True:
             claim.request = {**terms.request(), "request_id": secrets.token_hex(16)}
             ask = Ask(self._cluster, ACQUIRE, claim.request, budget)
@@ -116,11 +109,11 @@ class Calls:
                 raise as_error(reply.answer)
             for other in ask.others:
                 if other.status == 200 and other.body["fence"] != reply.answer.body["fence"]:
-                    yield from self._release_grant(other)
+                    yield from self._release_grant(terms, other)
             if deadline_of(reply) > now():
                 claim.hold = Hold(reply)
                 return claim.hold
-            yield from self._release_grant(reply.answer)
+            yield from self._release_grant(terms, reply.answer)
             if now() > budget.end:
                 claim.request = None
                 raise Unavailable("the answer came after the lock had expired: use a longer ttl")
@@ -130,20 +123,14 @@ class Calls:
         if claim.hold:
             claim.hold.give_up()
         request, claim.request = claim.request, None
-        if request is None:
+        if request is None or not _may_undo(claim.terms):
             return
 
         def give_back() -> Steps[None]:
-            undoing = self._background.undoing
-            try:
-                if claim.terms.owner is not None:
-                    undoing.add(claim)
-                # The same request finds the grant.
-                _, answer = yield from Ask(self._cluster, ACQUIRE, request, Budget.of(self._time_to_clean_up)).run()
-                if answer.status == 200:
-                    yield from self._release_grant(answer)
-            finally:
-                undoing.discard(claim)
+            # The same request finds the grant.
+            _, answer = yield from Ask(self._cluster, ACQUIRE, request, Budget.of(self._time_to_clean_up)).run()
+            if answer.status == 200:
+                yield from self._release_grant(claim.terms, answer)
 
         yield from self.clean_up(give_back)
 
@@ -215,9 +202,6 @@ class Calls:
     def _time_to_clean_up(self) -> float:
         return min(max(self._timeout, CLEAN_UP_MAX), 60.0)
 
-    def _undoing(self) -> set[Claim]:
-        return self._background.undoing.copy()
-
     def _learn_cluster(self, budget: Budget) -> Steps[None]:
         """The first request must not take a lock in a wrong cluster. This tells which one is ours."""
         if self._cluster.id is None:
@@ -240,9 +224,9 @@ class Calls:
         reply: Reply = yield from Ask(self._cluster, RENEW, request, budget, ttl=hold.ttl).run()
         return reply.answer
 
-    def _release_grant(self, grant: Answer) -> Steps[None]:
-        """Releases a grant that nobody will use, unless its owner had the lock before. Else the TTL ends it."""
-        if not grant.body["renewed"]:
+    def _release_grant(self, terms: Terms, grant: Answer) -> Steps[None]:
+        """Releases a grant that nobody will use. If that fails, the TTL ends it."""
+        if _may_undo(terms) and not grant.body["renewed"]:
             request = {"name": grant.body["name"], "token": grant.body["token"]}
             with suppress(Error):
                 yield from Ask(self._cluster, RELEASE, request, Budget.of(self._time_to_clean_up)).run()
@@ -261,6 +245,11 @@ class Calls:
         if answer.code == "not_held" or (answer.code == "not_holder" and ask.is_unsure):
             return Answer(200, "", {})
         return answer
+
+
+def _may_undo(terms: Terms) -> bool:
+    """A grant with an owner is never released unasked: another program with that owner may be counting on it."""
+    return terms.owner is None
 
 
 def _body(answer: Answer) -> Json:

@@ -22,9 +22,9 @@ class Client:
     default LOCKSTEAD_ENDPOINTS of the environment, or else `http://127.0.0.1:7401`. If no node can serve a call, the
     client tries again for `timeout` seconds, and then raises `Unavailable`. Every duration may also be a `timedelta`.
 
-    Nodes at `https://` addresses may want a `key`, or one from a `key_file`: by default LOCKSTEAD_KEY_FILE or
-    LOCKSTEAD_KEY of the environment. `ca` is a PEM file with the certificates to trust in place of those of the system,
-    by default LOCKSTEAD_CA.
+    Nodes at `https://` addresses may want a `key`, or one from a `key_file`: by default LOCKSTEAD_KEY of the
+    environment, or else LOCKSTEAD_KEY_FILE. `ca` is a PEM file with the certificates to trust in place of those of the
+    system, by default LOCKSTEAD_CA.
     """
 
     def __init__(

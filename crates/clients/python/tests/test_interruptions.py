@@ -116,6 +116,25 @@ def test_no_lock_is_left_if_all_tasks_are_cancelled(proxy, client, name, call):
     eventually(lambda: client.get(name) is None)
 
 
+def test_a_cancelled_acquire_leaves_the_lock_of_an_owner(proxy, client, name):
+    def answer(asked):
+        if not asked.path.endswith("acquire") or tokens:
+            return forward(asked).whole()
+        forward(asked)
+        tokens.append(client.acquire_as(name, "me", ttl=3600))
+        return proxy.hang()
+
+    async def main():
+        task = asyncio.create_task(lockstead.AsyncClient(proxy.url).acquire_as(name, "me", ttl=3600))
+        await asyncio.to_thread(eventually, lambda: tokens or task.done())
+
+    tokens = []
+    proxy.answer = answer
+    asyncio.run(main())
+    client.renew(name, tokens[0])
+    assert not proxy.bodies("release")
+
+
 def test_a_handler_and_atexit_can_release(client, name):
     code = """
         import atexit

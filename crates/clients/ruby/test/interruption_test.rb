@@ -62,13 +62,14 @@ class InterruptionTest < TestCase
     assert_empty @node.locks
   end
 
-  def test_giving_back_does_not_release_what_the_same_owner_takes_next
+  def test_an_interrupted_acquire_leaves_the_lock_of_an_owner
+    before = Thread.list
     @node.intercept { |_, fields, perform| perform.call && :silence if fields[:wait_ms]&.positive? }
     thread = Thread.new { @client.lock('x', owner: 'me', wait: 60) }
     eventually('the lock is granted') { @node.locks.any? }
+    token = Lockstead::Client.new(@node.url).acquire_as('x', 'me')
     thread.kill.join
-    token = @client.acquire_as('x', 'me')
-    eventually('the first grant is given back') { @node.calls.include?('release') }
+    eventually('the client is idle') { (Thread.list - before).none? { |other| other.name == 'lockstead' } }
     assert_equal token, @node.locks.dig('x', :token)
   end
 

@@ -2,16 +2,16 @@
 
 module Lockstead
   # One attempt to take a lock. The caller's thread calls +grant+ or +lease+, and +abandon+ if it does not take over the
-  # result. Whatever was granted, or may have been, is then given back.
+  # result. Whatever was granted, or may have been, is then given back. But a grant with an owner stays: another program
+  # with that owner may have got it too, and count on it.
   class Acquisition # :nodoc:
     # No lock has this token.
     NO_TOKEN = '0' * 32
     # The shortest time between two requests that wait, in seconds.
     ASK_INTERVAL = 0.1
 
-    # What all acquisitions of a client share: the longest keep that the cluster has allowed, and the acquisitions with
-    # an owner whose grant is still being given back.
-    Shared = Struct.new(:cluster, :renewer, :keep_checked, :unsettled)
+    # What all acquisitions of a client share, such as the longest keep that the cluster has allowed.
+    Shared = Struct.new(:cluster, :renewer, :keep_checked)
 
     def initialize(shared, fields, wait: 0, keep: 0)
       @shared = shared
@@ -46,14 +46,11 @@ module Lockstead
       return if @pid != Process.pid
 
       @keep_at_end = keep
-      @shared.unsettled[self] = true if @fields[:owner]
       @bell.cancel
       Background.start { settle }
     end
 
-    protected
-
-    def same_owner?(fields) = @pid == Process.pid && @fields.slice(:name, :owner) == fields.slice(:name, :owner)
+    private
 
     # Gives back what there is to give back, or waits until another thread has done that.
     def settle
@@ -65,17 +62,12 @@ module Lockstead
       end
     rescue Error => e
       @cluster.log.debug("#{@fields[:name].inspect} could not be given back, and ends with its TTL: #{e.message}")
-    ensure
-      @shared.unsettled.delete(self)
     end
-
-    private
 
     # Returns nil if it was abandoned.
     def take
       return if @bell.cancelled?
 
-      settle_earlier_ones
       start = Lockstead.now
       @give_up = start + @wait + @cluster.timeout
       check_keep
@@ -85,12 +77,6 @@ module Lockstead
       raise
     ensure
       @cluster.log.flush
-    end
-
-    # The same owner gets the same grant. So an earlier acquisition that gives its grant back would release this one's.
-    def settle_earlier_ones
-      earlier = @shared.unsettled.keys - [self]
-      earlier.each { |other| other.settle if other.same_owner?(@fields) } unless @bell.cancelled?
     end
 
     # A keep that is refused only after the work would let every machine do the work. The check changes nothing.
@@ -139,15 +125,15 @@ module Lockstead
       @fields = @fields.merge(request_id: SecureRandom.hex(16))
     end
 
-    # If no answer came, the same request finds the grant. A lease that no work has used is only dropped if its
-    # owner had the lock before.
+    # If no answer came, the same request finds the grant. A lease that no work has used is only dropped if it has
+    # an owner.
     def give_back
-      if @lease && (@keep_at_end || !@grant.body[:renewed])
+      if @lease && (@keep_at_end || !@fields[:owner])
         @lease.finish(@keep_at_end || 0)
       elsif @lease
         @lease.lose('not_holder')
         @shared.renewer.remove(@lease)
-      elsif @grant || @unsure
+      elsif (@grant || @unsure) && !@fields[:owner]
         release(@grant || @cluster.call(Request.acquire(@fields)))
       end
     end
@@ -160,9 +146,10 @@ module Lockstead
       end
     end
 
-    # If the grant was a renewal, its owner had the lock before.
     def release(grant)
-      @cluster.call(Request.release(grant.body[:name], grant.body[:token])) unless grant.code || grant.body[:renewed]
+      return if grant.code || grant.body[:renewed] || @fields[:owner]
+
+      @cluster.call(Request.release(grant.body[:name], grant.body[:token]))
     end
   end
   private_constant :Acquisition

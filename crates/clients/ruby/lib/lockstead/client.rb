@@ -11,17 +11,18 @@ module Lockstead
     # its wait if no node can serve it; a request already sent may add up to 6 s.
     #
     # Nodes at <tt>https://</tt> addresses may want a +key+, or the one in +key_file+. Without either, the client takes
-    # LOCKSTEAD_KEY_FILE and LOCKSTEAD_KEY. +ca+ is a PEM file with the certificates to trust, in place of those of the
-    # system.
+    # LOCKSTEAD_KEY, or else LOCKSTEAD_KEY_FILE. +ca+ is a PEM file with the certificates to trust, in place of those of
+    # the system.
     #
     # A +logger+ gets retries as +debug+, and failing renewals and lost locks as +warn+.
     def initialize(endpoints = nil, timeout: 10, key: Credentials::FROM_ENVIRONMENT, key_file: nil,
                    ca: ENV.fetch('LOCKSTEAD_CA', nil), logger: nil)
       nodes = Endpoints.parse(endpoints)
+      log = Log.new(logger)
       # This may load OpenSSL, and a trap handler can't load anything.
-      credentials = Background.run { Credentials.new(nodes.first.scheme, key:, key_file:, ca:) }
-      @cluster = Cluster.new(nodes, credentials, Input.seconds_or_infinity(:timeout, timeout), Log.new(logger))
-      @shared = Acquisition::Shared.new(@cluster, Renewer.new(@cluster), 0, {}.compare_by_identity)
+      credentials = Background.run { Credentials.new(nodes.first.scheme, log, key:, key_file:, ca:) }
+      @cluster = Cluster.new(nodes, credentials, Input.seconds_or_infinity(:timeout, timeout), log)
+      @shared = Acquisition::Shared.new(@cluster, Renewer.new(@cluster), 0)
     end
 
     # Holds a lock while the block runs, and returns what the block returns. Raises NotHolder if the lock was lost

@@ -3,8 +3,8 @@
 module Lockstead
   # The API key to send, and the certificates to trust.
   #
-  # A key file comes before a key, as on the command line. If the cluster refuses the key, the file is read again, and
-  # then the other key is tried. So a program with a good LOCKSTEAD_KEY works whatever LOCKSTEAD_KEY_FILE says.
+  # The options come first, then LOCKSTEAD_KEY, then LOCKSTEAD_KEY_FILE. If the cluster refuses the key of a file, the
+  # file is read again.
   class Credentials # :nodoc:
     # The default of the option +key+. It differs from nil, which means no key at all.
     FROM_ENVIRONMENT = Object.new.freeze
@@ -13,21 +13,16 @@ module Lockstead
 
     attr_reader :cert_store
 
-    def initialize(scheme, key:, key_file:, ca:)
+    def initialize(scheme, log, key:, key_file:, ca:)
       @file = Input.path(:key_file, key_file)
-      optional = !@file
-      if key.equal?(FROM_ENVIRONMENT)
-        key = ENV.fetch('LOCKSTEAD_KEY', nil)
-        @file ||= Input.path('LOCKSTEAD_KEY_FILE', ENV.fetch('LOCKSTEAD_KEY_FILE', nil))
-      end
-      given = checked(key.to_s.scrub.strip)
+      from_environment = key.equal?(FROM_ENVIRONMENT)
+      given = checked(from_environment ? ENV.fetch('LOCKSTEAD_KEY', nil) : key) unless @file
       if scheme == 'http' && (given || @file)
-        raise ArgumentError, 'a key is only sent over https: use https endpoints, or no key ' \
-                             '(see LOCKSTEAD_KEY and LOCKSTEAD_KEY_FILE)'
+        raise ArgumentError, 'a key is only sent over https: use https endpoints, or no key (see LOCKSTEAD_KEY)'
       end
 
-      @given = hide(given)
-      @current = hide(optional && given ? read_if_possible || given : read)
+      @file ||= file_from_environment(scheme, log) if from_environment && !given
+      @current = hide(given || read)
       @cert_store = load_certificates(Input.path(:ca, ca)) if scheme == 'https'
     end
 
@@ -35,7 +30,7 @@ module Lockstead
 
     # Changes to a key other than those that the cluster has refused. Returns whether there is one.
     def replace_key(refused)
-      other = ([read_if_possible, @given.call].compact - refused).first
+      other = ([read_if_possible, key].compact - refused).first
       @current = hide(other) if other
       !other.nil?
     end
@@ -45,14 +40,25 @@ module Lockstead
     # A lambda, so that no dump of a client shows the key.
     def hide(key) = -> { key }
 
+    def file_from_environment(scheme, log)
+      file = Input.path('LOCKSTEAD_KEY_FILE', ENV.fetch('LOCKSTEAD_KEY_FILE', nil))
+      return file unless file && scheme == 'http'
+
+      log.warn('LOCKSTEAD_KEY_FILE is ignored: a key is only sent over https')
+      log.flush
+      nil
+    end
+
     def checked(key)
+      key = key.to_s.scrub.strip
       raise ArgumentError, 'key must not have line breaks or control characters' if key.match?(/[[:cntrl:]]/)
 
       key unless key.empty?
     end
 
+    # A pipe can be read only once.
     def read_if_possible
-      read
+      read if @file && File.file?(@file)
     rescue ArgumentError
       nil
     end
