@@ -45,7 +45,11 @@ export class Exchange {
     const request = (isSecure ? https : http).request(address.name + path, {
       agent,
       method: body ? "POST" : "GET",
-      headers: { "content-type": "application/json", ...headers },
+      headers: {
+        "content-type": "application/json",
+        "accept-encoding": "identity",
+        ...headers,
+      },
     });
     this.#request = request;
     request.on("socket", (socket) => {

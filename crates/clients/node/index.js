@@ -1,5 +1,7 @@
 // Locks between programs on different machines, from a Lockstead cluster.
 
+import { types } from "node:util";
+
 import { Acquirer } from "./acquirer.js";
 import { BREAK, GET, LIST, RELEASE, RENEW } from "./answers.js";
 import { Cluster } from "./cluster.js";
@@ -59,6 +61,9 @@ export class Client {
     }
     if (typeof work !== "function") {
       throw new TypeError("work, the last argument, must be a function");
+    }
+    if (types.isGeneratorFunction(work)) {
+      throw new TypeError("work can't be a generator: it would run too late");
     }
     const terms = this.#terms(options, WORK_OPTIONS);
     const { keep } = terms;

@@ -54,7 +54,7 @@ export function knownOptions(options, known, log) {
  */
 export function checkTerms(options) {
   const { owner, delay, unlessDone } = options;
-  const keep = checkKeep(options.keep);
+  const keep = notNegative("keep", checkKeep(options.keep)) ?? 0;
   return {
     ttl: checkTtl(options.ttl),
     wait: checkTimeLimit("wait", options.wait) ?? 0,
@@ -73,9 +73,13 @@ export function checkTtl(value) {
   return ttl && Math.max(0, ttl);
 }
 
-/** @param {unknown} value */
+/**
+ * It is negative if the period has ended during the work.
+ *
+ * @param {unknown} value
+ */
 export function checkKeep(value) {
-  return notNegative("keep", finite("keep", fromSetting(value))) ?? 0;
+  return finite("keep", fromSetting(value)) ?? 0;
 }
 
 /**
@@ -146,7 +150,8 @@ function checkSignal(value) {
  */
 function fromSetting(value) {
   if (value === false) return 0;
-  if (typeof value !== "string" || value.trim() === "") return value;
+  if (typeof value !== "string") return value;
+  if (value.trim() === "") return undefined;
   return Number.isNaN(Number(value)) ? value : Number(value);
 }
 

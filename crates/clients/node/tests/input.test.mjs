@@ -100,3 +100,20 @@ test("a key file that is no use is named, and its content is not", (t) => {
   writeFileSync(keyFile, "\ufeff lsk_hidden\r\n");
   make();
 });
+
+test("a keep that is over releases the lock", limit, async () => {
+  const name = newName();
+  await (await direct.lock(name)).keep(-500);
+  assert.equal(await direct.get(name), undefined);
+});
+
+test("an empty variable is no option", limit, async () => {
+  const empty = { wait: "", keep: " " };
+  assert.equal(await direct.withLock(newName(), empty, () => 7), 7);
+});
+
+test("a generator is refused as work", limit, async () => {
+  for (const work of [function* () {}, async function* () {}]) {
+    await assert.rejects(direct.withLock(newName(), work), /generator/);
+  }
+});

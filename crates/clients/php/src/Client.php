@@ -4,8 +4,11 @@ declare(strict_types=1);
 
 namespace Lockstead;
 
+use Closure;
 use DateInterval;
 use Generator;
+use InvalidArgumentException;
+use ReflectionFunction;
 use SplFileInfo;
 use Throwable;
 
@@ -103,6 +106,9 @@ class Client
         float $keep = 0,
     ): mixed {
         $terms = new Terms($name, $ttl, $wait, $owner, $delay, $labels);
+        if ((new ReflectionFunction(Closure::fromCallable($work)))->isGenerator()) {
+            throw new InvalidArgumentException("work can't be a generator: it would run after the release");
+        }
         if (Seconds::toKeep($keep) > 0) {
             $start = Cluster::now();
             $this->keepLimit->check($name, $keep, $terms->wait);

@@ -53,7 +53,7 @@ final class Exchange
     /** @return list<string> */
     public function requestHeaders(): array
     {
-        $headers = ["host: {$this->node->authority}"];
+        $headers = ["host: {$this->node->authority}", 'accept-encoding: identity'];
         if ($this->cluster !== null) {
             $headers[] = "lockstead-cluster: {$this->cluster}";
         }

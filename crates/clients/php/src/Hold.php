@@ -67,7 +67,8 @@ final class Hold
 
     public function keep(float $seconds): void
     {
-        Seconds::toKeep($seconds);
+        // It is negative if the period has ended during the work.
+        $seconds = Seconds::toKeep($seconds < 0 ? 0.0 : $seconds);
         if ($this->isReleased) {
             return;
         }

@@ -31,6 +31,21 @@ final class LockTest extends TestCase
         self::assertNull($this->client->get($this->name));
     }
 
+    public function testAKeepThatIsOverReleasesTheLock(): void
+    {
+        $this->client->lock($this->name)->keep(-0.5);
+        self::assertNull($this->client->get($this->name));
+    }
+
+    public function testAGeneratorIsRefusedAsWork(): void
+    {
+        $this->expectExceptionMessage('generator');
+        $work = function () {
+            yield 1;
+        };
+        $this->client->with($this->name, $work, keep: 60);
+    }
+
     public function testWithPassesAFailureOfTheWorkOnAsItIsAndFreesTheLock(): void
     {
         $failure = new DomainException();

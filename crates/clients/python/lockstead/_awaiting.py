@@ -75,7 +75,7 @@ class AsyncLock(Guard):
 
     async def keep(self, seconds: Duration) -> None:
         """As `Lock.keep`. If this is cancelled, the lock is kept all the same."""
-        keep = _inputs.keep_seconds(seconds)
+        keep = _inputs.keep_after_work(seconds)
         if not self._is_to_be_ended():
             return
         if not _is_in_loop():  # The task of an `async with` is collected after its loop has ended.

@@ -97,7 +97,7 @@ class Lock(Guard):
         If this raises, the work may be done again before: `NotHolder` if the lock was lost, `Unavailable` if no node
         answered, `Refused` if the cluster grants no lock for so long. It is then kept for as long as the cluster allows.
         """
-        keep = _inputs.keep_seconds(seconds)
+        keep = _inputs.keep_after_work(seconds)
         if not self._is_to_be_ended():
             return
         try:

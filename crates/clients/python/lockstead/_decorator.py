@@ -13,6 +13,8 @@ from ._inputs import Terms, wrong_type
 
 F = TypeVar("F", bound=Callable[..., Any])
 
+_NO_GENERATOR = "`locked` can't decorate a generator: take the lock inside it"
+
 
 def decorator(calls: Calls, terms: Terms) -> Callable[[F], F]:
     return lambda function: _decorate(function, calls, terms)
@@ -22,9 +24,11 @@ def _decorate(function: F, calls: Calls, terms: Terms) -> F:
     """Wraps a function or a coroutine function. Any other kind would do its work after the release."""
     if not callable(function):
         raise wrong_type("what `locked` decorates", "a function", function)
-    kinds = [function, type(function).__call__]
-    if any(inspect.isgeneratorfunction(kind) or inspect.isasyncgenfunction(kind) for kind in kinds):
-        raise TypeError("`locked` can't decorate a generator: take the lock inside it")
+    kinds: list[Any] = [function, type(function).__call__]
+    if any(
+        inspect.isgeneratorfunction(kind) or inspect.isasyncgenfunction(kind) for kind in map(inspect.unwrap, kinds)
+    ):
+        raise TypeError(_NO_GENERATOR)
 
     @functools.wraps(function)
     def locked(*args: Any, **kwargs: Any) -> Any:
@@ -33,6 +37,8 @@ def _decorate(function: F, calls: Calls, terms: Terms) -> F:
             if inspect.iscoroutine(result):
                 result.close()
                 raise TypeError("the function returned a coroutine: put `locked` right above the `async def`")
+            if inspect.isgenerator(result) or inspect.isasyncgen(result):
+                raise TypeError(_NO_GENERATOR)
             return result
 
     @functools.wraps(function)

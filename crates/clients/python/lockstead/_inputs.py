@@ -117,6 +117,11 @@ def keep_seconds(keep: object) -> float:
     return number
 
 
+def keep_after_work(keep: object) -> float:
+    """A period that has ended during the work leaves nothing to keep."""
+    return max(0.0, _finite("keep", keep))
+
+
 def ms(duration: float) -> int:
     return round(duration * 1000)
 

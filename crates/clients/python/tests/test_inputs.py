@@ -1,6 +1,7 @@
 """What a caller may pass, and what is refused before anything is sent."""
 
 import asyncio
+import contextlib
 import functools
 import math
 import pickle
@@ -113,11 +114,13 @@ def test_work_that_would_run_after_the_release_is_not_decorated(client, name):
     def steps():
         yield
 
-    for work in 7, steps, functools.partial(steps):
+    for work in 7, steps, functools.partial(steps), contextlib.contextmanager(steps):
         with pytest.raises(TypeError):
             client.locked(name)(work)
     with pytest.raises(TypeError, match="coroutine"):
         client.locked(name, keep=600)(lambda: asyncio.sleep(0))()
+    with pytest.raises(TypeError, match="generator"):
+        client.locked(name, keep=600)(lambda: steps())()
     assert client.get(name) is None
 
 
@@ -128,4 +131,9 @@ def test_taking_a_lock_can_be_a_task(client, name):
         await lock.release()
 
     asyncio.run(main())
+    assert client.get(name) is None
+
+
+def test_a_keep_that_is_over_already_releases_the_lock(client, name):
+    client.lock(name).keep(-0.5)
     assert client.get(name) is None

@@ -16,8 +16,9 @@ class FakeNode
     @locks = {}
     @requests = []
     @connections = @fence = 0
-    @threads = [Thread.new { accept }]
     intercept { nil }
+    @threads = []
+    @threads << Thread.new { accept }
   end
 
   # The block gets the call, as in 'acquire', its fields, and a lambda that performs it and returns the response. It

@@ -89,6 +89,17 @@ class InterruptionTest < TestCase
     end
   end
 
+  def test_an_exit_that_another_thread_raises_in_the_work_is_not_a_success
+    said = program(<<~RUBY)
+      begun = Queue.new
+      worker = Thread.new { client.lock('x', keep: 60) { begun.push(true) && sleep } }
+      puts begun.pop
+      worker.raise(SystemExit)
+      worker.join
+    RUBY
+    assert_equal ["true\n", {}], [said, @node.locks]
+  end
+
   def test_a_signal_that_the_work_survives_does_not_spoil_its_exit
     program("trap('HUP') { nil }; client.lock('x', keep: 60) { Process.kill('HUP', Process.pid); exit }")
     assert @node.locks['x'][:done]

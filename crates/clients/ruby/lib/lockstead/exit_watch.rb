@@ -40,12 +40,12 @@ module Lockstead
     private
 
     def interruption?(error)
-      error.is_a?(SignalException) || @outside.any? { |other| other.equal?(error) } || built_in_handler?(error)
+      error.is_a?(SignalException) || @outside.any? { |other| other.equal?(error) } || without_exit?(error)
     end
 
-    # After <tt>trap('TERM', 'EXIT')</tt> Ruby raises what +exit+ raises, but from whichever method was running.
-    def built_in_handler?(error)
-      error.is_a?(SystemExit) && error.message == 'exit' && error.backtrace_locations&.first&.base_label != 'exit'
+    # Thread#raise and <tt>trap('TERM', 'EXIT')</tt> raise SystemExit from whichever method was running.
+    def without_exit?(error)
+      error.is_a?(SystemExit) && error.backtrace_locations&.first&.base_label != 'exit'
     end
   end
   private_constant :ExitWatch
