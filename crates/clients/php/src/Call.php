@@ -278,8 +278,9 @@ final class Call
     private function giveUpOn(Exchange $try): void
     {
         $age = Cluster::now() - $try->sent;
-        // A try that has hardly begun says less than the one before it.
-        if ($age < $this->request->patience && $this->troubles->has($try->node)) {
+        // A try that has hardly begun says less than the one before it. Any silence says less than a wrong certificate.
+        $before = $this->troubles->at($try->node);
+        if ($before !== null && ($age < $this->request->patience || $before->isPermanent)) {
             $this->drop($try);
         } else {
             $this->fail($try, new Trouble(sprintf('no answer for %.1f s', $age)));

@@ -34,9 +34,9 @@ final class Troubles
             || ($this->cluster->id === null && Cluster::now() - $this->strangersSince >= $this->cluster->timeout);
     }
 
-    public function has(Address $node): bool
+    public function at(Address $node): ?Trouble
     {
-        return array_key_exists($node->url, $this->latest);
+        return $this->latest[$node->url] ?? null;
     }
 
     public function toException(bool $maybeDone): UnavailableException
