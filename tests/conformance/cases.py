@@ -38,7 +38,7 @@ def a_wait_longer_than_a_proxy_lets_a_request_be_silent_keeps_its_place(t):
     client, lock = t.client(), t.lock()
     held = t.cluster.hold(lock)
     client.begin("lock", name=lock, wait=200)
-    t.cluster.until_waiting(lock, 1)
+    t.cluster.until_place_is_safe(lock, 1)
     Waiter(t.cluster, lock)
 
     def leads_after_50_s():
@@ -191,34 +191,30 @@ def who_waits_gets_the_lock_in_turn(t):
 
 @case
 def of_a_hundred_waiters_each_gets_the_lock_once_in_the_order_of_arrival(t):
+    t.must_be_direct()  # Of the hundred, only one would go through a load balancer.
     client, lock = t.client(), t.lock()
     held = t.cluster.hold(lock)
 
-    def queue_up(numbers):
-        waiters = []
-        for number in numbers:
-            waiters.append(Waiter(t.cluster, lock))
-            t.cluster.until_waiting(lock, number)
+    def queue_up(count, total):
+        waiters = [Waiter(t.cluster, lock, releases=True) for _ in range(count)]
+        t.cluster.until_waiting(lock, total)
         return waiters
 
-    def pass_on(held, waiters):
-        for waiter in waiters:
-            t.cluster.release(held)
-            expect(waiter.grant(), fence=above(held["fence"]))
-            held = waiter.granted
-        return held
+    def fences_of(waiters):
+        return {waiter.grant()["fence"] for waiter in waiters}
 
-    before = queue_up(range(1, 50))
+    before = queue_up(49, total=49)
     client.begin("lock", name=lock, wait=200)
-    t.cluster.until_waiting(lock, 50)
-    behind = queue_up(range(51, 101))
-    held = pass_on(held, before)
+    t.cluster.until_place_is_safe(lock, 50)
+    behind = queue_up(50, total=100)
     t.cluster.release(held)
     taken = client.answer()
-    expect(taken, fence=above(held["fence"]))
+    expect(taken, fence=FENCE)
+    expect(t.cluster.get(lock), fences=[taken["fence"]])
     expect(client("unlock", name=lock))
-    expect(behind[0].grant(), fence=above(taken["fence"]))
-    t.cluster.release(pass_on(behind[0].granted, behind[1:]))
+    fences = sorted({*fences_of(before), taken["fence"], *fences_of(behind)})
+    expect({"grants": len(fences), "first": set(fences[:49])}, grants=100, first=fences_of(before))
+    expect(taken, fence=fences[49])
     expect(t.cluster.get(lock), fences=[], waiters=0)
 
 
@@ -465,11 +461,9 @@ def an_address_that_does_not_answer_is_passed_over(t):
 @case
 def an_acquire_whose_answer_is_lost_gets_the_same_lock_again(t):
     for number, wait in enumerate([{}, {"wait": 60}]):
-        lock, link = f"{t.lock()}/{number}", t.link()
-        client = t.client(f"{link.url},{t.cluster.endpoints}")
-        link.lose_answer_to("/v1/locks/acquire")
-        expect(client("lock", name=lock, **wait), fence=FENCE)
-        t.must_have_lost_an_answer(link)
+        lock = f"{t.lock()}/{number}"
+        with t.client_that_loses_an_answer("/v1/locks/acquire") as client:
+            expect(client("lock", name=lock, **wait), fence=FENCE)
         expect(client("unlock", name=lock))
         expect(t.cluster.get(lock), fences=[], waiters=0)
 
@@ -481,11 +475,8 @@ def a_change_whose_answer_is_lost_is_done_and_no_error(t):
     proof, killed = {"name": lock, "token": held["token"]}, {"reason": "gone", "holder_is_dead": True}
 
     def through_a_link_that_loses(path, op, **request):
-        link = t.link()
-        link.lose_answer_to(path)
-        answer = t.client(f"{link.url},{t.cluster.endpoints}")(op, **request)
-        t.must_have_lost_an_answer(link)
-        return answer
+        with t.client_that_loses_an_answer(path) as client:
+            return client(op, **request)
 
     expect(through_a_link_that_loses("/v1/locks/renew", "renew", **proof, ttl=60))
     expect(through_a_link_that_loses("/v1/locks/release", "release", **proof))

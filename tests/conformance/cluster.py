@@ -19,6 +19,7 @@ from expect import Answer, Unexpected, eventually, shorten
 # again.
 PORTS = range(20_000, 32_000)
 LOOPBACK = "127.0.0.1"
+HEAD_START_MS = 3_000
 _given = set()
 _giving = threading.Lock()
 
@@ -194,17 +195,26 @@ class Cluster:
     def until_waiting(self, name, number):
         eventually(f"{number} waiting for {shorten(name)}", lambda: self.get(name)["waiters"] == number)
 
+    def until_place_is_safe(self, name, number):
+        """A waiter that asks again loses the time that its request is on the way. So the next one has to come later."""
+
+        def has_a_head_start():
+            queue = self.get(name)["queue"]
+            return len(queue) == number and queue[-1]["waiting_ms"] > HEAD_START_MS
+
+        eventually(f"{number} waiting for {shorten(name)} for a while", has_a_head_start, within=60)
+
     def until_free(self, name):
         """Long before the TTL of a lock that nobody knows of would free it."""
         eventually(f"{shorten(name)} is free", lambda: not self.get(name)["fences"], within=10)
 
 
 class Waiter(threading.Thread):
-    """Waits for a lock, past all clients. It keeps its place when its node dies."""
+    """Waits for a lock, past all clients. It keeps its place when its node dies. With `releases` it passes the lock on."""
 
-    def __init__(self, cluster, name):
+    def __init__(self, cluster, name, releases=False):
         super().__init__(daemon=True)
-        self.cluster, self.name, self.granted = cluster, name, None
+        self.cluster, self.name, self.releases, self.granted = cluster, name, releases, None
         self.start()
 
     def run(self):
@@ -218,10 +228,12 @@ class Waiter(threading.Thread):
                 time.sleep(0.05)
             else:
                 self.granted = answer if status == 200 else None
+        if self.releases:
+            self.cluster.release(self.granted)
 
     def grant(self):
         self.join(60)
-        return self.granted or {}
+        return self.granted or Answer()
 
 
 def is_ready(node):

@@ -3,14 +3,13 @@
 import json
 import os
 import re
-import select
 import signal
 import subprocess
 import tempfile
 import threading
 import time
 
-from expect import Answer, Like, Unexpected, shorten
+from expect import Answer, Like, Unexpected, readable, shorten
 
 ERRORS = {2: "refused", 69: "unavailable", 75: "held", 76: "not_holder", 77: "refused"}
 JOB_FAILED = 42
@@ -31,7 +30,7 @@ class Command:
 
     def first_line(self, within):
         """Empty if the command ends without one."""
-        if not select.select([self.process.stdout], [], [], within)[0]:
+        if not readable(self.process.stdout, within=within):
             raise Unexpected(f"expected a line from {shorten(self.process.args[1:])} within {within} s; none came")
         return self.process.stdout.readline()
 

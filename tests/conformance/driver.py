@@ -2,7 +2,6 @@
 
 import json
 import os
-import select
 import signal
 import subprocess
 import sys
@@ -12,7 +11,7 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from expect import Answer, Unexpected, eventually, shorten
+from expect import Answer, Unexpected, eventually, readable, shorten
 
 ROOT = Path(__file__).resolve().parents[2]
 CLIENTS = ROOT / "crates" / "clients"
@@ -42,8 +41,8 @@ def command_of(language, binary, folder):
             return [sys.executable, CLIENTS / "python" / "conformance.py"]
         case "asyncio":  # Python has two clients.
             return [sys.executable, CLIENTS / "python" / "conformance.py", "--async"]
-        case "ruby":
-            return ["ruby", CLIENTS / "ruby" / "conformance.rb"]
+        case "ruby":  # RubyGems would be half of each start.
+            return ["ruby", "--disable-gems", CLIENTS / "ruby" / "conformance.rb"]
         case "rust":
             return [binary.parent / "examples" / "conformance"]
         case "cli":
@@ -93,7 +92,7 @@ class Driver:
     def answer(self, within=90):
         give_up = time.monotonic() + within
         while b"\n" not in self.unread:
-            if not select.select([self.process.stdout], [], [], max(0, give_up - time.monotonic()))[0]:
+            if not readable(self.process.stdout, within=give_up - time.monotonic()):
                 raise Unexpected(f"expected an answer to {shorten(self.request)} within {within} s; none came")
             more = os.read(self.process.stdout.fileno(), 1 << 16)
             if not more:

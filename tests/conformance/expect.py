@@ -1,6 +1,7 @@
 """What is expected, and how a case says that something else came."""
 
 import re
+import select
 import time
 
 
@@ -69,6 +70,15 @@ def eventually(what, probe, within=20):
         time.sleep(pause)
         pause = min(pause * 1.2, 0.25)
     return found
+
+
+def readable(*files, within=None):
+    """Those that have data or have ended, as soon as one has. `select.select` fails with descriptors above 1023."""
+    poll = select.poll()
+    by_number = {file.fileno(): file for file in files}
+    for number in by_number:
+        poll.register(number, select.POLLIN)
+    return [by_number[number] for number, _ in poll.poll(None if within is None else max(0, within) * 1_000)]
 
 
 def shorten(seen):

@@ -2,13 +2,13 @@
 
 import json
 import re
-import select
 import socket
 import threading
 import time
 from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
+from expect import readable
 from messages import Request, Response
 
 LOOPBACK = "127.0.0.1"
@@ -66,7 +66,7 @@ class Tunnel(Listener):
         time.sleep(self.delay)
         with socket.create_connection(self.node) as node:
             while True:
-                for end in select.select([client, node], [], [])[0]:
+                for end in readable(client, node):
                     if not (data := end.recv(1 << 16)):
                         return
                     (node if end is client else client).sendall(data)
@@ -92,7 +92,7 @@ class Link(Listener):
             return Response(404, b"<html>Not found</html>")
         with socket.create_connection(self.node) as node:
             node.sendall(request.encode(request.target.removeprefix(self.prefix)))
-            if node not in select.select([request.client, node], [], [])[0]:
+            if node not in readable(request.client, node):
                 raise ConnectionAbortedError
             response = Response.read(node)
         response.headers.pop("lockstead-leader", None)
@@ -104,9 +104,12 @@ class Link(Listener):
         """The requests to this path so far."""
         return [request for request in self.requests if request.path == path]
 
-    def spoil_answer_to(self, path, spoil):
-        """The next request to this path takes effect, but its client gets `spoil(request, response)`."""
-        once = threading.Lock()
+    def spoil_answer_to(self, path, spoil, once=None):
+        """The next request to this path takes effect, but its client gets `spoil(request, response)`.
+
+        Links that share the lock `once` spoil one answer between them.
+        """
+        once = once or threading.Lock()
 
         def rule(request):
             response = self.forward(request)
@@ -117,9 +120,9 @@ class Link(Listener):
 
         self.rule = rule
 
-    def lose_answer_to(self, path):
+    def lose_answer_to(self, path, once=None):
         """The next request to this path takes effect, but its client hears nothing of it."""
-        self.spoil_answer_to(path, lambda *_: None)
+        self.spoil_answer_to(path, lambda *_: None, once)
 
     def at_the_next_acquire(self, action):
         """Calls `action` before the client has the response, so that no work can begin earlier."""
@@ -221,6 +224,9 @@ class WebServer(ThreadingHTTPServer):
         self.status, self.body = status, body
         self.url = url_of(self.socket)
         threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def handle_error(self, *_):
+        """A client may leave before it has its answer."""
 
     def close(self):
         self.shutdown()

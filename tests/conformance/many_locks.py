@@ -4,7 +4,8 @@ from answers import RENEW
 from expect import FENCE, between, expect
 from registry import case, needs_a_lasting_client, needs_background_renewals
 
-GUARDS = 60
+# All clients renew so many at once. With a shorter TTL that would be more than a slow machine can serve.
+GUARDS, TTL = 60, 24
 
 
 @case
@@ -40,8 +41,8 @@ def many_guards_are_renewed_by_few_threads(t):
     client, prefix = t.client(), f"{t.lock()}/"
     expect(client("get", name=prefix), fences=[])
     before = client.threads()
-    expect(client("lock_many", prefix=prefix, count=GUARDS, ttl=12))
-    expect(client("acquire", name=f"{prefix}{GUARDS - 1}", wait=12), error="held")
+    expect(client("lock_many", prefix=prefix, count=GUARDS, ttl=TTL))
+    expect(client("acquire", name=f"{prefix}{GUARDS - 1}", wait=TTL), error="held")
     # 16 for renewals, and some that a runtime starts when it likes.
     expect({"new_threads": client.threads() - before}, new_threads=between(-before, 24))
     expect(client("held_many", prefix=prefix), held=GUARDS)

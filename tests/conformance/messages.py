@@ -1,9 +1,10 @@
 """HTTP requests and responses, as far as a link has to read and change them."""
 
 import json
-import select
 from dataclasses import dataclass, field
 from socket import socket
+
+from expect import readable
 
 
 @dataclass
@@ -34,7 +35,7 @@ class Request:
     def is_given_up(self, within):
         """Whether the client closes the connection within so many seconds."""
         try:
-            return bool(select.select([self.client], [], [], within)[0])
+            return bool(readable(self.client, within=within))
         except (OSError, ValueError):  # The link has closed its end already.
             return True
 

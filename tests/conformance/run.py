@@ -10,6 +10,7 @@ It needs the program itself, as `cargo build` leaves it. Each case that fails is
 
 import argparse
 import importlib
+import resource
 import shutil
 import sys
 import tempfile
@@ -37,6 +38,8 @@ CROWD = 1_100
 ABOUT_ORDER = "in_the_order_of_arrival", "keeps_its_place", "in_turn"
 # More at once would only make each other late.
 CASES_AT_ONCE, CASES_AT_ONCE_PER_CLIENT, DISTURBED_AT_ONCE = 40, 10, 3
+# A hundred waiters for each client are about as many connections as the usual limit of 1024.
+OPEN_FILES = 4_096
 
 
 def main():
@@ -53,6 +56,7 @@ def main():
         parser.error(f"no such language: {', '.join(sorted(unknown))}")
     if missing := [program for program in args.through if not shutil.which(program)]:
         parser.error(f"not on the PATH: {', '.join(missing)}")
+    allow_open_files()
     for topic in TOPICS:
         importlib.import_module(topic)
     begun, counts = time.monotonic(), defaultdict(Counter)
@@ -64,6 +68,11 @@ def main():
     print(f"{time.monotonic() - begun:.0f} s")
     total = sum(counts.values(), Counter())
     return total["failed"] > 0 or total["passed"] == 0
+
+
+def allow_open_files():
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (min(max(soft, OPEN_FILES), hard), hard))
 
 
 def run(args, folder):

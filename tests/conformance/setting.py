@@ -1,6 +1,8 @@
 """The surroundings of one case: clusters, clients, links and files."""
 
 import tempfile
+import threading
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -95,6 +97,15 @@ class Setting:
         """Else the case has tried nothing. If nodes are killed, another one may have got the request."""
         if not self.kills:
             expect({"lost": link.lost}, lost=1)
+
+    @contextmanager
+    def client_that_loses_an_answer(self, path):
+        """Each node is behind a link, because on a busy machine the client may go on to any of them."""
+        links, once = [self.link(node) for node in self.cluster.nodes], threading.Lock()
+        for link in links:
+            link.lose_answer_to(path, once)
+        yield self.client(",".join(link.url for link in links))
+        expect({"lost": once.locked()}, lost=True)
 
     def hole(self, connects):
         return self.open(Hole, connects)
