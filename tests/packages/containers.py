@@ -69,6 +69,11 @@ def compose(engine, image, compose_file):
         node.until_healthy()
         lockstead("get", "held")
 
+    for step in Container.stop, Container.start, Container.until_healthy:
+        for node in nodes:
+            step(node)
+    lockstead("get", "held")
+
 
 def in_namespaces(scenario, release, app):
     isolated = "unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"
