@@ -1,11 +1,14 @@
 """Cases about the cost of a lock: it needs no connection and no thread of its own."""
 
+import threading
+
 from answers import RENEW
 from expect import FENCE, between, expect
 from registry import case, needs_a_lasting_client, needs_background_renewals
 
-# All clients renew so many at once. With a shorter TTL that would be more than a slow machine can serve.
 GUARDS, TTL = 60, 24
+# The renewals of all clients at once would be more than the nodes can serve on a busy machine.
+RENEWING = threading.Semaphore(4)
 
 
 @case
@@ -41,12 +44,13 @@ def many_guards_are_renewed_by_few_threads(t):
     client, prefix = t.client(), f"{t.lock()}/"
     expect(client("get", name=prefix), fences=[])
     before = client.threads()
-    expect(client("lock_many", prefix=prefix, count=GUARDS, ttl=TTL))
-    expect(client("acquire", name=f"{prefix}{GUARDS - 1}", wait=TTL), error="held")
-    # 16 for renewals, and some that a runtime starts when it likes.
-    expect({"new_threads": client.threads() - before}, new_threads=between(-before, 24))
-    expect(client("held_many", prefix=prefix), held=GUARDS)
-    expect(client("unlock_many", prefix=prefix))
+    with RENEWING:
+        expect(client("lock_many", prefix=prefix, count=GUARDS, ttl=TTL))
+        expect(client("acquire", name=f"{prefix}{GUARDS - 1}", wait=TTL), error="held")
+        # 16 for renewals, and some that a runtime starts when it likes.
+        expect({"new_threads": client.threads() - before}, new_threads=between(-before, 24))
+        expect(client("held_many", prefix=prefix), held=GUARDS)
+        expect(client("unlock_many", prefix=prefix))
     expect(client("list", prefix=prefix), names=[])
 
 

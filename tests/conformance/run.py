@@ -29,8 +29,8 @@ from expect import Unexpected
 from registry import CASES, LeftOut
 from setting import Setting, Shared
 
-# The modules with the cases that share one cluster. The first case of the first one is the longest.
-TOPICS = "cases", "slow", "many_locks", "answers", "hints", "losses", "inputs"
+# The modules with the cases that share one cluster. Those with the longest cases come first.
+TOPICS = "many_locks", "cases", "slow", "answers", "hints", "losses", "inputs"
 CLIENTS = *LANGUAGES, "cli"
 # The locks that the cases about lists find.
 CROWD = 1_100
