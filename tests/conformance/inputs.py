@@ -101,7 +101,6 @@ def a_key_in_the_environment_works_whatever_the_key_file_is(t):
 
 @case
 @not_for("cli", because="its key file wins over LOCKSTEAD_KEY")
-@not_for("rust", because="it reads the key file when LOCKSTEAD_KEY is refused")
 def the_key_file_does_not_stand_in_for_a_key_in_the_environment(t):
     file = t.file("key", trusting(t)["LOCKSTEAD_KEY"].encode())
     client = t.client(t.secured.endpoints, **trusting(t, key="lsk_wrong"), LOCKSTEAD_KEY_FILE=str(file))
