@@ -30,7 +30,9 @@ run_program() {
 compile() {
     local linker=()
     if is_foreign; then linker=(--config "target.$(rust_target).linker='$(gnu gcc)'"); fi
-    cargo rustc --locked --profile dist --target "$(rust_target)" --target-dir "$target" "${linker[@]}" \
+    # Cargo would compile ring, and all that uses it, again for each new SOURCE_DATE_EPOCH.
+    env --unset SOURCE_DATE_EPOCH \
+        cargo rustc --locked --profile dist --target "$(rust_target)" --target-dir "$target" "${linker[@]}" \
         --bin lockstead -- -C target-feature=+crt-static -C link-arg=deploy/packaging/resolver.c
 }
 

@@ -82,7 +82,6 @@ class Container:
         run("cp", "--archive", image.root, self.root)
         for folder in "dev", "etc", "proc":
             (self.root / folder).mkdir(exist_ok=True)
-        (self.root / "dev/null").touch()
         (self.root / "etc/resolv.conf").write_text(f"nameserver {GATEWAY}\n")
         (self.root / "etc/hosts").write_text("127.0.0.1 localhost\n")
         # The static program must not try to load such modules.
@@ -91,7 +90,10 @@ class Container:
             shutil.copytree(folder, self.root / path[1:])
             run("chown", "--recursive", image.config["User"], self.root / path[1:])
         run("mount", "--bind", self.root, self.root)
-        run("mount", "--bind", "/dev/null", self.root / "dev/null")
+        # Every engine provides these.
+        for device in "dev/null", "dev/random", "dev/urandom":
+            (self.root / device).touch()
+            run("mount", "--bind", f"/{device}", self.root / device)
         run("mount", "-t", "proc", "proc", self.root / "proc")
         for volume in image.config["Volumes"]:
             run("mount", "--bind", self.root / volume[1:], self.root / volume[1:])
