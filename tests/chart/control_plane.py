@@ -1,0 +1,174 @@
+"""A real etcd, kube-apiserver and kube-controller-manager on loopback, and Helm and kubectl to call them."""
+
+import base64
+import http.client
+import json
+import os
+import ssl
+import subprocess
+import threading
+import time
+from contextlib import contextmanager
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+CHART = ROOT / "deploy/chart"
+PORT = 6443
+TOKEN = "test"
+CONTROLLERS = "statefulset,job,serviceaccount,endpointslice,disruption,garbagecollector,pvc-protection"
+GROUPS = {
+    "endpointslices": "apis/discovery.k8s.io/v1",
+    "jobs": "apis/batch/v1",
+    "poddisruptionbudgets": "apis/policy/v1",
+    "statefulsets": "apis/apps/v1",
+}
+
+
+def run(*command, check=True, **options):
+    done = subprocess.run(list(map(str, command)), check=False, capture_output=True, text=True, timeout=330, **options)
+    assert not check or done.returncode == 0, f"{done.args} exited with {done.returncode}:\n{done.stdout}{done.stderr}"
+    return done
+
+
+def wait_for(what, condition, seconds=120):
+    """Returns the first true result of `condition`."""
+    deadline = time.monotonic() + seconds
+    while not (result := condition()):
+        assert time.monotonic() < deadline, f"waited {seconds} s for {what}"
+        time.sleep(0.25)
+    return result
+
+
+@contextmanager
+def daemon(folder, *command):
+    with (folder / f"{command[0]}.log").open("w") as log:
+        process = subprocess.Popen([str(word) for word in command], cwd=folder, stdout=log, stderr=log)
+    try:
+        yield process
+    finally:
+        process.kill()
+        process.wait()
+
+
+class Api:
+    """The API server, with one connection for each thread."""
+
+    def __init__(self, ca):
+        self._ca = ca
+        self._local = threading.local()
+
+    def call(self, method, kind, namespace=None, name="", body=None):
+        """Returns None if the object is gone, or if another has taken its name."""
+        if not hasattr(self._local, "connection"):
+            context = ssl.create_default_context(cafile=self._ca)
+            self._local.connection = http.client.HTTPSConnection("127.0.0.1", PORT, context=context, timeout=60)
+        path = "/".join(filter(None, [GROUPS.get(kind, "api/v1"), namespace and f"namespaces/{namespace}", kind, name]))
+        content = "application/merge-patch+json" if method == "PATCH" else "application/json"
+        headers = {"authorization": f"Bearer {TOKEN}", "content-type": content}
+        for attempts_left in (1, 0):
+            try:
+                self._local.connection.request(method, f"/{path}", body and json.dumps(body), headers)
+                response = self._local.connection.getresponse()
+                break
+            except (ConnectionError, ssl.SSLEOFError):
+                # The server closes idle connections.
+                self._local.connection.close()
+                if not attempts_left:
+                    raise
+        answer = json.load(response)
+        assert response.status < 300 or response.status in (404, 409), answer
+        return answer if response.status < 300 else None
+
+    def get(self, kind, namespace, name):
+        return self.call("GET", kind, namespace, name)
+
+    def list(self, kind, namespace=None):
+        return self.call("GET", kind, namespace)["items"]
+
+    def secret(self, namespace, name):
+        found = self.get("secrets", namespace, name)
+        return found and {key: base64.b64decode(value) for key, value in found["data"].items()}
+
+    def put_secret(self, namespace, name, entries):
+        data = {key: base64.b64encode(value).decode() for key, value in entries.items()}
+        body = {"metadata": {"name": name}, "data": data}
+        assert self.call("POST", "secrets", namespace, body=body) or self.call("PUT", "secrets", namespace, name, body)
+
+    def add_namespace(self, name):
+        """Makes a namespace that admits only pods of the restricted profile, and warns of templates of others."""
+        labels = {f"pod-security.kubernetes.io/{mode}": "restricted" for mode in ("enforce", "warn")}
+        assert self.call("POST", "namespaces", body={"metadata": {"name": name, "labels": labels}})
+        wait_for("the service account", lambda: self.get("serviceaccounts", name, "default"))
+
+
+@contextmanager
+def control_plane(folder):
+    """Starts it, and points KUBECONFIG at it."""
+    links = {link["ifname"] for link in json.loads(run("ip", "-json", "link", "show", "up").stdout)}
+    assert links == {"lo"}, "these tests need a network namespace of their own: run them by .ci/chart"
+    run("openssl", "genrsa", "-out", folder / "accounts.key", "2048")
+    (folder / "tokens.csv").write_text(f"{TOKEN},admin,1,system:masters\n")
+    ca = folder / "pki/apiserver.crt"
+    config = {
+        "apiVersion": "v1",
+        "kind": "Config",
+        "current-context": "test",
+        "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
+        "clusters": [
+            {"name": "test", "cluster": {"server": f"https://127.0.0.1:{PORT}", "certificate-authority": str(ca)}}
+        ],
+        "users": [{"name": "test", "user": {"token": TOKEN}}],
+    }
+    kubeconfig = folder / "kubeconfig"
+    kubeconfig.touch(0o600)
+    kubeconfig.write_text(json.dumps(config))
+    os.environ.update(KUBECONFIG=str(kubeconfig), KUBECACHEDIR=str(folder / "cache"))
+    server = f"""kube-apiserver --etcd-servers=http://127.0.0.1:2379 --cert-dir=pki --secure-port={PORT}
+        --bind-address=127.0.0.1 --advertise-address=127.0.0.1 --endpoint-reconciler-type=none
+        --service-cluster-ip-range=10.96.0.0/16 --token-auth-file=tokens.csv --service-account-issuer=test
+        --service-account-key-file=accounts.key --service-account-signing-key-file=accounts.key"""
+    controllers = f"""kube-controller-manager --kubeconfig=kubeconfig --leader-elect=false --secure-port=0
+        --controllers={CONTROLLERS}"""
+    with daemon(folder, "etcd", "--data-dir=etcd"), daemon(folder, *server.split()):
+        wait_for("the API server", lambda: run("kubectl", "get", "--raw=/readyz", check=False).returncode == 0)
+        with daemon(folder, *controllers.split()):
+            yield Api(ca)
+
+
+class Release:
+    """A release of the chart. Values are given as for --set, and each upgrade keeps those of the one before."""
+
+    def __init__(self, api, namespace, release="locks", helm="helm"):
+        self.api, self.namespace, self.release, self.program = api, namespace, release, helm
+        self.name = f"{release}-lockstead"
+
+    def helm(self, command, *words, check=True):
+        chart = [CHART] if command in ("install", "upgrade", "template") else []
+        kept = ["--reuse-values"] if command == "upgrade" else []
+        options = [f"--set={word}" if "=" in word and word[0] != "-" else word for word in words]
+        return run(self.program, command, self.release, *chart, *kept, *options, "-n", self.namespace, check=check)
+
+    def refusal(self, command, *words):
+        done = self.helm(command, *words, check=False)
+        assert done.returncode != 0, f"helm {command} {words} was not refused"
+        return done.stderr
+
+    def kubectl(self, *words, **options):
+        return run("kubectl", "-n", self.namespace, *words, **options)
+
+    def secret(self, suffix):
+        return self.api.secret(self.namespace, f"{self.name}-{suffix}")
+
+    def pods(self):
+        """The pods of the nodes, by ordinal."""
+        pods = [pod for pod in self.api.list("pods", self.namespace) if "hostname" in pod["spec"]]
+        return {int(pod["metadata"]["labels"]["apps.kubernetes.io/pod-index"]): pod for pod in pods}
+
+    def claims(self):
+        """The ordinals that have a claim."""
+        claims = self.api.list("persistentvolumeclaims", self.namespace)
+        return sorted(int(claim["metadata"]["name"].rsplit("-", 1)[1]) for claim in claims)
+
+    def uninstall(self):
+        self.helm("uninstall")
+        wait_for("the pods to go", lambda: not self.pods())

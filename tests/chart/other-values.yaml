@@ -1,0 +1,28 @@
+# Each value that no other variant in test_api.py sets.
+image: {repository: registry.example.com/lockstead, tag: "1", pullPolicy: Always, pullSecrets: [registry]}
+tls: {extraNames: [locks.example.com], extraIPs: [192.0.2.1], days: 90}
+keys:
+  "1": {allow: ["read:a: b", "acquire:$(POD_NAME)"], locksMax: 10000000, overlap: 0}
+  a-name-that-is-as-long-as-a-name-may-get: {allow: ["admin:*"], overlap: 1h 30m}
+storage: {size: 10Gi, className: fast}
+service: {type: LoadBalancer, annotations: {example.com/internal: "true"}}
+clusterDomain: example.org
+listen: "[::]"
+extraArgs: [--ttl-max-ms, "3600000"]
+resources: {limits: {memory: 1Gi}}
+antiAffinity: preferred
+nodeAffinity:
+  requiredDuringSchedulingIgnoredDuringExecution:
+    nodeSelectorTerms: [{matchExpressions: [{key: disk, operator: Exists}]}]
+topologySpreadConstraints:
+  - maxSkew: 1
+    topologyKey: topology.kubernetes.io/zone
+    whenUnsatisfiable: DoNotSchedule
+    labelSelector: {matchLabels: {app.kubernetes.io/name: lockstead}}
+podAnnotations: {example.com/note: "1"}
+podLabels: {team: "1"}
+nodeSelector: {disk: ssd}
+tolerations: [{key: dedicated, operator: Exists}]
+priorityClassName: high
+hooks: {podAnnotations: {example.com/inject: "false"}, resources: {limits: {memory: 64Mi}}}
+monitoring: {serviceMonitor: true, cluster: main}
