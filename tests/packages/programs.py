@@ -56,6 +56,9 @@ def cargo_install(release, app, command):
 
 
 def from_git(release, app):
+    # Cargo doesn't look at the times of files in its git checkouts, and would reuse our crates of another commit.
+    ours = [f"--package={crate.stem.removesuffix(f'-{release.version}')}" for crate in release.files.glob("*.crate")]
+    run("cargo", "clean", *ours, cwd=release.copy, **release.cheap_cargo)
     cargo_install(release, app, *release.commands(*TABLE, "git"))
 
 
