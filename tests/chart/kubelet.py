@@ -27,6 +27,8 @@ from control_plane import daemon, run, wait_for
 
 HOST = "test-host"
 GATEWAY = "10.77.0.1"
+# The OCI runtime specification gives these to every container.
+DEVICES = ["/dev/null", "/dev/zero", "/dev/random", "/dev/urandom"]
 POLL_S = 0.3
 RESTART_DELAY_S = 2
 UNVERIFIED = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -90,10 +92,8 @@ class Container:
         mounts = [
             (self._pod.volumes[it["name"]], it["mountPath"], it.get("readOnly")) for it in self._spec["volumeMounts"]
         ]
-        mounts += [
-            (self._pod.folder / "resolv.conf", "/etc/resolv.conf", True),
-            (Path("/dev/null"), "/dev/null", False),
-        ]
+        mounts += [(self._pod.folder / "resolv.conf", "/etc/resolv.conf", True)]
+        mounts += [(Path(device), device, False) for device in DEVICES]
         for source, path, _ in [*mounts, (Path("/proc"), "/proc", True)]:
             target = self._root / path[1:]
             (target if source.is_dir() else target.parent).mkdir(parents=True, exist_ok=True)
