@@ -13,7 +13,7 @@ use super::warn_of_mistakes;
 use crate::calls::{Nodes, client, until_signal};
 use crate::duration;
 use crate::exit::{Failure, say};
-use crate::text::{plain, read_file};
+use crate::text::{length, plain, read_file};
 
 const FILE_BYTES_MAX: u64 = 1_024;
 /// The cluster stores a fast hash of the secret, so the secret must be too long to guess.
@@ -39,13 +39,25 @@ pub(crate) struct ApplyKeyArgs {
     nodes: Nodes,
 }
 
+enum Applied {
+    /// The key was made, or was the same already.
+    AsNew,
+    ByRotation,
+}
+
 pub(super) async fn run(args: ApplyKeyArgs) -> Result<(), Failure> {
     let ApplyKeyArgs { name, secret_file, allow, locks_max, overlap, nodes } = args;
+    if secret_file.to_string_lossy().starts_with(KEY_PREFIX) && !secret_file.exists() {
+        return Err(Failure::usage("--secret-file: give the path of a file, not the secret itself"));
+    }
     let file = secret_file.display();
     let secret = read_secret(&secret_file).map_err(|why| Failure::usage(format!("--secret-file: {file}: {why}")))?;
     let new = NewKey { name, allow, expires_in: None, locks_max };
-    until_signal(apply(&client(&nodes)?, &new, &secret, overlap)).await?;
-    say(&format!("key {} has the secret in {file}", new.name));
+    let rotated = match until_signal(apply(&client(&nodes)?, &new, &secret, overlap)).await? {
+        Applied::AsNew => String::new(),
+        Applied::ByRotation => format!(". If it had another, that one works for {} more", length(overlap)),
+    };
+    say(&format!("key {} has the secret in {file}{rotated}", new.name));
     warn_of_mistakes(&new, &nodes);
     Ok(())
 }
@@ -54,7 +66,9 @@ pub(super) async fn run(args: ApplyKeyArgs) -> Result<(), Failure> {
 fn read_secret(file: &Path) -> Result<Secret, String> {
     let text = saved_text::decode(&read_file(file, FILE_BYTES_MAX).map_err(|error| error.to_string())?);
     let secret = saved_text::unquoted(&text);
-    let is_random = |rest: &str| rest.len() >= RANDOM_LEN_MIN && rest.bytes().all(|byte| byte.is_ascii_graphic());
+    // Hex or base64. Anything else is a slip, and would rotate the key away from its real secret for good.
+    let is_digit = |byte: u8| byte.is_ascii_alphanumeric() || b"-_+/=".contains(&byte);
+    let is_random = |rest: &str| rest.len() >= RANDOM_LEN_MIN && rest.bytes().all(is_digit);
     if !secret.strip_prefix(KEY_PREFIX).is_some_and(is_random) {
         return Err(format!(
             "a secret is {KEY_PREFIX} and at least {RANDOM_LEN_MIN} random letters and digits, on one line. Make one \
@@ -64,7 +78,7 @@ fn read_secret(file: &Path) -> Result<Secret, String> {
     Ok(secret.to_owned().into())
 }
 
-async fn apply(client: &Client, new: &NewKey, secret: &Secret, overlap: Duration) -> Result<(), Failure> {
+async fn apply(client: &Client, new: &NewKey, secret: &Secret, overlap: Duration) -> Result<Applied, Failure> {
     let exists = |error: &CallError| matches!(error, CallError::BadRequest(it) if it.code() == ErrorCode::KeyExists);
     let is_used = || {
         Failure::usage(format!(
@@ -74,12 +88,12 @@ async fn apply(client: &Client, new: &NewKey, secret: &Secret, overlap: Duration
     };
     let refusal = match client.new_key_with(new, secret).await {
         Err(error) if exists(&error) => error,
-        made => return Ok(made?),
+        made => return Ok(made.map(|()| Applied::AsNew)?),
     };
     let keys = client.keys().await?.outcome.keys;
     check_same_rights(keys.iter().find(|key| key.key == new.name).ok_or(refusal)?, new)?;
     let rotated = client.rotate_key_to(&new.name, secret, overlap).await;
-    rotated.map_err(|error| if exists(&error) { is_used() } else { error.into() })
+    rotated.map(|()| Applied::ByRotation).map_err(|error| if exists(&error) { is_used() } else { error.into() })
 }
 
 fn check_same_rights(known: &KeyBody, new: &NewKey) -> Result<(), Failure> {

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use clap::Args;
 use futures::future::join_all;
-use lockstead_client::api::{ClusterAnswer, MemberChange, MemberRequest};
+use lockstead_client::api::{ClusterAnswer, MemberChange, MemberRequest, MemberRole};
 use lockstead_client::{Client, Endpoint};
+use lockstead_core::ClusterId;
 use tokio::time::{Instant, sleep};
 
 use super::{TermsArgs, make};
@@ -62,6 +63,7 @@ pub(super) fn run(RemoveArgs { members, missing_ok, terms }: RemoveArgs) -> Resu
                 }
                 say(&why);
             }
+            check_rest(&ids, &cluster, force)?;
             ids
         };
         for id in ids {
@@ -89,6 +91,24 @@ async fn newest_view(client: &Client, timeout: Duration) -> Result<ClusterAnswer
         }
         sleep(ASK_AGAIN).await;
     }
+}
+
+/// Refuses a list that the leader would refuse halfway, because the first removals can't be undone.
+fn check_rest(ids: &[u64], cluster: &ClusterAnswer, force: Option<ClusterId>) -> Result<(), Failure> {
+    if ids.len() < 2 {
+        return Ok(());
+    }
+    let voters = cluster.members.iter().filter(|member| member.role != MemberRole::Learner);
+    let rest: Vec<_> = voters.filter(|member| !ids.contains(&member.id)).collect();
+    let silent: Vec<_> = rest.iter().filter(|member| member.reachable == Some(false)).map(|member| member.id).collect();
+    if rest.is_empty() {
+        return Err(Failure::usage("no voter would be left, so nothing was removed"));
+    }
+    if 2 * silent.len() >= rest.len() && force.is_none() {
+        let why = format!("of the {} voters that would be left, {silent:?} don't answer", rest.len());
+        return Err(Failure::new(Exit::Busy, format!("{why}, so nothing was removed (would_lose_quorum)")));
+    }
+    Ok(())
 }
 
 /// The ids in the order of their removal, and the addresses that no member has.

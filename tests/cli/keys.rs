@@ -33,9 +33,11 @@ fn a_key_from_a_file_is_made_kept_and_rotated_and_an_old_secret_never_returns() 
     let works = |secret| run("LOCKSTEAD_KEY", secret, &["exec", "app/1", "--", "true"]).code == Some(0);
     let allow = ["--allow", "acquire:app/*"];
 
-    for bad in ["", "lsk_456789ab", &FIRST[4..], &format!("{FIRST}\n{SECOND}")] {
+    for bad in ["", "lsk_456789ab", &FIRST[4..], &format!("{FIRST},"), &format!("{FIRST}\n{SECOND}")] {
         assert!(apply(bad, &allow).must_exit(2).stderr.contains("openssl rand"), "{bad:?}");
     }
+    let slip = as_admin(&["key", "apply", "app", "--secret-file", FIRST, "--allow", "read:*"]).must_exit(2);
+    assert!(!slip.stderr.contains(FIRST), "{slip:?}");
     apply(&format!("\u{feff}{FIRST}\r\n"), &allow).must_exit(0);
     let listed = as_admin(&["key", "list", "--json"]).must_exit(0).stdout;
     apply(FIRST, &allow).must_exit(0);
@@ -44,7 +46,7 @@ fn a_key_from_a_file_is_made_kept_and_rotated_and_an_old_secret_never_returns() 
 
     assert!(apply(SECOND, &["--allow", "admin:*"]).must_exit(2).stderr.contains("allows acquire:app/*"));
     assert!(!works(SECOND));
-    apply(SECOND, &allow).must_exit(0);
+    assert!(apply(SECOND, &allow).must_exit(0).stderr.contains("that one works for 1day more"));
     assert!(works(FIRST) && works(SECOND));
     assert!(apply(FIRST, &allow).must_exit(2).stderr.contains("Make a new secret"));
 

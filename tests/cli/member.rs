@@ -83,6 +83,12 @@ fn members_are_removed_by_address_and_those_that_are_down_go_first() {
         mistake.stdout.is_empty() && mistake.stderr.contains("no member has the address localhost:1"),
         "{mistake:?}"
     );
+    let ids = |ids: &[u64]| ids.iter().map(u64::to_string).collect::<Vec<_>>();
+    for (ids, code) in [(ids(&cluster.ids()), 2), (ids(&[down, kept, also_kept]), 75)] {
+        let args: Vec<_> = ["member", "remove"].into_iter().chain(ids.iter().map(String::as_str)).collect();
+        let refused = run(&apis[..1], &args).must_exit(code);
+        assert!(refused.stdout.is_empty() && refused.stderr.contains("nothing was removed"), "{refused:?}");
+    }
     // In the order given, the first removal would lose the quorum.
     let remove = ["member", "remove", "--missing-ok", &leader_api, &down_api, &down_peer, &down_api];
     let removed = run(&apis, &remove).must_exit(0);
