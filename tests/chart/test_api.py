@@ -146,6 +146,7 @@ def test_odd_release_names_get_valid_names_of_their_own(release):
         ("keys.My_Key.allow={read:*}", "My_Key"),
         ("restore.secret=backup", "needs restore.keys"),
         ("extraArgs={--node-id=1}", "can't have --node-id"),
+        ("extraArgs={--holders-are-dead}", "can't have --holders-are-dead"),
         ("podLabels.lockstead/size=x", "can't have lockstead/size"),
     ],
 )

@@ -23,7 +23,7 @@
 {{- if and .Values.restore.secret (not .Values.restore.keys) }}
   {{- fail "restore.secret needs restore.keys: keep or drop the API keys in the backup." }}
 {{- end }}
-{{- $own := "node-id|data-dir|(peer-)?listen|advertise(-peer)?|tls-dir|bootstrap|join|learner|standby|restore|replace-lost" }}
+{{- $own := "node-id|data-dir|(peer-)?listen|advertise(-peer)?|tls-dir|bootstrap|join|learner|standby|replace-lost|restore|keys|hold-off|holders-are-dead|fence-floor" }}
 {{- range .Values.extraArgs }}
   {{- if regexMatch (printf "^--(%s|config)(=|$)" $own) . }}
     {{- fail (printf "extraArgs can't have %s: the chart decides how a node finds its place in the cluster." .) }}
@@ -67,7 +67,7 @@
   {{- end }}
   {{- $admin := include "lockstead.adminSecret" . }}
   {{- if and (gt (int $running.spec.replicas) $replicas) (ne $source "none") (not (lookup "v1" "Secret" $namespace $admin)) }}
-    {{- fail (printf "Scaling down needs the Secret %s, which is missing. Upgrade with replicas=%d first." $admin (int $running.spec.replicas)) }}
+    {{- fail (printf "Scaling down needs the Secret %s, which is missing. Upgrade with replicas=%d first, and add --reuse-values." $admin (int $running.spec.replicas)) }}
   {{- end }}
   {{- range $ordinal, $claim := $claims }}
     {{- if and (ge (int $ordinal) (int $running.spec.replicas)) (lt (int $ordinal) $replicas) }}
