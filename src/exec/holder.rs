@@ -87,6 +87,7 @@ fn close_descriptors_outside(directory: &Path) {
 /// This process has inherited the locked files, so it holds the lock for as long as it runs, also for processes of the
 /// job that have closed them.
 async fn hold_file(messages: &mut Messages, times: Times, exec: Pid) {
+    messages.send(&HolderMessage::Ready).await;
     let Some(ExecMessage::Started { group, fence }) = messages.receive().await else { return };
     let mut job = Job::of_other_exec(exec, Pid::from_raw(group), fence);
     match messages.receive().await {

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::ops::ControlFlow;
+use std::pin::pin;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -50,17 +51,23 @@ impl Lock {
         children: &Children,
         interrupted: impl Future<Output = Exit>,
     ) -> Result<ControlFlow<Exit, Self>, Failure> {
+        let mut interrupted = pin!(interrupted);
         if let Place::Directory(directory) = args.place.resolve()? {
             let file = tokio::select! {
                 taken = HeldFile::take(args, &directory) => taken?,
-                exit = interrupted => ControlFlow::Break(exit),
+                exit = &mut interrupted => ControlFlow::Break(exit),
             };
             let file = match file {
                 ControlFlow::Continue(file) => file,
                 ControlFlow::Break(exit) => return Ok(ControlFlow::Break(exit)),
             };
             // This holder may outlive exec, and must not keep the caller's pipe open then.
-            let (holder, messages) = start_holder(children, Stdio::null())?;
+            let (holder, mut messages) = start_holder(children, Stdio::null())?;
+            // An enclosing exec knows this one by its holder's name. Until then it would signal the command itself.
+            tokio::select! {
+                _ready_or_gone = messages.receive::<HolderMessage>() => {}
+                exit = interrupted => return Ok(ControlFlow::Break(exit)),
+            }
             return Ok(ControlFlow::Continue(Self { fence: file.fence(), holder, messages, kind: Kind::File(file) }));
         }
         let (holder, mut messages) = start_holder(children, Stdio::inherit())?;
@@ -130,6 +137,7 @@ impl Lock {
                 biased;
                 message = self.messages.receive() => match message {
                     Some(HolderMessage::Held { lease, .. }) => (known.lease, known.asked) = (lease, None),
+                    Some(HolderMessage::Ready) => {}
                     Some(HolderMessage::Lost) | None => return,
                 },
                 () = known.until_due() => {

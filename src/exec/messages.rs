@@ -16,6 +16,8 @@ pub(super) enum HolderMessage {
     Held { fence: u64, lease: Lease },
     /// The lock is lost.
     Lost,
+    /// The holder of a file lock has its own session and its name.
+    Ready,
 }
 
 /// From exec to the holder.
