@@ -134,13 +134,13 @@ fn founders_whose_lists_differ_wait_and_say_so() {
     // The second knows nothing of the first.
     let mut founders = Founders::new(3, |whose, of| (whose, of) == (1, 0));
     founders.nodes.iter_mut().for_each(Node::start);
-    let until = now() + secs(3);
-    eventually("some time passes", secs(10), || (now() > until).then_some(()));
-    let clusters: Vec<String> = (0..3).filter_map(|at| founders.cluster_id(at)).collect();
+    let clusters = eventually("they found a cluster, or say why not", secs(60), || {
+        let said = founders.nodes.iter().any(|node| node.output().contains("does its --join name the same nodes?"));
+        let clusters: Vec<String> = (0..3).filter_map(|at| founders.cluster_id(at)).collect();
+        (said || !clusters.is_empty()).then_some(clusters)
+    });
     // Which one is lowest is up to their ids: if it is in all lists, they are one cluster.
     if clusters.is_empty() {
-        let said = founders.nodes.iter().any(|node| node.output().contains("does its --join name the same nodes?"));
-        assert!(said, "{}", founders.nodes.iter().map(|node| node.output()).collect::<String>());
         founders.api(0).acquire(&json!({"name": "L"})).unwrap().must_be(503, "no_leader");
     } else {
         founders.wait_until_ready(&[0, 1, 2]);
