@@ -9,6 +9,8 @@ class NetworkTest < TestCase
     @node.intercept { |call, _, perform| changes.shift&.call(perform.call) if call == 'acquire' }
   end
 
+  def chunked(body) = "Transfer-Encoding: chunked\r\n\r\n#{body.bytesize.to_s(16)}\r\n#{body}\r\n0\r\n\r\n"
+
   def request_ids = @node.requests.filter_map { |_, fields| fields[:request_id] }
 
   def test_a_response_that_is_not_whole_or_not_a_grant_is_asked_for_again
@@ -19,6 +21,19 @@ class NetworkTest < TestCase
     assert_equal 1, @client.lock('x', wait: 60, &:fence)
     assert_operator request_ids.size, :>=, 5
     assert_equal 1, request_ids.uniq.size
+  end
+
+  def test_a_response_may_have_any_valid_format
+    formats = [->(real) { real.gsub(/^[a-z-]+:/, &:upcase) },
+               ->(real) { real.gsub("\r\n", "\n") },
+               ->(real) { real.sub(': c', ":\r\n c ") },
+               ->(real) { "HTTP/1.1 103 Early Hints\r\n\r\n#{real}" },
+               ->(real) { real.sub(/content-length: \d+\r\n\r\n(.*)/) { chunked(Regexp.last_match(1)) } }]
+    formats.each do |format|
+      spoil(format)
+      assert_equal :ran, @client.lock('x') { :ran }
+    end
+    assert_empty @log.debugs.grep_v(/no answer within/)
   end
 
   def test_the_text_of_a_proxy_is_short_and_has_no_secrets_or_control_characters

@@ -19,8 +19,9 @@ module Lockstead
 
     # No try begins after +give_up+, except the first. After +patience+ seconds without an answer the next node is
     # asked. +pause+ is the first pause between rounds. A +persistent+ call goes on even if every address is wrong.
+    # The tries run on +workers+, or each in a new thread.
     def initialize(cluster, request, bell, give_up: Lockstead.now + cluster.timeout, patience: 1, pause: 0.05,
-                   persistent: false)
+                   persistent: false, workers: nil)
       @cluster = cluster
       @request = request
       @bell = bell
@@ -28,6 +29,7 @@ module Lockstead
       @patience = patience
       @pause = [pause, patience].min
       @persistent = persistent
+      @workers = workers
       @started = @next_at = Lockstead.now
       @tries = []
       @ended = []
@@ -251,6 +253,9 @@ module Lockstead
 
     # The time before another try at the same node doubles with each one that is open there.
     def next_node(now)
+      leader = @cluster.healthy_leader unless @latest
+      return leader if leader
+
       @cluster.nodes.find do |node|
         next false if @asked.include?(node)
 
@@ -275,7 +280,8 @@ module Lockstead
     end
 
     def start(node, now)
-      @latest = Try.new(@cluster, node, @request, @bell, fresh: @tries.any? { |try| try.node == node })
+      fresh = @tries.any? { |try| try.node == node }
+      @latest = Try.new(@cluster, node, @request, @bell, fresh:, workers: @workers)
       @tries << @latest
       @asked << node
       @next_at = now + @patience

@@ -36,6 +36,12 @@ module Lockstead
       [*healthy, *proven_hint, *failing]
     end
 
+    # The first of +nodes+ if that is the leader, without the cost of sorting them; nil otherwise.
+    def healthy_leader
+      leader = @leader
+      leader unless leader&.avoided?
+    end
+
     def proven_hint = @hint&.then { |hint| hint if hint.proven? }
 
     # Asks the hint for its cluster id, and rings the bell afterwards. No call waits for that.

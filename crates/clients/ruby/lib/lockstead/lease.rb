@@ -67,6 +67,9 @@ module Lockstead
       ((@deadline - (@ttl * 0.75)) / step).ceil * step
     end
 
+    # The request is the same for every renewal, so its JSON is generated only once.
+    def renew_request = @renew_request ||= Request.renew(name, token)
+
     # After how many seconds without an answer another node is asked.
     def patience = [@ttl / 8, 1].min
 

@@ -4,7 +4,8 @@ module Lockstead
   # The renewals of all locks of a client. One thread takes them from a queue that is ordered by due time, and drives
   # their calls. It ends when no lock is held.
   #
-  # Each open try has a thread. With the renewer's own and the hint check's, there are at most 16.
+  # Each open try has a thread, which is reused for later tries. With the renewer's own and the hint check's,
+  # there are at most 16.
   #
   # Only background threads may use it.
   class Renewer # :nodoc:
@@ -32,7 +33,7 @@ module Lockstead
       @mutex.synchronize do
         reset if @pid != Process.pid
         insert(lease, lease.due)
-        @thread = Background.thread { Background.interruptible { work } } unless @thread&.alive?
+        @thread = Background.thread { run } unless @thread&.alive?
         @bell.ring if @queue.first.lease == lease
       end
     end
@@ -57,12 +58,21 @@ module Lockstead
       @thread = nil
     end
 
-    def work
+    # The workers belong to this thread and end with it. The next renewer thread may start before this one has ended.
+    def run
+      workers = Workers.new
+      Background.interruptible { work(workers) }
+    ensure
+      workers.close
+    end
+
+    def work(workers)
       loop do
         now = Lockstead.now
         make_way(now)
         @calls.to_a.each { |lease, call| advance(lease, call) unless call.quiet?(now) && lease.held? }
-        take_due(now).each { |lease| start(lease) }
+        take_due(now).each { |lease| start(lease, workers) }
+        workers.trim(now)
         wake_at = next_turn
         break unless wake_at
 
@@ -102,9 +112,11 @@ module Lockstead
       @calls.select { |_, call| call.stalled?(now) }.each_key { |lease| requeue(lease, now) }
     end
 
-    def start(lease)
-      terms = { give_up: Float::INFINITY, patience: lease.patience, pause: lease.patience / 4.0, persistent: true }
-      call = @calls[lease] = Call.new(@cluster, Request.renew(lease.name, lease.token), @bell, **terms)
+    def start(lease, workers)
+      patience = lease.patience
+      call = Call.new(@cluster, lease.renew_request, @bell,
+                      give_up: Float::INFINITY, patience:, pause: patience / 4.0, persistent: true, workers:)
+      @calls[lease] = call
       advance(lease, call)
     end
 

@@ -45,7 +45,7 @@ module Lockstead
 
     # The JSON of a try that is sent now; nil for a GET. +queued_ms+ keeps the place in the queue.
     def body
-      return @fields && JSON.generate(@fields) unless @queued
+      return @body ||= @fields && JSON.generate(@fields) unless @queued
 
       queued_ms = ((Lockstead.now - @queued.begin) * 1000).round
       JSON.generate({ **@fields, queued_ms:, wait_ms: (wait * 1000).ceil })

@@ -13,7 +13,8 @@ module Lockstead
     def initialize(http)
       @status = http.code.to_i
       @text = http.body.to_s
-      @cluster_id, @leader = %w[lockstead-cluster lockstead-leader].map { |name| http[name] unless http[name] == '' }
+      @cluster_id = header(http, 'lockstead-cluster')
+      @leader = header(http, 'lockstead-leader')
     end
 
     # The JSON of the response, if it is a node's decision. A success must have this +shape+. Raises Trouble otherwise.
@@ -29,6 +30,11 @@ module Lockstead
     end
 
     private
+
+    def header(http, name)
+      value = http[name]
+      value unless value == ''
+    end
 
     def parse
       JSON.parse(@text.dup.force_encoding(Encoding::UTF_8).scrub, symbolize_names: true)

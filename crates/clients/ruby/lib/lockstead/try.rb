@@ -1,7 +1,7 @@
 # frozen_string_literal: true
 
 module Lockstead
-  # One request to one node, in a thread of its own. It rings a bell when it has an outcome.
+  # One request to one node, in the thread of a Worker. It rings a bell when it has an outcome.
   class Try # :nodoc:
     # Stops a try. Unlike Thread#kill, an error makes Net::HTTP close a socket that is still connecting.
     class Closed < StandardError; end
@@ -17,8 +17,8 @@ module Lockstead
     attr_reader :node, :started, :sent, :outcome, :wait
 
     # Without a +request+ it only asks for /livez. With +fresh+ it uses a new connection. +limit+ is for each step, in
-    # seconds.
-    def initialize(cluster, node, request, bell, fresh: false, limit: nil)
+    # seconds. Without +workers+ it gets a worker of its own.
+    def initialize(cluster, node, request, bell, fresh: false, limit: nil, workers: nil)
       @cluster = cluster
       @node = node
       @request = request
@@ -26,8 +26,10 @@ module Lockstead
       @fresh = fresh
       @started = Lockstead.now
       @wait = request ? request.wait : 0
-      @thread = Background.thread { perform { Background.interruptible { talk(limit) } } }
-      perform { talk(INLINE_STEP_MAX) } unless @thread
+      job = proc { perform { Background.interruptible { talk(limit) } } }
+      @worker = workers ? workers.run(self, &job) : Worker.start(self, &job)
+      @worker&.retire unless workers
+      perform { talk(INLINE_STEP_MAX) } unless @worker
     end
 
     # The key that was sent.
@@ -38,14 +40,11 @@ module Lockstead
 
     def may_have_taken_effect? = !sent.nil? && !(outcome.is_a?(Trouble) && outcome.kind == :declined)
 
-    def open? = outcome.nil? && @thread&.alive?
+    def open? = outcome.nil? && @worker&.alive?
 
     # Closes the connection, which withdraws a request that waits. An answer that has come stays.
     def close
-      return unless open?
-
-      @thread.raise(Closed, 'no answer')
-      @thread.join(CLOSE_MAX)
+      @worker.interrupt(Closed.new('no answer'), CLOSE_MAX) if open?
     end
 
     private
