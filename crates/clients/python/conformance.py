@@ -105,7 +105,7 @@ async def perform(client: Any, locks: dict[str, Any], op: str, name: str = "", *
         if lock is None:
             return {"cancelled": True}
         locks[name] = lock
-        return {"token": lock.token, "fence": lock.fence, "valid_for": lock.valid_for}
+        return {"token": lock.token, "fence": lock.fence, "names": lock.names, "valid_for": lock.valid_for}
     if op == "held":
         return {"held": locks[name].held, "valid_for": locks[name].valid_for, "reason": locks[name].lost_reason}
     if op == "lost":
@@ -124,14 +124,15 @@ async def perform(client: Any, locks: dict[str, Any], op: str, name: str = "", *
                     await do(lock, work, fails)
         except Failed:
             return {"failed": True}
-        return {"fence": lock.fence}
+        return {"fence": lock.fence, "names": lock.names}
     if op == "get":
         found = await result(client.get(name)) or {"holders": [], "waiters": []}
-        return {"fences": [holder["fence"] for holder in found["holders"]], "waiters": len(found["waiters"])}
+        fences = [holder["fence"] for holder in found["holders"]]
+        return {**found, "fences": fences, "waiters": len(found["waiters"])}
     if op == "list":
         found = client.list(**options)
         listed = [lock async for lock in found] if isinstance(client, lockstead.AsyncClient) else list(found)
-        return {"names": [lock["name"] for lock in listed]}
+        return {"names": [lock["name"] for lock in listed], "locks": listed}
     if op == "break":
         broken = await result(client.break_lock(name, **options))
         return {"free_in": broken["free_in_ms"] / 1000}
@@ -149,6 +150,7 @@ async def main() -> None:
             answer = {"error": KINDS[type(error)], "message": str(error)}
             if isinstance(error, lockstead.Held):
                 answer["fences"] = [holder["fence"] for holder in error.holders]
+                answer["name"] = error.name
         print(json.dumps(answer), flush=True)
 
 

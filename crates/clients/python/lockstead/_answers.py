@@ -69,16 +69,30 @@ def as_trouble(answer: Answer) -> Trouble:
     return Trouble(Fault.PASSING, _printable(answer.body["message"]), answer.code in UNCHANGED)
 
 
-def as_error(answer: Answer) -> Error:
-    """What a refusal means. After a restore nothing is granted at all, although nobody holds the lock."""
+def as_error(answer: Answer, name: str | None = None) -> Error:
+    """What a refusal means. After a restore nothing is granted at all, although nobody holds the lock.
+
+    `name` is the lock that was asked for: an older node doesn't say which one is in the way.
+    """
     message = _printable(answer.body["message"])
     if answer.code == "not_holder":
         return NotHolder(message)
     if answer.code == "done" or (answer.code == "held" and not answer.body.get("hold_off_ms")):
-        holders = answer.body["holders"] if _is_objects(answer.body.get("holders")) else []
-        times = [holder["expires_in_ms"] / 1000 for holder in holders if _is_count(holder.get("expires_in_ms"))]
-        return Held(_in_words(holders[0]) if holders else message, holders, max(times, default=None))
+        return _held(answer.body, name)
     return Refused(message, answer.code)
+
+
+def _held(refusal: Json, asked_for: str | None) -> Held:
+    name = refusal["name"] if _is_string(refusal.get("name")) else asked_for
+    holders = refusal["holders"] if _is_objects(refusal.get("holders")) else []
+    count = refusal["holder_count"] if _is_count(refusal.get("holder_count")) else len(holders)
+    taken = refusal["permits_taken"] if _is_count(refusal.get("permits_taken")) else count
+    times = [holder["expires_in_ms"] / 1000 for holder in holders if _is_count(holder.get("expires_in_ms"))]
+    # A holder that is not shown may outlast all others.
+    expires_in = max(times, default=None) if count <= len(holders) else None
+    message = _in_words(holders, count, taken) if holders else refusal["message"]
+    message = _printable(f"{name!r}: {message}" if name else message)
+    return Held(message, holders, expires_in, name=name, holder_count=count, permits_taken=taken)
 
 
 def _object(data: bytes) -> Json | None:
@@ -116,24 +130,33 @@ FIELDS: dict[str, dict[str, Callable[[object], bool]]] = {
 
 
 def _is_answer_to(path: str, request: Json | None, body: Json) -> bool:
-    if request is not None and body.get("name") != request["name"]:
+    if request is not None and body.get("name") != (request["names"][0] if "names" in request else request["name"]):
         return False
     return all(field in body and fits(body[field]) for field, fits in FIELDS[path.partition("?")[0]].items())
 
 
-def _in_words(holder: Json) -> str:
-    """Says who has a lock, and since when or until when."""
+def _in_words(holders: list[Json], count: int, permits_taken: int) -> str:
+    """Says who has a lock, and since when or until when. Of several holders it names the oldest."""
+    oldest = holders[0]
+    who, since = _who(oldest), oldest.get("acquired_at", "an unknown time")
+    limits = [holder["limit"] for holder in holders if _is_count(holder.get("limit")) and holder["limit"] > 1]
+    permits = f" ({permits_taken} of {min(limits)} permits taken)" if limits else ""
+    if count > 1:
+        return f"the lock has {count} holders{permits}; the oldest is {who} since {since}"
+    if not oldest.get("cooldown") and not oldest.get("done"):
+        return f"the lock is held by {who} since {since}{permits}"
+    seconds = oldest["expires_in_ms"] // 1000 if _is_count(oldest.get("expires_in_ms")) else 0
+    free_in = f"{seconds // 3600} h {seconds // 60 % 60} min" if seconds >= 3600 else f"{seconds} s"
+    what = "the lock was lost" if oldest.get("cooldown") else "the work was done"
+    return f"{what} by {who}; free in {free_in}"
+
+
+def _who(holder: Json) -> str:
     labels = holder["metadata"] if isinstance(holder.get("metadata"), dict) else {}
     owner = holder.get("owner")
     who = str(labels.get("program") or (f'"{owner}"' if owner else "an unnamed client"))
     who += f" on {labels['host']}" if labels.get("host") else ""
-    who += f" (pid {labels['pid']})" if labels.get("pid") else ""
-    if not holder.get("cooldown") and not holder.get("done"):
-        return _printable(f"the lock is held by {who} since {holder.get('acquired_at', 'an unknown time')}")
-    seconds = holder["expires_in_ms"] // 1000 if _is_count(holder.get("expires_in_ms")) else 0
-    free_in = f"{seconds // 3600} h {seconds // 60 % 60} min" if seconds >= 3600 else f"{seconds} s"
-    what = "the lock was lost" if holder.get("cooldown") else "the work was done"
-    return _printable(f"{what} by {who}; free in {free_in}")
+    return who + (f" (pid {labels['pid']})" if labels.get("pid") else "")
 
 
 def _quoted(text: str, key: str) -> str:

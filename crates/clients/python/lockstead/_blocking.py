@@ -64,7 +64,7 @@ class Lock(Guard):
     """A lock that is held, and renewed in the background. Use it in a `with` block, or call `release`.
 
     Send `fence` with every write to what the lock protects, and let that refuse a lower one than it has seen. `token`
-    is a secret.
+    is a secret. `names` are all its locks in the order given, and `name` is the first.
     """
 
     _bound_exit: Callable[[], object] | None = None

@@ -106,12 +106,12 @@ class Calls:
                 raise
             if reply.answer.status != 200:
                 claim.request = claim.request if ask.is_unsure else None
-                raise as_error(reply.answer)
+                raise as_error(reply.answer, terms.names[0])
             for other in ask.others:
                 if other.status == 200 and other.body["fence"] != reply.answer.body["fence"]:
                     yield from self._release_grant(terms, other)
             if deadline_of(reply) > now():
-                claim.hold = Hold(reply)
+                claim.hold = Hold(terms.names, reply)
                 return claim.hold
             yield from self._release_grant(terms, reply.answer)
             if now() > budget.end:
@@ -211,7 +211,7 @@ class Calls:
         """A keep that is refused only after the work would let every host do the work."""
         if terms.keep < KEPT_MIN or terms.keep <= self._keep_allowed:
             return
-        request = {"name": terms.name, "token": NO_TOKEN, "ttl_ms": ms(terms.keep), "done": True}
+        request = {"name": terms.names[0], "token": NO_TOKEN, "ttl_ms": ms(terms.keep), "done": True}
         _, answer = yield from Ask(self._cluster, RENEW, request, budget).run()
         if answer.code == "invalid_ttl":
             raise _keep_refused(terms.keep, answer)

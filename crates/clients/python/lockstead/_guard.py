@@ -21,6 +21,7 @@ class Guard:
 
     def __init__(self, calls: Calls, hold: Hold, keep: float, *, is_for_block: bool) -> None:
         self.name: str = hold.name
+        self.names: list[str] = list(hold.names)
         self.token: str = hold.token
         self.fence: int = hold.fence
         self._calls = calls

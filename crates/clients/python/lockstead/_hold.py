@@ -22,9 +22,10 @@ IN_WORDS: dict[LostReason, str] = {
 class Hold:
     """A grant. The guard that the caller has, and the renewer, both refer to it."""
 
-    def __init__(self, reply: Reply) -> None:
+    def __init__(self, names: tuple[str, ...], reply: Reply) -> None:
         grant = reply.answer.body
         self.name: str = grant["name"]
+        self.names = names
         self.token: str = grant["token"]
         self.fence: int = grant["fence"]
         self.ttl: float = grant["ttl_ms"] / 1000

@@ -11,21 +11,36 @@ import os
 import socket
 import sys
 import uuid
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from datetime import timedelta
 from typing import Any, NamedTuple, SupportsFloat, Union
 
 Json = dict[str, Any]
 Duration = Union[float, timedelta]
 Labels = Mapping[str, Union[str, float, enum.Enum, uuid.UUID, "os.PathLike[str]"]]
+Names = Union[str, Iterable[str]]
 
 LABEL_BYTES_MAX = 256
+
+
+class Share(NamedTuple):
+    """How much of a lock to take. The default is all of it."""
+
+    shared: bool = False
+    limit: int | None = None
+    permits: int | None = None
+
+    def fields(self) -> Json:
+        """Only those that are used: an older node refuses the fields that it doesn't know."""
+        fields = {"mode": "shared" if self.shared else None, "limit": self.limit, "permits": self.permits}
+        return {field: value for field, value in fields.items() if value is not None}
 
 
 class Terms(NamedTuple):
     """What an acquire asks for. Times are in seconds."""
 
-    name: str
+    names: tuple[str, ...]
+    share: Share
     ttl_ms: int
     wait: float
     owner: str | None
@@ -41,7 +56,8 @@ class Terms(NamedTuple):
             key: label.encode(errors="replace")[:LABEL_BYTES_MAX].decode(errors="ignore")
             for key, label in labels.items()
         }
-        body = {"name": self.name, "ttl_ms": self.ttl_ms, "owner": self.owner, "delay_ms": self.delay_ms}
+        locks = {"names": list(self.names)} if len(self.names) > 1 else {"name": self.names[0]}
+        body = {**locks, **self.share.fields(), "ttl_ms": self.ttl_ms, "owner": self.owner, "delay_ms": self.delay_ms}
         return {**body, "metadata": cut, "unless_done": self.keep > 0}
 
 
@@ -53,9 +69,15 @@ def terms(
     delay: Duration = 0.0,
     labels: Labels | None = None,
     keep: Duration = 0.0,
+    *,
+    shared: bool,
+    limit: int | None,
+    permits: int | None,
+    also: Names | None,
 ) -> Terms:
-    return Terms(
-        name=string("name", name),
+    wanted = Terms(
+        names=(string("name", name), *_further_names(also)),
+        share=_share(shared, limit, permits),
         ttl_ms=ttl_ms(ttl),
         wait=max(0.0, seconds("wait", wait)),
         owner=None if owner is None else string("owner", owner),
@@ -63,6 +85,9 @@ def terms(
         labels=_labels(labels or {}),
         keep=keep_seconds(keep),
     )
+    if wanted.keep and wanted.share != Share():
+        raise ValueError("keep needs an exclusive lock: it can't be used with shared or limit")
+    return wanted
 
 
 def string(option: str, value: object) -> str:
@@ -136,6 +161,35 @@ def _finite(option: str, value: object) -> float:
     if math.isinf(number * 1000):
         raise ValueError(f"{option} must be a finite number of seconds, not {number:g}")
     return number
+
+
+def _further_names(also: object) -> list[str]:
+    """A string is one name."""
+    if also is None:
+        return []
+    if isinstance(also, str):
+        return [also]
+    if isinstance(also, (bytes, bytearray)) or not isinstance(also, Iterable):
+        raise wrong_type("also", "a list of names", also)
+    return [string("each name in also", name) for name in also]
+
+
+def _share(shared: object, limit: object, permits: object) -> Share:
+    share = Share(boolean("shared", shared), _count("limit", limit), _count("permits", permits))
+    if share.shared and (share.limit or share.permits):
+        raise ValueError("shared can't be used with limit or permits: a shared lock has no limit")
+    if share.permits and not share.limit:
+        raise ValueError("permits needs a limit")
+    return share
+
+
+def _count(option: str, value: object) -> int | None:
+    if value is None:
+        return None
+    count = integer(option, value)
+    if count < 1:
+        raise ValueError(f"{option} must be at least 1, but is {count}")
+    return count
 
 
 def _labels(labels: object) -> dict[str, str]:

@@ -8,7 +8,7 @@ from ._access import Path
 from ._awaiting import AsyncLock, Taking, take, take_token
 from ._calls import TIMEOUT, Calls
 from ._decorator import F, decorator
-from ._inputs import Duration, Json, Labels, terms
+from ._inputs import Duration, Json, Labels, Names, terms
 from ._interrupts import is_called_by_with
 from ._loop import run
 
@@ -43,9 +43,15 @@ class AsyncClient:
         delay: Duration = 0.0,
         labels: Labels | None = None,
         keep: Duration = 0.0,
+        shared: bool = False,
+        limit: int | None = None,
+        permits: int | None = None,
+        also: Names | None = None,
     ) -> Taking:
         """As `Client.lock`: `async with client.lock(name) as lock`, or `lock = await client.lock(name)`."""
-        wanted = terms(name, ttl, wait, owner, delay, labels, keep)
+        wanted = terms(
+            name, ttl, wait, owner, delay, labels, keep, shared=shared, limit=limit, permits=permits, also=also
+        )
         return Taking(take(self._calls, wanted, is_for_block=is_called_by_with()))
 
     def locked(
@@ -58,17 +64,46 @@ class AsyncClient:
         delay: Duration = 0.0,
         labels: Labels | None = None,
         keep: Duration = 0.0,
+        shared: bool = False,
+        limit: int | None = None,
+        permits: int | None = None,
+        also: Names | None = None,
     ) -> Callable[[F], F]:
         """As `Client.locked`. A function that is not `async` blocks while it takes the lock."""
-        return decorator(self._calls, terms(name, ttl, wait, owner, delay, labels, keep))
+        wanted = terms(
+            name, ttl, wait, owner, delay, labels, keep, shared=shared, limit=limit, permits=permits, also=also
+        )
+        return decorator(self._calls, wanted)
 
-    async def acquire(self, name: str, *, ttl: Duration = 30.0, wait: Duration = 0.0) -> str:
+    async def acquire(
+        self,
+        name: str,
+        *,
+        ttl: Duration = 30.0,
+        wait: Duration = 0.0,
+        shared: bool = False,
+        limit: int | None = None,
+        permits: int | None = None,
+        also: Names | None = None,
+    ) -> str:
         """As `Client.acquire`."""
-        return await take_token(self._calls, terms(name, ttl, wait))
+        wanted = terms(name, ttl, wait, shared=shared, limit=limit, permits=permits, also=also)
+        return await take_token(self._calls, wanted)
 
-    async def acquire_as(self, name: str, owner: str, *, ttl: Duration = 30.0) -> str:
+    async def acquire_as(
+        self,
+        name: str,
+        owner: str,
+        *,
+        ttl: Duration = 30.0,
+        shared: bool = False,
+        limit: int | None = None,
+        permits: int | None = None,
+        also: Names | None = None,
+    ) -> str:
         """As `Client.acquire_as`."""
-        return await take_token(self._calls, terms(name, ttl, owner=owner))
+        wanted = terms(name, ttl, owner=owner, shared=shared, limit=limit, permits=permits, also=also)
+        return await take_token(self._calls, wanted)
 
     async def renew(self, name: str, token: str, *, ttl: Duration | None = None) -> None:
         """As `Client.renew`."""

@@ -8,7 +8,7 @@ from ._access import Path
 from ._blocking import Lock, take, take_token
 from ._calls import TIMEOUT, Calls, Claim
 from ._decorator import F, decorator
-from ._inputs import Duration, Json, Labels, terms
+from ._inputs import Duration, Json, Labels, Names, terms
 from ._interrupts import is_called_by_with
 from ._steps import run
 
@@ -48,6 +48,10 @@ class Client:
         delay: Duration = 0.0,
         labels: Labels | None = None,
         keep: Duration = 0.0,
+        shared: bool = False,
+        limit: int | None = None,
+        permits: int | None = None,
+        also: Names | None = None,
     ) -> Lock:
         """Takes a lock that renews itself until the end of a `with` block, or until `Lock.release`.
 
@@ -59,8 +63,15 @@ class Client:
         `keep` is for work that is to be done once in so many seconds: see `Lock.keep`. It takes the place of the
         release at the end of the `with` block, unless that raises. As soon as somebody else has done the work, the wait
         is over, and this raises `Held`. If the cluster keeps no lock for so long, this raises `Refused` at once.
+
+        A `shared` lock has any number of holders, as long as nobody has it exclusively. With a `limit`, the lock is a
+        semaphore: you take `permits` (by default 1) of that many. Neither works with `keep`. `also` names further
+        locks: you get all of them or none, on the same terms and with one fence.
         """
-        claim = Claim(terms(name, ttl, wait, owner, delay, labels, keep))
+        wanted = terms(
+            name, ttl, wait, owner, delay, labels, keep, shared=shared, limit=limit, permits=permits, also=also
+        )
+        claim = Claim(wanted)
         try:
             return take(self._calls, claim, is_for_block=is_called_by_with())
         except BaseException:  # A signal handler may also raise just after `take` has returned.
@@ -77,20 +88,55 @@ class Client:
         delay: Duration = 0.0,
         labels: Labels | None = None,
         keep: Duration = 0.0,
+        shared: bool = False,
+        limit: int | None = None,
+        permits: int | None = None,
+        also: Names | None = None,
     ) -> Callable[[F], F]:
         """A decorator: each call of the function runs in a `with` block of `lock`, and may raise its errors.
 
         For an `async def`, the lock is taken as `AsyncClient` does.
         """
-        return decorator(self._calls, terms(name, ttl, wait, owner, delay, labels, keep))
+        wanted = terms(
+            name, ttl, wait, owner, delay, labels, keep, shared=shared, limit=limit, permits=permits, also=also
+        )
+        return decorator(self._calls, wanted)
 
-    def acquire(self, name: str, *, ttl: Duration = 30.0, wait: Duration = 0.0) -> str:
-        """Takes a lock and returns its token. It expires after `ttl` seconds unless you renew it."""
-        return take_token(self._calls, terms(name, ttl, wait))
+    def acquire(
+        self,
+        name: str,
+        *,
+        ttl: Duration = 30.0,
+        wait: Duration = 0.0,
+        shared: bool = False,
+        limit: int | None = None,
+        permits: int | None = None,
+        also: Names | None = None,
+    ) -> str:
+        """Takes a lock and returns its token. It expires after `ttl` seconds unless you renew it.
 
-    def acquire_as(self, name: str, owner: str, *, ttl: Duration = 30.0) -> str:
-        """Renews the lock if this owner has it, takes it if it is free, and raises `Held` otherwise."""
-        return take_token(self._calls, terms(name, ttl, owner=owner))
+        The other options are those of `lock`. Any one of the names renews or releases them all.
+        """
+        wanted = terms(name, ttl, wait, shared=shared, limit=limit, permits=permits, also=also)
+        return take_token(self._calls, wanted)
+
+    def acquire_as(
+        self,
+        name: str,
+        owner: str,
+        *,
+        ttl: Duration = 30.0,
+        shared: bool = False,
+        limit: int | None = None,
+        permits: int | None = None,
+        also: Names | None = None,
+    ) -> str:
+        """Renews the lock if this owner has it, takes it if it is free, and raises `Held` otherwise.
+
+        Only a hold with the same names, permits and limit is renewed. On other terms it is in the way.
+        """
+        wanted = terms(name, ttl, owner=owner, shared=shared, limit=limit, permits=permits, also=also)
+        return take_token(self._calls, wanted)
 
     def renew(self, name: str, token: str, *, ttl: Duration | None = None) -> None:
         """Makes a lock last for `ttl` seconds from now, by default as long as when it was taken. Never shortens it."""

@@ -18,6 +18,8 @@ DURATIONS = ["ttl", "wait", "delay", "keep"]
 BAD = [(option, value) for option in DURATIONS for value in (math.nan, "20h", "5", None, [1])]
 BAD += [("ttl", math.inf), ("delay", math.inf), ("keep", math.inf), ("keep", 1e308), ("keep", -1)]
 BAD += [("name", 7), ("owner", 7), ("labels", ["a"]), ("labels", {"a": None})]
+BAD += [("shared", "no"), ("also", 7), ("also", b"ab"), ("also", ["a", 7]), ("permits", 1)]
+BAD += [(option, value) for option in ("limit", "permits") for value in (0, -1, 1.5, "4", True)]
 
 
 @pytest.mark.parametrize("method", ["lock", "locked"])
