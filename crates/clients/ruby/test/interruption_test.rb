@@ -107,6 +107,7 @@ class InterruptionTest < TestCase
 
   def test_every_call_works_in_a_trap_handler
     said = program(<<~RUBY)
+      require 'rubygems' # Logger is a gem since Ruby 4.0.
       require 'logger'
       logger = Logger.new(File.open(File::NULL, 'w'))
       lock = client.lock('x')
