@@ -10,7 +10,7 @@ class Conformance
   # Ends the work without success.
   class Failed < StandardError; end
 
-  OPTIONS = %i[ttl wait owner delay labels keep].freeze
+  OPTIONS = %i[ttl wait owner delay labels keep shared limit permits also].freeze
 
   def initialize
     timeout = ENV.fetch('LOCKSTEAD_TIMEOUT', nil)
@@ -24,7 +24,7 @@ class Conformance
   rescue Failed
     { failed: true }
   rescue Lockstead::Held => e
-    { error: 'held', message: e.message, fences: fences(e.holders) }
+    { error: 'held', message: e.message, name: e.name, fences: fences(e.holders) }
   rescue Lockstead::Error => e
     { error: e.class.name.split('::').last.gsub(/(?<=.)(?=[A-Z])/, '_').downcase, message: e.message }
   end
@@ -47,7 +47,7 @@ class Conformance
     when 'with' then @client.lock(name, **options) { |lock| work(lock, request) }
     when 'cancel' then cancel(name, options, request[:after])
     when 'get' then who(@client.get(name))
-    when 'list' then { names: @client.list(request[:prefix]).map { |lock| lock[:name] } }
+    when 'list' then @client.list(request[:prefix]).to_a.then { |locks| { names: locks.map { _1[:name] }, locks: } }
     when 'break' then break_lock(name, request)
     else raise ArgumentError, "unknown op in #{request}"
     end
@@ -55,7 +55,7 @@ class Conformance
 
   def keep(lock)
     @locks[lock.name] = lock
-    { token: lock.token, fence: lock.fence, valid_for: lock.valid_for }
+    { token: lock.token, fence: lock.fence, names: lock.names, valid_for: lock.valid_for }
   end
 
   def lock_many(prefix, count, options)
@@ -69,7 +69,7 @@ class Conformance
     lock.wait_until_lost(request[:work])
     raise Failed if request[:fails]
 
-    { fence: lock.fence }
+    { fence: lock.fence, names: lock.names }
   end
 
   def cancel(name, options, seconds)
@@ -79,7 +79,7 @@ class Conformance
   end
 
   def who(lock)
-    { fences: fences(lock.to_h.fetch(:holders, [])), waiters: lock.to_h.fetch(:waiters, []).size }
+    { **lock.to_h, fences: fences(lock.to_h.fetch(:holders, [])), waiters: lock.to_h.fetch(:waiters, []).size }
   end
 
   def fences(holders) = holders.map { |holder| holder[:fence] }

@@ -13,16 +13,25 @@ module Lockstead
 
   # Somebody else has the lock, or waits for it. Try again later, or wait for longer.
   class Held < Error
-    # Who has it, as the API says it. Empty if others only wait for it.
+    # The lock that is in the way; nil if the node is too old to say it.
+    attr_reader :name
+    # Who has it, as the API says it: the oldest 100 at most. Empty if others only wait for it.
     attr_reader :holders
+    # How many holders it has in all, and how many permits they take.
+    attr_reader :holder_count, :permits_taken
 
-    def initialize(message = nil, holders: [])
+    def initialize(message = nil, holders: [], name: nil, holder_count: holders.size, permits_taken: holders.size)
       super(message)
+      @name = name
       @holders = holders
+      @holder_count = holder_count
+      @permits_taken = permits_taken
     end
 
     # In how many seconds the lock is free at the latest if nobody renews it; nil if that isn't known.
-    def expires_in = holders.map { |holder| holder[:expires_in_ms] }.max&.fdiv(1000)
+    def expires_in
+      holders.map { |holder| holder[:expires_in_ms] }.max&.fdiv(1000) unless holder_count > holders.size
+    end
   end
 
   # The lock isn't yours: it was lost, has expired, or is somebody else's. Stop what it protects.
@@ -61,6 +70,7 @@ require_relative 'lockstead/credentials'
 require_relative 'lockstead/endpoints'
 require_relative 'lockstead/exit_watch'
 require_relative 'lockstead/head'
+require_relative 'lockstead/held_message'
 require_relative 'lockstead/input'
 require_relative 'lockstead/lease'
 require_relative 'lockstead/lock'
@@ -70,6 +80,7 @@ require_relative 'lockstead/pool'
 require_relative 'lockstead/renewer'
 require_relative 'lockstead/request'
 require_relative 'lockstead/response'
+require_relative 'lockstead/terms'
 require_relative 'lockstead/trouble'
 require_relative 'lockstead/try'
 require_relative 'lockstead/version'

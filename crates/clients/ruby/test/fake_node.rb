@@ -89,6 +89,7 @@ class FakeNode
   end
 
   def acquire(fields)
+    fields = { name: fields[:names]&.first, **fields }
     lock = @locks[fields[:name]] ||= { **fields, token: SecureRandom.hex(16), fence: @fence += 1 }
     renewed = lock[:request_id] != fields[:request_id]
     return ok({ **terms(lock), token: lock[:token], renewed: }) if !renewed || (lock[:owner] || 0) == fields[:owner]

@@ -13,10 +13,11 @@ module Lockstead
     # What all acquisitions of a client share, such as the longest keep that the cluster has allowed.
     Shared = Struct.new(:cluster, :renewer, :keep_checked)
 
-    def initialize(shared, fields, wait: 0, keep: 0)
+    def initialize(shared, terms, fields, wait: 0, keep: 0)
       @shared = shared
       @cluster = shared.cluster
-      @fields = fields.compact
+      @terms = terms
+      @fields = { **terms.fields, **fields.compact }
       @wait = [wait, 0].max
       @keep = keep
       @bell = Bell.new
@@ -33,7 +34,7 @@ module Lockstead
         @mutex.synchronize do
           next unless take
 
-          @lease = Lease.new(@cluster, @shared.renewer, @grant)
+          @lease = Lease.new(@cluster, @shared.renewer, @terms, @grant)
           @shared.renewer.add(@lease)
           @lease
         end
@@ -61,7 +62,7 @@ module Lockstead
         give_back
       end
     rescue Error => e
-      @cluster.log.debug("#{@fields[:name].inspect} could not be given back, and ends with its TTL: #{e.message}")
+      @cluster.log.debug("#{@terms.name.inspect} could not be given back, and ends with its TTL: #{e.message}")
     end
 
     # Returns nil if it was abandoned.
@@ -83,7 +84,7 @@ module Lockstead
     def check_keep
       return if @keep < Lease::KEPT_MIN || @keep <= @shared.keep_checked
 
-      request = Request.renew(@fields[:name], NO_TOKEN, ttl_ms: Input.milliseconds(:keep, @keep), done: true)
+      request = Request.renew(@terms.name, NO_TOKEN, ttl_ms: Input.milliseconds(:keep, @keep), done: true)
       answer = @cluster.call(request, @bell, give_up: @give_up)
       # The acquire meets any other refusal too.
       case answer&.code

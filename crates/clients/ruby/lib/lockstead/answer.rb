@@ -10,11 +10,10 @@ module Lockstead
       return body unless code
 
       message = Trouble.printable(body[:error][:message] || code, 1000)
-      holders = body[:error][:holders] || []
       hold_off_ms = body[:error][:hold_off_ms]
       raise NotHolder, message if code == 'not_holder'
       # After a restore nobody gets a lock for a while: that isn't somebody else who does the work.
-      raise Held.new(in_words(holders.first) || message, holders:) if code == 'done' || (code == 'held' && !hold_off_ms)
+      raise held(message) if code == 'done' || (code == 'held' && !hold_off_ms)
 
       raise Refused.new(message, code:)
     end
@@ -44,23 +43,9 @@ module Lockstead
 
     private
 
-    # Says who has a lock, and since when or until when.
-    def in_words(holder)
-      return unless holder
-
-      program, host, pid = holder[:metadata].to_h.values_at(:program, :host, :pid).map(&:to_s)
-      program = holder[:owner]&.then { |owner| "\"#{owner}\"" } || 'an unnamed client' if program.empty?
-      who = "#{program}#{" on #{host}" unless host.empty?}#{" (pid #{pid})" unless pid.empty?}"
-      text = "the lock is held by #{who} since #{holder[:acquired_at]}"
-      text = "the work was done by #{who}; free in #{free_in(holder)}" if holder[:done]
-      text = "the lock was lost by #{who}; free in #{free_in(holder)}" if holder[:cooldown]
-      # No label may steer a terminal.
-      text.scrub.gsub(/[\p{C}\p{Zl}\p{Zp}]/, '?')
-    end
-
-    def free_in(holder)
-      seconds = holder[:expires_in_ms] / 1000
-      seconds < 3600 ? "#{seconds} s" : "#{seconds / 3600} h #{seconds / 60 % 60} min"
+    def held(message)
+      details = body[:error].slice(:name, :holders, :holder_count, :permits_taken).compact
+      Held.new(HeldMessage.of(details, message), **details)
     end
   end
   private_constant :Answer

@@ -40,18 +40,31 @@ module Lockstead
     #          raises, or is left by +return+ or +break+. +exit+ is a success, unless it comes from a trap handler or
     #          another thread. Without a block, call Lock#keep yourself. If the cluster does not keep locks for so long,
     #          Refused is raised before the lock is taken
-    def lock(name, ttl: 30, wait: 0, owner: nil, delay: 0, labels: {}, keep: 0, &work)
+    # +shared+:: hold the lock beside any number of other shared holders. Not with +limit+, +permits+ or +keep+
+    # +limit+:: a semaphore: all holders together take at most so many permits. Not with +keep+
+    # +permits+:: how many of these permits you take, 1 by default
+    # +also+:: the names of further locks. You get all or none, with one token and one fence
+    def lock(name, ttl: 30, wait: 0, owner: nil, delay: 0, labels: {}, keep: 0,
+             shared: false, limit: nil, permits: nil, also: [], &work)
+      terms = Terms.new(name, shared:, limit:, permits:, also:)
       keep = Input.keep(keep)
-      acquisition = prepare(name, ttl:, wait:, owner:, labels:, keep:, delay_ms: Input.milliseconds(:delay, delay),
-                                  unless_done: keep.positive?)
+      terms.check_keep(keep)
+      acquisition = prepare(terms, ttl:, wait:, owner:, labels:, keep:, delay_ms: Input.milliseconds(:delay, delay),
+                                   unless_done: keep.positive?)
       work ? hold(acquisition, keep, &work) : hand_over(acquisition) { Lock.watched(acquisition.lease) }
     end
 
     # Takes a lock that you renew and release yourself, and returns its token. Raises Held if somebody else has it.
-    def acquire(name, ttl: 30, wait: 0) = take_token(prepare(name, ttl:, wait:))
+    # The options are those of #lock.
+    def acquire(name, ttl: 30, wait: 0, shared: false, limit: nil, permits: nil, also: [])
+      take_token(prepare(Terms.new(name, shared:, limit:, permits:, also:), ttl:, wait:))
+    end
 
     # Renews the lock if this owner has it, takes it if it is free, and raises Held otherwise. Returns its token.
-    def acquire_as(name, owner, ttl: 30) = take_token(prepare(name, ttl:, owner:))
+    # With other names, +shared+, +limit+ or +permits+ than before, the owner's own hold is in the way.
+    def acquire_as(name, owner, ttl: 30, shared: false, limit: nil, permits: nil, also: [])
+      take_token(prepare(Terms.new(name, shared:, limit:, permits:, also:), ttl:, owner:))
+    end
 
     # Makes the lock last for +ttl+ from now on, by default its own. Raises NotHolder if it isn't yours any more.
     def renew(name, token, ttl: nil)
@@ -112,10 +125,10 @@ module Lockstead
       @cluster.log.flush
     end
 
-    def prepare(name, ttl:, wait: 0, owner: nil, labels: {}, keep: 0, **fields)
-      fields = { name: Input.string(:name, name), ttl_ms: Input.milliseconds(:ttl, ttl), metadata: Input.labels(labels),
+    def prepare(terms, ttl:, wait: 0, owner: nil, labels: {}, keep: 0, **fields)
+      fields = { ttl_ms: Input.milliseconds(:ttl, ttl), metadata: Input.labels(labels),
                  owner: (Input.string(:owner, owner) unless owner.nil?), **fields }
-      Acquisition.new(@shared, fields, wait: Input.seconds_or_infinity(:wait, wait), keep:)
+      Acquisition.new(@shared, terms, fields, wait: Input.seconds_or_infinity(:wait, wait), keep:)
     end
 
     def take_token(acquisition) = hand_over(acquisition) { acquisition.grant.value[:token] }

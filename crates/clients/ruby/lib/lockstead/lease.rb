@@ -17,13 +17,14 @@ module Lockstead
       'wrong_cluster' => 'a node of another cluster answered'
     }.freeze
 
-    attr_reader :name, :fence, :token, :deadline
+    attr_reader :terms, :name, :fence, :token, :deadline
     # What last kept a renewal from succeeding, in words.
     attr_accessor :trouble
 
-    def initialize(cluster, renewer, grant)
+    def initialize(cluster, renewer, terms, grant)
       @cluster = cluster
       @renewer = renewer
+      @terms = terms
       @name, @fence, @token = grant.value.values_at(:name, :fence, :token)
       @ttl = [grant.ttl, KEPT_MIN].max
       @granted = Lockstead.now

@@ -23,6 +23,9 @@ module Lockstead
 
     def name = @lease.name
 
+    # All locks of this hold, in the order given: +name+, then those of +also+.
+    def names = @lease.terms.names
+
     # A number that rises with each grant.
     def fence = @lease.fence
 
@@ -55,9 +58,11 @@ module Lockstead
 
     # Instead of a release: nobody gets the lock until so many seconds after you got it. If this raises, the work may be
     # done again before: NotHolder if the lock was lost, Unavailable if no node answered, Refused if the cluster grants
-    # no lock for so long. After Refused the lock is kept for the longest time that the cluster allows.
+    # no lock for so long. After Refused the lock is kept for the longest time that the cluster allows. A shared
+    # lock or a semaphore can't be kept: that raises ArgumentError, and the lock stays held.
     def keep(seconds)
       seconds = Input.seconds(:keep, seconds)
+      @lease.terms.check_keep(seconds)
       Background.run { @lease.finish(seconds) } unless @lease.inherited?
       nil
     end

@@ -11,6 +11,10 @@ module Lockstead
       list.is_a?(Array) && list.all? { _1 in { fence: Integer, expires_in_ms: Integer } } &&
         list.all? { _1[:metadata] in Hash | nil }
     end
+    HELD = lambda do |error|
+      error.values_at(:holders, :name, :holder_count, :permits_taken) in
+        [HOLDERS, String | nil, Integer | nil, Integer | nil]
+    end
     RENEWED = ->(body) { body in { ttl_ms: Integer, expires_in_ms: Integer } }
     GRANTED = lambda do |body|
       (body in { name: String, token: String, fence: Integer }) && RENEWED.call(body) &&

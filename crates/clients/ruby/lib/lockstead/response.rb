@@ -44,7 +44,7 @@ module Lockstead
 
     def refusal?(error)
       return false unless (400..499).cover?(@status) && @status != 408
-      return false if %w[held done].include?(error[:code]) && !Request::HOLDERS.call(error[:holders])
+      return false if %w[held done].include?(error[:code]) && !Request::HELD.call(error)
 
       cluster_id || (OWN_CODES.include?(error[:code]) && error[:message].is_a?(String))
     end

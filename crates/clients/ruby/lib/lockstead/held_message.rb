@@ -1,0 +1,48 @@
+# frozen_string_literal: true
+
+module Lockstead
+  # The message of Held: one line that says which lock is in the way, who has it, and since when or until when.
+  module HeldMessage # :nodoc:
+    class << self
+      # +fallback+ is for a lock that nobody holds. +error+ is the node's, and may lack all but +holders+.
+      def of(error, fallback)
+        text = error[:holders].empty? ? fallback : holders_in_words(error)
+        text = "\"#{error[:name]}\": #{text}" if error[:name]
+        # No name or label may steer a terminal.
+        text.scrub.gsub(/[\p{C}\p{Zl}\p{Zp}]/, '?')
+      end
+
+      private
+
+      def holders_in_words(error)
+        oldest = error[:holders].first
+        count = error[:holder_count] || error[:holders].size
+        return "the lock has #{count} holders#{permits(error)}; the oldest is #{since(oldest)}" if count > 1
+        return "the lock was lost by #{who(oldest)}; free in #{free_in(oldest)}" if oldest[:cooldown]
+        return "the work was done by #{who(oldest)}; free in #{free_in(oldest)}" if oldest[:done]
+
+        "the lock is held by #{since(oldest)}#{permits(error)}"
+      end
+
+      # If the holders of a semaphore disagree on its limit, the lowest counts.
+      def permits(error)
+        limit = error[:holders].map { |holder| holder[:limit] }.grep(Integer).min
+        " (#{error[:permits_taken]} of #{limit} permits taken)" if limit && limit > 1
+      end
+
+      def since(holder) = "#{who(holder)} since #{holder[:acquired_at]}"
+
+      def who(holder)
+        program, host, pid = holder[:metadata].to_h.values_at(:program, :host, :pid).map(&:to_s)
+        program = holder[:owner]&.then { |owner| "\"#{owner}\"" } || 'an unnamed client' if program.empty?
+        "#{program}#{" on #{host}" unless host.empty?}#{" (pid #{pid})" unless pid.empty?}"
+      end
+
+      def free_in(holder)
+        seconds = holder[:expires_in_ms] / 1000
+        seconds < 3600 ? "#{seconds} s" : "#{seconds / 3600} h #{seconds / 60 % 60} min"
+      end
+    end
+  end
+  private_constant :HeldMessage
+end
