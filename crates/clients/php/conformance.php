@@ -54,12 +54,14 @@ $work = static function (Lock $lock, float $seconds) use ($renewAll): void {
 
 $answer = static function (array $request) use ($client, &$locks, &$crowds, $work): array {
     ['op' => $op, 'name' => $name] = $request + ['name' => ''];
-    $options = array_diff_key($request, ['op' => 0, 'work' => 0, 'fails' => 0, 'within' => 0]);
+    $sharing = array_intersect_key($request, ['shared' => 0, 'limit' => 0, 'permits' => 0, 'also' => 0]);
+    $taker = $sharing === [] ? $client : $client->using(...$sharing);
+    $options = array_diff_key($request, $sharing, ['op' => 0, 'work' => 0, 'fails' => 0, 'within' => 0]);
     switch ($op) {
         case 'acquire':
-            return ['token' => $client->acquire(...$options)];
+            return ['token' => $taker->acquire(...$options)];
         case 'acquire_as':
-            return ['token' => $client->acquireAs(...$options)];
+            return ['token' => $taker->acquireAs(...$options)];
         case 'renew':
             $client->renew(...$options);
             return [];
@@ -67,8 +69,13 @@ $answer = static function (array $request) use ($client, &$locks, &$crowds, $wor
             $client->release(...$options);
             return [];
         case 'lock':
-            $lock = $locks[$name] = $client->lock(...$options);
-            return ['token' => $lock->token, 'fence' => $lock->fence, 'valid_for' => $lock->validFor()];
+            $lock = $locks[$name] = $taker->lock(...$options);
+            return [
+                'token' => $lock->token,
+                'fence' => $lock->fence,
+                'names' => $lock->names,
+                'valid_for' => $lock->validFor(),
+            ];
         case 'held':
             $lock = $locks[$name];
             return ['held' => $lock->isHeld(), 'valid_for' => $lock->validFor(), 'reason' => $lock->lostReason()];
@@ -86,7 +93,7 @@ $answer = static function (array $request) use ($client, &$locks, &$crowds, $wor
             return [];
         case 'lock_many':
             for ($number = 0; $number < $request['count']; $number++) {
-                $crowds[$request['prefix']][] = $client->lock($request['prefix'] . $number, $request['ttl']);
+                $crowds[$request['prefix']][] = $taker->lock($request['prefix'] . $number, $request['ttl']);
             }
             return [];
         case 'held_many':
@@ -104,10 +111,11 @@ $answer = static function (array $request) use ($client, &$locks, &$crowds, $wor
                     file_put_contents(getenv('LOCKSTEAD_WORK_LOG'), "{$lock->name}\n", FILE_APPEND);
                 }
                 $work($lock, $request['work']);
-                return ($request['fails'] ?? false) ? throw $failure : ['fence' => $lock->fence];
+                $done = ['fence' => $lock->fence, 'names' => $lock->names];
+                return ($request['fails'] ?? false) ? throw $failure : $done;
             };
             try {
-                return $client->with(...$options, work: $all);
+                return $taker->with(...$options, work: $all);
             } catch (RuntimeException $caught) {
                 return $caught === $failure ? ['failed' => true] : throw $caught;
             }
@@ -115,9 +123,10 @@ $answer = static function (array $request) use ($client, &$locks, &$crowds, $wor
             return ['unsupported' => true];
         case 'get':
             $view = $client->get($name) ?? ['holders' => [], 'waiters' => []];
-            return ['fences' => array_column($view['holders'], 'fence'), 'waiters' => count($view['waiters'])];
+            return ['fences' => array_column($view['holders'], 'fence'), 'waiters' => count($view['waiters'])] + $view;
         case 'list':
-            return ['names' => array_column(iterator_to_array($client->list($request['prefix'])), 'name')];
+            $listed = iterator_to_array($client->list($request['prefix']));
+            return ['names' => array_column($listed, 'name'), 'locks' => $listed];
         case 'break':
             ['fence' => $fence, 'reason' => $reason] = $request;
             $broken = $client->breakLock($name, $fence, $reason, $request['holder_is_dead'] ?? false);
@@ -143,6 +152,7 @@ while (true) {
         $said = ['error' => KINDS[$error::class], 'message' => $error->getMessage()];
         if ($error instanceof HeldException) {
             $said['fences'] = array_column($error->holders, 'fence');
+            $said['name'] = $error->name;
         }
     }
     echo json_encode((object) $said, JSON_THROW_ON_ERROR), "\n";

@@ -92,7 +92,14 @@ final class Answer
         throw match (true) {
             // A restored cluster grants nothing for a while, and nobody holds the lock.
             $this->code === 'done', $this->code === 'held' && $this->int('hold_off_ms') === 0 =>
-                new HeldException($message, $this->code, $holders),
+                new HeldException(
+                    $message,
+                    $this->code,
+                    $holders,
+                    $this->string('name') === '' ? null : $this->string('name'),
+                    $this->int('holder_count'),
+                    $this->int('permits_taken'),
+                ),
             $this->code === 'not_holder' => new NotHolderException($message, $this->code),
             default => new RefusedException($message, $this->code),
         };

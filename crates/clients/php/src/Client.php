@@ -20,6 +20,7 @@ use Throwable;
  * as NAN, is an InvalidArgumentException.
  *
  * The arrays that it returns are those of the HTTP interface. PHPStan, Psalm and Mago read their types from here.
+ * Older nodes leave out the optional keys.
  *
  * @psalm-type Holder = array{
  *     fence: int,
@@ -30,18 +31,36 @@ use Throwable;
  *     expires_in_ms: int,
  *     metadata: array<string, string>,
  *     cooldown: array{why: string, reason: string|null}|null,
- *     done: bool
+ *     done: bool,
+ *     names?: list<string>,
+ *     permits?: int,
+ *     limit?: int|null
  * }
- * @psalm-type Waiter = array{owner: string|null, waiting_ms: int, metadata: array<string, string>}
- * @psalm-type HeldLock = array{name: string, holders: list<Holder>}
- * @psalm-type LockState = array{name: string, holders: list<Holder>, waiters: list<Waiter>}
- * @psalm-type BrokenLock = array{name: string, fence: int, free_in_ms: int}
+ * @psalm-type Waiter = array{
+ *     owner: string|null,
+ *     waiting_ms: int,
+ *     metadata: array<string, string>,
+ *     mode?: string,
+ *     names?: list<string>,
+ *     permits?: int,
+ *     limit?: int|null
+ * }
+ * @psalm-type HeldLock = array{name: string, holders: list<Holder>, holder_count?: int, permits_taken?: int}
+ * @psalm-type LockState = array{
+ *     name: string,
+ *     holders: list<Holder>,
+ *     waiters: list<Waiter>,
+ *     holder_count?: int,
+ *     permits_taken?: int
+ * }
+ * @psalm-type BrokenLock = array{name: string, fence: int, free_in_ms: int, names?: list<string>}
  * @psalm-type Labels = array<string, scalar|\Stringable|\UnitEnum>
  */
 class Client
 {
     private readonly Cluster $cluster;
     private readonly KeepLimit $keepLimit;
+    private Sharing $sharing;
 
     /**
      * Connects to nothing yet. Variables are read from the environment, $_ENV and $_SERVER, in this order.
@@ -76,6 +95,38 @@ class Client
         $keys = new Keys($key, $keyFile === null ? null : (string) $keyFile, $nodes->isSecure, $log);
         $this->cluster = new Cluster($nodes, $timeout, $keys, $ca, $log);
         $this->keepLimit = new KeepLimit($this->cluster);
+        $this->sharing = new Sharing();
+    }
+
+    /**
+     * Returns a copy of this client whose with(), lock(), acquire() and acquireAs() take locks with these options, as
+     * in `$client->using(limit: 4)->with('gpu', $work)`. The copy shares this client's connections. An option that you
+     * leave out stays as it is.
+     *
+     * These are not parameters of those methods, because a new parameter is a fatal error in a subclass that overrides
+     * the method.
+     *
+     * @param bool|null $shared  hold the lock beside any number of other shared holders; not with `limit`, `permits` or
+     *                           `keep`
+     * @param int|null  $limit   a semaphore: all holders together take at most so many permits; not with `keep`
+     * @param int|null  $permits how many of these permits you take, 1 by default
+     * @param string|array<string|\Stringable>|null $also
+     *     the names of further locks; you get all or none, with one token and one fence
+     */
+    public function using(
+        ?bool $shared = null,
+        ?int $limit = null,
+        ?int $permits = null,
+        string|array|null $also = null,
+    ): static {
+        $copy = clone $this;
+        $copy->sharing = new Sharing(
+            $shared ?? $this->sharing->shared,
+            $limit ?? $this->sharing->limit,
+            $permits ?? $this->sharing->permits,
+            $also ?? $this->sharing->also,
+        );
+        return $copy;
     }
 
     /**
@@ -105,11 +156,12 @@ class Client
         array $labels = [],
         float $keep = 0,
     ): mixed {
-        $terms = new Terms($name, $ttl, $wait, $owner, $delay, $labels);
+        $terms = new Terms($name, $this->sharing, $ttl, $wait, $owner, $delay, $labels);
         if ((new ReflectionFunction(Closure::fromCallable($work)))->isGenerator()) {
             throw new InvalidArgumentException("work can't be a generator: it would run after the release");
         }
         if (Seconds::toKeep($keep) > 0) {
+            $this->sharing->requireExclusive('keep');
             $start = Cluster::now();
             $this->keepLimit->check($name, $keep, $terms->wait);
             $wait = max(0.0, $wait - (Cluster::now() - $start));
@@ -159,7 +211,7 @@ class Client
         array $labels = [],
         bool $unlessDone = false,
     ): Lock {
-        $terms = new Terms($name, $ttl, $wait, $owner, $delay, $labels, $unlessDone);
+        $terms = new Terms($name, $this->sharing, $ttl, $wait, $owner, $delay, $labels, $unlessDone);
         return (new Acquisition($this->cluster, $terms))->run(fn (Answer $grant): Lock => new Lock(
             $this->cluster,
             $name,
@@ -167,19 +219,23 @@ class Client
             $grant->int('fence'),
             $grant->int('ttl_ms') / 1000,
             $grant->deadline(),
+            $this->sharing,
         ));
     }
 
     /** Takes a lock, and returns the token for renew() and release(). Nothing renews the lock by itself. */
     public function acquire(string $name, float $ttl = 30, float $wait = 0): string
     {
-        return $this->takeToken(new Terms($name, $ttl, $wait));
+        return $this->takeToken(new Terms($name, $this->sharing, $ttl, $wait));
     }
 
-    /** Takes a lock if it is free, and renews it if this owner has it already: then the token is the same. */
+    /**
+     * Takes a lock if it is free, and renews it if this owner has it already: then the token is the same. With other
+     * options of using() than before, the owner's own hold is in the way.
+     */
     public function acquireAs(string $name, string $owner, float $ttl = 30): string
     {
-        return $this->takeToken(new Terms($name, $ttl, owner: $owner));
+        return $this->takeToken(new Terms($name, $this->sharing, $ttl, owner: $owner));
     }
 
     /** Renews a lock, by its own TTL unless you give one. A renewal never shortens a lock. */

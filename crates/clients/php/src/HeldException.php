@@ -12,24 +12,42 @@ namespace Lockstead;
 final class HeldException extends LocksteadException
 {
     /**
-     * In how many seconds the holder's time is over if it doesn't renew the lock. Null if nobody has the lock, but
-     * others wait for it.
+     * In how many seconds the time of all holders is over if they don't renew the lock. Null if nobody has the lock,
+     * but others wait for it, or if there are more holders than `holders` shows.
      */
     public readonly ?float $expiresIn;
+    /** How many holders the lock has in all. */
+    public readonly int $holderCount;
+    /** How many permits they take in all. */
+    public readonly int $permitsTaken;
 
-    /** @param list<Holder> $holders who has the lock, as in the HTTP interface */
-    public function __construct(string $message, string $errorCode, public readonly array $holders)
-    {
-        parent::__construct($holders === [] ? $message : self::inWords($holders[0]), $errorCode);
-        $this->expiresIn = $holders === [] ? null : max(array_column($holders, 'expires_in_ms')) / 1000;
+    /**
+     * @param list<Holder> $holders who has the lock, as in the HTTP interface: the oldest 100 at most
+     * @param string|null  $name    the lock that is in the way; null if the node is too old to say it
+     */
+    public function __construct(
+        string $message,
+        string $errorCode,
+        public readonly array $holders,
+        public readonly ?string $name = null,
+        int $holderCount = 0,
+        int $permitsTaken = 0,
+    ) {
+        // An older node shows all holders, and doesn't count them.
+        $this->holderCount = max($holderCount, count($holders));
+        $this->permitsTaken = max($permitsTaken, count($holders));
+        $isKnown = $holders !== [] && count($holders) === $this->holderCount;
+        $this->expiresIn = $isKnown ? max(array_column($holders, 'expires_in_ms')) / 1000 : null;
+        $text = $holders === [] ? $message : $this->inWords($holders[0]);
+        parent::__construct(Text::printable($name === null ? $text : "\"$name\": $text"), $errorCode);
     }
 
     /**
      * Says who has a lock, and since when or until when.
      *
-     * @param Holder $holder
+     * @param Holder $holder the oldest
      */
-    private static function inWords(array $holder): string
+    private function inWords(array $holder): string
     {
         // Only the fence and the time are sure to be there.
         $holder += ['metadata' => [], 'owner' => null, 'cooldown' => null, 'done' => false, 'acquired_at' => '?'];
@@ -39,11 +57,20 @@ final class HeldException extends LocksteadException
         $who .= ($labels['pid'] ?? '') ? " (pid $labels[pid])" : '';
         $hours = intdiv($left, 3_600_000);
         $freeIn = $hours > 0 ? "$hours h " . intdiv($left, 60_000) % 60 . ' min' : intdiv($left, 1000) . ' s';
-        $text = match (true) {
+        $since = "$who since $holder[acquired_at]";
+        return match (true) {
+            $this->holderCount > 1 => "the lock has $this->holderCount holders{$this->permits()}; the oldest is $since",
             $holder['cooldown'] !== null => "the lock was lost by $who; free in $freeIn",
             $holder['done'] => "the work was done by $who; free in $freeIn",
-            default => "the lock is held by $who since $holder[acquired_at]",
+            default => "the lock is held by $since{$this->permits()}",
         };
-        return Text::printable($text);
+    }
+
+    /** Empty unless the lock is a semaphore. If its holders disagree on the limit, the lowest counts. */
+    private function permits(): string
+    {
+        $limits = array_filter(array_column($this->holders, 'limit'), is_int(...));
+        $limit = $limits === [] ? 1 : min($limits);
+        return $limit > 1 ? " ($this->permitsTaken of $limit permits taken)" : '';
     }
 }

@@ -11,6 +11,9 @@ namespace Lockstead;
  */
 class Lock
 {
+    /** @var non-empty-list<string> all locks of this hold, in the order given: `name`, then those of `also` */
+    public readonly array $names;
+
     private readonly Hold $hold;
 
     /** @internal */
@@ -23,7 +26,9 @@ class Lock
         public readonly int $fence,
         float $ttl,
         float $deadline,
+        private readonly Sharing $sharing = new Sharing(),
     ) {
+        $this->names = $sharing->names($name);
         $this->hold = new Hold($cluster, $name, $token, $ttl, $deadline);
     }
 
@@ -77,7 +82,8 @@ class Lock
     /**
      * Instead of a release: nobody gets the lock until so many seconds after you got it.
      *
-     * If this throws, the work may be done again before.
+     * If this throws, the work may be done again before. A shared lock or a semaphore can't be kept: that is an
+     * InvalidArgumentException, and the lock stays held.
      *
      * @throws NotHolderException   if the lock was lost
      * @throws RefusedException     if the cluster grants no lock for so long; it is kept for as long as it allows
@@ -85,6 +91,9 @@ class Lock
      */
     public function keep(float $seconds): void
     {
+        if ($seconds > 0) {
+            $this->sharing->requireExclusive('keep');
+        }
         $this->hold->keep($seconds);
     }
 

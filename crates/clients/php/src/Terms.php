@@ -27,6 +27,7 @@ final class Terms
     /** @param array<array-key, mixed> $labels */
     public function __construct(
         public readonly string $name,
+        private readonly Sharing $sharing,
         float $ttl,
         float $wait = 0,
         public readonly ?string $owner = null,
@@ -34,6 +35,9 @@ final class Terms
         array $labels = [],
         private readonly bool $unlessDone = false,
     ) {
+        if ($unlessDone) {
+            $sharing->requireExclusive('unlessDone');
+        }
         $this->wait = Seconds::limit('wait', $wait);
         $this->ttlMs = Seconds::toMilliseconds(Seconds::finite('ttl', $ttl));
         $this->delayMs = Seconds::toMilliseconds(Seconds::finite('delay', $delay));
@@ -46,8 +50,7 @@ final class Terms
     /** @return array<string, mixed> the fields that are the same in each request */
     public function fields(): array
     {
-        return [
-            'name' => $this->name,
+        return $this->sharing->fields($this->name) + [
             'ttl_ms' => $this->ttlMs,
             'owner' => $this->owner,
             'delay_ms' => $this->delayMs,

@@ -123,6 +123,7 @@ final class LockTest extends TestCase
             }
         };
         self::assertSame('fake', $client->acquire($this->name));
+        self::assertSame('fake', $client->using(limit: 4)->acquire($this->name));
     }
 
     public function testNoDumpAndNoErrorShowsTheKey(): void
