@@ -1,12 +1,18 @@
-//! Items of the first release (3dbcc9b) that exist only for programs written against it.
+//! Items that exist only for programs written against an earlier release.
 //!
 //! They are not `#[deprecated]`, because that would break builds that deny warnings.
 
-use lockstead_core::{Acquire, LockView, Release, Renew};
+use std::collections::BTreeMap;
 
+use lockstead_core::{Acquire, Hold, HolderView, LeaseTime, LockView, Release, Renew};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::acquire::labels;
 use crate::{
-    AcquireBody, AddMemberBody, AddressesBody, Consistency, ErrorBody, GetAnswer, GetQuery, LeaderBody, MemberChange,
-    MemberRequest, ReleaseBody, RenewBody, Secret, TermsBody, ToGo, parse,
+    AcquireRequest, AddMemberBody, AddressesBody, Consistency, DELAY_MS_MAX, ErrorBody, GetAnswer, GetQuery,
+    HolderBody, LeaderBody, ListAnswer, ListedLock, MemberChange, MemberRequest, QUEUED_MS_MAX, ReleaseBody, RenewBody,
+    Secret, TermsBody, ToGo, WAIT_MS_MAX, parse,
 };
 
 /// The limit that [`parse`] gets for a body without a TTL.
@@ -34,6 +40,72 @@ pub struct AskedAddresses {
     pub peer: String,
     /// Where clients reach it.
     pub api: String,
+}
+
+/// Takes one exclusive lock. New code uses [`AcquireRequest`], which can ask for more.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AcquireBody {
+    /// See [`AcquireRequest::name`].
+    #[schemars(length(min = 1, max = 1_024))]
+    pub name: String,
+    /// See [`AcquireRequest::ttl_ms`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ttl_ms: Option<i64>,
+    /// See [`AcquireRequest::wait_ms`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(max = WAIT_MS_MAX))]
+    pub wait_ms: Option<u64>,
+    /// See [`AcquireRequest::owner`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 256))]
+    pub owner: Option<String>,
+    /// See [`AcquireRequest::request_id`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 16, max = 128))]
+    pub request_id: Option<Secret>,
+    /// See [`AcquireRequest::queued_ms`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(max = QUEUED_MS_MAX))]
+    pub queued_ms: Option<u64>,
+    /// See [`AcquireRequest::delay_ms`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(max = DELAY_MS_MAX))]
+    pub delay_ms: Option<u64>,
+    /// See [`AcquireRequest::metadata`].
+    #[serde(default, deserialize_with = "labels", skip_serializing_if = "Option::is_none")]
+    pub metadata: Option<BTreeMap<String, String>>,
+    /// See [`AcquireRequest::unless_done`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unless_done: bool,
+}
+
+impl AcquireBody {
+    /// Checks the fields against their limits.
+    ///
+    /// # Errors
+    /// The name of the field that is wrong.
+    pub fn check(self, ttl_ms_max: u64) -> Result<Acquire, &'static str> {
+        AcquireRequest::from(self).check(ttl_ms_max)
+    }
+}
+
+impl From<AcquireBody> for AcquireRequest {
+    fn from(body: AcquireBody) -> Self {
+        let AcquireBody { name, ttl_ms, wait_ms, owner, request_id, queued_ms, delay_ms, metadata, unless_done } = body;
+        Self {
+            name: Some(name),
+            ttl_ms,
+            wait_ms,
+            owner,
+            request_id,
+            queued_ms,
+            delay_ms,
+            metadata,
+            unless_done,
+            ..Self::default()
+        }
+    }
 }
 
 /// Reads the body of an acquire. `ttl_ms_max` is the longest TTL that the server grants.
@@ -113,6 +185,19 @@ impl GetAnswer {
     /// The answer to a read of one node's own table.
     pub fn stale(name: &str, view: &LockView) -> Self {
         Self { stale: true, ..Self::new(name, view) }
+    }
+}
+
+impl ListAnswer {
+    /// The page with these holds of single locks, lock by lock, as they were at `now`.
+    #[must_use]
+    pub fn new(holds: &[Hold], has_more: bool, now: LeaseTime) -> Self {
+        let locks = holds.chunk_by(|one, other| one.lock == other.lock).map(|of_lock| ListedLock {
+            name: of_lock[0].lock.name().to_owned(),
+            holders: of_lock.iter().map(|hold| HolderBody::from(&HolderView::of(hold, now))).collect(),
+        });
+        let last = holds.last().filter(|_| has_more);
+        Self { locks: locks.collect(), next: last.map(|last| last.lock.name().to_owned()) }
     }
 }
 

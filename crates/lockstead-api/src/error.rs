@@ -77,7 +77,7 @@ error_codes! {
     InvalidMetadata = "invalid_metadata", 400;
     /// `consistency` is neither `linearizable` nor `stale`.
     InvalidConsistency = "invalid_consistency", 400;
-    /// This `request_id` was used before with another owner. Use a new one for each lock that you want.
+    /// This `request_id` was used before with another owner or other terms. Use a new one for each lock that you want.
     RequestIdReused = "request_id_reused", 400;
     /// No key was sent, or it is unknown, has expired or was revoked. Send `authorization: Bearer lsk_…`.
     Unauthenticated = "unauthenticated", 401;
@@ -121,7 +121,7 @@ error_codes! {
     WrongCluster = "wrong_cluster", 409;
     /// The membership is no longer the one of `if-match`. Nothing was changed.
     MembershipChanged = "membership_changed", 412;
-    /// The body is too large.
+    /// The body is too large, or its `names` are.
     TooLarge = "too_large", 413;
     /// The body is not declared as JSON: send `content-type: application/json`.
     UnsupportedMediaType = "unsupported_media_type", 415;
@@ -172,6 +172,7 @@ pub struct ErrorDetail {
     pub retry_after_ms: Option<u64>,
     /// `held`: who holds the lock; empty if only waiters are in the way.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<Vec<crate::Holder>>")]
     pub holders: Option<Vec<HolderBody>>,
     /// `held`: how many requests wait for the lock.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -331,9 +332,7 @@ mod tests {
 
     #[test]
     fn a_lock_that_cannot_be_had_after_a_restore_says_for_how_long() {
-        let held = |hold_off_ms| {
-            ErrorBody::held(&HeldBy { holders: Vec::new(), queue_len: 0, hold_off_ms, is_done: false }).error
-        };
+        let held = |hold_off_ms| ErrorBody::held(&HeldBy { hold_off_ms, ..HeldBy::default() }).error;
         let held_off = held(700);
         assert_eq!(
             (held_off.code, held_off.hold_off_ms, held_off.retry_after_ms),

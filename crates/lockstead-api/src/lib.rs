@@ -3,10 +3,15 @@
 //! A client writes the `…Body` types, and reads the `…Answer` types and [`ErrorBody`]. A server reads a body by [`parse`],
 //! which checks it and names the field that is wrong, and queries by the `…Query` types. Nodes use the same types for
 //! what they show of themselves, and for changes of the members.
+//!
+//! Released types never gain a field. So shared locks, semaphores and several locks at once have types of their own,
+//! which read the answers of older nodes too: [`AcquireRequest`], [`Granted`], [`LockState`], [`LockPage`] and [`Refusal`].
 
+mod acquire;
 mod cluster;
 mod compat;
 mod error;
+mod holders;
 mod keys;
 mod locks;
 mod members;
@@ -17,23 +22,26 @@ mod newer;
 mod operate;
 mod query;
 mod read;
+mod refusal;
 mod upgrade;
 
+pub use acquire::{AcquireRequest, Granted};
 pub use cluster::{
     ClusterAnswer, HealthAnswer, MemberBody, MemberRole, MemberVitals, SnapshotAnswer, SnapshotBody, TailBody,
 };
 pub use compat::{
-    AskedAddresses, AskedTerms, ChangeTerms, ToGoBody, parse_acquire, parse_add_member, parse_addresses, parse_leader,
-    parse_release, parse_renew, parse_terms,
+    AcquireBody, AskedAddresses, AskedTerms, ChangeTerms, ToGoBody, parse_acquire, parse_add_member, parse_addresses,
+    parse_leader, parse_release, parse_renew, parse_terms,
 };
 pub use error::{ErrorBody, ErrorCode, ErrorDetail};
+pub use holders::{BrokenHold, HeldLock, Holder, Holders, LockPage, LockState, Terms, Waiter};
 pub use keys::{
     KEY_MS_MAX, KEY_PREFIX, KeyAnswer, KeyBody, KeysAnswer, NewKeyBody, RevokeKeyBody, RotateKeyBody, key_hash,
     key_hash_hex,
 };
 pub use locks::{
-    AcquireAnswer, AcquireBody, CooldownBody, CooldownWhy, GetAnswer, HolderBody, LockMode, ReleaseAnswer, ReleaseBody,
-    RenewAnswer, RenewBody, Secret, WaiterBody, rfc3339,
+    AcquireAnswer, CooldownBody, CooldownWhy, GetAnswer, HolderBody, LockMode, ReleaseAnswer, ReleaseBody, RenewAnswer,
+    RenewBody, Secret, WaiterBody, rfc3339,
 };
 pub use members::{
     AddMemberBody, AddressKind, AddressesBody, EndHoldOffBody, LeaderBody, MemberAnswer, MemberChange, MemberError,
@@ -42,10 +50,13 @@ pub use members::{
 pub use operate::{BreakAnswer, BreakBody, CheckAnswer, ListAnswer, ListedLock, WaitedForBody, WaitingAnswer};
 pub use query::{CheckQuery, Consistency, GetQuery, ListQuery, WaitingQuery};
 pub use read::parse;
+pub use refusal::{MoreDetail, NewerCode, Refusal};
 pub use upgrade::{FinishUpgradeAnswer, UpgradeAnswer, UpgradeMember};
 
 /// The longest wait of one request, in milliseconds. Longer waits are the caller's loop.
 pub const WAIT_MS_MAX: u64 = 300_000;
+/// The longest wait for several locks at once, in milliseconds. Such a waiter may keep free locks from others.
+pub const NAMES_WAIT_MS_MAX: u64 = 60_000;
 /// The most that a request may say it has already waited, in milliseconds: the largest integer exact in every JSON
 /// reader.
 pub const QUEUED_MS_MAX: u64 = (1 << 53) - 1;

@@ -5,14 +5,11 @@ use std::fmt;
 use std::time::{Duration, UNIX_EPOCH};
 
 use lockstead_core::{
-    Acquire, Cooldown, Fence, Grant, HolderView, LockKey, LockName, LockView, Metadata, Mode, OwnerName, Proof,
-    Release, Renew, Renewal, RequestId, Token, Ttl, WaiterView, WallTime,
+    Cooldown, Fence, Grant, HolderView, LockKey, LockName, LockView, Metadata, Mode, OwnerName, Proof, Release, Renew,
+    Renewal, Token, Ttl, WaiterView, WallTime,
 };
 use schemars::JsonSchema;
-use serde::de::{Error as _, MapAccess, Visitor};
-use serde::{Deserialize, Deserializer, Serialize};
-
-use crate::{DELAY_MS_MAX, QUEUED_MS_MAX, WAIT_MS_MAX};
+use serde::{Deserialize, Serialize};
 
 /// A text that must not reach a log: a token or a request id. Its `Debug` shows nothing of it.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -50,97 +47,6 @@ impl From<Token> for Secret {
 impl fmt::Debug for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Secret(..)")
-    }
-}
-
-/// Takes a lock.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct AcquireBody {
-    /// The lock: 1 to 1,024 bytes of UTF-8, compared byte by byte.
-    #[schemars(length(min = 1, max = 1_024))]
-    pub name: String,
-    /// How long the lock lasts without a renewal, in milliseconds: 100 to the server's maximum (a day by default).
-    /// Missing, 0 and less mean 30,000.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub ttl_ms: Option<i64>,
-    /// How long to wait if somebody else holds the lock, in milliseconds. 0, the default, means not at all.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(max = WAIT_MS_MAX))]
-    pub wait_ms: Option<u64>,
-    /// Renew the lock if this owner holds it, take it if it is free, refuse otherwise. 1 to 256 bytes. Two programs
-    /// with the same owner both get the lock.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 256))]
-    pub owner: Option<String>,
-    /// Repeat a request with the same id, and you get the same grant. 16 to 128 random bytes, a secret.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 16, max = 128))]
-    pub request_id: Option<Secret>,
-    /// How long you have waited for the lock already, in milliseconds, measured by you. With a `request_id` it keeps
-    /// your place in the queue when you ask again.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(max = QUEUED_MS_MAX))]
-    pub queued_ms: Option<u64>,
-    /// If the lock expires or is broken, keep it taken for this much longer, in milliseconds, so that what you began can
-    /// end. A release frees it at once. 0 is the default.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(max = DELAY_MS_MAX))]
-    pub delay_ms: Option<u64>,
-    /// Labels that others see beside the lock, as in `{"host": "web-3"}`. Keys and values at most 4 KiB together.
-    #[serde(default, deserialize_with = "labels", skip_serializing_if = "Option::is_none")]
-    pub metadata: Option<BTreeMap<String, String>>,
-    /// For work that is to be done once: refuse at once, with `done`, if the lock is kept for work that is done.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub unless_done: bool,
-}
-
-/// Reads labels, of which no key may stand twice.
-fn labels<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<BTreeMap<String, String>>, D::Error> {
-    struct Labels;
-    impl<'de> Visitor<'de> for Labels {
-        type Value = Option<BTreeMap<String, String>>;
-
-        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            f.write_str("an object of strings")
-        }
-
-        fn visit_unit<E>(self) -> Result<Self::Value, E> {
-            Ok(None)
-        }
-
-        fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
-            let mut labels = BTreeMap::new();
-            while let Some((key, value)) = map.next_entry()? {
-                if labels.insert(key, value).is_some() {
-                    return Err(A::Error::custom("duplicate key"));
-                }
-            }
-            Ok(Some(labels))
-        }
-    }
-    deserializer.deserialize_any(Labels)
-}
-
-impl AcquireBody {
-    /// Checks the fields against their limits.
-    ///
-    /// # Errors
-    /// The name of the field that is wrong.
-    pub fn check(self, ttl_ms_max: u64) -> Result<Acquire, &'static str> {
-        let request_id = self.request_id.map(|id| RequestId::parse(id.as_str())).transpose();
-        let labels = self.metadata.unwrap_or_default().into_iter().collect();
-        Ok(Acquire {
-            lock: lock(&self.name)?,
-            ttl: Ttl::from_request(self.ttl_ms, ttl_ms_max).map_err(|_| "ttl_ms")?,
-            wait_ms: at_most(WAIT_MS_MAX, self.wait_ms).ok_or("wait_ms")?,
-            queued_ms: at_most(QUEUED_MS_MAX, self.queued_ms).ok_or("queued_ms")?,
-            owner: self.owner.as_deref().map(owner).transpose()?,
-            request_id: request_id.map_err(|_| "request_id")?,
-            delay_ms: at_most(DELAY_MS_MAX, self.delay_ms).ok_or("delay_ms")?,
-            metadata: Metadata::parse(labels).map_err(|_| "metadata")?,
-            unless_done: self.unless_done,
-        })
     }
 }
 
@@ -208,7 +114,7 @@ pub(crate) fn lock(name: &str) -> Result<LockKey, &'static str> {
     LockName::parse(name).map(|name| LockKey::in_default(&name)).map_err(|_| "name")
 }
 
-fn owner(name: &str) -> Result<OwnerName, &'static str> {
+pub(crate) fn owner(name: &str) -> Result<OwnerName, &'static str> {
     OwnerName::parse(name).map_err(|_| "owner")
 }
 

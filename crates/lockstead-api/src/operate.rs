@@ -1,7 +1,7 @@
 //! What operators ask about locks, and what the systems ask that locks protect.
 
 use lockstead_core::units::FENCE_MAX;
-use lockstead_core::{Break, BreakReason, Broken, Fence, Hold, HolderView, LeaseTime, WaitedFor, Waits};
+use lockstead_core::{Break, BreakReason, Broken, Fence, WaitedFor, Waits};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -77,19 +77,6 @@ pub struct ListedLock {
     pub name: String,
     /// Who holds it.
     pub holders: Vec<HolderBody>,
-}
-
-impl ListAnswer {
-    /// The page with these holds, lock by lock, as they were at `now`.
-    #[must_use]
-    pub fn new(holds: &[Hold], has_more: bool, now: LeaseTime) -> Self {
-        let locks = holds.chunk_by(|one, other| one.lock == other.lock).map(|of_lock| ListedLock {
-            name: of_lock[0].lock.name().to_owned(),
-            holders: of_lock.iter().map(|hold| HolderBody::from(&HolderView::of(hold, now))).collect(),
-        });
-        let last = holds.last().filter(|_| has_more);
-        Self { locks: locks.collect(), next: last.map(|last| last.lock.name().to_owned()) }
-    }
 }
 
 /// Whether a fence is the one in force.

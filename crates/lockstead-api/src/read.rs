@@ -1,6 +1,7 @@
 //! Reads the body of a request: serde finds its fields, a check looks at each, and one list says what each may be.
 
 use lockstead_core::keys::{SCOPES_BYTES_MAX, SCOPES_MAX};
+use lockstead_core::terms::{LIMIT_MAX, NAMES_BYTES_MAX, NAMES_MAX};
 use lockstead_core::units::FENCE_MAX;
 use lockstead_core::{BreakReason, KeyName, LockName, Metadata, OwnerName, RequestId, Scope, Ttl};
 use serde::de::DeserializeOwned;
@@ -8,7 +9,7 @@ use serde_path_to_error::Segment;
 
 use crate::error::{ErrorBody, ErrorCode};
 use crate::members::ADDRESS;
-use crate::{DELAY_MS_MAX, KEY_MS_MAX, NODE_ID_MAX, QUEUED_MS_MAX, WAIT_MS_MAX};
+use crate::{DELAY_MS_MAX, KEY_MS_MAX, NAMES_WAIT_MS_MAX, NODE_ID_MAX, QUEUED_MS_MAX, WAIT_MS_MAX};
 
 /// Reads a body, and has `check` make of it what the server works with; `check` names the field that is wrong, if one
 /// is. An empty body counts as `{}`, `null` as a missing field. `ttl_ms_max` is the longest TTL that the server grants.
@@ -26,7 +27,7 @@ pub fn parse<B: DeserializeOwned, T>(
         return Err(not_json("it does not begin with {"));
     }
     let read = serde_json::from_slice(body).map_err(|error| explain::<B>(body, &error, ttl_ms_max))?;
-    check(read).map_err(|field| wrong(field, ttl_ms_max))
+    check(read).map_err(|fault| broken_rule(fault).unwrap_or_else(|| wrong(fault, ttl_ms_max)))
 }
 
 fn not_json(why: &str) -> ErrorBody {
@@ -46,15 +47,38 @@ fn explain<B: DeserializeOwned>(body: &[u8], error: &serde_json::Error, ttl_ms_m
         _ => None,
     });
     match (text.split_once(" field `"), field) {
-        (Some(("missing", rest)), _) => {
-            let mut body = wrong(rest.split('`').next().unwrap_or_default(), ttl_ms_max);
-            body.error.message.push_str(" (required)");
-            body
-        }
+        (Some(("missing", rest)), _) => missing(rest.split('`').next().unwrap_or_default(), ttl_ms_max),
         (Some(("unknown", _)), Some(field)) => unknown_field(&field, &text),
         (_, Some(field)) => wrong(&field, ttl_ms_max),
         (_, None) => not_json(&text),
     }
+}
+
+fn missing(field: &str, ttl_ms_max: u64) -> ErrorBody {
+    let mut body = wrong(field, ttl_ms_max);
+    body.error.message.push_str(" (required)");
+    body
+}
+
+/// The error of a rule that depends on more than one field; `None` if `fault` names a field.
+fn broken_rule(fault: &str) -> Option<ErrorBody> {
+    Some(match fault {
+        "no name" => missing("name", 0),
+        "bytes of names" => {
+            let mut body =
+                ErrorBody::field(ErrorCode::TooLarge, "names", format!("at most {NAMES_BYTES_MAX} bytes together"));
+            body.error.limit = Some(NAMES_BYTES_MAX as u64);
+            body
+        }
+        "wait_ms of names" => {
+            let allowed = format!("an integer from 0 to {NAMES_WAIT_MS_MAX} (milliseconds) for several locks at once");
+            ErrorBody::field(ErrorCode::InvalidWait, "wait_ms", allowed)
+        }
+        "unless_done of a shared lock" => {
+            ErrorBody::field(ErrorCode::InvalidField, "unless_done", "false for a shared lock or a semaphore")
+        }
+        _ => return None,
+    })
 }
 
 fn unknown_field(field: &str, text: &str) -> ErrorBody {
@@ -70,6 +94,16 @@ fn wrong(field: &str, ttl_ms_max: u64) -> ErrorBody {
     let up_to = |max: u64| format!("an integer from 0 to {max} (milliseconds)");
     let (code, allowed) = match field {
         "name" => (ErrorCode::InvalidName, LockName::ALLOWED.to_owned()),
+        "names" => {
+            let allowed =
+                format!("2 to {NAMES_MAX} different names, each {}, and given instead of name", LockName::ALLOWED);
+            (ErrorCode::InvalidName, allowed)
+        }
+        "mode" => {
+            (ErrorCode::InvalidField, r#""exclusive" or "shared", and not given with permits or limit"#.to_owned())
+        }
+        "limit" => (ErrorCode::InvalidField, format!("an integer from 1 to {LIMIT_MAX}, and given if permits is")),
+        "permits" => (ErrorCode::InvalidField, "an integer from 1 to limit".to_owned()),
         "token" => (ErrorCode::InvalidToken, "a string; only a renewal can have an owner instead".to_owned()),
         "owner" => (ErrorCode::InvalidOwner, OwnerName::ALLOWED.to_owned()),
         "request_id" => (ErrorCode::InvalidRequestId, RequestId::ALLOWED.to_owned()),

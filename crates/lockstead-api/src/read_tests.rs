@@ -1,6 +1,6 @@
 //! Scripts: a body and what becomes of it.
 
-use lockstead_core::{Acquire, LockKey, Proof, Release, Renew, Token};
+use lockstead_core::{Acquire, Extent, LockKey, Mode, Proof, Release, Renew, Token};
 
 use super::*;
 use crate::mutations::check_mutations;
@@ -231,6 +231,8 @@ fn a_full_acquire_is_read_field_by_field() {
         delay_ms: 4,
         metadata: Metadata::parse(vec![("a".into(), "1".into()), ("b".into(), "2".into())]).unwrap(),
         unless_done: true,
+        extent: Extent::default(),
+        mode: Mode::Exclusive,
     };
     assert_eq!(parse_acquire(body, 1_000), Ok(expected));
 }

@@ -230,6 +230,11 @@ impl Keys {
         if is_allowed { Ok(Some(key.name.clone())) } else { Err(Denied::Lacks(verb)) }
     }
 
+    /// Tells of each lock whether somebody may read it now.
+    pub fn readable_by<'a>(&'a self, caller: &'a Caller, now: WallTime) -> impl Fn(&LockKey) -> bool + 'a {
+        move |lock| self.judge(caller, Verb::Read, Target::Lock(lock.name()), now).is_ok()
+    }
+
     /// The key with this secret, if that works now.
     #[must_use]
     pub fn in_force(&self, hash: KeyHash, now: WallTime) -> Option<&Key> {
@@ -299,7 +304,7 @@ impl From<Keys> for Vec<Key> {
 pub struct KeyChange {
     /// Which key.
     pub name: KeyName,
-    /// The lock under whose name the change is queued: no other has it.
+    /// A made-up lock. Only nodes of level 1 look at it.
     pub lock: LockKey,
     /// What becomes of it.
     pub action: KeyAction,

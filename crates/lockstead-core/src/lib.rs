@@ -17,9 +17,12 @@ pub mod record;
 pub mod request;
 pub mod residue;
 pub mod saved_text;
+pub mod shown;
 pub mod table;
+pub mod terms;
 pub mod units;
 pub mod v0;
+pub mod v1;
 
 pub use arbiter::{Arbiter, Decided, Drain, Limits, Now, Restating, WaitedFor, Waits};
 pub use compat::SessionId;
@@ -34,5 +37,7 @@ pub use request::{
     Release, Renew, Renewal, Request, RequestNumber, WaiterView,
 };
 pub use residue::{FencesUsedUp, HoldOff, Residue};
-pub use table::{Applied, Table};
+pub use shown::{MayRead, TermsView, Unshown};
+pub use table::{Applied, Holders, Table};
+pub use terms::{Extent, Share, Terms};
 pub use units::{Fence, LeaseTime, LocalTime, Token, Ttl, TtlError, WallTime};

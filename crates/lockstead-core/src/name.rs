@@ -32,11 +32,29 @@ pub struct NameError {
     pub allowed: &'static str,
 }
 
+/// How a text is kept. `Arc<str>` takes one allocation. `Arc<String>` takes two, but its pointer is half as wide, which
+/// suits a text that a million holds share.
+trait Shareable {
+    fn share(text: &str) -> Arc<Self>;
+}
+
+impl Shareable for str {
+    fn share(text: &str) -> Arc<Self> {
+        text.into()
+    }
+}
+
+impl Shareable for String {
+    fn share(text: &str) -> Arc<Self> {
+        Arc::new(text.to_owned())
+    }
+}
+
 macro_rules! bounded_text {
-    ($(#[$doc:meta])* $type:ident, $what:literal, $allowed:literal, $valid:expr) => {
+    ($(#[$doc:meta])* $type:ident($text:ty), $what:literal, $allowed:literal, $valid:expr) => {
         $(#[$doc])*
         #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
-        pub struct $type(Arc<str>);
+        pub struct $type(Arc<$text>);
 
         impl $type {
             /// What it may be, for messages.
@@ -48,7 +66,7 @@ macro_rules! bounded_text {
             /// [`NameError`] with what is allowed.
             pub fn parse(text: &str) -> Result<Self, NameError> {
                 Self::check(text)?;
-                Ok(Self(Arc::from(text)))
+                Ok(Self(Shareable::share(text)))
             }
 
             fn check(text: &str) -> Result<(), NameError> {
@@ -101,28 +119,28 @@ impl<T> Visitor<'_> for Text<T> {
 
 bounded_text!(
     /// The name of a lock: 1 to 1,024 bytes of UTF-8, otherwise unrestricted, compared byte by byte.
-    LockName,
+    LockName(str),
     "a lock name",
     "1 to 1024 bytes of UTF-8",
     |text| (1..=NAME_BYTES_MAX).contains(&text.len())
 );
 bounded_text!(
     /// A stable name that a caller chose for itself: 1 to 256 bytes of UTF-8.
-    OwnerName,
+    OwnerName(str),
     "an owner",
     "1 to 256 bytes of UTF-8",
     |text| (1..=OWNER_BYTES_MAX).contains(&text.len())
 );
 bounded_text!(
     /// The name of a namespace: 1 to 64 of `a-z`, `0-9`, `.`, `_` and `-`.
-    NamespaceName,
+    NamespaceName(str),
     "a namespace",
     "1 to 64 of a-z, 0-9, '.', '_' and '-'",
     is_plain
 );
 bounded_text!(
     /// A secret by which a retry finds the request that it repeats: 16 to 128 bytes of UTF-8.
-    RequestId,
+    RequestId(str),
     "a request id",
     "16 to 128 bytes of UTF-8",
     |text| (REQUEST_ID_BYTES_MIN..=REQUEST_ID_BYTES_MAX).contains(&text.len())
@@ -130,14 +148,14 @@ bounded_text!(
 
 bounded_text!(
     /// The name of a key, for people: 1 to 64 of `a-z`, `0-9`, `.`, `_` and `-`.
-    KeyName,
+    KeyName(String),
     "the name of a key",
     "1 to 64 of a-z, 0-9, '.', '_' and '-'",
     is_plain
 );
 bounded_text!(
     /// Why an operator broke a lock, for people: 1 to 256 bytes of UTF-8.
-    BreakReason,
+    BreakReason(str),
     "a reason",
     "1 to 256 bytes of UTF-8",
     |text| (1..=REASON_BYTES_MAX).contains(&text.len())
@@ -178,7 +196,7 @@ impl KeyName {
     /// Under this name the holder of the admin certificate holds locks. No key has it.
     #[must_use]
     pub fn admin() -> Self {
-        Self(Arc::from("admin.lockstead"))
+        Self(Shareable::share("admin.lockstead"))
     }
 }
 
@@ -201,7 +219,7 @@ impl LockKey {
         Self(Arc::from(format!("default\0{}", name.as_str())))
     }
 
-    /// Under which the changes of a key are queued. No request can name this namespace.
+    /// The lock that a change of a key names in the frames of level 1. No request can name this namespace.
     pub(crate) fn of_key(name: &KeyName) -> Self {
         Self(Arc::from(format!("keys\0{}", name.as_str())))
     }

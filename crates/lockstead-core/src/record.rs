@@ -12,6 +12,7 @@ pub use crate::compat::SessionId;
 use crate::keys::Key;
 use crate::level::Level;
 use crate::name::{BreakReason, KeyName, LockKey, Metadata, OwnerName, RequestId};
+use crate::terms::{Extent, Terms};
 use crate::units::{Fence, LeaseTime, Token, Ttl, WallTime};
 use crate::{encoding, v0};
 
@@ -34,10 +35,11 @@ pub enum Mode {
     Shared,
 }
 
-/// One holder's possession of a lock, whole; or what is left of it after it ended against its will.
+/// One holder's possession of one or several locks, whole; or what is left of it after it ended against its will.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredHold", into = "StoredHold")]
 pub struct Hold {
-    /// The lock that is held.
+    /// The lock that is held; of several, the first by name.
     pub lock: LockKey,
     /// Rises with every grant; with `lock` it names the hold.
     pub fence: Fence,
@@ -51,6 +53,8 @@ pub struct Hold {
     pub key: Option<KeyName>,
     /// How the hold shares its lock.
     pub mode: Mode,
+    /// Its further locks, and its share of a semaphore.
+    pub extent: Extent,
     /// The TTL last granted.
     pub ttl: Ttl,
     /// When the hold may be dropped, in lease time.
@@ -67,6 +71,91 @@ pub struct Hold {
     pub done: bool,
 }
 
+/// A hold in the log. One without an extent has the same bytes at levels 1 and 2.
+#[derive(Serialize, Deserialize)]
+#[serde(rename = "Hold")]
+struct StoredHold {
+    lock: LockKey,
+    fence: Fence,
+    token: Token,
+    owner: Option<OwnerName>,
+    request_id: Option<RequestId>,
+    key: Option<KeyName>,
+    mode: StoredMode,
+    ttl: Ttl,
+    deadline: LeaseTime,
+    delay_ms: u64,
+    acquired_at: WallTime,
+    metadata: Metadata,
+    cooldown: Option<Box<Cooldown>>,
+    done: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+enum StoredMode {
+    Exclusive,
+    Shared,
+    /// Level 2.
+    Extended(Mode, Extent),
+}
+
+impl From<Hold> for StoredHold {
+    fn from(hold: Hold) -> Self {
+        let Hold { lock, fence, token, owner, request_id, key, mode, extent, .. } = hold;
+        let Hold { ttl, deadline, delay_ms, acquired_at, metadata, cooldown, done, .. } = hold;
+        let mode = match mode {
+            _ if !extent.is_empty() => StoredMode::Extended(mode, extent),
+            Mode::Exclusive => StoredMode::Exclusive,
+            Mode::Shared => StoredMode::Shared,
+        };
+        Self {
+            lock,
+            fence,
+            token,
+            owner,
+            request_id,
+            key,
+            mode,
+            ttl,
+            deadline,
+            delay_ms,
+            acquired_at,
+            metadata,
+            cooldown,
+            done,
+        }
+    }
+}
+
+impl From<StoredHold> for Hold {
+    fn from(stored: StoredHold) -> Self {
+        let StoredHold { lock, fence, token, owner, request_id, key, mode, .. } = stored;
+        let StoredHold { ttl, deadline, delay_ms, acquired_at, metadata, cooldown, done, .. } = stored;
+        let (mode, extent) = match mode {
+            StoredMode::Exclusive => (Mode::Exclusive, Extent::default()),
+            StoredMode::Shared => (Mode::Shared, Extent::default()),
+            StoredMode::Extended(mode, extent) => (mode, extent),
+        };
+        Self {
+            lock,
+            fence,
+            token,
+            owner,
+            request_id,
+            key,
+            mode,
+            extent,
+            ttl,
+            deadline,
+            delay_ms,
+            acquired_at,
+            metadata,
+            cooldown,
+            done,
+        }
+    }
+}
+
 /// Why a hold ended against its will.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Cooldown {
@@ -77,6 +166,12 @@ pub enum Cooldown {
 }
 
 impl Hold {
+    /// Which locks it takes, and how much of each.
+    #[must_use]
+    pub fn terms(&self) -> Terms<'_> {
+        self.extent.terms(&self.lock, self.mode)
+    }
+
     /// Whether this owner, with this key, can go on with it.
     pub(crate) fn belongs_to(&self, owner: &OwnerName, key: Option<&KeyName>) -> bool {
         self.owner.as_ref() == Some(owner) && self.cooldown.is_none() && self.is_of(key)
@@ -128,9 +223,9 @@ pub enum Live {
 pub enum Record {
     /// This hold is in force: a grant or a renewal.
     Hold(Hold),
-    /// The hold (lock, fence) is over.
+    /// The hold (lock, fence) is over, on all its locks.
     Drop {
-        /// The lock that was held.
+        /// The lock that was held; of several, the first.
         lock: LockKey,
         /// The fence of the hold.
         fence: Fence,
@@ -144,6 +239,15 @@ pub enum Record {
 }
 
 impl Record {
+    /// The lowest level whose batches can carry it.
+    #[must_use]
+    pub fn level(&self) -> Level {
+        match self {
+            Self::Hold(hold) | Self::Restate(Live::Hold(hold)) if !hold.extent.is_empty() => Level::TWO,
+            Self::Hold(_) | Self::Restate(_) | Self::Drop { .. } | Self::Key(_) => Level::ONE,
+        }
+    }
+
     /// Bytes that a hold takes in a batch when it is restated.
     #[must_use]
     pub fn restated_bytes(hold: &Hold) -> u64 {
@@ -183,10 +287,11 @@ pub enum BatchError {
 }
 
 impl Batch {
-    /// The bytes that go into a log of level 1.
+    /// Its bytes, at the lowest level that can carry its records.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let mut encoder = BatchEncoder::new(self.term, self.time);
+        let level = self.records.iter().map(Record::level).max().unwrap_or_default();
+        let mut encoder = BatchEncoder::at_level(level, self.term, self.time);
         for record in &self.records {
             encoder.push(record);
         }
@@ -246,7 +351,11 @@ impl BatchEncoder {
     }
 
     /// Adds one record.
+    ///
+    /// # Panics
+    /// If the record needs a higher level than the batch has: older nodes could not read it.
     pub fn push(&mut self, record: &Record) {
+        assert!(record.level() <= Level::of_encoded(&self.bytes), "a record needs a higher level than its batch");
         encoding::encode_onto(&mut self.bytes, record);
         self.records += 1;
     }

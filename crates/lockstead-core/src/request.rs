@@ -2,10 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::keys::{Caller, Denied, KeyChange, KeyRefusal, Target, Verb};
-use crate::name::{BreakReason, KeyName, LockKey, Metadata, OwnerName, RequestId};
-use crate::record::{Cooldown, Hold, Mode};
-use crate::units::{Fence, LeaseTime, LocalTime, Token, Ttl, WallTime};
+use crate::keys::{Caller, Denied, KeyChange, KeyRefusal, Verb};
+use crate::level::Level;
+use crate::name::{BreakReason, LockKey, Metadata, OwnerName, RequestId};
+use crate::record::Mode;
+pub use crate::shown::{HeldBy, HolderView, LockView, WaiterView};
+use crate::shown::{TermsView, Unshown};
+use crate::terms::{Extent, Terms};
+use crate::units::{Fence, LocalTime, Token, Ttl};
 
 /// Names a request within one node's arbiter; rises with every arrival.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -46,29 +50,38 @@ pub enum Op {
 }
 
 impl Op {
-    /// What a caller needs for it: a verb on its lock, or on the whole cluster; `None` if only nodes ask for it.
-    pub(crate) fn needs(&self) -> Option<(Verb, Target<'_>)> {
-        let lock = Target::Lock(self.lock().name());
-        match self {
-            Self::Acquire(_) | Self::Release(_) | Self::Renew(_) => Some((Verb::Acquire, lock)),
-            Self::Get(_) => Some((Verb::Read, lock)),
-            Self::Break(_) => Some((Verb::Admin, lock)),
-            Self::Key(_) => Some((Verb::Admin, Target::Cluster)),
-            Self::GiveBack(_) => None,
-        }
+    /// The locks that it names.
+    pub fn locks(&self) -> impl Iterator<Item = &LockKey> + Clone {
+        let terms = match self {
+            Self::Acquire(acquire) => Some(acquire.terms()),
+            Self::Release(Release { lock, .. })
+            | Self::Renew(Renew { lock, .. })
+            | Self::Get(Get { lock })
+            | Self::GiveBack(GiveBack { lock, .. })
+            | Self::Break(Break { lock, .. }) => Some(Terms::exclusive(lock)),
+            Self::Key(_) => None,
+        };
+        terms.into_iter().flat_map(Terms::locks)
     }
 
-    /// The lock that it is about.
+    /// The lock under which a grant for it is given back; `None` unless it is an acquire.
     #[must_use]
-    pub fn lock(&self) -> &LockKey {
+    pub fn acquired_lock(&self) -> Option<&LockKey> {
+        if let Self::Acquire(acquire) = self { Some(&acquire.lock) } else { None }
+    }
+
+    /// The level that a cluster needs for it.
+    #[must_use]
+    pub fn level(&self) -> Level {
         match self {
-            Self::Acquire(acquire) => &acquire.lock,
-            Self::Release(release) => &release.lock,
-            Self::Renew(renew) => &renew.lock,
-            Self::Get(get) => &get.lock,
-            Self::GiveBack(give_back) => &give_back.lock,
-            Self::Break(breaking) => &breaking.lock,
-            Self::Key(change) => &change.lock,
+            Self::Acquire(acquire) if acquire.terms() != Terms::exclusive(&acquire.lock) => Level::TWO,
+            Self::Acquire(_)
+            | Self::Release(_)
+            | Self::Renew(_)
+            | Self::Get(_)
+            | Self::GiveBack(_)
+            | Self::Break(_)
+            | Self::Key(_) => Level::ONE,
         }
     }
 }
@@ -76,13 +89,14 @@ impl Op {
 /// Take a lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Acquire {
-    /// The lock.
+    /// The lock; of several, the first by name.
     pub lock: LockKey,
     /// How long the hold lasts without a renewal, counted from the grant.
     pub ttl: Ttl,
     /// How long to wait for it, in milliseconds from the arrival at this node; 0 is a try.
     pub wait_ms: u64,
-    /// How long this request has already waited elsewhere, in milliseconds. Honoured with a `request_id` only.
+    /// How long this request has already waited elsewhere, in milliseconds. Honoured only with a `request_id`, and only
+    /// for a single lock.
     pub queued_ms: u64,
     /// With an owner: renew if mine, take if free, refuse otherwise.
     pub owner: Option<OwnerName>,
@@ -94,6 +108,18 @@ pub struct Acquire {
     pub metadata: Metadata,
     /// For work that is to be done once: refuse, without a wait, if the lock is kept for work that is done.
     pub unless_done: bool,
+    /// How the hold shares its locks.
+    pub mode: Mode,
+    /// Its further locks, and its share of a semaphore.
+    pub extent: Extent,
+}
+
+impl Acquire {
+    /// Which locks it asks for, and how much of each.
+    #[must_use]
+    pub fn terms(&self) -> Terms<'_> {
+        self.extent.terms(&self.lock, self.mode)
+    }
 }
 
 /// End a hold.
@@ -187,7 +213,7 @@ pub enum Outcome {
         /// How much there is.
         current: u64,
     },
-    /// The same request id came with another owner or mode.
+    /// The same request id came with another owner or other terms.
     RequestIdReused,
     /// The hold is over.
     Released,
@@ -209,22 +235,60 @@ pub enum Outcome {
     KeyChanged,
     /// The key was not changed.
     KeyRefused(KeyRefusal),
+    /// The cluster's level is too low for this request. Nothing was changed.
+    NeedsUpgrade,
+    /// The request or its hold has several locks, and the key does not allow all of them. Nothing was changed.
+    DeniedFurther {
+        /// What the key lacks.
+        verb: Verb,
+        /// For which lock, if the request named it.
+        lock: Option<LockKey>,
+    },
+    /// A hold of these locks was broken, now or before.
+    BrokenSeveral(Broken, Vec<LockKey>),
+    /// As `Got`, for a lock with more holders than are shown.
+    GotPart(LockView, Unshown),
 }
 
 /// What there may only be so much of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Limited {
-    /// Live holds.
+    /// Places of the table: one for each live hold and each of its locks.
     Locks,
     /// Bytes that live holds take.
     Bytes,
     /// Fences ever granted.
     Fences,
-    /// Live holds that were made with the caller's key.
+    /// Places of the holds that were made with the caller's key.
     LocksOfKey,
 }
 
 impl Outcome {
+    /// The lowest level whose frames can carry it whole. In a cluster of level 1 that is always 1.
+    #[must_use]
+    pub fn level(&self) -> Level {
+        let plain = TermsView::default();
+        let are_plain = |holders: &[HolderView]| holders.iter().all(|holder| holder.terms == plain);
+        let is_old = match self {
+            Self::Held(held) => held.lock.is_none() && are_plain(&held.holders),
+            Self::Got(view) => are_plain(&view.holders) && view.waiters.iter().all(|waiter| waiter.terms == plain),
+            Self::NeedsUpgrade | Self::DeniedFurther { .. } | Self::BrokenSeveral(..) | Self::GotPart(..) => false,
+            Self::Granted(_)
+            | Self::LimitExceeded { .. }
+            | Self::RequestIdReused
+            | Self::Released
+            | Self::Renewed(_)
+            | Self::NotHolder
+            | Self::NotHeld
+            | Self::GaveBack
+            | Self::Broken(_)
+            | Self::Denied(_)
+            | Self::KeyChanged
+            | Self::KeyRefused(_) => true,
+        };
+        if is_old { Level::ONE } else { Level::TWO }
+    }
+
     /// What gives this outcome of a request for `lock` back if it reaches nobody: only a grant that nobody else was
     /// told of can be given back.
     #[must_use]
@@ -276,79 +340,4 @@ pub struct Broken {
     pub fence: Fence,
     /// How long its lock stays taken from the decision on, in milliseconds.
     pub left_ms: u64,
-}
-
-/// Why a lock could not be had.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HeldBy {
-    /// Its holders.
-    pub holders: Vec<HolderView>,
-    /// How many requests wait for it.
-    pub queue_len: u64,
-    /// For how long nothing at all is granted yet, in milliseconds: holders of an earlier lineage may still count on
-    /// their holds. 0 without such a hold-off.
-    pub hold_off_ms: u64,
-    /// The lock is kept for work that is done, and the request was for work that isn't.
-    pub is_done: bool,
-}
-
-/// What anybody may see of a hold: never its token or request id.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HolderView {
-    /// The fence.
-    pub fence: Fence,
-    /// The owner.
-    pub owner: Option<OwnerName>,
-    /// The key that it was taken with.
-    pub key: Option<KeyName>,
-    /// How it shares the lock.
-    pub mode: Mode,
-    /// When it was granted, for people.
-    pub acquired_at: WallTime,
-    /// Deadline minus lease time at the reading, in milliseconds; 0 from the deadline until the hold is dropped.
-    pub left_ms: u64,
-    /// Labels of the caller.
-    pub metadata: Metadata,
-    /// The hold has ended, and the lock stays taken for `left_ms` more: why it ended.
-    pub cooldown: Option<Cooldown>,
-    /// The hold only keeps the lock: its work is done.
-    pub done: bool,
-}
-
-impl HolderView {
-    /// What anybody may see of `hold` at `now`.
-    #[must_use]
-    pub fn of(hold: &Hold, now: LeaseTime) -> Self {
-        Self {
-            fence: hold.fence,
-            owner: hold.owner.clone(),
-            key: hold.key.clone(),
-            mode: hold.mode,
-            acquired_at: hold.acquired_at,
-            left_ms: hold.left_ms(now),
-            metadata: hold.metadata.clone(),
-            cooldown: hold.cooldown.as_deref().cloned(),
-            done: hold.done,
-        }
-    }
-}
-
-/// What anybody may see of a waiter.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WaiterView {
-    /// The owner.
-    pub owner: Option<OwnerName>,
-    /// How long it has waited, in milliseconds, earlier tries included.
-    pub waiting_ms: u64,
-    /// Labels of the caller.
-    pub metadata: Metadata,
-}
-
-/// A lock as a reader sees it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LockView {
-    /// Its holders.
-    pub holders: Vec<HolderView>,
-    /// Its waiters in the order in which they will be served, the first 100 of them.
-    pub waiters: Vec<WaiterView>,
 }

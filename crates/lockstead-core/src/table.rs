@@ -6,8 +6,10 @@
 //!
 //! Invariants:
 //! 1. Nothing of the residue falls, and no retired id comes back.
-//! 2. A hold is keyed by (lock, fence); a lock's holds are sorted by fence; a lock without holds is not kept.
-//! 3. Each live hold stands exactly once in the order of deadlines and once in the order of statements.
+//! 2. A hold is keyed by (lock, fence). One of several locks has a copy under each, stated and dropped together. A lock
+//!    without holds is not kept.
+//! 3. Each live hold stands exactly once in the order of deadlines and once in the order of statements, under its first
+//!    lock.
 //! 4. The label of a snapshot lies below the newest statement of every live record, so that a replay of what follows
 //!    the label states each of them again.
 //! 5. A void batch changes nothing.
@@ -28,8 +30,11 @@ use crate::record::{Batch, BatchError, Hold, Live, Record};
 use crate::residue::Residue;
 use crate::units::{Fence, LeaseTime};
 
-use slots::{Left, LockHolds, Slot, Slots};
+pub use holders::Holders;
+pub(crate) use holders::{Clue, TokenBytes};
+use slots::{Left, Slot, Slots};
 
+mod holders;
 mod slots;
 
 /// What the table did with an entry.
@@ -54,16 +59,20 @@ pub struct Table {
     live_bytes: u64,
     /// Derived: how many of the live records are cooldowns.
     cooldowns: usize,
-    /// Derived: how many of them were made with each key.
+    /// Derived: the places that they take, one for each hold and each of its locks.
+    places: u64,
+    /// Derived: the places of those that were made with each key.
     of_keys: HashMap<KeyName, u64>,
 }
 
 impl PartialEq for Table {
     fn eq(&self, other: &Self) -> bool {
         let same = |(lock, slot): (&LockKey, &Slot)| {
-            let of_lock = self.slots.of(*slot);
-            let other = other.of_lock(lock);
-            other.is_some_and(|other| of_lock.holds() == other.holds() && of_lock.stated_at() == other.stated_at())
+            let (mine, others) = (self.slots.of(*slot), other.holders(lock));
+            others.is_some_and(|others| {
+                let is_in_both = |hold: &Hold| mine.stated(hold.fence) == others.stated(hold.fence);
+                mine.totals() == others.totals() && mine.as_slice().iter().all(is_in_both)
+            })
         };
         self.residue == other.residue && self.locks.len() == other.locks.len() && self.locks.iter().all(same)
     }
@@ -177,26 +186,31 @@ impl Table {
         &self.residue.retired
     }
 
-    /// The live holds of a lock, sorted by fence.
+    /// The live holds of a lock, in no order.
     #[must_use]
     pub fn holds(&self, lock: &LockKey) -> &[Hold] {
-        self.of_lock(lock).map_or(&[], LockHolds::holds)
+        self.holders(lock).map_or(&[], Holders::as_slice)
     }
 
-    /// The holds of each lock whose name begins with `prefix` and comes after `after`, in the order of the names, byte by
-    /// byte.
-    pub fn list(&self, prefix: &str, after: &str) -> impl Iterator<Item = &[Hold]> {
+    /// The live holds of a lock; `None` if it is free.
+    #[must_use]
+    pub fn holders(&self, lock: &LockKey) -> Option<&Holders> {
+        self.locks.get(lock).map(|slot| self.slots.of(*slot))
+    }
+
+    /// The held locks whose names begin with `prefix` and come after `after`, in the order of the names, byte by byte.
+    pub fn locks(&self, prefix: &str, after: &str) -> impl Iterator<Item = (&LockKey, &Holders)> + use<'_> {
         let (prefix, after) = (LockKey::prefix(prefix), LockKey::prefix(after));
         // The prefix may be the name of a lock itself.
         let first = if after < prefix { Bound::Included(&*prefix) } else { Bound::Excluded(&*after) };
         let locks = self.locks.range::<str, _>((first, Bound::Unbounded));
         let listed = locks.take_while(move |(lock, _)| Borrow::<str>::borrow(*lock).starts_with(&prefix));
-        listed.map(|(_, slot)| self.slots.of(*slot).holds())
+        listed.map(|(lock, slot)| (lock, self.slots.of(*slot)))
     }
 
-    /// Every live hold, in no order.
+    /// Every live hold once, in no order.
     pub fn all_holds(&self) -> impl Iterator<Item = &Hold> {
-        self.slots.iter().flat_map(LockHolds::holds)
+        self.statements.iter().map(|(_, fence, slot)| self.hold_at(*slot, *fence))
     }
 
     /// How many live records a namespace has. Walks the whole table.
@@ -211,7 +225,7 @@ impl Table {
         &self.residue.keys
     }
 
-    /// How many live records were made with a key.
+    /// The places that the live records of a key take.
     #[must_use]
     pub fn held_with(&self, key: &KeyName) -> u64 {
         self.of_keys.get(key).copied().unwrap_or(0)
@@ -241,7 +255,13 @@ impl Table {
         self.deadlines.len()
     }
 
-    /// How many of them are cooldowns.
+    /// The places that they take: one for each record and each of its locks.
+    #[must_use]
+    pub fn places(&self) -> u64 {
+        self.places
+    }
+
+    /// How many live records are cooldowns.
     #[must_use]
     pub fn cooldowns(&self) -> usize {
         self.cooldowns
@@ -269,27 +289,22 @@ impl Table {
     /// Live holds whose deadline is at or before `now`, earliest first.
     pub fn expired(&self, now: LeaseTime) -> impl Iterator<Item = (&LockKey, Fence)> {
         let until_now = self.deadlines.iter().take_while(move |(deadline, ..)| *deadline <= now);
-        until_now.map(|(_, fence, slot)| (self.lock_at(*slot), *fence))
+        until_now.map(|(_, fence, slot)| (&self.hold_at(*slot, *fence).lock, *fence))
     }
 
     /// Live holds in the order of their newest statements, the longest unstated first: those keep the label back.
     pub fn by_statement(&self) -> impl Iterator<Item = (u64, &LockKey, Fence)> {
-        self.statements.iter().map(|(stated_at, fence, slot)| (*stated_at, self.lock_at(*slot), *fence))
+        self.statements.iter().map(|(stated_at, fence, slot)| (*stated_at, &self.hold_at(*slot, *fence).lock, *fence))
     }
 
     /// Log index of the newest statement of a hold.
     #[must_use]
     pub fn stated_at(&self, lock: &LockKey, fence: Fence) -> Option<u64> {
-        let of_lock = self.of_lock(lock)?;
-        of_lock.position(fence).ok().map(|position| of_lock.stated_at()[position])
+        self.holders(lock)?.stated(fence).map(|(_, index)| index)
     }
 
-    fn of_lock(&self, lock: &LockKey) -> Option<&LockHolds> {
-        self.locks.get(lock).map(|slot| self.slots.of(*slot))
-    }
-
-    fn lock_at(&self, slot: Slot) -> &LockKey {
-        &self.slots.of(slot).holds()[0].lock
+    fn hold_at(&self, slot: Slot, fence: Fence) -> &Hold {
+        self.slots.of(slot).get(fence).expect("invariant 3 of the table: the orders name only live holds")
     }
 
     fn state(&mut self, index: u64, mut hold: Hold) {
@@ -300,47 +315,66 @@ impl Table {
             // Its name is kept once, however many locks it holds.
             *key = known.clone();
         }
-        self.count_in(&hold);
-        let (deadline, fence) = (hold.deadline, hold.fence);
-        let (slot, before) = match self.locks.entry(hold.lock.clone()) {
+        for lock in hold.terms().further() {
+            self.put_copy(index, lock, hold.clone());
+        }
+        self.put_copy(index, &hold.lock.clone(), hold);
+    }
+
+    fn put_copy(&mut self, index: u64, lock: &LockKey, mut hold: Hold) {
+        let (deadline, fence, is_first) = (hold.deadline, hold.fence, hold.lock == *lock);
+        self.count_in(&hold, is_first);
+        let (slot, before) = match self.locks.entry(lock.clone()) {
             Entry::Occupied(entry) => {
-                // A name is kept once, however often its lock is stated.
-                hold.lock = entry.key().clone();
+                if is_first {
+                    // A name is kept once, however often its lock is stated.
+                    hold.lock = entry.key().clone();
+                }
                 (*entry.get(), self.slots.put(*entry.get(), hold, index))
             }
             Entry::Vacant(entry) => (*entry.insert(self.slots.add(hold, index)), None),
         };
         if let Some((before, stated_before)) = before {
-            self.count_out(&before);
-            self.deadlines.remove(&(before.deadline, fence, slot));
-            self.statements.remove(&(stated_before, fence, slot));
+            self.forget(lock, slot, &before, stated_before);
         }
-        self.deadlines.insert((deadline, fence, slot));
-        self.statements.insert((index, fence, slot));
+        if is_first {
+            self.deadlines.insert((deadline, fence, slot));
+            self.statements.insert((index, fence, slot));
+        }
     }
 
     fn drop_hold(&mut self, lock: &LockKey, fence: Fence) {
-        let Some(slot) = self.locks.get(lock).copied() else { return };
-        let Some((hold, stated_at, left)) = self.slots.remove(slot, fence) else { return };
+        let Some(hold) = self.drop_copy(lock, fence) else { return };
+        for other in hold.terms().locks().filter(|other| *other != lock) {
+            self.drop_copy(other, fence);
+        }
+    }
+
+    fn drop_copy(&mut self, lock: &LockKey, fence: Fence) -> Option<Hold> {
+        let slot = *self.locks.get(lock)?;
+        let (hold, stated_at, left) = self.slots.remove(slot, fence)?;
         if left == Left::Nothing {
             self.locks.remove(lock);
         }
-        self.count_out(&hold);
-        self.deadlines.remove(&(hold.deadline, fence, slot));
-        self.statements.remove(&(stated_at, fence, slot));
+        self.forget(lock, slot, &hold, stated_at);
+        Some(hold)
     }
 
-    fn count_in(&mut self, hold: &Hold) {
-        self.live_bytes += Record::restated_bytes(hold);
-        self.cooldowns += usize::from(hold.cooldown.is_some());
+    /// Counts a copy. Only the one under the hold's first lock counts as a record.
+    fn count_in(&mut self, hold: &Hold, is_first: bool) {
+        self.places += 1;
         if let Some(key) = &hold.key {
             *self.of_keys.entry(key.clone()).or_default() += 1;
         }
+        if is_first {
+            self.live_bytes += Record::restated_bytes(hold);
+            self.cooldowns += usize::from(hold.cooldown.is_some());
+        }
     }
 
-    fn count_out(&mut self, hold: &Hold) {
-        self.live_bytes -= Record::restated_bytes(hold);
-        self.cooldowns -= usize::from(hold.cooldown.is_some());
+    /// Takes a copy that has left the slot of `lock` out of the counts and orders.
+    fn forget(&mut self, lock: &LockKey, slot: Slot, hold: &Hold, stated_at: u64) {
+        self.places -= 1;
         if let Some(key) = &hold.key
             && let Some(count) = self.of_keys.get_mut(key)
         {
@@ -348,6 +382,12 @@ impl Table {
             if *count == 0 {
                 self.of_keys.remove(key);
             }
+        }
+        if hold.lock == *lock {
+            self.live_bytes -= Record::restated_bytes(hold);
+            self.cooldowns -= usize::from(hold.cooldown.is_some());
+            self.deadlines.remove(&(hold.deadline, hold.fence, slot));
+            self.statements.remove(&(stated_at, hold.fence, slot));
         }
     }
 }

@@ -11,6 +11,7 @@ use crate::identity::NodeId;
 use crate::name::{LockKey, Metadata, OwnerName, RequestId};
 use crate::record::{Hold, Live, Mode, Record};
 use crate::residue::Residue;
+use crate::terms::Extent;
 use crate::units::{Fence, LeaseTime, Token, Ttl, WallTime};
 
 /// Exclusive, one permit, no session: the bytes after `request_id` in every old hold. At level 1 they would mean a
@@ -60,6 +61,7 @@ impl From<OldHold> for Hold {
             request_id: old.request_id,
             key: None,
             mode: Mode::Exclusive,
+            extent: Extent::default(),
             ttl: old.ttl,
             deadline: old.deadline,
             delay_ms: old.delay_ms,

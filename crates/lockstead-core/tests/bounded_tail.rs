@@ -4,8 +4,8 @@
 use std::collections::HashMap;
 
 use lockstead_core::{
-    Acquire, Arbiter, Batch, Caller, Fence, LeaseTime, Limits, LocalTime, LockKey, LockName, Metadata, Now, Op, Proof,
-    Record, Release, Renew, Request, RequestNumber, Restating, Table, Token, Ttl, WallTime,
+    Acquire, Arbiter, Batch, Caller, Extent, Fence, LeaseTime, Limits, LocalTime, LockKey, LockName, Metadata, Mode,
+    Now, Op, Proof, Record, Release, Renew, Request, RequestNumber, Restating, Table, Token, Ttl, WallTime,
 };
 use proptest::prelude::*;
 
@@ -111,6 +111,8 @@ impl Log {
                 delay_ms: 0,
                 metadata: Metadata::default(),
                 unless_done: false,
+                extent: Extent::default(),
+                mode: Mode::Exclusive,
             })
         };
         let token = |lock: &LockKey| self.table.holds(lock).first().map(|hold| hold.token);

@@ -2,9 +2,9 @@
 
 use lockstead_core::record::{BATCH_HEADER_BYTES, BatchError};
 use lockstead_core::{
-    Batch, BatchEncoder, BreakReason, Cooldown, DropReason, Fence, Hold, Key, KeyHash, KeyName, KeySecret, LeaseTime,
-    Level, Live, LockKey, LockName, Metadata, Mode, NamespaceName, OwnerName, Record, RequestId, Scope, Table, Token,
-    Ttl, WallTime,
+    Batch, BatchEncoder, BreakReason, Cooldown, DropReason, Extent, Fence, Hold, Key, KeyHash, KeyName, KeySecret,
+    LeaseTime, Level, Live, LockKey, LockName, Metadata, Mode, NamespaceName, OwnerName, Record, RequestId, Scope,
+    Table, Token, Ttl, WallTime,
 };
 
 #[path = "../../../tests/harness/mutations.rs"]
@@ -30,6 +30,7 @@ fn hold() -> Hold {
         metadata: Metadata::parse(vec![("k".to_owned(), "v".to_owned())]).expect("within bounds"),
         cooldown: Some(Box::new(Cooldown::Broken(BreakReason::parse("no").expect("within bounds")))),
         done: false,
+        extent: Extent::default(),
     }
 }
 

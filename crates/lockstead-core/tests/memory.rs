@@ -5,8 +5,8 @@
 use std::ops::Range;
 
 use lockstead_core::{
-    Batch, BatchEncoder, DropReason, Fence, Hold, LeaseTime, LockKey, LockName, Metadata, Mode, Record, Table, Token,
-    Ttl, WallTime,
+    Batch, BatchEncoder, DropReason, Extent, Fence, Hold, LeaseTime, LockKey, LockName, Metadata, Mode, Record, Table,
+    Token, Ttl, WallTime,
 };
 
 /// The most that a held lock may take in the table, in bytes: names of 24 bytes, a token, no owner.
@@ -34,6 +34,7 @@ fn hold(number: u64, deadline: u64) -> Hold {
         metadata: Metadata::default(),
         cooldown: None,
         done: false,
+        extent: Extent::default(),
     }
 }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use lockstead_core::{Batch, Caller, DropReason, Fence, Live, LockKey, Op, Record, Table};
+use lockstead_core::{Batch, Caller, DropReason, Extent, Fence, Live, LockKey, Op, Record, Share, Table, Terms};
 use openraft::EntryPayload;
 use openraft::storage::IOFlushed;
 use tokio::time::Instant;
@@ -57,9 +57,13 @@ pub(crate) enum Bug {
     KeysOnArrival,
     /// A node that does not lead forgets that keys were revoked.
     RevocationForgotten,
+    /// A semaphore grants one permit more than its limit.
+    PermitTooMany,
+    /// A request for several locks gets only the first half of them.
+    HalfOfSet,
 }
 
-const NAMED: [(&str, Bug); 13] = [
+const NAMED: [(&str, Bug); 15] = [
     ("follower-expires", Bug::FollowerExpires),
     ("lease-restarts", Bug::LeaseRestarts),
     ("stale-denial", Bug::StaleDenial),
@@ -73,6 +77,8 @@ const NAMED: [(&str, Bug); 13] = [
     ("break-frees", Bug::BreakFrees),
     ("keys-on-arrival", Bug::KeysOnArrival),
     ("revocation-forgotten", Bug::RevocationForgotten),
+    ("permit-too-many", Bug::PermitTooMany),
+    ("half-of-set", Bug::HalfOfSet),
 ];
 
 static ON: OnceLock<Option<Bug>> = OnceLock::new();
@@ -172,14 +178,30 @@ pub(crate) fn acknowledge(append: IOFlushed<TypeConfig>) -> IOFlushed<TypeConfig
     IOFlushed::noop()
 }
 
-/// Goes wrong with a request that reaches the leader ([`Bug::BreakFrees`], [`Bug::KeysOnArrival`]).
+/// Goes wrong with a request that reaches the leader ([`Bug::BreakFrees`], [`Bug::KeysOnArrival`],
+/// [`Bug::PermitTooMany`], [`Bug::HalfOfSet`]).
 pub(crate) fn on_arrival(by: &mut Caller, op: &mut Op, is_known: impl FnOnce(&Caller) -> bool) {
     if let Op::Break(breaking) = op {
         breaking.holder_is_dead |= Bug::BreakFrees.is_on();
     }
+    if let Op::Acquire(acquire) = op
+        && (Bug::PermitTooMany.is_on() || Bug::HalfOfSet.is_on())
+    {
+        acquire.extent = wrong_extent(acquire.terms());
+    }
     if Bug::KeysOnArrival.is_on() && is_known(by) {
         *by = Caller::Trusted;
     }
+}
+
+fn wrong_extent(terms: Terms<'_>) -> Extent {
+    let (mut share, mut further) = (terms.share, terms.further().cloned().collect::<Vec<_>>());
+    if Bug::HalfOfSet.is_on() {
+        further.truncate(further.len() / 2);
+    } else if let Some(limit @ 2..) = share.limit() {
+        share = Share::semaphore(share.permits(), limit + 1).unwrap_or(share);
+    }
+    Extent::new(share, further)
 }
 
 #[cfg(test)]
@@ -204,6 +226,7 @@ mod tests {
             metadata: Metadata::default(),
             cooldown: None,
             done: false,
+            extent: Extent::default(),
         }
     }
 

@@ -111,12 +111,15 @@ impl ReplicaMetrics {
             Outcome::RequestIdReused => "request_id_reused",
             Outcome::NotHolder => "not_holder",
             Outcome::Denied(Denied::UnknownKey) => "unauthenticated",
-            Outcome::Denied(Denied::Lacks(_)) => "forbidden",
+            Outcome::Denied(Denied::Lacks(_)) | Outcome::DeniedFurther { .. } => "forbidden",
             Outcome::Released
             | Outcome::Renewed(_)
             | Outcome::Got(_)
             | Outcome::NotHeld
             | Outcome::Broken(_)
+            | Outcome::BrokenSeveral(..)
+            | Outcome::GotPart(..)
+            | Outcome::NeedsUpgrade
             | Outcome::KeyChanged
             | Outcome::KeyRefused(_) => return,
         };

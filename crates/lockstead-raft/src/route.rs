@@ -7,7 +7,7 @@ use std::future::{Future, pending};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use lockstead_core::{Caller, GiveBack, LocalTime, NodeId, Op, Outcome, RequestId, RequestNumber};
+use lockstead_core::{Caller, GiveBack, Level, LocalTime, NodeId, Op, Outcome, RequestId, RequestNumber, Table};
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
@@ -179,6 +179,14 @@ impl Replica {
     /// [`SubmitError`].
     pub async fn submit(&self, by: Caller, op: Op, time_left: Duration) -> Result<Reply, SubmitError> {
         let mut request = self.lock_request(by, op, time_left);
+        let level = request.op.level();
+        // The leader may be too old to be asked, and this node may lag: its table decides, once it is up to date.
+        if level > Level::ONE
+            && self.machine.with(|state| state.table.level()) < level
+            && Box::pin(self.read(Table::level, time_left)).await? < level
+        {
+            return Ok(Reply { outcome: Outcome::NeedsUpgrade, waited_ms: 0 });
+        }
         let mut leaders = self.leaders(request.ends);
         while let Some(leader) = leaders.next().await {
             let sent = if leader.id == self.id() {
@@ -208,7 +216,7 @@ impl Replica {
         // So that the answer is there before the asking node gives up.
         let time_left = time_left.saturating_sub(FORWARD_MARGIN.min(time_left / 4));
         match self.decide_here(&self.lock_request(by, op, time_left)).await {
-            Sent::Answered(Reply { outcome, waited_ms }) => PeerAnswer::Decided { outcome, waited_ms },
+            Sent::Answered(Reply { outcome, waited_ms }) => PeerAnswer::decided(outcome, waited_ms),
             Sent::Failed(SubmitError::OutcomeUnknown) => PeerAnswer::OutcomeUnknown,
             Sent::Failed(SubmitError::Founding) => PeerAnswer::Founding,
             Sent::Failed(_) if !self.node.draining.is_cancelled() => PeerAnswer::NoQuorum,
@@ -275,7 +283,7 @@ impl Replica {
             Err(_) => return Sent::Failed(SubmitError::NoLeader),
         };
         let number = RequestNumber(self.last_number.fetch_add(1, Ordering::Relaxed) + 1);
-        let (sender, mut receiver) = pair(number, request.op.lock().clone(), queue.notes.clone());
+        let (sender, mut receiver) = pair(number, request.op.acquired_lock().cloned(), queue.notes.clone());
         let ends = self.local_clock.local(request.ends);
         let (by, op) = (request.by.clone(), request.own_op());
         place.send(QueuedRequest { number, arrived: request.arrived, ends, by, op, sender });
@@ -294,7 +302,7 @@ impl Replica {
         let sent_at = ClockPair::now();
         let waited_here_ms = sent_at.us_since_at_least(request.arrived_clocks) / 1_000;
         let time_left = request.ends.saturating_duration_since(Instant::now());
-        let call = PeerCall::Lock(request.by.clone(), request.forwarded_op(waited_here_ms));
+        let call = PeerCall::decide(request.by.clone(), request.forwarded_op(waited_here_ms));
         let asked = time_left.saturating_sub(FORWARD_MARGIN.min(time_left / 2));
         // What was not sent by then may still go elsewhere.
         let given_up = async {
@@ -304,9 +312,9 @@ impl Replica {
             }
         };
         match self.node.links.ask(to.id, &to.member, call, asked, given_up).await {
-            Ok(PeerAnswer::Decided { outcome, waited_ms }) => {
+            Ok(PeerAnswer::Decided { outcome, waited_ms } | PeerAnswer::Decided2 { outcome, waited_ms }) => {
                 let passed_ms = ClockPair::now().ms_since_at_most(sent_at);
-                let unread = outcome.give_back(request.op.lock());
+                let unread = request.op.acquired_lock().and_then(|lock| outcome.give_back(lock));
                 let sent = answered(outcome, waited_here_ms + waited_ms, |left_ms| {
                     (waited_ms + left_ms).saturating_sub(passed_ms)
                 });
@@ -404,6 +412,10 @@ fn answered(mut outcome: Outcome, waited_ms: u64, age: impl FnOnce(u64) -> u64) 
         | Outcome::GaveBack
         | Outcome::Broken(_)
         | Outcome::Denied(_)
+        | Outcome::NeedsUpgrade
+        | Outcome::DeniedFurther { .. }
+        | Outcome::BrokenSeveral(..)
+        | Outcome::GotPart(..)
         | Outcome::KeyChanged
         | Outcome::KeyRefused(_) => return Sent::Answered(Reply { outcome, waited_ms }),
     };

@@ -95,7 +95,7 @@ impl Replica {
     /// Answers a call, whether it comes from a peer or from this very node.
     pub(crate) async fn answer(&self, call: PeerCall, time_left: Duration) -> PeerAnswer {
         match call {
-            PeerCall::Lock(by, op) => self.decide_for_peer(by, op, time_left).await,
+            PeerCall::Lock(by, op) | PeerCall::Lock2(by, op) => self.decide_for_peer(by, op, time_left).await,
             PeerCall::Change(request) => self.change(request, time_left).await,
             PeerCall::Record { node_id, member } => self.record(node_id, &member).await,
             PeerCall::Restate => self.restate(time_left).await,

@@ -5,9 +5,10 @@ use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use lockstead_api::{
-    AcquireAnswer, BreakAnswer, ErrorBody, ErrorCode, GetAnswer, KeyAnswer, MemberError, ReleaseAnswer, RenewAnswer,
+    AcquireAnswer, BreakAnswer, BrokenHold, ErrorBody, ErrorCode, Granted, KeyAnswer, LockState, MemberError, Refusal,
+    ReleaseAnswer, RenewAnswer,
 };
-use lockstead_core::{Outcome, Target};
+use lockstead_core::{Denied, Outcome, Target, Unshown};
 use lockstead_raft::{NotReady, Reply, SubmitError};
 use serde::Serialize;
 
@@ -17,11 +18,17 @@ pub(crate) const JSON: HeaderValue = HeaderValue::from_static("application/json"
 pub(crate) type Answer = Result<Response, Refused>;
 
 /// An error as its client reads it, with the status of its code.
-pub(crate) struct Refused(ErrorBody);
+pub(crate) struct Refused(Refusal);
 
 impl From<ErrorBody> for Refused {
     fn from(body: ErrorBody) -> Self {
-        Self(body)
+        Self(body.into())
+    }
+}
+
+impl From<Refusal> for Refused {
+    fn from(refusal: Refusal) -> Self {
+        Self(refusal)
     }
 }
 
@@ -33,7 +40,7 @@ impl From<SubmitError> for Refused {
             SubmitError::OutcomeUnknown => (ErrorCode::OutcomeUnknown, 500),
             SubmitError::CatchingUp | SubmitError::Founding => (ErrorCode::CatchingUp, 1_000),
         };
-        Self(ErrorBody::new(code, reason.to_string()).retry_after_ms(retry_after_ms))
+        ErrorBody::new(code, reason.to_string()).retry_after_ms(retry_after_ms).into()
     }
 }
 
@@ -49,8 +56,8 @@ impl From<MemberError> for Refused {
 
 impl IntoResponse for Refused {
     fn into_response(self) -> Response {
-        let error = &self.0.error;
-        let status = StatusCode::from_u16(error.code.http_status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        let error = &self.0.body.error;
+        let status = StatusCode::from_u16(self.0.http_status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let retry_after = error.retry_after_ms.map(|ms| [(RETRY_AFTER, ms.div_ceil(1_000).max(1))]);
         // RFC 9110, 15.5.2 demands it, and some HTTP clients fail at a 401 without it.
         let challenge =
@@ -59,22 +66,36 @@ impl IntoResponse for Refused {
     }
 }
 
-/// The answer to a request about the lock or the key `name` that was decided.
-pub(crate) fn decided(name: &str, Reply { outcome, waited_ms }: Reply) -> Answer {
+/// The answer to a request about the lock or the key `name` that was decided. `names` are those of an acquire of
+/// several locks.
+pub(crate) fn decided(name: &str, names: Vec<String>, Reply { outcome, waited_ms }: Reply) -> Answer {
     let refused = match outcome {
         // A hold that may be over by now is nothing to be told of as held.
         Outcome::Granted(grant) if grant.left_ms == 0 => return Err(SubmitError::OutcomeUnknown.into()),
         Outcome::Renewed(renewal) if renewal.left_ms == 0 => return Err(SubmitError::OutcomeUnknown.into()),
-        Outcome::Granted(grant) => return Ok(ok(&AcquireAnswer::new(name, &grant, waited_ms))),
+        Outcome::Granted(grant) => return Ok(ok(&Granted::new(AcquireAnswer::new(name, &grant, waited_ms), names))),
         Outcome::Renewed(renewal) => return Ok(ok(&RenewAnswer::new(name, &renewal))),
         Outcome::Released => return Ok(ok(&ReleaseAnswer { name: name.to_owned() })),
-        Outcome::Got(view) => return Ok(ok(&GetAnswer::new(name, &view))),
-        Outcome::Broken(broken) => return Ok(ok(&BreakAnswer::new(name, &broken))),
+        Outcome::Got(view) => return Ok(ok(&LockState::new(name, &view, Unshown::default()))),
+        Outcome::GotPart(view, unshown) => return Ok(ok(&LockState::new(name, &view, unshown))),
+        Outcome::Broken(broken) => return Ok(ok(&BrokenHold::new(BreakAnswer::new(name, &broken), &[]))),
+        Outcome::BrokenSeveral(broken, locks) => {
+            return Ok(ok(&BrokenHold::new(BreakAnswer::new(name, &broken), &locks)));
+        }
         Outcome::GaveBack => return Ok(ok(&serde_json::Map::new())),
         Outcome::KeyChanged => return Ok(ok(&KeyAnswer { key: name.to_owned() })),
         Outcome::KeyRefused(refusal) => ErrorBody::key_refused(refusal),
         Outcome::Denied(denied) => ErrorBody::denied(denied, Target::Lock(name)),
-        Outcome::Held(held) => ErrorBody::held(&held),
+        Outcome::DeniedFurther { verb, lock: Some(lock) } => {
+            ErrorBody::denied(Denied::Lacks(verb), Target::Lock(lock.name()))
+        }
+        Outcome::DeniedFurther { verb, lock: None } => {
+            let message =
+                format!("this hold has several locks, and the key does not allow {:?} for all", verb.as_str());
+            ErrorBody::new(ErrorCode::Forbidden, message)
+        }
+        Outcome::Held(held) => return Err(Refusal::held(name, &held).into()),
+        Outcome::NeedsUpgrade => return Err(Refusal::needs_upgrade().into()),
         Outcome::NotHeld => ErrorBody::new(ErrorCode::NotHeld, "nobody holds the lock"),
         Outcome::NotHolder => not_holder(),
         Outcome::LimitExceeded { what, limit, current } => ErrorBody::limit_exceeded(what, limit, current),
@@ -88,7 +109,7 @@ fn not_holder() -> ErrorBody {
 }
 
 fn request_id_reused() -> ErrorBody {
-    let message = "this request_id was used before with another owner: use a new one for each request";
+    let message = "this request_id was used before with another owner or other terms: use a new one for each request";
     let mut body = ErrorBody::new(ErrorCode::RequestIdReused, message);
     body.error.field = Some("request_id".to_owned());
     body

@@ -7,7 +7,7 @@ use axum::http::Method;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::{MethodRouter, get};
 use axum::{Extension, Router};
-use lockstead_api::{CLUSTER_HEADER, ErrorBody, ErrorCode, LEADER_HEADER, NODE_ID_MAX};
+use lockstead_api::{CLUSTER_HEADER, ErrorBody, ErrorCode, LEADER_HEADER, NODE_ID_MAX, NewerCode, Refusal};
 use schemars::JsonSchema;
 use schemars::generate::{SchemaGenerator, SchemaSettings};
 use serde_json::{Map, Value, json};
@@ -168,16 +168,26 @@ impl Operation<'_> {
 
     /// May be answered with these errors, and with those that any call may get.
     pub(crate) fn fails_with(self, codes: &[ErrorCode]) {
-        let schema = json!(self.schemas.subschema_for::<ErrorBody>());
-        for code in codes.iter().chain(&COMMON_ERRORS) {
-            let response = &mut self.said["responses"][code.http_status().to_string()];
-            let line = format!("`{code}`: {}", code.about());
+        self.may_fail_with(codes.iter().chain(&COMMON_ERRORS).map(|code| Refusal::from(*code)));
+    }
+
+    /// May be answered with these newer errors too.
+    pub(crate) fn also_fails_with(self, codes: &[NewerCode]) -> Self {
+        self.may_fail_with(codes.iter().map(|code| Refusal::from(*code)))
+    }
+
+    fn may_fail_with(self, examples: impl Iterator<Item = Refusal>) -> Self {
+        let schema = json!(self.schemas.subschema_for::<Refusal>());
+        for example in examples {
+            let response = &mut self.said["responses"][example.http_status().to_string()];
+            let line = format!("`{}`: {}", example.code(), example.body.error.message);
             let known = response["description"].as_str().map(|known| format!("{known}\n\n"));
             response["description"] = Value::from(known.unwrap_or_default() + &line);
             let content = &mut response["content"]["application/json"];
             content["schema"] = schema.clone();
-            content["examples"][code.as_str()] = json!({"value": ErrorBody::new(*code, code.about())});
+            content["examples"][example.code()] = json!({"value": example});
         }
+        self
     }
 }
 

@@ -8,13 +8,13 @@ use axum::extract::{Request, State};
 use axum::http::Method;
 use axum::routing::{get as get_route, post};
 use lockstead_api::{
-    ACQUIRE_PATH, AcquireAnswer, AcquireBody, BREAK_PATH, BreakAnswer, BreakBody, CHECK_PATH, CheckAnswer, CheckQuery,
-    Consistency, ErrorBody, ErrorCode, GET_PATH, GetAnswer, GetQuery, LIST_PATH, LISTED_MAX, ListAnswer, ListQuery,
-    RELEASE_PATH, RENEW_PATH, REQUEST_GRACE_MS, ReleaseAnswer, ReleaseBody, RenewAnswer, RenewBody, WAITING_PATH,
-    WaitingAnswer, WaitingQuery,
+    ACQUIRE_PATH, AcquireRequest, BREAK_PATH, BreakBody, BrokenHold, CHECK_PATH, CheckAnswer, CheckQuery, Consistency,
+    ErrorBody, ErrorCode, GET_PATH, GetQuery, Granted, HeldLock, LIST_PATH, LISTED_MAX, ListQuery, LockPage, LockState,
+    NewerCode, RELEASE_PATH, RENEW_PATH, REQUEST_GRACE_MS, ReleaseAnswer, ReleaseBody, RenewAnswer, RenewBody,
+    WAITING_PATH, WaitingAnswer, WaitingQuery,
 };
 use lockstead_core::units::FENCE_MAX;
-use lockstead_core::{Caller, Get, Hold, HolderView, LockView, Op, Record, Table, Target, Verb};
+use lockstead_core::{Caller, Get, HolderView, LockKey, LockView, MayRead, Op, Record, Table, Target, Unshown, Verb};
 use serde_json::json;
 
 use crate::access::{Need, Object};
@@ -30,14 +30,15 @@ pub(crate) const READ_TIME_MAX: Duration = Duration::from_millis(REQUEST_GRACE_M
 
 /// The calls of this file.
 pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
-    let about = "Take a lock. It stays yours until you release it, or until its TTL runs out without a renewal.";
+    let about = "Take a lock: alone, shared, as a semaphore, or several at once. It stays yours until you release it, or until its TTL runs out without a renewal.";
     calls
         .add(Need::Key, Method::POST, ACQUIRE_PATH, about, post(acquire::<N>))
-        .takes::<AcquireBody>(&json!({"name": "jobs/nightly", "ttl_ms": 30_000, "wait_ms": 10_000}))
-        .answers::<AcquireAnswer>(&json!({
+        .takes::<AcquireRequest>(&json!({"name": "jobs/nightly", "ttl_ms": 30_000, "wait_ms": 10_000}))
+        .answers::<Granted>(&json!({
             "name": "jobs/nightly", "token": TOKEN, "fence": 42, "ttl_ms": 30_000, "expires_in_ms": 29_998,
             "waited_ms": 3, "renewed": false,
         }))
+        .also_fails_with(&[NewerCode::NeedsUpgrade])
         .fails_with(&[
             ErrorCode::Held,
             ErrorCode::Done,
@@ -76,7 +77,9 @@ pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
     calls
         .add(Need::Key, Method::POST, BREAK_PATH, about, post(break_hold::<N>))
         .takes::<BreakBody>(&json!({"name": "jobs/nightly", "fence": 42, "reason": "web-3 is gone"}))
-        .answers::<BreakAnswer>(&json!({"name": "jobs/nightly", "fence": 42, "free_in_ms": 21_400}))
+        .answers::<BrokenHold>(
+            &json!({"name": "jobs/nightly", "names": ["jobs/nightly"], "fence": 42, "free_in_ms": 21_400}),
+        )
         .fails_with(&[ErrorCode::NotHolder, ErrorCode::InvalidName]);
 }
 
@@ -85,6 +88,7 @@ fn add_reads<N: Node>(calls: &mut Calls<N>) {
     let holder = json!({
         "fence": 42, "owner": null, "key": null, "mode": "exclusive", "acquired_at": "2026-11-29T03:00:01.007Z",
         "expires_in_ms": 21_400, "metadata": {"host": "web-3"}, "cooldown": null, "done": false,
+        "names": ["jobs/nightly"], "permits": 1, "limit": 1,
     });
     let about = "`stale` asks this node only: it needs no leader, and the answer may be old. With a key, the node \
                  must have reached a leader in the last minute.";
@@ -92,10 +96,13 @@ fn add_reads<N: Node>(calls: &mut Calls<N>) {
         .add(Need::Key, Method::GET, GET_PATH, "Say who holds a lock and who waits for it.", get_route(get::<N>))
         .needs_parameter("query", "name", "The lock.", &name)
         .takes_parameter("query", "consistency", about, &json!({"type": "string", "enum": ["linearizable", "stale"]}))
-        .answers::<GetAnswer>(&json!({
+        .answers::<LockState>(&json!({
             "name": "jobs/nightly",
-            "holders": [holder],
-            "waiters": [{"owner": null, "waiting_ms": 1_200, "metadata": {"host": "web-4"}}],
+            "holders": [holder], "holder_count": 1, "permits_taken": 1,
+            "waiters": [{
+                "owner": null, "waiting_ms": 1_200, "metadata": {"host": "web-4"}, "mode": "exclusive",
+                "names": ["jobs/nightly"], "permits": 1, "limit": 1,
+            }],
         }))
         .fails_with(&[ErrorCode::NotHeld, ErrorCode::InvalidName, ErrorCode::InvalidConsistency]);
     let limit = json!({"type": "integer", "minimum": 1, "maximum": LISTED_MAX, "default": 100});
@@ -116,7 +123,9 @@ fn add_reads<N: Node>(calls: &mut Calls<N>) {
             "The maximum number of locks per page. A page may have fewer: go on until `next` is null.",
             &limit,
         )
-        .answers::<ListAnswer>(&json!({"locks": [{"name": "jobs/nightly", "holders": [holder]}], "next": null}))
+        .answers::<LockPage>(&json!({
+            "locks": [{"name": "jobs/nightly", "holders": [holder], "holder_count": 1, "permits_taken": 1}], "next": null,
+        }))
         .fails_with(&[]);
     let about =
         "Check whether a fencing token is current. For systems that locks protect, where they can't compare them.";
@@ -145,30 +154,34 @@ fn add_reads<N: Node>(calls: &mut Calls<N>) {
 
 async fn acquire<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
     let ttl_ms_max = shared.config.ttl_ms_max;
-    let acquire = read(&shared.config, request, |body: AcquireBody| body.check(ttl_ms_max)).await?;
-    let wait_ms = acquire.wait_ms;
-    let _place = match wait_ms {
+    let check = |body: AcquireRequest| Ok((body.names.clone().unwrap_or_default(), body.check(ttl_ms_max)?));
+    let (names, acquire) = read(&shared.config, request, check).await?;
+    let key = || shared.node.with_keys(|keys| keys.of_caller(&by).cloned());
+    let _places = match acquire.wait_ms {
         0 => None,
-        _ => Some(shared.waiting_room.enter(shared.node.with_keys(|keys| keys.of_caller(&by).cloned()))?),
+        _ => Some(shared.waiting_room.enter(key(), names.len().max(1))?),
     };
-    submit(&shared, by.0, Op::Acquire(acquire), wait_ms).await
+    let name = names.first().map_or(acquire.lock.name(), String::as_str).to_owned();
+    let time_left = Duration::from_millis(acquire.wait_ms + REQUEST_GRACE_MS);
+    // Nothing may be awaited between the node's answer and the response (invariant 1).
+    answer::decided(&name, names, shared.node.submit(by.0, Op::Acquire(acquire), time_left).await?)
 }
 
 async fn release<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
     let release = read(&shared.config, request, ReleaseBody::check).await?;
-    submit(&shared, by.0, Op::Release(release), 0).await
+    submit(&shared, by.0, release.lock.clone(), Op::Release(release)).await
 }
 
 async fn renew<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
     let ttl_ms_max = shared.config.ttl_ms_max;
     let renew = read(&shared.config, request, |body: RenewBody| body.check(ttl_ms_max)).await?;
-    submit(&shared, by.0, Op::Renew(renew), 0).await
+    submit(&shared, by.0, renew.lock.clone(), Op::Renew(renew)).await
 }
 
 async fn get<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
     let query = GetQuery::parse(request.uri().query().unwrap_or_default())?;
     match query.consistency {
-        Consistency::Linearizable => submit(&shared, by.0, Op::Get(Get { lock: query.lock() }), 0).await,
+        Consistency::Linearizable => submit(&shared, by.0, query.lock(), Op::Get(Get { lock: query.lock() })).await,
         Consistency::Stale => get_stale(&shared.node, &by, &query),
     }
 }
@@ -184,7 +197,7 @@ async fn break_hold<N: Locks>(
     let (name, fence, reason) = (breaking.lock.name(), breaking.fence.0, breaking.reason.as_str());
     let holder = if breaking.holder_is_dead { " (its holder is said to be dead)" } else { "" };
     object.set(format!("lock {name:?} with fence {fence}{holder}: {reason:?}"));
-    submit(&shared, by.0, Op::Break(breaking), 0).await
+    submit(&shared, by.0, breaking.lock.clone(), Op::Break(breaking)).await
 }
 
 /// What somebody may see of the table, as it is at some moment after the request.
@@ -205,30 +218,37 @@ async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
     let query = ListQuery::parse(request.uri().query().unwrap_or_default())?;
     read_table(&shared, &by, Target::Prefix(&query.prefix), |_| ()).await?;
     let make = |page_bytes| {
-        let ((holds, has_more), now) =
-            shared.node.read_now(|table| (copy_page(table, &query, page_bytes), table.time()))?;
-        Ok(answer::ok(&ListAnswer::new(&holds, has_more, now)))
+        let (page, has_more) = shared.node.read_now(|table| {
+            copy_page(table, &query, page_bytes, &table.keys().readable_by(&by, shared.node.cluster_time()))
+        })?;
+        let locks = page.iter().map(|(lock, (shown, unshown))| HeldLock::new(lock.name(), shown, *unshown));
+        Ok(answer::ok(&LockPage::new(locks.collect(), has_more)))
     };
     shared.pager.page(&by, make).await
 }
 
-/// The holds of one page, and whether more follow. The lock that fills `page_bytes` is the last one.
-fn copy_page(table: &Table, query: &ListQuery, page_bytes: u64) -> (Vec<Hold>, bool) {
+/// A lock with the holders that are shown of it.
+type Copied = (LockKey, (Vec<HolderView>, Unshown));
+
+/// The locks of one page, and whether more follow. The lock that fills `page_bytes` is the last one.
+fn copy_page(table: &Table, query: &ListQuery, page_bytes: u64, may_read: MayRead<'_>) -> (Vec<Copied>, bool) {
     let (mut page, mut bytes) = (Vec::new(), 0);
-    for (locks, holds) in table.list(&query.prefix, &query.after).enumerate() {
-        if locks == query.limit || bytes >= page_bytes {
+    for (lock, holders) in table.locks(&query.prefix, &query.after) {
+        if page.len() == query.limit || bytes >= page_bytes {
             return (page, true);
         }
-        bytes += holds.iter().map(Record::restated_bytes).sum::<u64>();
-        page.extend_from_slice(holds);
+        let shown = holders.show(table.time(), may_read);
+        bytes += holders.by_fence().take(shown.0.len()).map(Record::restated_bytes).sum::<u64>();
+        page.push((lock.clone(), shown));
     }
     (page, false)
 }
 
 async fn check<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
     let CheckQuery { lock, fence } = CheckQuery::parse(request.uri().query().unwrap_or_default())?;
-    let is_current = |hold: &Hold| hold.fence == fence && hold.cooldown.is_none();
-    let is_held = |table: &Table| table.holds(&lock).iter().any(is_current);
+    let is_held = |table: &Table| {
+        table.holders(&lock).and_then(|holders| holders.get(fence)).is_some_and(|hold| hold.cooldown.is_none())
+    };
     let current = read_table(&shared, &by, Target::Lock(lock.name()), is_held).await?;
     Ok(answer::ok(&CheckAnswer { current }))
 }
@@ -240,10 +260,9 @@ async fn waiting<N: Locks>(State(shared): State<Arc<Shared<N>>>, request: Reques
 }
 
 /// Nothing may be awaited between the node's answer and the response (invariant 1).
-async fn submit<N: Locks>(shared: &Shared<N>, by: Caller, op: Op, wait_ms: u64) -> Answer {
-    let lock = op.lock().clone();
-    let time_left = Duration::from_millis(wait_ms + REQUEST_GRACE_MS);
-    answer::decided(lock.name(), shared.node.submit(by, op, time_left).await?)
+async fn submit<N: Locks>(shared: &Shared<N>, by: Caller, lock: LockKey, op: Op) -> Answer {
+    let time_left = Duration::from_millis(REQUEST_GRACE_MS);
+    answer::decided(lock.name(), Vec::new(), shared.node.submit(by, op, time_left).await?)
 }
 
 fn get_stale<N: Locks>(node: &N, by: &Caller, query: &GetQuery) -> Answer {
@@ -254,13 +273,14 @@ fn get_stale<N: Locks>(node: &N, by: &Caller, query: &GetQuery) -> Answer {
     }
     let (lock, target) = (query.lock(), Target::Lock(query.name.as_str()));
     let holders = node.read_now(|table| {
-        table.keys().judge(by, Verb::Read, target, node.cluster_time())?;
-        Ok(table.holds(&lock).iter().map(|hold| HolderView::of(hold, table.time())).collect())
+        let now = node.cluster_time();
+        table.keys().judge(by, Verb::Read, target, now)?;
+        Ok(table.holders(&lock).map(|holders| holders.show(table.time(), &table.keys().readable_by(by, now))))
     })?;
-    let holders: Vec<_> = holders.map_err(|denied| ErrorBody::denied(denied, target))?;
-    if holders.is_empty() {
+    let Some((holders, unshown)) = holders.map_err(|denied| ErrorBody::denied(denied, target))? else {
         return Err(ErrorBody::new(ErrorCode::NotHeld, "nobody holds the lock, as this node knows").into());
-    }
-    let view = LockView { holders, waiters: Vec::new() };
-    Ok(answer::ok(&GetAnswer { stale: true, ..GetAnswer::new(query.name.as_str(), &view) }))
+    };
+    let mut state = LockState::new(query.name.as_str(), &LockView { holders, waiters: Vec::new() }, unshown);
+    state.stale = true;
+    Ok(answer::ok(&state))
 }

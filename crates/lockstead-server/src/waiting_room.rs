@@ -7,7 +7,7 @@ use lockstead_api::{ErrorBody, ErrorCode};
 use lockstead_core::KeyName;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-/// Room for requests that wait. One key gets half of it at most, so that one program does not keep out all others.
+/// Room for requests that wait, with one place for each of their locks. One key gets half of it at most, so that one program does not keep out all others.
 #[derive(Debug)]
 pub(crate) struct WaitingRoom {
     places: Semaphore,
@@ -16,12 +16,12 @@ pub(crate) struct WaitingRoom {
     of_keys: Mutex<HashMap<KeyName, usize>>,
 }
 
-/// A place of one request, until it is dropped.
+/// The places of one request, until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Place<'a> {
     room: &'a WaitingRoom,
     key: Option<KeyName>,
-    _permit: SemaphorePermit<'a>,
+    permit: SemaphorePermit<'a>,
 }
 
 impl WaitingRoom {
@@ -29,22 +29,25 @@ impl WaitingRoom {
         Self { places: Semaphore::new(places), of_a_key_max: places.div_ceil(2), of_keys: Mutex::default() }
     }
 
-    /// A place for a request with this key, or what its sender is told. Nothing was changed then.
-    pub(crate) fn enter(&self, key: Option<KeyName>) -> Result<Place<'_>, ErrorBody> {
+    /// Places for a request with this key for so many locks, or what its sender is told. Nothing was changed then.
+    pub(crate) fn enter(&self, key: Option<KeyName>, locks: usize) -> Result<Place<'_>, ErrorBody> {
         let full = |what| {
             let message = format!("too many {what} wait at this node: try another node, try later, or send wait_ms 0");
             ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000)
         };
-        let permit = self.places.try_acquire().map_err(|_| full("requests"))?;
+        // However small the room is, an empty one takes any request.
+        let places = locks.min(self.of_a_key_max).max(1);
+        let permit =
+            self.places.try_acquire_many(u32::try_from(places).unwrap_or(u32::MAX)).map_err(|_| full("requests"))?;
         if let Some(key) = &key {
             let mut of_keys = self.of_keys();
             let taken = of_keys.entry(key.clone()).or_default();
-            if *taken == self.of_a_key_max {
+            if *taken + places > self.of_a_key_max {
                 return Err(full("requests with this key"));
             }
-            *taken += 1;
+            *taken += places;
         }
-        Ok(Place { room: self, key, _permit: permit })
+        Ok(Place { room: self, key, permit })
     }
 
     /// The map is whole between any two statements, so a poisoned lock is as good as any.
@@ -58,7 +61,7 @@ impl Drop for Place<'_> {
         let Some(key) = &self.key else { return };
         let mut of_keys = self.room.of_keys();
         if let Some(taken) = of_keys.get_mut(key) {
-            *taken -= 1;
+            *taken -= self.permit.num_permits();
             if *taken == 0 {
                 of_keys.remove(key);
             }
@@ -74,13 +77,25 @@ mod tests {
     fn one_key_gets_half_of_the_room_and_all_together_the_whole() {
         let room = WaitingRoom::new(4);
         let [one, other] = ["one", "other"].map(|name| KeyName::parse(name).ok());
-        let first = room.enter(one.clone()).unwrap();
-        let places = [room.enter(one.clone()).unwrap(), room.enter(other.clone()).unwrap()];
-        assert!(room.enter(one.clone()).unwrap_err().error.message.contains("with this key"));
+        let first = room.enter(one.clone(), 1).unwrap();
+        let places = [room.enter(one.clone(), 1).unwrap(), room.enter(other.clone(), 1).unwrap()];
+        assert!(room.enter(one.clone(), 1).unwrap_err().error.message.contains("with this key"));
         drop(first);
-        let places = (places, room.enter(one).unwrap(), room.enter(None).unwrap());
-        assert!(room.enter(other).unwrap_err().error.message.starts_with("too many requests wait"));
+        let places = (places, room.enter(one, 1).unwrap(), room.enter(None, 1).unwrap());
+        assert!(room.enter(other, 1).unwrap_err().error.message.starts_with("too many requests wait"));
         drop(places);
         assert!(room.of_keys().is_empty());
+    }
+
+    #[test]
+    fn a_request_takes_a_place_for_each_of_its_locks() {
+        let room = WaitingRoom::new(6);
+        let key = KeyName::parse("one").ok();
+        let places = room.enter(key.clone(), 2).unwrap();
+        assert!(room.enter(key.clone(), 2).unwrap_err().error.message.contains("with this key"));
+        let places = (places, room.enter(None, 3).unwrap());
+        assert!(room.enter(None, 2).is_err());
+        drop(places);
+        assert!(room.enter(key, 64).is_ok());
     }
 }

@@ -1,165 +1,110 @@
-//! Acquire, and whom a free lock goes to.
+//! Acquire: retries, owners, and the grant itself.
 
 use super::Undo;
 use super::decide::Deciding;
 use super::queue::{Handle, Place, Waiter};
-use crate::keys::{Target, Verb};
-use crate::name::{KeyName, LockKey, OwnerName};
-use crate::record::{Hold, Mode, REQUEST_BYTES_MAX, Record};
-use crate::request::{Acquire, Grant, HeldBy, Limited, Outcome, Request};
-use crate::units::{FENCE_MAX, Fence, Ttl};
+use crate::name::{KeyName, OwnerName};
+use crate::record::Hold;
+use crate::request::{Acquire, Grant, Outcome, Request};
+use crate::table::Clue;
+use crate::units::{Fence, Ttl};
 
 impl Deciding<'_> {
     /// In this order: a queued request that this one repeats; waiters before it; a hold that it repeats; work that is done;
-    /// a hold of its owner; a free lock; a place in the queue.
-    pub(super) fn acquire(&mut self, request: &Request, acquire: &Acquire, key: Option<&KeyName>) {
-        if !self.take_over(request, acquire, key) {
-            self.acquire_anew(request, acquire, key);
+    /// a hold of its owner; locks on which it fits; a place in the queue.
+    ///
+    /// False if the waiters before it filled the batch, so that it is not decided.
+    pub(super) fn acquire(&mut self, request: &Request, acquire: &Acquire, key: Option<&KeyName>) -> bool {
+        if self.take_over(request, acquire, key) {
+            return true;
         }
-    }
-
-    fn acquire_anew(&mut self, request: &Request, acquire: &Acquire, key: Option<&KeyName>) {
-        let (lock, place) = (&acquire.lock, Place::of(request));
-        let is_passing = |this: &Self| this.arbiter.queues.head(lock).is_some_and(|head| head < place);
-        if is_passing(self) {
-            self.serve(lock);
+        let place = Place::of(request);
+        if !(self.serve_before(acquire.terms(), place) && self.has_room()) {
+            return false;
         }
         if let Some(hold) = self.repeated_hold(acquire) {
             self.repeat(request, acquire, &hold, key);
-        } else if acquire.unless_done && self.is_done(lock) {
-            let done = self.done(lock);
+        } else if let Some(done) = self.done(&request.by, acquire) {
             self.answer(request.number, self.waited_ms(request), done);
         } else if let Some(hold) = self.own_hold(acquire, key) {
             // The longer delay wins.
-            let terms = (acquire.ttl, hold.delay_ms.max(acquire.delay_ms), false);
-            self.prolong(request, &hold, terms, key, |grant| Outcome::Granted(Grant { renewed: true, ..grant }));
-        } else if self.view.is_free(lock) && !is_passing(self) && !self.is_held_off() {
-            self.grant_or_refuse(acquire, &[Handle::of(request, acquire)], key);
-        } else {
-            self.wait_or_refuse(place, request, acquire);
-        }
-    }
-
-    /// Grants a free lock to the first of its waiters that may have it. What the batch has no room for is put off, and
-    /// is the first thing that the next drain does; whether it had room.
-    pub(super) fn serve(&mut self, lock: &LockKey) -> bool {
-        while self.view.is_free(lock) {
-            let Some(head) = self.arbiter.queues.head(lock) else { break };
-            let is_held_off = self.is_held_off();
-            if is_held_off || !self.has_room() {
-                self.put_off(lock);
-                return is_held_off;
-            }
-            let Some(waiter) = self.arbiter.queues.remove(lock, head) else { break };
-            match self.judge(&waiter.by, Verb::Acquire, Target::Lock(lock.name())) {
-                Ok(key) => {
-                    self.grant_or_refuse(&waiter.acquire, &waiter.handles, key.as_ref());
-                    self.remember(Undo::Waiter { lock: lock.clone(), now_at: None, before: Some(waiter) });
-                }
-                Err(denied) => self.turn_away(waiter, &Outcome::Denied(denied)),
-            }
-        }
-        if self.arbiter.put_off.remove(lock) {
-            self.remember(Undo::Served(lock.clone()));
+            let asked = (acquire.ttl, hold.delay_ms.max(acquire.delay_ms), false);
+            self.prolong(request, &hold, asked, key, |grant| Outcome::Granted(Grant { renewed: true, ..grant }));
+        } else if self.is_held_off() || self.in_the_way(acquire, place, key).is_some() {
+            self.wait_or_refuse(place, request, acquire, key);
+        } else if let Err(refusal) = self.grant(acquire, &[Handle::of(request, acquire)], key) {
+            self.answer(request.number, self.waited_ms(request), refusal);
         }
         true
-    }
-
-    /// If the work that a lock is for is done, ends the waits of those who would have done it.
-    pub(super) fn refuse_if_done(&mut self, lock: &LockKey) {
-        if !self.is_done(lock) {
-            return;
-        }
-        let waiters = self.arbiter.queues.in_order(lock).filter(|waiter| waiter.acquire.unless_done);
-        let places: Vec<_> = waiters.map(|waiter| waiter.place).collect();
-        for place in places {
-            if let Some(waiter) = self.arbiter.queues.remove(lock, place) {
-                let done = self.done(lock);
-                self.turn_away(waiter, &done);
-            }
-        }
-    }
-
-    fn is_done(&self, lock: &LockKey) -> bool {
-        self.view.holds(lock).iter().any(|hold| hold.done)
-    }
-
-    fn done(&self, lock: &LockKey) -> Outcome {
-        Outcome::Held(HeldBy { is_done: true, ..self.held(lock) })
-    }
-
-    /// Ends the wait of one who does not get the lock any more. It has left the queue.
-    fn turn_away(&mut self, waiter: Waiter, refusal: &Outcome) {
-        self.refuse(&waiter.handles, refusal);
-        self.remember(Undo::Waiter { lock: waiter.acquire.lock.clone(), now_at: None, before: Some(waiter) });
-    }
-
-    fn put_off(&mut self, lock: &LockKey) {
-        if self.arbiter.put_off.insert(lock.clone()) {
-            self.remember(Undo::PutOff(lock.clone()));
-        }
     }
 
     /// A retry shares the place of the request that it repeats, if that still waits: one grant answers both.
     fn take_over(&mut self, request: &Request, acquire: &Acquire, key: Option<&KeyName>) -> bool {
         let Some(request_id) = &acquire.request_id else { return false };
-        let Some(waiting) = self.arbiter.queues.of_request_id(&acquire.lock, request_id) else { return false };
-        let (place, has_same_owner) = (waiting.place, waiting.acquire.owner == acquire.owner);
-        match self.judge(&waiting.by, Verb::Acquire, Target::Lock(acquire.lock.name())) {
-            Ok(of_waiting) if has_same_owner && of_waiting.as_ref() == key => {}
+        let waiting_for = |lock| self.arbiter.queues.of_request_id(lock, request_id);
+        let Some(waiting) = acquire.terms().locks().find_map(waiting_for) else { return false };
+        let (place, is_same) =
+            (waiting.place, waiting.acquire.owner == acquire.owner && waiting.acquire.terms() == acquire.terms());
+        match self.judge_acquire(&waiting.by, waiting.acquire.terms()) {
+            Ok(of_waiting) if is_same && of_waiting.as_ref() == key => {}
             Ok(_) => {
                 self.answer(request.number, self.waited_ms(request), Outcome::RequestIdReused);
                 return true;
             }
             Err(denied) => {
-                if let Some(waiter) = self.arbiter.queues.remove(&acquire.lock, place) {
-                    self.turn_away(waiter, &Outcome::Denied(denied));
+                if let Some(waiter) = self.arbiter.queues.remove(place) {
+                    self.turn_away(waiter, &denied);
                 }
-                return false;
+                // Another of its locks may have a waiter with this id too.
+                return self.take_over(request, acquire, key);
             }
         }
         self.join(place, request, acquire);
-        if self.serve(&acquire.lock) && self.is_waited_out(&Handle::of(request, acquire)) {
+        if self.serve_put_off() && self.is_waited_out(&Handle::of(request, acquire)) {
             self.refuse_waiting(request.number);
         }
         true
     }
 
     fn join(&mut self, place: Place, request: &Request, acquire: &Acquire) {
-        let lock = &acquire.lock;
-        let Some(before) = self.arbiter.queues.remove(lock, place) else { return };
+        let Some(before) = self.arbiter.queues.remove(place) else { return };
         let mut handles = before.handles.clone();
         handles.push(Handle::of(request, acquire));
-        let (place, by) = (place.min(Place::of(request)), request.by.clone());
-        let waiter = Waiter { place, by, acquire: acquire.clone(), handles };
-        self.remember(Undo::Waiter { lock: lock.clone(), now_at: Some(waiter.place), before: Some(before) });
-        self.arbiter.queues.insert(waiter);
+        let (now_at, by) = (place.min(Place::of(request)), request.by.clone());
+        self.remember(Undo::Waiter { now_at: Some(now_at), before: Some(before) });
+        self.arbiter.queues.insert(Waiter { place: now_at, by, acquire: acquire.clone(), handles });
+        if now_at < place {
+            self.put_off(acquire.terms());
+        }
     }
 
-    fn wait_or_refuse(&mut self, place: Place, request: &Request, acquire: &Acquire) {
+    fn wait_or_refuse(&mut self, place: Place, request: &Request, acquire: &Acquire, key: Option<&KeyName>) {
         let handle = Handle::of(request, acquire);
         if self.is_waited_out(&handle) {
-            let held = Outcome::Held(self.held(&acquire.lock));
+            let held = self.held(&request.by, acquire, place, key);
             self.answer(request.number, self.waited_ms(request), held);
             return;
         }
         let by = request.by.clone();
         self.arbiter.queues.insert(Waiter { place, by, acquire: acquire.clone(), handles: vec![handle] });
-        self.remember(Undo::Waiter { lock: acquire.lock.clone(), now_at: Some(place), before: None });
+        self.remember(Undo::Waiter { now_at: Some(place), before: None });
+        if self.is_held_off() {
+            self.put_off(acquire.terms());
+        }
     }
 
     fn is_waited_out(&self, handle: &Handle) -> bool {
         handle.wait_ends <= self.now.local
     }
 
-    /// The hold that an earlier try of this request made.
+    /// The hold that an earlier try of this request made, on whichever of its locks.
     fn repeated_hold(&self, acquire: &Acquire) -> Option<Hold> {
-        acquire.request_id.as_ref()?;
-        self.view.holds(&acquire.lock).iter().find(|hold| hold.request_id == acquire.request_id).cloned()
+        let clue = Clue::RequestId(acquire.request_id.clone()?);
+        acquire.terms().locks().find_map(|lock| self.view.of(lock).find(&clue).next()).cloned()
     }
 
     fn repeat(&mut self, request: &Request, acquire: &Acquire, hold: &Hold, key: Option<&KeyName>) {
-        if hold.owner != acquire.owner || hold.mode != Mode::Exclusive || !hold.is_of(key) {
+        if hold.owner != acquire.owner || hold.terms() != acquire.terms() || !hold.is_of(key) {
             self.answer(request.number, self.waited_ms(request), Outcome::RequestIdReused);
             return;
         }
@@ -168,51 +113,51 @@ impl Deciding<'_> {
         self.answer(request.number, 0, Outcome::Granted(self.grant_of(hold)));
     }
 
+    /// The hold of the same owner on the same terms. On other terms it counts as a stranger's.
     fn own_hold(&self, acquire: &Acquire, key: Option<&KeyName>) -> Option<Hold> {
-        let owner = acquire.owner.as_ref()?;
-        self.view.holds(&acquire.lock).iter().find(|hold| hold.belongs_to(owner, key)).cloned()
+        let hold = self.hold_of_owner(&acquire.lock, acquire.owner.as_ref()?, key)?;
+        (hold.terms() == acquire.terms()).then(|| hold.clone())
     }
 
-    /// Grants a free lock to a request, and to every waiter of the same owner with it: for them it is renewed at once, so
-    /// the longest TTL and the longest delay count.
-    fn grant_or_refuse(&mut self, acquire: &Acquire, handles: &[Handle], key: Option<&KeyName>) {
-        let others = acquire.owner.as_ref().map_or_else(Vec::new, |owner| self.take_waiters_of(acquire, owner, key));
-        let ttl = others.iter().map(|waiter| waiter.acquire.ttl).fold(acquire.ttl, Ttl::max);
-        let delay_ms = others.iter().map(|waiter| waiter.acquire.delay_ms).fold(acquire.delay_ms, u64::max);
+    /// Grants to a request that fits, and to every waiter of the same owner and terms with it: for them it is renewed at
+    /// once, so the longest TTL and the longest delay count.
+    ///
+    /// # Errors
+    /// The refusal, if a limit forbids the hold. Nobody was answered.
+    pub(super) fn grant(
+        &mut self,
+        acquire: &Acquire,
+        handles: &[Handle],
+        key: Option<&KeyName>,
+    ) -> Result<(), Outcome> {
+        let others = acquire.owner.as_ref().map_or_else(Vec::new, |owner| self.waiters_like(acquire, owner, key));
+        let asked = || others.iter().filter_map(|place| self.arbiter.queues.at(*place)).map(|waiter| &waiter.acquire);
+        let ttl = asked().map(|other| other.ttl).fold(acquire.ttl, Ttl::max);
+        let delay_ms = asked().map(|other| other.delay_ms).fold(acquire.delay_ms, u64::max);
         let hold = Hold { delay_ms, key: key.cloned(), ..self.new_hold(acquire, ttl) };
-        if let Some(refusal) = self.refusal(&hold) {
-            for waiter in others {
-                self.arbiter.queues.insert(waiter);
-            }
-            return self.refuse(handles, &refusal);
-        }
-        self.put(hold.clone());
+        self.check_limits(&hold)?;
         if handles.len() > 1 || !others.is_empty() {
             self.claim(hold.fence);
         }
         let grant = self.grant_of(&hold);
+        self.put(hold);
         self.answer_granted(handles, &Grant { fresh: true, ..grant.clone() });
-        for waiter in others {
+        for place in others {
+            let Some(waiter) = self.arbiter.queues.remove(place) else { continue };
             self.answer_granted(&waiter.handles, &Grant { renewed: true, ..grant.clone() });
-            self.remember(Undo::Waiter { lock: hold.lock.clone(), now_at: None, before: Some(waiter) });
+            // It was counted, and takes nothing of its own.
+            self.put_off(acquire.terms());
+            self.remember(Undo::Waiter { now_at: None, before: Some(waiter) });
         }
+        Ok(())
     }
 
-    fn take_waiters_of(&mut self, acquire: &Acquire, owner: &OwnerName, key: Option<&KeyName>) -> Vec<Waiter> {
-        let lock = &acquire.lock;
+    fn waiters_like(&self, acquire: &Acquire, owner: &OwnerName, key: Option<&KeyName>) -> Vec<Place> {
         let is_same = |waiter: &&Waiter| {
-            let judged = self.judge(&waiter.by, Verb::Acquire, Target::Lock(lock.name()));
-            judged.is_ok_and(|of_waiter| of_waiter.as_ref() == key)
+            waiter.acquire.terms() == acquire.terms()
+                && self.judge_acquire(&waiter.by, acquire.terms()).is_ok_and(|of_waiter| of_waiter.as_ref() == key)
         };
-        let places: Vec<_> =
-            self.arbiter.queues.of_owner(lock, owner).filter(is_same).map(|waiter| waiter.place).collect();
-        places.into_iter().filter_map(|place| self.arbiter.queues.remove(lock, place)).collect()
-    }
-
-    fn refuse(&mut self, handles: &[Handle], refusal: &Outcome) {
-        for handle in handles {
-            self.answer(handle.number, self.now.local.ms_since(handle.arrived), refusal.clone());
-        }
+        self.arbiter.queues.of_owner(&acquire.lock, owner).filter(is_same).map(|waiter| waiter.place).collect()
     }
 
     fn answer_granted(&mut self, handles: &[Handle], grant: &Grant) {
@@ -230,7 +175,8 @@ impl Deciding<'_> {
             owner: acquire.owner.clone(),
             request_id: acquire.request_id.clone(),
             key: None,
-            mode: Mode::Exclusive,
+            mode: acquire.mode,
+            extent: acquire.extent.clone(),
             ttl,
             deadline: self.now.lease_latest.plus_ms(ttl.as_ms()),
             delay_ms: acquire.delay_ms,
@@ -252,38 +198,5 @@ impl Deciding<'_> {
             term: self.arbiter.term,
             fresh: false,
         }
-    }
-
-    /// Why a hold may not be granted. Before that, holds past their deadline are dropped until it has room. Those of
-    /// locks with waiters make none, since their waiters are served in turn.
-    fn refusal(&mut self, hold: &Hold) -> Option<Outcome> {
-        let table = self.view.table();
-        let bytes = Record::restated_bytes(hold);
-        // A quarter is more than the largest hold needs; only a limit that was lowered may ask for more.
-        let batch_bytes_end = self.batch.len_bytes() + REQUEST_BYTES_MAX / 4;
-        for (lock, fence) in table.expired(self.now.lease) {
-            if self.exceeded(hold, bytes).is_none() || self.batch.len_bytes() > batch_bytes_end {
-                break;
-            }
-            if self.arbiter.queues.head(lock).is_none() && self.has_expired(lock, fence) {
-                self.end_expired(lock, fence);
-            }
-        }
-        self.exceeded(hold, bytes)
-    }
-
-    /// The limit that another hold, of so many bytes, would pass.
-    fn exceeded(&self, hold: &Hold, bytes: u64) -> Option<Outcome> {
-        let (limits, view) = (&self.arbiter.limits, &self.view);
-        let of_key = hold.key.as_ref().map_or(0, |key| view.held_with(key));
-        let of_key_max = hold.key.as_ref().and_then(|key| view.keys().get(key)?.locks_max).unwrap_or(u64::MAX);
-        let (what, limit, current) = match () {
-            () if view.last_fence() >= FENCE_MAX => (Limited::Fences, FENCE_MAX.0, view.last_fence().0),
-            () if view.live_locks() >= limits.locks_max => (Limited::Locks, limits.locks_max, view.live_locks()),
-            () if view.live_bytes() + bytes > limits.bytes_max => (Limited::Bytes, limits.bytes_max, view.live_bytes()),
-            () if of_key >= of_key_max => (Limited::LocksOfKey, of_key_max, of_key),
-            () => return None,
-        };
-        Some(Outcome::LimitExceeded { what, limit, current })
     }
 }

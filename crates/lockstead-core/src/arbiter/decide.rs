@@ -6,14 +6,14 @@ use crate::keys::{Caller, Denied, KeyChange, Target, Verb};
 use crate::name::{KeyName, LockKey};
 use crate::record::{BATCH_BYTES_MAX, BatchEncoder, Cooldown, DropReason, Hold, Record};
 use crate::request::{
-    Answer, Break, Broken, GiveBack, Grant, HeldBy, HolderView, LockView, Op, Outcome, Proof, Release, Renew, Renewal,
-    Request, RequestNumber, WaiterView,
+    Answer, Break, Broken, GiveBack, Grant, Op, Outcome, Proof, Release, Renew, Renewal, Request, RequestNumber,
 };
-use crate::table::Table;
+use crate::table::{Clue, Table, TokenBytes};
+use crate::terms::Terms;
 use crate::units::{Fence, LeaseTime, Token, Ttl};
 
-/// The most waiters that a reader is shown.
-const WAITERS_SHOWN_MAX: usize = 100;
+/// How many expired holds of one lock are looked up at a time.
+const EXPIRED_AT_ONCE: usize = 256;
 
 /// A drain in the making.
 pub(super) struct Deciding<'a> {
@@ -70,18 +70,7 @@ impl<'a> Deciding<'a> {
         }
     }
 
-    /// Serves free locks whose waiters could not be served when they became free.
-    pub(super) fn serve_put_off(&mut self) {
-        while !self.is_held_off()
-            && let Some(lock) = self.arbiter.put_off.first().cloned()
-        {
-            if !self.serve(&lock) {
-                return;
-            }
-        }
-    }
-
-    /// Waiters whose wait is over are refused, unless the lock's last hold has just expired.
+    /// Waiters whose wait is over are refused, unless what was in their way has just expired.
     pub(super) fn end_waits(&mut self) {
         for number in self.arbiter.queues.due(self.now.local) {
             if !self.has_room() {
@@ -115,14 +104,15 @@ impl<'a> Deciding<'a> {
         let table = self.view.table();
         let mut swept = 0;
         for (lock, fence) in table.expired(self.now.lease) {
-            if !self.has_expired(lock, fence) {
+            if self.expired_hold(lock, fence).is_none() {
                 continue;
             }
             if swept == self.arbiter.limits.sweep_max || !self.has_room() {
                 self.arbiter.cut = self.batch.records() > 0;
                 return;
             }
-            self.touch(lock);
+            self.expire(lock);
+            self.serve_put_off();
             swept += 1;
         }
     }
@@ -156,37 +146,82 @@ impl<'a> Deciding<'a> {
         has_room
     }
 
-    /// Decides a request, and serves whoever waits for its lock. Not if the batch is full with what had expired on the
-    /// lock: then the request stays the next.
+    /// Decides a request, and serves whoever can have a lock after it. Not if the batch is full with what had to be done
+    /// before it: then the request stays the next.
     fn decide_one(&mut self, request: &Request) -> bool {
-        let lock = request.op.lock();
-        let judged = request.op.needs().map_or(Ok(None), |(verb, target)| self.judge(&request.by, verb, target));
-        let key = match judged {
+        let key = match self.admit(request) {
             Ok(key) => key,
-            Err(denied) => {
-                self.answer(request.number, self.waited_ms(request), Outcome::Denied(denied));
+            Err(refusal) => {
+                self.answer(request.number, self.waited_ms(request), refusal);
                 return true;
             }
         };
-        let is_ready = matches!(request.op, Op::Get(_)) || (self.expire(lock) && self.has_room());
-        if is_ready {
+        let mut is_decided =
+            matches!(request.op, Op::Get(_)) || (request.op.locks().all(|lock| self.expire(lock)) && self.has_room());
+        if is_decided {
             match &request.op {
-                Op::Acquire(acquire) => self.acquire(request, acquire, key.as_ref()),
+                Op::Acquire(acquire) => is_decided = self.acquire(request, acquire, key.as_ref()),
                 Op::Release(release) => self.release(request, release),
                 Op::Renew(renew) => self.renew(request, renew, key.as_ref()),
                 Op::GiveBack(give_back) => self.give_back(request, give_back),
                 Op::Break(breaking) => self.break_hold(request, breaking),
-                Op::Get(get) => self.get(request, &get.lock),
+                Op::Get(get) => self.answer(request.number, self.waited_ms(request), self.got(&get.lock, &request.by)),
                 Op::Key(change) => self.change_key(request, change),
             }
         }
-        self.serve(lock);
-        is_ready
+        self.serve_put_off();
+        is_decided
     }
 
-    /// Whether somebody may have this now; the key that allows it, if one is needed.
-    pub(super) fn judge(&self, by: &Caller, verb: Verb, target: Target<'_>) -> Result<Option<KeyName>, Denied> {
-        self.view.keys().judge(by, verb, target, self.now.wall)
+    /// Whether the caller may ask this now; the key that allows it, if one is needed.
+    fn admit(&self, Request { by, op, .. }: &Request) -> Result<Option<KeyName>, Outcome> {
+        if op.level() > self.view.table().level() {
+            return Err(Outcome::NeedsUpgrade);
+        }
+        match op {
+            Op::Acquire(acquire) => self.judge_acquire(by, acquire.terms()),
+            Op::Release(Release { lock, .. }) | Op::Renew(Renew { lock, .. }) => {
+                self.judge(by, Verb::Acquire, Target::Lock(lock.name()))
+            }
+            Op::Get(get) => self.judge(by, Verb::Read, Target::Lock(get.lock.name())),
+            Op::Break(breaking) => self.judge(by, Verb::Admin, Target::Lock(breaking.lock.name())),
+            Op::Key(_) => self.judge(by, Verb::Admin, Target::Cluster),
+            // Only nodes ask for this.
+            Op::GiveBack(_) => Ok(None),
+        }
+    }
+
+    fn judge(&self, by: &Caller, verb: Verb, target: Target<'_>) -> Result<Option<KeyName>, Outcome> {
+        self.view.keys().judge(by, verb, target, self.now.wall).map_err(Outcome::Denied)
+    }
+
+    /// Whether somebody may take all these locks now; the key that allows it, if one is needed.
+    pub(super) fn judge_acquire(&self, by: &Caller, terms: Terms<'_>) -> Result<Option<KeyName>, Outcome> {
+        let mut key = None;
+        for lock in terms.locks() {
+            key = match self.judge(by, Verb::Acquire, Target::Lock(lock.name())) {
+                Err(Outcome::Denied(Denied::Lacks(verb))) if terms.has_several() => {
+                    return Err(Outcome::DeniedFurther { verb, lock: Some(lock.clone()) });
+                }
+                judged => judged?,
+            };
+        }
+        Ok(key)
+    }
+
+    /// The hold that a request has found, if its caller may change it on all its locks. Else the request is answered.
+    fn allowed(&mut self, request: &Request, verb: Verb, found: Option<Hold>) -> Option<Hold> {
+        let lacks = |lock: &LockKey| self.judge(&request.by, verb, Target::Lock(lock.name())).is_err();
+        let refusal = match found {
+            None => Outcome::NotHolder,
+            // The caller may not know which lock that is.
+            Some(hold) if hold.terms().has_several() && hold.terms().locks().any(lacks) => {
+                Outcome::DeniedFurther { verb, lock: None }
+            }
+            Some(hold) => return Some(hold),
+        };
+        self.answer(request.number, self.waited_ms(request), refusal);
+        None
     }
 
     fn change_key(&mut self, request: &Request, change: &KeyChange) {
@@ -203,30 +238,29 @@ impl<'a> Deciding<'a> {
         }
     }
 
+    fn with_token(&self, lock: &LockKey, token: Option<Token>) -> Option<Hold> {
+        self.view.of(lock).find(&Clue::Token(TokenBytes(token?.0))).next().cloned()
+    }
+
     fn release(&mut self, request: &Request, release: &Release) {
-        let holds = self.view.holds(&release.lock);
-        match holds.iter().find(|hold| Some(hold.token) == release.token).map(|hold| hold.fence) {
-            Some(fence) => {
-                self.end(&release.lock, fence, DropReason::Released);
-                self.answer_logged(request.number, self.waited_ms(request), Outcome::Released);
-            }
-            None => self.answer(request.number, self.waited_ms(request), Outcome::NotHolder),
-        }
+        let found = self.with_token(&release.lock, release.token);
+        let Some(hold) = self.allowed(request, Verb::Acquire, found) else { return };
+        self.end(&hold, DropReason::Released);
+        self.answer_logged(request.number, self.waited_ms(request), Outcome::Released);
     }
 
     fn renew(&mut self, request: &Request, renew: &Renew, key: Option<&KeyName>) {
-        let proven = |hold: &&Hold| match &renew.proof {
-            Proof::Token(token) => Some(hold.token) == *token,
-            Proof::Owner(owner) => hold.belongs_to(owner, key),
+        let found = match &renew.proof {
+            Proof::Token(token) => self.with_token(&renew.lock, *token),
+            Proof::Owner(owner) => self.hold_of_owner(&renew.lock, owner, key).cloned(),
         };
-        if let Some(hold) = self.view.holds(&renew.lock).iter().find(proven).cloned() {
-            let terms = (renew.ttl.unwrap_or(hold.ttl), hold.delay_ms, renew.done);
-            self.prolong(request, &hold, terms, key, |Grant { fence, ttl, left_ms, .. }| {
-                Outcome::Renewed(Renewal { fence, ttl, left_ms })
-            });
-            self.refuse_if_done(&renew.lock);
-        } else {
-            self.answer(request.number, self.waited_ms(request), Outcome::NotHolder);
+        let Some(hold) = self.allowed(request, Verb::Acquire, found) else { return };
+        let asked = (renew.ttl.unwrap_or(hold.ttl), hold.delay_ms, renew.done);
+        self.prolong(request, &hold, asked, key, |Grant { fence, ttl, left_ms, .. }| {
+            Outcome::Renewed(Renewal { fence, ttl, left_ms })
+        });
+        if hold.done || renew.done {
+            hold.terms().locks().for_each(|lock| self.refuse_as_done(lock));
         }
     }
 
@@ -234,8 +268,8 @@ impl<'a> Deciding<'a> {
         let GiveBack { lock, fence, term } = give_back;
         let waited_ms = self.waited_ms(request);
         let mine = *term == self.arbiter.term && !self.arbiter.is_claimed(*fence);
-        if mine && self.view.hold(lock, *fence).is_some() {
-            self.end(lock, *fence, DropReason::GivenBack);
+        if let Some(hold) = self.view.hold(lock, *fence).filter(|_| mine).cloned() {
+            self.end(&hold, DropReason::GivenBack);
             self.answer_logged(request.number, waited_ms, Outcome::GaveBack);
         } else {
             self.answer(request.number, waited_ms, Outcome::GaveBack);
@@ -245,59 +279,36 @@ impl<'a> Deciding<'a> {
     /// Nobody gets the lock while the holder may still count on it. What was broken before, or has expired, stays as it
     /// is.
     fn break_hold(&mut self, request: &Request, Break { lock, fence, reason, holder_is_dead }: &Break) {
+        let found = self.view.hold(lock, *fence).cloned();
+        let Some(hold) = self.allowed(request, Verb::Admin, found) else { return };
         let waited_ms = self.waited_ms(request);
-        let Some(hold) = self.view.hold(lock, *fence).cloned() else {
-            return self.answer(request.number, waited_ms, Outcome::NotHolder);
+        let left_ms = if *holder_is_dead { 0 } else { hold.left_ms(self.now.lease) + hold.delay_ms };
+        let broken = Broken { fence: *fence, left_ms };
+        let outcome = if hold.terms().has_several() {
+            Outcome::BrokenSeveral(broken, hold.terms().locks().cloned().collect())
+        } else {
+            Outcome::Broken(broken)
         };
-        let broken = |left_ms| Outcome::Broken(Broken { fence: *fence, left_ms });
-        let free_in_ms = hold.left_ms(self.now.lease) + hold.delay_ms;
         if *holder_is_dead {
-            self.end(lock, *fence, DropReason::Broken);
-            self.answer_logged(request.number, waited_ms, broken(0));
+            self.end(&hold, DropReason::Broken);
+            self.answer_logged(request.number, waited_ms, outcome);
         } else if hold.cooldown.is_some() {
-            self.answer(request.number, waited_ms, broken(free_in_ms));
+            self.answer(request.number, waited_ms, outcome);
         } else {
             let free_at = hold.deadline.plus_ms(hold.delay_ms);
             self.cool_down(hold, Cooldown::Broken(reason.clone()), free_at);
-            self.answer_logged(request.number, waited_ms, broken(free_in_ms));
+            self.answer_logged(request.number, waited_ms, outcome);
         }
     }
 
-    /// A read changes nothing: an expired hold is shown until it is dropped.
-    fn get(&mut self, request: &Request, lock: &LockKey) {
-        let waiters = self.arbiter.queues.in_order(lock).take(WAITERS_SHOWN_MAX);
-        let view = LockView {
-            holders: self.holders(lock),
-            waiters: waiters
-                .map(|waiter| WaiterView {
-                    owner: waiter.acquire.owner.clone(),
-                    waiting_ms: waiter.place.waiting_ms(self.now.local),
-                    metadata: waiter.acquire.metadata.clone(),
-                })
-                .collect(),
-        };
-        let nobody = view.holders.is_empty() && view.waiters.is_empty();
-        let outcome = if nobody { Outcome::NotHeld } else { Outcome::Got(view) };
-        self.answer(request.number, self.waited_ms(request), outcome);
-    }
-
-    /// A wait that is over: refused, unless the lock just became free for it or is served in the next drain.
+    /// A wait that is over: refused, unless its locks just became free for it or are served in the next drain.
     fn end_wait(&mut self, number: RequestNumber) {
-        let lock = self.arbiter.queues.of_request(number).map(|waiter| waiter.acquire.lock.clone());
-        if lock.is_some_and(|lock| self.touch(&lock)) {
+        let Some(acquire) = self.arbiter.queues.of_request(number).map(|waiter| waiter.acquire.clone()) else { return };
+        let all_ended = acquire.terms().locks().all(|lock| self.expire(lock));
+        if self.serve_put_off() && all_ended {
             self.refuse_waiting(number);
+            self.serve_put_off();
         }
-    }
-
-    /// Answers a request that still waits: the lock is held, unless its key was revoked meanwhile.
-    pub(super) fn refuse_waiting(&mut self, number: RequestNumber) {
-        let Some(waiter) = self.arbiter.queues.of_request(number) else { return };
-        let Some(handle) = waiter.handle(number) else { return };
-        let (waited_ms, lock) = (self.now.local.ms_since(handle.arrived), waiter.acquire.lock.clone());
-        let judged = self.judge(&waiter.by, Verb::Acquire, Target::Lock(lock.name()));
-        self.end_handle(number);
-        let outcome = judged.map_or_else(Outcome::Denied, |_| Outcome::Held(self.held(&lock)));
-        self.answer(number, waited_ms, outcome);
     }
 
     fn is_overdue(&self, number: RequestNumber) -> bool {
@@ -305,65 +316,66 @@ impl<'a> Deciding<'a> {
         handle.is_some_and(|handle| handle.ends <= self.now.local)
     }
 
-    fn end_handle(&mut self, number: RequestNumber) {
-        let Some(before) = self.arbiter.queues.of_request(number).cloned() else { return };
-        let (lock, place) = (before.acquire.lock.clone(), before.place);
-        if let Some(lock) = self.arbiter.leave(number) {
-            self.undo.push(Undo::Served(lock));
-        }
-        let now_at = (before.handles.len() > 1).then_some(place);
-        self.undo.push(Undo::Waiter { lock, now_at, before: Some(before) });
-    }
-
-    /// Ends what has expired on a lock and serves its waiters; whether the batch had room for all of it.
-    fn touch(&mut self, lock: &LockKey) -> bool {
-        let all_ended = self.expire(lock);
-        self.serve(lock) && all_ended
+    /// Takes a request out of its waiter.
+    pub(super) fn end_handle(&mut self, number: RequestNumber) {
+        let Some(before) = self.arbiter.queues.withdraw(number) else { return };
+        self.put_off(before.acquire.terms());
+        let now_at = (before.handles.len() > 1).then_some(before.place);
+        self.undo.push(Undo::Waiter { now_at, before: Some(before) });
     }
 
     /// Ends what has expired on a lock; whether the batch had room for all of it.
     fn expire(&mut self, lock: &LockKey) -> bool {
-        let expired = |hold: &&Hold| is_expired(hold, self.now.lease);
-        let fences: Vec<_> = self.view.holds(lock).iter().filter(expired).map(|hold| hold.fence).collect();
-        fences.into_iter().all(|fence| {
-            let has_room = self.has_room();
-            if has_room {
-                self.end_expired(lock, fence);
+        loop {
+            let expired: Vec<_> = self.view.of(lock).expired(self.now.lease).take(EXPIRED_AT_ONCE).cloned().collect();
+            let are_all = expired.len() < EXPIRED_AT_ONCE;
+            for hold in expired {
+                if !self.has_room() {
+                    return false;
+                }
+                self.end_expired(hold);
             }
-            has_room
-        })
+            if are_all {
+                return true;
+            }
+        }
     }
 
-    /// Whether this hold is still there and past its deadline.
-    pub(super) fn has_expired(&self, lock: &LockKey, fence: Fence) -> bool {
-        self.view.hold(lock, fence).is_some_and(|hold| is_expired(hold, self.now.lease))
+    /// This hold, if it is still there and past its deadline.
+    pub(super) fn expired_hold(&self, lock: &LockKey, fence: Fence) -> Option<&Hold> {
+        self.view.hold(lock, fence).filter(|hold| is_expired(hold, self.now.lease))
     }
 
-    /// Ends a hold past its deadline; its delay keeps the lock taken for a while.
-    pub(super) fn end_expired(&mut self, lock: &LockKey, fence: Fence) {
-        let Some(hold) = self.view.hold(lock, fence) else { return };
+    /// Ends a hold past its deadline; its delay keeps its locks taken for a while.
+    pub(super) fn end_expired(&mut self, hold: Hold) {
         self.expired += u64::from(hold.cooldown.is_none() && !hold.done);
         if hold.delay_ms > 0 {
-            let (hold, free_at) = (hold.clone(), self.now.lease_latest.plus_ms(hold.delay_ms));
+            let free_at = self.now.lease_latest.plus_ms(hold.delay_ms);
             self.cool_down(hold, Cooldown::Expired, free_at);
         } else {
-            self.end(lock, fence, DropReason::Expired);
+            self.end(&hold, DropReason::Expired);
         }
     }
 
     /// Leaves a hold's cooldown in its place, which nobody can renew, release, repeat, resume or give back.
     fn cool_down(&mut self, hold: Hold, why: Cooldown, free_at: LeaseTime) {
         self.claim(hold.fence);
+        if hold.owner.is_some() {
+            // A cooldown belongs to nobody, so a waiter of this owner may fit now.
+            self.put_off(hold.terms());
+        }
+        self.view.remove(&hold);
         let token = (self.token)();
         self.put(hold.cooled_down(why, free_at, token));
     }
 
     /// Ends a hold, and the claim to it.
-    pub(super) fn end(&mut self, lock: &LockKey, fence: Fence, reason: DropReason) {
-        self.batch.push(&Record::Drop { lock: lock.clone(), fence, reason });
-        self.view.remove(lock, fence);
-        if self.arbiter.claims.remove(&fence) {
-            self.undo.push(Undo::Unclaimed(fence));
+    fn end(&mut self, hold: &Hold, reason: DropReason) {
+        self.batch.push(&Record::Drop { lock: hold.lock.clone(), fence: hold.fence, reason });
+        self.view.remove(hold);
+        self.put_off(hold.terms());
+        if self.arbiter.claims.remove(&hold.fence) {
+            self.undo.push(Undo::Unclaimed(hold.fence));
         }
     }
 
@@ -389,13 +401,15 @@ impl<'a> Deciding<'a> {
             self.answer(request.number, waited_ms, said);
         } else {
             self.answer_logged(request.number, waited_ms, said);
+            self.view.remove(hold);
             self.put(prolonged);
         }
     }
 
+    /// States a hold that is not in view.
     pub(super) fn put(&mut self, hold: Hold) {
-        self.batch.push(&Record::Hold(hold.clone()));
-        self.view.put(hold);
+        self.view.add(&hold);
+        self.batch.push(&Record::Hold(hold));
     }
 
     pub(super) fn claim(&mut self, fence: Fence) {
@@ -416,17 +430,6 @@ impl<'a> Deciding<'a> {
     /// Whether lease time has passed the end of the hold-off and the log does not say so yet.
     fn hold_off_ends(&self) -> bool {
         self.view.table().hold_off_end().is_some() && !self.is_held_off()
-    }
-
-    pub(super) fn held(&self, lock: &LockKey) -> HeldBy {
-        let (holders, queue_len) = (self.holders(lock), self.arbiter.queues.len(lock));
-        let hold_off_ms = self.view.table().no_grant_before().ms_since(self.now.lease);
-        HeldBy { holders, queue_len, hold_off_ms, is_done: false }
-    }
-
-    fn holders(&self, lock: &LockKey) -> Vec<HolderView> {
-        let show = |hold: &Hold| HolderView::of(hold, self.now.lease);
-        self.view.holds(lock).iter().map(show).collect()
     }
 
     pub(super) fn waited_ms(&self, request: &Request) -> u64 {

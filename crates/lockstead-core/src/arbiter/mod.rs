@@ -7,7 +7,8 @@
 //!
 //! Invariants:
 //! 1. A request lies in exactly one place: among the pending, in one waiter, or in a drain.
-//! 2. Waiters of a lock are served in the order of (since, number), and nobody passes them.
+//! 2. A request is granted as soon as it fits, on each of its locks, beside every hold and every earlier waiter. Earlier
+//!    is by (since, number). So nobody is served later because of somebody who came later.
 //! 3. A drain that was taken back leaves no trace: deciding again gives what deciding once gives. Requests cancelled
 //!    meanwhile stay cancelled.
 //! 4. A fence is claimed if an answer other than its first grant carried it; a claimed fence is never given back.
@@ -20,7 +21,9 @@
 mod acquire;
 mod decide;
 mod queue;
+mod refuse;
 mod restate;
+mod serve;
 mod view;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -38,7 +41,7 @@ pub use queue::{WaitedFor, Waits};
 /// The bounds of a leader's decisions.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// The most live holds, those of all namespaces together.
+    /// The most places of the table, as [`Table::places`] counts them.
     pub locks_max: u64,
     /// The most that live holds may take, in bytes as [`Table::live_bytes`] counts them. Renewals may add a little.
     pub bytes_max: u64,
@@ -112,14 +115,14 @@ enum Undo {
     /// A request was taken from the pending.
     Pending(Request),
     /// A waiter was added, changed, moved or removed.
-    Waiter { lock: LockKey, now_at: Option<Place>, before: Option<Waiter> },
+    Waiter { now_at: Option<Place>, before: Option<Waiter> },
     /// A fence was claimed.
     Claimed(Fence),
     /// A claim ended with its hold.
     Unclaimed(Fence),
-    /// A free lock's waiters were put off.
+    /// A lock's queue became due to be served.
     PutOff(LockKey),
-    /// A free lock's waiters that had been put off were served.
+    /// A queue that was due was served.
     Served(LockKey),
 }
 
@@ -132,8 +135,10 @@ pub struct Arbiter {
     pending_places: HashMap<RequestNumber, Place>,
     queues: Queues,
     claims: HashSet<Fence>,
-    /// Free locks with waiters that could not be served yet: nothing is granted, or the batch was full.
+    /// Locks whose queues are due to be served. Some stay after a drain if nothing is granted yet, or its batch was full.
     put_off: BTreeSet<LockKey>,
+    /// Locks that a cancelled waiter has left since the last drain.
+    left: Vec<LockKey>,
     /// The last drain left work that needs no new request.
     cut: bool,
     /// Requests cancelled since the last drain: they stay cancelled if it is taken back.
@@ -152,6 +157,7 @@ impl Arbiter {
             queues: Queues::default(),
             claims: HashSet::new(),
             put_off: BTreeSet::new(),
+            left: Vec::new(),
             cut: false,
             cancelled: Vec::new(),
         }
@@ -200,6 +206,13 @@ impl Arbiter {
         assert!(now.lease >= table.time(), "invariant 6 of the arbiter: lease time fell behind the table");
         self.cancelled.clear();
         self.cut = false;
+        for lock in self.left.drain(..) {
+            if self.queues.has_waiters(&lock) {
+                self.put_off.insert(lock);
+            } else {
+                self.put_off.remove(&lock);
+            }
+        }
         let mut deciding = Deciding::new(self, table, now, token);
         if let Some(restating) = restating {
             deciding.restate(restating);
@@ -223,10 +236,11 @@ impl Arbiter {
         self.cut = true;
     }
 
-    /// Whether another `decide` is due at once: requests lie undecided, or the last batch had no room for all there was.
+    /// Whether another `decide` is due at once: requests lie undecided, a waiter has left others behind, or the last batch
+    /// had no room for all there was.
     #[must_use]
     pub fn has_pending(&self) -> bool {
-        self.cut || !self.pending.is_empty()
+        self.cut || !self.pending.is_empty() || self.left.iter().any(|lock| self.queues.has_waiters(lock))
     }
 
     /// How many requests wait for a lock. A request and the retry that took it over count as two while both are alive.
@@ -271,14 +285,9 @@ impl Arbiter {
         if let Some(place) = self.pending_places.remove(&number) {
             self.pending.remove(&place);
         }
-        self.leave(number);
-    }
-
-    /// Takes a request out of its waiter. Gives the lock if it was put off for nobody else.
-    fn leave(&mut self, number: RequestNumber) -> Option<LockKey> {
-        let lock = self.queues.of_request(number)?.acquire.lock.clone();
-        self.queues.withdraw(number);
-        (self.queues.head(&lock).is_none() && self.put_off.remove(&lock)).then_some(lock)
+        if let Some(waiter) = self.queues.withdraw(number) {
+            self.left.extend(waiter.acquire.terms().locks().cloned());
+        }
     }
 
     fn pop_pending(&mut self) -> Option<Request> {
@@ -290,9 +299,9 @@ impl Arbiter {
     fn undo(&mut self, undo: Undo) {
         match undo {
             Undo::Pending(request) => self.submit(request),
-            Undo::Waiter { lock, now_at, before } => {
+            Undo::Waiter { now_at, before } => {
                 // A cancel since then may have removed it.
-                now_at.and_then(|place| self.queues.remove(&lock, place));
+                now_at.and_then(|place| self.queues.remove(place));
                 if let Some(waiter) = before {
                     self.queues.insert(waiter);
                 }

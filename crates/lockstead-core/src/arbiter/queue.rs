@@ -2,16 +2,19 @@
 //!
 //! Invariants:
 //! 1. A request waits in at most one waiter; a waiter has at least one handle; a lock without waiters is not kept.
-//! 2. Every handle stands once in `places` and once in `ends`, every waiter once in `by_age`.
+//! 2. Every handle stands once in `places` and once in `ends`.
+//! 3. A waiter is stored once, and its place stands in the queue of each of its locks.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Bound;
 
 use serde::{Deserialize, Serialize};
 
 use crate::keys::Caller;
 use crate::name::{LockKey, OwnerName, RequestId};
-use crate::request::{Acquire, Request, RequestNumber};
+use crate::request::{Acquire, Op, Request, RequestNumber};
+use crate::terms::Share;
 use crate::units::LocalTime;
 
 /// A request's place in every order: first come, first served.
@@ -46,7 +49,7 @@ pub(super) struct Waiter {
 /// The waiters of one lock.
 #[derive(Debug, Default)]
 struct Queue {
-    waiters: BTreeMap<Place, Waiter>,
+    waiters: BTreeMap<Place, Share>,
     request_ids: HashMap<RequestId, Place>,
     owners: BTreeSet<(OwnerName, Place)>,
 }
@@ -79,19 +82,20 @@ pub struct WaitedFor {
 /// All waiters.
 #[derive(Debug, Default)]
 pub(super) struct Queues {
+    waiters: BTreeMap<Place, Waiter>,
     locks: HashMap<LockKey, Queue>,
-    places: HashMap<RequestNumber, (LockKey, Place)>,
+    places: HashMap<RequestNumber, Place>,
     ends: BTreeSet<(LocalTime, RequestNumber)>,
-    by_age: BTreeSet<Place>,
 }
 
 impl Place {
     const FIRST: Self = Self { since_ms: i64::MIN, number: RequestNumber(0) };
-    const LAST: Self = Self { since_ms: i64::MAX, number: RequestNumber(u64::MAX) };
+    pub(super) const LAST: Self = Self { since_ms: i64::MAX, number: RequestNumber(u64::MAX) };
 
     pub(super) fn of(request: &Request) -> Self {
         let queued_ms = match &request.op {
-            crate::request::Op::Acquire(acquire) if acquire.request_id.is_some() => acquire.queued_ms,
+            // A waiter for several locks may keep free ones from others, so it can't keep its place for long.
+            Op::Acquire(acquire) if acquire.request_id.is_some() && !acquire.terms().has_several() => acquire.queued_ms,
             _ => 0,
         };
         Self { since_ms: signed(request.arrived.0).saturating_sub(signed(queued_ms)), number: request.number }
@@ -124,9 +128,9 @@ impl Handle {
 
 impl Waiter {
     /// The waiter without one of its handles; `None` if that was the last.
-    pub(super) fn without(mut self, number: RequestNumber) -> Option<Self> {
-        self.handles.retain(|handle| handle.number != number);
-        (!self.handles.is_empty()).then_some(self)
+    fn without(&self, number: RequestNumber) -> Option<Self> {
+        let handles: Vec<_> = self.handles.iter().filter(|handle| handle.number != number).copied().collect();
+        (!handles.is_empty()).then(|| Self { handles, ..self.clone() })
     }
 
     pub(super) fn handle(&self, number: RequestNumber) -> Option<&Handle> {
@@ -135,49 +139,50 @@ impl Waiter {
 }
 
 impl Queue {
-    fn insert(&mut self, waiter: Waiter) {
-        let place = waiter.place;
-        if let Some(request_id) = &waiter.acquire.request_id {
-            self.request_ids.insert(request_id.clone(), place);
+    fn insert(&mut self, Waiter { place, acquire, .. }: &Waiter) {
+        if let Some(request_id) = &acquire.request_id {
+            self.request_ids.insert(request_id.clone(), *place);
         }
-        if let Some(owner) = &waiter.acquire.owner {
-            self.owners.insert((owner.clone(), place));
+        if let Some(owner) = &acquire.owner {
+            self.owners.insert((owner.clone(), *place));
         }
-        let before = self.waiters.insert(place, waiter);
-        assert!(before.is_none(), "invariant 1 of the queues: two waiters at one place");
+        self.waiters.insert(*place, acquire.terms().share);
     }
 
-    fn remove(&mut self, place: Place) -> Option<Waiter> {
-        let waiter = self.waiters.remove(&place)?;
-        if let Some(request_id) = &waiter.acquire.request_id {
+    fn remove(&mut self, Waiter { place, acquire, .. }: &Waiter) {
+        if let Some(request_id) = &acquire.request_id {
             self.request_ids.remove(request_id);
         }
-        if let Some(owner) = &waiter.acquire.owner {
-            self.owners.remove(&(owner.clone(), place));
+        if let Some(owner) = &acquire.owner {
+            self.owners.remove(&(owner.clone(), *place));
         }
-        Some(waiter)
+        self.waiters.remove(place);
     }
 }
 
 impl Queues {
     pub(super) fn insert(&mut self, waiter: Waiter) {
-        let lock = &waiter.acquire.lock;
         for handle in &waiter.handles {
-            self.places.insert(handle.number, (lock.clone(), waiter.place));
+            self.places.insert(handle.number, waiter.place);
             self.ends.insert((handle.due(), handle.number));
         }
-        self.by_age.insert(waiter.place);
-        self.locks.entry(lock.clone()).or_default().insert(waiter);
+        for lock in waiter.acquire.terms().locks() {
+            self.locks.entry(lock.clone()).or_default().insert(&waiter);
+        }
+        let before = self.waiters.insert(waiter.place, waiter);
+        assert!(before.is_none(), "invariant 1 of the queues: two waiters at one place");
         assert_eq!(self.places.len(), self.ends.len(), "invariant 2 of the queues");
     }
 
-    pub(super) fn remove(&mut self, lock: &LockKey, place: Place) -> Option<Waiter> {
-        let queue = self.locks.get_mut(lock)?;
-        let waiter = queue.remove(place)?;
-        if queue.waiters.is_empty() {
-            self.locks.remove(lock);
+    pub(super) fn remove(&mut self, place: Place) -> Option<Waiter> {
+        let waiter = self.waiters.remove(&place)?;
+        for lock in waiter.acquire.terms().locks() {
+            let Some(queue) = self.locks.get_mut(lock) else { continue };
+            queue.remove(&waiter);
+            if queue.waiters.is_empty() {
+                self.locks.remove(lock);
+            }
         }
-        self.by_age.remove(&place);
         for handle in &waiter.handles {
             self.places.remove(&handle.number);
             self.ends.remove(&(handle.due(), handle.number));
@@ -185,34 +190,44 @@ impl Queues {
         Some(waiter)
     }
 
-    /// Takes one request out of its waiter.
-    pub(super) fn withdraw(&mut self, number: RequestNumber) {
-        let Some((lock, place)) = self.places.get(&number).cloned() else { return };
-        if let Some(rest) = self.remove(&lock, place).and_then(|waiter| waiter.without(number)) {
+    /// Takes one request out of its waiter. Gives the waiter as it was.
+    pub(super) fn withdraw(&mut self, number: RequestNumber) -> Option<Waiter> {
+        let before = self.remove(*self.places.get(&number)?)?;
+        if let Some(rest) = before.without(number) {
             self.insert(rest);
         }
+        Some(before)
+    }
+
+    pub(super) fn at(&self, place: Place) -> Option<&Waiter> {
+        self.waiters.get(&place)
     }
 
     /// The waiter that a request waits in.
     pub(super) fn of_request(&self, number: RequestNumber) -> Option<&Waiter> {
-        let (lock, place) = self.places.get(&number)?;
-        self.locks.get(lock)?.waiters.get(place)
+        self.at(*self.places.get(&number)?)
     }
 
     pub(super) fn of_request_id(&self, lock: &LockKey, request_id: &RequestId) -> Option<&Waiter> {
-        let queue = self.locks.get(lock)?;
-        queue.waiters.get(queue.request_ids.get(request_id)?)
+        self.at(*self.locks.get(lock)?.request_ids.get(request_id)?)
     }
 
     /// An owner's waiters, in order.
     pub(super) fn of_owner(&self, lock: &LockKey, owner: &OwnerName) -> impl Iterator<Item = &Waiter> {
         let range = (owner.clone(), Place::FIRST)..=(owner.clone(), Place::LAST);
         let queue = self.locks.get(lock).into_iter();
-        queue.flat_map(move |queue| queue.owners.range(range.clone()).filter_map(|(_, place)| queue.waiters.get(place)))
+        queue.flat_map(move |queue| queue.owners.range(range.clone()).filter_map(|(_, place)| self.at(*place)))
     }
 
-    pub(super) fn head(&self, lock: &LockKey) -> Option<Place> {
-        self.locks.get(lock)?.waiters.first_key_value().map(|(place, _)| *place)
+    pub(super) fn has_waiters(&self, lock: &LockKey) -> bool {
+        self.locks.contains_key(lock)
+    }
+
+    /// The places of a lock's queue that come after `after`, in order, each with what its waiter would take.
+    pub(super) fn shares(&self, lock: &LockKey, after: Option<Place>) -> impl Iterator<Item = (Place, Share)> {
+        let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+        let queue = self.locks.get(lock).into_iter();
+        queue.flat_map(move |queue| queue.waiters.range(range)).map(|(place, share)| (*place, *share))
     }
 
     /// How many places a lock's queue has.
@@ -221,7 +236,7 @@ impl Queues {
     }
 
     pub(super) fn in_order(&self, lock: &LockKey) -> impl Iterator<Item = &Waiter> {
-        self.locks.get(lock).into_iter().flat_map(|queue| queue.waiters.values())
+        self.shares(lock, None).filter_map(|(place, _)| self.at(place))
     }
 
     /// Requests whose wait or life is over at `now`, the earliest first.
@@ -240,7 +255,7 @@ impl Queues {
 
     /// How long the oldest waiter has waited, in milliseconds; `None` without any.
     pub(super) fn longest_wait_ms(&self, now: LocalTime) -> Option<u64> {
-        self.by_age.first().map(|oldest| oldest.waiting_ms(now))
+        self.waiters.first_key_value().map(|(oldest, _)| oldest.waiting_ms(now))
     }
 
     pub(super) fn waits(&self, shown_max: usize, now: LocalTime) -> Waits {

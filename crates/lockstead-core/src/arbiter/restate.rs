@@ -37,8 +37,8 @@ impl Deciding<'_> {
         if !is_expired(&hold, self.now.lease) {
             self.batch.push(&Record::Restate(Live::Hold(hold)));
             self.restated += 1;
-        } else if self.arbiter.queues.head(&hold.lock).is_none() {
-            self.end_expired(&hold.lock, hold.fence);
+        } else if !self.is_waited_for(&hold) {
+            self.end_expired(hold);
         } else {
             return false;
         }

@@ -1,26 +1,44 @@
 //! The table as the requests of one drain see it: what is applied, and over it what the batch says so far.
 
 use std::borrow::Cow;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use crate::keys::{Key, Keys};
 use crate::name::{KeyName, LockKey};
 use crate::record::{Hold, Record};
-use crate::table::Table;
+use crate::shown::{HolderView, MayRead, SHOWN_MAX, Unshown, show_holds};
+use crate::table::{Clue, Holders, Table};
+use crate::terms::Load;
 use crate::units::{Fence, LeaseTime};
 
-/// A small overlay over the table.
+/// A small overlay over the table. It holds only what the batch changes, however many holds a lock has.
 #[derive(Debug)]
 pub(super) struct View<'a> {
     table: &'a Table,
-    /// All holds of each lock that the batch changes.
-    changed: HashMap<LockKey, Vec<Hold>>,
-    live_locks: u64,
+    changed: HashMap<LockKey, Changes>,
+    places: u64,
     live_bytes: u64,
     last_fence: Fence,
     keys: Cow<'a, Keys>,
-    /// How many live holds of each key the batch adds.
+    /// How many places of each key the batch adds.
     of_keys: HashMap<KeyName, i64>,
+}
+
+/// What a batch changes of one lock.
+#[derive(Debug, Default)]
+struct Changes {
+    /// The holds that it states.
+    stated: Option<Holders>,
+    /// The applied holds that it replaces or drops.
+    hidden: BTreeSet<Fence>,
+    hidden_permits: u64,
+}
+
+/// The holds of one lock, as the batch leaves them so far.
+#[derive(Clone, Copy)]
+pub(super) struct Taken<'a> {
+    applied: Option<&'a Holders>,
+    changes: Option<&'a Changes>,
 }
 
 impl<'a> View<'a> {
@@ -28,7 +46,7 @@ impl<'a> View<'a> {
         Self {
             table,
             changed: HashMap::new(),
-            live_locks: table.live_records() as u64,
+            places: table.places(),
             live_bytes: table.live_bytes(),
             last_fence: table.last_fence(),
             keys: Cow::Borrowed(table.keys()),
@@ -46,15 +64,9 @@ impl<'a> View<'a> {
         self.keys.to_mut().put(key);
     }
 
-    /// Live holds made with a key, this batch's included.
+    /// The places that holds of a key take, this batch's included.
     pub(super) fn held_with(&self, key: &KeyName) -> u64 {
         self.table.held_with(key).saturating_add_signed(self.of_keys.get(key).copied().unwrap_or(0))
-    }
-
-    fn count(&mut self, hold: &Hold, more: i64) {
-        if let Some(key) = &hold.key {
-            *self.of_keys.entry(key.clone()).or_default() += more;
-        }
     }
 
     /// What is applied.
@@ -62,16 +74,12 @@ impl<'a> View<'a> {
         self.table
     }
 
-    pub(super) fn holds(&self, lock: &LockKey) -> &[Hold] {
-        self.changed.get(lock).map_or_else(|| self.table.holds(lock), Vec::as_slice)
+    pub(super) fn of(&self, lock: &LockKey) -> Taken<'_> {
+        Taken { applied: self.table.holders(lock), changes: self.changed.get(lock) }
     }
 
     pub(super) fn hold(&self, lock: &LockKey, fence: Fence) -> Option<&Hold> {
-        self.holds(lock).iter().find(|hold| hold.fence == fence)
-    }
-
-    pub(super) fn is_free(&self, lock: &LockKey) -> bool {
-        self.holds(lock).is_empty()
+        self.of(lock).each(|holders| holders.get(fence).into_iter()).next()
     }
 
     /// The highest fence granted, this batch's included.
@@ -79,44 +87,109 @@ impl<'a> View<'a> {
         self.last_fence
     }
 
-    /// Live holds, this batch's included.
-    pub(super) fn live_locks(&self) -> u64 {
-        self.live_locks
+    /// The places that live holds take, this batch's included.
+    pub(super) fn places(&self) -> u64 {
+        self.places
     }
 
-    /// What they take, as the table counts it.
+    /// Their bytes, as the table counts them.
     pub(super) fn live_bytes(&self) -> u64 {
         self.live_bytes
     }
 
-    pub(super) fn put(&mut self, hold: Hold) {
+    /// Adds a hold whose fence is new, or was removed before.
+    pub(super) fn add(&mut self, hold: &Hold) {
         self.last_fence = self.last_fence.max(hold.fence);
-        self.live_bytes += Record::restated_bytes(&hold);
-        self.count(&hold, 1);
-        let table = self.table;
-        let holds = self.changed.entry(hold.lock.clone()).or_insert_with(|| table.holds(&hold.lock).to_vec());
-        match holds.binary_search_by_key(&hold.fence, |hold| hold.fence) {
-            Ok(position) => {
-                let before = std::mem::replace(&mut holds[position], hold);
-                self.live_bytes -= Record::restated_bytes(&before);
-                self.count(&before, -1);
-            }
-            Err(position) => {
-                holds.insert(position, hold);
-                self.live_locks += 1;
+        self.live_bytes += Record::restated_bytes(hold);
+        for lock in hold.terms().locks() {
+            self.count(hold, 1);
+            match &mut self.changed.entry(lock.clone()).or_default().stated {
+                Some(stated) => drop(stated.put(hold.clone(), 0)),
+                none => *none = Some(Holders::new(hold.clone(), 0)),
             }
         }
     }
 
-    pub(super) fn remove(&mut self, lock: &LockKey, fence: Fence) {
-        let table = self.table;
-        let holds = self.changed.entry(lock.clone()).or_insert_with(|| table.holds(lock).to_vec());
-        if let Ok(position) = holds.binary_search_by_key(&fence, |hold| hold.fence) {
-            let before = holds.remove(position);
-            self.live_bytes -= Record::restated_bytes(&before);
-            self.count(&before, -1);
-            self.live_locks -= 1;
+    /// Removes a hold that is in view.
+    pub(super) fn remove(&mut self, hold: &Hold) {
+        self.live_bytes -= Record::restated_bytes(hold);
+        for lock in hold.terms().locks() {
+            self.count(hold, -1);
+            let changes = self.changed.entry(lock.clone()).or_default();
+            if Holders::remove(&mut changes.stated, hold.fence).is_none() {
+                changes.hidden.insert(hold.fence);
+                changes.hidden_permits += u64::from(hold.terms().share.permits());
+            }
         }
+    }
+
+    fn count(&mut self, hold: &Hold, more: i64) {
+        self.places = self.places.saturating_add_signed(more);
+        if let Some(key) = &hold.key {
+            *self.of_keys.entry(key.clone()).or_default() += more;
+        }
+    }
+}
+
+impl<'a> Taken<'a> {
+    /// The holds of which `clue` is true.
+    pub(super) fn find(self, clue: &Clue) -> impl Iterator<Item = &'a Hold> {
+        self.each(move |holders| holders.find(clue))
+    }
+
+    /// The holds whose deadline is at or before `now`.
+    pub(super) fn expired(self, now: LeaseTime) -> impl Iterator<Item = &'a Hold> {
+        self.each(move |holders| holders.expired(now))
+    }
+
+    /// What the holds take, cooldowns included.
+    pub(super) fn load(self) -> Load {
+        let lowest = [self.applied(Holders::by_bound).next(), self.stated(Holders::by_bound).next()];
+        let bounds = lowest.into_iter().flatten().map(|hold| hold.terms().share.bound());
+        Load { permits: self.totals().permits, bound: bounds.min().unwrap_or(u32::MAX) }
+    }
+
+    /// As [`Holders::show`].
+    pub(super) fn show(self, now: LeaseTime, may_read: MayRead<'_>) -> (Vec<HolderView>, Unshown) {
+        let (applied, stated) = (self.applied(Holders::by_fence), self.stated(Holders::by_fence));
+        let mut oldest: Vec<_> = applied.take(SHOWN_MAX).chain(stated.take(SHOWN_MAX)).collect();
+        oldest.sort_by_key(|hold| hold.fence);
+        show_holds(oldest.into_iter(), self.totals(), now, may_read)
+    }
+
+    fn totals(self) -> Unshown {
+        let mut totals = self.applied.map(Holders::totals).unwrap_or_default();
+        if let Some(changes) = self.changes {
+            let stated = changes.stated.as_ref().map(Holders::totals).unwrap_or_default();
+            totals.holders = totals.holders + stated.holders - changes.hidden.len() as u64;
+            totals.permits = totals.permits + stated.permits - changes.hidden_permits;
+        }
+        totals
+    }
+
+    /// What `select` takes from the applied holds, then from those of the batch.
+    fn each<I: Iterator<Item = &'a Hold>>(
+        self,
+        select: impl Fn(&'a Holders) -> I + Copy,
+    ) -> impl Iterator<Item = &'a Hold> {
+        self.applied(select).chain(self.stated(select))
+    }
+
+    fn applied<I: Iterator<Item = &'a Hold>>(
+        self,
+        select: impl FnOnce(&'a Holders) -> I,
+    ) -> impl Iterator<Item = &'a Hold> {
+        let is_hidden = move |hold: &Hold| self.changes.is_some_and(|changes| changes.hidden.contains(&hold.fence));
+        let mut selected = self.applied.map(select);
+        std::iter::from_fn(move || selected.as_mut()?.find(|hold| !is_hidden(hold)))
+    }
+
+    fn stated<I: Iterator<Item = &'a Hold>>(
+        self,
+        select: impl FnOnce(&'a Holders) -> I,
+    ) -> impl Iterator<Item = &'a Hold> {
+        let mut selected = self.changes.and_then(|changes| changes.stated.as_ref()).map(select);
+        std::iter::from_fn(move || selected.as_mut()?.next())
     }
 }
 

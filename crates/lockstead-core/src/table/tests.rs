@@ -1,6 +1,8 @@
 use proptest::prelude::*;
 
 use super::*;
+
+use crate::Extent;
 use crate::name::{LockName, Metadata};
 use crate::record::{Cooldown, DropReason, Mode};
 use crate::units::{Token, Ttl, WallTime};
@@ -25,6 +27,7 @@ fn hold(name: &str, fence: u64, deadline: u64) -> Hold {
         metadata: Metadata::default(),
         cooldown: None,
         done: false,
+        extent: Extent::default(),
     }
 }
 
@@ -256,7 +259,7 @@ proptest! {
         replay(&mut table, &history, 1, history.len() as u64);
         let mut deadlines: Vec<_> = table.all_holds().map(|hold| (hold.deadline, hold.fence, hold.lock.clone())).collect();
         deadlines.sort();
-        let ordered = table.deadlines.iter().map(|(deadline, fence, slot)| (*deadline, *fence, table.lock_at(*slot).clone()));
+        let ordered = table.deadlines.iter().map(|(deadline, fence, slot)| (*deadline, *fence, table.hold_at(*slot, *fence).lock.clone()));
         let mut ordered: Vec<_> = ordered.collect();
         // Histories of this test grant one fence in several locks, which no arbiter does.
         ordered.sort();

@@ -1,9 +1,9 @@
 //! A small cluster: one committed log, decided by the real arbiter of whoever leads, and replicas that come and go.
 
 use lockstead_core::{
-    Acquire, Arbiter, Break, BreakReason, Caller, Fence, LeaseTime, Limits, LocalTime, LockKey, LockName, Metadata,
-    NodeId, Now, Op, OwnerName, Proof, Release, Renew, Request, RequestId, RequestNumber, Restating, Token, Ttl,
-    WallTime,
+    Acquire, Arbiter, Break, BreakReason, Caller, Extent, Fence, LeaseTime, Limits, LocalTime, LockKey, LockName,
+    Metadata, Mode, NodeId, Now, Op, OwnerName, Proof, Release, Renew, Request, RequestId, RequestNumber, Restating,
+    Token, Ttl, WallTime,
 };
 use proptest::prelude::*;
 
@@ -193,6 +193,8 @@ impl Cluster {
                 metadata: Metadata::parse(if *labelled { vec![("k".to_owned(), "v".to_owned())] } else { vec![] })
                     .expect("within bounds"),
                 unless_done: false,
+                extent: Extent::default(),
+                mode: Mode::Exclusive,
             }),
             Ask::Break { holder_is_dead } => {
                 let reason = BreakReason::parse("stuck").expect("within bounds");

@@ -133,7 +133,8 @@ impl AnswerSender {
 #[derive(Debug)]
 pub(crate) struct AnswerReceiver {
     number: RequestNumber,
-    lock: LockKey,
+    /// The lock, if the request is an acquire.
+    lock: Option<LockKey>,
     state: Arc<AtomicU8>,
     reply: Option<oneshot::Receiver<Delivery>>,
     notes: mpsc::UnboundedSender<Note>,
@@ -142,7 +143,7 @@ pub(crate) struct AnswerReceiver {
 /// Makes the two ends of a request.
 pub(crate) fn pair(
     number: RequestNumber,
-    lock: LockKey,
+    lock: Option<LockKey>,
     notes: mpsc::UnboundedSender<Note>,
 ) -> (AnswerSender, AnswerReceiver) {
     let state = Arc::new(AtomicU8::new(QUEUED));
@@ -179,7 +180,9 @@ impl Drop for AnswerReceiver {
         }
         reply.close();
         let note = match reply.try_recv() {
-            Ok(Delivery::Decided(decision)) => decision.outcome.give_back(&self.lock).map(Note::GiveBack),
+            Ok(Delivery::Decided(decision)) => {
+                self.lock.as_ref().and_then(|lock| decision.outcome.give_back(lock)).map(Note::GiveBack)
+            }
             Ok(_) => None,
             Err(_) => {
                 self.withdraw();
@@ -202,7 +205,7 @@ mod tests {
     fn ends() -> (AnswerSender, AnswerReceiver, mpsc::UnboundedReceiver<Note>) {
         let (notes_in, notes) = mpsc::unbounded_channel();
         let lock = LockKey::in_default(&LockName::parse("a").unwrap());
-        let (sender, receiver) = pair(RequestNumber(7), lock, notes_in);
+        let (sender, receiver) = pair(RequestNumber(7), Some(lock), notes_in);
         (sender, receiver, notes)
     }
 

@@ -57,7 +57,8 @@ pub(crate) struct LeaderTask {
     /// The clocks as lease time was read for the last decision: what is left of a hold counts from here.
     decided_at: ClockPair,
     elapsed_us: u64,
-    senders: HashMap<RequestNumber, (AnswerSender, LockKey)>,
+    /// Each with its lock, if the request is an acquire.
+    senders: HashMap<RequestNumber, (AnswerSender, Option<LockKey>)>,
     last_batch: Instant,
     linger: Linger,
     notes_numbered: u64,
@@ -262,7 +263,7 @@ impl LeaderTask {
         let QueuedRequest { number, arrived, ends, mut by, mut op, sender } = request;
         let is_known = |by: &Caller| self.replica.machine.with(|state| state.table.keys().of_caller(by).is_some());
         bug::on_arrival(&mut by, &mut op, is_known);
-        self.senders.insert(number, (sender, op.lock().clone()));
+        self.senders.insert(number, (sender, op.acquired_lock().cloned()));
         self.arbiter.submit(Request { number, arrived, ends, by, op });
     }
 
@@ -472,7 +473,7 @@ impl LeaderTask {
             let proposed_all_the_same = Bug::WithdrawnProposed.is_on() && sender.is_withdrawn();
             let decision = Decision { outcome: answer.outcome, waited_ms: answer.waited_ms, decided_at };
             let Err(Delivery::Decided(unread)) = sender.deliver(Delivery::Decided(decision)) else { continue };
-            if let Some(give_back) = unread.outcome.give_back(&lock)
+            if let Some(give_back) = lock.and_then(|lock| unread.outcome.give_back(&lock))
                 && !proposed_all_the_same
             {
                 self.submit_give_back(give_back);

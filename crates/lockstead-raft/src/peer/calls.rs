@@ -6,17 +6,19 @@ use std::future::Future;
 use std::time::Duration;
 
 use lockstead_api::{MemberAnswer, MemberRefusal, MemberRequest};
-use lockstead_core::{Caller, ClusterId, GiveBack, Incarnation, Level, LockKey, NodeId, Op, Outcome, Waits, WallTime};
+use lockstead_core::{
+    Caller, ClusterId, GiveBack, Incarnation, Level, LockKey, NodeId, Op, Outcome, Waits, WallTime, v1,
+};
 use serde::{Deserialize, Serialize};
 
 use super::hello::{Advertised, NodeCard};
 use crate::types::Member;
 
-/// What a node asks another. All but the first may be repeated without harm.
+/// What a node asks another. All but `Lock` and `Lock2` may be repeated without harm.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum PeerCall {
-    /// Asks the leader to decide a request about a lock or a key, for somebody.
-    Lock(Caller, Op),
+    /// Asks the leader to decide a request about a lock or a key, for somebody. Made by [`PeerCall::decide`].
+    Lock(Caller, #[serde(with = "v1::Op")] Op),
     /// Asks the leader to change the membership, or who leads.
     Change(MemberRequest),
     /// Asks the leader to record what a member says of itself after a start.
@@ -43,9 +45,16 @@ pub(crate) enum PeerCall {
     Mark(Level),
     /// Asks a node for its wall clock and its health.
     Vitals,
+    /// As `Lock`, for a request of level 2.
+    Lock2(Caller, Op),
 }
 
 impl PeerCall {
+    /// Asks the leader to decide a request, in the oldest form that carries it whole.
+    pub(crate) fn decide(by: Caller, op: Op) -> Self {
+        if op.level() == Level::ONE { Self::Lock(by, op) } else { Self::Lock2(by, op) }
+    }
+
     /// The level that the other node must have announced. It closes the whole link at a call that it does not know.
     pub(super) fn level(&self) -> Level {
         match self {
@@ -56,22 +65,23 @@ impl PeerCall {
             | Self::Fitness
             | Self::ReadPoint
             | Self::Waits { .. } => Level::ONE,
-            Self::Raise(_) | Self::Mark(_) | Self::Vitals => Level::TWO,
+            Self::Raise(_) | Self::Mark(_) | Self::Vitals | Self::Lock2(..) => Level::TWO,
         }
     }
 
     /// The lock that is asked for.
     pub(super) fn lock(&self) -> Option<&LockKey> {
-        if let Self::Lock(_, op) = self { Some(op.lock()) } else { None }
+        if let Self::Lock(_, op) | Self::Lock2(_, op) = self { op.acquired_lock() } else { None }
     }
 }
 
 /// What a node answers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum PeerAnswer {
-    /// A request about a lock was decided.
+    /// A request about a lock was decided. Made by [`PeerAnswer::decided`].
     Decided {
         /// What became of it.
+        #[serde(with = "v1::Outcome")]
         outcome: Outcome,
         /// How long the request lay with the answering node before the decision, in milliseconds.
         waited_ms: u64,
@@ -105,12 +115,32 @@ pub(crate) enum PeerAnswer {
     AtLevel,
     /// The node's wall clock and health.
     Vitals(Vitals),
+    /// As `Decided`, for an outcome of level 2. A cluster with an older node has none.
+    Decided2 {
+        /// What became of the request.
+        outcome: Outcome,
+        /// As in `Decided`.
+        waited_ms: u64,
+    },
 }
 
 impl PeerAnswer {
+    /// Reports an outcome, in the oldest form that carries it whole.
+    pub(crate) fn decided(outcome: Outcome, waited_ms: u64) -> Self {
+        if outcome.level() == Level::ONE {
+            Self::Decided { outcome, waited_ms }
+        } else {
+            Self::Decided2 { outcome, waited_ms }
+        }
+    }
+
     /// The give-back that this answer calls for if it reaches nobody.
     pub(super) fn give_back(&self, lock: Option<&LockKey>) -> Option<GiveBack> {
-        if let (Self::Decided { outcome, .. }, Some(lock)) = (self, lock) { outcome.give_back(lock) } else { None }
+        if let Self::Decided { outcome, .. } | Self::Decided2 { outcome, .. } = self {
+            outcome.give_back(lock?)
+        } else {
+            None
+        }
     }
 }
 

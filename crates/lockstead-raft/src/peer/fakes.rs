@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lockstead_core::{
-    Acquire, Caller, ClusterId, Fence, GiveBack, Grant, Incarnation, Level, LockKey, LockName, Metadata, NodeId, Op,
-    Outcome, Token, Ttl,
+    Acquire, Caller, ClusterId, Extent, Fence, GiveBack, Grant, Incarnation, Level, LockKey, LockName, Metadata, Mode,
+    NodeId, Op, Outcome, Token, Ttl,
 };
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
@@ -70,6 +70,8 @@ pub(super) fn acquire(name: &str) -> PeerCall {
         delay_ms: 0,
         metadata,
         unless_done: false,
+        extent: Extent::default(),
+        mode: Mode::Exclusive,
     });
     PeerCall::Lock(Caller::Trusted, op)
 }

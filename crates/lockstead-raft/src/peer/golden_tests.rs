@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use lockstead_api::{AddressKind, MemberAnswer, MemberChange, MemberRefusal, MemberRequest, MembershipId, ToGo};
 use lockstead_core::{
-    Acquire, Break, BreakReason, Broken, Caller, ClusterId, Cooldown, Fence, Get, GiveBack, Grant, HeldBy, HolderView,
-    Incarnation, KeyAction, KeyChange, KeyHash, KeyName, Level, Limited, LockKey, LockName, LockView, Metadata, Mode,
-    Op, Outcome, OwnerName, Proof, Release, Renew, Renewal, RequestId, Token, Ttl, WaitedFor, WaiterView, Waits,
-    WallTime,
+    Acquire, Break, BreakReason, Broken, Caller, ClusterId, Cooldown, Extent, Fence, Get, GiveBack, Grant, HeldBy,
+    HolderView, Incarnation, KeyAction, KeyChange, KeyHash, KeyName, Level, Limited, LockKey, LockName, LockView,
+    Metadata, Mode, Op, Outcome, OwnerName, Proof, Release, Renew, Renewal, RequestId, Share, TermsView, Token, Ttl,
+    Unshown, WaitedFor, WaiterView, Waits, WallTime,
 };
 use openraft::EntryPayload;
 use openraft::raft::{
@@ -199,7 +199,7 @@ fn calls_lie_in_these_bytes() {
         let ask = LinkCall::Ask { number: 6, call: SentCall::Owned(call), time_left_ms: 300 };
         check_equal(&ask, &format!("00 06 {body} fb2c01"));
     };
-    let check_op = |op: Op, body: &str| check_call(PeerCall::Lock(Caller::Trusted, op), &format!("00 00 {body}"));
+    let check_op = |op: Op, body: &str| check_call(PeerCall::decide(Caller::Trusted, op), &format!("00 00 {body}"));
     let acquire = Acquire {
         lock: lock(),
         ttl: Ttl::DEFAULT,
@@ -210,6 +210,8 @@ fn calls_lie_in_these_bytes() {
         delay_ms: 10,
         metadata: Metadata::parse(vec![("k".to_owned(), "v".to_owned())]).unwrap(),
         unless_done: true,
+        extent: Extent::default(),
+        mode: Mode::Exclusive,
     };
     let request_id = "01 10 30313233343536373839616263646566";
     check_op(Op::Acquire(acquire), &format!("00 {LOCK} fb3075 08 09 01026d65 {request_id} 0a 01 016b 0176 01"));
@@ -243,12 +245,32 @@ fn calls_lie_in_these_bytes() {
 }
 
 #[test]
-fn answers_lie_in_these_bytes() {
-    let check = |answer: PeerAnswer, body: &str| {
-        check_equal(&LinkAnswer::Answered { number: 6, answer }, &format!("00 06 {body}"));
+fn only_requests_and_outcomes_of_level_2_get_the_new_frames() {
+    let acquire = Acquire {
+        lock: lock(),
+        ttl: Ttl::DEFAULT,
+        wait_ms: 8,
+        queued_ms: 9,
+        owner: None,
+        request_id: None,
+        delay_ms: 10,
+        metadata: Metadata::default(),
+        unless_done: false,
+        mode: Mode::Shared,
+        extent: Extent::new(Share::semaphore(2, 8).unwrap(), Vec::new()),
     };
+    let call = PeerCall::decide(Caller::Trusted, Op::Acquire(acquire));
+    assert_eq!(call.level(), Level::TWO);
+    check_equal(&call, &format!("0a 00 00 {LOCK} fb3075 08 09 00 00 0a 00 00 01 01 010208 00"));
+    let held = HeldBy { unshown: Unshown { holders: 3, permits: 4 }, lock: Some(lock()), ..HeldBy::default() };
+    check_equal(&PeerAnswer::decided(Outcome::Held(held), 5), &format!("0e 01 00 00 00 00 0304 01 {LOCK} 05"));
+    check_equal(&PeerAnswer::decided(Outcome::NeedsUpgrade, 5), "0e 0e 05");
+}
+
+#[test]
+fn outcomes_lie_in_these_bytes() {
     let check_outcome = |outcome: Outcome, body: &str| {
-        check(PeerAnswer::Decided { outcome, waited_ms: 5 }, &format!("00 {body} 05"));
+        check_equal(&PeerAnswer::decided(outcome, 5), &format!("00 {body} 05"));
     };
     let grant = Grant {
         fence: Fence(300),
@@ -270,9 +292,11 @@ fn answers_lie_in_these_bytes() {
         metadata: Metadata::default(),
         cooldown: Some(Cooldown::Expired),
         done: false,
+        terms: TermsView::default(),
     };
     let seen = "01 fb2c01 01026d65 00 01 fb2c01 07 00 01 00 00";
-    let held = HeldBy { holders: vec![holder.clone()], queue_len: 4, hold_off_ms: 6, is_done: true };
+    let held =
+        HeldBy { holders: vec![holder.clone()], queue_len: 4, hold_off_ms: 6, is_done: true, ..HeldBy::default() };
     check_outcome(Outcome::Held(held), &format!("01 {seen} 04 06 01"));
     check_outcome(Outcome::LimitExceeded { what: Limited::Bytes, limit: 9, current: 8 }, "02 01 09 08");
     check_outcome(Outcome::RequestIdReused, "03");
@@ -282,14 +306,19 @@ fn answers_lie_in_these_bytes() {
         "05 fb2c01 fb3075 07",
     );
     check_outcome(Outcome::NotHolder, "06");
-    let view = LockView {
-        holders: vec![holder],
-        waiters: vec![WaiterView { owner: None, waiting_ms: 2, metadata: Metadata::default() }],
-    };
+    let waiter = WaiterView { owner: None, waiting_ms: 2, metadata: Metadata::default(), terms: TermsView::default() };
+    let view = LockView { holders: vec![holder], waiters: vec![waiter] };
     check_outcome(Outcome::Got(view), &format!("07 {seen} 01 00 02 00"));
     check_outcome(Outcome::NotHeld, "08");
     check_outcome(Outcome::GaveBack, "09");
     check_outcome(Outcome::Broken(Broken { fence: Fence(300), left_ms: 7 }), "0a fb2c01 07");
+}
+
+#[test]
+fn answers_lie_in_these_bytes() {
+    let check = |answer: PeerAnswer, body: &str| {
+        check_equal(&LinkAnswer::Answered { number: 6, answer }, &format!("00 06 {body}"));
+    };
     check(PeerAnswer::HandedOver, "03");
     check(PeerAnswer::Restated(Restated { upto: 258, applied: 5 }), "04 fb0201 05");
     check(PeerAnswer::Fitness(Fitness { complete: true, votes: false }), "05 01 00");

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lockstead_core::{
-    Acquire, Caller, Get, Grant, LockKey, LockName, Metadata, NodeId, Op, Outcome, OwnerName, Proof, Release, Renew,
-    RequestId, Token, Ttl,
+    Acquire, Caller, Extent, Get, Grant, LockKey, LockName, Metadata, Mode, NodeId, Op, Outcome, OwnerName, Proof,
+    Release, Renew, RequestId, Token, Ttl,
 };
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -257,6 +257,8 @@ pub(super) fn acquire(name: &str) -> AcquireBuilder {
         delay_ms: 0,
         metadata: Metadata::default(),
         unless_done: false,
+        extent: Extent::default(),
+        mode: Mode::Exclusive,
     })
 }
 

@@ -1,12 +1,14 @@
 //! What each outcome looks like.
 
-use lockstead_core::{Fence, HeldBy, Limited, LockView, Metadata, Outcome, OwnerName, Renewal, Ttl, WaiterView};
+use lockstead_core::{
+    Fence, HeldBy, Limited, LockView, Metadata, Outcome, OwnerName, Renewal, TermsView, Ttl, Unshown, WaiterView,
+};
 use lockstead_raft::{LeaderView, Reply, SubmitError};
 
 use crate::fake_node::{Script, answer, grant, holder};
 use crate::wire::Server;
 
-const HOLDER: &str = r#"{"fence":41,"owner":"ann","key":null,"mode":"exclusive","acquired_at":"2024-02-29T12:34:56.007Z","expires_in_ms":1234,"metadata":{"host":"h1"},"cooldown":null,"done":false}"#;
+const HOLDER: &str = r#"{"fence":41,"owner":"ann","key":null,"mode":"exclusive","acquired_at":"2024-02-29T12:34:56.007Z","expires_in_ms":1234,"metadata":{"host":"h1"},"cooldown":null,"done":false,"names":["a"],"permits":1,"limit":1}"#;
 const TOKEN: &str = "abababababababababababababababab";
 
 async fn check(path: &str, body: &str, script: Script, status: u16, expected: &str) {
@@ -37,9 +39,14 @@ async fn a_release_and_a_renewal_name_the_lock() {
 
 #[tokio::test]
 async fn a_held_lock_shows_holders_and_queue_but_no_token() {
-    let held = Outcome::Held(HeldBy { holders: vec![holder()], queue_len: 2, hold_off_ms: 0, is_done: false });
+    let held = Outcome::Held(HeldBy {
+        holders: vec![holder()],
+        queue_len: 2,
+        unshown: Unshown { holders: 2, permits: 5 },
+        ..HeldBy::default()
+    });
     let expected = format!(
-        r#"{{"error":{{"code":"held","message":"the lock is held, or others wait for it","holders":[{HOLDER}],"queue_len":2}}}}"#
+        r#"{{"error":{{"code":"held","message":"the lock is held, or others wait for it","queue_len":2,"name":"a","holders":[{HOLDER}],"holder_count":3,"permits_taken":6}}}}"#
     );
     check("/v1/locks/acquire", r#"{"name":"a"}"#, answer(held), 409, &expected).await;
 }
@@ -51,6 +58,7 @@ async fn each_refusal_has_its_status_and_code() {
         (Outcome::NotHolder, 409, "not_holder"),
         (limit, 429, "limit_exceeded"),
         (Outcome::RequestIdReused, 400, "request_id_reused"),
+        (Outcome::NeedsUpgrade, 409, "needs_upgrade"),
         (Outcome::NotHeld, 404, "not_held"),
     ] {
         let server = Server::start(vec![answer(outcome)]).await;
@@ -91,14 +99,21 @@ async fn a_hold_without_time_left_is_no_hold_to_tell_of() {
 #[tokio::test]
 async fn a_read_shows_holders_and_waiters_and_says_when_it_is_stale() {
     let waiters = vec![
-        WaiterView { owner: OwnerName::parse("bob").ok(), waiting_ms: 5, metadata: Metadata::default() },
-        WaiterView { owner: None, waiting_ms: 4, metadata: Metadata::default() },
+        WaiterView {
+            owner: OwnerName::parse("bob").ok(),
+            waiting_ms: 5,
+            metadata: Metadata::default(),
+            terms: TermsView::default(),
+        },
+        WaiterView { owner: None, waiting_ms: 4, metadata: Metadata::default(), terms: TermsView::default() },
     ];
     let view = LockView { holders: vec![holder()], waiters };
     let server = Server::start(vec![answer(Outcome::Got(view.clone())), answer(Outcome::NotHeld)]).await;
-    let read = server.get("/v1/locks/get?name=a%2Fb").await;
-    let waiters = r#"[{"owner":"bob","waiting_ms":5,"metadata":{}},{"owner":null,"waiting_ms":4,"metadata":{}}]"#;
-    let expected = format!(r#"{{"name":"a/b","holders":[{HOLDER}],"waiters":{waiters}}}"#);
+    let read = server.get("/v1/locks/get?name=%61").await;
+    let terms = r#""metadata":{},"mode":"exclusive","names":["a"],"permits":1,"limit":1"#;
+    let waiters = format!(r#"[{{"owner":"bob","waiting_ms":5,{terms}}},{{"owner":null,"waiting_ms":4,{terms}}}]"#);
+    let expected =
+        format!(r#"{{"name":"a","holders":[{HOLDER}],"holder_count":1,"permits_taken":1,"waiters":{waiters}}}"#);
     assert_eq!((read.status, read.body), (200, expected));
     assert_eq!(server.get("/v1/locks/get?name=a").await.code(), "not_held");
 

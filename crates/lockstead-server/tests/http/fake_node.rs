@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use lockstead_api::{ClusterAnswer, MemberAnswer, MemberError, MemberRequest, SnapshotAnswer};
 use lockstead_core::{
-    Caller, ClusterId, Fence, Grant, HolderView, Keys, Metadata, Mode, Op, Outcome, OwnerName, Table, Token, Ttl,
-    Waits, WallTime,
+    Caller, ClusterId, Fence, Grant, HolderView, Keys, Metadata, Mode, Op, Outcome, OwnerName, Table, TermsView, Token,
+    Ttl, Waits, WallTime,
 };
 use lockstead_raft::{LeaderView, NotReady, Reply, SnapshotError, SubmitError};
 use lockstead_server::{Admin, Locks};
@@ -194,6 +194,7 @@ pub(crate) fn holder() -> HolderView {
         metadata: Metadata::parse(vec![("host".to_owned(), "h1".to_owned())]).unwrap(),
         cooldown: None,
         done: false,
+        terms: TermsView::default(),
     }
 }
 

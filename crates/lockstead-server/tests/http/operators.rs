@@ -2,8 +2,8 @@
 
 use lockstead_api::ListAnswer;
 use lockstead_core::{
-    Batch, BreakReason, Broken, Cooldown, Fence, Hold, LeaseTime, LockKey, LockName, Metadata, Mode, Op, Outcome,
-    Record, Table, Token, Ttl, WaitedFor, Waits, WallTime,
+    Batch, BreakReason, Broken, Cooldown, Extent, Fence, Hold, LeaseTime, LockKey, LockName, Metadata, Mode, Op,
+    Outcome, Record, Table, Token, Ttl, WaitedFor, Waits, WallTime,
 };
 use lockstead_raft::SubmitError;
 
@@ -30,6 +30,7 @@ fn hold(name: &str, fence: u64, cooldown: Option<Cooldown>) -> Record {
         metadata: Metadata::default(),
         cooldown: cooldown.map(Box::new),
         done: false,
+        extent: Extent::default(),
     })
 }
 
@@ -46,7 +47,7 @@ async fn server() -> Server {
 
 fn shown(name: &str, fence: u64, cooldown: &str) -> String {
     format!(
-        r#"{{"name":"{name}","holders":[{{"fence":{fence},"owner":null,"key":null,"mode":"exclusive","acquired_at":"1970-01-01T00:00:00.000Z","expires_in_ms":20000,"metadata":{{}},"cooldown":{cooldown},"done":false}}]}}"#
+        r#"{{"name":"{name}","holders":[{{"fence":{fence},"owner":null,"key":null,"mode":"exclusive","acquired_at":"1970-01-01T00:00:00.000Z","expires_in_ms":20000,"metadata":{{}},"cooldown":{cooldown},"done":false,"names":["{name}"],"permits":1,"limit":1}}],"holder_count":1,"permits_taken":1}}"#
     )
 }
 
@@ -86,8 +87,8 @@ async fn a_page_of_large_locks_ends_early_and_says_where_to_go_on() {
 async fn a_stale_read_shows_the_holders_that_this_node_knows() {
     let read = server().await.get("/v1/locks/get?name=a&consistency=stale").await;
     let held = shown("a", 1, "null");
-    let expected = held.trim_end_matches('}').to_owned() + r#"},"waiters":[],"stale":true}"#;
-    assert_eq!((read.status, read.body), (200, expected.replace("false}]},", "false}],")));
+    let expected = held.trim_end_matches('}').to_owned() + r#","waiters":[],"stale":true}"#;
+    assert_eq!((read.status, read.body), (200, expected));
 }
 
 #[tokio::test]
@@ -128,7 +129,10 @@ async fn a_break_needs_a_fence_and_a_reason_and_says_when_the_lock_is_free() {
     let path = "/v1/admin/locks/break";
     let body = r#"{"name":"a","fence":41,"reason":"web-3 is gone","holder_is_dead":true}"#;
     let answer = server.post(path, body).await;
-    assert_eq!((answer.status, answer.body.as_str()), (200, r#"{"name":"a","fence":41,"free_in_ms":1234}"#));
+    assert_eq!(
+        (answer.status, answer.body.as_str()),
+        (200, r#"{"name":"a","fence":41,"free_in_ms":1234,"names":["a"]}"#)
+    );
     let (Op::Break(asked), _) = server.submitted().await else { panic!("another request") };
     assert_eq!((asked.fence, asked.reason.as_str(), asked.holder_is_dead), (Fence(41), "web-3 is gone", true));
     assert_eq!(server.post(path, body).await.code(), "not_holder");

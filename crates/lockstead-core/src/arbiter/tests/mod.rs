@@ -1,5 +1,6 @@
 //! Scripts: input lines, each followed by the lines (`> `) that it must print.
 
+mod model;
 mod properties;
 mod script_acquire;
 mod script_bounds;
@@ -8,23 +9,27 @@ mod script_holds;
 mod script_keys;
 mod script_restate;
 mod script_take_back;
+mod script_terms;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use super::*;
+
 use crate::keys::{Caller, KeyAction, KeyChange, KeyHash, Scope};
 use crate::name::{BreakReason, KeyName, LockName, Metadata, NamespaceName, OwnerName, RequestId};
 use crate::record::{Batch, Cooldown, Hold, Live, Record};
 use crate::request::{Acquire, Break, Get, GiveBack, Op, Outcome, Proof, Release, Renew};
 use crate::residue::Residue;
 use crate::units::Ttl;
+use crate::{Extent, Level, Share};
 
 /// An arbiter with its table and clocks, driven by lines of text:
 ///
-/// - `limits locks=N held_bytes=N bytes=N sweep=N`, `hold-off MS`, `term N` before anything else
+/// - `limits locks=N held_bytes=N bytes=N sweep=N`, `hold-off MS`, `level N` before anything else
 /// - `time MS [late=MS]`: sets lease time and the node's clock, and how much later it may turn out to have been
-/// - `N acquire OWNER LOCK [ttl= wait= rid= queued= delay= ends= label= unless-done]`, owner `-` for none
+/// - `N acquire OWNER LOCK [ttl= wait= rid= queued= delay= ends= label= unless-done]`, owner `-` for none; `LOCK` may
+///   be several, as in `K+L`; with `shared`, or `of=LIMIT [permits=]`
 /// - `N release LOCK #FENCE`, `N renew LOCK #FENCE|OWNER [ttl= done]`, `N get LOCK`, `N giveback LOCK #FENCE [term=]`;
 ///   `#bad` for what is no token; `N break LOCK #FENCE [dead]`
 /// - `N key NAME new SECRET SCOPE [locks=]`, `N key NAME rotate SECRET [overlap=]`, `N key NAME revoke`
@@ -111,6 +116,33 @@ fn request_id(text: &str) -> RequestId {
     RequestId::parse(&format!("request-id-of-{text:>16}")).unwrap()
 }
 
+fn acquire(words: &[&str]) -> Acquire {
+    let mut locks: Vec<_> = words[2].split('+').map(lock_key).collect();
+    locks.sort();
+    let share = match option(words, "of") {
+        Some(limit) => {
+            Share::semaphore(number(words, "permits", 1).try_into().unwrap(), limit.parse().unwrap()).unwrap()
+        }
+        None if words.contains(&"shared") => Share::SHARED,
+        None => Share::EXCLUSIVE,
+    };
+    Acquire {
+        lock: locks.remove(0),
+        ttl: ttl(number(words, "ttl", 1_000)),
+        wait_ms: number(words, "wait", 0),
+        queued_ms: number(words, "queued", 0),
+        owner: (words[1] != "-").then(|| OwnerName::parse(words[1]).unwrap()),
+        request_id: option(words, "rid").map(request_id),
+        delay_ms: number(words, "delay", 0),
+        metadata: option(words, "label").map_or_else(Metadata::default, |label| {
+            Metadata::parse(vec![("label".to_owned(), label.to_owned())]).unwrap()
+        }),
+        unless_done: words.contains(&"unless-done"),
+        mode: share.mode(),
+        extent: Extent::new(share, locks),
+    }
+}
+
 impl Script {
     fn new(term: u64, limits: Limits, residue: &Residue) -> Self {
         Self {
@@ -140,6 +172,10 @@ impl Script {
             "hold-off" => {
                 let no_grant_before = LeaseTime(words[1].parse().unwrap());
                 self.table = Table::from_residue(&Residue { no_grant_before, ..Residue::default() });
+            }
+            "level" => {
+                let level = Level(words[1].parse().unwrap());
+                self.table = Table::from_residue(&Residue { level, ..self.table.residue() });
             }
             "fence" => {
                 let last_fence = Fence(words[1].parse().unwrap());
@@ -195,19 +231,7 @@ impl Script {
 
     fn op(&self, words: &[&str]) -> Op {
         match words[0] {
-            "acquire" => Op::Acquire(Acquire {
-                lock: lock_key(words[2]),
-                ttl: ttl(number(words, "ttl", 1_000)),
-                wait_ms: number(words, "wait", 0),
-                queued_ms: number(words, "queued", 0),
-                owner: (words[1] != "-").then(|| OwnerName::parse(words[1]).unwrap()),
-                request_id: option(words, "rid").map(request_id),
-                delay_ms: number(words, "delay", 0),
-                metadata: option(words, "label").map_or_else(Metadata::default, |label| {
-                    Metadata::parse(vec![("label".to_owned(), label.to_owned())]).unwrap()
-                }),
-                unless_done: words.contains(&"unless-done"),
-            }),
+            "acquire" => Op::Acquire(acquire(words)),
             "release" => Op::Release(Release { lock: lock_key(words[1]), token: self.token(words[2]) }),
             "renew" => Op::Renew(Renew {
                 lock: lock_key(words[1]),
@@ -301,7 +325,11 @@ fn show_record(record: &Record) -> String {
 
 fn show_hold(hold: &Hold) -> String {
     let cooldown = show_cooldown(hold.cooldown.as_deref());
-    format!("{}#{} {cooldown}until {}", hold.lock.name(), hold.fence.0, hold.deadline.0)
+    format!("{}#{} {cooldown}until {}", show_names(hold.terms().locks()), hold.fence.0, hold.deadline.0)
+}
+
+fn show_names<'a>(locks: impl Iterator<Item = &'a LockKey>) -> String {
+    locks.map(LockKey::name).collect::<Vec<_>>().join("+")
 }
 
 fn show_cooldown(cooldown: Option<&Cooldown>) -> &'static str {
@@ -321,7 +349,8 @@ fn show_outcome(outcome: &Outcome) -> String {
         }
         Outcome::Held(held) => {
             let why = if held.is_done { "done" } else { "held" };
-            format!("{why} by {} queue={}", show_holders(&held.holders), held.queue_len)
+            let lock = held.lock.as_ref().map_or_else(String::new, |lock| format!("{} ", lock.name()));
+            format!("{lock}{why} by {} queue={}", show_holders(&held.holders), held.queue_len)
         }
         Outcome::LimitExceeded { what, limit, current } => format!("{what:?} limit {limit} current {current}"),
         Outcome::Renewed(renewal) => {
@@ -340,7 +369,12 @@ fn show_holders(holders: &[crate::request::HolderView]) -> String {
     let show = |holder: &crate::request::HolderView| {
         let owner = holder.owner.as_ref().map_or("-", OwnerName::as_str);
         let cooldown = show_cooldown(holder.cooldown.as_ref());
-        let hold = format!("#{} {owner} {cooldown}left={}", holder.fence.0, holder.left_ms);
+        let hold = format!(
+            "{}#{} {owner} {cooldown}left={}",
+            show_names(holder.terms.locks.iter()),
+            holder.fence.0,
+            holder.left_ms
+        );
         holder.metadata.labels().into_iter().fold(hold, |text, (_, value)| text + " " + value)
     };
     format!("[{}]", holders.iter().map(show).collect::<Vec<_>>().join(", "))

@@ -301,7 +301,9 @@ fn memory(arbiter: &Arbiter) -> String {
     let claims: BTreeSet<_> = arbiter.claims.iter().collect();
     let places: BTreeMap<_, _> = arbiter.pending_places.iter().collect();
     let gauges = (arbiter.waiting(), arbiter.next_wait_end());
-    format!("{:?}\n{places:?}\n{queues:#?}\n{claims:?}\n{:?}\n{gauges:?}", arbiter.pending, arbiter.put_off)
+    let due: BTreeSet<_> =
+        arbiter.put_off.iter().chain(&arbiter.left).filter(|lock| arbiter.queues.has_waiters(lock)).collect();
+    format!("{:?}\n{places:?}\n{queues:#?}\n{claims:?}\n{due:?}\n{gauges:?}", arbiter.pending)
 }
 
 fn limits() -> impl Strategy<Value = Limits> {

@@ -35,7 +35,7 @@ fn a_request_cancelled_after_or_before_the_take_back_stays_cancelled() {
          > 1 granted #1 ttl=1000 left=1000 fresh *
          cancel 2
          state
-         > waiting=1 pending=false wait_end=Some(5000) live=0
+         > waiting=1 pending=true wait_end=Some(5000) live=0
          refuse
          cancel 1
          go

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use lockstead_core::{
-    Batch, ClusterId, DropReason, Fence, Hold, Incarnation, Keys, LeaseTime, LockKey, LockName, Metadata, Mode,
+    Batch, ClusterId, DropReason, Extent, Fence, Hold, Incarnation, Keys, LeaseTime, LockKey, LockName, Metadata, Mode,
     OwnerName, Record, Residue, Token, Ttl, WallTime,
 };
 use openraft::EntryPayload;
@@ -116,6 +116,7 @@ fn hold(name: &str, fence: u64) -> Record {
         metadata: Metadata::default(),
         cooldown: None,
         done: false,
+        extent: Extent::default(),
     })
 }
 

@@ -1,0 +1,198 @@
+//! The body of an acquire, with all its terms.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use lockstead_core::terms::{LIMIT_MAX, NAMES_BYTES_MAX, NAMES_MAX};
+use lockstead_core::{Acquire, Extent, LockKey, Metadata, RequestId, Share, Ttl};
+use schemars::JsonSchema;
+use serde::de::{Error as _, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::locks::{AcquireAnswer, LockMode, Secret, at_most, lock, owner};
+use crate::{DELAY_MS_MAX, NAMES_WAIT_MS_MAX, QUEUED_MS_MAX, WAIT_MS_MAX};
+
+/// Takes a lock, or several at once.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "AcquireBody")]
+#[non_exhaustive]
+pub struct AcquireRequest {
+    /// The lock: 1 to 1,024 bytes of UTF-8, compared byte by byte. Give either this or `names`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 1_024))]
+    pub name: Option<String>,
+    /// 2 to 64 different locks, in any order, at most 20 KiB together. You get all of them or none, with one token and
+    /// one fence. `wait_ms` is then at most 60,000, and `queued_ms` does not count.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 2, max = NAMES_MAX), inner(length(min = 1, max = 1_024)))]
+    pub names: Option<Vec<String>>,
+    /// `shared` holds the lock beside any number of other shared holders. The default is `exclusive`. Not with
+    /// `permits` or `limit`.
+    #[serde(default, deserialize_with = "known_mode", skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<LockMode>")]
+    pub mode: Option<LockMode>,
+    /// For a semaphore: the most permits that all holders may take together while you hold the lock.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = LIMIT_MAX))]
+    pub limit: Option<u32>,
+    /// How many of these permits you take: 1, the default, up to `limit`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = LIMIT_MAX))]
+    pub permits: Option<u32>,
+    /// How long the lock lasts without a renewal, in milliseconds: 100 to the server's maximum (a day by default).
+    /// Missing, 0 and less mean 30,000.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ttl_ms: Option<i64>,
+    /// How long to wait if somebody else holds the lock, in milliseconds. 0, the default, means not at all.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(max = WAIT_MS_MAX))]
+    pub wait_ms: Option<u64>,
+    /// Renew the lock if this owner holds it, take it if it is free, refuse otherwise. 1 to 256 bytes. Two programs
+    /// with the same owner both get the lock.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 256))]
+    pub owner: Option<String>,
+    /// Repeat a request with the same id, and you get the same grant. 16 to 128 random bytes, a secret.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 16, max = 128))]
+    pub request_id: Option<Secret>,
+    /// How long you have waited for the lock already, in milliseconds, measured by you. With a `request_id` it keeps
+    /// your place in the queue when you ask again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(max = QUEUED_MS_MAX))]
+    pub queued_ms: Option<u64>,
+    /// If the lock expires or is broken, keep it taken for this much longer, in milliseconds, so that what you began can
+    /// end. A release frees it at once. 0 is the default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(max = DELAY_MS_MAX))]
+    pub delay_ms: Option<u64>,
+    /// Labels that others see beside the lock, as in `{"host": "web-3"}`. Keys and values at most 4 KiB together.
+    #[serde(default, deserialize_with = "labels", skip_serializing_if = "Option::is_none")]
+    pub metadata: Option<BTreeMap<String, String>>,
+    /// For work that is to be done once: refuse at once, with `done`, if the lock is kept for work that is done. Only
+    /// for exclusive locks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unless_done: bool,
+}
+
+impl AcquireRequest {
+    /// Checks the fields against their limits.
+    ///
+    /// # Errors
+    /// The name of the field that is wrong, or of the rule that [`parse`](crate::parse) explains.
+    pub fn check(self, ttl_ms_max: u64) -> Result<Acquire, &'static str> {
+        let (lock, further) = self.locks()?;
+        let share = self.share()?;
+        if !further.is_empty() && self.wait_ms > Some(NAMES_WAIT_MS_MAX) {
+            return Err("wait_ms of names");
+        }
+        if self.unless_done && share != Share::EXCLUSIVE {
+            return Err("unless_done of a shared lock");
+        }
+        let request_id = self.request_id.map(|id| RequestId::parse(id.as_str())).transpose();
+        let labels = self.metadata.unwrap_or_default().into_iter().collect();
+        Ok(Acquire {
+            lock,
+            ttl: Ttl::from_request(self.ttl_ms, ttl_ms_max).map_err(|_| "ttl_ms")?,
+            wait_ms: at_most(WAIT_MS_MAX, self.wait_ms).ok_or("wait_ms")?,
+            queued_ms: at_most(QUEUED_MS_MAX, self.queued_ms).ok_or("queued_ms")?,
+            owner: self.owner.as_deref().map(owner).transpose()?,
+            request_id: request_id.map_err(|_| "request_id")?,
+            delay_ms: at_most(DELAY_MS_MAX, self.delay_ms).ok_or("delay_ms")?,
+            metadata: Metadata::parse(labels).map_err(|_| "metadata")?,
+            unless_done: self.unless_done,
+            mode: share.mode(),
+            extent: Extent::new(share, further),
+        })
+    }
+
+    /// The first lock by name, and the others.
+    fn locks(&self) -> Result<(LockKey, Vec<LockKey>), &'static str> {
+        let names = match (&self.name, &self.names) {
+            (Some(name), None) => return Ok((lock(name)?, Vec::new())),
+            (None, None) => return Err("no name"),
+            (None, Some(names)) if (2..=NAMES_MAX).contains(&names.len()) => names,
+            _ => return Err("names"),
+        };
+        let mut locks = names.iter().map(|name| lock(name).map_err(|_| "names")).collect::<Result<Vec<_>, _>>()?;
+        locks.sort();
+        if !locks.is_sorted_by(|one, next| one < next) {
+            return Err("names");
+        }
+        if names.iter().map(String::len).sum::<usize>() > NAMES_BYTES_MAX {
+            return Err("bytes of names");
+        }
+        Ok((locks.remove(0), locks))
+    }
+
+    fn share(&self) -> Result<Share, &'static str> {
+        match (self.mode, self.permits, self.limit) {
+            (None | Some(LockMode::Exclusive), None, None) => Ok(Share::EXCLUSIVE),
+            (Some(LockMode::Shared), None, None) => Ok(Share::SHARED),
+            (Some(_), ..) => Err("mode"),
+            (None, permits, Some(limit @ 1..=LIMIT_MAX)) => {
+                Share::semaphore(permits.unwrap_or(1), limit).ok_or("permits")
+            }
+            (None, ..) => Err("limit"),
+        }
+    }
+}
+
+/// Unlike in an answer, an unknown mode is an error here.
+fn known_mode<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<LockMode>, D::Error> {
+    match Option::<String>::deserialize(deserializer)?.as_deref() {
+        None => Ok(None),
+        Some("exclusive") => Ok(Some(LockMode::Exclusive)),
+        Some("shared") => Ok(Some(LockMode::Shared)),
+        Some(_) => Err(D::Error::custom("not a mode")),
+    }
+}
+
+/// Reads labels, of which no key may stand twice.
+pub(crate) fn labels<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<BTreeMap<String, String>>, D::Error> {
+    struct Labels;
+    impl<'de> Visitor<'de> for Labels {
+        type Value = Option<BTreeMap<String, String>>;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("an object of strings")
+        }
+
+        fn visit_unit<E>(self) -> Result<Self::Value, E> {
+            Ok(None)
+        }
+
+        fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+            let mut labels = BTreeMap::new();
+            while let Some((key, value)) = map.next_entry()? {
+                if labels.insert(key, value).is_some() {
+                    return Err(A::Error::custom("duplicate key"));
+                }
+            }
+            Ok(Some(labels))
+        }
+    }
+    deserializer.deserialize_any(Labels)
+}
+
+/// The locks are yours.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "AcquireAnswer")]
+#[non_exhaustive]
+pub struct Granted {
+    /// The grant.
+    #[serde(flatten)]
+    pub grant: AcquireAnswer,
+    /// The locks as you named them, if they were several. `name` is the first. Any of them renews or releases all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub names: Vec<String>,
+}
+
+impl Granted {
+    /// The grant of `names`, which is empty for a single lock.
+    #[must_use]
+    pub fn new(grant: AcquireAnswer, names: Vec<String>) -> Self {
+        Self { grant, names }
+    }
+}

@@ -1,0 +1,228 @@
+//! Answers that show holders with their terms: permits, limits and names.
+//!
+//! The older types without these can't gain fields, so the types here wrap them, and read the answers of older nodes too.
+
+use lockstead_core::{HolderView, LockKey, LockView, TermsView, Unshown, WaiterView};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::locks::{GetAnswer, HolderBody, LockMode, WaiterBody};
+use crate::operate::{BreakAnswer, ListAnswer, ListedLock};
+
+/// What a holder takes, or a waiter asks for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Terms {
+    /// All its locks that your key may read, in the order of their names.
+    pub names: Vec<String>,
+    /// The permits that it takes of each.
+    pub permits: u32,
+    /// The most permits that may be taken in all while it holds: 1 if it is exclusive, null if there is no limit.
+    pub limit: Option<u32>,
+}
+
+/// An older node names no terms. All its locks are exclusive.
+impl Default for Terms {
+    fn default() -> Self {
+        Self { names: Vec::new(), permits: 1, limit: Some(1) }
+    }
+}
+
+impl Terms {
+    fn new(name: &str, terms: &TermsView) -> Self {
+        let names = if terms.locks.is_empty() { vec![name.to_owned()] } else { names_of(&terms.locks) };
+        Self { names, permits: terms.share.permits(), limit: terms.share.limit() }
+    }
+}
+
+fn names_of(locks: &[LockKey]) -> Vec<String> {
+    locks.iter().map(|lock| lock.name().to_owned()).collect()
+}
+
+/// A holder of a lock, as anybody may see it: never with its token or request id.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "HolderBody")]
+#[non_exhaustive]
+pub struct Holder {
+    /// Who it is.
+    #[serde(flatten)]
+    pub body: HolderBody,
+    /// What it takes.
+    #[serde(flatten)]
+    pub terms: Terms,
+}
+
+/// A waiter, as anybody may see it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "WaiterBody")]
+#[non_exhaustive]
+pub struct Waiter {
+    /// Who it is.
+    #[serde(flatten)]
+    pub body: WaiterBody,
+    /// How it would share the lock.
+    #[serde(default = "exclusive")]
+    pub mode: LockMode,
+    /// What it asks for.
+    #[serde(flatten)]
+    pub terms: Terms,
+}
+
+fn exclusive() -> LockMode {
+    LockMode::Exclusive
+}
+
+/// The holders of one lock.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(from = "SaidHolders")]
+#[schemars(!from)]
+#[non_exhaustive]
+pub struct Holders {
+    /// Who holds the lock, the oldest first: at most 100, and fewer if they have long names or labels.
+    pub holders: Vec<Holder>,
+    /// How many holders it has in all.
+    pub holder_count: u64,
+    /// The permits that they take in all.
+    pub permits_taken: u64,
+}
+
+/// An older node shows all holders, and doesn't count them.
+#[derive(Deserialize, JsonSchema)]
+struct SaidHolders {
+    holders: Vec<Holder>,
+    holder_count: Option<u64>,
+    permits_taken: Option<u64>,
+}
+
+impl From<SaidHolders> for Holders {
+    fn from(SaidHolders { holders, holder_count, permits_taken }: SaidHolders) -> Self {
+        let shown = holders.len() as u64;
+        Self { holders, holder_count: holder_count.unwrap_or(shown), permits_taken: permits_taken.unwrap_or(shown) }
+    }
+}
+
+impl Holders {
+    /// The holders of the lock `name`.
+    #[must_use]
+    pub fn new(name: &str, shown: &[HolderView], unshown: Unshown) -> Self {
+        let show = |holder: &HolderView| Holder { body: holder.into(), terms: Terms::new(name, &holder.terms) };
+        let permits: u64 = shown.iter().map(|holder| u64::from(holder.terms.share.permits())).sum();
+        Self {
+            holders: shown.iter().map(show).collect(),
+            holder_count: shown.len() as u64 + unshown.holders,
+            permits_taken: permits + unshown.permits,
+        }
+    }
+
+    /// The holders that are shown, without their terms.
+    #[must_use]
+    pub fn into_bodies(self) -> Vec<HolderBody> {
+        self.holders.into_iter().map(|holder| holder.body).collect()
+    }
+}
+
+/// Who holds a lock and who waits for it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "GetAnswer")]
+#[non_exhaustive]
+pub struct LockState {
+    /// The lock.
+    pub name: String,
+    /// Who holds it.
+    #[serde(flatten)]
+    pub held: Holders,
+    /// Who waits, in the order of the queue: at most the first 100. Always empty in a stale answer.
+    pub waiters: Vec<Waiter>,
+    /// The answer comes from the answering node's own table and may be old.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stale: bool,
+}
+
+impl LockState {
+    /// The answer to a linearizable read of `name`.
+    #[must_use]
+    pub fn new(name: &str, view: &LockView, unshown: Unshown) -> Self {
+        let show = |waiter: &WaiterView| Waiter {
+            body: waiter.into(),
+            mode: waiter.terms.share.mode().into(),
+            terms: Terms::new(name, &waiter.terms),
+        };
+        let (held, waiters) = (Holders::new(name, &view.holders, unshown), view.waiters.iter().map(show).collect());
+        Self { name: name.to_owned(), held, waiters, stale: false }
+    }
+}
+
+impl From<LockState> for GetAnswer {
+    fn from(LockState { name, held, waiters, stale }: LockState) -> Self {
+        let waiters = waiters.into_iter().map(|waiter| waiter.body).collect();
+        Self { name, holders: held.into_bodies(), waiters, stale }
+    }
+}
+
+/// Locks that are held, in the order of their names.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ListAnswer")]
+#[non_exhaustive]
+pub struct LockPage {
+    /// One page of them, as they were at one moment after the request. A hold of several locks is listed under each.
+    pub locks: Vec<HeldLock>,
+    /// Give this as `after` to get the next page; null after the last one.
+    pub next: Option<String>,
+}
+
+impl LockPage {
+    /// A page of these locks.
+    #[must_use]
+    pub fn new(locks: Vec<HeldLock>, has_more: bool) -> Self {
+        Self { next: locks.last().filter(|_| has_more).map(|last| last.name.clone()), locks }
+    }
+}
+
+impl From<LockPage> for ListAnswer {
+    fn from(LockPage { locks, next }: LockPage) -> Self {
+        let listed = |HeldLock { name, held }| ListedLock { name, holders: held.into_bodies() };
+        Self { locks: locks.into_iter().map(listed).collect(), next }
+    }
+}
+
+/// A lock that is held.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+#[non_exhaustive]
+pub struct HeldLock {
+    /// The lock.
+    pub name: String,
+    /// Who holds it.
+    #[serde(flatten)]
+    pub held: Holders,
+}
+
+impl HeldLock {
+    /// The lock `name` with these holders.
+    #[must_use]
+    pub fn new(name: &str, shown: &[HolderView], unshown: Unshown) -> Self {
+        Self { name: name.to_owned(), held: Holders::new(name, shown, unshown) }
+    }
+}
+
+/// The hold is broken, now or before.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "BreakAnswer")]
+#[non_exhaustive]
+pub struct BrokenHold {
+    /// The hold.
+    #[serde(flatten)]
+    pub broken: BreakAnswer,
+    /// All locks of the hold: they end together.
+    #[serde(default)]
+    pub names: Vec<String>,
+}
+
+impl BrokenHold {
+    /// A broken hold of `locks`, which is empty for a single lock.
+    #[must_use]
+    pub fn new(broken: BreakAnswer, locks: &[LockKey]) -> Self {
+        Self { names: if locks.is_empty() { vec![broken.name.clone()] } else { names_of(locks) }, broken }
+    }
+}

@@ -1,0 +1,129 @@
+//! Refusals of an acquire, and what they and `get` show of a lock.
+
+use super::decide::Deciding;
+use super::queue::{Place, Waiter};
+use crate::keys::Caller;
+use crate::name::{KeyName, LockKey};
+use crate::record::{BATCH_BYTES_MAX, Hold, REQUEST_BYTES_MAX, Record};
+use crate::request::{Acquire, Limited, Outcome, RequestNumber};
+use crate::shown::{HeldBy, HolderView, LockView, SHOWN_BYTES_MAX, SHOWN_MAX, TermsView, Unshown, WaiterView};
+use crate::table::Clue;
+use crate::units::FENCE_MAX;
+
+impl Deciding<'_> {
+    /// Answers a request that still waits: a lock is held, unless its key was revoked meanwhile.
+    pub(super) fn refuse_waiting(&mut self, number: RequestNumber) {
+        let Some(waiter) = self.arbiter.queues.of_request(number).cloned() else { return };
+        let Some(handle) = waiter.handle(number) else { return };
+        self.end_handle(number);
+        let outcome = match self.judge_acquire(&waiter.by, waiter.acquire.terms()) {
+            Ok(key) => self.held(&waiter.by, &waiter.acquire, waiter.place, key.as_ref()),
+            Err(denied) => denied,
+        };
+        self.answer(number, self.now.local.ms_since(handle.arrived), outcome);
+    }
+
+    /// The work that a lock is for is done: ends the waits of those who would have done it.
+    pub(super) fn refuse_as_done(&mut self, lock: &LockKey) {
+        let waiters = self.arbiter.queues.in_order(lock).filter(|waiter| waiter.acquire.unless_done);
+        let places: Vec<_> = waiters.map(|waiter| waiter.place).collect();
+        for place in places {
+            if let Some(waiter) = self.arbiter.queues.remove(place) {
+                let held = self.held_by(&waiter.by, &waiter.acquire, lock);
+                self.turn_away(waiter, &Outcome::Held(HeldBy { is_done: true, ..held }));
+            }
+        }
+    }
+
+    /// The refusal of a request for work that is done, on any of its locks.
+    pub(super) fn done(&self, by: &Caller, acquire: &Acquire) -> Option<Outcome> {
+        let is_done = |lock: &&LockKey| acquire.unless_done && self.view.of(lock).find(&Clue::Done).next().is_some();
+        let lock = acquire.terms().locks().find(is_done)?;
+        Some(Outcome::Held(HeldBy { is_done: true, ..self.held_by(by, acquire, lock) }))
+    }
+
+    /// The refusal of a request at `place` that can't be granted now.
+    pub(super) fn held(&self, by: &Caller, acquire: &Acquire, place: Place, key: Option<&KeyName>) -> Outcome {
+        let of_several = acquire.terms().has_several().then(|| self.in_the_way(acquire, place, key));
+        Outcome::Held(self.held_by(by, acquire, of_several.flatten().unwrap_or(&acquire.lock)))
+    }
+
+    fn held_by(&self, by: &Caller, acquire: &Acquire, lock: &LockKey) -> HeldBy {
+        let (holders, unshown) = self.holders(lock, by);
+        HeldBy {
+            holders,
+            queue_len: self.arbiter.queues.len(lock),
+            hold_off_ms: self.view.table().no_grant_before().ms_since(self.now.lease),
+            is_done: false,
+            unshown,
+            lock: acquire.terms().has_several().then(|| lock.clone()),
+        }
+    }
+
+    /// Who holds a lock and who waits. A read changes nothing: an expired hold is shown until it is dropped.
+    pub(super) fn got(&self, lock: &LockKey, by: &Caller) -> Outcome {
+        let (holders, unshown) = self.holders(lock, by);
+        match (LockView { holders, waiters: self.waiters(lock, by) }) {
+            view if view == LockView::default() => Outcome::NotHeld,
+            view if unshown.holders == 0 => Outcome::Got(view),
+            view => Outcome::GotPart(view, unshown),
+        }
+    }
+
+    fn holders(&self, lock: &LockKey, by: &Caller) -> (Vec<HolderView>, Unshown) {
+        self.view.of(lock).show(self.now.lease, &self.view.keys().readable_by(by, self.now.wall))
+    }
+
+    fn waiters(&self, lock: &LockKey, by: &Caller) -> Vec<WaiterView> {
+        let may_read = self.view.keys().readable_by(by, self.now.wall);
+        let show = |Waiter { place, acquire, .. }: &Waiter| WaiterView {
+            owner: acquire.owner.clone(),
+            waiting_ms: place.waiting_ms(self.now.local),
+            metadata: acquire.metadata.clone(),
+            terms: TermsView::of(acquire.terms(), &may_read),
+        };
+        let mut names_bytes = 0;
+        let has_room = |waiter: &WaiterView| {
+            names_bytes += waiter.terms.locks.iter().map(|lock| lock.name().len() as u64).sum::<u64>();
+            names_bytes <= SHOWN_BYTES_MAX
+        };
+        self.arbiter.queues.in_order(lock).take(SHOWN_MAX).map(show).take_while(has_room).collect()
+    }
+
+    /// The limit that forbids a hold. Before that, holds past their deadline are dropped until it has room. Those of
+    /// locks with waiters make none, since their waiters are served in turn.
+    pub(super) fn check_limits(&mut self, hold: &Hold) -> Result<(), Outcome> {
+        let bytes = Record::restated_bytes(hold);
+        // A quarter of a step is more than a usual hold needs; only a limit that was lowered may ask for more.
+        let enough = self.batch.len_bytes() + REQUEST_BYTES_MAX / 4;
+        for (lock, fence) in self.view.table().expired(self.now.lease) {
+            if self.within_limits(hold, bytes).is_ok() || self.batch.len_bytes() > enough {
+                break;
+            }
+            let Some(expired) = self.expired_hold(lock, fence).filter(|hold| !self.is_waited_for(hold)) else {
+                continue;
+            };
+            // At most its cooldown is written, which is a few bytes longer than the hold.
+            let needed = self.batch.len_bytes() as u64 + Record::restated_bytes(expired) + 16 + bytes;
+            if needed > BATCH_BYTES_MAX as u64 {
+                break;
+            }
+            self.end_expired(expired.clone());
+        }
+        self.within_limits(hold, bytes)
+    }
+
+    fn within_limits(&self, hold: &Hold, bytes: u64) -> Result<(), Outcome> {
+        let (limits, view, places) = (&self.arbiter.limits, &self.view, hold.terms().places());
+        let of_key = hold.key.as_ref().map_or(0, |key| view.held_with(key));
+        let of_key_max = hold.key.as_ref().and_then(|key| view.keys().get(key)?.locks_max).unwrap_or(u64::MAX);
+        let (what, limit, current) = match () {
+            () if view.last_fence() >= FENCE_MAX => (Limited::Fences, FENCE_MAX.0, view.last_fence().0),
+            () if view.places() + places > limits.locks_max => (Limited::Locks, limits.locks_max, view.places()),
+            () if view.live_bytes() + bytes > limits.bytes_max => (Limited::Bytes, limits.bytes_max, view.live_bytes()),
+            () if of_key + places > of_key_max => (Limited::LocksOfKey, of_key_max, of_key),
+            () => return Ok(()),
+        };
+        Err(Outcome::LimitExceeded { what, limit, current })
+    }
+}

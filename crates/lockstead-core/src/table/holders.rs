@@ -1,0 +1,226 @@
+//! The live holds of one lock.
+//!
+//! Nearly every lock has one hold, which lies in place. A shared lock may have thousands, so several holds get an index:
+//! no request has to look through all of them.
+//!
+//! Invariant: a crowd has at least two holds, and each stands in its index once for each of its [`Clue`]s.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::name::{OwnerName, RequestId};
+use crate::record::Hold;
+use crate::shown::{HolderView, MayRead, Unshown, show_holds};
+use crate::units::{Fence, LeaseTime};
+
+/// The live holds of one lock: at least one.
+#[derive(Clone, Debug)]
+pub struct Holders(Stored);
+
+/// Each hold comes with the log index at which it was last stated.
+#[derive(Clone, Debug)]
+enum Stored {
+    One(Hold, u64),
+    Crowd(Box<Crowd>),
+}
+
+#[derive(Clone, Debug, Default)]
+struct Crowd {
+    /// In no order, so that taking one out moves only one other.
+    holds: Vec<Hold>,
+    /// The position in `holds`, and the log index.
+    by_fence: BTreeMap<Fence, (usize, u64)>,
+    index: BTreeSet<(Clue, Fence)>,
+    permits: u64,
+}
+
+/// A property by which holds are looked up.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Clue {
+    Deadline(LeaseTime),
+    Bound(u32),
+    Token(TokenBytes),
+    Owner(OwnerName),
+    RequestId(RequestId),
+    Done,
+}
+
+/// A token that can be ordered.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct TokenBytes(pub(crate) [u8; 16]);
+
+/// A secret is not for logs.
+impl std::fmt::Debug for TokenBytes {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("TokenBytes(..)")
+    }
+}
+
+impl Clue {
+    fn all_of(hold: &Hold) -> impl Iterator<Item = Self> {
+        let always = [
+            Self::Deadline(hold.deadline),
+            Self::Bound(hold.terms().share.bound()),
+            Self::Token(TokenBytes(hold.token.0)),
+        ];
+        let named = [hold.owner.clone().map(Self::Owner), hold.request_id.clone().map(Self::RequestId)];
+        always.into_iter().chain(named.into_iter().flatten()).chain(hold.done.then_some(Self::Done))
+    }
+
+    fn is_true_of(&self, hold: &Hold) -> bool {
+        match self {
+            Self::Deadline(deadline) => hold.deadline == *deadline,
+            Self::Bound(bound) => hold.terms().share.bound() == *bound,
+            Self::Token(token) => hold.token.0 == token.0,
+            Self::Owner(owner) => hold.owner.as_ref() == Some(owner),
+            Self::RequestId(id) => hold.request_id.as_ref() == Some(id),
+            Self::Done => hold.done,
+        }
+    }
+}
+
+impl Holders {
+    pub(crate) fn new(hold: Hold, index: u64) -> Self {
+        Self(Stored::One(hold, index))
+    }
+
+    /// The hold with this fence.
+    #[must_use]
+    pub fn get(&self, fence: Fence) -> Option<&Hold> {
+        self.stated(fence).map(|(hold, _)| hold)
+    }
+
+    /// The oldest holders as a reader sees them at `now`, and how many more there are.
+    #[must_use]
+    pub fn show(&self, now: LeaseTime, may_read: MayRead<'_>) -> (Vec<HolderView>, Unshown) {
+        show_holds(self.by_fence(), self.totals(), now, may_read)
+    }
+
+    /// All holds, the oldest first.
+    pub fn by_fence(&self) -> impl Iterator<Item = &Hold> {
+        self.walk(|crowd| crowd.by_fence.values().map(|(position, _)| &crowd.holds[*position]))
+    }
+
+    /// All holds, in no order.
+    pub(crate) fn as_slice(&self) -> &[Hold] {
+        match &self.0 {
+            Stored::One(hold, _) => std::slice::from_ref(hold),
+            Stored::Crowd(crowd) => &crowd.holds,
+        }
+    }
+
+    /// How many holds there are, and their permits.
+    pub(crate) fn totals(&self) -> Unshown {
+        match &self.0 {
+            Stored::One(hold, _) => Unshown { holders: 1, permits: permits_of(hold) },
+            Stored::Crowd(crowd) => Unshown { holders: crowd.holds.len() as u64, permits: crowd.permits },
+        }
+    }
+
+    /// The hold with this fence, and when it was stated.
+    pub(crate) fn stated(&self, fence: Fence) -> Option<(&Hold, u64)> {
+        match &self.0 {
+            Stored::One(hold, index) => (hold.fence == fence).then_some((hold, *index)),
+            Stored::Crowd(crowd) => crowd.by_fence.get(&fence).map(|(at, index)| (&crowd.holds[*at], *index)),
+        }
+    }
+
+    /// The holds of which `clue` is true.
+    pub(crate) fn find<'a>(&'a self, clue: &Clue) -> impl Iterator<Item = &'a Hold> {
+        self.walk(|crowd| crowd.between(clue.clone(), clue.clone())).filter(|hold| clue.is_true_of(hold))
+    }
+
+    /// The holds whose deadline is at or before `now`, the earliest first.
+    pub(crate) fn expired(&self, now: LeaseTime) -> impl Iterator<Item = &Hold> {
+        let until_now = self.walk(move |crowd| crowd.between(Clue::Deadline(LeaseTime(0)), Clue::Deadline(now)));
+        until_now.filter(move |hold| hold.deadline <= now)
+    }
+
+    /// All holds, the one with the lowest limit first.
+    pub(crate) fn by_bound(&self) -> impl Iterator<Item = &Hold> {
+        self.walk(|crowd| crowd.between(Clue::Bound(0), Clue::Bound(u32::MAX)))
+    }
+
+    /// The one hold, or what `select` takes from a crowd.
+    fn walk<'a, I: Iterator<Item = &'a Hold>>(
+        &'a self,
+        select: impl FnOnce(&'a Crowd) -> I,
+    ) -> impl Iterator<Item = &'a Hold> {
+        let (mut one, mut selected) = match &self.0 {
+            Stored::One(hold, _) => (Some(hold), None),
+            Stored::Crowd(crowd) => (None, Some(select(crowd))),
+        };
+        std::iter::from_fn(move || one.take().or_else(|| selected.as_mut()?.next()))
+    }
+
+    /// Adds a hold. Gives the one that had its fence, and when that was stated.
+    pub(crate) fn put(&mut self, hold: Hold, index: u64) -> Option<(Hold, u64)> {
+        match &mut self.0 {
+            Stored::One(before, stated_at) if before.fence == hold.fence => {
+                Some((std::mem::replace(before, hold), std::mem::replace(stated_at, index)))
+            }
+            Stored::One(other, stated_at) => {
+                let mut crowd = Box::new(Crowd { holds: Vec::with_capacity(2), ..Crowd::default() });
+                crowd.insert(other.clone(), *stated_at);
+                crowd.insert(hold, index);
+                self.0 = Stored::Crowd(crowd);
+                None
+            }
+            Stored::Crowd(crowd) => {
+                let before = crowd.remove(hold.fence);
+                crowd.insert(hold, index);
+                before
+            }
+        }
+    }
+
+    /// Takes a hold out of `holders`, which is `None` after the last. Gives it, and when it was stated.
+    pub(crate) fn remove(holders: &mut Option<Self>, fence: Fence) -> Option<(Hold, u64)> {
+        holders.as_ref()?.stated(fence)?;
+        match holders.take()?.0 {
+            Stored::One(hold, index) => Some((hold, index)),
+            Stored::Crowd(mut crowd) => {
+                let removed = crowd.remove(fence);
+                *holders = match crowd.holds.as_slice() {
+                    [last] => crowd.remove(last.fence).map(|(hold, index)| Self::new(hold, index)),
+                    _ => Some(Self(Stored::Crowd(crowd))),
+                };
+                removed
+            }
+        }
+    }
+}
+
+impl Crowd {
+    fn between(&self, first: Clue, last: Clue) -> impl Iterator<Item = &Hold> {
+        let range = self.index.range((first, Fence(0))..=(last, Fence(u64::MAX)));
+        range.map(|(_, fence)| &self.holds[self.by_fence[fence].0])
+    }
+
+    fn insert(&mut self, hold: Hold, index: u64) {
+        self.index.extend(Clue::all_of(&hold).map(|clue| (clue, hold.fence)));
+        self.permits += permits_of(&hold);
+        self.by_fence.insert(hold.fence, (self.holds.len(), index));
+        self.holds.push(hold);
+    }
+
+    fn remove(&mut self, fence: Fence) -> Option<(Hold, u64)> {
+        let (position, index) = self.by_fence.remove(&fence)?;
+        let hold = self.holds.swap_remove(position);
+        if let Some(moved) = self.holds.get(position) {
+            self.by_fence.entry(moved.fence).and_modify(|(at, _)| *at = position);
+        }
+        for clue in Clue::all_of(&hold) {
+            self.index.remove(&(clue, fence));
+        }
+        self.permits -= permits_of(&hold);
+        // What a peak took is given back after it.
+        if self.holds.len() < self.holds.capacity() / 8 {
+            self.holds.shrink_to(self.holds.capacity() / 4);
+        }
+        Some((hold, index))
+    }
+}
+
+fn permits_of(hold: &Hold) -> u64 {
+    hold.terms().share.permits().into()
+}
