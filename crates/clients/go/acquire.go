@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"sync"
 	"time"
@@ -12,6 +13,10 @@ import (
 // acquisition is the body of an acquire.
 type acquisition struct {
 	Name       string            `json:"name"`
+	Also       []string          `json:"-"`
+	Mode       string            `json:"mode,omitempty"`
+	Limit      int               `json:"limit,omitempty"`
+	Permits    int               `json:"permits,omitempty"`
 	Owner      *string           `json:"owner,omitempty"`
 	TTL        int64             `json:"ttl_ms,omitempty"`
 	Delay      int64             `json:"delay_ms,omitempty"`
@@ -21,6 +26,22 @@ type acquisition struct {
 	Queued     int64             `json:"queued_ms"`  // how long it has waited already, which keeps its place in the queue
 	RequestID  string            `json:"request_id"` // The same request again gets the same grant.
 }
+
+// MarshalJSON writes `names` in place of `name` if there are several.
+func (a acquisition) MarshalJSON() ([]byte, error) {
+	type fields acquisition // without this method
+	if len(a.Also) == 0 {
+		return json.Marshal(fields(a))
+	}
+	return json.Marshal(struct {
+		fields
+		Name  string   `json:"name,omitempty"` // It hides the name of fields.
+		Names []string `json:"names"`
+	}{fields: fields(a), Names: a.names()})
+}
+
+// names returns a new slice of all names.
+func (a acquisition) names() []string { return append([]string{a.Name}, a.Also...) }
 
 func (a acquisition) request() request {
 	return request{path: "/v1/locks/acquire", body: a, decode: decode[grant]}
@@ -41,6 +62,9 @@ func (c *Client) acquire(ctx context.Context, body acquisition, b budget) (grant
 				c.cleanUp(t, body, func(l *leftovers) { l.collect(granted.Fence) })
 				return granted, deadline, nil
 			}
+		}
+		if held := new(Error); errors.As(err, &held) && held.Kind == ErrHeld {
+			held.describeHeld(body.Name)
 		}
 		// The program may exit right after an error, so the call waits a little for the clean-up.
 		switch {

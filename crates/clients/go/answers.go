@@ -68,10 +68,10 @@ type broken struct {
 func (b broken) isWhole() bool { return isLength(b.FreeIn) }
 
 // found is the answer to a get.
-type found LockInfo
+type found LockState
 
 func (f found) isWhole() bool {
-	return f.Name != "" && f.Holders != nil && !slices.ContainsFunc(f.Holders, func(h Holder) bool { return h.Fence == 0 })
+	return f.Name != "" && f.Holders != nil && !slices.ContainsFunc(f.Holders, func(h HolderState) bool { return h.Fence == 0 })
 }
 
 // page is the answer to a list.
@@ -94,14 +94,14 @@ func decodeError(status int, text []byte) *Error {
 	var body struct {
 		Error struct {
 			Code, Message, Allowed string
-			Holders                []Holder
-			HoldOffMS              int64 `json:"hold_off_ms"`
+			LockState
+			HoldOffMS int64 `json:"hold_off_ms"`
 		}
 	}
 	if status < 400 || json.Unmarshal(text, &body) != nil || body.Error.Code == "" {
 		return nil
 	}
-	refused := &Error{Kind: ErrRefused, Code: body.Error.Code, Holders: body.Error.Holders, allowed: body.Error.Allowed}
+	refused := &Error{Kind: ErrRefused, Code: body.Error.Code, Holders: body.Error.info().Holders, allowed: body.Error.Allowed}
 	refused.Message = unprintable.ReplaceAllString(body.Error.Message, "?")
 	switch {
 	case status >= 500 || status == http.StatusRequestTimeout:
@@ -111,11 +111,7 @@ func decodeError(status int, text []byte) *Error {
 	case refused.Code == "not_holder":
 		refused.Kind = ErrNotHolder
 	case refused.Code == "done", refused.Code == "held" && body.Error.HoldOffMS == 0: // Or nobody has it: after a restore.
-		refused.Kind = ErrHeld
-		for _, holder := range refused.Holders {
-			refused.Message = holder.inWords()
-			refused.ExpiresIn = max(refused.ExpiresIn, holder.expiresIn())
-		}
+		refused.Kind, refused.Lock = ErrHeld, body.Error.LockState
 	}
 	return refused
 }

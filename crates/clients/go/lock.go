@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"runtime"
+	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -29,7 +30,7 @@ type Options struct {
 
 // Lock is a lock that is held, and renewed in the background until [Lock.Release].
 type Lock struct {
-	Name  string
+	Name  string // the first one, if there are several: see [Lock.Names]
 	Fence uint64 // It rises with every grant. Send it with every write.
 	Token string // a secret
 
@@ -74,24 +75,29 @@ func lostError(reason LostReason, trouble string) *Error {
 //
 // The work should end with ctx, too: see [Lock.Context]. So limit the wait by [Options], not by a deadline of ctx.
 func (c *Client) Lock(ctx context.Context, name string, options Options) (*Lock, error) {
-	return c.lock(ctx, name, options, c.budget(options.Wait))
+	return c.With(Terms{}).Lock(ctx, name, options)
 }
 
-func (c *Client) lock(ctx context.Context, name string, options Options, b budget) (*Lock, error) {
-	body := acquisition{Name: name, Labels: options.Labels, UnlessDone: options.UnlessDone}
-	body.TTL, body.Delay = milliseconds(options.TTL), milliseconds(options.Delay)
-	if options.Owner != "" {
-		body.Owner = &options.Owner
+// Lock is [Client.Lock] on the terms of l.
+func (l Locker) Lock(ctx context.Context, name string, options Options) (*Lock, error) {
+	body, err := l.terms.acquisition(name, options)
+	if err != nil {
+		return nil, err
 	}
+	return l.client.lock(ctx, body, l.client.budget(options.Wait))
+}
+
+func (c *Client) lock(ctx context.Context, body acquisition, b budget) (*Lock, error) {
 	granted, deadline, err := c.acquire(ctx, body, b)
 	if err != nil {
 		return nil, err
 	}
-	h := &hold{client: c, name: name, token: granted.Token, fence: granted.Fence, granted: now()}
+	h := &hold{client: c, name: body.Name, token: granted.Token, fence: granted.Fence, granted: now()}
+	h.also, h.isExclusive = body.Also, body.Mode == "" && body.Limit == 0
 	h.ttl = time.Duration(*granted.TTL) * time.Millisecond
 	h.ctx, h.end = context.WithCancelCause(ctx)
 	c.renewer.add(h, deadline)
-	l := &Lock{Name: name, Fence: granted.Fence, Token: granted.Token, hold: h}
+	l := &Lock{Name: body.Name, Fence: granted.Fence, Token: granted.Token, hold: h}
 	runtime.AddCleanup(l, warnIfHeld, h)
 	return l, nil
 }
@@ -102,6 +108,14 @@ func warnIfHeld(h *hold) {
 		go h.client.logger.Warn("a Lock was garbage-collected while it was held: it is renewed until the program ends, "+
 			"so call Release", "lock", h.name, "fence", h.fence)
 	}
+}
+
+// Names returns all locks that were taken together: Name, and then Terms.Also.
+func (l *Lock) Names() []string {
+	if l.hold == nil {
+		return []string{l.Name}
+	}
+	return slices.Concat([]string{l.hold.name}, l.hold.also)
 }
 
 // Context is for the work: it is cancelled when the lock is lost. It is also cancelled by [Lock.Release], and with the
@@ -148,8 +162,13 @@ func (l *Lock) Release() error { return l.Keep(0) }
 //
 // After an error the work may be done again before. It is [ErrNotHolder] if the lock was lost, [ErrUnavailable] if no node
 // answered, and [ErrRefused] if the cluster grants no lock for so long. Then the lock is kept for as long as it allows.
+//
+// Only an exclusive lock can be kept. For any other the error is [ErrRefused], and you still have to release it.
 func (l *Lock) Keep(length time.Duration) error {
 	defer runtime.KeepAlive(l) // It is not forgotten.
+	if length > 0 && !l.ended.Load() && !l.hold.isExclusive {
+		return notExclusiveError("keep")
+	}
 	if l.ended.Swap(true) {
 		return nil
 	}

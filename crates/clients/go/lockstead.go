@@ -3,7 +3,8 @@
 //
 // [Client.Lock] is what most programs need: a lock that renews itself and says when it is lost. [Client.Run] and
 // [Client.RunOnce] run a function under such a lock. [Client.Acquire], [Client.Renew] and [Client.Release] are for
-// programs that keep the token and the time themselves.
+// programs that keep the token and the time themselves. [Client.With] is for shared locks, semaphores, and several locks at
+// once.
 //
 // No lock can stop a program that was paused and goes on as if nothing had happened. So send [Lock.Fence] with every
 // write, and let the database refuse a lower fence than the highest it has seen.
@@ -164,42 +165,6 @@ func (c *Client) endGrant(ctx context.Context, r request) (answer, error) {
 	return nil, err
 }
 
-// LockInfo says who has a lock and who waits for it.
-type LockInfo struct {
-	Name    string   `json:"name"`
-	Holders []Holder `json:"holders"`
-	Waiters []Waiter `json:"waiters,omitempty"` // the first 100 in their order; List doesn't fill it
-}
-
-// Holder is who has a lock.
-type Holder struct {
-	Fence       uint64            `json:"fence"`
-	Owner       string            `json:"owner,omitempty"`
-	Key         string            `json:"key,omitempty"` // the name of the key that it was taken with
-	Mode        string            `json:"mode"`
-	AcquiredAt  time.Time         `json:"acquired_at"` // by the leader's clock
-	ExpiresInMS int64             `json:"expires_in_ms"`
-	Labels      map[string]string `json:"metadata"`
-	Cooldown    *Cooldown         `json:"cooldown"` // nil as long as the holder has the lock
-	Done        bool              `json:"done"`     // Its work is done, and it only keeps others from the lock.
-}
-
-func (h Holder) expiresIn() time.Duration { return time.Duration(h.ExpiresInMS) * time.Millisecond }
-
-// inWords says who has a lock, and since when or until when.
-func (h Holder) inWords() string {
-	who := cmp.Or(h.Labels["program"], ifAny("%q", h.Owner), "an unnamed client")
-	who += ifAny(" on %s", h.Labels["host"]) + ifAny(" (pid %s)", h.Labels["pid"])
-	text := fmt.Sprintf("the lock is held by %s since %s", who, h.AcquiredAt.Format(time.RFC3339))
-	freeIn := h.expiresIn().Truncate(time.Second)
-	if h.Cooldown != nil {
-		text = fmt.Sprintf("the lock was lost by %s; free in %v", who, freeIn)
-	} else if h.Done {
-		text = fmt.Sprintf("the work was done by %s; free in %v", who, freeIn)
-	}
-	return unprintable.ReplaceAllString(text, "?")
-}
-
 // ifAny formats a text, unless it is empty.
 func ifAny(format, text string) string {
 	if text == "" {
@@ -223,47 +188,52 @@ func withProgram(labels map[string]string) map[string]string {
 	return all
 }
 
-// Cooldown says why a holder has lost its lock, which stays taken for Holder.ExpiresInMS more.
-type Cooldown struct {
-	Why    string `json:"why"` // "expired" or "broken"
-	Reason string `json:"reason,omitempty"`
-}
-
-// Waiter is who waits for a lock.
-type Waiter struct {
-	Owner     string            `json:"owner,omitempty"`
-	WaitingMS int64             `json:"waiting_ms"`
-	Labels    map[string]string `json:"metadata"`
-}
-
-// Get says who has the lock and who waits for it. If it is free, there are no holders and no waiters.
+// Get says who has the lock and who waits for it. If it is free, there are no holders and no waiters. Of many
+// holders it shows the oldest 100.
 func (c *Client) Get(ctx context.Context, name string) (LockInfo, error) {
+	state, err := c.GetState(ctx, name)
+	return state.info(), err
+}
+
+// GetState is [Client.Get] with the terms of holders and waiters.
+func (c *Client) GetState(ctx context.Context, name string) (LockState, error) {
 	get := request{path: "/v1/locks/get?" + url.Values{"name": {name}}.Encode(), decode: decode[found]}
 	won, err := c.tries(get, c.budget(0)).call(ctx)
 	if err == nil {
-		return LockInfo(won.answer.(found)), nil
+		return LockState(won.answer.(found)).complete(), nil
 	}
 	if refused := new(Error); errors.As(err, &refused) && refused.Code == "not_held" {
 		err = nil
 	}
-	return LockInfo{Name: name}, err
+	return LockState{Name: name}, err
 }
 
 // List returns the locks that are held and whose names begin with prefix, in the order of their names. It fetches them
-// in pages of 1,000 and ends after an error.
+// in pages of 1,000 and ends after an error. A holder of several locks is listed under each.
 func (c *Client) List(ctx context.Context, prefix string) iter.Seq2[LockInfo, error] {
 	return func(yield func(LockInfo, error) bool) {
+		for state, err := range c.ListStates(ctx, prefix) {
+			if !yield(state.info(), err) {
+				return
+			}
+		}
+	}
+}
+
+// ListStates is [Client.List] with the terms of the holders.
+func (c *Client) ListStates(ctx context.Context, prefix string) iter.Seq2[LockState, error] {
+	return func(yield func(LockState, error) bool) {
 		query := url.Values{"prefix": {prefix}, "limit": {"1000"}}
 		for hasMore := true; hasMore; {
 			list := request{path: "/v1/locks/list?" + query.Encode(), decode: decode[page]}
 			won, err := c.tries(list, c.budget(0)).call(ctx)
 			if err != nil {
-				yield(LockInfo{}, err)
+				yield(LockState{}, err)
 				return
 			}
 			listed := won.answer.(page)
-			for _, info := range listed.Locks {
-				if !yield(LockInfo(info), nil) {
+			for _, lock := range listed.Locks {
+				if !yield(LockState(lock).complete(), nil) {
 					return
 				}
 			}
@@ -305,8 +275,9 @@ type Error struct {
 	Code    string // the code of the HTTP interface, such as "invalid_ttl"; empty if no node has decided
 	Message string
 
-	Holders   []Holder      // ErrHeld: who has the lock; empty if others wait for a free one
-	ExpiresIn time.Duration // ErrHeld: when the lock will be free if nobody renews it; 0 if that isn't known
+	Holders   []Holder      // ErrHeld: who has the lock, the oldest 100 at most; empty if others wait for a free one
+	ExpiresIn time.Duration // ErrHeld: when the last of Holders loses the lock if nobody renews it; 0 if that isn't known
+	Lock      LockState     // ErrHeld: the lock that is in the way, and the terms of its holders
 
 	unsure        bool   // ErrUnavailable: the request may have taken effect all the same
 	stranger      bool   // ErrUnavailable: what answers there is no node
@@ -318,6 +289,11 @@ func (e *Error) Error() string { return "lockstead: " + e.Message }
 
 // Unwrap returns the kind.
 func (e *Error) Unwrap() error { return e.Kind }
+
+// argumentError refuses a call before anything is sent.
+func argumentError(format string, values ...any) error {
+	return &Error{Kind: ErrRefused, Message: fmt.Sprintf(format, values...)}
+}
 
 // object is a JSON object.
 type object map[string]any

@@ -33,6 +33,8 @@ type renewer struct {
 type hold struct {
 	client      *Client
 	name, token string
+	also        []string // the further names
+	isExclusive bool
 	fence       uint64
 	ttl         time.Duration
 	granted     time.Duration // on the clock of now

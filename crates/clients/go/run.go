@@ -26,18 +26,37 @@ func (c *Client) Run(ctx context.Context, name string, options Options, work fun
 func (c *Client) RunOnce(
 	ctx context.Context, name string, keep time.Duration, options Options, work func(context.Context, *Lock) error,
 ) error {
+	return c.With(Terms{}).RunOnce(ctx, name, keep, options, work)
+}
+
+// Run is [Client.Run] on the terms of l.
+func (l Locker) Run(ctx context.Context, name string, options Options, work func(context.Context, *Lock) error) error {
+	return l.RunOnce(ctx, name, 0, options, work)
+}
+
+// RunOnce is [Client.RunOnce] on the terms of l. A keep needs exclusive terms, or the error is [ErrRefused].
+func (l Locker) RunOnce(
+	ctx context.Context, name string, keep time.Duration, options Options, work func(context.Context, *Lock) error,
+) error {
 	if work == nil {
-		return &Error{Kind: ErrRefused, Message: "work is nil"}
+		return argumentError("work is nil")
 	}
 	if keep < 0 {
-		return &Error{Kind: ErrRefused, Message: fmt.Sprintf("keep is %v, but it can't be negative", keep)}
+		return argumentError("keep is %v, but it can't be negative", keep)
 	}
-	b := c.budget(options.Wait)
-	if err := c.checkKeep(ctx, name, keep, b); err != nil {
-		return err
+	if keep > 0 && !l.terms.isExclusive() {
+		return notExclusiveError("keep")
 	}
 	options.UnlessDone = options.UnlessDone || keep > 0
-	lock, err := c.lock(ctx, name, options, b)
+	body, err := l.terms.acquisition(name, options)
+	if err != nil {
+		return err
+	}
+	b := l.client.budget(options.Wait)
+	if err := l.client.checkKeep(ctx, name, keep, b); err != nil {
+		return err
+	}
+	lock, err := l.client.lock(ctx, body, b)
 	if err != nil {
 		return err
 	}

@@ -25,6 +25,10 @@ type request struct {
 	HolderIsDead bool `json:"holder_is_dead"`
 	Fails        bool
 	Count        int
+
+	Shared         bool
+	Limit, Permits int
+	Also           []string
 }
 
 type answer map[string]any
@@ -67,13 +71,17 @@ func main() {
 }
 
 func (d driver) do(ctx context.Context, r request) (answer, error) {
+	if (r.Op == "acquire" || r.Op == "acquire_as") && r.hasTerms() {
+		granted, err := d.locker(r).Acquire(ctx, r.Name, r.options())
+		return answer{"token": granted.Token, "names": granted.Names}, err
+	}
 	switch r.Op {
 	case "acquire":
 		token, err := d.client.Acquire(ctx, r.Name, seconds(r.TTL), seconds(r.Wait))
-		return answer{"token": token}, err
+		return answer{"token": token, "names": []string{r.Name}}, err
 	case "acquire_as":
 		token, err := d.client.AcquireAs(ctx, r.Name, r.Owner, seconds(r.TTL))
-		return answer{"token": token}, err
+		return answer{"token": token, "names": []string{r.Name}}, err
 	case "renew":
 		return answer{}, d.client.Renew(ctx, r.Name, r.Token, seconds(r.TTL))
 	case "release":
@@ -111,17 +119,17 @@ func (d driver) do(ctx context.Context, r request) (answer, error) {
 		}
 		return said, err
 	case "get":
-		info, err := d.client.Get(ctx, r.Name)
-		return answer{"fences": fences(info.Holders), "waiters": len(info.Waiters)}, err
+		info, err := d.client.GetState(ctx, r.Name)
+		return shown(info), err
 	case "list":
-		names := []string{}
-		for info, err := range d.client.List(ctx, r.Prefix) {
+		names, locks := []string{}, []answer{}
+		for info, err := range d.client.ListStates(ctx, r.Prefix) {
 			if err != nil {
 				return nil, err
 			}
-			names = append(names, info.Name)
+			names, locks = append(names, info.Name), append(locks, shown(info))
 		}
-		return answer{"names": names}, nil
+		return answer{"names": names, "locks": locks}, nil
 	case "break":
 		freeIn, err := d.client.Break(ctx, r.Name, r.Fence, r.Reason, r.HolderIsDead)
 		return answer{"free_in": freeIn.Seconds()}, err
@@ -141,18 +149,24 @@ func (r request) options() lockstead.Options {
 	}
 }
 
+func (d driver) locker(r request) lockstead.Locker {
+	return d.client.With(lockstead.Terms{Shared: r.Shared, Limit: r.Limit, Permits: r.Permits, Also: r.Also})
+}
+
+func (r request) hasTerms() bool { return r.Shared || r.Limit != 0 || r.Permits != 0 || r.Also != nil }
+
 func (d driver) lock(ctx context.Context, r request) (answer, error) {
-	lock, err := d.client.Lock(ctx, r.Name, r.options())
+	lock, err := d.locker(r).Lock(ctx, r.Name, r.options())
 	if err != nil {
 		return nil, err
 	}
 	d.locks[r.Name] = lock
-	return answer{"token": lock.Token, "fence": lock.Fence, "valid_for": lock.ValidFor().Seconds()}, nil
+	return answer{"token": lock.Token, "fence": lock.Fence, "names": lock.Names(), "valid_for": lock.ValidFor().Seconds()}, nil
 }
 
 func (d driver) lockMany(ctx context.Context, r request) error {
 	for i := range r.Count {
-		lock, err := d.client.Lock(ctx, r.Prefix+strconv.Itoa(i), r.options())
+		lock, err := d.locker(r).Lock(ctx, r.Prefix+strconv.Itoa(i), r.options())
 		if err != nil {
 			return err
 		}
@@ -181,10 +195,10 @@ func (d driver) unlockMany(prefix string) (err error) {
 var errWorkFailed = errors.New("the work failed")
 
 func (d driver) with(ctx context.Context, r request) (answer, error) {
-	var fence uint64
-	err := d.client.RunOnce(ctx, r.Name, seconds(r.Keep), r.options(), func(ctx context.Context, lock *lockstead.Lock) error {
+	var said answer
+	err := d.locker(r).RunOnce(ctx, r.Name, seconds(r.Keep), r.options(), func(ctx context.Context, lock *lockstead.Lock) error {
 		logWork(r.Name)
-		fence = lock.Fence
+		said = answer{"fence": lock.Fence, "names": lock.Names()}
 		select {
 		case <-time.After(seconds(r.Work)):
 		case <-ctx.Done():
@@ -197,7 +211,7 @@ func (d driver) with(ctx context.Context, r request) (answer, error) {
 	if errors.Is(err, errWorkFailed) {
 		return answer{"failed": true}, nil
 	}
-	return answer{"fence": fence}, err
+	return said, err
 }
 
 // logWork adds a line to the file LOCKSTEAD_WORK_LOG, so that a case can count how often the work ran.
@@ -237,12 +251,31 @@ func failure(err error) answer {
 	}
 	said := answer{"error": kinds[e.Kind], "message": e.Error()}
 	if e.Kind == lockstead.ErrHeld {
-		said["fences"] = fences(e.Holders)
+		said["name"], said["fences"] = e.Lock.Name, fences(e.Lock.Holders)
 	}
 	return said
 }
 
-func fences(holders []lockstead.Holder) []uint64 {
+// shown is a lock as get and list answer it.
+func shown(info lockstead.LockState) answer {
+	holders := []answer{}
+	for _, holder := range info.Holders {
+		terms := answer{"names": holder.Names, "permits": holder.Permits, "limit": nil}
+		if holder.Limit > 0 {
+			terms["limit"] = holder.Limit
+		}
+		holders = append(holders, terms)
+	}
+	return answer{
+		"fences":        fences(info.Holders),
+		"waiters":       len(info.Waiters),
+		"holders":       holders,
+		"holder_count":  info.HolderCount,
+		"permits_taken": info.PermitsTaken,
+	}
+}
+
+func fences(holders []lockstead.HolderState) []uint64 {
 	fences := []uint64{}
 	for _, holder := range holders {
 		fences = append(fences, holder.Fence)
