@@ -5,7 +5,7 @@ import os from "node:os";
 import { basename } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
 
-import { ACQUIRE, deadlineOf, RELEASE } from "./answers.js";
+import { ACQUIRE, deadlineOf, namesOf, RELEASE } from "./answers.js";
 import { Call } from "./call.js";
 import { now } from "./clock.js";
 import { UnavailableError } from "./errors.js";
@@ -47,8 +47,12 @@ export class Acquirer {
   async acquire(name, terms) {
     const { wait, signal, owner } = terms;
     const started = performance.now();
+    const names = [name, ...terms.also];
     const request = {
-      name,
+      ...(names.length > 1 ? { names } : { name }),
+      mode: terms.shared ? "shared" : undefined,
+      limit: terms.limit,
+      permits: terms.permits,
       ttl_ms: terms.ttl,
       owner,
       delay_ms: terms.delay,
@@ -58,17 +62,17 @@ export class Acquirer {
     const cleansUp = mayCleanUp(request);
     await this.#keepCheck.check(name, terms.keep, { started, wait, signal });
     for (;;) {
-      await this.#awaitCleanUp(name, signal);
+      await this.#awaitCleanUp(names, signal);
       const body = { ...request, request_id: randomBytes(16).toString("hex") };
       const reply = await this.#ask(body, { started, wait, signal });
       if (signal?.aborted) {
-        if (cleansUp) this.#cleanUp(name, this.#release(reply.answer));
-        await this.#awaitCleanUp(name);
+        if (cleansUp) this.#cleanUp(names, this.#release(reply.answer));
+        await this.#awaitCleanUp(names);
         throw signal.reason;
       }
       if (deadlineOf(reply) > now()) return reply;
       // A grant that is over already is no use, and is in the next one's way.
-      if (cleansUp) this.#cleanUp(name, this.#release(reply.answer));
+      if (cleansUp) this.#cleanUp(names, this.#release(reply.answer));
       if (performance.now() - started >= wait + this.#cluster.timeout) {
         const message = `no node could answer in time: each grant came too late for its ttl of ${reply.answer.ttl_ms} ms`;
         throw new UnavailableError(message, { code: "unavailable" });
@@ -92,7 +96,8 @@ export class Acquirer {
     const needsCleanUp = () => call.mayHaveTakenEffect && mayCleanUp(body);
     try {
       const reply = await call.reply;
-      if (needsCleanUp()) this.#releaseStrays(strays, reply.answer);
+      if (needsCleanUp())
+        this.#releaseStrays(namesOf(body), strays, reply.answer);
       return reply;
     } catch (error) {
       const { signal } = options;
@@ -102,14 +107,15 @@ export class Acquirer {
   }
 
   /**
+   * @param {string[]} names
    * @param {Json[]} strays has the answers to other tries after the next turn
    * @param {Json} grant
    */
-  async #releaseStrays(strays, grant) {
+  async #releaseStrays(names, strays, grant) {
     await nextTurn();
     for (const stray of strays) {
       if (stray.fence === grant.fence) continue;
-      this.#cleanUp(grant.name, this.#release(stray));
+      this.#cleanUp(names, this.#release(stray));
     }
   }
 
@@ -119,8 +125,9 @@ export class Acquirer {
    */
   async #afterFailure(body, error) {
     const background = error instanceof UnavailableError;
-    this.#cleanUp(body.name, this.#giveBack(body, { background }));
-    if (!background) await this.#awaitCleanUp(body.name);
+    const names = namesOf(body);
+    this.#cleanUp(names, this.#giveBack(body, { background }));
+    if (!background) await this.#awaitCleanUp(names);
   }
 
   /**
@@ -150,26 +157,28 @@ export class Acquirer {
   }
 
   /**
-   * @param {string} name
+   * @param {string[]} names
    * @param {Promise<void>} work if it fails, the TTL ends the lock
    */
-  #cleanUp(name, work) {
-    const all = Promise.allSettled([this.#cleanUps.get(name), work]).then(
-      () => {
-        if (this.#cleanUps.get(name) === all) this.#cleanUps.delete(name);
-      },
-    );
-    this.#cleanUps.set(name, all);
+  #cleanUp(names, work) {
+    for (const name of names) {
+      const all = Promise.allSettled([this.#cleanUps.get(name), work]).then(
+        () => {
+          if (this.#cleanUps.get(name) === all) this.#cleanUps.delete(name);
+        },
+      );
+      this.#cleanUps.set(name, all);
+    }
   }
 
   /**
-   * @param {string} name
+   * @param {string[]} names
    * @param {AbortSignal} [signal]
    * @returns {Promise<void> | undefined}
    */
-  #awaitCleanUp(name, signal) {
-    const cleanUp = this.#cleanUps.get(name);
-    if (!cleanUp || signal?.aborted) return undefined;
+  #awaitCleanUp(names, signal) {
+    const cleanUps = names.flatMap((name) => this.#cleanUps.get(name) ?? []);
+    if (cleanUps.length === 0 || signal?.aborted) return undefined;
     return new Promise((resolve) => {
       const end = () => {
         clearTimeout(timer);
@@ -179,7 +188,7 @@ export class Acquirer {
       // The timer also keeps the program running for a background clean-up.
       const timer = setTimeout(end, CLEAN_UP_WAIT);
       signal?.addEventListener("abort", end);
-      cleanUp.then(end);
+      Promise.all(cleanUps).then(end);
     });
   }
 }

@@ -70,6 +70,16 @@ const IS_COMPLETE = {
 };
 
 /**
+ * The locks that a request is about. Answers name the first.
+ *
+ * @param {Json} body
+ * @returns {string[]}
+ */
+export function namesOf({ name, names }) {
+  return names ?? [name];
+}
+
+/**
  * The moment until which a lock is surely held.
  *
  * @param {Reply} reply a grant or a renewal

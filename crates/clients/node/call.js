@@ -9,7 +9,7 @@
 // 3. A request that waits for a lock is the only open try.
 // 4. Until the call ends, a try is open or a pause is running.
 
-import { deadlineOf, judge, LIVEZ } from "./answers.js";
+import { deadlineOf, judge, LIVEZ, namesOf } from "./answers.js";
 import { afterReading, afterTurns, now } from "./clock.js";
 import { refusal, UnavailableError } from "./errors.js";
 import { Exchange } from "./exchange.js";
@@ -130,6 +130,12 @@ export class Call {
     only.age = "slow";
     this.#start(only.address);
     return true;
+  }
+
+  /** The lock that the answer must be about, if there is one. */
+  get #name() {
+    const { body } = this.#options;
+    return body && namesOf(body)[0];
   }
 
   get #elapsed() {
@@ -327,7 +333,7 @@ export class Call {
     const { address, exchange, isGreeting } = attempt;
     const found = isGreeting
       ? judge(outcome, LIVEZ)
-      : judge(outcome, this.#path, this.#options.body?.name);
+      : judge(outcome, this.#path, this.#name);
     if (!this.#forget(attempt)) {
       const isOurs = !isGreeting && found.cluster === this.#cluster.id;
       if (found.answer && isOurs) this.#options.onStray?.(found.answer);
@@ -386,7 +392,7 @@ export class Call {
     if (error.code === "not_holder" && this.#options.done) {
       return this.#takeNotHolder(attempt, error);
     }
-    this.cancel(refusal(error));
+    this.cancel(refusal(error, this.#name));
   }
 
   /**
@@ -403,7 +409,7 @@ export class Call {
     if (others.length > 0 && areLater && !this.mayHaveTakenEffect) return;
     this.#end();
     if (this.mayHaveTakenEffect) this.#countAsDone();
-    else this.#reject(refusal(error));
+    else this.#reject(refusal(error, this.#name));
   }
 
   #countAsDone() {

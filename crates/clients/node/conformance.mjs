@@ -20,12 +20,15 @@ const crowds = new Map();
 const workLog = process.env.LOCKSTEAD_WORK_LOG;
 
 const operations = {
-  async acquire({ name, ttl, wait }) {
-    const options = { ttl: ms(ttl), wait: ms(wait) };
-    return { token: await client.acquire(name, options) };
+  async acquire({ name, ttl, wait, ...rest }) {
+    const options = { ttl: ms(ttl), wait: ms(wait), ...terms(rest) };
+    const token = await client.acquire(name, options);
+    return { token, names: [name, ...(options.also ?? [])] };
   },
-  async acquire_as({ name, owner, ttl }) {
-    return { token: await client.acquireAs(name, owner, { ttl: ms(ttl) }) };
+  async acquire_as({ name, owner, ttl, ...rest }) {
+    const options = { ttl: ms(ttl), ...terms(rest) };
+    const token = await client.acquireAs(name, owner, options);
+    return { token, names: [name, ...(options.also ?? [])] };
   },
   async renew({ name, token, ttl }) {
     await client.renew(name, token, { ttl: ms(ttl) });
@@ -33,13 +36,13 @@ const operations = {
   async release({ name, token }) {
     await client.release(name, token);
   },
-  async lock({ name, ttl, wait, delay, owner, labels, signal }) {
+  async lock({ name, ttl, wait, delay, owner, labels, signal, ...rest }) {
     const times = { ttl: ms(ttl), wait: ms(wait), delay: ms(delay) };
-    const options = { ...times, owner, labels, signal };
+    const options = { ...times, owner, labels, signal, ...terms(rest) };
     const lock = await client.lock(name, options);
     locks.set(name, lock);
-    const { token, fence, validFor } = lock;
-    return { token, fence, valid_for: validFor / 1_000 };
+    const { token, fence, names, validFor } = lock;
+    return { token, fence, names, valid_for: validFor / 1_000 };
   },
   held({ name }) {
     const { held, validFor, lostReason } = locks.get(name);
@@ -55,11 +58,12 @@ const operations = {
     locks.delete(name);
     await lock.release();
   },
-  async lock_many({ prefix, count, ttl }) {
+  async lock_many({ prefix, count, ttl, ...rest }) {
+    const options = { ttl: ms(ttl), ...terms(rest) };
     const crowd = [];
     crowds.set(prefix, crowd);
     for (let number = 0; number < count; number++) {
-      crowd.push(await client.lock(`${prefix}${number}`, { ttl: ms(ttl) }));
+      crowd.push(await client.lock(`${prefix}${number}`, options));
     }
   },
   held_many({ prefix }) {
@@ -70,38 +74,40 @@ const operations = {
     crowds.delete(prefix);
     for (const lock of crowd) await lock.release();
   },
-  async with({ name, work, fails, ttl, wait, keep }) {
+  async with({ name, work, fails, ttl, wait, keep, ...rest }) {
     const failure = new Error("the work has failed");
-    const options = { ttl: ms(ttl), wait: ms(wait), keep: ms(keep) };
+    const times = { ttl: ms(ttl), wait: ms(wait), keep: ms(keep) };
+    const options = { ...times, ...terms(rest) };
     try {
-      return await client.withLock(name, options, async ({ fence }, signal) => {
+      return await client.withLock(name, options, async (lock, signal) => {
         if (workLog) appendFileSync(workLog, `${name}\n`);
         await sleep(ms(work), null, { signal }).catch(() => {});
         if (fails) throw failure;
-        return { fence };
+        return { fence: lock.fence, names: lock.names };
       });
     } catch (error) {
       if (error !== failure) throw error;
       return { failed: true };
     }
   },
-  async cancel({ name, wait, after }) {
+  async cancel({ name, wait, after, ...rest }) {
     const signal = AbortSignal.timeout(ms(after));
     try {
-      return await operations.lock({ name, wait, signal });
+      return await operations.lock({ name, wait, signal, ...terms(rest) });
     } catch (error) {
       if (error !== signal.reason) throw error;
       return { cancelled: true };
     }
   },
   async get({ name }) {
-    const { holders = [], waiters = [] } = (await client.get(name)) ?? {};
-    return { fences: fences(holders), waiters: waiters.length };
+    const free = { holders: [], holder_count: 0, permits_taken: 0 };
+    const { waiters = [], ...lock } = (await client.get(name)) ?? free;
+    return { ...lock, fences: fences(lock.holders), waiters: waiters.length };
   },
   async list({ prefix }) {
-    const names = [];
-    for await (const { name } of client.list(prefix)) names.push(name);
-    return { names };
+    const listed = [];
+    for await (const lock of client.list(prefix)) listed.push(lock);
+    return { names: listed.map((lock) => lock.name), locks: listed };
   },
   async break({ name, fence, reason, holder_is_dead: holderIsDead }) {
     const options = { holderIsDead };
@@ -117,7 +123,10 @@ for await (const line of createInterface({ input: process.stdin })) {
     answer = (await operations[op](request)) ?? {};
   } catch (error) {
     answer = { error: kind(error), message: error.message };
-    if (error instanceof HeldError) answer.fences = fences(error.holders);
+    if (error instanceof HeldError) {
+      answer.name = error.lockName;
+      answer.fences = fences(error.holders);
+    }
   }
   console.log(JSON.stringify(answer));
 }
@@ -128,6 +137,10 @@ function kind(error) {
   if (error instanceof RefusedError) return "refused";
   if (error instanceof UnavailableError) return "unavailable";
   throw error;
+}
+
+function terms({ shared, limit, permits, also }) {
+  return { shared, limit, permits, also };
 }
 
 function fences(holders) {

@@ -30,18 +30,20 @@ export class Client {
 
   /**
    * Takes a lock that you renew and release yourself, and resolves to its
-   * token, which is a secret.
+   * token, which is a secret. With `also`, renewing or releasing `name` acts on
+   * all the locks.
    */
   acquire(name: string, options?: AcquireOptions): Promise<string>;
 
   /**
    * Renews the lock if this owner holds it, takes it if it is free, and rejects
-   * otherwise. Two programs with the same owner both get the lock.
+   * otherwise. Two programs with the same owner both get the lock. A lock that
+   * the owner holds on other `Terms` is in the way like anybody else's.
    */
   acquireAs(
     name: string,
     owner: string,
-    options?: { ttl?: number },
+    options?: { ttl?: number } & Terms,
   ): Promise<string>;
 
   /** Renews a lock, by its own TTL unless you give another one. */
@@ -70,7 +72,13 @@ export class Client {
     fence: number,
     reason: string,
     options?: { holderIsDead?: boolean },
-  ): Promise<{ name: string; fence: number; free_in_ms: number }>;
+  ): Promise<{
+    name: string;
+    fence: number;
+    free_in_ms: number;
+    /** All locks that the holder took together, if the node says so. */
+    names?: string[];
+  }>;
 }
 
 export interface ClientOptions {
@@ -115,7 +123,28 @@ export type LostReason = "expired" | "not_holder" | "wrong_cluster";
 
 export type Work<T> = (lock: Lock, signal: AbortSignal) => T | PromiseLike<T>;
 
-export interface AcquireOptions {
+/** What to take. The default is one exclusive lock. */
+export interface Terms {
+  /**
+   * Takes the lock beside any number of other shared holders, as readers do. Not
+   * with `limit`, `permits` or `keep`.
+   */
+  shared?: boolean;
+  /**
+   * Makes the lock a semaphore: while you hold it, all holders together take at
+   * most this many permits, 1 to 1,000,000. Not with `keep`.
+   */
+  limit?: number;
+  /** How many permits of `limit` you take. Default 1. */
+  permits?: number;
+  /**
+   * Up to 63 further locks. You get all of them or none, with one token and one
+   * fence. The other options apply to each.
+   */
+  also?: readonly string[];
+}
+
+export interface AcquireOptions extends Terms {
   /** How long the lock lasts without a renewal: 100 ms to a day. Default 30 s. */
   ttl?: number;
   /** How long to wait while somebody else holds it. Default 0, at most `Infinity`. */
@@ -163,6 +192,8 @@ export interface WorkOptions extends LockOptions {
  */
 export interface Lock extends AsyncDisposable {
   readonly name: string;
+  /** All locks that were taken together: `name`, and then those of `also`. */
+  readonly names: readonly string[];
   /**
    * A number that rises with every grant. Send it with every write, and refuse a
    * write whose fence is lower than the highest one seen.
@@ -188,17 +219,33 @@ export interface Lock extends AsyncDisposable {
    * if the lock was lost, an `UnavailableError` if no node answered, and a
    * `RefusedError` if the cluster grants no lock for so long. The lock is then
    * kept for as long as the cluster allows.
+   *
+   * Only an exclusive lock can be kept. For any other you get a `TypeError`, and
+   * still have to release it.
    */
   keep(length: number): Promise<void>;
 }
 
+/** What a holder takes, or a waiter asks for. */
+export interface ShownTerms {
+  /** All locks that it takes together, sorted. */
+  names: string[];
+  /** How many permits it takes of each. */
+  permits: number;
+  /** 1 if it is exclusive, `null` if there is no limit. */
+  limit: number | null;
+}
+
 /** A holder, as the HTTP interface shows it. */
-export interface Holder {
+export interface Holder extends ShownTerms {
   fence: number;
   owner: string | null;
   /** The name of the key that the lock was taken with. */
   key: string | null;
-  /** A newer cluster may have more values, here and in `cooldown.why`. */
+  /**
+   * A semaphore is `shared`. A newer cluster may have more values, here and in
+   * `cooldown.why`.
+   */
   mode: "exclusive" | "shared";
   /** For people: RFC 3339, by the clock of the leader. */
   acquired_at: string;
@@ -212,7 +259,12 @@ export interface Holder {
 
 export interface HeldLock {
   name: string;
+  /** The oldest first: at most 100. */
   holders: Holder[];
+  /** How many hold the lock, including those that `holders` leaves out. */
+  holder_count: number;
+  /** The permits that all holders take together. */
+  permits_taken: number;
 }
 
 export interface LockState extends HeldLock {
@@ -220,7 +272,8 @@ export interface LockState extends HeldLock {
   waiters: Waiter[];
 }
 
-export interface Waiter {
+export interface Waiter extends ShownTerms {
+  mode: Holder["mode"];
   owner: string | null;
   waiting_ms: number;
   metadata: Record<string, string>;
@@ -234,6 +287,13 @@ export class LocksteadError extends Error {
 
 /** Somebody else holds the lock, or waits for it, and your wait is over. */
 export class HeldError extends LocksteadError {
+  /** The lock that is in the way. */
+  readonly lockName: string;
+  /** How many hold it, including those that `holders` leaves out. */
+  readonly holderCount: number;
+  /** The permits that all holders take together. */
+  readonly permitsTaken: number;
+  /** The oldest 100 at most. Empty if only waiters are in the way. */
   readonly holders: Holder[];
   /** When the last of them loses the lock, unless it renews it. */
   readonly expiresIn: number | undefined;

@@ -6,13 +6,14 @@ import { Acquirer } from "./acquirer.js";
 import { BREAK, GET, LIST, RELEASE, RENEW } from "./answers.js";
 import { Cluster } from "./cluster.js";
 import { parseEndpoints } from "./endpoints.js";
+import { completeLock } from "./holders.js";
 import { Key } from "./key.js";
 import { Lease } from "./lease.js";
 import { Lock } from "./lock.js";
 import { Log } from "./log.js";
 import {
-  checkFence,
   checkFlag,
+  checkInteger,
   checkString,
   checkTerms,
   checkTimeLimit,
@@ -110,7 +111,7 @@ export class Client {
     const query = new URLSearchParams({ name });
     try {
       const { answer } = await this.#cluster.call(GET, { query });
-      return answer;
+      return completeLock(answer);
     } catch (error) {
       if (error.code !== "not_held") throw error;
     }
@@ -122,7 +123,7 @@ export class Client {
     do {
       const query = new URLSearchParams({ prefix, after, limit: 1_000 });
       const { answer } = await this.#cluster.call(LIST, { query });
-      yield* answer.locks;
+      yield* answer.locks.map(completeLock);
       after = answer.next;
     } while (after);
   }
@@ -131,7 +132,7 @@ export class Client {
     const { holderIsDead } = knownOptions(options, ["holderIsDead"], this.#log);
     const body = {
       name: checkString("name", name),
-      fence: checkFence(fence),
+      fence: checkInteger("fence", fence),
       reason: checkString("reason", reason),
       holder_is_dead: checkFlag("holderIsDead", holderIsDead) ?? false,
     };
@@ -147,7 +148,7 @@ export class Client {
   async #lock(name, terms) {
     const granted = await this.#take(name, terms);
     const lease = new Lease(granted, this.#renewer, this.#log);
-    return new Lock(this.#cluster, lease, granted.answer.fence);
+    return new Lock(this.#cluster, lease, granted.answer.fence, terms);
   }
 
   #take(name, terms) {

@@ -59,9 +59,19 @@ const same: string = await client.acquireAs("a", "web-3", { ttl: 10_000 });
 await client.renew("a", token, { ttl: 10_000 });
 await client.release("a", same);
 
+const both = await client.lock("a", { limit: 4, permits: 2, also: ["b"] });
+const names: readonly string[] = both.names;
+await client.acquire("a", { shared: true, also: names });
+await client.acquireAs("a", "web-3", { ttl: 10_000, limit: 4 });
+
 const state: LockState | undefined = await client.get("a");
 console.log(state?.waiters[0]?.waiting_ms, state?.holders[0]?.cooldown?.why);
 console.log(state?.waiters[0]?.metadata["host"], state?.holders[0]?.done);
+console.log(
+  state?.holder_count,
+  state?.holders[0]?.limit,
+  state?.waiters[0]?.mode,
+);
 for await (const { name, holders } of client.list("jobs/")) {
   for (const { fence } of holders) {
     const broken = await client.breakLock(name, fence, "stuck", {
@@ -77,6 +87,7 @@ try {
   if (error instanceof HeldError) {
     const expiresIn: number | undefined = error.expiresIn;
     console.log(error.holders[0]?.metadata["host"], expiresIn);
+    console.log(error.lockName, error.holderCount, error.permitsTaken);
   } else if (
     error instanceof NotHolderError ||
     error instanceof RefusedError ||
@@ -91,4 +102,6 @@ try {
 await client.lock("a", { timeout: 1_000 });
 // @ts-expect-error: times are numbers
 await client.acquire("a", { ttl: "30s" });
+// @ts-expect-error: further names are an array
+await client.lock("a", { also: "b" });
 console.log(fence, text, why);

@@ -2,21 +2,24 @@ import { RELEASE, RENEW } from "./answers.js";
 import { now } from "./clock.js";
 import { NotHolderError, UnavailableError } from "./errors.js";
 import { keepRefused, longestTtl, TTL_MIN } from "./keep.js";
-import { checkKeep } from "./options.js";
+import { checkKeep, requireExclusive } from "./options.js";
 
 const dropped = new FinalizationRegistry((lease) => lease.warnIfHeld());
 
 export class Lock {
   #cluster;
   #lease;
+  #share;
   #since = now();
   #released;
 
-  constructor(cluster, lease, fence) {
+  constructor(cluster, lease, fence, { also, shared, limit }) {
     this.name = lease.proof.name;
+    this.names = Object.freeze([this.name, ...also]);
     this.fence = fence;
     this.#cluster = cluster;
     this.#lease = lease;
+    this.#share = { shared, limit };
     dropped.register(this, lease, lease);
   }
 
@@ -49,6 +52,7 @@ export class Lock {
 
   async keep(length) {
     const keep = checkKeep(length);
+    if (keep > 0) requireExclusive("keep", this.#share);
     await (this.#released ??= this.#release(keep));
   }
 

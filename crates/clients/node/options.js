@@ -16,6 +16,10 @@ import { inspect } from "node:util";
  * @property {string | undefined} owner
  * @property {object | undefined} labels
  * @property {AbortSignal | undefined} signal
+ * @property {boolean} shared
+ * @property {number | undefined} limit
+ * @property {number | undefined} permits
+ * @property {string[]} also
  */
 
 export const LOCK_OPTIONS = [
@@ -26,6 +30,10 @@ export const LOCK_OPTIONS = [
   "owner",
   "labels",
   "signal",
+  "shared",
+  "limit",
+  "permits",
+  "also",
 ];
 export const WORK_OPTIONS = [...LOCK_OPTIONS, "keep"];
 
@@ -55,7 +63,7 @@ export function knownOptions(options, known, log) {
 export function checkTerms(options) {
   const { owner, delay, unlessDone } = options;
   const keep = notNegative("keep", checkKeep(options.keep)) ?? 0;
-  return {
+  const terms = {
     ttl: checkTtl(options.ttl),
     wait: checkTimeLimit("wait", options.wait) ?? 0,
     keep,
@@ -64,7 +72,60 @@ export function checkTerms(options) {
     owner: owner == null ? undefined : checkString("owner", owner),
     labels: checkLabels(options.labels),
     signal: checkSignal(options.signal),
+    ...checkShare(options),
+    also: checkAlso(options.also),
   };
+  if (keep > 0) requireExclusive("keep", terms);
+  if (terms.unlessDone) requireExclusive("unlessDone", terms);
+  return terms;
+}
+
+/**
+ * Work that is to be done once is done by one program alone.
+ *
+ * @param {string} name
+ * @param {Pick<Terms, "shared" | "limit">} terms
+ */
+export function requireExclusive(name, { shared, limit }) {
+  if (!shared && limit === undefined) return;
+  const option = shared ? "shared" : "limit";
+  throw new TypeError(
+    `${name} needs an exclusive lock, so it can't be used with ${option}`,
+  );
+}
+
+/** @param {Record<string, unknown>} options */
+function checkShare(options) {
+  const shared = checkFlag("shared", options.shared) ?? false;
+  const limit = checkCount("limit", options.limit);
+  const permits = checkCount("permits", options.permits);
+  if (shared && (limit ?? permits) !== undefined) {
+    throw new TypeError("shared can't be used with limit or permits");
+  }
+  if (permits !== undefined && limit === undefined) {
+    throw new TypeError("permits can't be used without limit");
+  }
+  return { shared, limit, permits };
+}
+
+/**
+ * The cluster checks the range.
+ *
+ * @param {string} name
+ * @param {unknown} value
+ */
+function checkCount(name, value) {
+  return value == null ? undefined : checkInteger(name, value);
+}
+
+/** @param {unknown} value */
+function checkAlso(value) {
+  if (value == null) return [];
+  if (!Array.isArray(value))
+    throw wrongType("also", "an array of names", value);
+  return Array.from(value, (name, index) =>
+    checkString(`also[${index}]`, name),
+  );
 }
 
 /** @param {unknown} value */
@@ -117,11 +178,14 @@ export function checkFlag(name, value) {
   throw wrongType(name, "true or false", value);
 }
 
-/** @param {unknown} value */
-export function checkFence(value) {
-  const fence = typeof value === "bigint" ? Number(value) : value;
-  if (Number.isInteger(fence)) return /** @type {number} */ (fence);
-  throw wrongType("fence", "an integer", value);
+/**
+ * @param {string} name
+ * @param {unknown} value
+ */
+export function checkInteger(name, value) {
+  const number = typeof value === "bigint" ? Number(value) : value;
+  if (Number.isInteger(number)) return /** @type {number} */ (number);
+  throw wrongType(name, "an integer", value);
 }
 
 /** @param {unknown} value */

@@ -22,6 +22,10 @@ test("wrong input is named before anything is sent", limit, async (t) => {
     labels: ["web-3"],
     signal: [new AbortController()],
     unlessDone: ["yes"],
+    shared: ["yes", 1],
+    limit: ["4", 1.5, NaN, Infinity, false],
+    permits: ["2", 2],
+    also: ["accounts/9"],
   };
   for (const [option, values] of Object.entries(wrong)) {
     for (const value of values) {

@@ -1,0 +1,79 @@
+// The holders of a lock, as data and in words.
+
+/** @typedef {import("./answers.js").Json} Json */
+
+/**
+ * Fills in what an older node leaves out. It shows all holders, and all its
+ * locks are exclusive and single.
+ *
+ * @param {Json} lock
+ * @returns {Json}
+ */
+export function completeLock(lock) {
+  const { name, holders, waiters } = lock;
+  /** @param {Json} party */
+  const withTerms = (party) =>
+    party?.permits === undefined
+      ? { mode: "exclusive", ...party, names: [name], permits: 1, limit: 1 }
+      : party;
+  return {
+    ...lock,
+    holders: holders.map(withTerms),
+    holder_count: lock.holder_count ?? holders.length,
+    permits_taken: lock.permits_taken ?? holders.length,
+    ...(Array.isArray(waiters) && { waiters: waiters.map(withTerms) }),
+  };
+}
+
+/**
+ * Says in one line which lock is in the way, and who has it.
+ *
+ * @param {Json} lock
+ * @param {string} otherwise what to say if it has no holders
+ */
+export function inWords(lock, otherwise) {
+  const [oldest] = lock.holders;
+  let text = otherwise;
+  if (oldest) text = lock.holder_count > 1 ? several(lock) : alone(oldest);
+  // No name or label may steer a terminal.
+  return `${JSON.stringify(lock.name)}: ${text}`.replace(
+    /[\p{C}\p{Zl}\p{Zp}]/gu,
+    "?",
+  );
+}
+
+/** @param {Json} lock */
+function several({ holders, holder_count, permits_taken }) {
+  const limit = Math.min(
+    ...holders.map((/** @type {Json} */ holder) => holder.limit ?? Infinity),
+  );
+  const permits =
+    limit < Infinity ? ` (${permits_taken} of ${limit} permits)` : "";
+  return `the lock has ${holder_count} holders${permits}; the oldest is ${who(holders[0])}`;
+}
+
+/**
+ * Says who has a lock, and since when or until when.
+ *
+ * @param {Json} holder
+ */
+function alone(holder) {
+  const seconds = Math.floor(holder.expires_in_ms / 1_000);
+  const minutes = Math.floor(seconds / 60);
+  const hours = Math.floor(minutes / 60);
+  const freeIn = hours > 0 ? `${hours} h ${minutes % 60} min` : `${seconds} s`;
+  if (holder.cooldown)
+    return `the lock was lost by ${who(holder)}; free in ${freeIn}`;
+  if (holder.done)
+    return `the work was done by ${who(holder)}; free in ${freeIn}`;
+  return `the lock is held by ${who(holder)} since ${holder.acquired_at}`;
+}
+
+/** @param {Json} holder */
+function who({ metadata, owner }) {
+  const { program, host, pid } = metadata ?? {};
+  let text = program || (owner ? `"${owner}"` : "an unnamed client");
+  if (host) text += ` on ${host}`;
+  if (pid) text += ` (pid ${pid})`;
+  return text;
+}
