@@ -57,6 +57,9 @@ pub struct RunArgs {
     /// How many more only look who holds the locks, at every node
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(0..=1_000))]
     pub watchers: u32,
+    /// How many more take shared locks, semaphores and several locks at once; six meet at the same locks
+    #[arg(long, value_name = "N", default_value_t = 6, value_parser = clap::value_parser!(u32).range(0..=1_000))]
+    pub sharers: u32,
     /// How often an idle leader of the cluster logs lease time, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 250, value_parser = clap::value_parser!(u64).range(10..=60_000))]
     pub tick_ms: u64,
@@ -158,7 +161,8 @@ impl RunArgs {
         } else {
             words.push(format!("--endpoints {}", self.endpoints.join(",")));
         }
-        words.push(format!("--clients {} --watchers {} --tick-ms {}", self.clients, self.watchers, self.tick_ms));
+        words.push(format!("--clients {} --watchers {} --sharers {}", self.clients, self.watchers, self.sharers));
+        words.push(format!("--tick-ms {}", self.tick_ms));
         if let Some(kinds) = &self.faults {
             let names: Vec<String> =
                 kinds.iter().map(|kind| kind.map_or("none".to_owned(), |kind| kind.to_string())).collect();
@@ -223,7 +227,8 @@ mod tests {
 
     #[test]
     fn the_command_to_repeat_a_run_is_that_run() {
-        let words = "--seconds 9 --nodes 5 --clients 7 --watchers 2 --tick-ms 300 --faults drop,slow --bin ./a_b --secure --bug x";
+        let words = "--seconds 9 --nodes 5 --clients 7 --watchers 2 --sharers 4 --tick-ms 300 --faults drop,slow \
+                     --bin ./a_b --secure --bug x";
         let again = run(words).repeat(3);
         let (first, second) = (run(&format!("{words} --seed 3")), run(again.strip_prefix("lockstead-chaos ").unwrap()));
         assert_eq!(format!("{first:?}"), format!("{second:?}"));

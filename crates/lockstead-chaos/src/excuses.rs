@@ -89,7 +89,8 @@ mod tests {
     fn excuse_of(node: u64, sent_us: u64, lost_us: u64, struck: &[Struck]) -> Option<Excuse> {
         let answer = Answer::Unknown { why: Lost::ConnectionLost { at_us: lost_us } };
         let (op, received_us, excuse) = (Op::Get, None, None);
-        let mut calls = [Call { id: 1, client: 1, node, lock: "a".into(), op, sent_us, received_us, answer, excuse }];
+        let mut calls =
+            [Call { id: 1, client: 1, node, lock: "a".into(), op, sent_us, received_us, answer, shown: None, excuse }];
         super::excuse(&mut calls, struck);
         calls[0].excuse
     }
@@ -116,7 +117,8 @@ mod tests {
         let excused = |node, answer: Answer| {
             let (op, excuse, received_us) = (Op::Get, None, Some(10_000_000));
             let lock = "a".into();
-            let mut calls = [Call { id: 1, client: 1, node, lock, op, sent_us: 0, received_us, answer, excuse }];
+            let mut calls =
+                [Call { id: 1, client: 1, node, lock, op, sent_us: 0, received_us, answer, shown: None, excuse }];
             excuse_the_unreachable(&mut calls, &[Unreachable { node: 1, at_us: 12_000_000 }]);
             calls[0].excuse
         };
@@ -127,8 +129,18 @@ mod tests {
         let lost_us = |at_us| {
             let answer = unknown(Lost::ConnectionLost { at_us });
             let (op, lock) = (Op::Get, "a".into());
-            let mut calls =
-                [Call { id: 1, client: 1, node: 1, lock, op, sent_us: 0, received_us: None, answer, excuse: None }];
+            let mut calls = [Call {
+                id: 1,
+                client: 1,
+                node: 1,
+                lock,
+                op,
+                sent_us: 0,
+                received_us: None,
+                answer,
+                shown: None,
+                excuse: None,
+            }];
             excuse_the_unreachable(&mut calls, &[Unreachable { node: 1, at_us: 12_000_000 }]);
             calls[0].excuse
         };

@@ -53,7 +53,7 @@ impl Answer {
         self.holders().any(|holder| !holder["cooldown"].is_null())
     }
 
-    fn holders(&self) -> impl Iterator<Item = &Value> {
+    pub(crate) fn holders(&self) -> impl Iterator<Item = &Value> {
         let holders = self.body["holders"].as_array().or_else(|| self.body["error"]["holders"].as_array());
         holders.into_iter().flatten()
     }

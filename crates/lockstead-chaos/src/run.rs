@@ -201,7 +201,7 @@ impl Work {
         let origin = now();
         let until = origin + secs(args.seconds);
         let observer = Observer::of(nodes, origin);
-        let crowd = Crowd { clients: args.clients, watchers: args.watchers };
+        let crowd = Crowd { clients: args.clients, watchers: args.watchers, sharers: args.sharers };
         let ground = Arc::new(Ground::new(origin, run, seed, crowd, endpoints, Recorder::writing(file)));
         let clients = workload::start(&ground);
         Ok(Self { owner, header, until, origin, ground, observer, clients })

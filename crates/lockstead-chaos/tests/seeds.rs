@@ -27,13 +27,25 @@ struct Bug {
     name: &'static str,
     seconds: u64,
     args: &'static str,
+    /// The violation that it must be found by, if not any will do.
+    found_as: &'static str,
 }
 
 const fn bug(name: &'static str, seconds: u64, args: &'static str) -> Bug {
-    Bug { name, seconds, args }
+    Bug { name, seconds, args, found_as: "" }
 }
 
-const QUICK: [Bug; 2] = [bug("lease-restarts", 40, ""), bug("follower-expires", 40, "")];
+/// Reads show these bugs at once, but the checker must also see the harm: too many holders at the same time.
+const fn overlap(name: &'static str) -> Bug {
+    Bug { found_as: "clients overlap", ..bug(name, 10, "--faults none") }
+}
+
+const QUICK: [Bug; 4] = [
+    bug("lease-restarts", 40, ""),
+    bug("follower-expires", 40, ""),
+    overlap("permit-too-many"),
+    overlap("half-of-set"),
+];
 
 const OTHERS: [Bug; 9] = [
     bug("break-frees", 30, "--faults none"),
@@ -46,7 +58,11 @@ const OTHERS: [Bug; 9] = [
     // What is given up has to commit late while the term lasts.
     bug("batch-given-up", 90, "--faults hiccup"),
     // A deposed leader only answers from its table as long as it has written nothing since it was cut off.
-    bug("stale-denial", 60, "--clients 2 --watchers 8 --tick-ms 3000 --faults cut-leader,cut-one-way,drop,stop-leader"),
+    bug(
+        "stale-denial",
+        60,
+        "--clients 2 --watchers 8 --sharers 0 --tick-ms 3000 --faults cut-leader,cut-one-way,drop,stop-leader",
+    ),
 ];
 
 fn is_full_scale() -> bool {
@@ -74,6 +90,9 @@ fn runs_of_30_s_end_without_a_violation() {
     for seed in 1..=scale::scaled(1, 10) {
         let (code, said) = chaos(&["--nodes", "3", "--seconds", "30", "--seed", &seed.to_string(), &brief_faults()]);
         assert_eq!(code, Some(0), "seed {seed}: {said}");
+        let was_asked = |terms| said.contains(&format!("acquire ({terms})"));
+        assert!(["shared", "limit", "names"].into_iter().all(was_asked), "seed {seed}: {said}");
+        assert!(!said.contains("refused: invalid") && !said.contains("needs_upgrade"), "seed {seed}: {said}");
     }
 }
 
@@ -125,9 +144,11 @@ fn must_be_found(bug: &Bug) {
         args.extend(if bug.args.is_empty() { &brief } else { bug.args }.split_whitespace());
         let (code, said) = chaos(&args);
         match code {
-            Some(1) => return assert!(said.contains("--bug"), "the command that repeats it is named: {said}"),
+            Some(1) if said.contains(bug.found_as) => {
+                return assert!(said.contains("--bug"), "the command that repeats it is named: {said}");
+            }
             // Undecided is no finding, but none for the contrary either.
-            Some(0 | 3) if said.contains("verdict") => {}
+            Some(0 | 1 | 3) if said.contains("verdict") => {}
             other => panic!("{} with seed {seed}: {other:?}: {said}", bug.name),
         }
         assert!(begin.elapsed() < FOUND_WITHIN, "{} was not found: {said}", bug.name);

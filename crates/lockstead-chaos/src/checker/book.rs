@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use super::claims::fences_of;
 use super::deadlines::life_ms;
 use super::leaderless::Timing;
 use super::lock_calls::{decided_from_us, earliest_end_us, tokens};
@@ -15,7 +16,7 @@ const EXPIRY_LATE_MS: u64 = 500;
 /// Within this a waiter whose client has gone has lost its place.
 const FORGOTTEN_AFTER_US: u64 = 500_000;
 
-/// The holds of one lock.
+/// The holds of one lock, or of all mixed locks.
 pub(super) struct Book<'a> {
     pub(super) lock: &'a str,
     pub(super) calls: &'a [&'a Call],
@@ -34,6 +35,8 @@ pub(super) struct HoldFacts<'a> {
     pub(super) renewals: Vec<&'a Call>,
     /// The releases by its token, and the breaks that say that nobody counts on it, the unanswered too.
     pub(super) releases: Vec<&'a Call>,
+    /// The other breaks, which leave a cooldown, the unanswered too.
+    pub(super) breaks: Vec<&'a Call>,
     /// The calls whose answers say that it was in force.
     pub(super) evidence: Vec<Evidence<'a>>,
 }
@@ -55,24 +58,25 @@ impl<'a> Book<'a> {
         let mut book = Self { lock, calls, drift, holds: BTreeMap::new(), asks: asks.copied().collect() };
         let tokens = tokens(calls);
         for call in calls {
-            book.note(call, &tokens, drift);
+            let fences = match &call.op {
+                Op::Release { token } => tokens.get(token.as_str()).map_or(&[][..], std::slice::from_ref),
+                Op::Break { fence, .. } => std::slice::from_ref(fence),
+                Op::Acquire { .. } | Op::Renew { .. } | Op::Get => fences_of(call),
+            };
+            for fence in fences {
+                book.note(call, *fence, drift);
+            }
         }
         book.note_renewals(&tokens);
         book
     }
 
-    fn note(&mut self, call: &'a Call, tokens: &HashMap<&str, u64>, drift: Drift) {
-        let fence = match (&call.op, &call.answer) {
-            (_, Answer::Granted { fence, .. } | Answer::Renewed { fence, .. }) => *fence,
-            (_, Answer::Held { holders, .. } | Answer::Got { holders, .. }) if !holders.is_empty() => holders[0],
-            (Op::Release { token }, _) if tokens.contains_key(token.as_str()) => tokens[token.as_str()],
-            (Op::Break { fence, .. }, _) => *fence,
-            _ => return,
-        };
+    fn note(&mut self, call: &'a Call, fence: u64, drift: Drift) {
         let facts = self.holds.entry(fence).or_default();
         match (&call.op, &call.answer) {
             (_, Answer::Granted { .. }) => facts.grants.push(call),
             (Op::Release { .. } | Op::Break { holder_is_dead: true, .. }, _) => facts.releases.push(call),
+            (Op::Break { .. }, _) => facts.breaks.push(call),
             _ => {}
         }
         let is_evidence = !matches!(call.answer, Answer::NotHolder | Answer::Unknown { .. } | Answer::Refused { .. });
@@ -140,9 +144,17 @@ impl HoldFacts<'_> {
 
     /// The moment at which a release of it was acknowledged.
     pub(super) fn released_us(&self) -> Option<u64> {
-        let is_acknowledged = |call: &&&Call| matches!(call.answer, Answer::Released | Answer::Broken { .. });
-        let acknowledged = self.releases.iter().filter(is_acknowledged);
-        acknowledged.filter_map(|call| call.received_us).min()
+        self.releases.iter().copied().filter_map(acknowledged_us).min()
+    }
+
+    /// The call that was known to have freed its locks when `call` was sent.
+    pub(super) fn freed_before(&self, call: &Call) -> Option<&Call> {
+        acknowledged_before(&self.releases, call)
+    }
+
+    /// The call that was known to have left at most its cooldown when `call` was sent.
+    pub(super) fn lost_before(&self, call: &Call) -> Option<&Call> {
+        self.freed_before(call).or_else(|| acknowledged_before(&self.breaks, call))
     }
 
     /// By the rule for clients: from the sending, less the margin; no longer than a release was sent.
@@ -153,12 +165,21 @@ impl HoldFacts<'_> {
     }
 }
 
+/// When a release or a break was acknowledged, if it was.
+fn acknowledged_us(call: &Call) -> Option<u64> {
+    call.received_us.filter(|_| matches!(call.answer, Answer::Released | Answer::Broken { .. }))
+}
+
+fn acknowledged_before<'a>(ends: &[&'a Call], call: &Call) -> Option<&'a Call> {
+    ends.iter().copied().find(|end| acknowledged_us(end).is_some_and(|at_us| at_us < call.sent_us))
+}
+
 /// Whether the answer says that the caller itself is the holder.
 fn shows_own_hold(call: &Call) -> bool {
     matches!(call.answer, Answer::Granted { .. } | Answer::Renewed { .. })
 }
 
-fn owner_of(op: &Op) -> Option<&str> {
+pub(super) fn owner_of(op: &Op) -> Option<&str> {
     match op {
         Op::Acquire { owner, .. } => owner.as_deref(),
         Op::Renew { by: Proof::Owner(owner), .. } => Some(owner),

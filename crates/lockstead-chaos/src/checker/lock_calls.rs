@@ -218,7 +218,7 @@ impl<'a> Reader<'a> {
                 asked_us: asked_ttl_ms(call).saturating_mul(1_000),
                 ttl_us: ttl_ms.saturating_mul(1_000),
                 end_us: earliest_end_us(call, self.drift)?,
-                delay_us: self.at_least_us(call.op.delay_ms()),
+                delay_us: at_least_us(call.op.delay_ms(), self.drift),
             },
             (_, Answer::Held { holders, cooldown: true, .. } | Answer::Got { holders, cooldown: true, .. }) => {
                 Deed::Cooldown { fence: *holders.first()? }
@@ -232,7 +232,7 @@ impl<'a> Reader<'a> {
             (Op::Release { token }, Answer::NotHolder) => Deed::Gone { of: Whose::Fence(self.fence_of(token)) },
             (Op::Break { fence, .. }, Answer::NotHolder) => Deed::Gone { of: Whose::Fence(*fence) },
             (Op::Break { fence, holder_is_dead }, Answer::Broken { free_in_ms }) => {
-                let free_us = call.sent_us.saturating_add(self.at_least_us(*free_in_ms));
+                let free_us = call.sent_us.saturating_add(at_least_us(*free_in_ms, self.drift));
                 Deed::Broken { fence: *fence, free_us: (!holder_is_dead).then_some(free_us) }
             }
             (Op::Renew { by, .. }, Answer::NotHolder) => Deed::Gone { of: self.whose(by) },
@@ -284,11 +284,6 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// How long a time of the service's clock takes at least by the clock of the run.
-    fn at_least_us(&self, time_ms: u64) -> u64 {
-        time_ms.saturating_mul(1_000).saturating_sub(self.drift.margin_us(time_ms, 0))
-    }
-
     /// `u64::MAX` for a token that nobody was given: no hold has it.
     fn fence_of(&self, token: &str) -> u64 {
         self.tokens.get(token).copied().unwrap_or(u64::MAX)
@@ -304,6 +299,11 @@ impl<'a> Reader<'a> {
 
 fn renew(ttl_ms: u64) -> Effect {
     Effect::Renew { ttl_us: ttl_ms.saturating_mul(1_000) }
+}
+
+/// How long a time of the service's clock takes at least by the clock of the run.
+pub(super) fn at_least_us(time_ms: u64, drift: Drift) -> u64 {
+    time_ms.saturating_mul(1_000).saturating_sub(drift.margin_us(time_ms, 0))
 }
 
 /// The TTL that was asked for; 0 if none was.

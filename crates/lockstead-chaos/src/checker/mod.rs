@@ -9,6 +9,8 @@
 //!    deadline of each request, by the rules that Lockstead promises.
 //! 3. **The register**: what the clients themselves counted on, and what a resource guarded by fences saw of it.
 //!
+//! Shared locks, semaphores and locks that are taken together have checks of their own instead, in `sharing`.
+//!
 //! Invariants:
 //! 1. A history of a correct service is never rejected: where two readings of an answer are possible, the milder
 //!    counts.
@@ -28,6 +30,7 @@ mod overdue_holds;
 mod register;
 mod report;
 mod search;
+mod sharing;
 mod ttls;
 mod waiters;
 
@@ -43,6 +46,7 @@ pub use limits::Limits;
 use lock_calls::LockCalls;
 pub use report::{Kind, Report, Verdict, Violation};
 use search::Outcome;
+use sharing::Mixed;
 
 /// Judges a history.
 pub fn check(history: &History, limits: &Limits) -> Report {
@@ -50,12 +54,18 @@ pub fn check(history: &History, limits: &Limits) -> Report {
     let (timing, until) = (Timing::of(history, limits), begun + limits.check_for);
     let mut checker = Checker { limits, history, timing, until, report: Report::default() };
     checker.report.violations = deadlines::check(history, limits);
-    checker.report.violations.extend(claims::across_locks(history));
-    checker.report.violations.extend(claims::fallen_across_locks(history));
+    let mixed = Mixed::of(history);
+    checker.report.violations.extend(claims::across_locks(history, &mixed));
+    checker.report.violations.extend(claims::fallen_across_locks(history, &mixed));
     let writes = by_lock(&history.writes, |write| &write.lock);
     for (lock, calls) in by_lock(&history.calls, |call| &call.lock) {
-        checker.lock(lock, &calls, writes.get(lock).map_or(&[], Vec::as_slice));
+        if !mixed.contains(lock) {
+            checker.lock(lock, &calls, writes.get(lock).map_or(&[], Vec::as_slice));
+        }
     }
+    checker.report.violations.extend(sharing::check(history, &mixed, &checker.timing));
+    checker.report.locks += mixed.len();
+    checker.report.decided = history.calls.iter().filter(|call| call.answer.is_decided()).count();
     for (lock, orphans) in &writes {
         checker.report.violations.extend(register::rejects_only_lower(lock, orphans));
     }
@@ -74,14 +84,13 @@ struct Checker<'a> {
 impl Checker<'_> {
     fn lock(&mut self, lock: &str, calls: &[&Call], writes: &[&Write]) {
         self.report.locks += 1;
-        self.report.decided += calls.iter().filter(|call| call.answer.is_decided()).count();
         let claims = claims::within_lock(lock, calls);
         if claims.is_empty() {
             self.linearize(lock, calls);
         }
         self.report.violations.extend(claims);
         let drift = self.history.header.drift;
-        self.report.violations.extend(ttls::check(lock, calls, drift));
+        self.report.violations.extend(ttls::check(calls, drift));
         let book = Book::of(lock, calls, drift);
         self.report.violations.extend(overdue_holds::check(&book, &self.timing));
         self.report.violations.extend(waiters::check(&book, &self.timing));

@@ -19,11 +19,21 @@ pub(super) struct Bound<'a> {
 pub(super) fn check(book: &Book<'_>, timing: &Timing) -> Vec<Violation> {
     let mut violations = Vec::new();
     for (fence, facts) in &book.holds {
-        let bounds = bounds(book, *fence, facts, timing);
-        let late = || facts.evidence.iter().find_map(|seen| late(book, *fence, &bounds, seen, timing));
+        let late = || first_late(book, *fence, facts, timing);
         violations.extend(granted_to_the_gone(book, *fence, facts, timing).or_else(late));
     }
     violations
+}
+
+/// The same for the holds that clients were told of. That needs no order of holds, so they may be shared.
+pub(super) fn of_grants(book: &Book<'_>, timing: &Timing) -> Vec<Violation> {
+    let granted = book.holds.iter().filter(|(_, facts)| !facts.grants.is_empty());
+    granted.filter_map(|(fence, facts)| first_late(book, *fence, facts, timing)).collect()
+}
+
+fn first_late<'a>(book: &Book<'a>, fence: u64, facts: &HoldFacts<'a>, timing: &Timing) -> Option<Violation> {
+    let bounds = bounds(book, fence, facts, timing);
+    facts.evidence.iter().find_map(|seen| late(fence, &bounds, seen, timing))
 }
 
 /// All bounds of a hold. None for one that nobody can have been granted.
@@ -65,7 +75,7 @@ fn answered_end_us(call: &Call, timing: &Timing) -> u64 {
     }
 }
 
-fn late(book: &Book<'_>, fence: u64, bounds: &[Bound<'_>], seen: &Evidence<'_>, timing: &Timing) -> Option<Violation> {
+fn late(fence: u64, bounds: &[Bound<'_>], seen: &Evidence<'_>, timing: &Timing) -> Option<Violation> {
     let before = bounds.iter().filter(|bound| bound.call.id != seen.call.id && bound.call.sent_us < seen.to_us);
     // Without the grant nothing is known: a renewal by owner may have been about another hold.
     if !before.clone().any(|bound| bound.is_grant) {
@@ -82,7 +92,7 @@ fn late(book: &Book<'_>, fence: u64, bounds: &[Bound<'_>], seen: &Evidence<'_>, 
         seconds(seen.from_us),
     );
     let calls = [last.call, seen.call];
-    (seen.from_us > allowed_us).then(|| Violation::new(Kind::LateExpiry, book.lock, text, &calls))
+    (seen.from_us > allowed_us).then(|| Violation::new(Kind::LateExpiry, &seen.call.lock, text, &calls))
 }
 
 /// A hold that no answer carried, at a time when all who had asked for one were gone: no place in the queue outlives

@@ -4,21 +4,26 @@ use super::book::{Book, HoldFacts};
 use super::report::{Kind, Violation, seconds};
 use crate::history::{Call, Drift, Write};
 
-/// The register takes a fence if, and only if, it has taken none above it.
+/// The register takes a fence if, and only if, it has taken none above it. Shared holds do not count against each
+/// other.
 pub(super) fn rejects_only_lower(lock: &str, writes: &[&Write]) -> Vec<Violation> {
     let mut sorted = writes.to_vec();
     sorted.sort_by_key(|write| (write.at_us, !write.accepted, write.fence));
-    let mut highest: Option<&Write> = None;
+    let (mut highest, mut highest_alone) = (None::<&Write>, None::<&Write>);
     let mut violations = Vec::new();
     for write in sorted {
-        let above = highest.filter(|highest| highest.fence > write.fence);
+        let is_above = |other: &&Write| other.fence > write.fence;
+        let above = if write.shared { highest_alone } else { highest }.filter(is_above);
         let (kind, text) = match (write.accepted, above) {
             (true, Some(above)) => {
                 (Kind::RegisterFell, format!("fence {} is accepted after fence {}", write.fence, above.fence))
             }
             (false, None) => (Kind::RegisterRefused, format!("fence {} is refused", write.fence)),
             (true, None) => {
-                highest = Some(write);
+                highest = highest.filter(is_above).or(Some(write));
+                if !write.shared {
+                    highest_alone = Some(write);
+                }
                 continue;
             }
             (false, Some(_)) => continue,
@@ -58,7 +63,8 @@ fn counted_on_beyond<'a>(facts: &HoldFacts<'a>, next: &'a Call, drift: Drift) ->
     (until_us > next_us).then_some((call, until_us, next))
 }
 
-fn refused_holder(book: &Book<'_>, write: &Write, drift: Drift) -> Option<Violation> {
+/// A write that was refused while its client counted on the hold.
+pub(super) fn refused_holder(book: &Book<'_>, write: &Write, drift: Drift) -> Option<Violation> {
     let facts = book.holds.get(&write.fence).filter(|_| !write.accepted)?;
     let (call, until_us) = counted_on(facts, write.at_us, drift)?;
     let text = format!(
@@ -67,7 +73,7 @@ fn refused_holder(book: &Book<'_>, write: &Write, drift: Drift) -> Option<Violat
         write.fence,
         seconds(until_us),
     );
-    let violation = || Violation::new(Kind::Overlap, book.lock, text, &[call]).with_writes(&[write]);
+    let violation = || Violation::new(Kind::Overlap, &write.lock, text, &[call]).with_writes(&[write]);
     (until_us > write.at_us).then(violation)
 }
 

@@ -73,16 +73,20 @@ pub enum Kind {
     Overdue,
     /// A broken connection or a 5xx that nothing excuses.
     BrokenAnswer,
-    /// Two clients that counted on one lock at the same time.
+    /// Two clients that counted on one lock at the same time, or more than its limit allows.
     Overlap,
     /// A guarded register that accepted a fence below one that it had accepted before.
     RegisterFell,
     /// A guarded register that refused a fence although it had seen none above it: an error of the run itself.
     RegisterRefused,
+    /// An answer whose holders take more permits than the limit of one of them.
+    OverLimit,
+    /// A hold that was shown with other locks, other permits or another limit than it was granted.
+    WrongTerms,
 }
 
 /// Every kind with its name in reports, in the order of [`Kind`].
-const NAMES: [(Kind, &str); 20] = [
+const NAMES: [(Kind, &str); 22] = [
     (Kind::TwoHolders, "two holders"),
     (Kind::EarlyGrant, "early grant"),
     (Kind::FenceFell, "fence fell"),
@@ -103,6 +107,8 @@ const NAMES: [(Kind, &str); 20] = [
     (Kind::Overlap, "clients overlap"),
     (Kind::RegisterFell, "register accepted a lower fence"),
     (Kind::RegisterRefused, "register refused a fence for no reason"),
+    (Kind::OverLimit, "over the limit"),
+    (Kind::WrongTerms, "wrong terms"),
 ];
 
 impl Kind {
@@ -202,7 +208,8 @@ impl Display for Violation {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         writeln!(f, "{} of lock {:?}: {}", self.kind.name(), self.lock, self.text)?;
         for call in &self.calls {
-            writeln!(f, "  {call}")?;
+            let elsewhere = if call.lock == self.lock { String::new() } else { format!(" (lock {:?})", call.lock) };
+            writeln!(f, "  {call}{elsewhere}")?;
         }
         for Write { client, fence, at_us, accepted, .. } in &self.writes {
             let decision = if *accepted { "accepted" } else { "refused" };

@@ -9,14 +9,14 @@ use crate::history::{Answer, Call, Drift, Op};
 
 /// Of one lock: answers with more time left than the TTL, or with another TTL than the call asked for, or with less
 /// time left than it asked for. A renewal may be told of a longer TTL: that of a hold that lasts longer already.
-pub(super) fn check(lock: &str, calls: &[&Call], drift: Drift) -> Vec<Violation> {
+pub(super) fn check(calls: &[&Call], drift: Drift) -> Vec<Violation> {
     // How often each request id was used.
     let mut uses: HashMap<&str, u64> = HashMap::new();
     for request_id in calls.iter().filter_map(|call| call.op.request_id()) {
         *uses.entry(request_id).or_default() += 1;
     }
     let wrong = calls.iter().filter_map(|call| Some((call, what_is_wrong(call, &uses, drift)?)));
-    wrong.map(|(call, text)| Violation::new(Kind::WrongTtl, lock, text, &[call])).collect()
+    wrong.map(|(call, text)| Violation::new(Kind::WrongTtl, &call.lock, text, &[call])).collect()
 }
 
 fn what_is_wrong(call: &Call, uses: &HashMap<&str, u64>, drift: Drift) -> Option<String> {

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::{Extent, Shown, Terms};
+
 /// One try: one request on one connection to one node. A retry is a call of its own.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Call {
@@ -11,7 +13,7 @@ pub struct Call {
     pub client: u32,
     /// Which node was asked.
     pub node: u64,
-    /// For which lock.
+    /// For which lock; of several, the one that was named first.
     pub lock: String,
     /// What was asked.
     pub op: Op,
@@ -22,12 +24,20 @@ pub struct Call {
     pub received_us: Option<u64>,
     /// What came of it.
     pub answer: Answer,
+    /// The holders in the answer, with their terms. Earlier versions did not record them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shown: Option<Box<Shown>>,
     /// What the run itself did to this call, if anything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub excuse: Option<Excuse>,
 }
 
 impl Call {
+    /// All that an acquire asks for.
+    pub(crate) fn extent(&self) -> Option<Extent<'_>> {
+        Some(self.op.terms()?.with(&self.lock))
+    }
+
     /// When its client was told, or went away; none if the run ended before.
     pub(crate) fn ended_us(&self) -> Option<u64> {
         let left_us = match self.answer {
@@ -63,6 +73,9 @@ pub enum Op {
         /// How long the lock is to stay taken after the hold was lost. A retry asks for the same.
         #[serde(default)]
         delay_ms: u64,
+        /// What the hold is to take.
+        #[serde(default, skip_serializing_if = "Terms::is_plain")]
+        terms: Terms,
     },
     /// To end the hold that the token proves.
     Release {
@@ -101,6 +114,14 @@ impl Op {
         match self {
             Self::Acquire { delay_ms, .. } => *delay_ms,
             Self::Release { .. } | Self::Renew { .. } | Self::Get | Self::Break { .. } => 0,
+        }
+    }
+
+    /// What the hold is to take.
+    pub(crate) fn terms(&self) -> Option<&Terms> {
+        match self {
+            Self::Acquire { terms, .. } => Some(terms),
+            Self::Release { .. } | Self::Renew { .. } | Self::Get | Self::Break { .. } => None,
         }
     }
 

@@ -145,12 +145,12 @@ impl Writer {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Call, Fault, Leaderless, Lost, Op, Proof, Write};
+    use super::super::{Call, Fault, Leaderless, Lost, Op, Proof, Terms, Write};
     use super::*;
 
     fn call(id: u64, op: Op, answer: Answer) -> Call {
         let lock = "a".to_owned();
-        Call { id, client: 2, node: 3, lock, op, sent_us: 4, received_us: Some(5), answer, excuse: None }
+        Call { id, client: 2, node: 3, lock, op, sent_us: 4, received_us: Some(5), answer, shown: None, excuse: None }
     }
 
     fn text_of(history: &History, records: &[Record]) -> String {
@@ -173,6 +173,7 @@ mod tests {
             request_id: Some("r".to_owned()),
             queued_ms: 0,
             delay_ms: 300,
+            terms: Terms { also: vec!["b".to_owned()], permits: 1, limit: None },
         };
         let breaking = Op::Break { fence: 7, holder_is_dead: false };
         let records = [
@@ -193,7 +194,7 @@ mod tests {
                 detail: String::new(),
             }),
             Record::Leaderless(Leaderless { begin_us: 1, end_us: 2 }),
-            Record::Write(Write { client: 1, lock: "a".to_owned(), fence: 7, at_us: 9, accepted: true }),
+            Record::Write(Write { client: 1, lock: "a".to_owned(), fence: 7, shared: true, at_us: 9, accepted: true }),
         ];
         let mut history = History::new(Header::new(7, 3));
         records.iter().cloned().for_each(|record| history.push(record));

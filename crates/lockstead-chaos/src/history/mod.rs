@@ -6,11 +6,14 @@
 mod call;
 mod file;
 mod show;
+mod terms;
 
 use serde::{Deserialize, Serialize};
 
 pub use call::{Answer, Call, Excuse, Lost, Op, Proof};
 pub use file::{ReadError, Writer};
+pub(crate) use terms::Extent;
+pub use terms::{Holder, Shown, Terms};
 
 /// The version of the file format that this crate writes, and the only one that it reads.
 pub const FORMAT: u32 = 1;
@@ -131,7 +134,8 @@ pub struct Leaderless {
     pub end_us: u64,
 }
 
-/// A write by a client that counts on its hold, to a register that refuses a fence below the highest it has seen.
+/// A write by a client that counts on its hold, to a register that refuses whoever was overtaken: an exclusive hold by
+/// any higher fence, a shared one by a higher fence of an exclusive hold.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Write {
@@ -141,6 +145,9 @@ pub struct Write {
     pub lock: String,
     /// The fence of the writer's hold.
     pub fence: u64,
+    /// The hold is shared, or one of a semaphore.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub shared: bool,
     /// When the register decided.
     pub at_us: u64,
     /// What it decided.

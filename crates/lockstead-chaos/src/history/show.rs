@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Display, Formatter};
 
-use super::{Answer, Call, Lost, Op, Proof};
+use super::{Answer, Call, Extent, Lost, Op, Proof};
 
 /// A moment of the run, in seconds.
 struct At(u64);
@@ -29,8 +29,14 @@ impl Display for Call {
 impl Display for Op {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Acquire { ttl_ms, wait_ms, owner, request_id, queued_ms, delay_ms } => {
+            Self::Acquire { ttl_ms, wait_ms, owner, request_id, queued_ms, delay_ms, terms } => {
                 write!(f, "acquire for {ttl_ms} ms")?;
+                if !terms.is_exclusive() {
+                    write!(f, ", {}", share(terms.permits, terms.limit))?;
+                }
+                if !terms.also.is_empty() {
+                    write!(f, ", also {:?}", terms.also)?;
+                }
                 if *wait_ms > 0 {
                     write!(f, ", waiting {wait_ms} ms")?;
                 }
@@ -52,6 +58,21 @@ impl Display for Op {
             Self::Break { fence, holder_is_dead: false } => write!(f, "break fence {fence}"),
             Self::Break { fence, holder_is_dead: true } => write!(f, "break fence {fence}, whose holder is dead"),
         }
+    }
+}
+
+impl Display for Extent<'_> {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        write!(f, "{} on {:?}", share(self.permits, self.limit), self.locks)
+    }
+}
+
+fn share(permits: u64, limit: Option<u64>) -> String {
+    match (permits, limit) {
+        (1, Some(1)) => "exclusive".to_owned(),
+        (1, None) => "shared".to_owned(),
+        (_, None) => format!("{permits} permits without a limit"),
+        (_, Some(limit)) => format!("{permits} of {limit} permits"),
     }
 }
 

@@ -4,11 +4,14 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::history::{Answer, Call, Fault, Leaderless, Lost, Op};
+use crate::history::{Answer, Call, Fault, Leaderless, Lost, Op, Terms};
 
 /// The name of an operation.
 pub(super) fn operation(op: &Op) -> &'static str {
     match op {
+        Op::Acquire { terms, .. } if !terms.also.is_empty() => "acquire (names)",
+        Op::Acquire { terms: Terms { limit: None, .. }, .. } => "acquire (shared)",
+        Op::Acquire { terms, .. } if !terms.is_exclusive() => "acquire (limit)",
         Op::Acquire { wait_ms: 0, .. } => "acquire (try)",
         Op::Acquire { .. } => "acquire (wait)",
         Op::Release { .. } => "release",
@@ -168,12 +171,21 @@ mod tests {
             sent_us: sent_ms * 1_000,
             received_us: Some(received_ms * 1_000),
             answer,
+            shown: None,
             excuse: None,
         }
     }
 
     fn acquire(wait_ms: u64) -> Op {
-        Op::Acquire { ttl_ms: 1_000, wait_ms, owner: None, request_id: None, queued_ms: 0, delay_ms: 0 }
+        Op::Acquire {
+            ttl_ms: 1_000,
+            wait_ms,
+            owner: None,
+            request_id: None,
+            queued_ms: 0,
+            delay_ms: 0,
+            terms: Terms::default(),
+        }
     }
 
     fn granted(waited_ms: u64) -> Answer {

@@ -109,17 +109,17 @@ impl Display for Summary {
         writeln!(f, "\noperations ({all}, {:.0} a second)", per_second(all, self.seconds))?;
         for (operation, outcomes) in &self.operations {
             let outcomes: Vec<String> = outcomes.iter().map(|(outcome, count)| format!("{outcome} {count}")).collect();
-            writeln!(f, "  {operation:<15} {}", outcomes.join(", "))?;
+            writeln!(f, "  {operation:<16} {}", outcomes.join(", "))?;
         }
         writeln!(
             f,
             "  unknown outcomes {}, not connected {}, register writes {}",
             self.unknown, self.unreachable, self.writes
         )?;
-        writeln!(f, "\nlatency in ms      count      p50      p90      p99      max")?;
+        writeln!(f, "\nlatency in ms       count      p50      p90      p99      max")?;
         for (operation, latency) in &self.latencies {
             let Latency { count, p50_ms, p90_ms, p99_ms, max_ms } = latency;
-            writeln!(f, "  {operation:<15} {count:>6} {p50_ms:>8.1} {p90_ms:>8.1} {p99_ms:>8.1} {max_ms:>8.1}")?;
+            writeln!(f, "  {operation:<16} {count:>6} {p50_ms:>8.1} {p90_ms:>8.1} {p99_ms:>8.1} {max_ms:>8.1}")?;
         }
         writeln!(f, "  longest time without any decision: {} ms", self.longest_pause_ms)?;
         let none = if self.faults.is_empty() { ": none" } else { "" };

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::history::{Answer, Lost, Op};
+use crate::history::{Answer, Holder, Lost, Op, Shown, Terms};
 use crate::http;
 
 /// Reads the answer to an operation. A success that lacks a field says nothing that could be judged: it counts as an
@@ -28,6 +28,29 @@ pub(super) fn read(op: &Op, answer: &http::Answer) -> Answer {
         (_, status, code) => Some(Answer::refused(status, code)),
     };
     read.unwrap_or(Answer::Unknown { why: Lost::ServerError { status: answer.status } })
+}
+
+/// The holders in a get or a `held` about `asked`. An older node names no terms: all its holds are exclusive.
+pub(super) fn shown(asked: &str, answer: &http::Answer) -> Option<Shown> {
+    let said = answer.body.get("error").unwrap_or(&answer.body);
+    let shown_len = said["holders"].as_array()?.len() as u64;
+    let lock = said["name"].as_str().unwrap_or(asked);
+    Some(Shown {
+        lock: lock.to_owned(),
+        holders: answer.holders().filter_map(|said| holder(lock, said)).collect(),
+        holder_count: said["holder_count"].as_u64().unwrap_or(shown_len),
+        permits_taken: said["permits_taken"].as_u64().unwrap_or(shown_len),
+    })
+}
+
+fn holder(lock: &str, said: &Value) -> Option<Holder> {
+    let names = said["names"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    let terms = Terms {
+        also: names.filter(|name| *name != lock).map(str::to_owned).collect(),
+        permits: said["permits"].as_u64().unwrap_or(1),
+        limit: said.get("limit").map_or(Some(1), Value::as_u64),
+    };
+    Some(Holder { fence: said["fence"].as_u64()?, terms, cooldown: !said["cooldown"].is_null() })
 }
 
 fn granted(body: &Value) -> Option<Answer> {

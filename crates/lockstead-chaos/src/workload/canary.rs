@@ -10,14 +10,22 @@ use std::time::Duration;
 use super::Ground;
 use super::transport::{Ask, Patience, Transport};
 use crate::clock::{as_us, ms, now, secs};
-use crate::history::Op;
+use crate::history::{Op, Terms};
 
 const ASK_AFTER: Duration = secs(3);
 const ASK_EVERY: Duration = ms(500);
 
 /// Works as the client of this number until the run stops.
 pub(super) fn work(client: u32, ground: &Ground) {
-    let op = Op::Acquire { ttl_ms: 5_000, wait_ms: 0, owner: None, request_id: None, queued_ms: 0, delay_ms: 0 };
+    let op = Op::Acquire {
+        ttl_ms: 5_000,
+        wait_ms: 0,
+        owner: None,
+        request_id: None,
+        queued_ms: 0,
+        delay_ms: 0,
+        terms: Terms::default(),
+    };
     thread::scope(|calls| {
         while !ground.is_stopped() {
             let now_us = ground.us(now());

@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::Ground;
 use super::endpoints::Endpoint;
 use super::lanes::Lane;
 use super::moves;
 use super::transport::{Ask, Patience, Told, Transport};
+use super::{Crowd, Ground};
 use crate::clock::{as_ms, ms, now};
 use crate::dice::Dice;
-use crate::history::{Answer, Drift, Lost, Op};
+use crate::history::{Answer, Drift, Lost, Op, Terms};
 
 /// How often a client asks again when it was not told what became of its request.
 const TRIES: usize = 7;
@@ -20,6 +20,7 @@ const TRIES: usize = 7;
 #[derive(Clone, Debug)]
 pub(super) struct Hold {
     pub(super) lock: String,
+    pub(super) terms: Terms,
     pub(super) token: String,
     pub(super) fence: u64,
     pub(super) ttl_ms: u64,
@@ -40,6 +41,7 @@ impl Hold {
         let Answer::Granted { token, fence, ttl_ms, expires_in_ms, waited_ms, .. } = &told.answer else { return None };
         Some(Self {
             lock: lock.to_owned(),
+            terms: asked.terms()?.clone(),
             token: token.clone(),
             fence: *fence,
             ttl_ms: *ttl_ms,
@@ -52,8 +54,24 @@ impl Hold {
         now() < self.deadline
     }
 
+    /// Any of its locks: each renews, releases and breaks the whole hold.
+    pub(super) fn any_lock(&self, dice: &mut Dice) -> String {
+        self.terms.also.get(dice.index(self.terms.also.len() + 1)).unwrap_or(&self.lock).clone()
+    }
+
+    /// The first lock and the request that got it, with its locks in any order.
+    pub(super) fn repeated(&self, dice: &mut Dice) -> (String, Op) {
+        let (mut lock, mut op) = (self.lock.clone(), self.asked.clone());
+        if let Op::Acquire { terms: Terms { also, .. }, .. } = &mut op {
+            also.push(lock);
+            dice.shuffle(also);
+            lock = also.remove(0);
+        }
+        (lock, op)
+    }
+
     /// Whether others acquire it too, under one owner.
-    pub(super) fn is_shared(&self) -> bool {
+    pub(super) fn has_owner(&self) -> bool {
         matches!(&self.asked, Op::Acquire { owner: Some(_), .. })
     }
 
@@ -86,13 +104,16 @@ impl Client {
     pub(super) fn new(number: u32, mut dice: Dice, ground: Arc<Ground>) -> Self {
         let transport = Transport::new(number);
         let at = ground.endpoints.any(&mut dice).node;
-        Self { number, dice, lane: Lane::of(number), transport, at, request_ids: 0, ground }
+        let sharer = number.checked_sub(ground.crowd.clients + ground.crowd.watchers);
+        let lane = sharer.map_or_else(|| Lane::of(number), Lane::of_sharer);
+        Self { number, dice, lane, transport, at, request_ids: 0, ground }
     }
 
     /// Works until told to stop.
     pub(super) fn work(mut self) {
+        let Crowd { clients, watchers, .. } = self.ground.crowd;
         while !self.ground.is_stopped() {
-            if self.number >= self.ground.crowd.clients {
+            if (clients..clients + watchers).contains(&self.number) {
                 moves::watch(&mut self);
             } else {
                 moves::one(&mut self);
@@ -101,9 +122,9 @@ impl Client {
         }
     }
 
-    /// The lock of its lane at this moment.
-    pub(super) fn lock(&self) -> String {
-        self.lane.lock(&self.ground.run, self.ground.origin.elapsed())
+    /// A lock of its lane at this moment, and the terms to ask for.
+    pub(super) fn choose(&mut self) -> (String, Terms) {
+        self.lane.choose(&mut self.dice, &self.ground.run, self.ground.origin.elapsed())
     }
 
     pub(super) fn pause(&mut self, range_ms: &std::ops::RangeInclusive<u64>) {

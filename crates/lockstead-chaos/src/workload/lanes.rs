@@ -3,20 +3,28 @@
 //! The clients are divided into lanes of three. All clients of a lane contend for one lock at a time and change to a
 //! new name after a few seconds: so each name has a history that is short enough to be judged as a whole, and some have
 //! one that no fault disturbed. Whoever only looks belongs to no lane: it looks at the locks of all.
+//!
+//! Sharers have lanes of six, with a few locks at a time that no other lane uses.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use super::sharing;
 use crate::clock::{as_ms, ms};
 use crate::dice::Dice;
+use crate::history::Terms;
 
 /// How many clients contend for one lock.
 const CLIENTS_PER_LANE: u32 = 3;
+/// Enough to fill a semaphore and leave somebody waiting.
+const SHARERS_PER_LANE: u32 = 6;
 
 /// What the clients of a lane have in common.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Lane {
     number: u32,
+    /// Its clients are sharers.
+    is_mixed: bool,
     /// How long one name is used.
     generation: Duration,
     /// What TTLs its clients ask for, in milliseconds, as often as each stands here.
@@ -31,6 +39,12 @@ impl Lane {
         Self::numbered(client / CLIENTS_PER_LANE)
     }
 
+    /// The lane of a sharer, counted from the first of them.
+    pub(super) fn of_sharer(sharer: u32) -> Self {
+        let ttls_ms = &[400, 400, 600, 600, 800, 1_000, 1_500, 3_000, 8_000];
+        Self { number: sharer / SHARERS_PER_LANE, is_mixed: true, generation: ms(3_500), ttls_ms, keep_ms: 20..=600 }
+    }
+
     /// Any lane that so many clients have.
     pub(super) fn any(dice: &mut Dice, clients: u32) -> Self {
         let last = Self::of(clients.saturating_sub(1)).number;
@@ -41,17 +55,27 @@ impl Lane {
     fn numbered(number: u32) -> Self {
         if number % 3 == 2 {
             let ttls_ms = &[5_000, 6_000, 8_000, 10_000, 12_000];
-            return Self { number, generation: ms(24_000), ttls_ms, keep_ms: 2_000..=9_000 };
+            return Self { number, is_mixed: false, generation: ms(24_000), ttls_ms, keep_ms: 2_000..=9_000 };
         }
         let ttls_ms = &[400, 600, 800, 1_000, 1_000, 1_500, 2_000, 3_000, 10_000];
         let generation = ms(3_000 + 450 * u64::from(number % 4));
-        Self { number, generation, ttls_ms, keep_ms: 20..=1_000 }
+        Self { number, is_mixed: false, generation, ttls_ms, keep_ms: 20..=1_000 }
     }
 
     /// The name of its lock, so long after the begin of the run.
     pub(super) fn lock(&self, run: &str, elapsed: Duration) -> String {
-        let generation = as_ms(elapsed) / as_ms(self.generation).max(1);
-        format!("{run}/lane {}/{generation}", self.number)
+        let kind = if self.is_mixed { "mixed lane" } else { "lane" };
+        format!("{run}/{kind} {}/{}", self.number, self.generation_at(elapsed))
+    }
+
+    fn generation_at(&self, elapsed: Duration) -> u64 {
+        as_ms(elapsed) / as_ms(self.generation).max(1)
+    }
+
+    /// A lock that one of its clients may ask for at that moment, and on which terms.
+    pub(super) fn choose(&self, dice: &mut Dice, run: &str, elapsed: Duration) -> (String, Terms) {
+        let lock = self.lock(run, elapsed);
+        if self.is_mixed { sharing::choose(dice, &lock, self.generation_at(elapsed)) } else { (lock, Terms::default()) }
     }
 
     /// The name that it had one generation before that.
@@ -60,8 +84,13 @@ impl Lane {
     }
 
     /// Under which owner some of its clients acquire the lock together.
-    pub(super) fn shared_owner(&self) -> String {
-        format!("owner of lane {}", self.number)
+    pub(super) fn shared_owner(&self, run: &str, elapsed: Duration) -> String {
+        // Mixed locks are judged all together, so an owner for the whole run would be in doubt at every one of them.
+        if self.is_mixed {
+            format!("owner of {}", self.lock(run, elapsed))
+        } else {
+            format!("owner of lane {}", self.number)
+        }
     }
 }
 

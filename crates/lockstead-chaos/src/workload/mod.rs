@@ -8,6 +8,7 @@ mod lanes;
 mod moves;
 mod recorder;
 mod register;
+mod sharing;
 mod transport;
 
 use std::sync::Arc;
@@ -32,6 +33,8 @@ pub struct Crowd {
     pub clients: u32,
     /// Those who only look.
     pub watchers: u32,
+    /// Those who take shared locks, semaphores and several locks at once.
+    pub sharers: u32,
 }
 
 /// What all clients of a run share.
@@ -98,6 +101,7 @@ pub fn start(ground: &Arc<Ground>) -> Vec<JoinHandle<()>> {
         let work = move || Client::new(number, dice, ground).work();
         thread::Builder::new().stack_size(STACK_BYTES).spawn(work).expect("a thread for a client")
     };
-    let (clients, shared) = (ground.crowd.clients + ground.crowd.watchers, Arc::clone(ground));
+    let Crowd { clients, watchers, sharers } = ground.crowd;
+    let (clients, shared) = (clients + watchers + sharers, Arc::clone(ground));
     (0..clients).map(start_one).chain([thread::spawn(move || canary::work(clients, &shared))]).collect()
 }

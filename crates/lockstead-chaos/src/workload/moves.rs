@@ -9,7 +9,7 @@ use super::client::{Client, Hold};
 use super::lanes::Lane;
 use super::transport::{Ask, Patience, Told, Transport, bytes_of, was_refused};
 use crate::clock::{ms, now, pause_until};
-use crate::history::{Answer, Lost, Op, Proof, Record};
+use crate::history::{Answer, Lost, Op, Proof, Record, Terms};
 use crate::http::Conn;
 
 /// How often a client that will go away looks for an answer.
@@ -17,9 +17,17 @@ const LOOK_EVERY: Duration = ms(1);
 
 /// One move, from begin to end. Of 100 moves, as many are of one sort as its range is long.
 pub(super) fn one(client: &mut Client) {
-    let lock = client.lock();
+    let (lock, terms) = client.choose();
     let (ttl_ms, delay_ms) = (*client.dice.pick(client.lane.ttls_ms), client.delay_ms());
-    let op = |wait_ms, owner, request_id| Op::Acquire { ttl_ms, wait_ms, owner, request_id, queued_ms: 0, delay_ms };
+    let op = |wait_ms, owner, request_id| Op::Acquire {
+        ttl_ms,
+        wait_ms,
+        owner,
+        request_id,
+        queued_ms: 0,
+        delay_ms,
+        terms: terms.clone(),
+    };
     let held = match client.dice.below(100) {
         // Waits for the lock, with a request id, and uses it.
         0..46 => {
@@ -33,12 +41,12 @@ pub(super) fn one(client: &mut Client) {
         64..74 => {
             let request_id = if client.dice.chance(50) { Some(client.request_id()) } else { None };
             let wait_ms = client.dice.between(&(0..=2_000));
-            let owner = Some(client.lane.shared_owner());
+            let owner = Some(client.lane.shared_owner(&client.ground.run, client.ground.origin.elapsed()));
             client.acquire(&lock, op(wait_ms, owner, request_id))
         }
         // Waits, and goes away before it is answered.
         74..83 => {
-            abandon(client, &lock);
+            abandon(client, &lock, &terms);
             None
         }
         // Asks who holds the lock, twice, at nodes that may differ, and breaks the hold in between now and then.
@@ -56,10 +64,10 @@ pub(super) fn one(client: &mut Client) {
     }
 }
 
-/// Breaks the hold that a get has shown. Its holder may count on it until its deadline all the same.
+/// Breaks a hold that a get has shown. Its holder may count on it until its deadline all the same.
 fn break_seen(client: &mut Client, lock: &str, seen: Option<Told>) {
     if let Some(Answer::Got { holders, .. }) = seen.map(|told| told.answer)
-        && let Some(fence) = holders.first().copied()
+        && let Some(fence) = holders.get(client.dice.index(holders.len())).copied()
     {
         client.ask(lock, Op::Break { fence, holder_is_dead: false });
     }
@@ -88,57 +96,59 @@ fn keep(client: &mut Client, mut hold: Hold) {
 
 /// Something that a client does while it has the lock.
 fn take_step(client: &mut Client, hold: &mut Hold) {
+    let lock = hold.any_lock(&mut client.dice);
     match client.dice.below(100) {
         // Writes to the register. Whoever shares an owner does not know whether the others have let go.
-        0..40 if !hold.is_shared() && hold.is_counted_on() => {
+        0..40 if !hold.has_owner() && hold.is_counted_on() => {
             let ground = &client.ground;
-            let write = ground.registers.write(client.number, &hold.lock, hold.fence, || ground.us(now()));
+            let write = ground.registers.write(client.number, &lock, hold.fence, &hold.terms, || ground.us(now()));
             ground.recorder.note(Record::Write(write));
         }
-        40..70 => renew(client, hold),
+        40..70 => renew(client, &lock, hold),
         // Sends the request that got it the lock once more, to whatever node.
         70..88 => {
             if hold.asked.request_id().is_some() {
-                client.ask(&hold.lock, hold.asked.clone());
+                let (lock, op) = hold.repeated(&mut client.dice);
+                client.ask(&lock, op);
             }
         }
         _ => {
-            client.ask(&hold.lock, Op::Get);
+            client.ask(&lock, Op::Get);
         }
     }
 }
 
-fn renew(client: &mut Client, hold: &mut Hold) {
+fn renew(client: &mut Client, lock: &str, hold: &mut Hold) {
     let ttl_ms = if client.dice.chance(80) { hold.ttl_ms } else { *client.dice.pick(client.lane.ttls_ms) };
     let by = match &hold.asked {
         Op::Acquire { owner: Some(owner), .. } if client.dice.chance(50) => Proof::Owner(owner.clone()),
         _ => Proof::Token(hold.token.clone()),
     };
-    let told = client.ask(&hold.lock, Op::Renew { by, ttl_ms });
+    let told = client.ask(lock, Op::Renew { by, ttl_ms });
     hold.renewal_came_back(told.as_ref());
 }
 
 fn leave(client: &mut Client, hold: &Hold) {
-    let release = Op::Release { token: hold.token.clone() };
+    let (lock, release) = (hold.any_lock(&mut client.dice), Op::Release { token: hold.token.clone() });
     match client.dice.below(100) {
         0..54 => {
-            client.insist(&hold.lock, &release);
+            client.insist(&lock, &release);
         }
         // And once more, as after a lost answer.
         54..62 => {
-            client.insist(&hold.lock, &release);
+            client.insist(&lock, &release);
             client.ask(&hold.lock, release);
         }
         // And then renews what is no longer its own.
         62..68 => {
-            client.insist(&hold.lock, &release);
+            client.insist(&lock, &release);
             let by = Proof::Token(hold.token.clone());
             client.ask(&hold.lock, Op::Renew { by, ttl_ms: hold.ttl_ms });
         }
         68..78 => release_to_the_gone(client, hold, &release),
         // It breaks its own hold, which nobody else counts on.
-        78..82 if !hold.is_shared() => {
-            client.insist(&hold.lock, &Op::Break { fence: hold.fence, holder_is_dead: true });
+        78..82 if !hold.has_owner() => {
+            client.insist(&lock, &Op::Break { fence: hold.fence, holder_is_dead: true });
         }
         // It dies: the TTL ends the hold.
         _ => {}
@@ -155,10 +165,18 @@ struct Waiting {
 
 impl Waiting {
     /// Sends it. `None` if nothing of it went out.
-    fn send(client: &mut Client, lock: &str) -> Option<Self> {
+    fn send(client: &mut Client, lock: &str, terms: &Terms) -> Option<Self> {
         let ttl_ms = client.dice.between(&(5_000..=7_000));
         let wait_ms = client.dice.between(&(5_000..=10_000));
-        let op = Op::Acquire { ttl_ms, wait_ms, owner: None, request_id: None, queued_ms: 0, delay_ms: 0 };
+        let op = Op::Acquire {
+            ttl_ms,
+            wait_ms,
+            owner: None,
+            request_id: None,
+            queued_ms: 0,
+            delay_ms: 0,
+            terms: terms.clone(),
+        };
         let ask = Ask { at: client.node(), lock: lock.to_owned(), op, patience: Patience::Full };
         let ground = Arc::clone(&client.ground);
         let Ok(mut conn) = Conn::open(ask.at.address) else {
@@ -201,8 +219,8 @@ impl Waiting {
 }
 
 /// Waits, and goes away; if the answer was quicker, it is taken as any other.
-fn abandon(client: &mut Client, lock: &str) {
-    let Some(waiting) = Waiting::send(client, lock) else { return };
+fn abandon(client: &mut Client, lock: &str, terms: &Terms) {
+    let Some(waiting) = Waiting::send(client, lock, terms) else { return };
     waiting.pause_until(now() + ms(client.dice.between(&(20..=600))));
     let by_reset = client.dice.chance(50);
     if let Some(hold) = waiting.receive_or_go(&client.transport, by_reset) {
@@ -212,7 +230,7 @@ fn abandon(client: &mut Client, lock: &str) {
 
 /// Releases while another waits whose connection ends within milliseconds of it.
 fn release_to_the_gone(client: &mut Client, hold: &Hold, release: &Op) {
-    let Some(waiting) = Waiting::send(client, &hold.lock) else { return };
+    let Some(waiting) = Waiting::send(client, &hold.lock, &hold.terms) else { return };
     waiting.pause_until(now() + ms(client.dice.between(&(20..=200))));
     let (by_reset, transport) = (client.dice.chance(50), Transport::new(client.number));
     let goes_at = now() + Duration::from_micros(client.dice.between(&(0..=6_000)));
@@ -253,10 +271,10 @@ mod tests {
     #[test]
     fn an_answer_that_comes_before_the_client_goes_is_received_when_it_comes() {
         let endpoint = answers_once(b"HTTP/1.1 429 Too Many Requests\r\ncontent-length: 2\r\n\r\n{}");
-        let crowd = Crowd { clients: 1, watchers: 0 };
+        let crowd = Crowd { clients: 1, watchers: 0, sharers: 0 };
         let ground = Ground::new(now(), "a".into(), 1, crowd, vec![endpoint], Recorder::default());
         let mut client = Client::new(0, Dice::new(1, 1), Arc::new(ground));
-        let waiting = Waiting::send(&mut client, "a").unwrap();
+        let waiting = Waiting::send(&mut client, "a", &Terms::default()).unwrap();
         waiting.pause_until(now() + secs(60));
         assert!(waiting.receive_or_go(&client.transport, false).is_none());
         let records = client.ground.recorder.take().records;

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{Endpoint, Ground, answers};
 use crate::availability::granted_us;
 use crate::clock::{ms, now, secs};
-use crate::history::{Answer, Call, Lost, Op, Proof, Record};
+use crate::history::{Answer, Call, Lost, Op, Proof, Record, Terms};
 use crate::http::{Conn, request};
 
 /// By the product's rule a request ends by its `wait_ms` and so much more; the rest is for the machine.
@@ -88,15 +88,22 @@ impl Transport {
     }
 
     fn told(&self, ground: &Ground, ask: &Ask, sent: Instant, result: io::Result<crate::http::Answer>) -> Told {
-        let (answer, received) = match result {
-            Ok(answer) => (answers::read(&ask.op, &answer), Some(answer.received)),
+        let (answer, response) = match result {
+            Ok(response) => (answers::read(&ask.op, &response), Some(response)),
             Err(error) => (Answer::Unknown { why: lost(ground, ask, &error) }, None),
         };
-        self.note(ground, ask, sent, received, answer.clone());
+        self.note(ground, ask, sent, response.as_ref(), answer.clone());
         Told { sent, answer }
     }
 
-    pub(super) fn note(&self, ground: &Ground, ask: &Ask, sent: Instant, received: Option<Instant>, answer: Answer) {
+    pub(super) fn note(
+        &self,
+        ground: &Ground,
+        ask: &Ask,
+        sent: Instant,
+        response: Option<&crate::http::Answer>,
+        answer: Answer,
+    ) {
         let call = Call {
             id: ground.recorder.next_id(),
             client: self.client,
@@ -104,8 +111,9 @@ impl Transport {
             lock: ask.lock.clone(),
             op: ask.op.clone(),
             sent_us: ground.us(sent),
-            received_us: received.map(|received| ground.us(received)),
+            received_us: response.map(|response| ground.us(response.received)),
             answer,
+            shown: response.and_then(|response| answers::shown(&ask.lock, response)).map(Box::new),
             excuse: None,
         };
         ground.granted_us.fetch_max(granted_us(&call).unwrap_or_default(), Ordering::Relaxed);
@@ -151,8 +159,9 @@ fn lost(ground: &Ground, ask: &Ask, error: &io::Error) -> Lost {
 /// The request of an operation.
 pub(super) fn bytes_of(lock: &str, op: &Op) -> Vec<u8> {
     let (path, body) = match op {
-        Op::Acquire { ttl_ms, wait_ms, owner, request_id, queued_ms, delay_ms } => {
-            let mut body = json!({"name": lock, "ttl_ms": ttl_ms, "wait_ms": wait_ms, "delay_ms": delay_ms});
+        Op::Acquire { ttl_ms, wait_ms, owner, request_id, queued_ms, delay_ms, terms } => {
+            let mut body = json!({"ttl_ms": ttl_ms, "wait_ms": wait_ms, "delay_ms": delay_ms});
+            add_terms(&mut body, lock, terms);
             if let Some(owner) = owner {
                 body["owner"] = owner.as_str().into();
             }
@@ -176,6 +185,20 @@ pub(super) fn bytes_of(lock: &str, op: &Op) -> Vec<u8> {
         }
     };
     request("POST", path, Some(body.to_string().as_bytes()))
+}
+
+/// One exclusive lock is asked for as older nodes understand it.
+fn add_terms(body: &mut Value, lock: &str, Terms { also, permits, limit }: &Terms) {
+    if also.is_empty() {
+        body["name"] = lock.into();
+    } else {
+        body["names"] = [lock].into_iter().chain(also.iter().map(String::as_str)).collect();
+    }
+    match limit {
+        Some(1) => {}
+        Some(limit) => (body["permits"], body["limit"]) = ((*permits).into(), (*limit).into()),
+        None => body["mode"] = "shared".into(),
+    }
 }
 
 /// A name as a value of a query, every byte encoded that could mean anything.

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use lockstead_chaos::dice::Dice;
-use lockstead_chaos::history::{Answer, Call, Excuse, Header, History, Leaderless, Lost, Op, Proof, Write};
+use lockstead_chaos::history::{Answer, Call, Excuse, Header, History, Leaderless, Lost, Op, Proof, Terms, Write};
 
 use crate::service::{Bug, Desk, Lock, Moment, Request};
 
@@ -246,6 +246,7 @@ impl Run {
             }
             (_, Some(retry), 0..60) => retry,
             (_, _, 0..70) => Op::Acquire {
+                terms: Terms::default(),
                 ttl_ms,
                 wait_ms: if self.dice.chance(50) { self.dice.below(self.plan.wait_max_ms) } else { 0 },
                 owner: owner.filter(|_| self.dice.chance(50)),
@@ -281,6 +282,7 @@ impl Run {
         }
         self.fates.push(fate);
         self.history.calls.push(Call {
+            shown: None,
             id: index as u64 + 1,
             client,
             node: 1 + self.dice.below(3),
@@ -346,6 +348,13 @@ impl Run {
         let register = self.registers.entry(lock.to_owned()).or_default();
         let accepted = fence >= *register;
         *register = fence.max(*register);
-        self.history.writes.push(Write { client, lock: lock.to_owned(), fence, at_us: self.now_us, accepted });
+        self.history.writes.push(Write {
+            client,
+            lock: lock.to_owned(),
+            fence,
+            shared: false,
+            at_us: self.now_us,
+            accepted,
+        });
     }
 }

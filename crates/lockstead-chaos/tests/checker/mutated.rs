@@ -2,7 +2,7 @@
 
 use lockstead_chaos::checker::{Kind, Limits, check};
 use lockstead_chaos::dice::Dice;
-use lockstead_chaos::history::{Answer, Call, History, Op};
+use lockstead_chaos::history::{Answer, Call, History, Op, Terms};
 
 use crate::clients::{Plan, run};
 
@@ -88,7 +88,15 @@ fn a_grant_in_the_middle_of_another_hold_is_found() {
         let (token, sent_us) = ("an intruder's".to_owned(), holder.received_us? + 10_000);
         let fence = 1_000_000;
         let answer = Answer::Granted { token, fence, ttl_ms: 100, expires_in_ms: 100, waited_ms: 0, renewed: false };
-        let op = Op::Acquire { ttl_ms: 100, wait_ms: 0, owner: None, request_id: None, queued_ms: 0, delay_ms: 0 };
+        let op = Op::Acquire {
+            ttl_ms: 100,
+            wait_ms: 0,
+            owner: None,
+            request_id: None,
+            queued_ms: 0,
+            delay_ms: 0,
+            terms: Terms::default(),
+        };
         let received_us = Some(sent_us + 1_000);
         history.calls.push(Call { id: 1_000_000, op, sent_us, received_us, answer, ..holder });
         Some(())
