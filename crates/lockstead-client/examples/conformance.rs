@@ -9,10 +9,10 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use futures::future::join_all;
-use lockstead_client::api::{BreakBody, HolderBody};
+use lockstead_client::api::{BreakBody, HolderBody, Holders};
 use lockstead_client::{
-    Acquire, AcquireError, AcquireOutcome, BreakOutcome, CallError, Client, ClientConfig, Credentials, Endpoint,
-    Freshness, GetOutcome, Granted, Guard, Lock, ReleaseError, RenewError, RunError, Wait,
+    Acquire, AcquireError, AcquireTerms, BreakOutcome, CallError, Client, ClientConfig, Credentials, Endpoint,
+    Freshness, Granted, Guard, Lock, NotAcquired, ReleaseError, RenewError, RunError, Wait,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -27,6 +27,10 @@ struct Request {
     ttl: Option<f64>,
     wait: f64,
     delay: f64,
+    shared: bool,
+    limit: Option<u32>,
+    permits: Option<u32>,
+    also: Vec<String>,
     labels: BTreeMap<String, String>,
     owner: String,
     token: String,
@@ -63,11 +67,11 @@ async fn main() -> Result<(), Box<dyn Error>> {
 async fn carry_out(client: &Client, guards: &mut HashMap<String, Guard>, request: Request) -> Result<Value, Failure> {
     let lock = lock_of(client, &request);
     Ok(match request.op.as_str() {
-        "acquire" => token_of(&acquire(client, &request).await?),
-        "acquire_as" => token_of(&lock.acquire_as(request.owner).await?),
+        "acquire" => token_of(&acquire(client, &request).await?, &lock),
+        "acquire_as" => token_of(&lock.acquire_as(request.owner).await?, &lock),
         "renew" => lock.renew(request.token).await.map(|_| json!({}))?,
         "release" => lock.release(request.token).await.map(|()| json!({}))?,
-        "lock" => keep(guards, request.name, lock.acquire().await?),
+        "lock" => keep(guards, request.name, lock.acquire_explained().await?),
         "held" => {
             let guard = &guards[&request.name];
             json!({"held": guard.is_held(), "valid_for": valid_for(guard), "reason": reason(guard)})
@@ -89,17 +93,23 @@ async fn carry_out(client: &Client, guards: &mut HashMap<String, Guard>, request
                 sleep(work).await;
                 fence
             });
-            json!({"fence": fence.await?})
+            json!({"fence": fence.await?, "names": lock.names()})
         }
-        "cancel" => match timeout(Duration::from_secs_f64(request.after), lock.acquire()).await {
+        "cancel" => match timeout(Duration::from_secs_f64(request.after), lock.acquire_explained()).await {
             Ok(guard) => keep(guards, request.name, guard?),
             Err(_) => json!({"cancelled": true}),
         },
-        "get" => match client.get(&request.name, Freshness::Linearizable).await?.outcome {
-            GetOutcome::Held(seen) => json!({"fences": fences(&seen.holders), "waiters": seen.waiters.len()}),
-            GetOutcome::NotHeld => json!({"fences": [], "waiters": 0}),
-        },
-        "list" => json!({"names": list(client, &request.prefix).await?}),
+        "get" => {
+            let state = client.lock_state(&request.name, Freshness::Linearizable).await?.outcome;
+            let (held, waiters) = state.map(|state| (state.held, state.waiters.len())).unwrap_or_default();
+            let mut seen = json!(held);
+            (seen["fences"], seen["waiters"]) = (json!(fences(&held.into_bodies())), json!(waiters));
+            seen
+        }
+        "list" => {
+            let (names, locks) = list(client, &request.prefix).await?;
+            json!({"names": names, "locks": locks})
+        }
         "break" => break_lock(client, request).await?,
         op => panic!("{op:?} is none of the things that can be done"),
     })
@@ -107,7 +117,7 @@ async fn carry_out(client: &Client, guards: &mut HashMap<String, Guard>, request
 
 /// What `Lock::run` doesn't do: keeps the lock if the work succeeds, and releases it otherwise.
 async fn work_and_keep(lock: &Lock, request: &Request) -> Result<Value, Failure> {
-    let guard = lock.acquire().await?;
+    let guard = lock.acquire_explained().await?;
     let fence = guard.fence();
     log_work(&request.name);
     if timeout(Duration::from_secs_f64(request.work), guard.lost()).await.is_ok() {
@@ -116,7 +126,10 @@ async fn work_and_keep(lock: &Lock, request: &Request) -> Result<Value, Failure>
     if request.fails {
         return Ok(guard.release().await.map(|()| json!({"failed": true}))?);
     }
-    Ok(guard.keep(Duration::from_secs_f64(request.keep)).await.map(|()| json!({"fence": fence}))?)
+    Ok(guard
+        .keep(Duration::from_secs_f64(request.keep))
+        .await
+        .map(|()| json!({"fence": fence, "names": lock.names()}))?)
 }
 
 /// Lets a case count how often the work has run.
@@ -162,26 +175,31 @@ fn lock_of(client: &Client, request: &Request) -> Lock {
     if request.keep > 0.0 {
         lock = lock.will_keep(Duration::from_secs_f64(request.keep));
     }
+    if request.shared {
+        lock = lock.shared();
+    }
+    let lock = request.limit.into_iter().fold(lock, Lock::limit);
+    let lock = request.permits.into_iter().fold(lock, Lock::permits);
+    let lock = request.also.iter().fold(lock, Lock::also);
     request.labels.iter().fold(lock, |lock, (key, value)| lock.label(key, value))
 }
 
 /// Waits, and gives the token, which a guard keeps to itself.
-async fn acquire(client: &Client, request: &Request) -> Result<Granted, AcquireError> {
+async fn acquire(client: &Client, request: &Request) -> Result<Granted, NotAcquired> {
     let (ttl, wait) = (request.ttl.map(Duration::from_secs_f64), Wait::UpTo(Duration::from_secs_f64(request.wait)));
     let wanted = Acquire { name: request.name.clone(), ttl, wait, ..Acquire::default() };
-    match client.acquire(&wanted).await?.outcome {
-        AcquireOutcome::Granted(granted) => Ok(granted),
-        AcquireOutcome::Held(held) => Err(AcquireError::Held(held)),
-        AcquireOutcome::LimitExceeded { message, .. } => Err(AcquireError::LimitExceeded(message)),
-    }
+    let mut terms = AcquireTerms::default();
+    (terms.shared, terms.limit, terms.permits) = (request.shared, request.limit, request.permits);
+    terms.also.clone_from(&request.also);
+    client.acquire_with(&wanted, &terms).await?.granted(&wanted).cloned()
 }
 
-fn token_of(granted: &Granted) -> Value {
-    json!({"token": granted.token().as_str()})
+fn token_of(granted: &Granted, lock: &Lock) -> Value {
+    json!({"token": granted.token().as_str(), "names": lock.names()})
 }
 
 fn keep(guards: &mut HashMap<String, Guard>, name: String, guard: Guard) -> Value {
-    let taken = json!({"fence": guard.fence(), "valid_for": valid_for(&guard)});
+    let taken = json!({"fence": guard.fence(), "valid_for": valid_for(&guard), "names": guard.names()});
     guards.insert(name, guard);
     taken
 }
@@ -194,14 +212,14 @@ fn fences(holders: &[HolderBody]) -> Vec<u64> {
     holders.iter().map(|holder| holder.fence.0).collect()
 }
 
-async fn list(client: &Client, prefix: &str) -> Result<Vec<String>, CallError> {
-    let (mut names, mut after) = (Vec::new(), Some(String::new()));
+async fn list(client: &Client, prefix: &str) -> Result<(Vec<String>, Vec<Holders>), CallError> {
+    let (mut locks, mut after) = (Vec::new(), Some(String::new()));
     while let Some(last) = after {
-        let page = client.list(prefix, &last).await?.outcome;
-        names.extend(page.locks.into_iter().map(|lock| lock.name));
+        let page = client.lock_page(prefix, &last).await?.outcome;
+        locks.extend(page.locks);
         after = page.next;
     }
-    Ok(names)
+    Ok(locks.into_iter().map(|lock| (lock.name, lock.held)).unzip())
 }
 
 async fn break_lock(client: &Client, request: Request) -> Result<Value, Failure> {
@@ -247,6 +265,16 @@ impl From<AcquireError> for Failure {
             AcquireError::LimitExceeded(message) => Self::new("refused", &message),
             AcquireError::Call(error) => error.into(),
         }
+    }
+}
+
+impl From<NotAcquired> for Failure {
+    fn from(error: NotAcquired) -> Self {
+        let Self(mut failure) = AcquireError::from(error.clone()).into();
+        if let NotAcquired::Held(in_the_way) = error {
+            (failure["message"], failure["name"]) = (json!(in_the_way.to_string()), json!(in_the_way.name));
+        }
+        Self(failure)
     }
 }
 

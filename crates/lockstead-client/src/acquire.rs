@@ -24,6 +24,7 @@ use crate::lease::Lease;
 use crate::outcome::{AcquireOutcome, Granted, Held, Reply};
 use crate::random;
 use crate::request::{Acquire, Wait};
+use crate::terms::AcquireTerms;
 use crate::tries::{Copies, Decided};
 
 /// How often a refusal is checked again because another copy of the request may have got the lock.
@@ -47,6 +48,7 @@ pub(crate) struct Withdrawals(Mutex<HashMap<String, watch::Sender<()>>>);
 struct Pending<'a> {
     client: &'a Client,
     request: &'a Acquire,
+    terms: &'a AcquireTerms,
     request_id: &'a str,
     unseen: Unseen,
     runtime: Handle,
@@ -76,18 +78,46 @@ impl Client {
         request: &Acquire,
         given_up: impl Future<Output = ()>,
     ) -> Result<Option<Reply<AcquireOutcome>>, CallError> {
+        self.acquire_with_unless(request, &AcquireTerms::default(), given_up).await
+    }
+
+    /// As [`Client::acquire`], for a shared lock, a semaphore, or several locks at once. [`Reply::granted`] says which
+    /// lock is in the way.
+    ///
+    /// # Errors
+    /// As of [`Client::acquire`]. Terms that don't go together are a [`CallError::BadRequest`], and nothing is sent.
+    pub async fn acquire_with(
+        &self,
+        request: &Acquire,
+        terms: &AcquireTerms,
+    ) -> Result<Reply<AcquireOutcome>, CallError> {
+        self.acquire_with_unless(request, terms, pending()).await?.ok_or_else(CallError::shut_down)
+    }
+
+    /// As [`Client::acquire_with`], unless `given_up` ends first: see [`Client::acquire_unless`].
+    ///
+    /// # Errors
+    /// As of [`Client::acquire_with`].
+    pub async fn acquire_with_unless(
+        &self,
+        request: &Acquire,
+        terms: &AcquireTerms,
+        given_up: impl Future<Output = ()>,
+    ) -> Result<Option<Reply<AcquireOutcome>>, CallError> {
+        terms.check(request)?;
         let unseen = if request.request_id.is_some() { Unseen::IsKept } else { Unseen::IsReleased };
-        self.acquire_or_withdraw(request, unseen, given_up).await
+        self.acquire_or_withdraw(request, terms, unseen, given_up).await
     }
 
     pub(crate) async fn acquire_or_withdraw(
         &self,
         request: &Acquire,
+        terms: &AcquireTerms,
         unseen: Unseen,
         given_up: impl Future<Output = ()>,
     ) -> Result<Option<Reply<AcquireOutcome>>, CallError> {
         let request_id = request.request_id.clone().map_or_else(random::request_id, Ok)?;
-        let pending = Pending::new(self, request, &request_id, unseen);
+        let pending = Pending::new(self, request, terms, &request_id, unseen);
         tokio::select! {
             biased;
             reply = pending.send() => return reply.map(Some),
@@ -108,8 +138,14 @@ impl Client {
 }
 
 impl<'a> Pending<'a> {
-    fn new(client: &'a Client, request: &'a Acquire, request_id: &'a str, unseen: Unseen) -> Self {
-        Self { client, request, request_id, unseen, runtime: Handle::current(), may_be_granted: false.into() }
+    fn new(
+        client: &'a Client,
+        request: &'a Acquire,
+        terms: &'a AcquireTerms,
+        request_id: &'a str,
+        unseen: Unseen,
+    ) -> Self {
+        Self { client, request, terms, request_id, unseen, runtime: Handle::current(), may_be_granted: false.into() }
     }
 
     /// A future is compiled in each crate that polls it. Boxed, the frequent calls are compiled and optimised here.
@@ -117,12 +153,12 @@ impl<'a> Pending<'a> {
     fn send(&self) -> BoxFuture<'_, Result<Reply<AcquireOutcome>, CallError>> {
         Box::pin(async move {
             if self.can_be_repeated() {
-                self.client.shared.withdrawals.until_over(&self.request.name).await;
+                self.client.shared.withdrawals.until_over(self.lowest_name()).await;
             }
             self.send_in_turns().await.map_err(|error| {
                 // The caller is told the request id, and may still ask for the grant.
                 self.may_be_granted.store(false, Ordering::Relaxed);
-                with_request_id(error, self.request_id)
+                self.explain(error)
             })
         })
     }
@@ -158,9 +194,20 @@ impl<'a> Pending<'a> {
         }
     }
 
+    fn explain(&self, error: CallError) -> CallError {
+        match error {
+            CallError::OutcomeUnknown { last, .. } => {
+                CallError::OutcomeUnknown { request_id: Some(self.request_id.to_owned()), last }
+            }
+            CallError::BadRequest(refusal) => CallError::BadRequest(self.terms.explain(refusal)),
+            other => other,
+        }
+    }
+
     fn plan(&self, waited: Duration) -> Plan {
         self.may_be_granted.store(true, Ordering::Relaxed);
-        let call = post::<AcquireAnswer>(ACQUIRE_PATH, &self.request.body(self.request_id, waited));
+        let body = self.terms.add_to(self.request.body(self.request_id, waited).into());
+        let call = post::<AcquireAnswer>(ACQUIRE_PATH, &body);
         Plan { call, wait: self.request.wait.next(waited).ask }
     }
 
@@ -184,9 +231,9 @@ impl<'a> Pending<'a> {
         }
         let (client, request_id, running) =
             (self.client.clone(), self.request_id.to_owned(), self.announce_withdrawal());
-        let request = Acquire { wait: Wait::No, ..self.request.clone() };
+        let (request, terms) = (Acquire { wait: Wait::No, ..self.request.clone() }, self.terms.clone());
         Some(self.runtime.spawn(async move {
-            let found = Pending::new(&client, &request, &request_id, Unseen::IsKept).send_in_turns().await;
+            let found = Pending::new(&client, &request, &terms, &request_id, Unseen::IsKept).send_in_turns().await;
             if let Ok(Reply { outcome: AcquireOutcome::Granted(granted), .. }) = found {
                 client.give_back(&granted.answer).await;
             }
@@ -195,7 +242,12 @@ impl<'a> Pending<'a> {
     }
 
     fn announce_withdrawal(&self) -> Option<watch::Receiver<()>> {
-        self.can_be_repeated().then(|| self.client.shared.withdrawals.begin(&self.request.name))
+        self.can_be_repeated().then(|| self.client.shared.withdrawals.begin(self.lowest_name()))
+    }
+
+    /// The same for all requests that can get the same grant, in whichever order they name their locks.
+    fn lowest_name(&self) -> &str {
+        self.terms.names(self.request).min().unwrap_or(&self.request.name)
     }
 
     /// Whether another call can get a grant that is being released.
@@ -255,13 +307,4 @@ fn limit_exceeded(decided: &Decided) -> Result<AcquireOutcome, CallError> {
     let ErrorBody { error } = with_code(decided, ErrorCode::LimitExceeded, read(decided)?)?;
     let (limit, current) = (error.limit.unwrap_or(0), error.current.unwrap_or(0));
     Ok(AcquireOutcome::LimitExceeded { what: error.what.unwrap_or_default(), limit, current, message: error.message })
-}
-
-fn with_request_id(error: CallError, request_id: &str) -> CallError {
-    match error {
-        CallError::OutcomeUnknown { last, .. } => {
-            CallError::OutcomeUnknown { request_id: Some(request_id.to_owned()), last }
-        }
-        other => other,
-    }
 }

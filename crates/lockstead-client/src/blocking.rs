@@ -22,6 +22,7 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::error::{AcquireError, ReleaseError, RenewError};
 use crate::hold::LostReason;
+use crate::not_acquired::NotAcquired;
 use crate::outcome::{Granted, Renewed};
 use crate::request::Wait;
 
@@ -81,6 +82,30 @@ impl Lock {
         Self { lock: self.lock.wait(wait), ..self }
     }
 
+    /// Holds the lock beside any number of other shared holders: [`crate::Lock::shared`].
+    #[must_use]
+    pub fn shared(self) -> Self {
+        Self { lock: self.lock.shared(), ..self }
+    }
+
+    /// Makes the lock a semaphore with this many permits: [`crate::Lock::limit`].
+    #[must_use]
+    pub fn limit(self, limit: u32) -> Self {
+        Self { lock: self.lock.limit(limit), ..self }
+    }
+
+    /// How many permits of the [`Lock::limit`] to take. The default is 1.
+    #[must_use]
+    pub fn permits(self, permits: u32) -> Self {
+        Self { lock: self.lock.permits(permits), ..self }
+    }
+
+    /// Takes this lock too, all or none: [`crate::Lock::also`].
+    #[must_use]
+    pub fn also(self, name: impl Into<String>) -> Self {
+        Self { lock: self.lock.also(name), ..self }
+    }
+
     /// If the lock is lost, keeps it taken for this much longer.
     #[must_use]
     pub fn delay(self, delay: Duration) -> Self {
@@ -111,12 +136,26 @@ impl Lock {
         Self { lock: self.lock.request_id(request_id), ..self }
     }
 
+    /// The locks that a grant covers, in the order given.
+    #[must_use]
+    pub fn names(&self) -> Vec<String> {
+        self.lock.names()
+    }
+
     /// Takes the lock, and renews it until the guard is released or dropped.
     ///
     /// # Errors
     /// [`AcquireError`].
     pub fn acquire(&self) -> Result<Guard, AcquireError> {
-        let guard = self.runtime.block_on(self.lock.acquire())?;
+        Ok(self.acquire_explained()?)
+    }
+
+    /// As [`Lock::acquire`], with an error that names the lock in the way and counts its holders.
+    ///
+    /// # Errors
+    /// [`NotAcquired`].
+    pub fn acquire_explained(&self) -> Result<Guard, NotAcquired> {
+        let guard = self.runtime.block_on(self.lock.acquire_explained())?;
         Ok(Guard { guard, runtime: self.runtime })
     }
 
@@ -166,6 +205,12 @@ impl Guard {
     #[must_use]
     pub fn fence(&self) -> u64 {
         self.guard.fence()
+    }
+
+    /// The locks that it holds, in the order given.
+    #[must_use]
+    pub fn names(&self) -> &[String] {
+        self.guard.names()
     }
 
     /// Whether the lock is surely still held at this moment. Once it is not, it never is again.

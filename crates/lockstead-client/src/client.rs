@@ -10,8 +10,8 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use hyper::{Method, StatusCode};
 use lockstead_api::{
-    BACKUP_PATH, CLUSTER_PATH, ClusterAnswer, ErrorBody, ErrorCode, GET_PATH, GetAnswer, HealthAnswer, RELEASE_PATH,
-    RENEW_PATH, ReleaseAnswer, ReleaseBody, RenewAnswer, RenewBody, Secret,
+    BACKUP_PATH, CLUSTER_PATH, ClusterAnswer, ErrorBody, ErrorCode, GET_PATH, GetAnswer, HealthAnswer, LockState,
+    RELEASE_PATH, RENEW_PATH, ReleaseAnswer, ReleaseBody, RenewAnswer, RenewBody, Secret,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -163,16 +163,33 @@ impl Client {
         Ok(renew_by(tries, request).await?.outcome)
     }
 
-    /// Says who holds a lock and who waits for it.
+    /// Says who holds a lock and who waits for it. [`Client::lock_state`] also has their terms, and counts the holders.
     ///
     /// # Errors
     /// [`CallError`], never an unknown outcome.
     pub async fn get(&self, name: &str, freshness: Freshness) -> Result<Reply<GetOutcome>, CallError> {
-        let call = get::<GetAnswer>(get_path(name, freshness));
+        let Reply { outcome, body } = self.look_up::<GetAnswer>(name, freshness).await?;
+        Ok(Reply { outcome: outcome.map_or(GetOutcome::NotHeld, GetOutcome::Held), body })
+    }
+
+    /// Says who holds a lock and who waits for it, and on which terms; `None` if nobody does.
+    ///
+    /// # Errors
+    /// [`CallError`], never an unknown outcome.
+    pub async fn lock_state(&self, name: &str, freshness: Freshness) -> Result<Reply<Option<LockState>>, CallError> {
+        self.look_up(name, freshness).await
+    }
+
+    async fn look_up<T: DeserializeOwned>(
+        &self,
+        name: &str,
+        freshness: Freshness,
+    ) -> Result<Reply<Option<T>>, CallError> {
+        let call = get::<T>(get_path(name, freshness));
         let decided = self.tries().until_decided(|_| plan(&call)).await.map_err(of_a_read)?;
         let outcome = match decided.said.status {
-            StatusCode::OK => GetOutcome::Held(read::<GetAnswer>(&decided)?),
-            StatusCode::NOT_FOUND => with_code(&decided, ErrorCode::NotHeld, GetOutcome::NotHeld)?,
+            StatusCode::OK => Some(read(&decided)?),
+            StatusCode::NOT_FOUND => with_code(&decided, ErrorCode::NotHeld, None)?,
             _ => return Err(refused(&decided)),
         };
         Ok(Reply { outcome, body: decided.said.body })

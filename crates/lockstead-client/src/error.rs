@@ -1,6 +1,6 @@
 //! Why something could not be found out, and what to do next.
 
-use lockstead_api::{ErrorBody, ErrorCode};
+use lockstead_api::{ErrorBody, ErrorCode, NewerCode};
 
 use crate::outcome::Held;
 
@@ -77,7 +77,8 @@ pub enum CallError {
         /// What the last try met at each node.
         last: String,
     },
-    /// The request itself is wrong. Nothing was changed; calling again without a correction is useless.
+    /// The request itself is wrong, or the cluster is too old for it. Nothing was changed; calling again without a
+    /// correction is useless.
     #[error("{}", .0.message())]
     BadRequest(Refusal),
     /// A node of another cluster than the ones before has answered, and has not acted: check the endpoints. A try
@@ -113,6 +114,13 @@ impl CallError {
     pub(crate) fn shut_down() -> Self {
         Self::OutcomeUnknown { request_id: None, last: "the runtime is shutting down".to_owned() }
     }
+
+    /// A request that is not sent because its options don't go together, refused as a node would refuse it.
+    pub(crate) fn wrong(why: &str) -> Self {
+        let body = ErrorBody::new(ErrorCode::InvalidField, why);
+        let raw = serde_json::to_vec(&body).unwrap_or_default().into();
+        Self::BadRequest(Refusal { status: body.error.code.http_status(), body, raw })
+    }
 }
 
 /// A refusal of the request itself.
@@ -133,9 +141,15 @@ impl Refusal {
         self.body.error.code
     }
 
+    /// The code, if [`Refusal::code`] is `Unknown` and this version knows it, such as `needs_upgrade`.
+    #[must_use]
+    pub fn newer_code(&self) -> Option<NewerCode> {
+        serde_json::from_slice::<lockstead_api::Refusal>(&self.raw).ok()?.newer_code
+    }
+
     /// The message for people, with its code.
     #[must_use]
     pub fn message(&self) -> String {
-        format!("{} ({})", self.body.error.message, self.code())
+        format!("{} ({})", self.body.error.message, self.newer_code().map_or(self.code().as_str(), NewerCode::as_str))
     }
 }

@@ -5,15 +5,17 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use lockstead_api::{HolderBody, LockMode};
+use lockstead_api::{HolderBody, LockMode, MoreDetail};
 use lockstead_core::Fence;
 use lockstead_flock::{AcquireError as Refused, AcquireOptions, FileLock, LockDir, Metadata, Owner, POLL_INTERVAL};
 use tokio::time::{Instant, sleep};
 
 use crate::endpoint::EndpointError;
-use crate::error::{AcquireError, CallError};
+use crate::error::CallError;
+use crate::not_acquired::{InTheWay, NotAcquired};
 use crate::outcome::Held;
 use crate::request::{Acquire, Wait};
+use crate::terms::AcquireTerms;
 
 /// The directory that an address such as `file:///var/lock/app` names; `None` for addresses of nodes.
 ///
@@ -28,7 +30,16 @@ pub fn directory_of(address: &str) -> Result<Option<PathBuf>, EndpointError> {
 }
 
 /// Takes a lock in a file of `directory`, as the request says.
-pub(crate) async fn acquire(directory: &Path, request: &Acquire) -> Result<FileLock, AcquireError> {
+pub(crate) async fn acquire(
+    directory: &Path,
+    request: &Acquire,
+    terms: &AcquireTerms,
+) -> Result<FileLock, NotAcquired> {
+    if *terms != AcquireTerms::default() {
+        let why = "a file lock is exclusive and has one name: for shared, limit or also, connect to a cluster. A single \
+                   node will do";
+        return Err(unusable(why));
+    }
     let impossible = [("a delay", !request.delay.is_zero()), ("a request id", request.request_id.is_some())];
     if let Some((what, _)) = impossible.into_iter().find(|(_, is_asked)| *is_asked) {
         return Err(unusable(format!("a lock in a file has no use for {what}: take it from a cluster")));
@@ -51,18 +62,14 @@ pub(crate) async fn acquire(directory: &Path, request: &Acquire) -> Result<FileL
             Wait::Forever => false,
         };
         if is_over {
-            return Err(AcquireError::Held(Held {
-                holders: vec![holder_body(&holder)],
-                queue_len: 0,
-                hold_off_ms: 0,
-                is_done: false,
-            }));
+            let held = Held { holders: vec![holder_body(&holder)], queue_len: 0, hold_off_ms: 0, is_done: false };
+            return Err(NotAcquired::Held(InTheWay::new(request, &held, MoreDetail::default())));
         }
         sleep(POLL_INTERVAL).await;
     }
 }
 
-fn unusable<E: fmt::Display>(why: E) -> AcquireError {
+fn unusable<E: fmt::Display>(why: E) -> NotAcquired {
     CallError::File(format!("{why}")).into()
 }
 
@@ -85,6 +92,7 @@ fn holder_body(holder: &Metadata) -> HolderBody {
 mod tests {
     use super::*;
     use crate::client::Client;
+    use crate::error::AcquireError;
 
     #[tokio::test]
     async fn a_guard_holds_a_lock_in_a_file_until_it_is_released() {
@@ -101,6 +109,10 @@ mod tests {
         next.keep(Duration::from_mins(1)).await.unwrap_err();
         let delayed = client.lock("a/b").delay(Duration::from_secs(1)).acquire().await.unwrap_err();
         assert!(delayed.to_string().contains("no use for a delay"), "{delayed}");
+        for lock in [client.lock("a").shared(), client.lock("a").limit(2), client.lock("a").also("b")] {
+            let refused = lock.acquire().await.unwrap_err();
+            assert!(refused.to_string().contains("connect to a cluster"), "{refused}");
+        }
     }
 
     #[test]

@@ -12,6 +12,7 @@ use crate::error::{CallError, ReleaseError};
 use crate::hold::{Hold, Loss, LostReason, until_over};
 use crate::lease::Lease;
 use crate::outcome::Granted;
+use crate::terms::AcquireTerms;
 
 /// A lock that is held, and renewed until it is released or dropped.
 ///
@@ -23,6 +24,9 @@ use crate::outcome::Granted;
 #[derive(Debug)]
 pub struct Guard {
     fence: u64,
+    names: Vec<String>,
+    /// Why the lock can't be kept after its work, if it is not exclusive.
+    keep_refusal: Option<Box<CallError>>,
     lease: watch::Receiver<Lease>,
     loss: Arc<Loss>,
     /// For how long to keep the lock, from its grant. If this ends without a word, the lock is released.
@@ -33,16 +37,17 @@ pub struct Guard {
 
 impl Guard {
     /// Starts to renew what was granted.
-    pub(crate) fn of_grant(client: Client, granted: &Granted) -> Self {
+    pub(crate) fn of_grant(client: Client, granted: &Granted, names: Vec<String>, terms: &AcquireTerms) -> Self {
         let (keep, given_up) = oneshot::channel();
         let hold = Hold::new(client, granted);
         let (lease, loss) = (hold.lease.subscribe(), Arc::clone(&hold.loss));
         let keeper = tokio::spawn(hold.renew_until(given_up));
-        Self { fence: granted.answer.fence.0, lease, loss, keep, keeper }
+        let keep_refusal = terms.check_keep().err().map(Box::new);
+        Self { fence: granted.answer.fence.0, names, keep_refusal, lease, loss, keep, keeper }
     }
 
     /// Holds a lock in a file. The kernel does it, so there is nothing to renew.
-    pub(crate) fn of_file(lock: FileLock) -> Self {
+    pub(crate) fn of_file(lock: FileLock, names: Vec<String>) -> Self {
         let fence = lock.fence();
         let (never_lost, lease) = watch::channel(Lease::endless());
         let (keep, given_up) = oneshot::channel();
@@ -55,7 +60,7 @@ impl Guard {
                 Err(_) => released,
             }
         });
-        Self { fence, lease, loss: Arc::default(), keep, keeper }
+        Self { fence, names, keep_refusal: None, lease, loss: Arc::default(), keep, keeper }
     }
 
     /// The number to send with every write to what the lock protects. It rises with each grant, and stays through
@@ -63,6 +68,12 @@ impl Guard {
     #[must_use]
     pub fn fence(&self) -> u64 {
         self.fence
+    }
+
+    /// The locks that it holds, in the order given: one, and those of [`crate::Lock::also`].
+    #[must_use]
+    pub fn names(&self) -> &[String] {
+        &self.names
     }
 
     /// Whether the lock is surely still held at this moment. Once it is not, it never is again.
@@ -105,8 +116,11 @@ impl Guard {
     /// # Errors
     /// [`ReleaseError`]: the lock was lost, or may be, so the work may be done again within that time. If the cluster
     /// refuses `length`, the lock is kept for as long as it allows; [`crate::Lock::will_keep`] finds that out before the
-    /// work.
-    pub async fn keep(self, length: Duration) -> Result<(), ReleaseError> {
+    /// work. A shared lock or a semaphore can't be kept: it is released, and that is an error.
+    pub async fn keep(mut self, length: Duration) -> Result<(), ReleaseError> {
+        if let Some(refusal) = self.keep_refusal.take() {
+            return self.release().await.and(Err((*refusal).into()));
+        }
         let _ended_with_the_runtime = self.keep.send(length);
         self.keeper.await.unwrap_or_else(|_| Err(CallError::shut_down().into()))
     }

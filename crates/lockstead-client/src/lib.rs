@@ -25,6 +25,23 @@
 //! [`blocking`] the same for programs without `async`. Whatever the lock protects should refuse a fence lower than the
 //! highest it has seen: no lock can stop a program that was paused and goes on as if nothing had happened.
 //!
+//! A lock is exclusive unless you say otherwise:
+//!
+//! ```no_run
+//! # async fn example(client: lockstead_client::Client) -> Result<(), lockstead_client::AcquireError> {
+//! // At most 4 at a time.
+//! let slot = client.lock("encoders").limit(4).acquire().await?;
+//!
+//! // Any number of readers. A writer takes the same lock without `shared`, and is alone.
+//! let reader = client.lock("catalog").shared().acquire().await?;
+//!
+//! // Two accounts at once: both or neither, so there is no deadlock.
+//! let both = client.lock("accounts/7").also("accounts/9").acquire().await?;
+//! assert_eq!(both.names(), ["accounts/7", "accounts/9"]);
+//! # Ok(())
+//! # }
+//! ```
+//!
 //! A [`Client`] sends each call to the leader, once it has seen that the leader's address works from here. If a node has
 //! no majority, or is silent for a second, it also tries the next one, until the call's time is over. Whatever a proxy
 //! says in place of a node is retried too. A [`CallError`] means that no usable answer came.
@@ -32,7 +49,7 @@
 //! It logs through `tracing`: retries at the level debug, failing renewals and lost locks as warnings.
 //!
 //! `Client::connect("file:///var/lock/app")` takes the locks of one machine instead, in files of that directory. Only
-//! guards work with them.
+//! guards of single, exclusive locks work with them.
 //!
 //! Invariants:
 //! 1. All tries of one acquire carry the same request id; its retries say how long it has waited.
@@ -62,11 +79,13 @@ mod keys;
 mod lease;
 mod lock;
 mod members;
+mod not_acquired;
 mod operate;
 mod outcome;
 mod random;
 mod request;
 mod route;
+mod terms;
 mod tries;
 mod troubles;
 mod upgrade;
@@ -86,7 +105,9 @@ pub use lease::Lease;
 pub use lock::Lock;
 pub use lockstead_api as api;
 pub use lockstead_api::Secret;
+pub use not_acquired::{InTheWay, NotAcquired};
 pub use outcome::{
     AcquireOutcome, BreakOutcome, GetOutcome, Granted, Held, ReleaseOutcome, RenewOutcome, Renewed, Reply,
 };
 pub use request::{Acquire, Claim, Freshness, Renew, Wait};
+pub use terms::AcquireTerms;

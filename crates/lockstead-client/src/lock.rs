@@ -16,10 +16,12 @@ use crate::client::Client;
 use crate::error::{AcquireError, CallError, ReleaseError, RenewError, RunError};
 use crate::files;
 use crate::guard::Guard;
-use crate::outcome::{AcquireOutcome, Granted, ReleaseOutcome, RenewOutcome, Renewed};
+use crate::not_acquired::NotAcquired;
+use crate::outcome::{Granted, ReleaseOutcome, RenewOutcome, Renewed};
 use crate::request::{Acquire, Claim, Renew, Wait};
+use crate::terms::AcquireTerms;
 
-/// A lock by its name, and how to take it. By default its TTL is 30 s, and nothing waits.
+/// A lock by its name, and how to take it. By default it is exclusive, its TTL is 30 s, and nothing waits.
 ///
 /// [`Lock::acquire`] and [`Lock::run`] renew and release by themselves. The other calls are for programs that keep the
 /// token themselves.
@@ -27,6 +29,7 @@ use crate::request::{Acquire, Claim, Renew, Wait};
 pub struct Lock {
     client: Client,
     request: Acquire,
+    terms: AcquireTerms,
     /// For how long the lock will be kept after its work.
     keep: Option<Duration>,
 }
@@ -36,7 +39,7 @@ impl Client {
     #[must_use]
     pub fn lock(&self, name: impl Into<String>) -> Lock {
         let request = Acquire { name: name.into(), metadata: this_program(), ..Acquire::default() };
-        Lock { client: self.clone(), request, keep: None }
+        Lock { client: self.clone(), request, terms: AcquireTerms::default(), keep: None }
     }
 
     /// Runs `work` while holding a lock: [`Lock::run`] of a lock that is taken as it comes.
@@ -79,6 +82,37 @@ impl Lock {
         self
     }
 
+    /// Holds the lock beside any number of other shared holders, and never beside an exclusive one. It does not pass an
+    /// exclusive request that waits already. Not with [`Lock::limit`] or [`Lock::will_keep`].
+    #[must_use]
+    pub fn shared(mut self) -> Self {
+        self.terms.shared = true;
+        self
+    }
+
+    /// Makes the lock a semaphore: while this holds it, all holders together take at most `limit` permits, 1 to
+    /// 1,000,000. Not with [`Lock::shared`] or [`Lock::will_keep`].
+    #[must_use]
+    pub fn limit(mut self, limit: u32) -> Self {
+        self.terms.limit = Some(limit);
+        self
+    }
+
+    /// How many permits of the [`Lock::limit`] to take. The default is 1.
+    #[must_use]
+    pub fn permits(mut self, permits: u32) -> Self {
+        self.terms.permits = Some(permits);
+        self
+    }
+
+    /// Takes this lock too, on the same terms: all or none, with one token and one fence. Up to 64 locks in all, in any
+    /// order. Such a wait starts again at the end of the queues every 50 s.
+    #[must_use]
+    pub fn also(mut self, name: impl Into<String>) -> Self {
+        self.terms.also.push(name.into());
+        self
+    }
+
     /// If the lock is lost, keeps it taken for this much longer, up to a minute, so that what was begun under it can end.
     /// A release frees it at once.
     #[must_use]
@@ -117,20 +151,34 @@ impl Lock {
         self
     }
 
+    /// The locks that a grant covers, in the order given.
+    #[must_use]
+    pub fn names(&self) -> Vec<String> {
+        self.terms.names(&self.request).cloned().collect()
+    }
+
     /// Takes the lock, and renews it until the guard is released or dropped. Whoever drops this call leaves neither a
     /// waiter nor a lock behind.
     ///
     /// # Errors
     /// [`AcquireError`].
     pub async fn acquire(&self) -> Result<Guard, AcquireError> {
+        Ok(self.acquire_explained().await?)
+    }
+
+    /// As [`Lock::acquire`], with an error that names the lock in the way and counts its holders.
+    ///
+    /// # Errors
+    /// [`NotAcquired`].
+    pub async fn acquire_explained(&self) -> Result<Guard, NotAcquired> {
         if self.request.request_id.is_some() {
             // Without a task, a drop is known at once. The next call with this id then waits for the withdrawal.
-            return self.acquire_unless(pending()).await?.ok_or_else(|| CallError::shut_down().into());
+            return self.acquire_explained_unless(pending()).await?.ok_or_else(|| CallError::shut_down().into());
         }
         let (mut caller, answer) = oneshot::channel();
         let lock = self.clone();
         tokio::spawn(async move {
-            let acquired = lock.acquire_unless(caller.closed()).await;
+            let acquired = lock.acquire_explained_unless(caller.closed()).await;
             // If nobody takes the guard, it is dropped and so released.
             let _nobody = caller.send(acquired);
         });
@@ -143,10 +191,22 @@ impl Lock {
     /// # Errors
     /// [`AcquireError`].
     pub async fn acquire_unless(&self, given_up: impl Future<Output = ()>) -> Result<Option<Guard>, AcquireError> {
+        Ok(self.acquire_explained_unless(given_up).await?)
+    }
+
+    /// As [`Lock::acquire_unless`], with the error of [`Lock::acquire_explained`].
+    ///
+    /// # Errors
+    /// [`NotAcquired`].
+    pub async fn acquire_explained_unless(
+        &self,
+        given_up: impl Future<Output = ()>,
+    ) -> Result<Option<Guard>, NotAcquired> {
         if let Some(directory) = &self.client.directory {
+            let locked = files::acquire(directory, &self.request, &self.terms);
             return tokio::select! {
                 biased;
-                locked = files::acquire(directory, &self.request) => Ok(Some(Guard::of_file(locked?))),
+                locked = locked => Ok(Some(Guard::of_file(locked?, self.names()))),
                 () = given_up => Ok(None),
             };
         }
@@ -156,10 +216,9 @@ impl Lock {
             request = self.checked(self.request.clone()) => request?,
             () = &mut given_up => return Ok(None),
         };
-        match self.client.acquire_or_withdraw(&request, Unseen::IsReleased, given_up).await? {
-            Some(reply) => Ok(Some(Guard::of_grant(self.client.clone(), &granted(reply.outcome)?))),
-            None => Ok(None),
-        }
+        let reply = self.client.acquire_or_withdraw(&request, &self.terms, Unseen::IsReleased, given_up).await?;
+        let Some(reply) = reply else { return Ok(None) };
+        Ok(Some(Guard::of_grant(self.client.clone(), reply.granted(&request)?, self.names(), &self.terms)))
     }
 
     /// Takes the lock, runs `work` with its fence, and releases it. If the lock is lost, `work` is dropped at its next
@@ -189,8 +248,8 @@ impl Lock {
         self.take(Acquire { wait: Wait::No, ..self.request.clone() }).await
     }
 
-    /// As [`Lock::try_acquire`], and renews the lock if this owner holds it already: same token, same fence. Two programs
-    /// with the same owner both get the lock.
+    /// As [`Lock::try_acquire`], and renews the lock if this owner holds it already on the same terms: same token, same
+    /// fence. Two programs with the same owner both get the lock.
     ///
     /// # Errors
     /// [`AcquireError`].
@@ -225,11 +284,13 @@ impl Lock {
     }
 
     async fn take(&self, request: Acquire) -> Result<Granted, AcquireError> {
-        granted(self.client.acquire(&self.checked(request).await?).await?.outcome)
+        let request = self.checked(request).await?;
+        Ok(self.client.acquire_with(&request, &self.terms).await?.granted(&request)?.clone())
     }
 
-    /// Checks the keep, if there is one. The time that this takes is part of the request's wait.
+    /// Checks the terms, and the keep if there is one. The time that this takes is part of the request's wait.
     async fn checked(&self, mut request: Acquire) -> Result<Acquire, CallError> {
+        self.terms.check(&request)?;
         let Some(keep) = self.keep else { return Ok(request) };
         let started = Instant::now();
         self.client.check_keep(&request.name, keep, request.wait).await?;
@@ -237,13 +298,5 @@ impl Lock {
             *length = length.saturating_sub(started.elapsed());
         }
         Ok(request)
-    }
-}
-
-fn granted(outcome: AcquireOutcome) -> Result<Granted, AcquireError> {
-    match outcome {
-        AcquireOutcome::Granted(granted) => Ok(granted),
-        AcquireOutcome::Held(held) => Err(AcquireError::Held(held)),
-        AcquireOutcome::LimitExceeded { message, .. } => Err(AcquireError::LimitExceeded(message)),
     }
 }

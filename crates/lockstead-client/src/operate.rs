@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 
 use hyper::StatusCode;
 use lockstead_api::{
-    BREAK_PATH, BreakAnswer, BreakBody, CHECK_PATH, CheckAnswer, LIST_PATH, LISTED_MAX, ListAnswer, WAITING_PATH,
-    WaitingAnswer,
+    BREAK_PATH, BreakAnswer, BreakBody, CHECK_PATH, CheckAnswer, LIST_PATH, LISTED_MAX, ListAnswer, LockPage,
+    WAITING_PATH, WaitingAnswer,
 };
 use serde::de::DeserializeOwned;
 
@@ -20,6 +20,18 @@ impl Client {
     /// # Errors
     /// [`CallError`], never an unknown outcome.
     pub async fn list(&self, prefix: &str, after: &str) -> Result<Reply<ListAnswer>, CallError> {
+        self.page(prefix, after).await
+    }
+
+    /// As [`Client::list`], with the terms and the number of the holders.
+    ///
+    /// # Errors
+    /// [`CallError`], never an unknown outcome.
+    pub async fn lock_page(&self, prefix: &str, after: &str) -> Result<Reply<LockPage>, CallError> {
+        self.page(prefix, after).await
+    }
+
+    async fn page<T: DeserializeOwned>(&self, prefix: &str, after: &str) -> Result<Reply<T>, CallError> {
         self.ask(LIST_PATH, &[("prefix", prefix), ("after", after), ("limit", &LISTED_MAX.to_string())]).await
     }
 

@@ -49,10 +49,10 @@ pub struct Granted {
     pub request_id: String,
 }
 
-/// A lock that could not be had.
+/// A lock that could not be had. [`crate::InTheWay`] also has its name, and counts its holders.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Held {
-    /// Its holders; empty if only waiters are in the way.
+    /// Its oldest holders, at most 100; empty if only waiters are in the way.
     pub holders: Vec<HolderBody>,
     /// How many requests wait for it.
     pub queue_len: u64,
@@ -68,6 +68,11 @@ impl fmt::Display for Held {
             // In a file.
             Some(HolderBody { fence: Fence(0), metadata, .. }) => {
                 write!(f, "the lock is held by {}", metadata.values().map(String::as_str).collect::<String>())
+            }
+            // A node shows only the oldest holders.
+            Some(oldest) if self.holders.len() > 1 => {
+                let (count, fence) = (self.holders.len(), oldest.fence.0);
+                write!(f, "at least {count} others hold the lock, the oldest with fence {fence}")
             }
             Some(holder) => {
                 let (fence, left_ms) = (holder.fence.0, holder.expires_in_ms);

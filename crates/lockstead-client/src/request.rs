@@ -14,7 +14,8 @@ pub enum Wait {
     /// Not at all.
     #[default]
     No,
-    /// This long. Longer than 50 s becomes several requests, which keep their place.
+    /// This long. Longer than 50 s becomes several requests, which keep their place unless they are for
+    /// several locks.
     UpTo(Duration),
     /// Until it is there, over any trouble.
     Forever,

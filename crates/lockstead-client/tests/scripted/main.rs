@@ -4,6 +4,7 @@ mod fake;
 mod guard;
 mod proxies;
 mod silent;
+mod terms;
 
 use std::time::Duration;
 

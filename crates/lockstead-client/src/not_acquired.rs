@@ -1,0 +1,106 @@
+//! A refused acquire in full. [`AcquireError`] and [`Held`] can't gain fields, so they lack the name of the lock in the
+//! way and the terms of its holders.
+
+use std::fmt;
+
+use lockstead_api::{Holders, MoreDetail};
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::error::{AcquireError, CallError};
+use crate::outcome::{AcquireOutcome, Granted, Held, Reply};
+use crate::request::Acquire;
+
+/// Why a lock was not taken. It says more than an [`AcquireError`], and converts into one.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum NotAcquired {
+    /// A lock is not free, and the wait is over: try again later, or wait for longer.
+    #[error("{0}")]
+    Held(InTheWay),
+    /// The cluster holds as much as it may: release something, or raise the limit on every node.
+    #[error("{0}")]
+    LimitExceeded(String),
+    /// No usable answer came.
+    #[error(transparent)]
+    Call(#[from] CallError),
+}
+
+/// The lock that kept a request from being granted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct InTheWay {
+    /// Its name: one of those that were asked for.
+    pub name: String,
+    /// Its oldest holders, and how many there are in all; none if only waiters are in the way.
+    pub held: Holders,
+    /// See [`Held::queue_len`].
+    pub queue_len: u64,
+    /// See [`Held::hold_off_ms`].
+    pub hold_off_ms: u64,
+    /// See [`Held::is_done`].
+    pub is_done: bool,
+}
+
+impl Reply<AcquireOutcome> {
+    /// The grant in this reply to `request`.
+    ///
+    /// # Errors
+    /// Why there is none; never [`NotAcquired::Call`].
+    pub fn granted(&self, request: &Acquire) -> Result<&Granted, NotAcquired> {
+        match &self.outcome {
+            AcquireOutcome::Granted(granted) => Ok(granted),
+            AcquireOutcome::Held(held) => {
+                let more = serde_json::from_slice(&self.body).map(|said: lockstead_api::Refusal| *said.more);
+                Err(NotAcquired::Held(InTheWay::new(request, held, more.unwrap_or_default())))
+            }
+            AcquireOutcome::LimitExceeded { message, .. } => Err(NotAcquired::LimitExceeded(message.clone())),
+        }
+    }
+}
+
+impl InTheWay {
+    /// Older nodes and file locks have no `more`. They know only single, exclusive locks.
+    pub(crate) fn new(request: &Acquire, held: &Held, more: MoreDetail) -> Self {
+        let exclusive = || Holders::deserialize(json!({"holders": held.holders})).unwrap_or_default();
+        Self {
+            name: more.name.unwrap_or_else(|| request.name.clone()),
+            held: more.held.unwrap_or_else(exclusive),
+            queue_len: held.queue_len,
+            hold_off_ms: held.hold_off_ms,
+            is_done: held.is_done,
+        }
+    }
+}
+
+impl fmt::Display for InTheWay {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?} is not free: ", self.name)?;
+        let Holders { holders, holder_count, permits_taken, .. } = &self.held;
+        let limit = holders.iter().filter_map(|holder| holder.terms.limit).min();
+        let Some(oldest) = holders.first().filter(|_| limit != Some(1)) else {
+            return Held::from(self.clone()).fmt(f);
+        };
+        write!(f, "{holder_count} holding")?;
+        if let Some(limit) = limit {
+            write!(f, ", {permits_taken} of {limit} permits taken")?;
+        }
+        write!(f, ", {} waiting; the oldest holder has fence {}", self.queue_len, oldest.body.fence.0)
+    }
+}
+
+impl From<InTheWay> for Held {
+    fn from(InTheWay { held, queue_len, hold_off_ms, is_done, .. }: InTheWay) -> Self {
+        Self { holders: held.into_bodies(), queue_len, hold_off_ms, is_done }
+    }
+}
+
+impl From<NotAcquired> for AcquireError {
+    fn from(error: NotAcquired) -> Self {
+        match error {
+            NotAcquired::Held(in_the_way) => Self::Held(in_the_way.into()),
+            NotAcquired::LimitExceeded(message) => Self::LimitExceeded(message),
+            NotAcquired::Call(error) => Self::Call(error),
+        }
+    }
+}

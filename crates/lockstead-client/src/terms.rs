@@ -1,0 +1,72 @@
+//! The terms of an acquire: shared locks, semaphores, and several locks at once.
+
+use std::iter::once;
+
+use lockstead_api::{AcquireRequest, ErrorCode, LockMode};
+
+use crate::error::{CallError, Refusal};
+use crate::request::Acquire;
+
+/// How an [`Acquire`] shares its lock, and which other locks it takes. The default is one exclusive lock.
+///
+/// [`crate::Lock`] has a method for each field. Set the fields yourself only for [`crate::Client::acquire_with`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AcquireTerms {
+    /// See [`crate::Lock::shared`].
+    pub shared: bool,
+    /// See [`crate::Lock::limit`].
+    pub limit: Option<u32>,
+    /// See [`crate::Lock::permits`].
+    pub permits: Option<u32>,
+    /// See [`crate::Lock::also`].
+    pub also: Vec<String>,
+}
+
+impl AcquireTerms {
+    /// All locks of a request, in the order given.
+    pub(crate) fn names<'a>(&'a self, request: &'a Acquire) -> impl Iterator<Item = &'a String> {
+        once(&request.name).chain(&self.also)
+    }
+
+    /// Refuses options that don't go together. The cluster checks the ranges.
+    pub(crate) fn check(&self, request: &Acquire) -> Result<(), CallError> {
+        if self.shared && (self.limit.is_some() || self.permits.is_some()) {
+            return Err(CallError::wrong("shared can't be combined with limit or permits: a shared lock has no limit"));
+        }
+        if self.permits.is_some() && self.limit.is_none() {
+            return Err(CallError::wrong("permits needs a limit"));
+        }
+        if request.unless_done { self.check_keep() } else { Ok(()) }
+    }
+
+    /// Work that is to be done once needs a lock that keeps everybody else out.
+    pub(crate) fn check_keep(&self) -> Result<(), CallError> {
+        if self.shared || self.limit.is_some() {
+            return Err(CallError::wrong("keep and unless_done need an exclusive lock: use neither shared nor limit"));
+        }
+        Ok(())
+    }
+
+    /// Adds the terms to a body. Those that are not used stay out: an older node refuses fields that it doesn't know.
+    pub(crate) fn add_to(&self, mut body: AcquireRequest) -> AcquireRequest {
+        (body.mode, body.limit, body.permits) = (self.shared.then_some(LockMode::Shared), self.limit, self.permits);
+        if !self.also.is_empty() {
+            body.names = Some(body.name.take().into_iter().chain(self.also.iter().cloned()).collect());
+        }
+        body
+    }
+
+    /// Says what to do if an older node has refused the terms.
+    pub(crate) fn explain(&self, mut refusal: Refusal) -> Refusal {
+        let is_unknown =
+            refusal.code() == ErrorCode::InvalidField && refusal.body.error.message.starts_with("unknown field");
+        if is_unknown && *self != Self::default() {
+            refusal.body.error.message.push_str(
+                ": this node is too old for shared locks, semaphores and several locks at once. Upgrade all nodes, then \
+                 run `lockstead upgrade finish`",
+            );
+        }
+        refusal
+    }
+}
