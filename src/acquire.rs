@@ -3,14 +3,18 @@
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use lockstead_client::{Acquire, AcquireOutcome, CallError, Client, Granted, Held, Reply, Wait};
+use lockstead_client::api::Holder;
+use lockstead_client::{
+    Acquire, AcquireOutcome, AcquireTerms, CallError, Client, Granted, InTheWay, NotAcquired, Reply, Wait,
+};
 use lockstead_core::HoldOff;
 use tokio::time::sleep;
 
 use crate::calls::{Nodes, Reach, block_on, client, print, print_refusal, signal};
 use crate::exit::{Exit, Failure, say};
+use crate::terms::TermsArgs;
 use crate::text::{length, length_ms, quoted};
-use crate::{duration, labels, stdout};
+use crate::{duration, labels, sharing, stdout};
 
 const GIVE_BACK: Duration = Duration::from_secs(2);
 
@@ -27,8 +31,8 @@ pub(crate) struct AcquireArgs {
     /// If the lock expires or is broken, keep it taken for this much longer, up to 1m. A release frees it at once.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_delay, default_value = "0")]
     pub(crate) delay: Duration,
-    /// If this owner holds the lock already, renew it and get the same token. Don't use this as a label: two jobs with the
-    /// same owner both get the lock.
+    /// If this owner holds the lock already on the same terms, renew it and get the same token. Don't use this as a
+    /// label: two jobs with the same owner both get the lock.
     #[arg(long)]
     pub(crate) owner: Option<String>,
     /// Tell others who holds the lock and why, as in --label why=report. Host, user, process and program are added.
@@ -44,6 +48,8 @@ pub(crate) struct AcquireArgs {
     /// The first release's spelling of `--print json`.
     #[arg(long, hide = true, conflicts_with = "print")]
     json: bool,
+    #[command(flatten)]
+    terms: TermsArgs,
     #[command(flatten)]
     pub(crate) nodes: Nodes,
 }
@@ -61,6 +67,7 @@ pub(crate) enum Print {
 
 /// Takes a lock and prints its token, or what else was asked for, alone on stdout.
 pub(crate) fn run(args: AcquireArgs) -> Result<Exit, Failure> {
+    args.terms.check(&args.name)?;
     // With these the same command brings the token again.
     if args.owner.is_none() && args.request_id.is_none() {
         stdout::must_take_a_token()?;
@@ -69,7 +76,8 @@ pub(crate) fn run(args: AcquireArgs) -> Result<Exit, Failure> {
 }
 
 async fn acquire(args: AcquireArgs) -> Result<Exit, Failure> {
-    let AcquireArgs { name, ttl, wait, delay, owner, labels, request_id, print: wanted, json, nodes } = args;
+    let AcquireArgs { name, ttl, wait, delay, owner, labels, request_id, print: wanted, json, terms, nodes } = args;
+    let terms = AcquireTerms::from(terms);
     let wanted = if json { Print::Json } else { wanted };
     let reach = Reach { nodes, json: wanted == Print::Json };
     let request = Acquire {
@@ -83,25 +91,26 @@ async fn acquire(args: AcquireArgs) -> Result<Exit, Failure> {
         ..Acquire::default()
     };
     let client = client(&reach.nodes)?;
-    let reply = unless_signal(&client, &request).await?.map_err(|error| with_way_out(print_refusal(error, &reach)))?;
-    match &reply.outcome {
-        AcquireOutcome::Granted(granted) => {
+    let reply =
+        unless_signal(&client, &request, &terms).await?.map_err(|error| with_way_out(print_refusal(error, &reach)))?;
+    match reply.granted(&request) {
+        Ok(granted) => {
             let text = match wanted {
                 Print::Token => granted.answer.token.to_string().into(),
                 Print::Fence => granted.fence().to_string().into(),
                 Print::Json => reply.body.clone(),
             };
-            let Err(unprinted) = print(&text).await else { return Ok(report(granted)) };
+            let Err(unprinted) = print(&text).await else { return Ok(report(granted, &terms.also)) };
             let what_now = without_token(&request, granted, &reach.nodes).await;
             Err(Failure { message: format!("{}; {what_now}", unprinted.message), ..unprinted })
         }
-        refused => {
+        Err(refused) => {
             if reach.json {
                 print(&reply.body).await?;
             }
-            say(&refused_line(&request.name, refused));
+            say(&refused_line(&request.name, &refused));
             Ok(match refused {
-                AcquireOutcome::Held(Held { hold_off_ms: 0, .. }) => Exit::Busy,
+                NotAcquired::Held(InTheWay { hold_off_ms: 0, .. }) => Exit::Busy,
                 _ => Exit::Refused,
             })
         }
@@ -112,6 +121,7 @@ async fn acquire(args: AcquireArgs) -> Result<Exit, Failure> {
 async fn unless_signal(
     client: &Client,
     request: &Acquire,
+    terms: &AcquireTerms,
 ) -> Result<Result<Reply<AcquireOutcome>, CallError>, Failure> {
     let too_late = async {
         signal().await;
@@ -119,7 +129,7 @@ async fn unless_signal(
     };
     let answer = tokio::select! {
         biased;
-        answer = client.acquire_unless(request, async { drop(signal().await) }) => answer.transpose(),
+        answer = client.acquire_with_unless(request, terms, async { drop(signal().await) }) => answer.transpose(),
         () = too_late => None,
     };
     match answer {
@@ -135,13 +145,13 @@ fn with_way_out(error: CallError) -> Failure {
     Failure::new(Exit::Unavailable, format!("{error}; {way_out}"))
 }
 
-fn report(granted: &Granted) -> Exit {
+fn report(granted: &Granted, also: &[String]) -> Exit {
     // An answer that took longer than the hold is of no use to anybody.
     if granted.valid_for().is_zero() {
         say(&format!("{} was granted, and its TTL ended before the token was printed", quoted(&granted.answer.name)));
         return Exit::Lost;
     }
-    say(&granted_line(granted));
+    say(&granted_line(granted, also));
     Exit::Done
 }
 
@@ -158,48 +168,56 @@ async fn without_token(request: &Acquire, granted: &Granted, nodes: &Nodes) -> S
     }
 }
 
-fn granted_line(granted: &Granted) -> String {
+fn granted_line(granted: &Granted, also: &[String]) -> String {
     let answer = &granted.answer;
     let verb = if answer.renewed { "renewed" } else { "granted" };
     let (ttl, valid_for) = (length_ms(answer.ttl_ms), length(granted.valid_for()));
-    format!("{verb} {}: fence {}, ttl {ttl}, valid for {valid_for}", quoted(&answer.name), answer.fence.0)
+    let others = sharing::together_with(&answer.name, also);
+    format!("{verb} {}{others}: fence {}, ttl {ttl}, valid for {valid_for}", quoted(&answer.name), answer.fence.0)
 }
 
 /// Why a lock was not granted.
-pub(crate) fn refused_line(name: &str, refused: &AcquireOutcome) -> String {
+pub(crate) fn refused_line(name: &str, refused: &NotAcquired) -> String {
     match refused {
-        AcquireOutcome::Held(held) => held_line(name, held),
-        AcquireOutcome::LimitExceeded { message, .. } => limit_line(name, message),
-        AcquireOutcome::Granted(granted) => granted_line(granted),
+        NotAcquired::Held(lock) => held_line(lock),
+        other => format!("{} is refused: {other}", quoted(name)),
     }
-}
-
-/// The cluster holds as much as it may.
-pub(crate) fn limit_line(name: &str, message: &str) -> String {
-    format!("{} is refused: {message}", quoted(name))
 }
 
 /// Who is in the way.
-pub(crate) fn held_line(name: &str, Held { holders, queue_len, hold_off_ms, .. }: &Held) -> String {
+pub(crate) fn held_line(InTheWay { name, held, queue_len, hold_off_ms, .. }: &InTheWay) -> String {
     if *hold_off_ms > 0 {
         return HoldOff::notice(*hold_off_ms);
     }
-    let who = match holders.first() {
-        Some(holder) if holder.cooldown.is_some() => {
-            format!("{}, fence {}", labels::cooldown(holder), holder.fence.0)
-        }
-        Some(holder) => labels::done(holder).unwrap_or_else(|| {
-            let (fence, left) = (holder.fence.0, length_ms(holder.expires_in_ms));
-            format!("held by {}, fence {fence}; it expires in {left} unless renewed", labels::holder_since(holder))
-        }),
-        None => "others wait for it".to_owned(),
+    let who = match (held.holders.first(), sharing::summary(held)) {
+        (None, _) => "others wait for it".to_owned(),
+        (Some(only), None) => holder_line(name, only),
+        (Some(oldest), Some(summary)) => format!("{summary}; the oldest: {}", holder_line(name, oldest)),
     };
     format!("{} is not free: {who}; {queue_len} waiting", quoted(name))
 }
 
+fn holder_line(name: &str, Holder { body, terms, .. }: &Holder) -> String {
+    let (fence, others) = (body.fence.0, sharing::together_with(name, &terms.names));
+    if body.cooldown.is_some() {
+        return format!("{}, fence {fence}{others}", labels::cooldown(body));
+    }
+    labels::done(body).unwrap_or_else(|| {
+        let (who, left) = (labels::holder_since(body), length_ms(body.expires_in_ms));
+        format!("held by {who}, fence {fence}{others}; it expires in {left} unless renewed")
+    })
+}
+
 #[cfg(test)]
 mod tests {
+    use lockstead_client::Held;
+
     use super::*;
+
+    fn line(name: &str, held: &Held) -> String {
+        let reply = Reply { outcome: AcquireOutcome::Held(held.clone()), body: Vec::new().into() };
+        refused_line(name, &reply.granted(&Acquire { name: name.to_owned(), ..Acquire::default() }).unwrap_err())
+    }
 
     #[test]
     fn a_refusal_says_who_is_in_the_way() {
@@ -207,21 +225,21 @@ mod tests {
         let held =
             Held { holders: vec![serde_json::from_str(holder).unwrap()], queue_len: 2, hold_off_ms: 0, is_done: false };
         assert_eq!(
-            held_line("l\n", &held),
+            line("l\n", &held),
             r#""l\n" is not free: held by "o\u{1b}" since 2026-01-02T03:04:05.006Z, fence 6; it expires in 1s 500ms unless renewed; 2 waiting"#
         );
         let holder = r#"{"fence":6,"owner":null,"mode":"exclusive","acquired_at":"2026-01-02T03:04:05.006Z","expires_in_ms":71940000,"metadata":{"host":"web-3","program":"backup.sh"},"done":true}"#;
         let held =
             Held { holders: vec![serde_json::from_str(holder).unwrap()], queue_len: 0, hold_off_ms: 0, is_done: false };
         assert_eq!(
-            held_line("l", &held),
+            line("l", &held),
             r#""l" is not free: done by backup.sh on web-3, started at 2026-01-02T03:04:05.006Z; free in 19 h 59 min; 0 waiting"#
         );
         let held = Held { holders: Vec::new(), queue_len: 1, hold_off_ms: 0, is_done: false };
-        assert_eq!(held_line("l", &held), r#""l" is not free: others wait for it; 1 waiting"#);
+        assert_eq!(line("l", &held), r#""l" is not free: others wait for it; 1 waiting"#);
         let held = Held { hold_off_ms: 86_399_000, ..held };
         assert_eq!(
-            held_line("l", &held),
+            line("l", &held),
             "No locks are granted for another 23 h 59 min: the cluster was restored, and old holders may still be running. \
              If they are all dead, `lockstead status` shows how to end this."
         );

@@ -27,9 +27,10 @@ Exit codes:
   2      wrong options, or a wrong request
   69     no node answers, there is no quorum, or the outcome is unknown
   70     internal error
-  75     somebody else has the lock
+  75     somebody else has the lock, or too few permits are left
   76     the lock was lost, or was never held with this token
-  77     refused: restored cluster, limit reached, or key not allowed
+  77     refused: restored cluster, cluster full, key not allowed, or upgrade
+         not finished
   128+n  signal n ended the command
 For the exit codes of a node, see `lockstead serve --help`.";
 
@@ -83,9 +84,10 @@ SIGUSR1 and SIGUSR2 to the command alone.
 Exit codes, in addition to the command's own:
   2    wrong options
   69   the cluster is unreachable, has no quorum, or is too slow for --ttl
-  75   somebody else has the lock
+  75   somebody else has the lock, or too few permits are left
   76   the lock was lost, and the command was stopped
-  77   refused: restored cluster, limit reached, or key not allowed
+  77   refused: restored cluster, cluster full, key not allowed, or upgrade
+       not finished
   126  the command can't be run
   127  there is no such command
   128+n  signal n ended it
@@ -93,7 +95,9 @@ Exit codes, in addition to the command's own:
 Examples:
   lockstead exec deploy/web -- ./deploy.sh
   lockstead exec jobs/nightly --keep 20h --skip-ok --quiet -- ./backup.sh
-  lockstead exec leader --wait forever --repeat -- ./scheduler   # election")]
+  lockstead exec leader --wait forever --repeat -- ./scheduler   # election
+  lockstead exec encoders --limit 4 --wait 1h -- ./encode.sh     # 4 at a time
+  lockstead exec accounts/7 --also accounts/9 -- ./transfer.sh")]
     Exec(ExecArgs),
     /// The part of `exec` that holds the lock.
     #[command(hide = true)]
@@ -115,14 +119,14 @@ Examples:
   lockstead acquire jobs/nightly --owner worker-7 --wait forever --print json
   lockstead acquire -- --a-name-that-begins-with-dashes")]
     Acquire(AcquireArgs),
-    /// Release a lock.
+    /// Release a lock, and all that were taken together with it.
     #[command(after_help = "The token comes from --token, else from LOCKSTEAD_TOKEN, else from stdin.
 
 Examples:
   lockstead release jobs/nightly                 # the token in LOCKSTEAD_TOKEN
   LOCKSTEAD_TOKEN=$OTHER lockstead release jobs/other")]
     Release(ReleaseArgs),
-    /// Renew a lock.
+    /// Renew a lock, and all that were taken together with it.
     #[command(
         after_help = "The token comes from --token, else from LOCKSTEAD_TOKEN, else from stdin. --owner needs no token.
 
@@ -148,6 +152,8 @@ Examples:
     #[command(after_help = "\
 The holder can't renew the lock any more. Nobody else gets it before the time is over for which the holder may still \
 count on it. Everyone who looks at the lock sees the reason, and so does the log.
+
+This ends the one hold that has the fence, on all its locks. Other holders of a shared lock or a semaphore keep theirs.
 
 Exit codes: 0 broken; 76 nobody holds the lock with this fence; 69 no answer.
 

@@ -10,7 +10,9 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use futures::future::join_all;
 use lockstead_client::api::Secret;
-use lockstead_client::{Acquire, AcquireOutcome, CallError, Claim, Client, Freshness, Renew, RenewOutcome, Wait};
+use lockstead_client::{
+    Acquire, AcquireOutcome, CallError, Claim, Client, Freshness, Granted, Renew, RenewOutcome, Wait,
+};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
@@ -102,10 +104,8 @@ impl Job {
 }
 
 async fn take(client: &Client, acquire: &Acquire) -> Result<Secret, String> {
-    match client.acquire(acquire).await.map_err(|error| error.to_string())?.outcome {
-        AcquireOutcome::Granted(granted) => Ok(granted.token()),
-        refused => Err(refused_line(&acquire.name, &refused)),
-    }
+    let reply = client.acquire(acquire).await.map_err(|error| error.to_string())?;
+    reply.granted(acquire).map(Granted::token).map_err(|refused| refused_line(&acquire.name, &refused))
 }
 
 async fn measure(args: &BenchArgs) -> Result<Measured, Failure> {

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::io;
 
 use lockstead_client::CallError;
-use lockstead_client::api::ErrorCode;
+use lockstead_client::api::{ErrorCode, NewerCode};
 use lockstead_raft::{OpenError, StopReason};
 use rustix::process::{Signal, WaitStatus};
 
@@ -39,7 +39,8 @@ pub(crate) enum Exit {
     Busy,
     /// Not the holder, or no longer.
     Lost,
-    /// Refused though nobody holds it: after a restore, at a limit, or for want of a key (`EX_NOPERM`).
+    /// Refused though nobody holds it: after a restore, at a limit, before an upgrade is finished, or for want of a key
+    /// (`EX_NOPERM`).
     Refused,
     /// `exec`: as the command did.
     Command(u8),
@@ -120,7 +121,8 @@ impl From<CallError> for Failure {
     fn from(error: CallError) -> Self {
         let exit = match &error {
             CallError::BadRequest(refusal)
-                if matches!(refusal.code(), ErrorCode::Unauthenticated | ErrorCode::Forbidden) =>
+                if matches!(refusal.code(), ErrorCode::Unauthenticated | ErrorCode::Forbidden)
+                    || refusal.newer_code() == Some(NewerCode::NeedsUpgrade) =>
             {
                 Exit::Refused
             }

@@ -1,9 +1,7 @@
 //! `lockstead get`.
 
-use std::fmt::Write;
-
-use lockstead_client::api::{GetAnswer, HolderBody};
-use lockstead_client::{Freshness, GetOutcome};
+use lockstead_client::Freshness;
+use lockstead_client::api::{Holder, LockState};
 use serde_json::Value;
 
 use crate::args::GetArgs;
@@ -11,7 +9,7 @@ use crate::calls::{Reach, ask, block_on, client, print};
 use crate::exit::{Exit, Failure, say};
 use crate::place::Place;
 use crate::text::{length_ms, plain, quoted};
-use crate::{file_locks, labels};
+use crate::{file_locks, labels, sharing};
 
 /// Shows who holds a lock and who waits.
 pub(crate) fn run(args: &GetArgs) -> Result<Exit, Failure> {
@@ -21,43 +19,47 @@ pub(crate) fn run(args: &GetArgs) -> Result<Exit, Failure> {
             Place::Directory(directory) => return file_locks::get(&directory, &args.name, args.json).await,
         };
         let freshness = if args.stale { Freshness::Stale } else { Freshness::Linearizable };
-        let reply = ask(&reach, client(&reach.nodes)?.get(&args.name, freshness)).await?;
+        let reply = ask(&reach, client(&reach.nodes)?.lock_state(&args.name, freshness)).await?;
         match (&reply.outcome, args.json) {
             (_, true) => print(&reply.body).await?,
-            (GetOutcome::Held(answer), false) => print(description(answer, &reply.body).as_bytes()).await?,
-            (GetOutcome::NotHeld, false) => say(&format!("{} is not held", quoted(&args.name))),
+            (Some(answer), false) => print(description(answer, &reply.body).as_bytes()).await?,
+            (None, false) => say(&format!("{} is not held", quoted(&args.name))),
         }
-        let is_held = matches!(&reply.outcome, GetOutcome::Held(answer) if !answer.holders.is_empty());
+        let is_held = reply.outcome.is_some_and(|answer| answer.held.holder_count > 0);
         Ok(if is_held { Exit::Done } else { Exit::NothingHeld })
     })
 }
 
-fn description(answer: &GetAnswer, body: &[u8]) -> String {
+fn description(answer: &LockState, body: &[u8]) -> String {
     // The mode is shown as the node says it: a newer one may have more than `answer` can hold.
     let said: Value = serde_json::from_slice(body).unwrap_or_default();
+    let LockState { name, held, waiters, .. } = answer;
     let stale = if answer.stale { " (perhaps out of date)" } else { "" };
-    let mut text = format!("{}{stale}", quoted(&answer.name));
-    for (at, holder) in answer.holders.iter().enumerate() {
-        let mode = plain(said["holders"][at]["mode"].as_str().unwrap_or_default());
-        // Writing to a String does not fail.
-        let _infallible = write!(text, "\n  {}", holder_line(holder, &mode));
+    let mut lines = vec![format!("{}{stale}", quoted(name))];
+    lines.extend(sharing::summary(held));
+    for (at, holder) in held.holders.iter().enumerate() {
+        lines.push(holder_line(name, holder, &plain(said["holders"][at]["mode"].as_str().unwrap_or_default())));
     }
-    for (position, waiter) in answer.waiters.iter().enumerate() {
-        let who = labels::in_short(waiter.owner.as_deref(), &waiter.metadata);
-        let _infallible = write!(text, "\n  waiting {}: {who} for {}", position + 1, length_ms(waiter.waiting_ms));
+    lines.extend(sharing::unshown(held));
+    for (position, waiter) in waiters.iter().enumerate() {
+        let who = labels::in_short(waiter.body.owner.as_deref(), &waiter.body.metadata);
+        let (waited, terms) = (length_ms(waiter.body.waiting_ms), sharing::terms(name, &waiter.terms));
+        lines.push(format!("waiting {}: {who} for {waited}{terms}", position + 1));
     }
-    text
+    lines.join("\n  ")
 }
 
-fn holder_line(holder: &HolderBody, mode: &str) -> String {
-    if holder.cooldown.is_some() {
-        return format!("{}, fence {}", labels::cooldown(holder), holder.fence.0);
+fn holder_line(name: &str, Holder { body, terms, .. }: &Holder, mode: &str) -> String {
+    let mode = if terms.limit == Some(1) { format!(", {mode}") } else { String::new() };
+    let (fence, terms) = (body.fence.0, sharing::terms(name, terms));
+    if body.cooldown.is_some() {
+        return format!("{}, fence {fence}{terms}", labels::cooldown(body));
     }
-    if let Some(done) = labels::done(holder) {
-        return format!("{done}, fence {}", holder.fence.0);
+    if let Some(done) = labels::done(body) {
+        return format!("{done}, fence {fence}{terms}");
     }
-    let left = length_ms(holder.expires_in_ms);
-    format!("held by {}, fence {}, {mode}, for {left} more", labels::holder_since(holder), holder.fence.0)
+    let left = length_ms(body.expires_in_ms);
+    format!("held by {}, fence {fence}{mode}{terms}, for {left} more", labels::holder_since(body))
 }
 
 #[cfg(test)]

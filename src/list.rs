@@ -1,11 +1,15 @@
 //! `lockstead list`, `waiting` and `break`: what operators ask about locks.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
-use lockstead_client::api::{BreakBody, CooldownBody, CooldownWhy, HolderBody, ListAnswer, ListedLock, WaitingAnswer};
-use lockstead_client::{BreakOutcome, CallError, Client, Reply};
+use lockstead_client::api::{
+    BreakBody, BrokenHold, CooldownBody, CooldownWhy, HeldLock, HolderBody, LockMode, LockPage, WaitingAnswer,
+};
+use lockstead_client::{BreakOutcome, CallError, Client, Freshness, Reply};
 use lockstead_core::units::in_words;
 use serde_json::{Value, json};
+use tokio::time::timeout;
 
 use crate::args::{BreakArgs, ListArgs, WaitingArgs};
 use crate::calls::{ask, block_on, client, print, until_signal};
@@ -13,7 +17,11 @@ use crate::exit::{Exit, Failure, say};
 use crate::place::Place;
 use crate::status::table;
 use crate::text::{plain, quoted};
-use crate::{file_locks, labels};
+use crate::{file_locks, labels, sharing};
+
+/// How long `break` waits to learn who else holds the lock. It only matters to the message.
+const LOOK_UP_TIME_MAX: Duration = Duration::from_secs(2);
+const FREE_IT_NOW: &str = "If its holder has stopped, repeat this with --holder-is-dead to free it now";
 
 /// Shows who holds which lock.
 pub(crate) fn run(args: &ListArgs) -> Result<Exit, Failure> {
@@ -41,10 +49,10 @@ pub(crate) fn run(args: &ListArgs) -> Result<Exit, Failure> {
 }
 
 /// All pages.
-async fn list(client: &Client, prefix: &str) -> Result<Vec<Reply<ListAnswer>>, CallError> {
+async fn list(client: &Client, prefix: &str) -> Result<Vec<Reply<LockPage>>, CallError> {
     let (mut pages, mut after) = (Vec::new(), Some(String::new()));
     while let Some(last) = &after {
-        let page = client.list(prefix, last).await?;
+        let page = client.lock_page(prefix, last).await?;
         after.clone_from(&page.outcome.next);
         pages.push(page);
     }
@@ -52,7 +60,7 @@ async fn list(client: &Client, prefix: &str) -> Result<Vec<Reply<ListAnswer>>, C
 }
 
 /// The JSON of all pages, with the fields and values that only a newer node knows.
-fn as_one_page(pages: &[Reply<ListAnswer>]) -> String {
+fn as_one_page(pages: &[Reply<LockPage>]) -> String {
     if let [page] = pages {
         return String::from_utf8_lossy(&page.body).into_owned();
     }
@@ -64,24 +72,31 @@ fn as_one_page(pages: &[Reply<ListAnswer>]) -> String {
     json!({"locks": locks.flatten().collect::<Vec<_>>(), "next": null}).to_string()
 }
 
-fn since(lock: &ListedLock) -> &str {
-    lock.holders.first().map_or("", |holder| &holder.acquired_at)
+fn since(lock: &HeldLock) -> &str {
+    lock.held.holders.first().map_or("", |holder| &holder.body.acquired_at)
 }
 
-fn description(locks: &[ListedLock], waiting: &WaitingAnswer, show: fn(&HolderBody) -> String) -> String {
+fn description(locks: &[HeldLock], waiting: &WaitingAnswer, show: fn(&HolderBody) -> String) -> String {
     let waiting: HashMap<_, _> = waiting.locks.iter().map(|lock| (lock.name.as_str(), lock.waiting)).collect();
     let head = match locks.len() {
         0 => "no lock is held".to_owned(),
         1 => "1 lock".to_owned(),
         more => format!("{more} locks, the one held longest first"),
     };
-    let of_lock = |lock: &ListedLock| {
-        let waiting =
-            waiting.get(lock.name.as_str()).map_or_else(String::new, |waiting| format!(", {waiting} waiting"));
-        let holders = lock.holders.iter().map(|holder| format!("\n{}{waiting}", lines(holder, show)));
-        format!("\n\n{}{}", plain(&lock.name), holders.collect::<String>())
-    };
-    head + &locks.iter().map(of_lock).collect::<String>()
+    let blocks = locks.iter().map(|lock| block(lock, waiting.get(lock.name.as_str()).copied(), show));
+    std::iter::once(head).chain(blocks).collect::<Vec<_>>().join("\n\n")
+}
+
+/// The number of waiters stands once: in the summary of a shared lock, or else with the only holder.
+fn block(HeldLock { name, held, .. }: &HeldLock, waiting: Option<u64>, show: fn(&HolderBody) -> String) -> String {
+    let summary = sharing::summary(held).map(|summary| format!("  {summary}"));
+    let holders = held.holders.iter().map(|holder| lines(&holder.body, show) + &sharing::terms(name, &holder.terms));
+    let unshown = sharing::unshown(held).map(|unshown| format!("  {unshown}"));
+    let mut parts: Vec<_> = summary.into_iter().chain(holders).chain(unshown).collect();
+    if let (Some(first), Some(waiting)) = (parts.first_mut(), waiting) {
+        *first = format!("{first}, {waiting} waiting");
+    }
+    format!("{}\n{}", plain(name), parts.join("\n"))
 }
 
 fn lines(holder: &HolderBody, show: fn(&HolderBody) -> String) -> String {
@@ -140,15 +155,16 @@ pub(crate) fn break_lock(args: BreakArgs) -> Result<Exit, Failure> {
     let BreakArgs { name, fence, reason, holder_is_dead, reach } = args;
     let request = BreakBody { name, fence, reason, holder_is_dead };
     block_on(async move {
-        let reply = ask(&reach, client(&reach.nodes)?.break_lock(&request)).await?;
+        let client = client(&reach.nodes)?;
+        let reply = ask(&reach, client.break_lock(&request)).await?;
         let name = quoted(&request.name);
         let (said, exit) = match &reply.outcome {
-            BreakOutcome::Broken(broken) if broken.free_in_ms > 0 => {
-                let left = in_words(broken.free_in_ms);
-                let way_out = "If its holder has stopped, repeat this with --holder-is-dead to free it now";
-                (format!("{name} is broken: others can get it in {left}. {way_out}"), Exit::Done)
+            BreakOutcome::Broken(broken) => {
+                let names = serde_json::from_slice(&reply.body).map(|hold: BrokenHold| hold.names).unwrap_or_default();
+                let is_shared = has_other_sharers(&client, &request).await;
+                let line = if is_shared { broken_share_line } else { broken_line };
+                (line(&request, &sharing::together_with(&request.name, &names), broken.free_in_ms), Exit::Done)
             }
-            BreakOutcome::Broken(_) => (format!("{name} is free: its holder has lost it"), Exit::Done),
             BreakOutcome::Over => {
                 (format!("{name} is not held with fence {fence}: perhaps this command has freed it"), Exit::Done)
             }
@@ -164,11 +180,34 @@ pub(crate) fn break_lock(args: BreakArgs) -> Result<Exit, Failure> {
     })
 }
 
+/// Whether a shared lock or a semaphore has holders beside the broken one. `false` if no node says so.
+async fn has_other_sharers(client: &Client, broken: &BreakBody) -> bool {
+    let state = timeout(LOOK_UP_TIME_MAX, client.lock_state(&broken.name, Freshness::Linearizable)).await;
+    let Ok(Ok(Reply { outcome: Some(state), .. })) = state else { return false };
+    state.held.into_bodies().iter().any(|holder| holder.mode == LockMode::Shared && holder.fence.0 != broken.fence)
+}
+
+fn broken_line(broken: &BreakBody, together_with: &str, free_in_ms: u64) -> String {
+    let name = quoted(&broken.name);
+    if free_in_ms == 0 {
+        return format!("{name} is free: its holder has lost it{together_with}");
+    }
+    format!("{name} is broken{together_with}: others can get it in {}. {FREE_IT_NOW}", in_words(free_in_ms))
+}
+
+fn broken_share_line(broken: &BreakBody, together_with: &str, free_in_ms: u64) -> String {
+    let lost = format!("the holder with fence {} has lost {}{together_with}", broken.fence, quoted(&broken.name));
+    if free_in_ms == 0 {
+        return format!("{lost}. The other holders keep the lock");
+    }
+    format!("{lost}. The other holders keep the lock. Its place is free in {}. {FREE_IT_NOW}", in_words(free_in_ms))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn lock(holder: &str) -> ListedLock {
+    fn lock(holder: &str) -> HeldLock {
         let holder = format!(
             r#"{{"name":"jobs/nightly","holders":[{{"fence":42,"owner":null,"mode":"exclusive","expires_in_ms":21400,
             "acquired_at":"2026-01-02T03:04:05.006Z","metadata":{{"host":"web-3","program":"backup.sh","pid":"7"}}{holder}}}]}}"#

@@ -32,9 +32,11 @@ mod processes;
 mod recover;
 mod renew;
 mod serve;
+mod sharing;
 mod signals;
 mod status;
 mod stdout;
+mod terms;
 mod text;
 mod upgrade;
 

@@ -8,6 +8,7 @@ use lockstead_client::Wait;
 use nix::sys::signal::Signal;
 
 use crate::place::PlaceArgs;
+use crate::terms::TermsArgs;
 use crate::{duration, labels};
 
 #[derive(Args, Clone, Debug)]
@@ -39,7 +40,8 @@ pub(crate) struct ExecArgs {
     pub(crate) delay: Duration,
     /// If the command succeeds, keep the lock until this long after it was taken, and for the rest of --ttl at least. So the
     /// command runs once in that time, on one machine. If it fails or is interrupted, another machine can run it.
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse, conflicts_with = "repeat")]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    #[arg(conflicts_with_all = ["repeat", "shared", "limit", "permits"])]
     pub(crate) keep: Option<Duration>,
     /// Exit with 0 instead of 75 if somebody else has the lock: for a cron job on several machines.
     #[arg(long)]
@@ -54,6 +56,8 @@ pub(crate) struct ExecArgs {
     /// Tell others why the lock is held, as in --label why=report. Host, user, process and program are added.
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = labels::parser())]
     pub(crate) labels: Vec<(String, String)>,
+    #[command(flatten)]
+    pub(crate) terms: TermsArgs,
     #[command(flatten)]
     pub(crate) place: PlaceArgs,
 }

@@ -1,21 +1,21 @@
 //! The process that holds the lock for exec, and stops the command if exec can't.
 
-use std::future::pending;
 use std::os::fd::RawFd;
 use std::path::Path;
 use std::time::Duration;
 
 use lockstead_client::api::{CooldownBody, CooldownWhy, HolderBody};
-use lockstead_client::{AcquireError, Client, Freshness, GetOutcome, Guard, Held, ReleaseError, Wait};
+use lockstead_client::{Client, Guard, NotAcquired, ReleaseError, Wait};
 use rustix::process::{Pid, getppid, setsid};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::args::ExecArgs;
+use super::in_the_way;
 use super::job::Job;
 use super::messages::{ExecMessage, HolderMessage, Messages};
-use super::refusal::{self, SAY_AFTER};
+use super::refusal;
 use super::times::Times;
-use crate::acquire::{held_line, limit_line};
+use crate::acquire::{held_line, refused_line};
 use crate::calls::{client, on_this_thread};
 use crate::exit::{Exit, Failure, say};
 use crate::place::Place;
@@ -25,10 +25,18 @@ use crate::{labels, logging, mark};
 
 /// How often the holder looks for a renewal that exec waits for.
 const POLL: Duration = Duration::from_millis(20);
-/// How long each call about the present holder, or about a lost lock, may take.
+/// How long the release of a lost lock may take.
 const LAST_CALL_TIME_MAX: Duration = Duration::from_secs(2);
 /// How long the holder may take to end after [`ExecMessage::GiveUp`].
 pub(super) const GIVE_UP_TIME_MAX: Duration = Duration::from_secs(6);
+
+/// Why the holder has no lock.
+enum Unacquired {
+    ExecHasEnded,
+    /// An exec around this one leaves no room on the lock of this name.
+    Nested(String),
+    Refused(NotAcquired),
+}
 
 /// Holds the lock until exec says that the job has ended. The signals that are meant for exec stay blocked here.
 pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
@@ -54,12 +62,13 @@ pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
         let acquired = tokio::select! {
             biased;
             acquired = acquire(args, &client, &mut messages) => acquired,
-            never = say_who_is_in_the_way(args, &client) => never,
+            never = in_the_way::announce(args, &client) => never,
         };
         let guard = match acquired {
-            Ok(Some(guard)) => guard,
-            Ok(None) => return Ok(Exit::Done),
-            Err(error) => return refused(args, error),
+            Ok(guard) => guard,
+            Err(Unacquired::ExecHasEnded) => return Ok(Exit::Done),
+            Err(Unacquired::Nested(name)) => return Err(refusal::nested(&name)),
+            Err(Unacquired::Refused(error)) => return refused(args, error),
         };
         messages.send(&HolderMessage::Held { fence: guard.fence(), lease: guard.lease() }).await;
         match hold(&mut messages, &guard, times, exec).await {
@@ -98,9 +107,8 @@ async fn hold_file(messages: &mut Messages, times: Times, exec: Pid) {
     job.until_gone().await;
 }
 
-/// Takes the lock; `None` if exec ends first.
-async fn acquire(args: &ExecArgs, client: &Client, messages: &mut Messages) -> Result<Option<Guard>, AcquireError> {
-    let lock = client.lock(&args.name).ttl(args.ttl).delay(args.delay);
+async fn acquire(args: &ExecArgs, client: &Client, messages: &mut Messages) -> Result<Guard, Unacquired> {
+    let lock = args.terms.apply_to(client.lock(&args.name).ttl(args.ttl).delay(args.delay));
     let lock = if let Some(keep) = args.keep { lock.will_keep(keep) } else { lock };
     let labels = labels::of_the_command(&args.command, args.labels.clone());
     let lock = labels.into_iter().fold(lock, |lock, (key, value)| lock.label(key, value));
@@ -108,52 +116,32 @@ async fn acquire(args: &ExecArgs, client: &Client, messages: &mut Messages) -> R
         let exec_has_ended = async {
             messages.receive::<ExecMessage>().await;
         };
-        lock.clone().wait(wait).acquire_unless(exec_has_ended).await
+        let acquired = lock.clone().wait(wait).acquire_explained_unless(exec_has_ended).await;
+        acquired.map_err(Unacquired::Refused)?.ok_or(Unacquired::ExecHasEnded)
     };
-    // Inside another exec, a first try without a wait shows whether that one is the holder.
+    // Inside another exec, a first try without a wait shows whether that one is in the way.
     if !mark::enclosing_fences().is_empty() {
-        match attempt(Wait::No).await {
-            Err(AcquireError::Held(held)) if !encloses_this_exec(&held) => {}
-            decided => return decided,
+        let tried = attempt(Wait::No).await;
+        let Err(Unacquired::Refused(NotAcquired::Held(refusal))) = &tried else { return tried };
+        if let Some(name) = in_the_way::enclosing_lock(args, refusal, client).await {
+            return Err(Unacquired::Nested(name));
         }
     }
     attempt(args.wait).await
 }
 
-fn encloses_this_exec(held: &Held) -> bool {
-    held.holders.iter().any(|holder| !holder.done && mark::enclosing_fences().contains(&holder.fence.0))
-}
-
-/// Somebody at a terminal wants to know what exec waits for.
-async fn say_who_is_in_the_way<T>(args: &ExecArgs, client: &Client) -> T {
-    sleep(SAY_AFTER).await;
-    if !args.quiet
-        && let Some(holder) = holder(&args.name, client).await
-    {
-        say(&format!("waiting for {}, held by {}", quoted(&args.name), labels::holder_since(&holder)));
-    }
-    pending().await
-}
-
-async fn holder(name: &str, client: &Client) -> Option<HolderBody> {
-    let reply = timeout(LAST_CALL_TIME_MAX, client.get(name, Freshness::Linearizable)).await.ok()?.ok()?;
-    let GetOutcome::Held(now) = reply.outcome else { return None };
-    now.holders.into_iter().next()
-}
-
-fn refused(args: &ExecArgs, error: AcquireError) -> Result<Exit, Failure> {
+fn refused(args: &ExecArgs, error: NotAcquired) -> Result<Exit, Failure> {
     match error {
-        AcquireError::Held(held) if encloses_this_exec(&held) => Err(refusal::nested(&args.name)),
-        AcquireError::Held(held @ Held { hold_off_ms: 0, .. }) => {
+        NotAcquired::Held(lock) if lock.hold_off_ms == 0 => {
             // The holder of a lock in its cooldown has died or was stopped: it does not have the job.
-            let has_the_job =
-                held.is_done || held.queue_len > 0 || held.holders.iter().any(|holder| holder.cooldown.is_none());
-            let line = held_line(&args.name, &held);
+            let has_the_job = lock.is_done
+                || lock.queue_len > 0
+                || lock.held.holders.iter().any(|holder| holder.body.cooldown.is_none());
+            let line = held_line(&lock);
             if has_the_job { Ok(refusal::busy(args, &line)) } else { Err(Failure::new(Exit::Busy, line)) }
         }
-        AcquireError::Held(held) => Err(Failure::new(Exit::Refused, held_line(&args.name, &held))),
-        AcquireError::LimitExceeded(message) => Err(Failure::new(Exit::Refused, limit_line(&args.name, &message))),
-        AcquireError::Call(error) => Err(error.into()),
+        NotAcquired::Call(error) => Err(error.into()),
+        other => Err(Failure::new(Exit::Refused, refused_line(&args.name, &other))),
     }
 }
 
@@ -239,10 +227,10 @@ async fn release(name: &str, guard: Guard) -> Result<Exit, Failure> {
 
 /// Releases a lock that was lost, in case it is still held, and says how it was lost.
 async fn give_up(name: &str, guard: Guard, client: &Client) -> Exit {
-    let shown = quoted(name);
+    let (shown, fence) = (quoted(name), guard.fence());
     match timeout(LAST_CALL_TIME_MAX, guard.release()).await {
         Ok(Ok(())) => say(&format!("no node had answered in time to renew {shown}")),
-        Ok(Err(ReleaseError::NotHolder)) => match holder(name, client).await {
+        Ok(Err(ReleaseError::NotHolder)) => match in_the_way::after_loss(name, fence, client).await {
             Some(HolderBody { cooldown: Some(CooldownBody { why, reason: Some(reason) }), .. }) => {
                 let how = if why == CooldownWhy::Broken { "broken" } else { "lost" };
                 say(&format!("{shown} was {how}: {}", plain(&reason)));

@@ -17,6 +17,7 @@ pub(crate) mod args;
 mod children;
 mod command;
 mod holder;
+mod in_the_way;
 pub(crate) mod inbox;
 mod job;
 mod lock;
@@ -48,6 +49,7 @@ const KEEP_MIN: Duration = Duration::from_millis(100);
 /// Runs a command while holding a lock.
 pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
     let times = Times::of(args)?;
+    args.terms.check(&args.name)?;
     if args.keep.is_some_and(|keep| keep < KEEP_MIN) {
         return Err(Failure::usage(format!("--keep must be at least {}", length(KEEP_MIN))));
     }

@@ -80,6 +80,12 @@ impl HeldFile {
 }
 
 fn options(args: &ExecArgs) -> Result<AcquireOptions, Failure> {
+    if let Some(option) = args.terms.any_given() {
+        let way_out = "Start a node with `lockstead serve --bootstrap`, and give its address as --endpoints";
+        return Err(Failure::usage(format!(
+            "{option} needs a cluster: a file lock is exclusive and has one name. {way_out}"
+        )));
+    }
     let impossible = [("--keep", args.keep.is_some()), ("--delay", !args.delay.is_zero()), ("--repeat", args.repeat)];
     if let Some((option, _)) = impossible.into_iter().find(|(_, is_given)| *is_given) {
         return Err(Failure::usage(format!(

@@ -26,4 +26,5 @@ mod serve;
 mod starts;
 mod stdout;
 mod terminal;
+mod terms;
 mod unreachable;

@@ -84,7 +84,7 @@ class CommandLine:
             return Answer(lost=self.guards[name].has_ended(self.request["within"]))
         if op == "lock" and (fence := command.first_line(within)):
             self.guards[name] = command
-            return Answer(fence=int(fence), valid_for=NOT_SHOWN)
+            return Answer(fence=int(fence), valid_for=NOT_SHOWN, names=NOT_SHOWN)
         if op == "unlock":
             command = self.guards.pop(name)
         if op == "cancel":
@@ -112,6 +112,9 @@ def duration(seconds):
 def words_of(op, request):
     options = [f"--{key}={duration(request[key])}" for key in ("ttl", "wait", "delay", "keep") if key in request]
     options += [f"--{key}={request[key]}" for key in ("owner", "token", "fence", "reason") if key in request]
+    options += [f"--{key}={request[key]}" for key in ("limit", "permits") if key in request]
+    options += [f"--also={name}" for name in request.get("also", [])]
+    options += ["--shared"] if request.get("shared") else []
     options += [f"--label={key}={value}" for key, value in request.get("labels", {}).items()]
     options += ["--holder-is-dead"] if request.get("holder_is_dead") else []
     name = request.get("name", request.get("prefix"))
@@ -132,33 +135,39 @@ def answer_of(op, code, output, message):
     printed = json.loads(output, object_hook=Answer) if output.startswith(b"{") else Answer()
     message = message or printed.get("error", {}).get("message", "")
     if code == 75:
-        return Answer(error="held", message=message, fences=fences_in_the_way(printed, message))
+        return Answer(error="held", message=message, **in_the_way(printed, message))
     if code in ERRORS:
         return Answer(error=ERRORS[code], message=message)
     if op == "cancel" and code in (128 + signal.SIGTERM, -signal.SIGTERM):
         return Answer(cancelled=True)
     match op, code:
         case "acquire" | "acquire_as", 0:
-            return Answer(token=printed["token"])
+            return Answer(token=printed["token"], names=printed.get("names", [printed["name"]]))
         case "renew" | "release" | "unlock", 0:
             return Answer()
         case "with", 0:
-            return Answer(fence=int(output))
+            return Answer(fence=int(output), names=NOT_SHOWN)
         case "with", _ if code == JOB_FAILED:
             return Answer(failed=True)
         case "get", 0:
-            return Answer(fences=[holder["fence"] for holder in printed["holders"]], waiters=len(printed["waiters"]))
+            return Answer(printed, fences=fences_of(printed), waiters=len(printed["waiters"]))
         case "get", 1:
-            return Answer(fences=[], waiters=0)
+            return Answer(fences=[], waiters=0, holders=[], holder_count=0, permits_taken=0)
         case "list", 0:
-            return Answer(names=[lock["name"] for lock in printed["locks"]])
+            return Answer(names=[lock["name"] for lock in printed["locks"]], locks=printed["locks"])
         case "break", 0:
             return Answer(free_in=printed.get("free_in_ms", 0) / 1_000)
     raise Unexpected(f"expected a documented exit code for {op}; came {code}: {shorten(message)}")
 
 
-def fences_in_the_way(printed, message):
-    """`exec` prints no JSON, and no fence for work that is done."""
+def fences_of(lock):
+    return [holder["fence"] for holder in lock["holders"]]
+
+
+def in_the_way(printed, message):
+    """`exec` prints no JSON. It shows only the oldest holder, and no fence for work that is done."""
     if printed:
-        return [holder["fence"] for holder in printed["error"]["holders"]]
-    return [int(fence) for fence in re.findall(r", fence (\d+)", message)] or NOT_SHOWN
+        return {"name": printed["error"].get("name"), "fences": fences_of(printed["error"])}
+    fences = [] if "the oldest: " in message else [int(fence) for fence in re.findall(r", fence (\d+)", message)]
+    plain_name = re.search(r'"([^"\\]*)" is not free', message)
+    return {"name": plain_name[1] if plain_name else NOT_SHOWN, "fences": fences or NOT_SHOWN}
