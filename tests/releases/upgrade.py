@@ -3,16 +3,24 @@
 
 import argparse
 import json
+import secrets
 import sys
 import tempfile
 import time
 from pathlib import Path
 
-from load import Load
+from load import TTL_MS, Load
 from nodes import PATIENCE, Certificates, Node, eventually, free_port, require
 
 # Slow elections for slow debug builds, and a log so short that snapshots are taken all the time.
 OPTIONS = ["--election-ms=1500", "--snapshot-entries=50", "--snapshot-bytes=4096", "--tail-bytes-max=4096"]
+# Acquires that the last release doesn't know.
+NEW_TERMS = [
+    {"name": "terms/shared", "mode": "shared"},
+    {"name": "terms/shared", "mode": "shared"},
+    {"name": "terms/semaphore", "limit": 4, "permits": 2},
+    {"names": ["terms/one", "terms/two"]},
+]
 
 
 class Upgrade:
@@ -38,10 +46,13 @@ class Upgrade:
             self.restart(load, self.nodes, self.old)
             self.restart(load, self.nodes, self.new)
             require(self.level() == level, "the level rose without `upgrade finish`")
+            self.new_terms_are_refused()
             first.output(self.new, "upgrade", "finish", f"--timeout={PATIENCE}s")
             eventually("the level rises", lambda: self.level() > level, PATIENCE)
+            fences = self.take_on_new_terms()
             self.old_binary_is_refused()
             self.each_leads(load)
+            self.old_command_line_shows(fences)
             first.output(self.old, "status")
             first.output(self.old, "backup", "save", first.folder / "backup")
             load.until_job_renews()
@@ -82,7 +93,30 @@ class Upgrade:
             leader.lead()
             ran = self.nodes[0].run(self.new, "upgrade", "finish")
             require(ran.returncode != 0 and f"node {old_node.id}" in ran.stderr, f"finish with an old member: {ran}")
+            self.new_terms_are_refused()
         require(self.level() == level, "a refused `upgrade finish` changed the level")
+
+    def new_terms_are_refused(self):
+        for body in NEW_TERMS:
+            status, answer = self.nodes[0].insist("/v1/locks/acquire", body)
+            require(status == 409 and answer["error"]["code"] == "needs_upgrade", f"{body} too early: {answer}")
+
+    def take_on_new_terms(self):
+        """Returns the fences of each lock's holders."""
+        fences = {}
+        for body in NEW_TERMS:
+            lasting = body | {"ttl_ms": TTL_MS, "request_id": secrets.token_hex(16)}
+            grant = self.nodes[0].ok("/v1/locks/acquire", lasting)
+            for name in grant.get("names", [grant["name"]]):
+                fences.setdefault(name, []).append(grant["fence"])
+        return fences
+
+    def old_command_line_shows(self, fences):
+        listed = self.nodes[0].output(self.old, "list", "terms/").split("\n\n")
+        blocks = {block.splitlines()[0]: block for block in listed}
+        for name, expected in fences.items():
+            for shown in blocks.get(name, ""), self.nodes[0].output(self.old, "get", name):
+                require(all(f"fence {fence}" in shown for fence in expected), f"{name}, {expected}: {shown!r}")
 
     def old_binary_is_refused(self):
         member = self.nodes[2]
