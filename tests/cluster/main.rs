@@ -34,6 +34,7 @@ mod quorum;
 mod renewals;
 mod restarts;
 mod secure;
+mod sharing;
 mod slow_clients;
 mod snapshots;
 mod stale_tokens;

@@ -61,6 +61,14 @@ impl Node {
         self.0.set_args([self.args(), args].concat());
     }
 
+    /// From its next start on, an option that it has gets another value.
+    pub(crate) fn set_option(&mut self, option: &str, value: &str) {
+        let mut args = self.args().to_vec();
+        let at = args.iter().position(|arg| arg == option).expect("it has the option");
+        value.clone_into(&mut args[at + 1]);
+        self.0.set_args(args);
+    }
+
     /// Starts the process: the same command each time.
     pub(crate) fn start(&mut self) {
         self.0.start().expect("the node does not run, and the binary starts");

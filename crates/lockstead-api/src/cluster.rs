@@ -36,7 +36,7 @@ pub struct ClusterAnswer {
     pub snapshot: Option<SnapshotBody>,
     /// The log that it keeps.
     pub tail: TailBody,
-    /// How many locks are held, those in `cooldowns` included.
+    /// How many locks are held, those in `cooldowns` included. A lock counts once for each holder.
     pub live_records: u64,
     /// How many locks are not held any more, and not free yet.
     pub cooldowns: u64,

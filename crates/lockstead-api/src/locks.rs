@@ -89,7 +89,8 @@ pub struct RenewBody {
     /// renewal never shortens a lock.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<i64>,
-    /// The work is done, and this is the last renewal: it only keeps others from doing the work again.
+    /// The work is done, and this is the last renewal: it only keeps others from doing the work again. This counts
+    /// only for an exclusive lock.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub done: bool,
 }

@@ -57,7 +57,7 @@ pub struct Table {
     statements: BTreeSet<(u64, Fence, Slot)>,
     /// Derived: what restating every live record would take.
     live_bytes: u64,
-    /// Derived: how many of the live records are cooldowns.
+    /// Derived: the places that cooldowns take.
     cooldowns: usize,
     /// Derived: the places that they take, one for each hold and each of its locks.
     places: u64,
@@ -261,7 +261,7 @@ impl Table {
         self.places
     }
 
-    /// How many live records are cooldowns.
+    /// How many of these places belong to cooldowns.
     #[must_use]
     pub fn cooldowns(&self) -> usize {
         self.cooldowns
@@ -363,18 +363,19 @@ impl Table {
     /// Counts a copy. Only the one under the hold's first lock counts as a record.
     fn count_in(&mut self, hold: &Hold, is_first: bool) {
         self.places += 1;
+        self.cooldowns += usize::from(hold.cooldown.is_some());
         if let Some(key) = &hold.key {
             *self.of_keys.entry(key.clone()).or_default() += 1;
         }
         if is_first {
             self.live_bytes += Record::restated_bytes(hold);
-            self.cooldowns += usize::from(hold.cooldown.is_some());
         }
     }
 
     /// Takes a copy that has left the slot of `lock` out of the counts and orders.
     fn forget(&mut self, lock: &LockKey, slot: Slot, hold: &Hold, stated_at: u64) {
         self.places -= 1;
+        self.cooldowns -= usize::from(hold.cooldown.is_some());
         if let Some(key) = &hold.key
             && let Some(count) = self.of_keys.get_mut(key)
         {
@@ -385,7 +386,6 @@ impl Table {
         }
         if hold.lock == *lock {
             self.live_bytes -= Record::restated_bytes(hold);
-            self.cooldowns -= usize::from(hold.cooldown.is_some());
             self.deadlines.remove(&(hold.deadline, hold.fence, slot));
             self.statements.remove(&(stated_at, hold.fence, slot));
         }

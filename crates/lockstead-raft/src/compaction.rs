@@ -105,11 +105,11 @@ impl Compaction {
     fn show_figures(&self, last_made: Instant) {
         let (entries, bytes) = self.log.tail_stats();
         let (live, live_bytes, snapshot) =
-            self.machine.with(|state| (state.table.live_records(), state.table.live_bytes(), state.snapshot_view()));
+            self.machine.with(|state| (state.table.places(), state.table.live_bytes(), state.snapshot_view()));
         let figures = &self.metrics.compaction;
         figures.tail_entries.set(gauge(entries));
         figures.tail_bytes.set(gauge(bytes));
-        figures.live_records.set(i64::try_from(live).unwrap_or(i64::MAX));
+        figures.live_records.set(gauge(live));
         figures.live_bytes.set(gauge(live_bytes));
         figures.purged_index.set(self.log.purged().map_or(0, |purged| gauge(purged.index())));
         figures.snapshot_age_seconds.set(last_made.elapsed().as_secs_f64());

@@ -42,7 +42,7 @@ impl Replica {
         let (time, no_grant_before, founders, live_records, cooldowns, snapshot) = self.machine.with(|state| {
             let table = &state.table;
             let (time, no_grant_before, founders) = (table.time(), table.no_grant_before(), table.founders());
-            (time, no_grant_before, founders, table.live_records(), table.cooldowns(), state.snapshot_view())
+            (time, no_grant_before, founders, table.places(), table.cooldowns(), state.snapshot_view())
         });
         let waits = Some(&self.node.metrics.waits).filter(|_| metrics.state.is_leader());
         let (tail_entries, tail_bytes) = self.log.tail_stats();
@@ -66,7 +66,7 @@ impl Replica {
             failures_tolerated,
             snapshot,
             tail: TailBody { entries: tail_entries, bytes: tail_bytes },
-            live_records: u64::try_from(live_records).unwrap_or(u64::MAX),
+            live_records,
             cooldowns: u64::try_from(cooldowns).unwrap_or(u64::MAX),
             waiting: waits.map(WaitMetrics::requests),
             longest_wait_ms: waits.and_then(|waits| waits.longest_wait_ms(self.local_clock.now())),

@@ -4,7 +4,7 @@ use super::view::{View, is_expired};
 use super::{Arbiter, Decided, Drain, Now, Undo};
 use crate::keys::{Caller, Denied, KeyChange, Target, Verb};
 use crate::name::{KeyName, LockKey};
-use crate::record::{BATCH_BYTES_MAX, BatchEncoder, Cooldown, DropReason, Hold, Record};
+use crate::record::{BATCH_BYTES_MAX, BatchEncoder, Cooldown, DropReason, Hold, Mode, Record};
 use crate::request::{
     Answer, Break, Broken, GiveBack, Grant, Op, Outcome, Proof, Release, Renew, Renewal, Request, RequestNumber,
 };
@@ -255,11 +255,12 @@ impl<'a> Deciding<'a> {
             Proof::Owner(owner) => self.hold_of_owner(&renew.lock, owner, key).cloned(),
         };
         let Some(hold) = self.allowed(request, Verb::Acquire, found) else { return };
-        let asked = (renew.ttl.unwrap_or(hold.ttl), hold.delay_ms, renew.done);
+        let done = renew.done && hold.mode == Mode::Exclusive;
+        let asked = (renew.ttl.unwrap_or(hold.ttl), hold.delay_ms, done);
         self.prolong(request, &hold, asked, key, |Grant { fence, ttl, left_ms, .. }| {
             Outcome::Renewed(Renewal { fence, ttl, left_ms })
         });
-        if hold.done || renew.done {
+        if hold.done || done {
             hold.terms().locks().for_each(|lock| self.refuse_as_done(lock));
         }
     }

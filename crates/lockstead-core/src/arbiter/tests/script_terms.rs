@@ -191,6 +191,22 @@ fn work_that_is_done_on_one_lock_refuses_a_set_with_it() {
     );
 }
 
+#[test]
+fn a_shared_holder_cannot_declare_the_work_of_others_done() {
+    check(
+        "level 2
+         1 acquire - L shared
+         go
+         > log L#1 until 1000
+         > 1 granted #1 ttl=1000 left=1000 fresh *
+         2 renew L #1 done
+         3 acquire - L unless-done
+         go
+         > 2 renewed #1 ttl=1000 left=1000
+         > 3 held by [#1 - left=1000] queue=0",
+    );
+}
+
 /// Decides until nothing is pending. Gives the answers, and how many batches they took.
 fn settle(script: &mut Script) -> (Vec<Outcome>, usize) {
     let (mut outcomes, mut batches) = (Vec::new(), 0);
@@ -253,5 +269,5 @@ fn the_largest_sets_fit_into_batches_and_answers() {
     script.run(&format!("20 acquire - {}", names[7]));
     let (outcomes, _) = settle(&mut script);
     let [Outcome::Held(held)] = &outcomes[..] else { panic!("{}", outcomes.len()) };
-    assert_eq!((held.holders.len(), held.unshown.holders, script.table.cooldowns()), (3, 17, 20));
+    assert_eq!((held.holders.len(), held.unshown.holders, script.table.cooldowns()), (3, 17, 20 * 64));
 }
