@@ -9,9 +9,10 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use futures::future::join_all;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use lockstead_client::api::Secret;
 use lockstead_client::{
-    Acquire, AcquireOutcome, CallError, Claim, Client, Freshness, Granted, Renew, RenewOutcome, Wait,
+    Acquire, AcquireOutcome, AcquireTerms, CallError, Claim, Client, Freshness, Granted, Renew, RenewOutcome, Wait,
 };
 use serde_json::json;
 use tokio::time::{Instant, sleep};
@@ -24,6 +25,10 @@ use crate::exit::{Exit, Failure, say};
 const HOLD: Duration = Duration::from_mins(1);
 /// How long a client pauses after a failure.
 const PAUSE: Duration = Duration::from_millis(100);
+/// How many hold the lock of the `share` workload throughout.
+const READERS: usize = 10_000;
+/// How many of the locks that are held throughout are taken or released at a time.
+const AT_ONCE: usize = 64;
 const BAR_WIDTH: u64 = 40;
 
 #[derive(Args, Clone, Debug)]
@@ -55,6 +60,8 @@ pub(crate) enum Workload {
     Renew,
     /// All clients ask for a lock that somebody else holds.
     Refuse,
+    /// All clients take and release a shared lock that has 10,000 other holders.
+    Share,
 }
 
 /// Measures, and prints what came out.
@@ -77,7 +84,7 @@ pub(crate) fn run(args: &BenchArgs) -> Result<Exit, Failure> {
 /// What one client does again and again.
 enum Job {
     /// Take a lock and release it.
-    Cycle(Acquire),
+    Cycle(Acquire, AcquireTerms),
     Renew(Renew),
     /// Be refused a lock.
     Refusal(Acquire),
@@ -87,8 +94,8 @@ impl Job {
     async fn once(&self, client: &Client) -> Result<(), String> {
         let text = |error: CallError| error.to_string();
         match self {
-            Self::Cycle(acquire) => {
-                let token = take(client, acquire).await?;
+            Self::Cycle(acquire, terms) => {
+                let token = take(client, acquire, terms).await?;
                 client.release(&acquire.name, token).await.map(drop).map_err(text)
             }
             Self::Renew(renew) => match client.renew(renew).await.map_err(text)?.outcome {
@@ -103,8 +110,8 @@ impl Job {
     }
 }
 
-async fn take(client: &Client, acquire: &Acquire) -> Result<Secret, String> {
-    let reply = client.acquire(acquire).await.map_err(|error| error.to_string())?;
+async fn take(client: &Client, acquire: &Acquire, terms: &AcquireTerms) -> Result<Secret, String> {
+    let reply = client.acquire_with(acquire, terms).await.map_err(|error| error.to_string())?;
     reply.granted(acquire).map(Granted::token).map_err(|refused| refused_line(&acquire.name, &refused))
 }
 
@@ -113,28 +120,30 @@ async fn measure(args: &BenchArgs) -> Result<Measured, Failure> {
     let host = rustix::system::uname();
     let base = format!("lockstead-bench/{}/{}", host.nodename().to_string_lossy(), std::process::id());
     let own = |number| Acquire { name: format!("{base}/{number}"), ..Acquire::default() };
-    let shared = || Acquire { name: base.clone(), ..Acquire::default() };
+    let common = || Acquire { name: base.clone(), ..Acquire::default() };
+    let mut terms = AcquireTerms::default();
+    terms.shared = args.workload == Workload::Share;
     // What is held throughout: by whom, and under which token.
     let holds: Vec<_> = match args.workload {
         Workload::Acquire | Workload::HandOver => Vec::new(),
         Workload::Renew => clients.clone().map(|number| Acquire { ttl: Some(HOLD), ..own(number) }).collect(),
-        Workload::Refuse => vec![Acquire { ttl: Some(length + HOLD), ..shared() }],
+        Workload::Refuse => vec![Acquire { ttl: Some(length + HOLD), ..common() }],
+        Workload::Share => vec![Acquire { ttl: Some(length + HOLD), ..common() }; READERS],
     };
     let holder = client(&args.nodes)?;
     // If no node answers, one client says so and not all of them.
     holder.get(&own(0).name, Freshness::Linearizable).await?;
-    let mut tokens = Vec::new();
-    for hold in &holds {
-        tokens.push(take(&holder, hold).await.map_err(|why| Failure::new(Exit::Unavailable, why))?);
-    }
+    let taken = stream::iter(&holds).map(|hold| take(&holder, hold, &terms)).buffered(AT_ONCE);
+    let tokens: Vec<_> = taken.try_collect().await.map_err(|why| Failure::new(Exit::Unavailable, why))?;
     let jobs = clients.map(|number| match args.workload {
-        Workload::Acquire => Job::Cycle(own(number)),
-        Workload::HandOver => Job::Cycle(Acquire { wait: Wait::UpTo(length), ..shared() }),
+        Workload::Acquire => Job::Cycle(own(number), terms.clone()),
+        Workload::Share => Job::Cycle(common(), terms.clone()),
+        Workload::HandOver => Job::Cycle(Acquire { wait: Wait::UpTo(length), ..common() }, terms.clone()),
         Workload::Renew => {
             let (name, token) = (own(number).name, tokens[usize::from(number)].clone());
             Job::Renew(Renew { name, claim: Claim::Token(token), ttl: None, done: false })
         }
-        Workload::Refuse => Job::Refusal(shared()),
+        Workload::Refuse => Job::Refusal(common()),
     });
     // Each has connections of its own.
     let callers = (0..args.clients).map(|_| client(&args.nodes)).collect::<Result<Vec<_>, _>>()?;
@@ -145,10 +154,9 @@ async fn measure(args: &BenchArgs) -> Result<Measured, Failure> {
         never = show_progress(&done) => match never {},
     };
     let measured = Measured::new(results, begun.elapsed());
-    for (hold, token) in holds.iter().zip(tokens) {
-        // Its TTL ends it otherwise.
-        let _lost = holder.release(&hold.name, token).await;
-    }
+    // What can't be released ends with its TTL.
+    let releases = stream::iter(holds.iter().zip(tokens)).map(|(hold, token)| holder.release(&hold.name, token));
+    releases.buffer_unordered(AT_ONCE).count().await;
     Ok(measured)
 }
 

@@ -201,7 +201,8 @@ fn locks_max_counts_each_name_through_a_snapshot_a_failover_and_a_lower_limit() 
     let api = cluster.api(1);
     let nine =
         take(&api, &json!({"names": (0..9).map(|number| number.to_string()).collect::<Vec<_>>(), "ttl_ms": 3_000}));
-    let error = api.acquire(&json!({"names": ["a", "b"]})).unwrap().must_be(429, "limit_exceeded").body["error"].clone();
+    let error =
+        api.acquire(&json!({"names": ["a", "b"]})).unwrap().must_be(429, "limit_exceeded").body["error"].clone();
     assert_eq!((&error["limit"], &error["current"]), (&json!(10), &json!(9)));
     let leader = cluster.leader();
     cluster.kill_and_restart(leader);

@@ -156,7 +156,7 @@ def unknown_fields_and_unknown_values_of_mode_and_why_are_tolerated(t):
 
     def of_a_newer_node(request):
         real = with_fields(link.forward(request), newer={"field": [1]})
-        body = real.body.replace(b'"exclusive"', b'"semaphore", "permits": 3').replace(b'"broken"', b'"revoked"')
+        body = real.body.replace(b'"exclusive"', b'"semaphore"').replace(b'"broken"', b'"revoked"')
         return replace(real, body=body)
 
     link.rule = of_a_newer_node
