@@ -17,7 +17,7 @@ use crate::exit::{Exit, Failure};
 use crate::text::{length_ms, plain, read_file};
 
 /// A backup has some hundred bytes, and a few for each key and for each node that was ever removed.
-const BYTES_MAX: u64 = 16 * 1_024 * 1_024;
+const BYTES_MAX: u64 = 25 * 1_024 * 1_024;
 
 /// Takes a backup, or shows what one holds.
 pub(crate) fn run(command: BackupCommand) -> Result<Exit, Failure> {

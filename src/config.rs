@@ -14,6 +14,7 @@ use clap::builder::BoolishValueParser;
 use clap::{Arg, ArgAction, Args, Command, ValueEnum};
 use lockstead_client::Endpoint;
 use lockstead_client::api::is_every_address;
+use lockstead_core::jobs::JOBS_MAX_DEFAULT;
 use toml::{Table, Value};
 
 use crate::calls::endpoints::member_address;
@@ -121,6 +122,14 @@ pub(crate) struct ServeOptions {
     /// them.
     #[arg(long, value_name = "BYTES", default_value_t = 1 << 30, value_parser = whole(4_096..=TIB))]
     pub(crate) bytes_max: u64,
+    /// The most scheduled jobs. Their records also have to fit into 8 MiB, of which each takes about 400 bytes and its
+    /// name.
+    #[arg(long, value_name = "N", default_value_t = JOBS_MAX_DEFAULT, value_parser = whole(0..=20_000))]
+    pub(crate) jobs_max: u64,
+    /// A scheduled job is overdue if it has not succeeded this long after a period began. This only decides what
+    /// `job list` and the metrics show [default: the period's length, at most 6h].
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    pub(crate) overdue_after: Option<Duration>,
 
     /// About how long followers wait for a silent leader on a fast network, in milliseconds. Nodes add the delays that
     /// they measure. The default works up to round trips of 200 ms and syncs of 300 ms. Only values above 3000 lengthen

@@ -164,6 +164,7 @@ async fn start(config: &NodeConfig, tls: Option<Tls>) -> Result<(Node, Addresses
     let stop_serving = CancellationToken::new();
     let server_config = ServerConfig {
         ttl_ms_max: config.options.ttl_max_ms,
+        overdue_after: config.options.overdue_after,
         names: names(&config.options),
         drain_grace: DRAIN,
         log_lines: STDERR.counts().clone(),
@@ -217,6 +218,7 @@ fn replica_config(options: &ServeOptions, addresses: &Addresses, tls: Option<Tls
         election_ms: options.election_ms(),
         tick_ms: options.tick_ms,
         locks_max: options.locks_max,
+        jobs_max: options.jobs_max,
         bytes_max: options.bytes_max,
         snapshot_entries: options.snapshot_entries,
         snapshot_bytes: options.snapshot_bytes,

@@ -21,6 +21,7 @@ mod half_changes;
 mod herd;
 mod hold_offs;
 mod identity;
+mod jobs;
 mod limits;
 mod lists;
 mod logs;

@@ -46,12 +46,12 @@ impl Api {
         Ok(answer)
     }
 
-    fn post(&self, path: &str, body: &Value) -> io::Result<Answer> {
+    pub(crate) fn post(&self, path: &str, body: &Value) -> io::Result<Answer> {
         let wait = ms(body["wait_ms"].as_u64().unwrap_or(0));
         self.call("POST", path, Some(body.to_string().as_bytes()), wait)
     }
 
-    fn read(&self, path: &str) -> io::Result<Answer> {
+    pub(crate) fn read(&self, path: &str) -> io::Result<Answer> {
         self.call("GET", path, None, Duration::ZERO)
     }
 

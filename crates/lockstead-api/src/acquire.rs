@@ -74,10 +74,22 @@ pub struct AcquireRequest {
     /// for exclusive locks.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unless_done: bool,
+    /// For a job that is to succeed once per period: a cron expression as in crontab(5), at most 256 bytes. A sixth field
+    /// in front is the second. Only for one exclusive lock, and not with `owner` or `unless_done`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 256))]
+    pub schedule: Option<String>,
+    /// The IANA time zone of `schedule`. The default is `UTC`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+    /// Your time, in RFC 3339: it picks the period of `schedule`. Send the same one with each retry. The default is the
+    /// node's time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub at: Option<String>,
 }
 
 impl AcquireRequest {
-    /// Checks the fields against their limits.
+    /// Checks the fields against their limits. The node reads the schedule itself, so `due` is left empty.
     ///
     /// # Errors
     /// The name of the field that is wrong, or of the rule that [`parse`](crate::parse) explains.
@@ -89,6 +101,12 @@ impl AcquireRequest {
         }
         if self.unless_done && share != Share::EXCLUSIVE {
             return Err("unless_done of a shared lock");
+        }
+        let is_plain = further.is_empty() && share == Share::EXCLUSIVE && self.owner.is_none() && !self.unless_done;
+        match self.schedule {
+            Some(_) if !is_plain => return Err("schedule with other terms"),
+            None if self.zone.is_some() || self.at.is_some() => return Err("no schedule"),
+            _ => {}
         }
         let request_id = self.request_id.map(|id| RequestId::parse(id.as_str())).transpose();
         let labels = self.metadata.unwrap_or_default().into_iter().collect();
@@ -104,6 +122,7 @@ impl AcquireRequest {
             unless_done: self.unless_done,
             mode: share.mode(),
             extent: Extent::new(share, further),
+            due: None,
         })
     }
 
@@ -187,12 +206,18 @@ pub struct Granted {
     /// The locks as you named them, if they were several. `name` is the first. Any of them renews or releases all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub names: Vec<String>,
+    /// With a `schedule`: when the period of this run began, in RFC 3339 and UTC.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub period: Option<String>,
+    /// With a `schedule`: when the period after it begins.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_period: Option<String>,
 }
 
 impl Granted {
     /// The grant of `names`, which is empty for a single lock.
     #[must_use]
     pub fn new(grant: AcquireAnswer, names: Vec<String>) -> Self {
-        Self { grant, names }
+        Self { grant, names, period: None, next_period: None }
     }
 }

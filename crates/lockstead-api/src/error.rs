@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 use crate::locks::HolderBody;
 use crate::members::{MembershipId, ToGo};
 
+const FORGET_JOBS: &str = "Delete unused ones with `lockstead job forget`";
+
 macro_rules! error_codes {
     ($(#[doc = $about:literal] $code:ident = $text:literal, $status:literal;)*) => {
         /// What went wrong, for programs; each code has one HTTP status.
@@ -125,7 +127,7 @@ error_codes! {
     TooLarge = "too_large", 413;
     /// The body is not declared as JSON: send `content-type: application/json`.
     UnsupportedMediaType = "unsupported_media_type", 415;
-    /// The cluster, or the key, holds as many locks as it may, or they take as many bytes. `what` says which.
+    /// The cluster, or the key, holds as many locks as it may, or as many bytes or jobs. `what` says which.
     LimitExceeded = "limit_exceeded", 429;
     /// No leader with a majority answered in time. Nothing was changed: try again, or try another node.
     NoLeader = "no_leader", 503;
@@ -180,8 +182,8 @@ pub struct ErrorDetail {
     /// `held`: for how long nothing at all is granted after a restore or recovery, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hold_off_ms: Option<u64>,
-    /// `limit_exceeded`: what there is too much of: `locks`, `locks_of_key`, `bytes` that the held locks take, `fences` or
-    /// `keys`.
+    /// `limit_exceeded`: what there is too much of: `locks`, `locks_of_key`, `bytes` that the held locks take, `fences`,
+    /// `keys`, `jobs` or `job_bytes`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub what: Option<String>,
     /// `limit_exceeded`: the most there may be.
@@ -244,6 +246,12 @@ impl ErrorBody {
             }
             Limited::LocksOfKey => {
                 ("locks_of_key", format!("locks held with this key: {current}; its limit is {limit}"))
+            }
+            Limited::Jobs => {
+                ("jobs", format!("there are {current} jobs; the limit is {limit} (--jobs-max). {FORGET_JOBS}"))
+            }
+            Limited::JobBytes => {
+                ("job_bytes", format!("jobs use {current} of {limit} bytes; this one does not fit. {FORGET_JOBS}"))
             }
             Limited::Fences => ("fences", format!("fence {limit} was the last: this cluster can grant nothing more")),
         };

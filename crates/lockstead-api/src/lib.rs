@@ -12,6 +12,7 @@ mod cluster;
 mod compat;
 mod error;
 mod holders;
+mod jobs;
 mod keys;
 mod locks;
 mod members;
@@ -35,6 +36,7 @@ pub use compat::{
 };
 pub use error::{ErrorBody, ErrorCode, ErrorDetail};
 pub use holders::{BrokenHold, HeldLock, Holder, Holders, LockPage, LockState, Terms, Waiter};
+pub use jobs::{ChangeJobAnswer, ChangeJobBody, JobBody, JobPage, JobResult, ReleaseRequest, RunBody};
 pub use keys::{
     KEY_MS_MAX, KEY_PREFIX, KeyAnswer, KeyBody, KeysAnswer, NewKeyBody, RevokeKeyBody, RotateKeyBody, key_hash,
     key_hash_hex,
@@ -48,7 +50,7 @@ pub use members::{
     MemberRefusal, MemberRequest, MembershipId, TermsBody, ToGo, is_every_address, parse_if_match, parse_member_id,
 };
 pub use operate::{BreakAnswer, BreakBody, CheckAnswer, ListAnswer, ListedLock, WaitedForBody, WaitingAnswer};
-pub use query::{CheckQuery, Consistency, GetQuery, ListQuery, WaitingQuery};
+pub use query::{CheckQuery, Consistency, GetQuery, JobQuery, JobsQuery, ListQuery, WaitingQuery};
 pub use read::parse;
 pub use refusal::{MoreDetail, NewerCode, Refusal};
 pub use upgrade::{FinishUpgradeAnswer, UpgradeAnswer, UpgradeMember};
@@ -62,6 +64,8 @@ pub const NAMES_WAIT_MS_MAX: u64 = 60_000;
 pub const QUEUED_MS_MAX: u64 = (1 << 53) - 1;
 /// The longest time that a lock stays taken after it was lost, in milliseconds.
 pub const DELAY_MS_MAX: u64 = 60_000;
+/// The longest time after which a job can count as overdue, in milliseconds: ten years.
+pub const OVERDUE_AFTER_MS_MAX: u64 = 3_650 * 86_400_000;
 /// The most locks on one page of a list, and in an answer about what is waited for.
 pub const LISTED_MAX: u64 = 1_000;
 /// How much longer than its `wait_ms` a request may take, in milliseconds, before it ends with an error.
@@ -96,6 +100,15 @@ pub const SNAPSHOT_PATH: &str = "/v1/admin/snapshot";
 pub const UPGRADE_PATH: &str = "/v1/admin/upgrade";
 /// Where the level of the cluster is raised.
 pub const UPGRADE_FINISH_PATH: &str = "/v1/admin/upgrade/finish";
+
+/// Where the scheduled jobs are listed.
+pub const JOBS_PATH: &str = "/v1/jobs";
+/// Where one scheduled job is shown.
+pub const JOB_PATH: &str = "/v1/jobs/get";
+/// Where a job's last successful period is cleared.
+pub const RESET_JOB_PATH: &str = "/v1/admin/jobs/reset";
+/// Where a job's record is deleted.
+pub const FORGET_JOB_PATH: &str = "/v1/admin/jobs/forget";
 
 /// Where the keys are listed.
 pub const KEYS_PATH: &str = "/v1/admin/keys";

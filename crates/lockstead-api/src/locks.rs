@@ -67,7 +67,7 @@ impl ReleaseBody {
     /// # Errors
     /// The name of the field that is wrong.
     pub fn check(self) -> Result<Release, &'static str> {
-        Ok(Release { lock: lock(&self.name)?, token: Token::parse(self.token.as_str()) })
+        Ok(Release { lock: lock(&self.name)?, token: Token::parse(self.token.as_str()), result: None })
     }
 }
 

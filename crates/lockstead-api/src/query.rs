@@ -4,12 +4,13 @@
 //! digits is refused, never guessed at.
 
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use lockstead_core::units::FENCE_MAX;
 use lockstead_core::{Fence, LockKey, LockName};
 
-use crate::LISTED_MAX;
 use crate::error::{ErrorBody, ErrorCode};
+use crate::{LISTED_MAX, OVERDUE_AFTER_MS_MAX};
 
 /// How many locks are shown if nobody says how many.
 const LISTED_DEFAULT: u64 = 100;
@@ -73,8 +74,59 @@ impl ListQuery {
     /// What is wrong, as the body of a 400.
     pub fn parse(query: &str) -> Result<Self, ErrorBody> {
         let [prefix, after, limit] = fields(query, ["prefix", "after", "limit"])?;
+        Self::of(prefix, after, limit)
+    }
+
+    fn of(prefix: Option<String>, after: Option<String>, limit: Option<String>) -> Result<Self, ErrorBody> {
         Ok(Self { prefix: prefix.unwrap_or_default(), after: after.unwrap_or_default(), limit: listed_max(limit)? })
     }
+}
+
+/// The query of `GET /v1/jobs`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct JobsQuery {
+    /// Which jobs.
+    pub page: ListQuery,
+    /// How long after the start of a period a job is overdue, if not as the node says.
+    pub overdue_after: Option<Duration>,
+}
+
+impl JobsQuery {
+    /// Reads a query, without its `?`.
+    ///
+    /// # Errors
+    /// What is wrong, as the body of a 400.
+    pub fn parse(query: &str) -> Result<Self, ErrorBody> {
+        let [prefix, after, limit, after_ms] = fields(query, ["prefix", "after", "limit", "overdue_after_ms"])?;
+        Ok(Self { page: ListQuery::of(prefix, after, limit)?, overdue_after: overdue_after(after_ms)? })
+    }
+}
+
+/// The query of `GET /v1/jobs/get`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct JobQuery {
+    /// The job's lock.
+    pub lock: LockKey,
+    /// As in [`JobsQuery`].
+    pub overdue_after: Option<Duration>,
+}
+
+impl JobQuery {
+    /// Reads a query, without its `?`.
+    ///
+    /// # Errors
+    /// What is wrong, as the body of a 400.
+    pub fn parse(query: &str) -> Result<Self, ErrorBody> {
+        let [name, after_ms] = fields(query, ["name", "overdue_after_ms"])?;
+        Ok(Self { lock: LockKey::in_default(&lock_name(name)?), overdue_after: overdue_after(after_ms)? })
+    }
+}
+
+fn overdue_after(ms: Option<String>) -> Result<Option<Duration>, ErrorBody> {
+    let ms = ms.map(|ms| number("overdue_after_ms", Some(ms), 0..=OVERDUE_AFTER_MS_MAX, None));
+    Ok(ms.transpose()?.map(Duration::from_millis))
 }
 
 /// The query of `GET /v1/locks/waiting`.

@@ -77,6 +77,11 @@ fn broken_rule(fault: &str) -> Option<ErrorBody> {
         "unless_done of a shared lock" => {
             ErrorBody::field(ErrorCode::InvalidField, "unless_done", "false for a shared lock or a semaphore")
         }
+        "schedule with other terms" => {
+            let allowed = "given only for one exclusive lock, and without owner and unless_done";
+            ErrorBody::field(ErrorCode::InvalidField, "schedule", allowed)
+        }
+        "no schedule" => ErrorBody::field(ErrorCode::InvalidField, "schedule", "given if zone or at is"),
         _ => return None,
     })
 }
@@ -103,6 +108,8 @@ fn wrong(field: &str, ttl_ms_max: u64) -> ErrorBody {
             (ErrorCode::InvalidField, r#""exclusive" or "shared", and not given with permits or limit"#.to_owned())
         }
         "limit" => (ErrorCode::InvalidField, format!("an integer from 1 to {LIMIT_MAX}, and given if permits is")),
+        "schedule" | "zone" | "at" => (ErrorCode::InvalidField, "a string".to_owned()),
+        "result" => (ErrorCode::InvalidField, r#""done" or "failed""#.to_owned()),
         "permits" => (ErrorCode::InvalidField, "an integer from 1 to limit".to_owned()),
         "token" => (ErrorCode::InvalidToken, "a string; only a renewal can have an owner instead".to_owned()),
         "owner" => (ErrorCode::InvalidOwner, OwnerName::ALLOWED.to_owned()),

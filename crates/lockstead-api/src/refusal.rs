@@ -11,6 +11,8 @@ use serde_json::{Value, json};
 
 use crate::error::{ErrorBody, ErrorCode, ErrorDetail};
 use crate::holders::Holders;
+use crate::jobs::RunBody;
+use crate::locks::rfc3339;
 
 macro_rules! newer_codes {
     ($(#[doc = $about:literal] $code:ident = $text:literal, $status:literal;)*) => {
@@ -54,6 +56,20 @@ macro_rules! newer_codes {
 newer_codes! {
     /// The cluster's level is too low for this. Upgrade all nodes, then run `lockstead upgrade finish`.
     NeedsUpgrade = "needs_upgrade", 409;
+    /// This period of the job, or a later one, has succeeded. `last_success` says who ran it.
+    AlreadyDone = "already_done", 409;
+    /// `at` is more than a minute ahead of this node's time. Try the other nodes, then check the clocks.
+    ClockAhead = "clock_ahead", 409;
+    /// The job's last successful period lies in the future. Check the clocks, then run `lockstead job reset`.
+    JobAhead = "job_ahead", 409;
+    /// The job last ran in another time zone, in which `at` falls into another period.
+    OtherZone = "other_zone", 409;
+    /// There is no scheduled job of this name.
+    UnknownJob = "unknown_job", 404;
+    /// The job is running. Wait for its end, or break its lock.
+    JobRunning = "job_running", 409;
+    /// The job's last start has another fence. Nothing was changed.
+    JobStarted = "job_started", 409;
 }
 
 /// The body of an error answer, with all that this version knows of it.
@@ -78,6 +94,24 @@ pub struct MoreDetail {
     /// `held` and `done`: who holds it; nobody if only waiters are in the way.
     #[serde(flatten)]
     pub held: Option<Holders>,
+    /// `held` and `already_done`, with a `schedule`: the period that was asked for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub period: Option<String>,
+    /// `held`, with a `schedule`: the period that the holder runs, if it runs one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub holder_period: Option<String>,
+    /// `already_done`: the run that succeeded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_success: Option<RunBody>,
+    /// `already_done`: when the period after the one that was asked for begins.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_period: Option<String>,
+    /// `already_done`: the job's cron expression, if it is not the one that was sent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub other_schedule: Option<String>,
+    /// `already_done`: how far `at` is into the period, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub late_ms: Option<u64>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -106,8 +140,12 @@ impl Refusal {
     #[must_use]
     pub fn held(name: &str, held: &HeldBy) -> Self {
         let name = held.lock.as_ref().map_or(name, |lock| lock.name());
-        let more =
-            MoreDetail { name: Some(name.to_owned()), held: Some(Holders::new(name, &held.holders, held.unshown)) };
+        let more = MoreDetail {
+            name: Some(name.to_owned()),
+            held: Some(Holders::new(name, &held.holders, held.unshown)),
+            holder_period: held.running_period.map(rfc3339),
+            ..MoreDetail::default()
+        };
         Self { body: ErrorBody::held(held), newer_code: None, more: Box::new(more) }
     }
 
@@ -115,8 +153,8 @@ impl Refusal {
     #[must_use]
     pub fn needs_upgrade() -> Self {
         let message = format!(
-            "shared locks, semaphores and several locks at once need cluster level {}: upgrade all nodes, then run \
-             `lockstead upgrade finish`",
+            "scheduled jobs, shared locks, semaphores and several locks at once need cluster level {}: upgrade all \
+             nodes, then run `lockstead upgrade finish`",
             Level::TWO
         );
         Self::new(NewerCode::NeedsUpgrade, message)

@@ -23,6 +23,7 @@ impl Op {
             Self::GiveBack(give_back) => &give_back.lock,
             Self::Break(breaking) => &breaking.lock,
             Self::Key(change) => &change.lock,
+            Self::Job(change) => &change.lock,
         }
     }
 }

@@ -1,7 +1,9 @@
 //! Texts that callers choose, each with its bounds kept by a private field.
 
 use std::borrow::Borrow;
+use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use serde::de::{self, Visitor};
@@ -19,6 +21,10 @@ pub const REQUEST_ID_BYTES_MIN: usize = 16;
 pub const REQUEST_ID_BYTES_MAX: usize = 128;
 /// The longest reason for breaking a lock, in bytes of UTF-8.
 pub const REASON_BYTES_MAX: usize = 256;
+/// The longest cron expression, in bytes.
+pub const CRON_BYTES_MAX: usize = 256;
+/// The most of a `host` label that a job record keeps, in bytes of UTF-8.
+pub const HOST_BYTES_MAX: usize = 64;
 /// The most that the keys and values of a hold's metadata may take together, in bytes of UTF-8.
 pub const METADATA_BYTES_MAX: usize = 4_096;
 
@@ -161,6 +167,28 @@ bounded_text!(
     |text| (1..=REASON_BYTES_MAX).contains(&text.len())
 );
 
+bounded_text!(
+    /// A cron expression, not yet parsed: 1 to 256 bytes of printable ASCII.
+    CronExpression(str),
+    "a schedule",
+    "1 to 256 bytes of printable ASCII",
+    |text| (1..=CRON_BYTES_MAX).contains(&text.len()) && text.bytes().all(|byte| matches!(byte, b' '..=b'~'))
+);
+bounded_text!(
+    /// The IANA name of a time zone: 1 to 64 bytes.
+    ZoneName(str),
+    "a time zone",
+    "1 to 64 bytes",
+    |text| (1..=64).contains(&text.len())
+);
+bounded_text!(
+    /// The start of a `host` label: at most 64 bytes of UTF-8.
+    HostLabel(str),
+    "a host",
+    "at most 64 bytes of UTF-8",
+    |text| text.len() <= HOST_BYTES_MAX
+);
+
 fn is_plain(text: &str) -> bool {
     let is_plain = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'_' | b'-');
     (1..=NAMESPACE_BYTES_MAX).contains(&text.len()) && text.bytes().all(is_plain)
@@ -175,7 +203,7 @@ macro_rules! show_text {
         }
     )*};
 }
-show_text!(LockName, OwnerName, NamespaceName, KeyName, BreakReason);
+show_text!(LockName, OwnerName, NamespaceName, KeyName, BreakReason, CronExpression, ZoneName, HostLabel);
 
 /// A secret is not for logs.
 impl fmt::Debug for RequestId {
@@ -237,7 +265,7 @@ impl LockKey {
     }
 
     /// What the keys of all locks of the namespace `default` begin with whose names begin with `name`.
-    pub(crate) fn prefix(name: &str) -> String {
+    fn prefix(name: &str) -> String {
         format!("default\0{name}")
     }
 
@@ -267,6 +295,18 @@ impl Borrow<str> for LockKey {
     fn borrow(&self) -> &str {
         &self.0
     }
+}
+
+/// The entries of the namespace `default` whose names begin with `prefix` and come after `after`, in order.
+pub(crate) fn listed<'a, T>(
+    map: &'a BTreeMap<LockKey, T>,
+    prefix: &str,
+    after: &str,
+) -> impl Iterator<Item = (&'a LockKey, &'a T)> + use<'a, T> {
+    let (prefix, after) = (LockKey::prefix(prefix), LockKey::prefix(after));
+    // The prefix may be a name itself.
+    let first = if after < prefix { Bound::Included(&*prefix) } else { Bound::Excluded(&*after) };
+    map.range::<str, _>((first, Bound::Unbounded)).take_while(move |(lock, _)| lock.0.starts_with(&prefix))
 }
 
 /// Labels that a caller hangs on a hold, sorted by key: at most 4 KiB of keys and values together.

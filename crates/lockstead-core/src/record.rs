@@ -9,6 +9,7 @@
 use serde::{Deserialize, Serialize};
 
 pub use crate::compat::SessionId;
+use crate::jobs::Job;
 use crate::keys::Key;
 use crate::level::Level;
 use crate::name::{BreakReason, KeyName, LockKey, Metadata, OwnerName, RequestId};
@@ -236,6 +237,10 @@ pub enum Record {
     Restate(Live),
     /// This key is in force, or revoked.
     Key(Key),
+    /// This is the record of a job.
+    Job(Box<Job>),
+    /// This job has no record any more.
+    ForgetJob(LockKey),
 }
 
 impl Record {
@@ -244,6 +249,7 @@ impl Record {
     pub fn level(&self) -> Level {
         match self {
             Self::Hold(hold) | Self::Restate(Live::Hold(hold)) if !hold.extent.is_empty() => Level::TWO,
+            Self::Job(_) | Self::ForgetJob(_) => Level::TWO,
             Self::Hold(_) | Self::Restate(_) | Self::Drop { .. } | Self::Key(_) => Level::ONE,
         }
     }

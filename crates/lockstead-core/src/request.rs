@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::jobs::{Due, JobChange, JobRefusal, RunResult};
 use crate::keys::{Caller, Denied, KeyChange, KeyRefusal, Verb};
 use crate::level::Level;
 use crate::name::{BreakReason, LockKey, Metadata, OwnerName, RequestId};
@@ -9,7 +10,7 @@ use crate::record::Mode;
 pub use crate::shown::{HeldBy, HolderView, LockView, WaiterView};
 use crate::shown::{TermsView, Unshown};
 use crate::terms::{Extent, Terms};
-use crate::units::{Fence, LocalTime, Token, Ttl};
+use crate::units::{Fence, LocalTime, Token, Ttl, WallTime};
 
 /// Names a request within one node's arbiter; rises with every arrival.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -47,6 +48,8 @@ pub enum Op {
     Break(Break),
     /// Change a key.
     Key(KeyChange),
+    /// Change the record of a job.
+    Job(JobChange),
 }
 
 impl Op {
@@ -58,6 +61,7 @@ impl Op {
             | Self::Renew(Renew { lock, .. })
             | Self::Get(Get { lock })
             | Self::GiveBack(GiveBack { lock, .. })
+            | Self::Job(JobChange { lock, .. })
             | Self::Break(Break { lock, .. }) => Some(Terms::exclusive(lock)),
             Self::Key(_) => None,
         };
@@ -75,6 +79,9 @@ impl Op {
     pub fn level(&self) -> Level {
         match self {
             Self::Acquire(acquire) if acquire.terms() != Terms::exclusive(&acquire.lock) => Level::TWO,
+            Self::Acquire(Acquire { due: Some(_), .. })
+            | Self::Release(Release { result: Some(_), .. })
+            | Self::Job(_) => Level::TWO,
             Self::Acquire(_)
             | Self::Release(_)
             | Self::Renew(_)
@@ -112,6 +119,8 @@ pub struct Acquire {
     pub mode: Mode,
     /// Its further locks, and its share of a semaphore.
     pub extent: Extent,
+    /// For a scheduled job: the run that it asks for. Only with one exclusive lock, and without an owner.
+    pub due: Option<Box<Due>>,
 }
 
 impl Acquire {
@@ -119,6 +128,12 @@ impl Acquire {
     #[must_use]
     pub fn terms(&self) -> Terms<'_> {
         self.extent.terms(&self.lock, self.mode)
+    }
+
+    /// The period that it asks to run.
+    #[must_use]
+    pub fn period(&self) -> Option<WallTime> {
+        self.due.as_ref().map(|due| due.period)
     }
 }
 
@@ -129,6 +144,8 @@ pub struct Release {
     pub lock: LockKey,
     /// The token given; `None` if the text given cannot be a token, so that it matches nothing.
     pub token: Option<Token>,
+    /// How the run ended, if the hold is the last start of a job.
+    pub result: Option<RunResult>,
 }
 
 /// By what a renewal claims its hold.
@@ -248,6 +265,10 @@ pub enum Outcome {
     BrokenSeveral(Broken, Vec<LockKey>),
     /// As `Got`, for a lock with more holders than are shown.
     GotPart(LockView, Unshown),
+    /// The job record was reset or deleted.
+    JobChanged,
+    /// The run did not begin, or the record was not changed.
+    JobRefused(JobRefusal),
 }
 
 /// What there may only be so much of.
@@ -261,6 +282,10 @@ pub enum Limited {
     Fences,
     /// Places of the holds that were made with the caller's key.
     LocksOfKey,
+    /// Job records.
+    Jobs,
+    /// Bytes that job records reserve.
+    JobBytes,
 }
 
 impl Outcome {
@@ -270,9 +295,15 @@ impl Outcome {
         let plain = TermsView::default();
         let are_plain = |holders: &[HolderView]| holders.iter().all(|holder| holder.terms == plain);
         let is_old = match self {
-            Self::Held(held) => held.lock.is_none() && are_plain(&held.holders),
+            Self::Held(held) => held.lock.is_none() && held.running_period.is_none() && are_plain(&held.holders),
             Self::Got(view) => are_plain(&view.holders) && view.waiters.iter().all(|waiter| waiter.terms == plain),
-            Self::NeedsUpgrade | Self::DeniedFurther { .. } | Self::BrokenSeveral(..) | Self::GotPart(..) => false,
+            Self::NeedsUpgrade
+            | Self::DeniedFurther { .. }
+            | Self::BrokenSeveral(..)
+            | Self::GotPart(..)
+            | Self::JobChanged
+            | Self::JobRefused(_)
+            | Self::LimitExceeded { what: Limited::Jobs | Limited::JobBytes, .. } => false,
             Self::Granted(_)
             | Self::LimitExceeded { .. }
             | Self::RequestIdReused

@@ -1,13 +1,15 @@
 //! What outlives "right now": all that a snapshot or a backup keeps of the table.
 //!
-//! Invariant: it holds only max registers, add-only sets, and a number that falls to zero once. A snapshot's residue is
-//! taken later than its label, so the log between the two is replayed over it; only such values come out the same.
+//! Invariant: it holds only max registers, add-only sets, values of which the last write wins, and a number that falls to
+//! zero once. A snapshot's residue is taken later than its label, so the log between the two is replayed over it; only
+//! such values come out the same.
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
 use crate::identity::NodeId;
+use crate::jobs::Jobs;
 use crate::keys::Keys;
 use crate::level::Level;
 use crate::record::Hold;
@@ -35,6 +37,9 @@ pub struct Residue {
     /// Highest level of any batch applied. Snapshots and backups store it as their version byte.
     #[serde(skip)]
     pub level: Level,
+    /// The job records. Snapshots and backups store them at their end: see [`Jobs::encode_onto`].
+    #[serde(skip)]
+    pub jobs: Jobs,
 }
 
 /// For how long a new lineage grants nothing, since holders of the one before may still count on their holds.
@@ -118,6 +123,7 @@ mod tests {
             founders: 3,
             keys: Keys::default(),
             level: Level::TWO,
+            jobs: Jobs::default(),
         }
     }
 

@@ -29,6 +29,8 @@ pub struct HeldBy {
     pub unshown: Unshown,
     /// The lock that is in the way, if the request was for several.
     pub lock: Option<LockKey>,
+    /// The period that the holder runs, if it runs one and the request was for a run too.
+    pub running_period: Option<WallTime>,
 }
 
 /// The holders of a lock that a view has no room for.

@@ -5,7 +5,7 @@
 //! the entry alone.
 //!
 //! Invariants:
-//! 1. Nothing of the residue falls, and no retired id comes back.
+//! 1. No number of the residue falls, and no retired id comes back.
 //! 2. A hold is keyed by (lock, fence). One of several locks has a copy under each, stated and dropped together. A lock
 //!    without holds is not kept.
 //! 3. Each live hold stands exactly once in the order of deadlines and once in the order of statements, under its first
@@ -15,17 +15,16 @@
 //! 5. A void batch changes nothing.
 //! 6. Nothing in here reads a clock, and no hold ends but by a `Drop`.
 
-use std::borrow::Borrow;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::ops::Bound;
 
 use serde::{Deserialize, Serialize};
 
 use crate::identity::NodeId;
+use crate::jobs::{Job, Jobs};
 use crate::keys::Keys;
 use crate::level::Level;
-use crate::name::{KeyName, LockKey};
+use crate::name::{KeyName, LockKey, listed};
 use crate::record::{Batch, BatchError, Hold, Live, Record};
 use crate::residue::Residue;
 use crate::units::{Fence, LeaseTime};
@@ -101,6 +100,8 @@ impl Table {
                 Record::Hold(hold) | Record::Restate(Live::Hold(hold)) => self.state(index, hold),
                 Record::Drop { lock, fence, reason: _ } => self.drop_hold(&lock, fence),
                 Record::Key(key) => self.residue.keys.put(key),
+                Record::Job(job) => self.residue.jobs.put(*job),
+                Record::ForgetJob(lock) => self.residue.jobs.forget(&lock),
             }
         }
         assert_eq!(self.deadlines.len(), self.statements.len(), "invariant 3 of the table");
@@ -200,12 +201,7 @@ impl Table {
 
     /// The held locks whose names begin with `prefix` and come after `after`, in the order of the names, byte by byte.
     pub fn locks(&self, prefix: &str, after: &str) -> impl Iterator<Item = (&LockKey, &Holders)> + use<'_> {
-        let (prefix, after) = (LockKey::prefix(prefix), LockKey::prefix(after));
-        // The prefix may be the name of a lock itself.
-        let first = if after < prefix { Bound::Included(&*prefix) } else { Bound::Excluded(&*after) };
-        let locks = self.locks.range::<str, _>((first, Bound::Unbounded));
-        let listed = locks.take_while(move |(lock, _)| Borrow::<str>::borrow(*lock).starts_with(&prefix));
-        listed.map(|(lock, slot)| (lock, self.slots.of(*slot)))
+        listed(&self.locks, prefix, after).map(|(lock, slot)| (lock, self.slots.of(*slot)))
     }
 
     /// Every live hold once, in no order.
@@ -223,6 +219,20 @@ impl Table {
     #[must_use]
     pub fn keys(&self) -> &Keys {
         &self.residue.keys
+    }
+
+    /// All job records.
+    #[must_use]
+    pub fn jobs(&self) -> &Jobs {
+        &self.residue.jobs
+    }
+
+    /// Whether a job's last start still holds its lock.
+    #[must_use]
+    pub fn is_running(&self, job: &Job) -> bool {
+        self.holders(&job.lock)
+            .and_then(|holders| holders.get(job.last_start.fence))
+            .is_some_and(|hold| job.is_run_by(hold))
     }
 
     /// The places that the live records of a key take.

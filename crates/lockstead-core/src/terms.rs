@@ -75,14 +75,24 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    /// The load with one more hold.
-    pub(crate) fn with(self, share: Share) -> Self {
-        Self { permits: self.permits + u64::from(share.permits), bound: self.bound.min(share.limit) }
+    /// Nothing fits beside this.
+    pub(crate) const FULL: Self = Self { permits: 1, bound: 0 };
+
+    /// The load with one more hold, or with another load.
+    pub(crate) fn with(self, more: impl Into<Self>) -> Self {
+        let more = more.into();
+        Self { permits: self.permits + more.permits, bound: self.bound.min(more.bound) }
     }
 
     /// Whether every limit is respected.
     pub(crate) fn fits(self) -> bool {
         self.permits <= u64::from(self.bound)
+    }
+}
+
+impl From<Share> for Load {
+    fn from(share: Share) -> Self {
+        Self { permits: share.permits.into(), bound: share.limit }
     }
 }
 

@@ -7,13 +7,14 @@
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::jobs::{Due, JobChange, JobRefusal, RunResult};
 use crate::keys::{Denied, KeyChange, KeyRefusal, Verb};
 use crate::name::{KeyName, LockKey, Metadata, OwnerName, RequestId};
 use crate::record::{Cooldown, Mode};
-use crate::request::{Break, Broken, Get, GiveBack, Grant, Limited, Release, Renew, Renewal};
+use crate::request::{Break, Broken, Get, GiveBack, Grant, Limited, Renew, Renewal};
 use crate::shown::{TermsView, Unshown};
 use crate::terms::Extent;
-use crate::units::{Fence, Ttl, WallTime};
+use crate::units::{Fence, Token, Ttl, WallTime};
 
 /// Reads and writes a list of a type by its remote definition.
 macro_rules! list_of {
@@ -44,12 +45,14 @@ list_of!(waiters, crate::WaiterView, "super::WaiterView");
 #[expect(missing_docs, reason = "the variants are those of the remote type")]
 pub enum Op {
     Acquire(#[serde(with = "Acquire")] crate::Acquire),
-    Release(Release),
+    Release(#[serde(with = "Release")] crate::Release),
     Renew(Renew),
     Get(Get),
     GiveBack(GiveBack),
     Break(Break),
     Key(KeyChange),
+    #[serde(skip)]
+    Job(JobChange),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -68,6 +71,17 @@ struct Acquire {
     mode: Mode,
     #[serde(skip)]
     extent: Extent,
+    #[serde(skip)]
+    due: Option<Box<Due>>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "crate::Release")]
+struct Release {
+    lock: LockKey,
+    token: Option<Token>,
+    #[serde(skip)]
+    result: Option<RunResult>,
 }
 
 /// The form of [`crate::Outcome`], for `#[serde(with = "v1::Outcome")]`.
@@ -104,6 +118,10 @@ pub enum Outcome {
     BrokenSeveral(Broken, Vec<LockKey>),
     #[serde(skip)]
     GotPart(crate::LockView, Unshown),
+    #[serde(skip)]
+    JobChanged,
+    #[serde(skip)]
+    JobRefused(JobRefusal),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -118,6 +136,8 @@ struct HeldBy {
     unshown: Unshown,
     #[serde(skip)]
     lock: Option<LockKey>,
+    #[serde(skip)]
+    running_period: Option<WallTime>,
 }
 
 #[derive(Serialize, Deserialize)]

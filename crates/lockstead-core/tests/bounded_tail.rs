@@ -113,6 +113,7 @@ impl Log {
                 unless_done: false,
                 extent: Extent::default(),
                 mode: Mode::Exclusive,
+                due: None,
             })
         };
         let token = |lock: &LockKey| self.table.holds(lock).first().map(|hold| hold.token);
@@ -124,14 +125,14 @@ impl Log {
             }
             Ask::Release(number) => {
                 let lock = kept(number);
-                Op::Release(Release { token: token(&lock), lock })
+                Op::Release(Release { token: token(&lock), lock, result: None })
             }
             Ask::Cycle => {
                 let lock = key(&format!("cycle-{}", self.asked));
                 self.submit(acquire(lock.clone()));
                 self.write();
                 let token = self.table.holds(&lock).first().map(|hold| hold.token);
-                Op::Release(Release { lock, token })
+                Op::Release(Release { lock, token, result: None })
             }
         };
         self.submit(op);

@@ -1,14 +1,14 @@
 //! Backups: taking one, and what is in its file.
 //!
 //! The file: magic (8), level (1), CRC-32 of all other bytes (4), cluster id (16), wall clock in milliseconds (8),
-//! index and term of the log entry that the label names (8 each), `built_at` (8), then in bincode the residue and the
-//! members. Numbers are little-endian.
+//! index and term of the log entry that the label names (8 each), `built_at` (8), then in bincode the residue, the
+//! members, and the job records if there are any. Numbers are little-endian.
 //!
-//! Invariant: what it holds of the table is a residue; no hold, token, owner or name of a lock has a place in it.
+//! Invariant: what it holds of the table is a residue; no hold, token or owner has a place in it.
 
 use bytes::Buf;
 use lockstead_core::v0::OldResidue;
-use lockstead_core::{ClusterId, Level, NodeId, Residue, WallTime, encoding};
+use lockstead_core::{ClusterId, Jobs, Level, NodeId, Residue, WallTime, encoding};
 use serde::{Deserialize, Serialize};
 
 use crate::error::SubmitError;
@@ -77,6 +77,7 @@ impl Backup {
             bytes.extend(number.to_le_bytes());
         }
         encoding::encode_onto(&mut bytes, &(&self.residue, &self.members));
+        self.residue.jobs.encode_onto(&mut bytes);
         let crc = crc(&bytes);
         bytes[CRC_AT..CRC_AT + 4].copy_from_slice(&crc.to_le_bytes());
         bytes
@@ -103,12 +104,13 @@ impl Backup {
         if !level.is_known() || head[CRC_AT..CRC_AT + 4] != crc(bytes).to_le_bytes() {
             return Err(damaged(&"its checksum is wrong"));
         }
-        let (residue, members) = match encoding::decode::<(Residue, _)>(rest) {
-            Err(why) if level == Level::ONE => {
-                let (old, members): (OldResidue, _) = encoding::decode(rest).map_err(|_| BackupError::Damaged(why))?;
-                (old.into(), members)
-            }
-            decoded => decoded.map_err(BackupError::Damaged)?,
+        let ((residue, members), jobs) = if level == Level::ONE {
+            let of_first_release =
+                || encoding::decode::<(OldResidue, _)>(rest).map(|(old, members)| (old.into(), members));
+            let decoded = encoding::decode::<(Residue, _)>(rest).or_else(|why| of_first_release().map_err(|_| why));
+            (decoded.map_err(BackupError::Damaged)?, Jobs::default())
+        } else {
+            Jobs::decode_behind(rest).map_err(BackupError::Damaged)?
         };
         let mut numbers = &head[CRC_AT + 4..];
         Ok(Self {
@@ -117,15 +119,18 @@ impl Backup {
             index: numbers.get_u64_le(),
             term: numbers.get_u64_le(),
             built_at: numbers.get_u64_le(),
-            residue: Residue { level, ..residue },
+            residue: Residue { level, jobs, ..residue },
             members,
         })
     }
 
-    /// The same backup for a reader that knows levels up to `level_max`. Levels 1 and 2 hold the same data.
+    /// The same backup for a reader that knows levels up to `level_max`. One with job records keeps its level: level 1
+    /// would lose them.
     #[must_use]
     pub fn readable_at(mut self, level_max: Level) -> Self {
-        self.residue.level = self.residue.level.min(level_max);
+        if self.residue.jobs.count() == 0 {
+            self.residue.level = self.residue.level.min(level_max);
+        }
         self
     }
 
@@ -199,6 +204,7 @@ mod tests {
             founders: 6,
             keys: Keys::default(),
             level: Level::ONE,
+            jobs: Jobs::default(),
         };
         let member = BackupMember { id: 1, api: "a:1".to_owned(), peer: "p:2".to_owned(), is_voter: true };
         Backup {

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
+use lockstead_core::jobs::RunResult;
 use lockstead_core::{Batch, Caller, DropReason, Extent, Fence, Live, LockKey, Op, Record, Share, Table, Terms};
 use openraft::EntryPayload;
 use openraft::storage::IOFlushed;
@@ -61,9 +62,11 @@ pub(crate) enum Bug {
     PermitTooMany,
     /// A request for several locks gets only the first half of them.
     HalfOfSet,
+    /// A successful run is recorded as a failure, so that its period succeeds twice.
+    DoubleSuccess,
 }
 
-const NAMED: [(&str, Bug); 15] = [
+const NAMED: [(&str, Bug); 16] = [
     ("follower-expires", Bug::FollowerExpires),
     ("lease-restarts", Bug::LeaseRestarts),
     ("stale-denial", Bug::StaleDenial),
@@ -79,6 +82,7 @@ const NAMED: [(&str, Bug); 15] = [
     ("revocation-forgotten", Bug::RevocationForgotten),
     ("permit-too-many", Bug::PermitTooMany),
     ("half-of-set", Bug::HalfOfSet),
+    ("double-success", Bug::DoubleSuccess),
 ];
 
 static ON: OnceLock<Option<Bug>> = OnceLock::new();
@@ -179,7 +183,7 @@ pub(crate) fn acknowledge(append: IOFlushed<TypeConfig>) -> IOFlushed<TypeConfig
 }
 
 /// Goes wrong with a request that reaches the leader ([`Bug::BreakFrees`], [`Bug::KeysOnArrival`],
-/// [`Bug::PermitTooMany`], [`Bug::HalfOfSet`]).
+/// [`Bug::PermitTooMany`], [`Bug::HalfOfSet`], [`Bug::DoubleSuccess`]).
 pub(crate) fn on_arrival(by: &mut Caller, op: &mut Op, is_known: impl FnOnce(&Caller) -> bool) {
     if let Op::Break(breaking) = op {
         breaking.holder_is_dead |= Bug::BreakFrees.is_on();
@@ -188,6 +192,11 @@ pub(crate) fn on_arrival(by: &mut Caller, op: &mut Op, is_known: impl FnOnce(&Ca
         && (Bug::PermitTooMany.is_on() || Bug::HalfOfSet.is_on())
     {
         acquire.extent = wrong_extent(acquire.terms());
+    }
+    if let Op::Release(release) = op
+        && Bug::DoubleSuccess.is_on()
+    {
+        release.result = release.result.and(Some(RunResult::Failed));
     }
     if Bug::KeysOnArrival.is_on() && is_known(by) {
         *by = Caller::Trusted;

@@ -40,6 +40,8 @@ pub struct ReplicaConfig {
     pub locks_max: u64,
     /// The most that live locks may take, in bytes of the log (1 GiB).
     pub bytes_max: u64,
+    /// The most records of scheduled jobs (10,000).
+    pub jobs_max: u64,
     /// A snapshot is taken once so many log entries could be purged behind it (100,000). Raising it lets the log grow
     /// longer between snapshots.
     pub snapshot_entries: u64,

@@ -120,6 +120,8 @@ impl ReplicaMetrics {
             | Outcome::BrokenSeveral(..)
             | Outcome::GotPart(..)
             | Outcome::NeedsUpgrade
+            | Outcome::JobChanged
+            | Outcome::JobRefused(_)
             | Outcome::KeyChanged
             | Outcome::KeyRefused(_) => return,
         };

@@ -416,6 +416,8 @@ fn answered(mut outcome: Outcome, waited_ms: u64, age: impl FnOnce(u64) -> u64) 
         | Outcome::DeniedFurther { .. }
         | Outcome::BrokenSeveral(..)
         | Outcome::GotPart(..)
+        | Outcome::JobChanged
+        | Outcome::JobRefused(_)
         | Outcome::KeyChanged
         | Outcome::KeyRefused(_) => return Sent::Answered(Reply { outcome, waited_ms }),
     };

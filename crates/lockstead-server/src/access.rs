@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, Method};
-use lockstead_api::{BREAK_PATH, ErrorBody, ErrorCode, key_hash};
+use lockstead_api::{BREAK_PATH, ErrorBody, ErrorCode, FORGET_JOB_PATH, RESET_JOB_PATH, key_hash};
 use lockstead_core::{Caller, Denied, KeyHash, Keys, Target, Verb};
 use lockstead_raft::Role;
 use tokio::time::Instant;
@@ -52,7 +52,8 @@ pub(crate) struct Route {
 impl Route {
     /// Whether each call leaves an [`AuditLine`], and not only those that are forbidden.
     pub(crate) fn is_audited(&self) -> bool {
-        matches!(self.need, Need::Admin | Need::Backup) || self.path == BREAK_PATH
+        matches!(self.need, Need::Admin | Need::Backup)
+            || [BREAK_PATH, RESET_JOB_PATH, FORGET_JOB_PATH].contains(&self.path)
     }
 }
 

@@ -5,12 +5,15 @@ use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use lockstead_api::{
-    AcquireAnswer, BreakAnswer, BrokenHold, ErrorBody, ErrorCode, Granted, KeyAnswer, LockState, MemberError, Refusal,
-    ReleaseAnswer, RenewAnswer,
+    AcquireAnswer, BreakAnswer, BrokenHold, ChangeJobAnswer, ErrorBody, ErrorCode, Granted, KeyAnswer, LockState,
+    MemberError, NewerCode, Refusal, ReleaseAnswer, RenewAnswer, RunBody, rfc3339,
 };
+use lockstead_core::jobs::{Due, Job, JobRefusal};
 use lockstead_core::{Denied, Outcome, Target, Unshown};
 use lockstead_raft::{NotReady, Reply, SubmitError};
 use serde::Serialize;
+
+use crate::timetable::Period;
 
 pub(crate) const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
@@ -66,14 +69,34 @@ impl IntoResponse for Refused {
     }
 }
 
-/// The answer to a request about the lock or the key `name` that was decided. `names` are those of an acquire of
-/// several locks.
-pub(crate) fn decided(name: &str, names: Vec<String>, Reply { outcome, waited_ms }: Reply) -> Answer {
+/// The parts of a request that its answer repeats.
+pub(crate) struct Asked<'a> {
+    /// The lock, the job or the key.
+    pub(crate) name: &'a str,
+    /// All names of an acquire of several locks.
+    pub(crate) names: Vec<String>,
+    /// The run of an acquire with a schedule.
+    pub(crate) run: Option<(&'a Due, Period)>,
+}
+
+impl<'a> Asked<'a> {
+    pub(crate) fn about(name: &'a str) -> Self {
+        Self { name, names: Vec::new(), run: None }
+    }
+}
+
+/// The answer to a request that was decided.
+pub(crate) fn decided(Asked { name, names, run }: Asked<'_>, Reply { outcome, waited_ms }: Reply) -> Answer {
     let refused = match outcome {
         // A hold that may be over by now is nothing to be told of as held.
         Outcome::Granted(grant) if grant.left_ms == 0 => return Err(SubmitError::OutcomeUnknown.into()),
         Outcome::Renewed(renewal) if renewal.left_ms == 0 => return Err(SubmitError::OutcomeUnknown.into()),
-        Outcome::Granted(grant) => return Ok(ok(&Granted::new(AcquireAnswer::new(name, &grant, waited_ms), names))),
+        Outcome::Granted(grant) => {
+            let mut granted = Granted::new(AcquireAnswer::new(name, &grant, waited_ms), names);
+            granted.period = run.map(|(_, period)| rfc3339(period.begins));
+            granted.next_period = run.map(|(_, period)| rfc3339(period.ends));
+            return Ok(ok(&granted));
+        }
         Outcome::Renewed(renewal) => return Ok(ok(&RenewAnswer::new(name, &renewal))),
         Outcome::Released => return Ok(ok(&ReleaseAnswer { name: name.to_owned() })),
         Outcome::Got(view) => return Ok(ok(&LockState::new(name, &view, Unshown::default()))),
@@ -94,7 +117,13 @@ pub(crate) fn decided(name: &str, names: Vec<String>, Reply { outcome, waited_ms
                 format!("this hold has several locks, and the key does not allow {:?} for all", verb.as_str());
             ErrorBody::new(ErrorCode::Forbidden, message)
         }
-        Outcome::Held(held) => return Err(Refusal::held(name, &held).into()),
+        Outcome::Held(held) => {
+            let mut refusal = Refusal::held(name, &held);
+            refusal.more.period = run.map(|(_, period)| rfc3339(period.begins));
+            return Err(refusal.into());
+        }
+        Outcome::JobChanged => return Ok(ok(&ChangeJobAnswer::new(name))),
+        Outcome::JobRefused(refusal) => return Err(job_refused(&refusal, run).into()),
         Outcome::NeedsUpgrade => return Err(Refusal::needs_upgrade().into()),
         Outcome::NotHeld => ErrorBody::new(ErrorCode::NotHeld, "nobody holds the lock"),
         Outcome::NotHolder => not_holder(),
@@ -102,6 +131,52 @@ pub(crate) fn decided(name: &str, names: Vec<String>, Reply { outcome, waited_ms
         Outcome::RequestIdReused => request_id_reused(),
     };
     Err(refused.into())
+}
+
+fn job_refused(refusal: &JobRefusal, run: Option<(&Due, Period)>) -> Refusal {
+    match refusal {
+        JobRefusal::AlreadyDone(job) => already_done(job, run),
+        JobRefusal::Ahead(period) => {
+            let message = format!(
+                "the job's last successful period, {}, lies in the future: check the clocks, then clear it with \
+                 `lockstead job reset`",
+                rfc3339(*period)
+            );
+            Refusal::new(NewerCode::JobAhead, message)
+        }
+        JobRefusal::OtherZone(zone) => {
+            let message = format!(
+                "the job last ran in the time zone {}, where this time falls into another period: give all hosts the \
+                 same --zone. To change the zone, run `lockstead job forget` first",
+                zone.as_str()
+            );
+            Refusal::new(NewerCode::OtherZone, message)
+        }
+        JobRefusal::OtherStart(fence) => Refusal::new(
+            NewerCode::JobStarted,
+            format!("the job's last start has fence {}: nothing was changed", fence.0),
+        ),
+        JobRefusal::Unknown => NewerCode::UnknownJob.into(),
+        JobRefusal::Running => NewerCode::JobRunning.into(),
+    }
+}
+
+fn already_done(job: &Job, run: Option<(&Due, Period)>) -> Refusal {
+    let success = job.last_success.as_ref().map(RunBody::from);
+    let who = success.as_ref().map_or_else(String::new, |RunBody { period, started_at, host, .. }| {
+        let host = host.as_ref().map(|host| format!(" on {host:?}")).unwrap_or_default();
+        format!(" for the period of {period}: it started{host} at {started_at}")
+    });
+    let mut refusal = Refusal::new(NewerCode::AlreadyDone, format!("the job is done{who}"));
+    refusal.more.last_success = success;
+    if let Some((due, period)) = run {
+        let expression = Some(&job.schedule.expression).filter(|expression| **expression != due.schedule.expression);
+        refusal.more.other_schedule = expression.map(|expression| expression.as_str().to_owned());
+        refusal.more.period = Some(rfc3339(period.begins));
+        refusal.more.next_period = Some(rfc3339(period.ends));
+        refusal.more.late_ms = Some(due.at.0.saturating_sub(period.begins.0));
+    }
+    refusal
 }
 
 fn not_holder() -> ErrorBody {

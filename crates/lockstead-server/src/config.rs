@@ -33,6 +33,8 @@ pub struct ServerConfig {
     pub idle_timeout: Duration,
     /// How long requests in flight may go on after the shutdown began (5 s); then they are answered `outcome_unknown`.
     pub drain_grace: Duration,
+    /// A job is overdue this long after a period began. `None`: the period's length, at most 6 h.
+    pub overdue_after: Option<Duration>,
     /// The node's certificates. `None`: plain HTTP, without keys.
     pub tls: Option<Tls>,
     /// No bound: what `/metrics` shows of the log of this process.
@@ -50,6 +52,7 @@ impl Default for ServerConfig {
             body_timeout: Duration::from_secs(30),
             idle_timeout: Duration::from_secs(75),
             drain_grace: Duration::from_secs(5),
+            overdue_after: None,
             tls: None,
             log_lines: LogLines::default(),
         }

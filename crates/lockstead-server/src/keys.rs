@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use crate::access::{Need, Object};
-use crate::answer::{self, Answer};
+use crate::answer::{self, Answer, Asked};
 use crate::body::{read, refuse_query};
 use crate::calls::Calls;
 use crate::locks::READ_TIME_MAX;
@@ -78,7 +78,7 @@ where
     let change = read(&shared.config, request, |body: B| KeyChange::try_from(body)).await?;
     let name = change.name.as_str().to_owned();
     object.set(audited(&change));
-    answer::decided(&name, Vec::new(), shared.node.submit(by, Op::Key(change), READ_TIME_MAX).await?)
+    answer::decided(Asked::about(&name), shared.node.submit(by, Op::Key(change), READ_TIME_MAX).await?)
 }
 
 /// A change as its audit line shows it: all but the hash. Scopes are quoted, because they may contain line breaks.

@@ -2,7 +2,7 @@
 //!
 //! [`serve`] accepts connections (`serve`), drives each under its timeouts (`connection`), passes requests through one
 //! service (`service`: adds headers, metrics, the log line) and the `gate` of their route (refuses pages of other sites
-//! and, by `access`, whoever lacks a key) to the handlers (`locks`, `cluster`, `members`, `upgrade`, `keys`, `health`).
+//! and, by `access`, whoever lacks a key) to the handlers (`locks`, `jobs`, `cluster`, `members`, `upgrade`, `keys`, `health`).
 //! Each of these files adds its calls to `calls`, with what they say of themselves in `GET /openapi.json`.
 //!
 //! This crate is internal to the `lockstead` program. Its public names stay, but its types may gain fields and variants.
@@ -28,6 +28,8 @@ mod connection;
 mod connections;
 mod gate;
 mod health;
+mod job_metrics;
+mod jobs;
 mod keys;
 mod leader_headers;
 mod locks;
@@ -35,10 +37,12 @@ mod members;
 mod metrics;
 mod node;
 mod pager;
+mod scheduled;
 mod serve;
 mod service;
 mod starting;
 mod state;
+pub mod timetable;
 mod upgrade;
 mod waiting_room;
 

@@ -10,7 +10,7 @@ use axum::routing::{get as get_route, post};
 use lockstead_api::{
     ACQUIRE_PATH, AcquireRequest, BREAK_PATH, BreakBody, BrokenHold, CHECK_PATH, CheckAnswer, CheckQuery, Consistency,
     ErrorBody, ErrorCode, GET_PATH, GetQuery, Granted, HeldLock, LIST_PATH, LISTED_MAX, ListQuery, LockPage, LockState,
-    NewerCode, RELEASE_PATH, RENEW_PATH, REQUEST_GRACE_MS, ReleaseAnswer, ReleaseBody, RenewAnswer, RenewBody,
+    NewerCode, RELEASE_PATH, RENEW_PATH, REQUEST_GRACE_MS, ReleaseAnswer, ReleaseRequest, RenewAnswer, RenewBody,
     WAITING_PATH, WaitingAnswer, WaitingQuery,
 };
 use lockstead_core::units::FENCE_MAX;
@@ -18,10 +18,11 @@ use lockstead_core::{Caller, Get, HolderView, LockKey, LockView, MayRead, Op, Re
 use serde_json::json;
 
 use crate::access::{Need, Object};
-use crate::answer::{self, Answer, Refused};
+use crate::answer::{self, Answer, Asked, Refused};
 use crate::body::read;
 use crate::calls::Calls;
 use crate::node::{Locks, Node};
+use crate::scheduled::Scheduled;
 use crate::state::Shared;
 
 const TOKEN: &str = "5b0c3f2a9d184e6fb7c05d21e8a94c63";
@@ -38,7 +39,13 @@ pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
             "name": "jobs/nightly", "token": TOKEN, "fence": 42, "ttl_ms": 30_000, "expires_in_ms": 29_998,
             "waited_ms": 3, "renewed": false,
         }))
-        .also_fails_with(&[NewerCode::NeedsUpgrade])
+        .also_fails_with(&[
+            NewerCode::NeedsUpgrade,
+            NewerCode::AlreadyDone,
+            NewerCode::ClockAhead,
+            NewerCode::JobAhead,
+            NewerCode::OtherZone,
+        ])
         .fails_with(&[
             ErrorCode::Held,
             ErrorCode::Done,
@@ -68,8 +75,9 @@ pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
         ]);
     calls
         .add(Need::Key, Method::POST, RELEASE_PATH, "Release a lock. The next waiter gets it.", post(release::<N>))
-        .takes::<ReleaseBody>(&json!({"name": "jobs/nightly", "token": TOKEN}))
+        .takes::<ReleaseRequest>(&json!({"name": "jobs/nightly", "token": TOKEN}))
         .answers::<ReleaseAnswer>(&json!({"name": "jobs/nightly"}))
+        .also_fails_with(&[NewerCode::NeedsUpgrade])
         .fails_with(&[ErrorCode::NotHolder, ErrorCode::InvalidName, ErrorCode::InvalidToken]);
     add_reads(calls);
     let about = "Break a lock whose holder does not release it. The holder can't renew it any more, and the lock is free once \
@@ -154,21 +162,29 @@ fn add_reads<N: Node>(calls: &mut Calls<N>) {
 
 async fn acquire<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
     let ttl_ms_max = shared.config.ttl_ms_max;
-    let check = |body: AcquireRequest| Ok((body.names.clone().unwrap_or_default(), body.check(ttl_ms_max)?));
-    let (names, acquire) = read(&shared.config, request, check).await?;
+    let check = |body: AcquireRequest| {
+        Ok((body.names.clone().unwrap_or_default(), Scheduled::of(&body), body.check(ttl_ms_max)?))
+    };
+    let (names, scheduled, acquire) = read(&shared.config, request, check).await?;
     let key = || shared.node.with_keys(|keys| keys.of_caller(&by).cloned());
     let _places = match acquire.wait_ms {
         0 => None,
         _ => Some(shared.waiting_room.enter(key(), names.len().max(1))?),
     };
+    if let Some(scheduled) = scheduled {
+        return Box::pin(scheduled.acquire(&shared.node, by.0, acquire)).await;
+    }
     let name = names.first().map_or(acquire.lock.name(), String::as_str).to_owned();
     let time_left = Duration::from_millis(acquire.wait_ms + REQUEST_GRACE_MS);
     // Nothing may be awaited between the node's answer and the response (invariant 1).
-    answer::decided(&name, names, shared.node.submit(by.0, Op::Acquire(acquire), time_left).await?)
+    answer::decided(
+        Asked { names, ..Asked::about(&name) },
+        shared.node.submit(by.0, Op::Acquire(acquire), time_left).await?,
+    )
 }
 
 async fn release<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
-    let release = read(&shared.config, request, ReleaseBody::check).await?;
+    let release = read(&shared.config, request, ReleaseRequest::check).await?;
     submit(&shared, by.0, release.lock.clone(), Op::Release(release)).await
 }
 
@@ -201,7 +217,7 @@ async fn break_hold<N: Locks>(
 }
 
 /// What somebody may see of the table, as it is at some moment after the request.
-async fn read_table<N: Locks, T: Send>(
+pub(crate) async fn read_table<N: Locks, T: Send>(
     shared: &Shared<N>,
     by: &Caller,
     target: Target<'_>,
@@ -260,9 +276,9 @@ async fn waiting<N: Locks>(State(shared): State<Arc<Shared<N>>>, request: Reques
 }
 
 /// Nothing may be awaited between the node's answer and the response (invariant 1).
-async fn submit<N: Locks>(shared: &Shared<N>, by: Caller, lock: LockKey, op: Op) -> Answer {
+pub(crate) async fn submit<N: Locks>(shared: &Shared<N>, by: Caller, lock: LockKey, op: Op) -> Answer {
     let time_left = Duration::from_millis(REQUEST_GRACE_MS);
-    answer::decided(lock.name(), Vec::new(), shared.node.submit(by, op, time_left).await?)
+    answer::decided(Asked::about(lock.name()), shared.node.submit(by, op, time_left).await?)
 }
 
 fn get_stale<N: Locks>(node: &N, by: &Caller, query: &GetQuery) -> Answer {

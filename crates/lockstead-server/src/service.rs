@@ -24,7 +24,7 @@ use crate::connection::{Activity, Client};
 use crate::gate::Matched;
 use crate::node::Node;
 use crate::state::Shared;
-use crate::{cluster, health, keys, locks, members, upgrade};
+use crate::{cluster, health, jobs, keys, locks, members, upgrade};
 
 /// The router, and what each answer gets on top of it.
 #[derive(Clone)]
@@ -37,6 +37,7 @@ impl<N: Node> HttpService<N> {
     pub(crate) fn new(shared: Arc<Shared<N>>) -> Self {
         let mut calls = Calls::new(Arc::clone(&shared));
         locks::add(&mut calls);
+        jobs::add(&mut calls);
         cluster::add(&mut calls);
         members::add(&mut calls);
         upgrade::add(&mut calls);

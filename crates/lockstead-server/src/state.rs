@@ -7,6 +7,7 @@ use prometheus_client::registry::Registry;
 use crate::access::{PerSecond, REFUSALS_PER_SECOND, UNKNOWN_KEYS_PER_SECOND};
 use crate::cluster_metrics::ClusterMetrics;
 use crate::config::{ServerConfig, waits_max};
+use crate::job_metrics::JobMetrics;
 use crate::leader_headers::LeaderHeaders;
 use crate::metrics::HttpMetrics;
 use crate::node::Node;
@@ -37,6 +38,7 @@ impl<N: Node> Shared<N> {
         node.register_metrics(of_the_node);
         config.log_lines.register(of_the_node);
         of_the_node.register_collector(Box::new(ClusterMetrics { node: node.clone(), tls: config.tls.clone() }));
+        of_the_node.register_collector(Box::new(JobMetrics::new(node.clone(), config.overdue_after)));
         let waiting_room = WaitingRoom::new(waits_max(config.connections_max));
         let loopback_names = on_loopback.then(|| config.names.clone());
         Self {

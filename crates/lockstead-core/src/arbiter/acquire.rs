@@ -10,8 +10,8 @@ use crate::table::Clue;
 use crate::units::{Fence, Ttl};
 
 impl Deciding<'_> {
-    /// In this order: a queued request that this one repeats; waiters before it; a hold that it repeats; work that is done;
-    /// a hold of its owner; locks on which it fits; a place in the queue.
+    /// In this order: a queued request that this one repeats; waiters before it; a hold that it repeats; work or a period that is
+    /// done; a hold of its owner; locks on which it fits; a place in the queue.
     ///
     /// False if the waiters before it filled the batch, so that it is not decided.
     pub(super) fn acquire(&mut self, request: &Request, acquire: &Acquire, key: Option<&KeyName>) -> bool {
@@ -24,7 +24,7 @@ impl Deciding<'_> {
         }
         if let Some(hold) = self.repeated_hold(acquire) {
             self.repeat(request, acquire, &hold, key);
-        } else if let Some(done) = self.done(&request.by, acquire) {
+        } else if let Some(done) = self.done(&request.by, acquire).or_else(|| self.job_refusal(acquire)) {
             self.answer(request.number, self.waited_ms(request), done);
         } else if let Some(hold) = self.own_hold(acquire, key) {
             // The longer delay wins.
@@ -43,8 +43,9 @@ impl Deciding<'_> {
         let Some(request_id) = &acquire.request_id else { return false };
         let waiting_for = |lock| self.arbiter.queues.of_request_id(lock, request_id);
         let Some(waiting) = acquire.terms().locks().find_map(waiting_for) else { return false };
-        let (place, is_same) =
-            (waiting.place, waiting.acquire.owner == acquire.owner && waiting.acquire.terms() == acquire.terms());
+        let (place, asked) = (waiting.place, &waiting.acquire);
+        let is_same =
+            (&asked.owner, asked.terms(), asked.period()) == (&acquire.owner, acquire.terms(), acquire.period());
         match self.judge_acquire(&waiting.by, waiting.acquire.terms()) {
             Ok(of_waiting) if is_same && of_waiting.as_ref() == key => {}
             Ok(_) => {
@@ -74,7 +75,7 @@ impl Deciding<'_> {
         self.remember(Undo::Waiter { now_at: Some(now_at), before: Some(before) });
         self.arbiter.queues.insert(Waiter { place: now_at, by, acquire: acquire.clone(), handles });
         if now_at < place {
-            self.put_off(acquire.terms());
+            self.put_off_whole(acquire.terms());
         }
     }
 
@@ -89,7 +90,7 @@ impl Deciding<'_> {
         self.arbiter.queues.insert(Waiter { place, by, acquire: acquire.clone(), handles: vec![handle] });
         self.remember(Undo::Waiter { now_at: Some(place), before: None });
         if self.is_held_off() {
-            self.put_off(acquire.terms());
+            self.put_off_whole(acquire.terms());
         }
     }
 
@@ -104,7 +105,9 @@ impl Deciding<'_> {
     }
 
     fn repeat(&mut self, request: &Request, acquire: &Acquire, hold: &Hold, key: Option<&KeyName>) {
-        if hold.owner != acquire.owner || hold.terms() != acquire.terms() || !hold.is_of(key) {
+        let is_same =
+            (&hold.owner, hold.terms(), self.period_of(hold)) == (&acquire.owner, acquire.terms(), acquire.period());
+        if !is_same || !hold.is_of(key) {
             self.answer(request.number, self.waited_ms(request), Outcome::RequestIdReused);
             return;
         }
@@ -123,19 +126,23 @@ impl Deciding<'_> {
     /// once, so the longest TTL and the longest delay count.
     ///
     /// # Errors
-    /// The refusal, if a limit forbids the hold. Nobody was answered.
+    /// The refusal, if a limit or its job record forbids the hold. Nobody was answered.
     pub(super) fn grant(
         &mut self,
         acquire: &Acquire,
         handles: &[Handle],
         key: Option<&KeyName>,
     ) -> Result<(), Outcome> {
+        self.job_refusal(acquire).map_or(Ok(()), Err)?;
         let others = acquire.owner.as_ref().map_or_else(Vec::new, |owner| self.waiters_like(acquire, owner, key));
         let asked = || others.iter().filter_map(|place| self.arbiter.queues.at(*place)).map(|waiter| &waiter.acquire);
         let ttl = asked().map(|other| other.ttl).fold(acquire.ttl, Ttl::max);
         let delay_ms = asked().map(|other| other.delay_ms).fold(acquire.delay_ms, u64::max);
         let hold = Hold { delay_ms, key: key.cloned(), ..self.new_hold(acquire, ttl) };
         self.check_limits(&hold)?;
+        if let Some(due) = &acquire.due {
+            self.put_job(self.started_job(due, &hold)?);
+        }
         if handles.len() > 1 || !others.is_empty() {
             self.claim(hold.fence);
         }
@@ -146,7 +153,7 @@ impl Deciding<'_> {
             let Some(waiter) = self.arbiter.queues.remove(place) else { continue };
             self.answer_granted(&waiter.handles, &Grant { renewed: true, ..grant.clone() });
             // It was counted, and takes nothing of its own.
-            self.put_off(acquire.terms());
+            self.put_off(acquire.terms(), None);
             self.remember(Undo::Waiter { now_at: None, before: Some(waiter) });
         }
         Ok(())

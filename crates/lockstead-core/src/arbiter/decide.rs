@@ -2,6 +2,7 @@
 
 use super::view::{View, is_expired};
 use super::{Arbiter, Decided, Drain, Now, Undo};
+use crate::jobs::{JobChange, RunResult};
 use crate::keys::{Caller, Denied, KeyChange, Target, Verb};
 use crate::name::{KeyName, LockKey};
 use crate::record::{BATCH_BYTES_MAX, BatchEncoder, Cooldown, DropReason, Hold, Mode, Record};
@@ -14,6 +15,9 @@ use crate::units::{Fence, LeaseTime, Token, Ttl};
 
 /// How many expired holds of one lock are looked up at a time.
 const EXPIRED_AT_ONCE: usize = 256;
+
+/// A drain ends no further waits once it has looked at so many places of waiters, so that renewals get their turn.
+const LOOKED_AT_MAX: u64 = 100_000;
 
 /// A drain in the making.
 pub(super) struct Deciding<'a> {
@@ -32,6 +36,8 @@ pub(super) struct Deciding<'a> {
     undo: Vec<Undo>,
     expired: u64,
     pub(super) restated: u64,
+    /// The places of the waiters that were looked at.
+    pub(super) looked_at: u64,
 }
 
 impl<'a> Deciding<'a> {
@@ -57,6 +63,7 @@ impl<'a> Deciding<'a> {
             undo: Vec::new(),
             expired: 0,
             restated: 0,
+            looked_at: 0,
         }
     }
 
@@ -73,7 +80,8 @@ impl<'a> Deciding<'a> {
     /// Waiters whose wait is over are refused, unless what was in their way has just expired.
     pub(super) fn end_waits(&mut self) {
         for number in self.arbiter.queues.due(self.now.local) {
-            if !self.has_room() {
+            if !self.has_room() || self.looked_at > LOOKED_AT_MAX {
+                self.arbiter.cut = true;
                 return;
             }
             self.end_wait(number);
@@ -167,6 +175,7 @@ impl<'a> Deciding<'a> {
                 Op::Break(breaking) => self.break_hold(request, breaking),
                 Op::Get(get) => self.answer(request.number, self.waited_ms(request), self.got(&get.lock, &request.by)),
                 Op::Key(change) => self.change_key(request, change),
+                Op::Job(change) => self.change_job(request, change),
             }
         }
         self.serve_put_off();
@@ -184,7 +193,9 @@ impl<'a> Deciding<'a> {
                 self.judge(by, Verb::Acquire, Target::Lock(lock.name()))
             }
             Op::Get(get) => self.judge(by, Verb::Read, Target::Lock(get.lock.name())),
-            Op::Break(breaking) => self.judge(by, Verb::Admin, Target::Lock(breaking.lock.name())),
+            Op::Break(Break { lock, .. }) | Op::Job(JobChange { lock, .. }) => {
+                self.judge(by, Verb::Admin, Target::Lock(lock.name()))
+            }
             Op::Key(_) => self.judge(by, Verb::Admin, Target::Cluster),
             // Only nodes ask for this.
             Op::GiveBack(_) => Ok(None),
@@ -245,6 +256,9 @@ impl<'a> Deciding<'a> {
     fn release(&mut self, request: &Request, release: &Release) {
         let found = self.with_token(&release.lock, release.token);
         let Some(hold) = self.allowed(request, Verb::Acquire, found) else { return };
+        if let Some(result) = release.result {
+            self.end_run(&hold, result);
+        }
         self.end(&hold, DropReason::Released);
         self.answer_logged(request.number, self.waited_ms(request), Outcome::Released);
     }
@@ -290,6 +304,7 @@ impl<'a> Deciding<'a> {
         } else {
             Outcome::Broken(broken)
         };
+        self.end_run(&hold, RunResult::Failed);
         if *holder_is_dead {
             self.end(&hold, DropReason::Broken);
             self.answer_logged(request.number, waited_ms, outcome);
@@ -320,7 +335,7 @@ impl<'a> Deciding<'a> {
     /// Takes a request out of its waiter.
     pub(super) fn end_handle(&mut self, number: RequestNumber) {
         let Some(before) = self.arbiter.queues.withdraw(number) else { return };
-        self.put_off(before.acquire.terms());
+        self.put_off(before.acquire.terms(), before.acquire.owner.as_ref());
         let now_at = (before.handles.len() > 1).then_some(before.place);
         self.undo.push(Undo::Waiter { now_at, before: Some(before) });
     }
@@ -350,6 +365,7 @@ impl<'a> Deciding<'a> {
     /// Ends a hold past its deadline; its delay keeps its locks taken for a while.
     pub(super) fn end_expired(&mut self, hold: Hold) {
         self.expired += u64::from(hold.cooldown.is_none() && !hold.done);
+        self.end_run(&hold, RunResult::Failed);
         if hold.delay_ms > 0 {
             let free_at = self.now.lease_latest.plus_ms(hold.delay_ms);
             self.cool_down(hold, Cooldown::Expired, free_at);
@@ -363,7 +379,7 @@ impl<'a> Deciding<'a> {
         self.claim(hold.fence);
         if hold.owner.is_some() {
             // A cooldown belongs to nobody, so a waiter of this owner may fit now.
-            self.put_off(hold.terms());
+            self.put_off(hold.terms(), hold.owner.as_ref());
         }
         self.view.remove(&hold);
         let token = (self.token)();
@@ -374,7 +390,7 @@ impl<'a> Deciding<'a> {
     fn end(&mut self, hold: &Hold, reason: DropReason) {
         self.batch.push(&Record::Drop { lock: hold.lock.clone(), fence: hold.fence, reason });
         self.view.remove(hold);
-        self.put_off(hold.terms());
+        self.put_off(hold.terms(), hold.owner.as_ref());
         if self.arbiter.claims.remove(&hold.fence) {
             self.undo.push(Undo::Unclaimed(hold.fence));
         }

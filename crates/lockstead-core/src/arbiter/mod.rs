@@ -20,18 +20,21 @@
 
 mod acquire;
 mod decide;
+mod jobs;
 mod queue;
 mod refuse;
 mod restate;
 mod serve;
 mod view;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
+use crate::jobs::JOBS_MAX_DEFAULT;
 use crate::name::LockKey;
 use crate::record::{BATCH_BYTES_MAX, BatchEncoder, REQUEST_BYTES_MAX};
 use crate::request::{Answer, Request, RequestNumber};
 use crate::table::Table;
+use crate::terms::Load;
 use crate::units::{Fence, LeaseTime, LocalTime, Token, WallTime};
 
 use decide::Deciding;
@@ -49,12 +52,14 @@ pub struct Limits {
     pub batch_full_bytes: usize,
     /// The most expired holds dropped by one batch beyond those that its requests touch.
     pub sweep_max: usize,
+    /// The most job records.
+    pub jobs_max: u64,
 }
 
 impl Default for Limits {
     fn default() -> Self {
         let batch_full_bytes = BATCH_BYTES_MAX - REQUEST_BYTES_MAX;
-        Self { locks_max: 1_000_000, bytes_max: 1 << 30, batch_full_bytes, sweep_max: 128 }
+        Self { locks_max: 1_000_000, bytes_max: 1 << 30, batch_full_bytes, sweep_max: 128, jobs_max: JOBS_MAX_DEFAULT }
     }
 }
 
@@ -120,10 +125,8 @@ enum Undo {
     Claimed(Fence),
     /// A claim ended with its hold.
     Unclaimed(Fence),
-    /// A lock's queue became due to be served.
-    PutOff(LockKey),
-    /// A queue that was due was served.
-    Served(LockKey),
+    /// A lock's queue became due or was served. This is what had been freed of it before.
+    PutOff(LockKey, Option<Load>),
 }
 
 /// The arbiter of one term.
@@ -135,10 +138,11 @@ pub struct Arbiter {
     pending_places: HashMap<RequestNumber, Place>,
     queues: Queues,
     claims: HashSet<Fence>,
-    /// Locks whose queues are due to be served. Some stay after a drain if nothing is granted yet, or its batch was full.
-    put_off: BTreeSet<LockKey>,
-    /// Locks that a cancelled waiter has left since the last drain.
-    left: Vec<LockKey>,
+    /// Locks whose queues are due to be served, with what was freed of each since it was served last. Some stay after a
+    /// drain if nothing is granted yet, or its batch was full.
+    put_off: BTreeMap<LockKey, Load>,
+    /// The same for waiters that were cancelled since the last drain.
+    left: Vec<(LockKey, Load)>,
     /// The last drain left work that needs no new request.
     cut: bool,
     /// Requests cancelled since the last drain: they stay cancelled if it is taken back.
@@ -156,7 +160,7 @@ impl Arbiter {
             pending_places: HashMap::new(),
             queues: Queues::default(),
             claims: HashSet::new(),
-            put_off: BTreeSet::new(),
+            put_off: BTreeMap::new(),
             left: Vec::new(),
             cut: false,
             cancelled: Vec::new(),
@@ -206,12 +210,8 @@ impl Arbiter {
         assert!(now.lease >= table.time(), "invariant 6 of the arbiter: lease time fell behind the table");
         self.cancelled.clear();
         self.cut = false;
-        for lock in self.left.drain(..) {
-            if self.queues.has_waiters(&lock) {
-                self.put_off.insert(lock);
-            } else {
-                self.put_off.remove(&lock);
-            }
+        for (lock, freed) in std::mem::take(&mut self.left) {
+            self.note_freed(&lock, freed);
         }
         let mut deciding = Deciding::new(self, table, now, token);
         if let Some(restating) = restating {
@@ -240,7 +240,7 @@ impl Arbiter {
     /// had no room for all there was.
     #[must_use]
     pub fn has_pending(&self) -> bool {
-        self.cut || !self.pending.is_empty() || self.left.iter().any(|lock| self.queues.has_waiters(lock))
+        self.cut || !self.pending.is_empty() || self.left.iter().any(|(lock, _)| self.queues.has_waiters(lock))
     }
 
     /// How many requests wait for a lock. A request and the retry that took it over count as two while both are alive.
@@ -285,9 +285,19 @@ impl Arbiter {
         if let Some(place) = self.pending_places.remove(&number) {
             self.pending.remove(&place);
         }
-        if let Some(waiter) = self.queues.withdraw(number) {
-            self.left.extend(waiter.acquire.terms().locks().cloned());
+        if let Some(Waiter { acquire, .. }) = self.queues.withdraw(number) {
+            let freed = |lock| self.queues.freed(lock, acquire.terms().share, acquire.owner.as_ref());
+            self.left.extend(acquire.terms().locks().map(|lock| (lock.clone(), freed(lock))));
         }
+    }
+
+    /// Makes a lock's queue due, if it has one. Gives what had been freed of it before.
+    fn note_freed(&mut self, lock: &LockKey, freed: Load) -> Option<Load> {
+        if !self.queues.has_waiters(lock) {
+            return self.put_off.remove(lock);
+        }
+        let in_all = self.put_off.get(lock).map_or(freed, |before| before.with(freed));
+        self.put_off.insert(lock.clone(), in_all)
     }
 
     fn pop_pending(&mut self) -> Option<Request> {
@@ -312,11 +322,11 @@ impl Arbiter {
             Undo::Unclaimed(fence) => {
                 self.claims.insert(fence);
             }
-            Undo::PutOff(lock) => {
+            Undo::PutOff(lock, None) => {
                 self.put_off.remove(&lock);
             }
-            Undo::Served(lock) => {
-                self.put_off.insert(lock);
+            Undo::PutOff(lock, Some(freed)) => {
+                self.put_off.insert(lock, freed);
             }
         }
     }

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::keys::Caller;
 use crate::name::{LockKey, OwnerName, RequestId};
 use crate::request::{Acquire, Op, Request, RequestNumber};
-use crate::terms::Share;
+use crate::terms::{Load, Share};
 use crate::units::LocalTime;
 
 /// A request's place in every order: first come, first served.
@@ -217,6 +217,13 @@ impl Queues {
         let range = (owner.clone(), Place::FIRST)..=(owner.clone(), Place::LAST);
         let queue = self.locks.get(lock).into_iter();
         queue.flat_map(move |queue| queue.owners.range(range.clone()).filter_map(|(_, place)| self.at(*place)))
+    }
+
+    /// What a hold or a waiter frees of a lock as it goes. Another waiter of its owner may have waited for it though both
+    /// fitted, so then it counts as the whole lock.
+    pub(super) fn freed(&self, lock: &LockKey, share: Share, owner: Option<&OwnerName>) -> Load {
+        let has_rival = owner.is_some_and(|owner| self.of_owner(lock, owner).next().is_some());
+        if has_rival { Load::FULL } else { share.into() }
     }
 
     pub(super) fn has_waiters(&self, lock: &LockKey) -> bool {

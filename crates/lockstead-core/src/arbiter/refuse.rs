@@ -2,6 +2,7 @@
 
 use super::decide::Deciding;
 use super::queue::{Place, Waiter};
+use crate::jobs;
 use crate::keys::Caller;
 use crate::name::{KeyName, LockKey};
 use crate::record::{BATCH_BYTES_MAX, Hold, REQUEST_BYTES_MAX, Record};
@@ -57,6 +58,7 @@ impl Deciding<'_> {
             is_done: false,
             unshown,
             lock: acquire.terms().has_several().then(|| lock.clone()),
+            running_period: acquire.due.as_ref().and_then(|_| self.running_period(lock)),
         }
     }
 
@@ -103,8 +105,12 @@ impl Deciding<'_> {
             let Some(expired) = self.expired_hold(lock, fence).filter(|hold| !self.is_waited_for(hold)) else {
                 continue;
             };
-            // At most its cooldown is written, which is a few bytes longer than the hold.
-            let needed = self.batch.len_bytes() as u64 + Record::restated_bytes(expired) + 16 + bytes;
+            // At most its cooldown is written, which is a few bytes longer than the hold. Both may write a job record.
+            let needed = self.batch.len_bytes() as u64
+                + Record::restated_bytes(expired)
+                + 16
+                + bytes
+                + 2 * jobs::RECORD_BYTES_MAX;
             if needed > BATCH_BYTES_MAX as u64 {
                 break;
             }

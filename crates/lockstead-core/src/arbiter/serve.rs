@@ -5,6 +5,8 @@
 //! none of them before it gets all.
 //!
 //! Whatever ends or leaves makes the queues of all its locks due. Serving them is the last part of each step of a drain.
+//! A waiter that would fit even beside what was freed is not looked at: another lock keeps it waiting, and becomes due in
+//! its own time. So many waiters for several locks cost little each time one of them leaves.
 
 use std::collections::HashMap;
 
@@ -69,20 +71,24 @@ impl Deciding<'_> {
         hold.terms().locks().any(|lock| self.arbiter.queues.has_waiters(lock))
     }
 
-    /// Makes the queues of these locks due.
-    pub(super) fn put_off(&mut self, terms: Terms<'_>) {
+    /// Makes the queues of these locks due, because a hold or a waiter on these terms has gone.
+    pub(super) fn put_off(&mut self, terms: Terms<'_>, owner: Option<&OwnerName>) {
         for lock in terms.locks() {
-            if !self.arbiter.queues.has_waiters(lock) {
-                self.note_served(lock);
-            } else if self.arbiter.put_off.insert(lock.clone()) {
-                self.remember(Undo::PutOff(lock.clone()));
-            }
+            self.put_off_lock(lock, self.arbiter.queues.freed(lock, terms.share, owner));
         }
     }
 
-    fn note_served(&mut self, lock: &LockKey) {
-        if self.arbiter.put_off.remove(lock) {
-            self.remember(Undo::Served(lock.clone()));
+    /// Makes the queues of these locks due, with every waiter to be looked at.
+    pub(super) fn put_off_whole(&mut self, terms: Terms<'_>) {
+        for lock in terms.locks() {
+            self.put_off_lock(lock, Load::FULL);
+        }
+    }
+
+    fn put_off_lock(&mut self, lock: &LockKey, freed: Load) {
+        let before = self.arbiter.note_freed(lock, freed);
+        if before.is_some() || self.arbiter.put_off.contains_key(lock) {
+            self.remember(Undo::PutOff(lock.clone(), before));
         }
     }
 
@@ -90,11 +96,11 @@ impl Deciding<'_> {
     /// does.
     pub(super) fn serve_put_off(&mut self) -> bool {
         while !self.is_held_off()
-            && let Some(lock) = self.arbiter.put_off.first().cloned()
+            && let Some((lock, freed)) = self.arbiter.put_off.pop_first()
         {
-            self.note_served(&lock);
-            if !self.serve(&lock, Place::LAST) {
-                self.put_off(Terms::exclusive(&lock));
+            self.remember(Undo::PutOff(lock.clone(), Some(freed)));
+            if !self.serve(&lock, freed, Place::LAST) {
+                self.put_off_lock(&lock, freed);
                 return false;
             }
         }
@@ -103,32 +109,38 @@ impl Deciding<'_> {
 
     /// Serves the waiters before `place` on those of these locks that are due; whether the batch had room.
     pub(super) fn serve_before(&mut self, terms: Terms<'_>, place: Place) -> bool {
-        self.is_held_off() || terms.locks().all(|lock| !self.arbiter.put_off.contains(lock) || self.serve(lock, place))
+        self.is_held_off()
+            || terms
+                .locks()
+                .all(|lock| self.arbiter.put_off.get(lock).copied().is_none_or(|freed| self.serve(lock, freed, place)))
     }
 
-    /// Grants to each waiter of a lock before `until` that fits; whether the batch had room.
-    fn serve(&mut self, lock: &LockKey, until: Place) -> bool {
+    /// Grants to each waiter of a lock before `until` that fits since `freed` has gone; whether the batch had room.
+    fn serve(&mut self, lock: &LockKey, freed: Load, until: Place) -> bool {
         // A grant does not move these. A refusal may, but then the locks are due again.
         let mut misfits: HashMap<LockKey, Place> = HashMap::new();
         let (mut load, mut passed) = (self.view.of(lock).load(), None);
         loop {
-            let next = self.arbiter.queues.shares(lock, passed).next();
-            let Some((place, share)) = next.filter(|(place, _)| *place < until) else { return true };
+            let next = self.arbiter.queues.shares(lock, passed).find(|(_, share)| {
+                load = load.with(*share);
+                !load.with(freed).fits()
+            });
+            let Some((place, _)) = next.filter(|(place, _)| *place < until && load.fits()) else { return true };
             let Some(Waiter { by, acquire, .. }) = self.arbiter.queues.at(place) else { return true };
-            if !load.with(share).fits() {
-                return true;
-            }
+            let terms = acquire.terms();
             passed = Some(place);
-            let judged = self.judge_acquire(by, acquire.terms());
-            let is_blocked = |key: &Option<KeyName>| {
-                acquire.terms().locks().any(|other| {
-                    let misfit = || self.first_misfit(other);
-                    (other != lock && *misfits.entry(other.clone()).or_insert_with(misfit) <= place)
-                        || self.has_own_rival(other, acquire, place, key.as_ref())
-                })
+            self.looked_at += terms.places();
+            let is_behind_misfit = |other: &LockKey| {
+                other != lock && *misfits.entry(other.clone()).or_insert_with(|| self.first_misfit(other)) <= place
             };
-            if judged.as_ref().is_ok_and(is_blocked) {
-                load = load.with(share);
+            if terms.locks().any(is_behind_misfit) {
+                continue;
+            }
+            let judged = self.judge_acquire(by, terms);
+            if judged
+                .as_ref()
+                .is_ok_and(|key| terms.locks().any(|lock| self.has_own_rival(lock, acquire, place, key.as_ref())))
+            {
                 continue;
             }
             if !self.has_room() {
@@ -136,10 +148,7 @@ impl Deciding<'_> {
             }
             let Some(waiter) = self.arbiter.queues.remove(place) else { return true };
             match judged.and_then(|key| self.grant(&waiter.acquire, &waiter.handles, key.as_ref())) {
-                Ok(()) => {
-                    load = load.with(share);
-                    self.remember(Undo::Waiter { now_at: None, before: Some(waiter) });
-                }
+                Ok(()) => self.remember(Undo::Waiter { now_at: None, before: Some(waiter) }),
                 Err(refusal) => self.turn_away(waiter, &refusal),
             }
         }
@@ -150,7 +159,7 @@ impl Deciding<'_> {
         for handle in &waiter.handles {
             self.answer(handle.number, self.now.local.ms_since(handle.arrived), refusal.clone());
         }
-        self.put_off(waiter.acquire.terms());
+        self.put_off(waiter.acquire.terms(), waiter.acquire.owner.as_ref());
         self.remember(Undo::Waiter { now_at: None, before: Some(waiter) });
     }
 }

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
 
+use crate::jobs::Job;
 use crate::keys::{Key, Keys};
 use crate::name::{KeyName, LockKey};
 use crate::record::{Hold, Record};
@@ -22,6 +23,10 @@ pub(super) struct View<'a> {
     keys: Cow<'a, Keys>,
     /// How many places of each key the batch adds.
     of_keys: HashMap<KeyName, i64>,
+    /// The job records that the batch writes or deletes.
+    jobs: HashMap<LockKey, Option<Job>>,
+    /// How many job records there are, and the bytes that they reserve.
+    jobs_taken: (u64, u64),
 }
 
 /// What a batch changes of one lock.
@@ -51,6 +56,8 @@ impl<'a> View<'a> {
             last_fence: table.last_fence(),
             keys: Cow::Borrowed(table.keys()),
             of_keys: HashMap::new(),
+            jobs: HashMap::new(),
+            jobs_taken: (table.jobs().count(), table.jobs().reserved_bytes()),
         }
     }
 
@@ -67,6 +74,22 @@ impl<'a> View<'a> {
     /// The places that holds of a key take, this batch's included.
     pub(super) fn held_with(&self, key: &KeyName) -> u64 {
         self.table.held_with(key).saturating_add_signed(self.of_keys.get(key).copied().unwrap_or(0))
+    }
+
+    pub(super) fn job(&self, lock: &LockKey) -> Option<&Job> {
+        self.jobs.get(lock).map_or_else(|| self.table.jobs().get(lock), Option::as_ref)
+    }
+
+    pub(super) fn set_job(&mut self, lock: &LockKey, job: Option<Job>) {
+        let taken = |job: Option<&Job>| job.map_or((0, 0), |job| (1, job.reserved_bytes()));
+        let (before, after) = (taken(self.job(lock)), taken(job.as_ref()));
+        self.jobs_taken = (self.jobs_taken.0 + after.0 - before.0, self.jobs_taken.1 + after.1 - before.1);
+        self.jobs.insert(lock.clone(), job);
+    }
+
+    /// How many job records there are and the bytes that they reserve, this batch's included.
+    pub(super) fn jobs_taken(&self) -> (u64, u64) {
+        self.jobs_taken
     }
 
     /// What is applied.

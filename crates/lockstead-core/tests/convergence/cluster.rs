@@ -12,7 +12,7 @@ use crate::replica::{Reading, Replica, Wrong};
 
 const REPLICAS: usize = 3;
 /// One expired hold is swept with each batch, so that some outlive their deadline.
-const LIMITS: Limits = Limits { locks_max: 100, bytes_max: 5_000, batch_full_bytes: 1_000, sweep_max: 1 };
+const LIMITS: Limits = Limits { locks_max: 100, bytes_max: 5_000, batch_full_bytes: 1_000, sweep_max: 1, jobs_max: 0 };
 const LOCKS: [&str; 5] = ["a", "b", "c", "d", "e"];
 
 /// What somebody asks the leader.
@@ -195,12 +195,13 @@ impl Cluster {
                 unless_done: false,
                 extent: Extent::default(),
                 mode: Mode::Exclusive,
+                due: None,
             }),
             Ask::Break { holder_is_dead } => {
                 let reason = BreakReason::parse("stuck").expect("within bounds");
                 Op::Break(Break { lock, fence, reason, holder_is_dead: *holder_is_dead })
             }
-            Ask::Release => Op::Release(Release { lock, token }),
+            Ask::Release => Op::Release(Release { lock, token, result: None }),
             Ask::Renew { ttl_ms } => {
                 Op::Renew(Renew { lock, proof: Proof::Token(token), ttl: Some(ttl(*ttl_ms)), done: false })
             }

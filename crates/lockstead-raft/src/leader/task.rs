@@ -101,7 +101,12 @@ impl LeaderTask {
         });
         let base = if Bug::LeaseRestarts.is_on() { LeaseTime(0) } else { base };
         let config = &replica.node.config;
-        let limits = Limits { locks_max: config.locks_max, bytes_max: config.bytes_max, ..Limits::default() };
+        let limits = Limits {
+            locks_max: config.locks_max,
+            bytes_max: config.bytes_max,
+            jobs_max: config.jobs_max,
+            ..Limits::default()
+        };
         let (gap_max, tick) = (config.election().max(LEASE_GAP_MIN), Duration::from_millis(config.tick_ms));
         let gap_max_us = u64::try_from(gap_max.as_micros()).unwrap_or(u64::MAX);
         replica.node.metrics.terms_led.inc();

@@ -72,6 +72,7 @@ pub(super) fn acquire(name: &str) -> PeerCall {
         unless_done: false,
         extent: Extent::default(),
         mode: Mode::Exclusive,
+        due: None,
     });
     PeerCall::Lock(Caller::Trusted, op)
 }

@@ -17,8 +17,9 @@ use tokio::time::timeout;
 
 use super::starts::PeerProcess;
 
-/// The most bytes of a frame, version byte included.
-pub(super) const FRAME_BYTES_MAX: usize = 16 << 20;
+/// The most bytes of a frame, version byte included: a snapshot with all keys and all job records fits. Nodes of level 1
+/// take 16 MiB, which is enough without jobs.
+pub(super) const FRAME_BYTES_MAX: usize = 25 << 20;
 /// The most bytes of a frame before both ends know each other.
 const HELLO_BYTES_MAX: usize = 64 << 10;
 /// The version of all bodies.
@@ -258,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn as_many_keys_as_there_may_be_fit_into_a_frame() {
+    fn as_many_keys_and_jobs_as_there_may_be_fit_into_a_frame() {
         let (most, hash) = (WallTime(u64::MAX), KeyHash([7; 32]));
         let key = |number: usize| Key {
             name: KeyName::parse(&format!("{number:064}")).unwrap(),
@@ -272,7 +273,10 @@ mod tests {
             expires_at: Some(most),
             locks_max: Some(u64::MAX),
         };
-        append_frame(&mut Vec::new(), &Keys::from((0..KEYS_MAX).map(key).collect::<Vec<_>>())).unwrap();
+        let mut frame = Vec::new();
+        append_frame(&mut frame, &Keys::from((0..KEYS_MAX).map(key).collect::<Vec<_>>())).unwrap();
+        assert!(frame.len() <= 16 << 20, "too large for nodes of level 1");
+        assert!(frame.len() as u64 + lockstead_core::jobs::JOBS_BYTES_MAX + (1 << 20) <= FRAME_BYTES_MAX as u64);
     }
 
     #[tokio::test]

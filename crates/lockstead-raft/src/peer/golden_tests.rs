@@ -212,11 +212,12 @@ fn calls_lie_in_these_bytes() {
         unless_done: true,
         extent: Extent::default(),
         mode: Mode::Exclusive,
+        due: None,
     };
     let request_id = "01 10 30313233343536373839616263646566";
     check_op(Op::Acquire(acquire), &format!("00 {LOCK} fb3075 08 09 01026d65 {request_id} 0a 01 016b 0176 01"));
     let token = Some(Token([0xab; 16]));
-    check_op(Op::Release(Release { lock: lock(), token }), &format!("01 {LOCK} 01 {TOKEN}"));
+    check_op(Op::Release(Release { lock: lock(), token, result: None }), &format!("01 {LOCK} 01 {TOKEN}"));
     let renew = |proof| Op::Renew(Renew { lock: lock(), proof, ttl: Some(Ttl::DEFAULT), done: false });
     check_op(renew(Proof::Token(token)), &format!("02 {LOCK} 00 01 {TOKEN} 01 fb3075 00"));
     check_op(renew(Proof::Owner(OwnerName::parse("me").unwrap())), &format!("02 {LOCK} 01 026d65 01 fb3075 00"));
@@ -258,6 +259,7 @@ fn only_requests_and_outcomes_of_level_2_get_the_new_frames() {
         unless_done: false,
         mode: Mode::Shared,
         extent: Extent::new(Share::semaphore(2, 8).unwrap(), Vec::new()),
+        due: None,
     };
     let call = PeerCall::decide(Caller::Trusted, Op::Acquire(acquire));
     assert_eq!(call.level(), Level::TWO);

@@ -2,7 +2,7 @@
 //!
 //! `snapshots/<index>-<term>.snap` of the label's log id, 20 digits each: magic (7), version (1), cluster id (16, 0
 //! until known), CRC-32 of all other bytes (4), bincode of openraft's meta, then the data as it travels between nodes:
-//! level (1), bincode of `built_at` and the residue. Numbers are little-endian.
+//! level (1), bincode of `built_at`, the residue, and the job records if there are any. Numbers are little-endian.
 //!
 //! Invariant: what a snapshot holds is a residue; no hold, token or owner has a place in it.
 
@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use lockstead_core::v0::OldResidue;
-use lockstead_core::{ClusterId, Level, Residue, encoding};
+use lockstead_core::{ClusterId, Jobs, Level, Residue, encoding};
 
 use super::change::shown;
 use super::seal::{Seal, Why};
@@ -49,6 +49,7 @@ impl Contents {
     pub(super) fn encode(&self) -> SnapshotData {
         let mut bytes = vec![self.residue.level.0];
         encoding::encode_onto(&mut bytes, &(self.built_at, &self.residue));
+        self.residue.jobs.encode_onto(&mut bytes);
         bytes
     }
 
@@ -61,7 +62,10 @@ impl Contents {
                     .map(|(built_at, old)| (built_at, old.into()))
                     .map_err(|_| why)
             })?,
-            Level::TWO => encoding::decode(rest)?,
+            Level::TWO => {
+                let ((built_at, residue), jobs) = Jobs::decode_behind(rest)?;
+                (built_at, Residue { jobs, ..residue })
+            }
             Level(0) => return Err("its data is of version 0".into()),
             _ => return Err(Why::Newer(newer(version.into(), Level::NEWEST.0.into()))),
         };

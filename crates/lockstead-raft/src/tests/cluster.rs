@@ -115,6 +115,7 @@ impl Cluster {
             election_ms: 900,
             tick_ms: self.limits.tick_ms,
             locks_max: 1_000,
+            jobs_max: 1_000,
             bytes_max: 1 << 30,
             snapshot_entries: self.limits.snapshot_entries,
             snapshot_bytes: self.limits.snapshot_bytes,
@@ -259,6 +260,7 @@ pub(super) fn acquire(name: &str) -> AcquireBuilder {
         unless_done: false,
         extent: Extent::default(),
         mode: Mode::Exclusive,
+        due: None,
     })
 }
 
@@ -291,7 +293,7 @@ impl AcquireBuilder {
 }
 
 pub(super) fn release(name: &str, token: Token) -> Op {
-    Op::Release(Release { lock: lock(name), token: Some(token) })
+    Op::Release(Release { lock: lock(name), token: Some(token), result: None })
 }
 
 pub(super) fn renew(name: &str, token: Token, ttl_ms: i64) -> Op {

@@ -6,6 +6,7 @@ mod script_acquire;
 mod script_bounds;
 mod script_cooldown;
 mod script_holds;
+mod script_jobs;
 mod script_keys;
 mod script_restate;
 mod script_take_back;
@@ -16,20 +17,25 @@ use std::fmt::Write as _;
 
 use super::*;
 
+use crate::jobs::{Due, Job, JobAction, JobChange, JobRefusal, Run, RunResult, Schedule};
 use crate::keys::{Caller, KeyAction, KeyChange, KeyHash, Scope};
 use crate::name::{BreakReason, KeyName, LockName, Metadata, NamespaceName, OwnerName, RequestId};
+use crate::name::{CronExpression, ZoneName};
 use crate::record::{Batch, Cooldown, Hold, Live, Record};
 use crate::request::{Acquire, Break, Get, GiveBack, Op, Outcome, Proof, Release, Renew};
 use crate::residue::Residue;
 use crate::units::Ttl;
 use crate::{Extent, Level, Share};
 
+const WALL_START_MS: u64 = 1_700_000_000_000;
+
 /// An arbiter with its table and clocks, driven by lines of text:
 ///
-/// - `limits locks=N held_bytes=N bytes=N sweep=N`, `hold-off MS`, `level N` before anything else
+/// - `limits locks=N held_bytes=N bytes=N sweep=N jobs=N`, `hold-off MS`, `level N` before anything else
 /// - `time MS [late=MS]`: sets lease time and the node's clock, and how much later it may turn out to have been
 /// - `N acquire OWNER LOCK [ttl= wait= rid= queued= delay= ends= label= unless-done]`, owner `-` for none; `LOCK` may
-///   be several, as in `K+L`; with `shared`, or `of=LIMIT [permits=]`
+///   be several, as in `K+L`; with `shared`, or `of=LIMIT [permits=]`; with `period=SECOND [zone= agreeing=]`
+/// - `N release … result=done|failed`, `N job LOCK #FENCE reset|forget`
 /// - `N release LOCK #FENCE`, `N renew LOCK #FENCE|OWNER [ttl= done]`, `N get LOCK`, `N giveback LOCK #FENCE [term=]`;
 ///   `#bad` for what is no token; `N break LOCK #FENCE [dead]`
 /// - `N key NAME new SECRET SCOPE [locks=]`, `N key NAME rotate SECRET [overlap=]`, `N key NAME revoke`
@@ -140,6 +146,18 @@ fn acquire(words: &[&str]) -> Acquire {
         unless_done: words.contains(&"unless-done"),
         mode: share.mode(),
         extent: Extent::new(share, locks),
+        due: option(words, "period").map(|second| {
+            let zone = |name| ZoneName::parse(name).unwrap();
+            let period = WallTime(WALL_START_MS + second.parse::<u64>().unwrap() * 1_000);
+            let expression = CronExpression::parse("* * * * * *").unwrap();
+            let schedule = Schedule { expression, zone: zone(option(words, "zone").unwrap_or("UTC")) };
+            Box::new(Due {
+                schedule,
+                at: period,
+                period,
+                agreeing_zones: option(words, "agreeing").map(zone).into_iter().collect(),
+            })
+        }),
     }
 }
 
@@ -167,6 +185,7 @@ impl Script {
                     bytes_max: number(&words, "held_bytes", defaults.bytes_max),
                     batch_full_bytes: usize::try_from(number(&words, "bytes", 32_768)).unwrap(),
                     sweep_max: usize::try_from(number(&words, "sweep", 128)).unwrap(),
+                    jobs_max: number(&words, "jobs", defaults.jobs_max),
                 };
             }
             "hold-off" => {
@@ -232,7 +251,17 @@ impl Script {
     fn op(&self, words: &[&str]) -> Op {
         match words[0] {
             "acquire" => Op::Acquire(acquire(words)),
-            "release" => Op::Release(Release { lock: lock_key(words[1]), token: self.token(words[2]) }),
+            "release" => Op::Release(Release {
+                lock: lock_key(words[1]),
+                token: self.token(words[2]),
+                result: option(words, "result")
+                    .map(|result| if result == "done" { RunResult::Done } else { RunResult::Failed }),
+            }),
+            "job" => Op::Job(JobChange {
+                lock: lock_key(words[1]),
+                fence: Fence(words[2][1..].parse().unwrap()),
+                action: if words[3] == "reset" { JobAction::Reset } else { JobAction::Forget },
+            }),
             "renew" => Op::Renew(Renew {
                 lock: lock_key(words[1]),
                 proof: if words[2].starts_with('#') {
@@ -271,7 +300,7 @@ impl Script {
             lease: LeaseTime(self.now_ms),
             lease_latest: LeaseTime(self.now_ms + self.late_ms),
             local: LocalTime(self.now_ms),
-            wall: WallTime(1_700_000_000_000 + self.now_ms),
+            wall: WallTime(WALL_START_MS + self.now_ms),
         };
         let made = &mut self.tokens_made;
         let drain = self.arbiter.decide(&self.table, now, tick_due, restating, &mut || {
@@ -297,6 +326,22 @@ impl Script {
     }
 }
 
+/// Decides until nothing is pending. Gives the answers, and how many batches they took.
+fn settle(script: &mut Script) -> (Vec<Outcome>, usize) {
+    let (mut outcomes, mut batches) = (Vec::new(), 0);
+    while batches == 0 || script.arbiter.has_pending() {
+        script.decide(false, None);
+        outcomes.extend(script.in_flight.as_ref().unwrap().answers.iter().map(|answer| answer.outcome.clone()));
+        script.apply();
+        batches += 1;
+    }
+    (outcomes, batches)
+}
+
+fn at_level_2() -> Script {
+    Script::new(7, Limits::default(), &Residue { level: Level::TWO, ..Residue::default() })
+}
+
 fn show_drain(drain: &Drain) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(batch) = &drain.batch {
@@ -320,7 +365,20 @@ fn show_record(record: &Record) -> String {
         Record::Drop { lock, fence, reason } => format!("{}#{} {reason:?}", lock.name(), fence.0),
         Record::Restate(Live::Hold(hold)) => format!("again {}", show_hold(hold)),
         Record::Key(key) => format!("key {} {}", key.name.as_str(), key.revision),
+        Record::Job(job) => show_job(job),
+        Record::ForgetJob(lock) => format!("forget {}", lock.name()),
     }
+}
+
+/// Its last start, success and failure, and the last successful period.
+fn show_job(job: &Job) -> String {
+    let fence = |run: Option<&Run>| run.map_or("-".to_owned(), |run| format!("#{}", run.fence.0));
+    let runs = [Some(&job.last_start), job.last_success.as_ref(), job.last_failure.as_ref()].map(fence);
+    format!("job {} {} done={}", job.lock.name(), runs.join("/"), job.done_period.map_or("-".to_owned(), show_period))
+}
+
+fn show_period(period: WallTime) -> String {
+    ((period.0 - WALL_START_MS) / 1_000).to_string()
 }
 
 fn show_hold(hold: &Hold) -> String {
@@ -350,7 +408,9 @@ fn show_outcome(outcome: &Outcome) -> String {
         Outcome::Held(held) => {
             let why = if held.is_done { "done" } else { "held" };
             let lock = held.lock.as_ref().map_or_else(String::new, |lock| format!("{} ", lock.name()));
-            format!("{lock}{why} by {} queue={}", show_holders(&held.holders), held.queue_len)
+            let running =
+                held.running_period.map_or_else(String::new, |period| format!(" running={}", show_period(period)));
+            format!("{lock}{why} by {} queue={}{running}", show_holders(&held.holders), held.queue_len)
         }
         Outcome::LimitExceeded { what, limit, current } => format!("{what:?} limit {limit} current {current}"),
         Outcome::Renewed(renewal) => {
@@ -361,6 +421,7 @@ fn show_outcome(outcome: &Outcome) -> String {
             format!("got {} waiting [{}]", show_holders(&view.holders), waiters.join(" "))
         }
         Outcome::Broken(broken) => format!("broke #{} left={}", broken.fence.0, broken.left_ms),
+        Outcome::JobRefused(JobRefusal::AlreadyDone(job)) => format!("already {}", show_job(job)),
         other => format!("{other:?}"),
     }
 }

@@ -114,7 +114,7 @@ impl Model {
                 assert_eq!(now >= hold.deadline, reason == DropReason::Expired, "{reason:?} at {now:?}: {hold:?}");
                 assert!(reason == DropReason::Expired || self.may_end.contains(&fence.0), "nobody ended #{fence:?}");
             }
-            Record::Key(_) => unreachable!("nobody makes keys here"),
+            Record::Key(_) | Record::Job(_) | Record::ForgetJob(_) => unreachable!("nobody makes keys or jobs here"),
             Record::Restate(Live::Hold(hold)) => {
                 assert!(now < hold.deadline, "an expired hold was restated");
                 assert_eq!(self.holds.get(&hold.lock), Some(&hold), "what was restated is not in force");
@@ -279,7 +279,7 @@ impl World {
         }
         for lock in LOCKS.map(lock_key) {
             let (arbiter, waiters) = (&self.script.arbiter, self.script.arbiter.queues.len(&lock));
-            let is_next = arbiter.has_pending() && arbiter.put_off.contains(&lock);
+            let is_next = arbiter.has_pending() && arbiter.put_off.contains_key(&lock);
             let is_held = !self.script.table.holds(&lock).is_empty();
             assert!(waiters == 0 || is_held || is_next, "{waiters} wait for a free lock");
         }
@@ -301,8 +301,12 @@ fn memory(arbiter: &Arbiter) -> String {
     let claims: BTreeSet<_> = arbiter.claims.iter().collect();
     let places: BTreeMap<_, _> = arbiter.pending_places.iter().collect();
     let gauges = (arbiter.waiting(), arbiter.next_wait_end());
-    let due: BTreeSet<_> =
-        arbiter.put_off.iter().chain(&arbiter.left).filter(|lock| arbiter.queues.has_waiters(lock)).collect();
+    let due: BTreeSet<_> = arbiter
+        .put_off
+        .keys()
+        .chain(arbiter.left.iter().map(|(lock, _)| lock))
+        .filter(|lock| arbiter.queues.has_waiters(lock))
+        .collect();
     format!("{:?}\n{places:?}\n{queues:#?}\n{claims:?}\n{due:?}\n{gauges:?}", arbiter.pending)
 }
 
@@ -314,6 +318,7 @@ fn limits() -> impl Strategy<Value = Limits> {
             bytes_max,
             batch_full_bytes,
             sweep_max,
+            ..Limits::default()
         },
     )
 }

@@ -207,22 +207,6 @@ fn a_shared_holder_cannot_declare_the_work_of_others_done() {
     );
 }
 
-/// Decides until nothing is pending. Gives the answers, and how many batches they took.
-fn settle(script: &mut Script) -> (Vec<Outcome>, usize) {
-    let (mut outcomes, mut batches) = (Vec::new(), 0);
-    while batches == 0 || script.arbiter.has_pending() {
-        script.decide(false, None);
-        outcomes.extend(script.in_flight.as_ref().unwrap().answers.iter().map(|answer| answer.outcome.clone()));
-        script.apply();
-        batches += 1;
-    }
-    (outcomes, batches)
-}
-
-fn at_level_2() -> Script {
-    Script::new(7, Limits::default(), &Residue { level: Level::TWO, ..Residue::default() })
-}
-
 #[test]
 fn ten_thousand_readers_come_in_over_several_batches_and_few_are_shown() {
     let mut script = at_level_2();
@@ -246,6 +230,27 @@ fn ten_thousand_readers_come_in_over_several_batches_and_few_are_shown() {
     script.run("time 1000");
     script.run("20004 acquire - L");
     assert!(matches!(settle(&mut script).0[..], [Outcome::Granted(_)]), "all that has expired goes first");
+}
+
+#[test]
+fn a_renewal_does_not_wait_until_all_waits_for_large_sets_have_ended() {
+    let names: Vec<_> = (10..74).map(|number| number.to_string()).collect();
+    // One owner's waiters have to be looked at each time that one of them leaves. Strangers cost next to nothing.
+    for (owner, is_one_drain) in [("-", true), ("A", false)] {
+        let mut script = at_level_2();
+        script.run("1 acquire - 73");
+        for number in 2..22 {
+            script.run(&format!("{number} acquire {owner} {} shared wait=500", names.join("+")));
+        }
+        settle(&mut script);
+        script.run("time 500");
+        script.run("99 renew 73 #1");
+        let first = script.run("go");
+        assert!(first.last().unwrap().starts_with("99 renewed"), "{first:?}");
+        assert_eq!(script.arbiter.waiting() == 0, is_one_drain);
+        settle(&mut script);
+        assert_eq!(script.arbiter.waiting(), 0);
+    }
 }
 
 #[test]

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use lockstead_core::{
-    Batch, ClusterId, DropReason, Extent, Fence, Hold, Incarnation, Keys, LeaseTime, LockKey, LockName, Metadata, Mode,
-    OwnerName, Record, Residue, Token, Ttl, WallTime,
+    Batch, ClusterId, DropReason, Extent, Fence, Hold, Incarnation, Jobs, Keys, LeaseTime, LockKey, LockName, Metadata,
+    Mode, OwnerName, Record, Residue, Token, Ttl, WallTime,
 };
 use openraft::EntryPayload;
 use openraft::storage::{RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine, StorageHelper};
@@ -414,6 +414,7 @@ fn a_snapshot_travels_in_these_bytes() {
         founders: 6,
         keys: Keys::default(),
         level: lockstead_core::Level::ONE,
+        jobs: Jobs::default(),
     };
     let contents = Contents { built_at: 9, residue };
     let golden = [1, 9, 251, 232, 3, 251, 44, 1, 251, 48, 117, 7, 5, 1, 4, 6, 0];

@@ -1,0 +1,205 @@
+//! Bodies and answers of the calls about scheduled jobs.
+
+use lockstead_core::jobs::{Job, JobAction, JobChange, Run, RunResult};
+use lockstead_core::units::FENCE_MAX;
+use lockstead_core::{Fence, Release, WallTime};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::locks::{ReleaseBody, Secret, lock, rfc3339};
+
+/// Releases a lock.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "ReleaseBody")]
+#[non_exhaustive]
+pub struct ReleaseRequest {
+    /// The lock.
+    #[schemars(length(min = 1, max = 1_024))]
+    pub name: String,
+    /// The token of the grant.
+    pub token: Secret,
+    /// For a lock that was taken with a `schedule`: how the run ended. `done` keeps its period from being run again.
+    /// Without it, neither a success nor a failure is recorded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub result: Option<JobResult>,
+}
+
+/// How a run ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[schemars(inline)]
+#[non_exhaustive]
+pub enum JobResult {
+    /// It succeeded.
+    Done,
+    /// It failed, and may be tried again.
+    Failed,
+}
+
+impl ReleaseRequest {
+    /// The release of a lock, with or without the result of its run.
+    #[must_use]
+    pub fn new(name: impl Into<String>, token: impl Into<Secret>, result: Option<JobResult>) -> Self {
+        Self { name: name.into(), token: token.into(), result }
+    }
+
+    /// Checks the fields against their limits.
+    ///
+    /// # Errors
+    /// The name of the field that is wrong.
+    pub fn check(self) -> Result<Release, &'static str> {
+        let result = self.result.map(|result| match result {
+            JobResult::Done => RunResult::Done,
+            JobResult::Failed => RunResult::Failed,
+        });
+        Ok(Release { result, ..ReleaseBody { name: self.name, token: self.token }.check()? })
+    }
+}
+
+/// A run of a job.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct RunBody {
+    /// The fencing token of its grant.
+    #[schemars(with = "u64")]
+    pub fence: Fence,
+    /// When its period began.
+    pub period: String,
+    /// When it got the lock.
+    pub started_at: String,
+    /// How long it took, in milliseconds. Null while it runs, and if it was released without a result.
+    pub duration_ms: Option<u64>,
+    /// The first 64 bytes of its label `host`.
+    pub host: Option<String>,
+}
+
+impl From<&Run> for RunBody {
+    fn from(run: &Run) -> Self {
+        Self {
+            fence: run.fence,
+            period: rfc3339(run.period),
+            started_at: rfc3339(run.started_at),
+            duration_ms: run.duration_ms,
+            host: run.host.as_ref().map(|host| host.as_str().to_owned()),
+        }
+    }
+}
+
+/// A scheduled job. All times are RFC 3339, in UTC.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct JobBody {
+    /// Its lock.
+    pub name: String,
+    /// The cron expression of its last start.
+    pub schedule: String,
+    /// The time zone of its last start.
+    pub zone: String,
+    /// The last successful period. Null before the first success, and after a reset.
+    pub done_period: Option<String>,
+    /// The last run that began.
+    pub last_start: RunBody,
+    /// The last run that succeeded.
+    pub last_success: Option<RunBody>,
+    /// The last run that failed, expired or was broken.
+    pub last_failure: Option<RunBody>,
+    /// The last start still holds the lock.
+    pub running: bool,
+    /// When the next period begins.
+    pub next_period: Option<String>,
+    /// From when on it is overdue, unless it succeeds.
+    pub overdue_at: Option<String>,
+    /// That time has passed.
+    pub overdue: bool,
+}
+
+impl JobBody {
+    /// A record as it is at `now`.
+    #[must_use]
+    pub fn new(
+        job: &Job,
+        running: bool,
+        next_period: Option<WallTime>,
+        overdue_at: Option<WallTime>,
+        now: WallTime,
+    ) -> Self {
+        Self {
+            name: job.lock.name().to_owned(),
+            schedule: job.schedule.expression.as_str().to_owned(),
+            zone: job.schedule.zone.as_str().to_owned(),
+            done_period: job.done_period.map(rfc3339),
+            last_start: (&job.last_start).into(),
+            last_success: job.last_success.as_ref().map(RunBody::from),
+            last_failure: job.last_failure.as_ref().map(RunBody::from),
+            running,
+            next_period: next_period.map(rfc3339),
+            overdue_at: overdue_at.map(rfc3339),
+            overdue: overdue_at.is_some_and(|at| now > at),
+        }
+    }
+}
+
+/// Scheduled jobs, in the order of their names.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct JobPage {
+    /// One page of them, as they were at one moment after the request.
+    pub jobs: Vec<JobBody>,
+    /// Give this as `after` to get the next page; null after the last one.
+    pub next: Option<String>,
+}
+
+impl JobPage {
+    /// A page of these jobs.
+    #[must_use]
+    pub fn new(jobs: Vec<JobBody>, has_more: bool) -> Self {
+        Self { next: jobs.last().filter(|_| has_more).map(|last| last.name.clone()), jobs }
+    }
+}
+
+/// Resets or forgets a job.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ChangeJobBody {
+    /// The job's lock.
+    #[schemars(length(min = 1, max = 1_024))]
+    pub name: String,
+    /// The fence of its last start. A job that has started since is not touched.
+    #[schemars(range(min = 1, max = 9_007_199_254_740_991_u64))]
+    pub fence: u64,
+}
+
+impl ChangeJobBody {
+    /// A change of the job whose last start has this fence.
+    #[must_use]
+    pub fn new(name: impl Into<String>, fence: Fence) -> Self {
+        Self { name: name.into(), fence: fence.0 }
+    }
+
+    /// Checks the fields against their limits.
+    ///
+    /// # Errors
+    /// The name of the field that is wrong.
+    pub fn check(self, action: JobAction) -> Result<JobChange, &'static str> {
+        let fence = Some(Fence(self.fence)).filter(|fence| (Fence(1)..=FENCE_MAX).contains(fence)).ok_or("fence")?;
+        Ok(JobChange { lock: lock(&self.name)?, fence, action })
+    }
+}
+
+/// The job was reset or forgotten.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct ChangeJobAnswer {
+    /// The job's lock.
+    pub name: String,
+}
+
+impl ChangeJobAnswer {
+    /// The answer for the job `name`.
+    #[must_use]
+    pub fn new(name: &str) -> Self {
+        Self { name: name.to_owned() }
+    }
+}

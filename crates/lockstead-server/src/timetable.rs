@@ -1,0 +1,170 @@
+//! The periods of a schedule: a cron expression in a time zone.
+//!
+//! The zone data is built into the program, so that nodes of one version agree whatever their hosts have installed.
+
+use std::time::Duration;
+
+use croner::errors::CronError;
+use croner::parser::{CronParser, FixedTimeRule, Year};
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use lockstead_core::WallTime;
+use lockstead_core::jobs::{Job, Schedule};
+use lockstead_core::name::{CronExpression, ZoneName};
+
+/// Timers fire a little early, so a time this close before a period counts as within it, in milliseconds.
+const EARLY_MS: u64 = 100;
+/// How many years a search covers in each direction. A 29th of February can be this far away.
+const YEARS_SEARCHED: i16 = 8;
+/// A job is overdue this long after a period began, unless the period is shorter or the operator says otherwise.
+const OVERDUE_AFTER_MS_MAX: u64 = 6 * 3_600_000;
+
+/// A schedule that can't be used.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ScheduleError {
+    /// The expression is wrong, for this reason.
+    #[error("the schedule is not a valid cron expression: {0}")]
+    Malformed(String),
+    /// The expression is well-formed, but names a date that does not exist.
+    #[error("the schedule never matches: it has no time within {YEARS_SEARCHED} years")]
+    Never,
+    /// The zone is not in the database.
+    #[error("the time zone {0:?} is unknown: give an IANA name, such as Europe/Berlin or UTC")]
+    UnknownZone(String),
+}
+
+/// A period of a schedule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Period {
+    /// When it begins.
+    pub begins: WallTime,
+    /// When the next one begins.
+    pub ends: WallTime,
+}
+
+/// A schedule, parsed.
+#[derive(Clone, Debug)]
+pub struct Timetable {
+    schedule: Schedule,
+    /// The six fields from the second to the day of the week.
+    fields: String,
+    parser: CronParser,
+    zone: TimeZone,
+}
+
+impl Timetable {
+    /// Reads an expression in the dialect of crontab(5). A sixth field in front is the second.
+    ///
+    /// # Errors
+    /// [`ScheduleError::Malformed`] or [`ScheduleError::UnknownZone`].
+    pub fn new(expression: &str, zone: &str) -> Result<Self, ScheduleError> {
+        let wrong = |why: &str| ScheduleError::Malformed(why.to_owned());
+        let text = expression.split_whitespace().collect::<Vec<_>>().join(" ");
+        let expression =
+            CronExpression::parse(&text).map_err(|error| wrong(&format!("it must be {}", error.allowed)))?;
+        let mut fields: Vec<_> = match text.split(' ').count() {
+            1 if text.starts_with('@') => {
+                let named = text.parse::<croner::Cron>().map_err(|_| wrong(NICKNAMES))?;
+                named.as_str().split(' ').map(str::to_owned).collect()
+            }
+            5 | 6 => text.split(' ').map(str::to_owned).collect(),
+            count => return Err(wrong(&format!("it has {count} {}", FIELDS))),
+        };
+        if fields.len() == 5 {
+            fields.insert(0, "0".to_owned());
+        }
+        // As in cron: with a star in the minute or the hour, every real match counts. Otherwise a repeated local time
+        // counts once, and a skipped one begins when the gap ends.
+        let has_star = fields[1..3].iter().any(|field| field.contains('*'));
+        let parser = CronParser::builder()
+            .year(Year::Required)
+            .sloppy_ranges(true)
+            .fixed_time_rule(if has_star { FixedTimeRule::NoWildcard } else { FixedTimeRule::All })
+            // Either day field may match, unless one of them begins with a star.
+            .dom_and_dow(fields[3].starts_with('*') || fields[5].starts_with('*'))
+            .build();
+        let fields = fields.join(" ");
+        parser.parse(&format!("{fields} *")).map_err(malformed)?;
+        let unknown = || ScheduleError::UnknownZone(zone.chars().take(64).collect());
+        let zone = TimeZone::get(zone).map_err(|_| unknown())?;
+        let name = zone.iana_name().and_then(|name| ZoneName::parse(name).ok()).ok_or_else(unknown)?;
+        Ok(Self { schedule: Schedule { expression, zone: name }, fields, parser, zone })
+    }
+
+    /// The timetable of a record. `None` if another version wrote what this one can't read.
+    pub(crate) fn of(schedule: &Schedule) -> Option<Self> {
+        Self::new(schedule.expression.as_str(), schedule.zone.as_str()).ok()
+    }
+
+    /// The schedule, with single spaces and the zone's usual spelling.
+    #[must_use]
+    pub fn schedule(&self) -> &Schedule {
+        &self.schedule
+    }
+
+    /// The period that a caller's time falls into.
+    ///
+    /// # Errors
+    /// [`ScheduleError::Never`].
+    pub fn period_at(&self, at: WallTime) -> Result<Period, ScheduleError> {
+        let begins =
+            self.search(WallTime(at.0.saturating_add(EARLY_MS)), Search::AtOrBefore).ok_or(ScheduleError::Never)?;
+        Ok(Period { begins, ends: self.next_after(begins).ok_or(ScheduleError::Never)? })
+    }
+
+    /// When the first period after `time` begins.
+    #[must_use]
+    pub fn next_after(&self, time: WallTime) -> Option<WallTime> {
+        self.search(time, Search::After)
+    }
+
+    /// From when on a job is overdue unless it succeeds: `after` from the start of the first period that it owes.
+    pub(crate) fn overdue_at(&self, job: &Job, after: Option<Duration>) -> Option<WallTime> {
+        let owed = job.done_period.map_or(Some(job.due_since), |done| self.next_after(done))?;
+        let Period { begins, ends } = self.period_at(owed).ok()?;
+        let usual_ms = (ends.0 - begins.0).min(OVERDUE_AFTER_MS_MAX);
+        let after_ms = after.map_or(usual_ms, |after| u64::try_from(after.as_millis()).unwrap_or(u64::MAX));
+        Some(WallTime(owed.0.saturating_add(after_ms)))
+    }
+
+    fn search(&self, from: WallTime, search: Search) -> Option<WallTime> {
+        let from =
+            Timestamp::from_second(i64::try_from(from.0 / 1_000).ok()?).ok()?.to_zoned_datetime(self.zone.clone());
+        // The years bound the search for an expression that never matches.
+        let years = format!("{}-{}", from.year() - YEARS_SEARCHED, from.year() + YEARS_SEARCHED);
+        let cron = self.parser.parse(&format!("{} {years}", self.fields)).ok()?;
+        let found = match search {
+            Search::AtOrBefore => cron.find_previous_occurrence(&from, true),
+            Search::After => cron.find_next_occurrence(&from, false),
+        };
+        u64::try_from(found.ok()?.timestamp().as_millisecond()).ok().map(WallTime)
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Search {
+    AtOrBefore,
+    After,
+}
+
+const NICKNAMES: &str = "the nicknames are @hourly, @daily, @midnight, @weekly, @monthly, @yearly and @annually";
+const FIELDS: &str = "fields; give minute, hour, day, month and weekday, and perhaps the second in front";
+
+fn malformed(error: CronError) -> ScheduleError {
+    ScheduleError::Malformed(match error {
+        CronError::InvalidPattern(why) | CronError::IllegalCharacters(why) | CronError::ComponentError(why) => {
+            why.replace("CronPattern", "it")
+        }
+        other => other.to_string(),
+    })
+}
+
+/// Reads a time in RFC 3339, from 1970 on.
+#[must_use]
+pub fn parse_time(text: &str) -> Option<WallTime> {
+    u64::try_from(text.parse::<Timestamp>().ok()?.as_millisecond()).ok().map(WallTime)
+}
+
+#[cfg(test)]
+#[path = "timetable_tests.rs"]
+mod tests;

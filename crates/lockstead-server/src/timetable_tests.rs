@@ -1,0 +1,100 @@
+use lockstead_api::rfc3339;
+
+use super::*;
+
+fn time(text: &str) -> WallTime {
+    parse_time(text).unwrap()
+}
+
+/// The periods that begin after `from`, in UTC, without the year and the seconds.
+#[track_caller]
+fn check(expression: &str, zone: &str, from: &str, expected: &[&str]) {
+    let timetable = Timetable::new(expression, zone).unwrap();
+    let mut before = timetable.period_at(time(from)).unwrap();
+    for begins in expected {
+        let period = timetable.period_at(before.ends).unwrap();
+        assert_eq!(&rfc3339(period.begins)[5..16], *begins, "{expression} in {zone}");
+        assert_eq!(timetable.period_at(WallTime(period.begins.0 - 100)), Ok(period), "timers fire early");
+        assert_eq!(timetable.period_at(WallTime(period.begins.0 - 101)), Ok(before));
+        before = period;
+    }
+}
+
+#[test]
+fn a_fixed_time_runs_once_when_it_is_repeated_and_after_the_gap_when_it_is_skipped() {
+    check("30 2 * * *", "Europe/Berlin", "2026-03-28T00:00:00Z", &["03-28T01:30", "03-29T01:00", "03-30T00:30"]);
+    check("30 2 * * *", "Europe/Berlin", "2026-10-24T12:00:00Z", &["10-25T00:30", "10-26T01:30"]);
+    check("15,45 2,3 * * *", "Europe/Berlin", "2026-03-29T00:00:00Z", &["03-29T01:00", "03-29T01:15", "03-29T01:45"]);
+    check("0 0-23/2 * * *", "Europe/Berlin", "2026-10-24T23:00:00Z", &["10-25T00:00", "10-25T03:00"]);
+    check("15 2 * * *", "Australia/Lord_Howe", "2026-10-03T00:00:00Z", &["10-03T15:30", "10-04T15:15"]);
+    check("45 1 * * *", "Australia/Lord_Howe", "2026-04-04T00:00:00Z", &["04-04T14:45", "04-05T15:15"]);
+}
+
+#[test]
+fn with_a_star_every_real_match_counts() {
+    check("30 * * * *", "America/New_York", "2026-11-01T05:00:00Z", &["11-01T05:30", "11-01T06:30", "11-01T07:30"]);
+    check("@hourly", "America/New_York", "2026-11-01T04:30:00Z", &["11-01T05:00", "11-01T06:00", "11-01T07:00"]);
+    check("*/30 2 * * *", "Europe/Berlin", "2026-03-28T12:00:00Z", &["03-30T00:00", "03-30T00:30"]);
+    let twice = ["10-25T00:00", "10-25T00:30", "10-25T01:00", "10-25T01:30", "10-26T01:00"];
+    check("*/30 2 * * *", "Europe/Berlin", "2026-10-24T12:00:00Z", &twice);
+}
+
+#[test]
+fn the_dialect_is_that_of_crontab() {
+    let from = "2026-06-01T12:00:00Z";
+    for sunday in ["0 0 * * 0", "0 0 * * 7", " 0\t0 * *  sun\n", "@weekly", "0 0 0 * * SUN"] {
+        check(sunday, "UTC", from, &["06-07T00:00", "06-14T00:00"]);
+    }
+    check("0 0 10 * 5-7", "utc", from, &["06-05T00:00", "06-06T00:00", "06-07T00:00", "06-10T00:00"]);
+    check("0 0 */2 * mon", "UTC", from, &["06-15T00:00", "06-29T00:00"]);
+    check("0 0 29 feb *", "Asia/Kolkata", from, &["02-28T18:30"]);
+    let schedule = Timetable::new(" 0  3 * * *", "europe/berlin").unwrap().schedule;
+    assert_eq!((schedule.expression.as_str(), schedule.zone.as_str()), ("0 3 * * *", "Europe/Berlin"));
+}
+
+#[test]
+fn a_wrong_schedule_says_what_is_wrong() {
+    let long = format!("{}0 * * * *", "0,".repeat(130));
+    for (expression, zone, said) in [
+        ("", "UTC", "1 to 256 bytes"),
+        (&long, "UTC", "1 to 256 bytes"),
+        ("0 3 * * é", "UTC", "ASCII"),
+        ("0 3 * *", "UTC", "it has 4 fields"),
+        ("0 0 3 * * * 2027", "UTC", "it has 7 fields"),
+        ("60 3 * * *", "UTC", "not a valid cron expression"),
+        ("*/0 3 * * *", "UTC", "not a valid cron expression"),
+        ("@reboot", "UTC", "@daily"),
+        ("0 0 30 2 *", "UTC", "never matches"),
+        ("* * 2 * 3 0L", "Europe/Berlin", "never matches"),
+        ("0 3 * * *", "Mars/Olympus", "\"Mars/Olympus\" is unknown"),
+        ("0 3 * * *", "Etc/Unknown", "is unknown"),
+        ("0 3 * * *", "../etc/passwd", "is unknown"),
+    ] {
+        let period =
+            Timetable::new(expression, zone).and_then(|timetable| timetable.period_at(time("2026-06-01T12:00:00Z")));
+        let error = period.unwrap_err().to_string();
+        assert!(error.contains(said), "{expression}: {error}");
+    }
+}
+
+#[test]
+fn no_expression_made_of_cron_s_own_letters_panics_or_goes_backwards() {
+    let parts = ["*", "0", "7", "31", "65535", "-", "/", ",", "L", "W", "#", "?", "+", "sun", "dec"];
+    let mut seed = 1_usize;
+    let mut draw = |below: usize| {
+        seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        (seed >> 33) % below
+    };
+    let (at, mut valid) = (time("2026-10-25T01:10:00Z"), 0);
+    for _ in 0..5_000 {
+        let mut fields = vec!["*".to_owned(); 6];
+        fields[draw(6)] = (0..=draw(4)).map(|_| parts[draw(parts.len())]).collect();
+        if let Ok(period) =
+            Timetable::new(&fields.join(" "), "Europe/Berlin").and_then(|timetable| timetable.period_at(at))
+        {
+            assert!(period.begins <= at && at < period.ends, "{fields:?}: {period:?}");
+            valid += 1;
+        }
+    }
+    assert!(valid > 100, "{valid}");
+}
