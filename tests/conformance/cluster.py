@@ -192,6 +192,9 @@ class Cluster:
         fences = [holder["fence"] for holder in holders]
         return {"fences": fences, "waiters": len(waiters), "holders": holders, "queue": waiters}
 
+    def job(self, name):
+        return self.ask(f"/v1/jobs/get?name={quote(name, safe='')}")
+
     def until_waiting(self, name, number):
         eventually(f"{number} waiting for {shorten(name)}", lambda: self.get(name)["waiters"] == number)
 

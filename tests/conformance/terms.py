@@ -129,14 +129,20 @@ def terms_get_and_list_show_the_names_permits_and_limit_of_each_holder(t):
 
 @case
 def terms_that_do_not_go_together_are_refused_and_hold_nothing(t):
-    client, lock = None, t.lock()
-    for wrong, word in [
+    wrong_terms = [
         ({"limit": 2, "permits": 3}, "permits"),
-        ({"also": [lock]}, "name"),
+        ({"also": [t.lock()]}, "name"),
         ({"shared": True, "limit": 2}, "limit"),
         ({"permits": 2}, "limit"),
         ({"shared": True, "keep": 600}, "keep"),
-    ]:
+    ]
+    expect_refusals(t, wrong_terms)
+
+
+def expect_refusals(t, wrong_terms):
+    """Each of these terms is refused with its word in the message, and nothing is held."""
+    client, lock = None, t.lock()
+    for wrong, word in wrong_terms:
         client = client or t.client()
         try:
             seen = client("with", name=lock, work=0, **wrong)
