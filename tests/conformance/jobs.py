@@ -26,9 +26,7 @@ YEARLY = {"schedule": "@yearly", "zone": "UTC"}
 
 
 def instant(text):
-    def parse(time):
-        return datetime.fromisoformat(time.replace("Z", "+00:00"))
-
+    parse = datetime.fromisoformat
     return Like(text, lambda seen: isinstance(seen, str) and parse(seen) == parse(text))
 
 

@@ -8,11 +8,14 @@ import json
 import os
 import signal
 import sys
+from datetime import datetime
 from typing import Any
 
 import lockstead
 
 KINDS = {
+    ValueError: "refused",
+    lockstead.AlreadyDone: "held",
     lockstead.Held: "held",
     lockstead.NotHolder: "not_holder",
     lockstead.Refused: "refused",
@@ -92,6 +95,8 @@ async def perform_on_many(
 
 
 async def perform(client: Any, locks: dict[str, Any], op: str, name: str = "", **options: Any) -> dict[str, Any]:
+    if "at" in options:
+        options["at"] = datetime.fromisoformat(options["at"].replace("Z", "+00:00"))
     if op in ("lock_many", "held_many", "unlock_many"):
         return await perform_on_many(client, locks, op, **options)
     if op in ("acquire", "acquire_as"):
@@ -105,13 +110,19 @@ async def perform(client: Any, locks: dict[str, Any], op: str, name: str = "", *
         if lock is None:
             return {"cancelled": True}
         locks[name] = lock
-        return {"token": lock.token, "fence": lock.fence, "names": lock.names, "valid_for": lock.valid_for}
+        return {
+            "token": lock.token,
+            "fence": lock.fence,
+            "names": lock.names,
+            "valid_for": lock.valid_for,
+            "period": lock.period,
+        }
     if op == "held":
         return {"held": locks[name].held, "valid_for": locks[name].valid_for, "reason": locks[name].lost_reason}
     if op == "lost":
         return {"lost": await is_lost(locks[name], options["within"]), "reason": locks[name].lost_reason}
     if op == "unlock":
-        await result(locks.pop(name).release())
+        await result(getattr(locks.pop(name), options.get("result", "release"))())
         return {}
     if op == "with":
         work, fails = options.pop("work"), options.pop("fails", False)
@@ -124,7 +135,11 @@ async def perform(client: Any, locks: dict[str, Any], op: str, name: str = "", *
                     await do(lock, work, fails)
         except Failed:
             return {"failed": True}
-        return {"fence": lock.fence, "names": lock.names}
+        return {"fence": lock.fence, "names": lock.names, "period": lock.period}
+    if op == "job":
+        job = await result(client.job(name)) or {}
+        ends = {f"{end}_fence": (job.get(f"last_{end}") or {}).get("fence") for end in ("success", "failure")}
+        return {**job, **ends, "found": bool(job)}
     if op == "get":
         found = await result(client.get(name)) or {"holders": [], "waiters": []}
         fences = [holder["fence"] for holder in found["holders"]]
@@ -146,12 +161,15 @@ async def main() -> None:
     while line := await asyncio.to_thread(sys.stdin.readline):
         try:
             answer = await perform(client, locks, **json.loads(line))
-        except lockstead.Error as error:
+        except (lockstead.Error, ValueError) as error:
             answer = {"error": KINDS[type(error)], "message": str(error)}
             if isinstance(error, lockstead.Held):
                 answer["fences"] = [holder["fence"] for holder in error.holders]
                 answer["name"] = error.name
-        print(json.dumps(answer), flush=True)
+                answer.update(period=error.period, holder_period=error.holder_period)
+            if isinstance(error, lockstead.AlreadyDone):
+                answer.update(already_done=True, success_fence=error.last_success["fence"])
+        print(json.dumps(answer, default=datetime.isoformat), flush=True)
 
 
 if __name__ == "__main__":

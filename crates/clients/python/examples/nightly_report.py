@@ -1,4 +1,4 @@
-"""A report that one of several servers makes each night. Start this on all of them, for example by cron.
+"""A report that one of several servers makes each night. Start this on all of them, by cron at 03:00.
 
 SQLite stands for the database that your servers share.
 """
@@ -25,7 +25,7 @@ def make_report(fence: int) -> None:
 if __name__ == "__main__":
     try:
         # If this server fails, one that still waits makes the report. So the wait is longer than the work.
-        with lockstead.Client().lock("reports/nightly", keep=20 * 3600, wait=60) as lock:
+        with lockstead.Client().lock("reports/nightly", schedule="0 3 * * *", wait=60) as lock:
             make_report(lock.fence)
         print("this server has made the report")
     except lockstead.Held as held:

@@ -10,6 +10,17 @@
 
 from .aio import AsyncClient, AsyncLock
 from .client import Client, Lock
-from .errors import Error, Held, NotHolder, Refused, Unavailable
+from .errors import AlreadyDone, Error, Held, NotHolder, Refused, Unavailable
 
-__all__ = ["AsyncClient", "AsyncLock", "Client", "Error", "Held", "Lock", "NotHolder", "Refused", "Unavailable"]
+__all__ = [
+    "AlreadyDone",
+    "AsyncClient",
+    "AsyncLock",
+    "Client",
+    "Error",
+    "Held",
+    "Lock",
+    "NotHolder",
+    "Refused",
+    "Unavailable",
+]

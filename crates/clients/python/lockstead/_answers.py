@@ -5,13 +5,14 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable
+from datetime import datetime
 from typing import NamedTuple
 
 from ._exchange import Fault, Trouble
 from ._http import Response
 from ._inputs import Json
 from ._interrupts import is_from_handler
-from .errors import Error, Held, NotHolder, Refused
+from .errors import AlreadyDone, Error, Held, NotHolder, Refused
 
 LIVEZ = "/livez"
 ACQUIRE = "/v1/locks/acquire"
@@ -19,12 +20,13 @@ RENEW = "/v1/locks/renew"
 RELEASE = "/v1/locks/release"
 GET = "/v1/locks/get"
 LIST = "/v1/locks/list"
+JOB = "/v1/jobs/get"
 BREAK = "/v1/admin/locks/break"
 
 # No proxy makes these up, so they count even without the header `lockstead-cluster`.
-UNMISTAKABLE = ("held", "done", "not_holder", "not_held")
+UNMISTAKABLE = ("held", "done", "already_done", "not_holder", "not_held")
 # After these a request has surely changed nothing.
-UNCHANGED = ("no_leader", "catching_up", "overloaded", "request_timeout")
+UNCHANGED = ("no_leader", "catching_up", "overloaded", "request_timeout", "clock_ahead")
 QUOTED_LETTERS_MAX = 200
 
 
@@ -77,9 +79,33 @@ def as_error(answer: Answer, name: str | None = None) -> Error:
     message = _printable(answer.body["message"])
     if answer.code == "not_holder":
         return NotHolder(message)
+    if answer.code == "already_done":
+        return _already_done(answer.body, name)
     if answer.code == "done" or (answer.code == "held" and not answer.body.get("hold_off_ms")):
         return _held(answer.body, name)
     return Refused(message, answer.code)
+
+
+def time_of(text: object) -> datetime | None:
+    """A time in an answer, if it is one."""
+    if not isinstance(text, str) or not re.fullmatch(r"[\d-]{10}T[\d:.]+Z", text):
+        return None
+    try:
+        return datetime.fromisoformat(text.replace("Z", "+00:00"))
+    except ValueError as error:
+        if is_from_handler(error):
+            raise
+        return None
+
+
+def _already_done(refusal: Json, name: str | None) -> AlreadyDone:
+    run = refusal["last_success"] if isinstance(refusal.get("last_success"), dict) else {}
+    who, when = run.get("host") or "an unnamed host", run.get("started_at", "an unknown time")
+    message = f"the period {run.get('period')} is already done: {who} ran it at {when}" if run else refusal["message"]
+    period, next_period = time_of(refusal.get("period")), time_of(refusal.get("next_period"))
+    return AlreadyDone(
+        _printable(f"{name!r}: {message}"), name=name, period=period, next_period=next_period, last_success=run
+    )
 
 
 def _held(refusal: Json, asked_for: str | None) -> Held:
@@ -91,8 +117,20 @@ def _held(refusal: Json, asked_for: str | None) -> Held:
     # A holder that is not shown may outlast all others.
     expires_in = max(times, default=None) if count <= len(holders) else None
     message = _in_words(holders, count, taken) if holders else refusal["message"]
+    period, holder_period = time_of(refusal.get("period")), time_of(refusal.get("holder_period"))
+    if period and holder_period and holder_period < period:
+        message += f"; it still runs the earlier period {refusal['holder_period']}"
     message = _printable(f"{name!r}: {message}" if name else message)
-    return Held(message, holders, expires_in, name=name, holder_count=count, permits_taken=taken)
+    return Held(
+        message,
+        holders,
+        expires_in,
+        name=name,
+        holder_count=count,
+        permits_taken=taken,
+        period=period,
+        holder_period=holder_period,
+    )
 
 
 def _object(data: bytes) -> Json | None:
@@ -125,6 +163,7 @@ FIELDS: dict[str, dict[str, Callable[[object], bool]]] = {
     RELEASE: {},
     GET: {"name": _is_string, "holders": _is_objects, "waiters": _is_objects},
     LIST: {"locks": _is_objects, "next": lambda value: value is None or _is_string(value)},
+    JOB: {"name": _is_string, "last_success": lambda value: value is None or isinstance(value, dict)},
     BREAK: {"fence": _is_count, "free_in_ms": _is_count},
 }
 

@@ -40,8 +40,8 @@ class Budget(NamedTuple):
     started: float
     wait_end: float
     end: float
-    # The end if only strangers answer, and no node ever has.
-    strangers_end: float
+    # The end if waiting can't help: only strangers answer, or only nodes that refuse the caller's clock.
+    hopeless_end: float
 
     @classmethod
     def of(cls, timeout: float, wait: float = 0.0) -> Budget:
@@ -97,6 +97,7 @@ class Ask:
         self._pauses: dict[Address, float] = {}
         self._troubles: dict[Address, Trouble] = {}
         self._refused_keys: set[str] = set()
+        self._refused_clock: set[Address] = set()
         self._waits_abandoned = 0
         self._wrong_cluster: Refused | None = None
         # A try is to start even if the time is over: the first one, or one that only continues another.
@@ -175,6 +176,8 @@ class Ask:
         if not answer.decides:
             return self._failed(one, _answers.as_trouble(answer))
 
+        if answer.code == "clock_ahead" and self._may_another_accept_clock(one.address):
+            return self._failed(one, _answers.as_trouble(answer))
         if answer.code in ("unauthenticated", "forbidden"):
             self._refused_keys.add(one.key)
             if cluster.access.replace_key(self._refused_keys):
@@ -189,6 +192,15 @@ class Ask:
             self._troubles.pop(one.address, None)
             return None
         return answer
+
+    def _may_another_accept_clock(self, address: Address) -> bool:
+        """After `clock_ahead`, it may be this node whose clock is wrong. Nodes that are down get the usual timeout."""
+        self._refused_clock.add(address)
+        others = set(self._cluster.endpoints) - self._refused_clock
+        if not others <= self._troubles.keys() and not self._tries:
+            self._is_try_owed = True
+            return True
+        return bool(others) and now() < self._budget.hopeless_end
 
     def _failed(self, one: _Try, trouble: Trouble) -> Answer | None:
         """Notes a try that has decided nothing, and lets the next one start."""
@@ -283,7 +295,7 @@ class Ask:
         if not self._insists and faults == {Fault.MISCONFIGURED} and not self._cluster.verified:
             return -math.inf
         if self._cluster.id is None and faults <= {Fault.MISCONFIGURED, Fault.STRANGER}:
-            end = min(end, self._budget.strangers_end)
+            end = min(end, self._budget.hopeless_end)
         if any(one.wait for one in self._tries):
             return math.inf
         return max([end, *(one.exchange.moved + SLOW for one in self._tries)])

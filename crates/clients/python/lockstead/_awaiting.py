@@ -7,9 +7,10 @@ import functools
 from collections.abc import Coroutine, Generator
 from typing import Any, final
 
-from . import _inputs, _loop, _steps
+from . import _loop, _steps
 from ._calls import Calls, Claim
 from ._guard import Guard
+from ._hold import Ending
 from ._inputs import Duration, Terms
 from ._steps import Steps
 from .errors import Error
@@ -71,29 +72,39 @@ class AsyncLock(Guard):
 
     async def release(self) -> None:
         """As `Lock.release`. If this is cancelled, the lock is released all the same."""
-        await self.keep(0.0)
+        await self._finish(Ending())
+
+    async def done(self) -> None:
+        """As `Lock.done`. If this is cancelled, the success is recorded all the same."""
+        await self._finish(self._with_result("done"))
+
+    async def failed(self) -> None:
+        """As `Lock.failed`. If this is cancelled, the failure is recorded all the same."""
+        await self._finish(self._with_result("failed"))
 
     async def keep(self, seconds: Duration) -> None:
         """As `Lock.keep`. If this is cancelled, the lock is kept all the same."""
-        keep = _inputs.keep_after_work(seconds)
+        await self._finish(self._keeping(seconds))
+
+    async def _finish(self, ending: Ending) -> None:
         if not self._is_to_be_ended():
             return
         if not _is_in_loop():  # The task of an `async with` is collected after its loop has ended.
-            return _steps.run(self._end_in_background(keep))
+            return _steps.run(self._end_in_background(ending))
         try:
-            await _loop.run(self._end(keep))
+            await _loop.run(self._end(ending))
         except Error:
             raise
         except BaseException as error:
-            await _clean_up(self._end_in_background(keep), error)
+            await _clean_up(self._end_in_background(ending), error)
             raise
 
     async def __aenter__(self) -> AsyncLock:
         return self
 
     async def __aexit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
-        with self._end_of_block(error) as keep:
-            await self.keep(keep)
+        with self._end_of_block(error) as ending:
+            await self._finish(ending)
 
 
 class Taking(Coroutine[Any, Any, AsyncLock]):

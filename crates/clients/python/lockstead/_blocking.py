@@ -4,7 +4,7 @@ A signal handler may raise between any two instructions. These cover the life of
 1. Until the guard is returned, `take` undoes the acquire.
 2. Until `__enter__` has run, only the statement has the guard. If that drops it, the lock is released.
 3. Until the lock is given up, only the statement has the bound `__exit__`. If it drops that, the lock is released.
-4. After that, `keep` hands its work to the background.
+4. After that, `_finish` hands its work to the background.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any, final
 from . import _inputs
 from ._calls import Calls, Claim
 from ._guard import Guard, release_orphan
+from ._hold import Ending
 from ._inputs import Duration, Terms
 from ._steps import NAP_MAX, now, run
 from .errors import Error
@@ -64,7 +65,8 @@ class Lock(Guard):
     """A lock that is held, and renewed in the background. Use it in a `with` block, or call `release`.
 
     Send `fence` with every write to what the lock protects, and let that refuse a lower one than it has seen. `token`
-    is a secret. `names` are all its locks in the order given, and `name` is the first.
+    is a secret. `names` are all its locks in the order given, and `name` is the first. With a `schedule`,
+    `period` is the time at which the period of this run began.
     """
 
     _bound_exit: Callable[[], object] | None = None
@@ -89,7 +91,18 @@ class Lock(Guard):
 
     def release(self) -> None:
         """Releases the lock. Raises `NotHolder` if it was lost before. Calling it again does nothing."""
-        self.keep(0.0)
+        self._finish(Ending())
+
+    def done(self) -> None:
+        """Releases a lock with a `schedule`, and records a success: nobody runs this period again.
+
+        It tries until the lock expires. If the success can't be confirmed, this raises `NotHolder`: the job may run again.
+        """
+        self._finish(self._with_result("done"))
+
+    def failed(self) -> None:
+        """Releases a lock with a `schedule`, and records a failure: the period may be run again."""
+        self._finish(self._with_result("failed"))
 
     def keep(self, seconds: Duration) -> None:
         """Instead of a release: nobody gets the lock until so many seconds after you got it.
@@ -97,15 +110,17 @@ class Lock(Guard):
         If this raises, the work may be done again before: `NotHolder` if the lock was lost, `Unavailable` if no node
         answered, `Refused` if the cluster grants no lock for so long. It is then kept for as long as the cluster allows.
         """
-        keep = _inputs.keep_after_work(seconds)
+        self._finish(self._keeping(seconds))
+
+    def _finish(self, ending: Ending) -> None:
         if not self._is_to_be_ended():
             return
         try:
-            run(self._end(keep))
+            run(self._end(ending))
         except Error:
             raise
         except BaseException:
-            run(self._end_in_background(keep))
+            run(self._end_in_background(ending))
             raise
 
     def __enter__(self) -> Lock:
@@ -115,8 +130,8 @@ class Lock(Guard):
         return self
 
     def __exit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
-        with self._end_of_block(error) as keep:
-            self.keep(keep)
+        with self._end_of_block(error) as ending:
+            self._finish(ending)
 
     if not TYPE_CHECKING:
         __exit__ = _WatchedExit(__exit__)

@@ -15,10 +15,10 @@ from urllib.parse import quote, urlencode
 from . import _inputs
 from ._access import Access, Path
 from ._address import read_endpoints
-from ._answers import ACQUIRE, BREAK, GET, LIST, LIVEZ, RELEASE, RENEW, Answer, as_error
+from ._answers import ACQUIRE, BREAK, GET, JOB, LIST, LIVEZ, RELEASE, RENEW, Answer, as_error
 from ._ask import Ask, Budget, Reply
 from ._cluster import Cluster
-from ._hold import Hold, deadline_of
+from ._hold import Ending, Hold, deadline_of
 from ._inputs import Duration, Json, Terms, ms
 from ._loop import LoopRenewer
 from ._renewer_thread import RenewerThread
@@ -31,6 +31,8 @@ CLEAN_UP_MAX = 1.0
 CLEAN_UP_POLL = 0.002
 # A lock can't be held for less.
 KEPT_MIN = 0.1
+# A job that starts later than this in its period was probably started by another schedule.
+LATE_MS = 5 * 60_000
 # No lock is ever held with this token.
 NO_TOKEN = "0" * 32
 
@@ -92,11 +94,12 @@ class Calls:
     def acquire(self, claim: Claim) -> Steps[Hold]:
         """Takes a lock. If this raises or is interrupted, run `undo`."""
         terms = claim.terms
+        request = terms.request()  # Only once, so that every try asks for the same period.
         budget = Budget.of(self._timeout, terms.wait)
         yield from self._learn_cluster(budget)
         yield from self._check_keep(terms, budget)
         while True:
-            claim.request = {**terms.request(), "request_id": secrets.token_hex(16)}
+            claim.request = {**request, "request_id": secrets.token_hex(16)}
             ask = Ask(self._cluster, ACQUIRE, claim.request, budget)
             try:
                 reply = yield from ask.run()
@@ -106,12 +109,13 @@ class Calls:
                 raise
             if reply.answer.status != 200:
                 claim.request = claim.request if ask.is_unsure else None
+                _warn_of_other_schedule(terms, reply.answer)
                 raise as_error(reply.answer, terms.names[0])
             for other in ask.others:
                 if other.status == 200 and other.body["fence"] != reply.answer.body["fence"]:
                     yield from self._release_grant(terms, other)
             if deadline_of(reply) > now():
-                claim.hold = Hold(terms.names, reply)
+                claim.hold = Hold(terms.names, reply, is_scheduled=terms.schedule is not None)
                 return claim.hold
             yield from self._release_grant(terms, reply.answer)
             if now() > budget.end:
@@ -159,11 +163,15 @@ class Calls:
         while not done and now() < end and not thread.is_current:
             yield Wait(now() + CLEAN_UP_POLL)
 
-    def end(self, hold: Hold, keep: float) -> Steps[None]:
+    def end(self, hold: Hold, ending: Ending) -> Steps[None]:
         """Releases a lock, or keeps it from everyone until `keep` seconds after its grant."""
+        keep, result = ending
+        release = {"name": hold.name, "token": hold.token, **({"result": result} if result else {})}
+        if result == "done":
+            return (yield from self._record_success(hold, release))
         left = hold.granted + keep - now()
         if left < KEPT_MIN:
-            answer = yield from self._remove(RELEASE, {"name": hold.name, "token": hold.token})
+            answer = yield from self._remove(RELEASE, release)
         else:
             answer = yield from self._mark_done(hold, ms(left))
         if answer.code == "invalid_ttl":
@@ -184,6 +192,10 @@ class Calls:
     def get(self, name: str) -> Steps[Json | None]:
         answer = yield from self._ask(f"{GET}?{_query(name=name)}")
         return None if answer.code == "not_held" else _body(answer)
+
+    def job(self, name: str) -> Steps[Json | None]:
+        answer = yield from self._ask(f"{JOB}?{_query(name=_inputs.string('name', name))}")
+        return None if answer.code == "unknown_job" else _body(answer)
 
     def page(self, prefix: str, after: str) -> Steps[Json]:
         """One page of the locks that are held."""
@@ -224,6 +236,23 @@ class Calls:
         reply: Reply = yield from Ask(self._cluster, RENEW, request, budget, ttl=hold.ttl).run()
         return reply.answer
 
+    def _record_success(self, hold: Hold, release: Json) -> Steps[None]:
+        """Repeats the release until the lease ends. If no node confirms it, the record says whether a copy counted."""
+        ask = Ask(self._cluster, RELEASE, release, Budget.of(hold.deadline - now()), ttl=hold.ttl)
+        answer = None
+        with suppress(Unavailable):
+            _, answer = yield from ask.run()
+        if answer and answer.code not in ("not_holder", "not_held"):
+            _body(answer)
+            return
+        with suppress(Error):
+            job = yield from self.job(hold.name)
+            if job and (job["last_success"] or {}).get("fence") == hold.fence:
+                return
+        hold.trouble = ask.troubles
+        hold.lose("not_holder" if answer else "expired")
+        raise hold.error()
+
     def _release_grant(self, terms: Terms, grant: Answer) -> Steps[None]:
         """Releases a grant that nobody will use. If that fails, the TTL ends it."""
         if _may_undo(terms) and not grant.body["renewed"]:
@@ -250,6 +279,23 @@ class Calls:
 def _may_undo(terms: Terms) -> bool:
     """A grant with an owner is never released unasked: another program with that owner may be counting on it."""
     return terms.owner is None
+
+
+def _warn_of_other_schedule(terms: Terms, refusal: Answer) -> None:
+    """A job whose schedules disagree is skipped without anybody noticing."""
+    if refusal.code != "already_done" or terms.schedule is None:
+        return
+    name, expression = terms.names[0], terms.schedule.expression
+    other, late_ms = refusal.body.get("other_schedule"), refusal.body.get("late_ms")
+    if other:
+        log.warning(
+            "the job %r last ran with the schedule %r, not %r: use the same on all hosts", name, other, expression
+        )
+    if terms.schedule.at is None and isinstance(late_ms, int) and late_ms > LATE_MS:
+        message = (
+            "the job %r was started %d min into a period that is done: check that %r is the schedule that starts it"
+        )
+        log.warning(message, name, late_ms // 60_000, expression)
 
 
 def _body(answer: Answer) -> Json:

@@ -8,9 +8,12 @@ import warnings
 import weakref
 from collections.abc import Iterator
 from contextlib import contextmanager
+from datetime import datetime
+from typing import Literal
 
+from . import _inputs
 from ._calls import Calls
-from ._hold import Hold, LostReason
+from ._hold import Ending, Hold, LostReason
 from ._interrupts import is_success
 from ._steps import Steps, log, run
 from .errors import Error, NotHolder, Unavailable
@@ -24,9 +27,10 @@ class Guard:
         self.names: list[str] = list(hold.names)
         self.token: str = hold.token
         self.fence: int = hold.fence
+        self.period: datetime | None = hold.period
         self._calls = calls
         self._hold = hold
-        self._keep = keep
+        self._after_success = Ending(keep, "done" if hold.is_scheduled else None)
         # A callback instead of `__del__`, so that none runs after a release: it would swallow a KeyboardInterrupt.
         alarm = release_orphan if is_for_block else _warn_of_orphan
         hold.alarms.append(weakref.ref(self, functools.partial(alarm, calls, hold)))
@@ -51,6 +55,16 @@ class Guard:
         self._hold.valid_for()
         return self._hold.lost_reason
 
+    def _keeping(self, seconds: object) -> Ending:
+        if self._hold.is_scheduled:
+            raise ValueError("keep can't be used on a lock with a schedule: call done() instead")
+        return Ending(keep=_inputs.keep_after_work(seconds))
+
+    def _with_result(self, result: Literal["done", "failed"]) -> Ending:
+        if not self._hold.is_scheduled:
+            raise ValueError(f"{result}() needs a lock with a schedule: call release() instead")
+        return Ending(result=result)
+
     def _is_to_be_ended(self) -> bool:
         """Whether the lock is still to be released. If it was lost, this raises `NotHolder`, once."""
         if self._hold.is_given_up:
@@ -60,29 +74,29 @@ class Guard:
             raise self._hold.error()
         return True
 
-    def _end(self, keep: float) -> Steps[None]:
+    def _end(self, ending: Ending) -> Steps[None]:
         self._hold.give_up()
         try:
-            yield from self._calls.end(self._hold, keep)
+            yield from self._calls.end(self._hold, ending)
         except NotHolder:
             self._hold.lose("not_holder")
             raise self._hold.error() from None
 
-    def _end_in_background(self, keep: float) -> Steps[None]:
+    def _end_in_background(self, ending: Ending) -> Steps[None]:
         """Takes over from an `_end` that was interrupted."""
         self._hold.give_up()
-        yield from self._calls.clean_up(functools.partial(self._calls.end, self._hold, keep))
+        yield from self._calls.clean_up(functools.partial(self._calls.end, self._hold, ending))
 
     @contextmanager
-    def _end_of_block(self, error: BaseException | None) -> Iterator[float]:
-        """Says how long to keep the lock after a `with` block. `sys.exit()` in there is a success."""
+    def _end_of_block(self, error: BaseException | None) -> Iterator[Ending]:
+        """Says how to end the hold after a `with` block. `sys.exit()` in there is a success."""
         succeeded = is_success(error)
-        keep = self._keep if succeeded else 0.0
+        ending = self._after_success if succeeded else self._hold.after_failure
         try:
-            yield keep
+            yield ending
         except Error as trouble:
             # An error of the work says more. And a lock that nobody released ends with its TTL.
-            if succeeded and (keep or not isinstance(trouble, Unavailable)):
+            if succeeded and (ending.keep or not isinstance(trouble, Unavailable)):
                 raise
             if isinstance(trouble, Unavailable):
                 log.warning("the lock %r was not released, and will expire: %s", self.name, trouble)
@@ -92,7 +106,7 @@ def release_orphan(calls: Calls, hold: Hold, _reference: object) -> None:
     """Releases a lock whose `with` statement is over, but was interrupted before it could do that."""
     if hold.is_active:
         hold.give_up()
-        run(calls.clean_up(functools.partial(calls.end, hold, 0.0)))
+        run(calls.clean_up(functools.partial(calls.end, hold, hold.after_failure)))
 
 
 def _warn_of_orphan(_calls: Calls, hold: Hold, _reference: object) -> None:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
-from typing import Literal
+from typing import Literal, NamedTuple
 
+from ._answers import time_of
 from ._ask import Reply
 from ._steps import log, now
 from .errors import NotHolder
@@ -19,16 +20,27 @@ IN_WORDS: dict[LostReason, str] = {
 }
 
 
+class Ending(NamedTuple):
+    """How a hold is to end. The default is a plain release."""
+
+    # Seconds after the grant for which nobody gets the lock.
+    keep: float = 0.0
+    # Only for a scheduled job.
+    result: Literal["done", "failed"] | None = None
+
+
 class Hold:
     """A grant. The guard that the caller has, and the renewer, both refer to it."""
 
-    def __init__(self, names: tuple[str, ...], reply: Reply) -> None:
+    def __init__(self, names: tuple[str, ...], reply: Reply, *, is_scheduled: bool) -> None:
         grant = reply.answer.body
         self.name: str = grant["name"]
         self.names = names
         self.token: str = grant["token"]
         self.fence: int = grant["fence"]
         self.ttl: float = grant["ttl_ms"] / 1000
+        self.is_scheduled = is_scheduled
+        self.period = time_of(grant.get("period"))
         self.granted = now()
         self.deadline = deadline_of(reply)
         self.lost_reason: LostReason | None = None
@@ -50,6 +62,10 @@ class Hold:
     def is_given_up(self) -> bool:
         return self._is_given_up or os.getpid() != self._pid
 
+    @property
+    def after_failure(self) -> Ending:
+        return Ending(result="failed" if self.is_scheduled else None)
+
     def valid_for(self) -> float:
         left = self.deadline - now()
         if left <= 0 and self.is_active:
@@ -68,7 +84,8 @@ class Hold:
         self._ended()
 
     def error(self) -> NotHolder:
-        return NotHolder(f"{self._loss()}. What you did last may overlap with its next holder")
+        again = ", and the job may run again" if self.is_scheduled else ""
+        return NotHolder(f"{self._loss()}. What you did last may overlap with its next holder{again}")
 
     def _loss(self) -> str:
         reason, trouble = self.lost_reason or "not_holder", self.trouble

@@ -12,8 +12,10 @@ import socket
 import sys
 import uuid
 from collections.abc import Iterable, Mapping
-from datetime import timedelta
+from datetime import datetime, timedelta, timezone
 from typing import Any, NamedTuple, SupportsFloat, Union
+
+from ._zone import host_zone
 
 Json = dict[str, Any]
 Duration = Union[float, timedelta]
@@ -36,6 +38,18 @@ class Share(NamedTuple):
         return {field: value for field, value in fields.items() if value is not None}
 
 
+class Schedule(NamedTuple):
+    """The schedule of a job, and the caller's time if it gave one."""
+
+    expression: str
+    zone: str
+    at: datetime | None
+
+    def fields(self) -> Json:
+        at = (self.at or datetime.now(timezone.utc)).isoformat(timespec="milliseconds")
+        return {"schedule": self.expression, "zone": self.zone, "at": at}
+
+
 class Terms(NamedTuple):
     """What an acquire asks for. Times are in seconds."""
 
@@ -47,6 +61,7 @@ class Terms(NamedTuple):
     delay_ms: int
     labels: dict[str, str]
     keep: float
+    schedule: Schedule | None
 
     def request(self) -> Json:
         """The body of the request. The labels say which program has the lock, unless the caller's own say that."""
@@ -58,7 +73,8 @@ class Terms(NamedTuple):
         }
         locks = {"names": list(self.names)} if len(self.names) > 1 else {"name": self.names[0]}
         body = {**locks, **self.share.fields(), "ttl_ms": self.ttl_ms, "owner": self.owner, "delay_ms": self.delay_ms}
-        return {**body, "metadata": cut, "unless_done": self.keep > 0}
+        schedule = self.schedule.fields() if self.schedule else {}
+        return {**body, **schedule, "metadata": cut, "unless_done": self.keep > 0}
 
 
 def terms(
@@ -74,6 +90,9 @@ def terms(
     limit: int | None,
     permits: int | None,
     also: Names | None,
+    schedule: str | None = None,
+    zone: str | None = None,
+    at: datetime | None = None,
 ) -> Terms:
     wanted = Terms(
         names=(string("name", name), *_further_names(also)),
@@ -84,9 +103,19 @@ def terms(
         delay_ms=ms(_finite("delay", delay)),
         labels=_labels(labels or {}),
         keep=keep_seconds(keep),
+        schedule=_schedule(schedule, zone, at),
     )
     if wanted.keep and wanted.share != Share():
         raise ValueError("keep needs an exclusive lock: it can't be used with shared or limit")
+    others = {
+        "keep": wanted.keep,
+        "owner": owner is not None,
+        "shared": shared,
+        "limit": limit,
+        "also": wanted.names[1:],
+    }
+    if wanted.schedule and (used := [option for option, value in others.items() if value]):
+        raise ValueError(f"schedule can't be used with {' or '.join(used)}")
     return wanted
 
 
@@ -181,6 +210,23 @@ def _share(shared: object, limit: object, permits: object) -> Share:
     if share.permits and not share.limit:
         raise ValueError("permits needs a limit")
     return share
+
+
+def _schedule(expression: object, zone: object, at: object) -> Schedule | None:
+    if expression is None:
+        if zone is not None or at is not None:
+            raise ValueError(f"{'at' if zone is None else 'zone'} needs a schedule")
+        return None
+    time = None if at is None else _in_utc("at", at)
+    return Schedule(string("schedule", expression), host_zone() if zone is None else string("zone", zone), time)
+
+
+def _in_utc(option: str, value: object) -> datetime:
+    if not isinstance(value, datetime):
+        raise wrong_type(option, "a datetime", value)
+    if value.utcoffset() is None:
+        raise ValueError(f"{option} must be a datetime with a time zone: for local time, call its astimezone()")
+    return value.astimezone(timezone.utc)
 
 
 def _count(option: str, value: object) -> int | None:

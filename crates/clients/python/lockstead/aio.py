@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Iterable
+from datetime import datetime
 
 from ._access import Path
 from ._awaiting import AsyncLock, Taking, take, take_token
@@ -47,10 +48,26 @@ class AsyncClient:
         limit: int | None = None,
         permits: int | None = None,
         also: Names | None = None,
+        schedule: str | None = None,
+        zone: str | None = None,
+        at: datetime | None = None,
     ) -> Taking:
         """As `Client.lock`: `async with client.lock(name) as lock`, or `lock = await client.lock(name)`."""
         wanted = terms(
-            name, ttl, wait, owner, delay, labels, keep, shared=shared, limit=limit, permits=permits, also=also
+            name,
+            ttl,
+            wait,
+            owner,
+            delay,
+            labels,
+            keep,
+            shared=shared,
+            limit=limit,
+            permits=permits,
+            also=also,
+            schedule=schedule,
+            zone=zone,
+            at=at,
         )
         return Taking(take(self._calls, wanted, is_for_block=is_called_by_with()))
 
@@ -68,10 +85,26 @@ class AsyncClient:
         limit: int | None = None,
         permits: int | None = None,
         also: Names | None = None,
+        schedule: str | None = None,
+        zone: str | None = None,
+        at: datetime | None = None,
     ) -> Callable[[F], F]:
         """As `Client.locked`. A function that is not `async` blocks while it takes the lock."""
         wanted = terms(
-            name, ttl, wait, owner, delay, labels, keep, shared=shared, limit=limit, permits=permits, also=also
+            name,
+            ttl,
+            wait,
+            owner,
+            delay,
+            labels,
+            keep,
+            shared=shared,
+            limit=limit,
+            permits=permits,
+            also=also,
+            schedule=schedule,
+            zone=zone,
+            at=at,
         )
         return decorator(self._calls, wanted)
 
@@ -116,6 +149,10 @@ class AsyncClient:
     async def get(self, name: str) -> Json | None:
         """As `Client.get`."""
         return await run(self._calls.get(name))
+
+    async def job(self, name: str) -> Json | None:
+        """As `Client.job`."""
+        return await run(self._calls.job(name))
 
     async def list(self, prefix: str = "") -> AsyncIterator[Json]:
         """As `Client.list`."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
+from datetime import datetime
 
 from ._access import Path
 from ._blocking import Lock, take, take_token
@@ -52,6 +53,9 @@ class Client:
         limit: int | None = None,
         permits: int | None = None,
         also: Names | None = None,
+        schedule: str | None = None,
+        zone: str | None = None,
+        at: datetime | None = None,
     ) -> Lock:
         """Takes a lock that renews itself until the end of a `with` block, or until `Lock.release`.
 
@@ -67,9 +71,27 @@ class Client:
         A `shared` lock has any number of holders, as long as nobody has it exclusively. With a `limit`, the lock is a
         semaphore: you take `permits` (by default 1) of that many. Neither works with `keep`. `also` names further
         locks: you get all of them or none, on the same terms and with one fence.
+
+        `schedule` is a cron expression, for a job that is to succeed once in each of its periods. The period is the one
+        that `at` (by default now) falls into, in the IANA time `zone` (by default this host's). If it has succeeded,
+        also while you wait, this raises `AlreadyDone`. The `with` block ends with `Lock.done`, or with `Lock.failed` if
+        it raises. `schedule` doesn't work with `keep`, `owner`, `shared`, `limit` or `also`.
         """
         wanted = terms(
-            name, ttl, wait, owner, delay, labels, keep, shared=shared, limit=limit, permits=permits, also=also
+            name,
+            ttl,
+            wait,
+            owner,
+            delay,
+            labels,
+            keep,
+            shared=shared,
+            limit=limit,
+            permits=permits,
+            also=also,
+            schedule=schedule,
+            zone=zone,
+            at=at,
         )
         claim = Claim(wanted)
         try:
@@ -92,13 +114,29 @@ class Client:
         limit: int | None = None,
         permits: int | None = None,
         also: Names | None = None,
+        schedule: str | None = None,
+        zone: str | None = None,
+        at: datetime | None = None,
     ) -> Callable[[F], F]:
         """A decorator: each call of the function runs in a `with` block of `lock`, and may raise its errors.
 
         For an `async def`, the lock is taken as `AsyncClient` does.
         """
         wanted = terms(
-            name, ttl, wait, owner, delay, labels, keep, shared=shared, limit=limit, permits=permits, also=also
+            name,
+            ttl,
+            wait,
+            owner,
+            delay,
+            labels,
+            keep,
+            shared=shared,
+            limit=limit,
+            permits=permits,
+            also=also,
+            schedule=schedule,
+            zone=zone,
+            at=at,
         )
         return decorator(self._calls, wanted)
 
@@ -149,6 +187,10 @@ class Client:
     def get(self, name: str) -> Json | None:
         """Says who holds a lock and who waits for it, as the API does. None if nobody does."""
         return run(self._calls.get(name))
+
+    def job(self, name: str) -> Json | None:
+        """The record of a scheduled job, as in the API: its last start, success and failure. None if it never ran."""
+        return run(self._calls.job(name))
 
     def list(self, prefix: str = "") -> Iterator[Json]:
         """The locks that are held and whose names begin with `prefix`, in the order of their names."""

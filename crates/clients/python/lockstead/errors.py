@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import datetime
 from typing import Any
 
 
@@ -16,6 +17,8 @@ class Held(Error):
     `holders` says who, as in the JSON of the API. `expires_in` is in how many seconds the lock is free at the latest if
     nobody renews it, or None if that is unknown. `name` is the lock that is in the way. `holder_count` and
     `permits_taken` count all its holders, while `holders` has only the oldest 100 at most.
+
+    With a `schedule`, `period` is the period that you asked for, and `holder_period` the one that the holder runs, if any.
     """
 
     def __init__(
@@ -27,6 +30,8 @@ class Held(Error):
         name: str | None = None,
         holder_count: int | None = None,
         permits_taken: int | None = None,
+        period: datetime | None = None,
+        holder_period: datetime | None = None,
     ) -> None:
         super().__init__(message)
         self.holders = list(holders)
@@ -34,6 +39,28 @@ class Held(Error):
         self.name = name
         self.holder_count = len(self.holders) if holder_count is None else holder_count
         self.permits_taken = self.holder_count if permits_taken is None else permits_taken
+        self.period = period
+        self.holder_period = holder_period
+
+
+class AlreadyDone(Held):
+    """This `period` of a scheduled job, or a later one, has succeeded. The next one begins at `next_period`.
+
+    `last_success` is that run, as in the JSON of the API: `fence`, `period`, `started_at`, `duration_ms` and `host`.
+    """
+
+    def __init__(
+        self,
+        message: str,
+        *,
+        name: str | None = None,
+        period: datetime | None = None,
+        next_period: datetime | None = None,
+        last_success: dict[str, Any] | None = None,
+    ) -> None:
+        super().__init__(message, name=name, period=period)
+        self.next_period = next_period
+        self.last_success = last_success or {}
 
 
 class NotHolder(Error):
