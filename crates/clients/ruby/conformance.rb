@@ -10,7 +10,7 @@ class Conformance
   # Ends the work without success.
   class Failed < StandardError; end
 
-  OPTIONS = %i[ttl wait owner delay labels keep shared limit permits also].freeze
+  OPTIONS = %i[ttl wait owner delay labels keep shared limit permits also schedule zone at].freeze
 
   def initialize
     timeout = ENV.fetch('LOCKSTEAD_TIMEOUT', nil)
@@ -20,11 +20,13 @@ class Conformance
   end
 
   def answer(request)
-    perform(request, request[:name], request.slice(*OPTIONS))
+    options = request.slice(*OPTIONS)
+    options[:at] &&= Time.iso8601(options[:at])
+    perform(request, request[:name], options)
   rescue Failed
     { failed: true }
   rescue Lockstead::Held => e
-    { error: 'held', message: e.message, name: e.name, fences: fences(e.holders) }
+    held(e)
   rescue Lockstead::Error => e
     { error: e.class.name.split('::').last.gsub(/(?<=.)(?=[A-Z])/, '_').downcase, message: e.message }
   end
@@ -43,20 +45,37 @@ class Conformance
     when 'lock_many' then lock_many(request[:prefix], request[:count], options)
     when 'held_many' then { held: @many.fetch(request[:prefix]).count(&:held?) }
     when 'unlock_many' then @many.delete(request[:prefix]).each(&:release).then { {} }
-    when 'unlock' then @locks.delete(name).release || {}
+    when 'unlock' then @locks.delete(name).public_send(request[:result] || :release) || {}
     when 'with' then @client.lock(name, **options) { |lock| work(lock, request) }
     when 'cancel' then cancel(name, options, request[:after])
     when 'get' then who(@client.get(name))
+    when 'job' then job(@client.job(name))
     when 'list' then @client.list(request[:prefix]).to_a.then { |locks| { names: locks.map { _1[:name] }, locks: } }
     when 'break' then break_lock(name, request)
     else raise ArgumentError, "unknown op in #{request}"
     end
   end
 
+  def held(error)
+    answer = { error: 'held', message: error.message, name: error.name, fences: fences(error.holders),
+               period: error.period&.iso8601(3), holder_period: error.holder_period&.iso8601(3) }
+    answer.update(already_done: true, success_fence: error.last_success[:fence]) if error.is_a?(Lockstead::AlreadyDone)
+    answer
+  end
+
+  def job(record)
+    return { found: false } unless record
+
+    { found: true, **record, success_fence: record.dig(:last_success, :fence),
+      failure_fence: record.dig(:last_failure, :fence) }
+  end
+
   def keep(lock)
     @locks[lock.name] = lock
-    { token: lock.token, fence: lock.fence, names: lock.names, valid_for: lock.valid_for }
+    { token: lock.token, valid_for: lock.valid_for, **grant(lock) }
   end
+
+  def grant(lock) = { fence: lock.fence, names: lock.names, period: lock.period&.iso8601(3) }
 
   def lock_many(prefix, count, options)
     @many[prefix] = Array.new(count) { |number| @client.lock("#{prefix}#{number}", **options) }
@@ -69,7 +88,7 @@ class Conformance
     lock.wait_until_lost(request[:work])
     raise Failed if request[:fails]
 
-    { fence: lock.fence, names: lock.names }
+    grant(lock)
   end
 
   def cancel(name, options, seconds)

@@ -5,6 +5,7 @@ require 'net/http'
 require 'securerandom'
 require 'socket'
 require 'stringio'
+require 'time'
 
 # Locks between programs on different machines. Start with Lockstead::Client.
 module Lockstead
@@ -19,18 +20,37 @@ module Lockstead
     attr_reader :holders
     # How many holders it has in all, and how many permits they take.
     attr_reader :holder_count, :permits_taken
+    # With a +schedule+: when the period began that you asked for, and the one that the holder runs, if it runs one.
+    attr_reader :period, :holder_period
 
-    def initialize(message = nil, holders: [], name: nil, holder_count: holders.size, permits_taken: holders.size)
+    def initialize(message = nil, holders: [], name: nil, holder_count: holders.size, permits_taken: holders.size,
+                   period: nil, holder_period: nil)
       super(message)
       @name = name
       @holders = holders
       @holder_count = holder_count
       @permits_taken = permits_taken
+      @period = period
+      @holder_period = holder_period
     end
 
     # In how many seconds the lock is free at the latest if nobody renews it; nil if that isn't known.
     def expires_in
       holders.map { |holder| holder[:expires_in_ms] }.max&.fdiv(1000) unless holder_count > holders.size
+    end
+  end
+
+  # This period of a scheduled job, or a later one, has succeeded. There is nothing to do until the next period.
+  class AlreadyDone < Held
+    # When the next period begins.
+    attr_reader :next_period
+    # The run that succeeded, as the API says it: +:fence+, +:period+, +:started_at+, +:duration_ms+ and +:host+.
+    attr_reader :last_success
+
+    def initialize(message = nil, name: nil, period: nil, next_period: nil, last_success: nil)
+      super(message, name:, period:)
+      @next_period = next_period
+      @last_success = last_success
     end
   end
 
@@ -71,6 +91,7 @@ require_relative 'lockstead/endpoints'
 require_relative 'lockstead/exit_watch'
 require_relative 'lockstead/head'
 require_relative 'lockstead/held_message'
+require_relative 'lockstead/host_zone'
 require_relative 'lockstead/input'
 require_relative 'lockstead/lease'
 require_relative 'lockstead/lock'
@@ -80,6 +101,8 @@ require_relative 'lockstead/pool'
 require_relative 'lockstead/renewer'
 require_relative 'lockstead/request'
 require_relative 'lockstead/response'
+require_relative 'lockstead/schedule'
+require_relative 'lockstead/success_report'
 require_relative 'lockstead/terms'
 require_relative 'lockstead/trouble'
 require_relative 'lockstead/try'

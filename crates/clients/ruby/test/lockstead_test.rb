@@ -6,6 +6,7 @@ require_relative 'test_case'
 require_relative 'input_test'
 require_relative 'interruption_test'
 require_relative 'network_test'
+require_relative 'schedule_test'
 require_relative 'terms_test'
 require_relative 'worker_test'
 

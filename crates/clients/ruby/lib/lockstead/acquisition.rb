@@ -42,11 +42,11 @@ module Lockstead
     end
 
     # Stops asking and gives the lock back, without waiting for that. It may be called at any time, and repeatedly.
-    # Once the work has begun, +keep+ says for how many seconds to keep the lock, or 0 to release it.
-    def abandon(keep = nil)
+    # Once the work has begun, +ending+ says how to end the lock: see Lease#finish.
+    def abandon(ending = nil)
       return if @pid != Process.pid
 
-      @keep_at_end = keep
+      @ending = ending
       @bell.cancel
       Background.start { settle }
     end
@@ -97,6 +97,8 @@ module Lockstead
     def ask_until_granted(queued)
       @fields = @fields.merge(request_id: SecureRandom.hex(16))
       while (answer = ask(queued))
+        raise already_done(answer) if answer.code == 'already_done'
+
         if answer.code == 'held' && Lockstead.now < queued.end
           @bell.wait_until(answer.sent + ASK_INTERVAL) until Lockstead.now >= answer.sent + ASK_INTERVAL
         elsif answer.deadline > Lockstead.now
@@ -116,6 +118,12 @@ module Lockstead
       strays.each { |stray| release_later(stray) }
     end
 
+    def already_done(answer)
+      warnings = @terms.schedule&.warnings(answer.body[:error])
+      warnings&.each { |warning| @cluster.log.warn("#{@terms.name.inspect}: #{warning}") }
+      answer.already_done(@terms.name)
+    end
+
     def discard_expired(grant)
       if Lockstead.now > @give_up
         release_later(grant)
@@ -129,8 +137,8 @@ module Lockstead
     # If no answer came, the same request finds the grant. A lease that no work has used is only dropped if it has
     # an owner.
     def give_back
-      if @lease && (@keep_at_end || !@fields[:owner])
-        @lease.finish(@keep_at_end || 0)
+      if @lease && (@ending || !@fields[:owner])
+        @lease.finish(@ending || 0)
       elsif @lease
         @lease.lose('not_holder')
         @shared.renewer.remove(@lease)

@@ -41,10 +41,27 @@ module Lockstead
                   'the nodes with a higher --ttl-max-ms', code:)
     end
 
+    # The error for the job +name+, if this is +already_done+.
+    def already_done(name)
+      run = body[:error][:last_success]
+      run = nil unless run.is_a?(Hash)
+      AlreadyDone.new(HeldMessage.already_done(name, body[:error][:period], run),
+                      name:, period: time(:period), next_period: time(:next_period), last_success: run)
+    end
+
+    # A field of the grant or the error as a Time; nil if it is missing.
+    def time(field)
+      text = (code ? body[:error] : body)[field]
+      Time.iso8601(text) if text.is_a?(String)
+    rescue ArgumentError
+      nil
+    end
+
     private
 
     def held(message)
       details = body[:error].slice(:name, :holders, :holder_count, :permits_taken).compact
+      details.update(period: time(:period), holder_period: time(:holder_period))
       Held.new(HeldMessage.of(details, message), **details)
     end
   end

@@ -62,7 +62,7 @@ module Lockstead
       now = Lockstead.now
       @give_up = [@give_up, now + EXIT_MAX].min if Background.exiting?
       @watch ? check_wait(now) : note_slow_tries(now)
-      raise unavailable if over?(now)
+      raise failure if over?(now)
 
       start_next(now, &) if may_start?(now)
       nil
@@ -116,7 +116,13 @@ module Lockstead
 
     private
 
-    def unavailable = Unavailable.new("no node could serve the request: #{trouble || 'no answer'}")
+    def failure
+      return Refused.new(@troubles.values.first.message, code: 'clock_ahead') if clock_ahead?
+
+      Unavailable.new("no node could serve the request: #{trouble || 'no answer'}")
+    end
+
+    def clock_ahead? = failing? && @troubles.each_value.all? { |trouble| trouble.kind == :clock_ahead }
 
     def collect
       while (try = @tries.find(&:outcome))
@@ -221,12 +227,12 @@ module Lockstead
 
     def last_answer_due = @tries.map { |try| (try.sent || try.started) + GRACE }.max || @give_up
 
-    # Whether the addresses are wrong, so that a long wait would be in vain.
+    # Whether the addresses or the caller's clock are wrong, so that a long wait would be in vain.
     def hopeless?(now)
       return false unless failing?
 
       kinds = @troubles.values.map(&:kind)
-      return true if kinds.all?(:misconfigured)
+      return true if kinds.all?(:misconfigured) || clock_ahead?
 
       @cluster.id.nil? && (kinds - %i[stranger misconfigured]).empty? && now - @started >= @cluster.timeout
     end

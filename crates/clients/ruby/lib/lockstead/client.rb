@@ -44,14 +44,23 @@ module Lockstead
     # +limit+:: a semaphore: all holders together take at most so many permits. Not with +keep+
     # +permits+:: how many of these permits you take, 1 by default
     # +also+:: the names of further locks. You get all or none, with one token and one fence
+    # +schedule+:: a cron expression, for a job that is to succeed once in each of its periods. Raises AlreadyDone if
+    #              this period has succeeded. Success means what it means for +keep+. Without a block, call Lock#done or
+    #              Lock#failed. Not with +keep+, +owner+, +shared+, +limit+ or +also+
+    # +zone+:: the IANA time zone of the schedule, by default this host's
+    # +at+:: the Time that selects the period, by default now
     def lock(name, ttl: 30, wait: 0, owner: nil, delay: 0, labels: {}, keep: 0,
-             shared: false, limit: nil, permits: nil, also: [], &work)
-      terms = Terms.new(name, shared:, limit:, permits:, also:)
+             shared: false, limit: nil, permits: nil, also: [], schedule: nil, zone: nil, at: nil, &work)
+      terms = Terms.new(name, shared:, limit:, permits:, also:, schedule: Schedule.of(schedule, zone:, at:))
       keep = Input.keep(keep)
       terms.check_keep(keep)
+      terms.check_unscheduled(:keep) if keep.positive?
+      terms.check_unscheduled(:owner) unless owner.nil?
       acquisition = prepare(terms, ttl:, wait:, owner:, labels:, keep:, delay_ms: Input.milliseconds(:delay, delay),
                                    unless_done: keep.positive?)
-      work ? hold(acquisition, keep, &work) : hand_over(acquisition) { Lock.watched(acquisition.lease) }
+      return hand_over(acquisition) { Lock.watched(acquisition.lease) } unless work
+
+      terms.schedule ? hold(acquisition, :done, :failed, &work) : hold(acquisition, keep, 0, &work)
     end
 
     # Takes a lock that you renew and release yourself, and returns its token. Raises Held if somebody else has it.
@@ -85,6 +94,12 @@ module Lockstead
     def get(name)
       answer = call(Request.get(Input.string(:name, name.is_a?(Numeric) ? name.to_s : name)))
       answer.value unless answer.code == 'not_held'
+    end
+
+    # The record of a scheduled job, as the API says it; nil if there is none.
+    def job(name)
+      answer = call(Request.job(Input.string(:name, name)))
+      answer.value unless answer.code == 'unknown_job'
     end
 
     # Yields each lock that is held and whose name begins with +prefix+, or returns an Enumerator of them.
@@ -141,36 +156,39 @@ module Lockstead
 
     # An interruption can strike in an +ensure+ too, and cut it short. So a second one finishes in the background what
     # the first one has not. The work itself runs with the caller's own interrupt mask.
-    def hold(acquisition, keep)
+    #
+    # +success+ and +failure+ say how the lock ends in each case: see Lease#finish.
+    def hold(acquisition, success, failure)
       exits = ExitWatch.new($!) # rubocop:disable Style/SpecialGlobalVars -- English would add globals to the program
       begin
-        lock = Lock.new(acquisition.lease)
-        exits.start if keep.positive?
-        kept = 0
+        lease = acquisition.lease
+        lock = Lock.new(lease)
+        exits.start if success != failure
+        ending = failure
         result = yield lock
-        kept = keep
+        ending = success
         result
       rescue Exception => e # rubocop:disable Lint/RescueException -- it is passed on
-        exits.success?(e) ? kept &&= keep : error = e
+        exits.success?(e) ? ending &&= success : error = e
         raise
       ensure
         # Timeout.timeout ends the block like a +return+ does, so neither counts as success.
-        finish(lock, error, kept) if kept
-        finished = !kept.nil?
+        finish(lease, error, ending) if ending
+        finished = !ending.nil?
         exits.stop
       end
     ensure
       Thread.handle_interrupt(Background::DEFER) do
-        acquisition.abandon(kept) unless finished
+        acquisition.abandon(ending) unless finished
         exits&.stop
       end
     end
 
     # An error of the work says more than how the lock ended, and a release that nobody answers does no harm.
-    def finish(lock, error, keep)
-      lock.keep(keep)
+    def finish(lease, error, ending)
+      lease.close(ending)
     rescue Unavailable
-      raise if keep.positive?
+      raise unless ending in 0 | :failed
     rescue Error
       raise unless error
     end

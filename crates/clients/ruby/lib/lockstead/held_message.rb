@@ -8,11 +8,24 @@ module Lockstead
       def of(error, fallback)
         text = error[:holders].empty? ? fallback : holders_in_words(error)
         text = "\"#{error[:name]}\": #{text}" if error[:name]
-        # No name or label may steer a terminal.
-        text.scrub.gsub(/[\p{C}\p{Zl}\p{Zp}]/, '?')
+        printable("#{text}#{earlier_run(*error.values_at(:period, :holder_period))}")
+      end
+
+      # The message of AlreadyDone. +run+ is the last success.
+      def already_done(name, period, run)
+        host, started_at = run&.values_at(:host, :started_at)
+        who = ": #{host || 'an unnamed host'} ran the job at #{started_at}" if run
+        printable("\"#{name}\": the period #{period} is already done#{who}")
       end
 
       private
+
+      # No name or label may steer a terminal.
+      def printable(text) = text.scrub.gsub(/[\p{C}\p{Zl}\p{Zp}]/, '?')
+
+      def earlier_run(period, holder_period)
+        "; it still runs the earlier period #{holder_period.iso8601(3)}" if period && holder_period&.<(period)
+      end
 
       def holders_in_words(error)
         oldest = error[:holders].first

@@ -54,6 +54,13 @@ module Lockstead
         raise ArgumentError, "#{option} must be true or false, not #{value.class}"
       end
 
+      # A Time, or what converts to one, such as a DateTime. ActiveSupport would also convert a string, by guessing.
+      def time(option, value)
+        return value.to_time if value.respond_to?(:to_time) && !value.is_a?(String)
+
+        raise ArgumentError, "#{option} must be a Time, not #{value.class}"
+      end
+
       # The path of a file; nil if the value is nil or empty.
       def path(option, value)
         return if value.to_s.empty?

@@ -17,7 +17,7 @@ module Lockstead
       'wrong_cluster' => 'a node of another cluster answered'
     }.freeze
 
-    attr_reader :terms, :name, :fence, :token, :deadline
+    attr_reader :terms, :name, :fence, :token, :period, :deadline
     # What last kept a renewal from succeeding, in words.
     attr_accessor :trouble
 
@@ -26,6 +26,7 @@ module Lockstead
       @renewer = renewer
       @terms = terms
       @name, @fence, @token = grant.value.values_at(:name, :fence, :token)
+      @period = grant.time(:period)
       @ttl = [grant.ttl, KEPT_MIN].max
       @granted = Lockstead.now
       @deadline = grant.deadline
@@ -90,16 +91,23 @@ module Lockstead
       @cluster.log.loss("#{name.inspect} was lost: #{loss_in_words}") if lost_reason && @unreported.pop
     end
 
-    # Keeps the lock as done until +seconds+ after the grant, or releases it if that time is over. Only the first call
-    # does anything. Only for background threads.
-    def finish(seconds)
+    # As +finish+, for the caller's thread. A forked child leaves the lock to its parent.
+    def close(ending)
+      Background.run { finish(ending) } unless inherited?
+      nil
+    end
+
+    # Ends the lock. +ending+ is the result of a scheduled run, +:done+ or +:failed+. Or it is a number: the lock is
+    # kept as done until so many seconds after the grant, or released if that time is over. Only the first call does
+    # anything. Only for background threads.
+    def finish(ending)
       first = held? && conclude(Object.new)
       @renewer.remove(self)
       raise NotHolder, lost_message if lost?
       return unless first
+      return report_success if ending == :done
 
-      left = @granted + seconds - Lockstead.now
-      answer = left < KEPT_MIN ? release : keep(left, seconds)
+      answer = ending == :failed ? release(result: 'failed') : keep_or_release(ending)
       return answer&.value unless answer&.code == 'not_holder'
 
       @reason_at_finish = answer.code
@@ -143,9 +151,23 @@ module Lockstead
       mutex.synchronize { @ended.wait(mutex, [seconds, NAP].min) if @endings.empty? }
     end
 
+    def report_success
+      reason, cause = SuccessReport.new(@cluster, self).deliver
+      return unless reason
+
+      @loss_at_finish = "the cluster did not confirm the success (#{cause})"
+      @reason_at_finish = reason
+      raise NotHolder, lost_message
+    end
+
+    def keep_or_release(seconds)
+      left = @granted + seconds - Lockstead.now
+      left < KEPT_MIN ? release : keep(left, seconds)
+    end
+
     # Returns nil if another try may have released the lock.
-    def release
-      answer = @cluster.call(Request.release(name, token))
+    def release(result: nil)
+      answer = @cluster.call(Request.release(name, token, result:))
       answer unless answer.unsure && answer.code == 'not_holder'
     end
 
@@ -162,9 +184,14 @@ module Lockstead
       @cluster.call(Request.renew(name, token, ttl_ms:, done: true), give_up: @deadline, patience:, persistent: true)
     end
 
-    def lost_message = "#{name} was lost before it was released: #{loss_in_words}. Check what was done last"
+    def lost_message
+      advice = terms.schedule ? 'The job may run again' : 'Check what was done last'
+      "#{name} was lost before it was released: #{loss_in_words}. #{advice}"
+    end
 
     def loss_in_words
+      return @loss_at_finish if @loss_at_finish
+
       words = LOSSES.fetch(lost_reason)
       cause = trouble || @renewer.trouble
       lost_reason == 'expired' && cause ? "#{words} (#{cause})" : words

@@ -32,6 +32,9 @@ module Lockstead
     # The secret that proves that the lock is yours.
     def token = @lease.token
 
+    # With a +schedule+: the Time at which the period of this run began. Otherwise nil.
+    def period = @lease.period
+
     # Whether the lock is surely yours at this moment. Once it isn't, it never is again.
     def held? = @lease.held?
 
@@ -53,21 +56,36 @@ module Lockstead
 
     # Releases the lock. Raises NotHolder if it was lost before, and Unavailable if no node answers: then it ends with
     # its TTL. It does nothing if you call it again, or in a forked child: the lock is its parent's. If the call is
-    # interrupted, the release goes on in the background.
-    def release = keep(0)
+    # interrupted, the release goes on in the background. For a scheduled job it records neither success nor failure.
+    def release = @lease.close(0)
+
+    # Releases a lock that has a +schedule+, and records that its period is done. It tries until the lock expires.
+    # Raises NotHolder if the lock was lost, or if the cluster did not confirm the success: the job may run again.
+    def done = finish_run(:done)
+
+    # Releases a lock that has a +schedule+, and records a failure. Somebody else may then run this period.
+    def failed = finish_run(:failed)
 
     # Instead of a release: nobody gets the lock until so many seconds after you got it. If this raises, the work may be
     # done again before: NotHolder if the lock was lost, Unavailable if no node answered, Refused if the cluster grants
     # no lock for so long. After Refused the lock is kept for the longest time that the cluster allows. A shared
-    # lock or a semaphore can't be kept: that raises ArgumentError, and the lock stays held.
+    # lock, a semaphore or a scheduled job can't be kept: that raises ArgumentError, and the lock stays held.
     def keep(seconds)
       seconds = Input.seconds(:keep, seconds)
       @lease.terms.check_keep(seconds)
-      Background.run { @lease.finish(seconds) } unless @lease.inherited?
-      nil
+      @lease.terms.check_unscheduled(:keep)
+      @lease.close(seconds)
     end
 
     # The token is a secret, and stays out of logs.
     def inspect = "#<#{self.class} #{name.inspect} fence=#{fence}>"
+
+    private
+
+    def finish_run(result)
+      raise ArgumentError, "#{result} needs a lock with a schedule: use release" unless @lease.terms.schedule
+
+      @lease.close(result)
+    end
   end
 end

@@ -23,15 +23,17 @@ module Lockstead
     NAMED = ->(body) { body in { name: String } }
     FOUND = ->(body) { body in { name: String, holders: HOLDERS } }
     PAGE = ->(body) { (body in { locks: Array => locks, next: String | nil }) && locks.all?(NAMED) }
+    JOB = ->(body) { NAMED.call(body) && (body[:last_success] in { fence: Integer } | nil) }
     BROKEN = ->(body) { body in { fence: Integer, free_in_ms: Integer } }
 
     class << self
       # +queued+ is the time from when the caller began to wait for the lock until it stops.
       def acquire(fields, queued = nil) = new('/v1/locks/acquire', GRANTED, fields, queued)
       def renew(name, token, **terms) = new('/v1/locks/renew', RENEWED, { name:, token:, **terms }.compact)
-      def release(name, token) = new('/v1/locks/release', NAMED, { name:, token: })
+      def release(name, token, result: nil) = new('/v1/locks/release', NAMED, { name:, token:, result: }.compact)
       def break_lock(fields) = new('/v1/admin/locks/break', BROKEN, fields)
       def get(name) = new("/v1/locks/get?#{URI.encode_www_form(name:)}", FOUND)
+      def job(name) = new("/v1/jobs/get?#{URI.encode_www_form(name:)}", JOB)
       def list(prefix, after) = new("/v1/locks/list?#{URI.encode_www_form(prefix:, after:, limit: 1000)}", PAGE)
     end
 

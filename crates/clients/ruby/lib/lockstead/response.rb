@@ -6,7 +6,7 @@ module Lockstead
     # With these codes nothing was changed.
     NOTHING_DONE = %w[no_leader catching_up overloaded request_timeout].freeze
     # No proxy makes up these codes, so they count without the header of the cluster.
-    OWN_CODES = %w[held done not_holder not_held].freeze
+    OWN_CODES = %w[held done already_done not_holder not_held unknown_job].freeze
 
     attr_reader :cluster_id, :leader
 
@@ -44,12 +44,17 @@ module Lockstead
 
     def refusal?(error)
       return false unless (400..499).cover?(@status) && @status != 408
+      return false if error[:code] == 'clock_ahead' # This node's clock may be the wrong one.
       return false if %w[held done].include?(error[:code]) && !Request::HELD.call(error)
 
       cluster_id || (OWN_CODES.include?(error[:code]) && error[:message].is_a?(String))
     end
 
-    def kind_for(code) = NOTHING_DONE.include?(code) ? :declined : :failed
+    def kind_for(code)
+      return :clock_ahead if code == 'clock_ahead'
+
+      NOTHING_DONE.include?(code) ? :declined : :failed
+    end
 
     # A proxy may be busy, or lack its nodes for a while. That does not show that the address is wrong.
     def foreign(error)

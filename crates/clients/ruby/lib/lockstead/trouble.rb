@@ -4,6 +4,7 @@ module Lockstead
   # The reason why a try decided nothing. Its +kind+ is one of:
   #
   # +:declined+:: a node said that it did nothing
+  # +:clock_ahead+:: a node did nothing, because the caller's time is ahead of its own
   # +:stale+:: a reused connection was closed
   # +:stranger+:: something other than a node answered
   # +:misconfigured+:: the scheme is wrong, or the certificate is not trusted
@@ -25,6 +26,8 @@ module Lockstead
       super(Trouble.printable(message, 300))
       @kind = kind
     end
+
+    def nothing_done? = %i[declined clock_ahead].include?(kind)
   end
   private_constant :Trouble
 end

@@ -38,7 +38,7 @@ module Lockstead
     # Whether the head of any HTTP response has come.
     def heard? = @heard
 
-    def may_have_taken_effect? = !sent.nil? && !(outcome.is_a?(Trouble) && outcome.kind == :declined)
+    def may_have_taken_effect? = !sent.nil? && !(outcome.is_a?(Trouble) && outcome.nothing_done?)
 
     def open? = outcome.nil? && @worker&.alive?
 
