@@ -5,6 +5,7 @@
 
 declare(strict_types=1);
 
+use Lockstead\AlreadyDoneException;
 use Lockstead\Client;
 use Lockstead\HeldException;
 use Lockstead\Lock;
@@ -22,6 +23,7 @@ if (in_array('--without-curl', $argv, true) && function_exists('curl_multi_init'
 }
 
 const KINDS = [
+    AlreadyDoneException::class => 'held',
     HeldException::class => 'held',
     NotHolderException::class => 'not_holder',
     RefusedException::class => 'refused',
@@ -56,7 +58,12 @@ $answer = static function (array $request) use ($client, &$locks, &$crowds, $wor
     ['op' => $op, 'name' => $name] = $request + ['name' => ''];
     $sharing = array_intersect_key($request, ['shared' => 0, 'limit' => 0, 'permits' => 0, 'also' => 0]);
     $taker = $sharing === [] ? $client : $client->using(...$sharing);
-    $options = array_diff_key($request, $sharing, ['op' => 0, 'work' => 0, 'fails' => 0, 'within' => 0]);
+    $schedule = array_intersect_key($request, ['schedule' => 0, 'zone' => 0, 'at' => 0]);
+    if (isset($schedule['at'])) {
+        $schedule['at'] = new DateTimeImmutable($schedule['at']);
+    }
+    $taker = $schedule === [] ? $taker : $taker->scheduled(...$schedule);
+    $options = array_diff_key($request, $sharing, $schedule, ['op' => 0, 'work' => 0, 'fails' => 0, 'within' => 0]);
     switch ($op) {
         case 'acquire':
             return ['token' => $taker->acquire(...$options)];
@@ -75,6 +82,7 @@ $answer = static function (array $request) use ($client, &$locks, &$crowds, $wor
                 'fence' => $lock->fence,
                 'names' => $lock->names,
                 'valid_for' => $lock->validFor(),
+                'period' => $lock->period?->format(DATE_RFC3339),
             ];
         case 'held':
             $lock = $locks[$name];
@@ -89,7 +97,11 @@ $answer = static function (array $request) use ($client, &$locks, &$crowds, $wor
         case 'unlock':
             $lock = $locks[$name];
             unset($locks[$name]);
-            $lock->release();
+            match ($request['result'] ?? null) {
+                'done' => $lock->done(),
+                'failed' => $lock->failed(),
+                null => $lock->release(),
+            };
             return [];
         case 'lock_many':
             for ($number = 0; $number < $request['count']; $number++) {
@@ -111,7 +123,8 @@ $answer = static function (array $request) use ($client, &$locks, &$crowds, $wor
                     file_put_contents(getenv('LOCKSTEAD_WORK_LOG'), "{$lock->name}\n", FILE_APPEND);
                 }
                 $work($lock, $request['work']);
-                $done = ['fence' => $lock->fence, 'names' => $lock->names];
+                $period = $lock->period?->format(DATE_RFC3339);
+                $done = ['fence' => $lock->fence, 'names' => $lock->names, 'period' => $period];
                 return ($request['fails'] ?? false) ? throw $failure : $done;
             };
             try {
@@ -124,6 +137,13 @@ $answer = static function (array $request) use ($client, &$locks, &$crowds, $wor
         case 'get':
             $view = $client->get($name) ?? ['holders' => [], 'waiters' => []];
             return ['fences' => array_column($view['holders'], 'fence'), 'waiters' => count($view['waiters'])] + $view;
+        case 'job':
+            $job = $client->getJob($name);
+            return $job === null ? ['found' => false] : $job + [
+                'found' => true,
+                'success_fence' => $job['last_success']['fence'] ?? null,
+                'failure_fence' => $job['last_failure']['fence'] ?? null,
+            ];
         case 'list':
             $listed = iterator_to_array($client->list($request['prefix']));
             return ['names' => array_column($listed, 'name'), 'locks' => $listed];
@@ -153,6 +173,11 @@ while (true) {
         if ($error instanceof HeldException) {
             $said['fences'] = array_column($error->holders, 'fence');
             $said['name'] = $error->name;
+            $said['period'] = $error->period?->format(DATE_RFC3339);
+            $said['holder_period'] = $error->holderPeriod?->format(DATE_RFC3339);
+        }
+        if ($error instanceof AlreadyDoneException) {
+            $said += ['already_done' => true, 'success_fence' => $error->lastSuccess['fence']];
         }
     }
     echo json_encode((object) $said, JSON_THROW_ON_ERROR), "\n";

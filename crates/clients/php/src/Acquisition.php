@@ -80,6 +80,9 @@ final class Acquisition
             if ($answer->code === 'held' && !$isLastRequest) {
                 continue;
             }
+            if ($answer->code === 'already_done') {
+                throw $this->alreadyDone($answer);
+            }
             $this->grant = $answer->orThrow();
             foreach ($call->otherAnswers as $other) {
                 if ($other->int('fence') !== $answer->int('fence')) {
@@ -96,6 +99,15 @@ final class Acquisition
             [$this->grant, $this->call, $this->maybeGranted] = [null, null, false];
             $this->requestId = bin2hex(random_bytes(16));
         }
+    }
+
+    private function alreadyDone(Answer $done): AlreadyDoneException
+    {
+        $name = $this->terms->name;
+        foreach ($this->terms->timetable?->warnings($done) ?? [] as $warning) {
+            $this->cluster->log->warning("\"$name\": $warning");
+        }
+        return new AlreadyDoneException($name, $done->time('period'), $done->time('next_period'), $done->lastSuccess());
     }
 
     /** @return array{wait_ms: int, queued_ms: int} */

@@ -4,12 +4,15 @@ declare(strict_types=1);
 
 namespace Lockstead;
 
+use DateTimeImmutable;
+
 /**
  * A whole answer of a Lockstead node that decides a call: a success, or a refusal. Unknown fields and values pass.
  *
  * @internal
  *
  * @psalm-import-type Holder from Client
+ * @psalm-import-type Run from Client
  */
 final class Answer
 {
@@ -27,13 +30,20 @@ final class Answer
         '/v1/locks/release' => ['name' => 'string'],
         '/v1/locks/get' => ['name' => 'string', 'holders' => 'holders', 'waiters' => 'list'],
         '/v1/locks/list' => ['locks' => 'locks', 'next' => '?string'],
+        '/v1/jobs/get' => ['name' => 'string', 'last_success' => '?run'],
         '/v1/admin/locks/break' => ['fence' => 'int', 'free_in_ms' => 'int'],
     ];
-    private const ERROR = ['code' => 'string', 'message' => 'string', 'holders' => '?holders'];
+    private const ERROR = [
+        'code' => 'string',
+        'message' => 'string',
+        'holders' => '?holders',
+        'last_success' => '?run',
+    ];
     private const LOCK = ['name' => 'string', 'holders' => 'holders'];
     private const HOLDER = ['fence' => 'int', 'expires_in_ms' => 'int', 'owner' => '?string', 'metadata' => '?array'];
+    private const RUN = ['fence' => 'int', 'started_at' => 'string', 'host' => '?string'];
     /** No gateway makes these up, and some strip the headers of errors. */
-    private const CODES_WITHOUT_HEADER = ['held', 'done', 'not_holder', 'not_held'];
+    private const CODES_WITHOUT_HEADER = ['held', 'done', 'already_done', 'not_holder', 'not_held', 'unknown_job'];
     private const CODES_OF_NOTHING_DONE = ['no_leader', 'catching_up', 'overloaded', 'request_timeout'];
 
     /**
@@ -71,6 +81,10 @@ final class Answer
         }
         /** @var array{code: string, message: string} $error */
         $error = $body['error'];
+        // This node's clock may be the wrong one, so the others are asked too.
+        if ($isOfNode && $error['code'] === 'clock_ahead') {
+            return new Trouble(Text::printable($error['message']), isNothingDone: true, isClockAhead: true);
+        }
         if (!$isTemporary && ($isOfNode || in_array($error['code'], self::CODES_WITHOUT_HEADER, true))) {
             return new self($error, $error['code']);
         }
@@ -99,6 +113,8 @@ final class Answer
                     $this->string('name') === '' ? null : $this->string('name'),
                     $this->int('holder_count'),
                     $this->int('permits_taken'),
+                    $this->time('period'),
+                    $this->time('holder_period'),
                 ),
             $this->code === 'not_holder' => new NotHolderException($message, $this->code),
             default => new RefusedException($message, $this->code),
@@ -115,6 +131,19 @@ final class Answer
     public function string(string $field): string
     {
         return is_string($this->fields[$field] ?? null) ? (string) $this->fields[$field] : '';
+    }
+
+    /** Null if the field is missing. */
+    public function time(string $field): ?DateTimeImmutable
+    {
+        return Timestamp::parse($this->string($field));
+    }
+
+    /** @return Run|null of a job's record, or of `already_done` */
+    public function lastSuccess(): ?array
+    {
+        /** @var Run|null */
+        return $this->fields['last_success'] ?? null;
     }
 
     /** Whether this grants a lock that its owner did not have before. */
@@ -151,6 +180,7 @@ final class Answer
             'list' => self::isListOf($value, []),
             'holders' => self::isListOf($value, self::HOLDER),
             'locks' => self::isListOf($value, self::LOCK),
+            'run' => self::has($value, self::RUN),
             default => get_debug_type($value) === ltrim($type, '?'),
         } || ($value === null && str_starts_with($type, '?'));
     }

@@ -42,7 +42,7 @@ final class Call
      * @return Answer a success or a refusal
      *
      * @throws UnavailableException
-     * @throws RefusedException if the request is not UTF-8
+     * @throws RefusedException if the request is not UTF-8, or if all nodes say that the caller's clock is ahead
      */
     public function run(): Answer
     {
@@ -299,7 +299,8 @@ final class Call
         $this->cluster->log->debug('a try of ' . explode('?', $this->request->path)[0] . " failed at $what");
         if ($this->request->isOfGuard && !$this->cluster->hasWarnedOfRenewals) {
             $this->cluster->hasWarnedOfRenewals = true;
-            $this->cluster->log->warning("a renewal failed and is tried again: $what");
+            $call = $this->request->path === Request::RELEASE ? 'release' : 'renewal';
+            $this->cluster->log->warning("a $call failed and is tried again: $what");
         }
     }
 

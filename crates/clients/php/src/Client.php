@@ -6,6 +6,8 @@ namespace Lockstead;
 
 use Closure;
 use DateInterval;
+use DateTimeInterface;
+use DateTimeZone;
 use Generator;
 use InvalidArgumentException;
 use ReflectionFunction;
@@ -54,6 +56,20 @@ use Throwable;
  *     permits_taken?: int
  * }
  * @psalm-type BrokenLock = array{name: string, fence: int, free_in_ms: int, names?: list<string>}
+ * @psalm-type Run = array{fence: int, period: string, started_at: string, duration_ms: int|null, host: string|null}
+ * @psalm-type Job = array{
+ *     name: string,
+ *     schedule: string,
+ *     zone: string,
+ *     done_period: string|null,
+ *     last_start: Run,
+ *     last_success: Run|null,
+ *     last_failure: Run|null,
+ *     running: bool,
+ *     next_period: string|null,
+ *     overdue_at: string|null,
+ *     overdue: bool
+ * }
  * @psalm-type Labels = array<string, scalar|\Stringable|\UnitEnum>
  */
 class Client
@@ -61,6 +77,7 @@ class Client
     private readonly Cluster $cluster;
     private readonly KeepLimit $keepLimit;
     private Sharing $sharing;
+    private ?Timetable $timetable = null;
 
     /**
      * Connects to nothing yet. Variables are read from the environment, $_ENV and $_SERVER, in this order.
@@ -130,6 +147,25 @@ class Client
     }
 
     /**
+     * Returns a copy of this client whose with() and lock() run a job that is to succeed once in each period of a
+     * schedule. They throw an AlreadyDoneException if this period has succeeded. Work that returns is a success. After
+     * lock(), call Lock::done() or Lock::failed(). Not with `keep`, `owner`, `unlessDone` or the options of using().
+     *
+     * @param string                   $schedule a cron expression, such as "0 3 * * *"
+     * @param string|DateTimeZone|null $zone     its IANA time zone; by default this host's, not PHP's date.timezone
+     * @param DateTimeInterface|null   $at       the time that selects the period; by default that of each call
+     */
+    public function scheduled(
+        string $schedule,
+        string|DateTimeZone|null $zone = null,
+        ?DateTimeInterface $at = null,
+    ): static {
+        $copy = clone $this;
+        $copy->timetable = new Timetable($schedule, $zone, $at);
+        return $copy;
+    }
+
+    /**
      * Holds a lock while $work runs, and returns what $work returns. Call renew() on the lock between the steps.
      *
      * @template T
@@ -161,6 +197,7 @@ class Client
             throw new InvalidArgumentException("work can't be a generator: it would run after the release");
         }
         if (Seconds::toKeep($keep) > 0) {
+            $this->requireUnscheduled('keep');
             $this->sharing->requireExclusive('keep');
             $start = Cluster::now();
             $this->keepLimit->check($name, $keep, $terms->wait);
@@ -171,14 +208,14 @@ class Client
             $result = $work($lock);
         } catch (Throwable $failure) {
             try {
-                $lock->release();
+                $this->timetable === null ? $lock->release() : $lock->failed();
             } catch (LocksteadException) {
                 // The failure says more.
             }
             throw $failure;
         }
         try {
-            $lock->keep($keep);
+            $this->timetable === null ? $lock->keep($keep) : $lock->done();
         } catch (UnavailableException $trouble) {
             if ($keep > 0) {
                 throw $trouble;
@@ -211,7 +248,7 @@ class Client
         array $labels = [],
         bool $unlessDone = false,
     ): Lock {
-        $terms = new Terms($name, $this->sharing, $ttl, $wait, $owner, $delay, $labels, $unlessDone);
+        $terms = new Terms($name, $this->sharing, $ttl, $wait, $owner, $delay, $labels, $unlessDone, $this->timetable);
         return (new Acquisition($this->cluster, $terms))->run(fn (Answer $grant): Lock => new Lock(
             $this->cluster,
             $name,
@@ -220,6 +257,7 @@ class Client
             $grant->int('ttl_ms') / 1000,
             $grant->deadline(),
             $this->sharing,
+            $grant->time('period'),
         ));
     }
 
@@ -267,6 +305,21 @@ class Client
     }
 
     /**
+     * Reads the record of a scheduled job, as in the HTTP interface.
+     *
+     * @return Job|null null if there is none
+     */
+    public function getJob(string $name): ?array
+    {
+        try {
+            /** @var Job */
+            return $this->cluster->ask(Request::JOB . rawurlencode($name))->fields;
+        } catch (RefusedException $refusal) {
+            return $refusal->errorCode === 'unknown_job' ? null : throw $refusal;
+        }
+    }
+
+    /**
      * Lists the locks that are held and whose names begin with a text: `name` and `holders` as in the HTTP interface.
      *
      * @return Generator<int, HeldLock> in the order of their names, read from the cluster as you go on
@@ -304,8 +357,16 @@ class Client
         return $answer + ['name' => $name, 'fence' => $fence, 'free_in_ms' => 0];
     }
 
+    private function requireUnscheduled(string $what): void
+    {
+        if ($this->timetable !== null) {
+            throw new InvalidArgumentException("$what can't be combined with schedule");
+        }
+    }
+
     private function takeToken(Terms $terms): string
     {
+        $this->requireUnscheduled('acquire() or acquireAs()');
         $acquisition = new Acquisition($this->cluster, $terms);
         return $acquisition->run(static fn (Answer $grant): string => $grant->string('token'));
     }

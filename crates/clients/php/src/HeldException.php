@@ -4,12 +4,14 @@ declare(strict_types=1);
 
 namespace Lockstead;
 
+use DateTimeImmutable;
+
 /**
  * Somebody else has the lock. Try again later, or wait for longer.
  *
  * @psalm-import-type Holder from Client
  */
-final class HeldException extends LocksteadException
+class HeldException extends LocksteadException
 {
     /**
      * In how many seconds the time of all holders is over if they don't renew the lock. Null if nobody has the lock,
@@ -24,6 +26,8 @@ final class HeldException extends LocksteadException
     /**
      * @param list<Holder> $holders who has the lock, as in the HTTP interface: the oldest 100 at most
      * @param string|null  $name    the lock that is in the way; null if the node is too old to say it
+     * @param DateTimeImmutable|null $period       with a schedule: when the period began that you asked for
+     * @param DateTimeImmutable|null $holderPeriod with a schedule: the period that the holder runs, if it runs one
      */
     public function __construct(
         string $message,
@@ -32,6 +36,8 @@ final class HeldException extends LocksteadException
         public readonly ?string $name = null,
         int $holderCount = 0,
         int $permitsTaken = 0,
+        public readonly ?DateTimeImmutable $period = null,
+        public readonly ?DateTimeImmutable $holderPeriod = null,
     ) {
         // An older node shows all holders, and doesn't count them.
         $this->holderCount = max($holderCount, count($holders));
@@ -39,6 +45,9 @@ final class HeldException extends LocksteadException
         $isKnown = $holders !== [] && count($holders) === $this->holderCount;
         $this->expiresIn = $isKnown ? max(array_column($holders, 'expires_in_ms')) / 1000 : null;
         $text = $holders === [] ? $message : $this->inWords($holders[0]);
+        if ($period !== null && $holderPeriod !== null && $holderPeriod < $period) {
+            $text .= '; it still runs the earlier period ' . Timestamp::format($holderPeriod);
+        }
         parent::__construct(Text::printable($name === null ? $text : "\"$name\": $text"), $errorCode);
     }
 

@@ -17,18 +17,20 @@ final class Hold
     private readonly int|false $process;
     private readonly float $granted;
     private bool $isReleased = false;
-    /** The argument of a keep() that has begun and not ended. If it is interrupted, it is repeated. */
-    private ?float $unfinishedKeep = null;
+    /** The argument of a finish() that has begun and not ended. If it is interrupted, it is repeated. */
+    private float|Result|null $unfinished = null;
     /** @var 'expired'|'not_holder'|'wrong_cluster'|null */
     private ?string $lostReason = null;
     private ?LocksteadException $lastTrouble = null;
 
+    /** @param SuccessReport|null $report only for a scheduled job */
     public function __construct(
         private readonly Cluster $cluster,
         private readonly string $name,
         private readonly string $token,
         private float $ttl,
         private float $deadline,
+        private readonly ?SuccessReport $report = null,
     ) {
         $this->process = getmypid();
         $this->granted = Cluster::now();
@@ -68,35 +70,40 @@ final class Hold
     public function keep(float $seconds): void
     {
         // It is negative if the period has ended during the work.
-        $seconds = Seconds::toKeep($seconds < 0 ? 0.0 : $seconds);
+        $this->finish(Seconds::toKeep($seconds < 0 ? 0.0 : $seconds));
+    }
+
+    /** @param float|Result $ending for how many seconds to keep the lock, or the result of a scheduled run */
+    public function finish(float|Result $ending): void
+    {
         if ($this->isReleased) {
             return;
         }
         $this->requireHeld();
-        [$this->isReleased, $this->unfinishedKeep] = [true, $seconds];
+        [$this->isReleased, $this->unfinished] = [true, $ending];
         try {
-            $this->end($seconds);
-            $this->unfinishedKeep = null;
+            $this->end($ending);
+            $this->unfinished = null;
         } catch (LocksteadException $trouble) {
-            $this->unfinishedKeep = null;
+            $this->unfinished = null;
             if ($trouble instanceof NotHolderException) {
                 $this->lose($trouble);
                 throw $this->lossError();
             }
             throw $trouble;
         } catch (Throwable $interruption) {
-            $this->finishKeep();
+            $this->repeatFinish();
             throw $interruption;
         }
     }
 
-    /** Releases the lock, if the program has not. */
+    /** Releases the lock, if the program has not. A scheduled run that ends in this way has failed. */
     public function abandon(): void
     {
-        $this->finishKeep();
+        $this->repeatFinish();
         if ($this->validFor() > 0) {
             try {
-                $this->keep(0);
+                $this->finish($this->report === null ? 0.0 : Result::Failed);
             } catch (LocksteadException) {
                 // Its TTL ends it.
             }
@@ -111,21 +118,35 @@ final class Hold
         return !$this->isReleased && getmypid() === $this->process;
     }
 
-    /** Repeats a keep() or a release that a signal handler or a fatal error has interrupted. */
-    private function finishKeep(): void
+    /** Repeats a finish() that a signal handler or a fatal error has interrupted. */
+    private function repeatFinish(): void
     {
-        if ($this->unfinishedKeep === null || getmypid() !== $this->process) {
+        if ($this->unfinished === null || getmypid() !== $this->process) {
             return;
         }
         try {
-            $this->end($this->unfinishedKeep);
+            $this->end($this->unfinished);
         } catch (LocksteadException) {
             // The first request has ended the lock, or its TTL does.
         }
-        $this->unfinishedKeep = null;
+        $this->unfinished = null;
     }
 
-    private function end(float $keep): void
+    private function end(float|Result $ending): void
+    {
+        if (!$ending instanceof Result) {
+            $this->keepOrRelease($ending);
+            return;
+        }
+        $body = ['name' => $this->name, 'token' => $this->token, 'result' => $ending->value];
+        if ($ending === Result::Done) {
+            $this->report?->deliver($this->untilDeadline(Request::RELEASE, $body));
+        } else {
+            $this->cluster->ask(Request::RELEASE, $body);
+        }
+    }
+
+    private function keepOrRelease(float $keep): void
     {
         $left = $this->granted + $keep - Cluster::now();
         if ($left < KeepLimit::SECONDS_MIN) {
@@ -149,8 +170,13 @@ final class Hold
     private function askToRenew(array $terms = []): Answer
     {
         $body = ['name' => $this->name, 'token' => $this->token] + $terms;
-        $request = new Request(Request::RENEW, $body, $this->deadline, min(1.0, $this->ttl / 8), isOfGuard: true);
-        return (new Call($this->cluster, $request))->run();
+        return (new Call($this->cluster, $this->untilDeadline(Request::RENEW, $body)))->run();
+    }
+
+    /** @param array<string, mixed> $body */
+    private function untilDeadline(string $path, array $body): Request
+    {
+        return new Request($path, $body, $this->deadline, min(1.0, $this->ttl / 8), isOfGuard: true);
     }
 
     private function lose(?LocksteadException $trouble): void
@@ -186,6 +212,10 @@ final class Hold
             'wrong_cluster' => "an endpoint leads to another cluster. $trouble",
             null => $this->isReleased ? 'it was released' : 'it belongs to the parent of this forked process',
         };
+        if ($this->report !== null && $this->lostReason !== null) {
+            // The release of a run that has ended says best what became of it.
+            $why = rtrim($this->isReleased ? $trouble ?? $why : $why, '.') . '. The job may run again';
+        }
         $code = $this->lostReason === 'not_holder' ? 'not_holder' : '';
         $message = "The lock \"{$this->name}\" is not held any more: $why";
         return new NotHolderException($message, $code, $this->lastTrouble);

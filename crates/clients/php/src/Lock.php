@@ -4,10 +4,13 @@ declare(strict_types=1);
 
 namespace Lockstead;
 
+use DateTimeImmutable;
+use InvalidArgumentException;
+
 /**
  * A lock that this program holds. Call renew() between the steps of your work, and release() at the end.
  *
- * A lock that is forgotten is released, also by exit() and after a fatal error.
+ * A lock that is forgotten is released, also by exit() and after a fatal error. A scheduled job has failed then.
  */
 class Lock
 {
@@ -27,9 +30,12 @@ class Lock
         float $ttl,
         float $deadline,
         private readonly Sharing $sharing = new Sharing(),
+        /** With a schedule: when the period of this run began. */
+        public readonly ?DateTimeImmutable $period = null,
     ) {
         $this->names = $sharing->names($name);
-        $this->hold = new Hold($cluster, $name, $token, $ttl, $deadline);
+        $report = $period === null ? null : new SuccessReport($cluster, $name, $fence);
+        $this->hold = new Hold($cluster, $name, $token, $ttl, $deadline, $report);
     }
 
     public function isHeld(): bool
@@ -69,21 +75,47 @@ class Lock
     }
 
     /**
-     * Frees the lock. A second call does nothing.
+     * Frees the lock. A second call does nothing. For a scheduled job it records neither success nor failure.
      *
      * @throws NotHolderException   if the lock was lost before: your work may have overlapped with somebody else's
      * @throws UnavailableException if no node could answer; the lock is free when its TTL is over
      */
     public function release(): void
     {
-        $this->keep(0);
+        // A mock has no period.
+        if (isset($this->period)) {
+            $this->hold->keep(0);
+        } else {
+            $this->keep(0);
+        }
+    }
+
+    /**
+     * Frees the lock of a scheduled job, and records that its period is done. It tries until the lock expires.
+     *
+     * @throws NotHolderException if the lock was lost, or the success was not confirmed: the job may run again
+     */
+    public function done(): void
+    {
+        $this->finishRun(Result::Done);
+    }
+
+    /**
+     * Frees the lock of a scheduled job, and records a failure. Somebody else may then run this period.
+     *
+     * @throws NotHolderException   if the lock was lost before
+     * @throws UnavailableException if no node could answer; the run counts as failed when its TTL is over
+     */
+    public function failed(): void
+    {
+        $this->finishRun(Result::Failed);
     }
 
     /**
      * Instead of a release: nobody gets the lock until so many seconds after you got it.
      *
-     * If this throws, the work may be done again before. A shared lock or a semaphore can't be kept: that is an
-     * InvalidArgumentException, and the lock stays held.
+     * If this throws, the work may be done again before. A shared lock, a semaphore or a scheduled job can't be kept:
+     * that is an InvalidArgumentException, and the lock stays held.
      *
      * @throws NotHolderException   if the lock was lost
      * @throws RefusedException     if the cluster grants no lock for so long; it is kept for as long as it allows
@@ -91,6 +123,9 @@ class Lock
      */
     public function keep(float $seconds): void
     {
+        if ($this->period !== null) {
+            throw new InvalidArgumentException("keep can't be combined with schedule: use done()");
+        }
         if ($seconds > 0) {
             $this->sharing->requireExclusive('keep');
         }
@@ -103,5 +138,13 @@ class Lock
         if (isset($this->hold)) {
             $this->hold->abandon();
         }
+    }
+
+    private function finishRun(Result $result): void
+    {
+        if ($this->period === null) {
+            throw new InvalidArgumentException("{$result->value}() needs a lock with a schedule: use release()");
+        }
+        $this->hold->finish($result);
     }
 }

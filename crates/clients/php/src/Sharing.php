@@ -57,6 +57,15 @@ final class Sharing
         }
     }
 
+    /** A scheduled job has one lock, and only one holder. */
+    public function requireSingle(string $option): void
+    {
+        $this->requireExclusive($option);
+        if ($this->also !== []) {
+            throw new InvalidArgumentException("$option can't be combined with also");
+        }
+    }
+
     private static function name(mixed $name): string
     {
         return is_string($name) || $name instanceof Stringable

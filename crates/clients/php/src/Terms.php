@@ -5,6 +5,7 @@ declare(strict_types=1);
 namespace Lockstead;
 
 use BackedEnum;
+use InvalidArgumentException;
 use Stringable;
 use TypeError;
 use UnitEnum;
@@ -23,6 +24,8 @@ final class Terms
     private readonly int $delayMs;
     /** @var array<array-key, string> */
     private readonly array $labels;
+    /** @var array<string, string> made once, so that a long wait stays in its period */
+    private readonly array $scheduleFields;
 
     /** @param array<array-key, mixed> $labels */
     public function __construct(
@@ -34,10 +37,18 @@ final class Terms
         float $delay = 0,
         array $labels = [],
         private readonly bool $unlessDone = false,
+        public readonly ?Timetable $timetable = null,
     ) {
         if ($unlessDone) {
             $sharing->requireExclusive('unlessDone');
         }
+        if ($timetable !== null) {
+            $sharing->requireSingle('schedule');
+            if ($owner !== null || $unlessDone) {
+                throw new InvalidArgumentException("schedule can't be combined with owner or unlessDone");
+            }
+        }
+        $this->scheduleFields = $timetable?->fields() ?? [];
         $this->wait = Seconds::limit('wait', $wait);
         $this->ttlMs = Seconds::toMilliseconds(Seconds::finite('ttl', $ttl));
         $this->delayMs = Seconds::toMilliseconds(Seconds::finite('delay', $delay));
@@ -50,7 +61,7 @@ final class Terms
     /** @return array<string, mixed> the fields that are the same in each request */
     public function fields(): array
     {
-        return $this->sharing->fields($this->name) + [
+        return $this->sharing->fields($this->name) + $this->scheduleFields + [
             'ttl_ms' => $this->ttlMs,
             'owner' => $this->owner,
             'delay_ms' => $this->delayMs,

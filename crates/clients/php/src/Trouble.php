@@ -15,12 +15,14 @@ final class Trouble
      * @param bool $isStranger    something else than a node has answered, and not as a proxy that lacks its nodes
      * @param bool $isPermanent   the scheme or the certificate is wrong, so another try won't help
      * @param bool $isNothingDone a node says that the request has changed nothing
+     * @param bool $isClockAhead  a node says that the caller's time is ahead of its own
      */
     public function __construct(
         public readonly string $message,
         public readonly bool $isStranger = false,
         public readonly bool $isPermanent = false,
         public readonly bool $isNothingDone = false,
+        public readonly bool $isClockAhead = false,
     ) {
     }
 

@@ -27,10 +27,11 @@ final class Troubles
         $this->strangersSince = $areStrangers ? min($this->strangersSince, Cluster::now()) : INF;
     }
 
-    /** Whether the endpoints are so clearly wrong that even a long wait should end. */
+    /** Whether the endpoints or the caller's clock are so clearly wrong that even a long wait should end. */
     public function areHopeless(): bool
     {
         return $this->isEverywhere(static fn (Trouble $trouble): bool => $trouble->isPermanent)
+            || $this->isClockAhead()
             || ($this->cluster->id === null && Cluster::now() - $this->strangersSince >= $this->cluster->timeout);
     }
 
@@ -39,14 +40,22 @@ final class Troubles
         return $this->latest[$node->url] ?? null;
     }
 
-    public function toException(bool $maybeDone): UnavailableException
+    public function toException(bool $maybeDone): UnavailableException|RefusedException
     {
+        if ($this->isClockAhead()) {
+            return new RefusedException($this->latest[$this->cluster->nodes->givenUrls()[0]]->message, 'clock_ahead');
+        }
         $lines = [];
         foreach ($this->latest as $url => $trouble) {
             $lines[] = "$url: {$trouble->message}";
         }
         $message = 'No node could answer: ' . implode('; ', $lines);
         return new UnavailableException($message, $maybeDone, $this->strangersSince < INF);
+    }
+
+    private function isClockAhead(): bool
+    {
+        return $this->isEverywhere(static fn (Trouble $trouble): bool => $trouble->isClockAhead);
     }
 
     /** @param callable(Trouble): bool $test */
