@@ -25,6 +25,7 @@ type acquisition struct {
 	Wait       int64             `json:"wait_ms"`
 	Queued     int64             `json:"queued_ms"`  // how long it has waited already, which keeps its place in the queue
 	RequestID  string            `json:"request_id"` // The same request again gets the same grant.
+	due
 }
 
 // MarshalJSON writes `names` in place of `name` if there are several.
@@ -65,6 +66,8 @@ func (c *Client) acquire(ctx context.Context, body acquisition, b budget) (grant
 		}
 		if held := new(Error); errors.As(err, &held) && held.Kind == ErrHeld {
 			held.describeHeld(body.Name)
+			held.describePeriod()
+			c.warnIfMisscheduled(body, held)
 		}
 		// The program may exit right after an error, so the call waits a little for the clean-up.
 		switch {

@@ -49,6 +49,9 @@ type grant struct {
 	Token   string `json:"token"`
 	Fence   uint64 `json:"fence"`
 	Renewed bool   `json:"renewed"`
+
+	Period     time.Time `json:"period"`
+	NextPeriod time.Time `json:"next_period"`
 }
 
 func (g grant) isWhole() bool { return g.lease.isWhole() && g.Token != "" && g.Fence > 0 }
@@ -96,6 +99,13 @@ func decodeError(status int, text []byte) *Error {
 			Code, Message, Allowed string
 			LockState
 			HoldOffMS int64 `json:"hold_off_ms"`
+
+			Period        time.Time `json:"period"`
+			HolderPeriod  time.Time `json:"holder_period"`
+			NextPeriod    time.Time `json:"next_period"`
+			LastSuccess   *JobRun   `json:"last_success"`
+			OtherSchedule string    `json:"other_schedule"`
+			LateMS        int64     `json:"late_ms"`
 		}
 	}
 	if status < 400 || json.Unmarshal(text, &body) != nil || body.Error.Code == "" {
@@ -112,6 +122,11 @@ func decodeError(status int, text []byte) *Error {
 		refused.Kind = ErrNotHolder
 	case refused.Code == "done", refused.Code == "held" && body.Error.HoldOffMS == 0: // Or nobody has it: after a restore.
 		refused.Kind, refused.Lock = ErrHeld, body.Error.LockState
+		refused.Period, refused.HolderPeriod = body.Error.Period, body.Error.HolderPeriod
+	case refused.Code == "already_done":
+		refused.Kind, refused.LastSuccess = ErrHeld, body.Error.LastSuccess
+		refused.Period, refused.NextPeriod = body.Error.Period, body.Error.NextPeriod
+		refused.otherSchedule, refused.late = body.Error.OtherSchedule, time.Duration(body.Error.LateMS)*time.Millisecond
 	}
 	return refused
 }

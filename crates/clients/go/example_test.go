@@ -25,8 +25,8 @@ func Example() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 
-	onceANight := lockstead.Options{Wait: 2 * time.Hour}
-	err := client.RunOnce(ctx, "jobs/nightly", 20*time.Hour, onceANight, func(ctx context.Context, _ *lockstead.Lock) error {
+	onceANight := client.With(lockstead.Terms{Schedule: "0 3 * * *"})
+	err := onceANight.Run(ctx, "jobs/nightly", lockstead.Options{Wait: 2 * time.Hour}, func(ctx context.Context, _ *lockstead.Lock) error {
 		return makeReport(ctx)
 	})
 	if errors.Is(err, lockstead.ErrHeld) {

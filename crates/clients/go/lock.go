@@ -34,8 +34,11 @@ type Lock struct {
 	Fence uint64 // It rises with every grant. Send it with every write.
 	Token string // a secret
 
+	Period     time.Time // with a schedule: when the period of this run began
+	NextPeriod time.Time // with a schedule: when the next one begins
+
 	hold  *hold
-	ended atomic.Bool // by Release or Keep
+	ended atomic.Bool // by Release, Keep, Done or Fail
 }
 
 // LostReason says why a lock was lost. It is empty if the lock wasn't lost.
@@ -94,10 +97,12 @@ func (c *Client) lock(ctx context.Context, body acquisition, b budget) (*Lock, e
 	}
 	h := &hold{client: c, name: body.Name, token: granted.Token, fence: granted.Fence, granted: now()}
 	h.also, h.isExclusive = body.Also, body.Mode == "" && body.Limit == 0
+	h.isScheduled = body.Schedule != ""
 	h.ttl = time.Duration(*granted.TTL) * time.Millisecond
 	h.ctx, h.end = context.WithCancelCause(ctx)
 	c.renewer.add(h, deadline)
 	l := &Lock{Name: body.Name, Fence: granted.Fence, Token: granted.Token, hold: h}
+	l.Period, l.NextPeriod = granted.Period, granted.NextPeriod
 	runtime.AddCleanup(l, warnIfHeld, h)
 	return l, nil
 }
@@ -154,6 +159,8 @@ func (l *Lock) state() (time.Duration, LostReason) {
 // Release frees the lock. If the lock was lost before, the error is [ErrNotHolder], and the work may have overlapped with
 // that of the next holder. After any other error the lock ends with its TTL. It does nothing after the first Release or
 // [Lock.Keep].
+//
+// For a scheduled job it records neither a success nor a failure: see [Lock.Done] and [Lock.Fail].
 func (l *Lock) Release() error { return l.Keep(0) }
 
 // Keep is for work that is to be done once in a certain time. Call it when the work has succeeded: nobody gets the lock
@@ -163,25 +170,40 @@ func (l *Lock) Release() error { return l.Keep(0) }
 // After an error the work may be done again before. It is [ErrNotHolder] if the lock was lost, [ErrUnavailable] if no node
 // answered, and [ErrRefused] if the cluster grants no lock for so long. Then the lock is kept for as long as it allows.
 //
-// Only an exclusive lock can be kept. For any other the error is [ErrRefused], and you still have to release it.
+// Only an exclusive lock without a schedule can be kept. For any other the error is [ErrRefused], and you still have to
+// release it.
 func (l *Lock) Keep(length time.Duration) error {
-	defer runtime.KeepAlive(l) // It is not forgotten.
-	if length > 0 && !l.ended.Load() && !l.hold.isExclusive {
-		return notExclusiveError("keep")
+	h := l.hold
+	if length > 0 && !l.ended.Load() {
+		if !h.isExclusive {
+			return notExclusiveError("keep")
+		} else if h.isScheduled {
+			return notWithScheduleError("keep")
+		}
 	}
+	return l.end(func(validFor time.Duration) error {
+		if length > 0 && length-(now()-h.granted) >= keptMin {
+			return h.explainLoss(h.keep(length, validFor))
+		}
+		return h.explainLoss(h.client.release(context.Background(), h.name, h.token))
+	})
+}
+
+// end stops the renewals and sends the last request, unless the lock has ended already or was lost.
+func (l *Lock) end(send func(validFor time.Duration) error) error {
+	defer runtime.KeepAlive(l) // It is not forgotten.
 	if l.ended.Swap(true) {
 		return nil
 	}
-	h := l.hold
-	validFor, err := h.client.renewer.remove(h)
+	validFor, err := l.hold.client.renewer.remove(l.hold)
 	if err != nil {
 		return err
 	}
-	if length > 0 && length-(now()-h.granted) >= keptMin {
-		err = h.keep(length, validFor)
-	} else {
-		err = h.client.release(context.Background(), h.name, h.token)
-	}
+	return send(validFor)
+}
+
+// explainLoss takes the error of the last request. If it means that the lock was lost, it records that and says why.
+func (h *hold) explainLoss(err error) error {
 	if lost := h.client.renewer.noteRefusal(h, err); errors.Is(err, ErrNotHolder) {
 		return lost
 	}

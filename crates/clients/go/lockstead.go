@@ -3,8 +3,8 @@
 //
 // [Client.Lock] is what most programs need: a lock that renews itself and says when it is lost. [Client.Run] and
 // [Client.RunOnce] run a function under such a lock. [Client.Acquire], [Client.Renew] and [Client.Release] are for
-// programs that keep the token and the time themselves. [Client.With] is for shared locks, semaphores, and several locks at
-// once.
+// programs that keep the token and the time themselves. [Client.With] is for scheduled jobs, shared locks, semaphores, and
+// several locks at once.
 //
 // No lock can stop a program that was paused and goes on as if nothing had happened. So send [Lock.Fence] with every
 // write, and let the database refuse a lower fence than the highest it has seen.
@@ -64,8 +64,8 @@ func Key(key string) Option {
 // variable is ignored with http endpoints.
 func KeyFile(path string) Option { return func(c *Client) { c.keys.file = path } }
 
-// Logger gets retries at level Debug. At level Warn it gets failing renewals, lost locks, and locks that were
-// garbage-collected while held. It never gets a token or a key. By default nothing is logged.
+// Logger gets retries at level Debug. At level Warn it gets failing renewals, lost locks, schedules that look wrong, and
+// locks that were garbage-collected while held. It never gets a token or a key. By default nothing is logged.
 func Logger(logger *slog.Logger) Option {
 	return func(c *Client) { c.logger = cmp.Or(logger, slog.New(slog.DiscardHandler)) }
 }
@@ -148,8 +148,12 @@ func (c *Client) Release(ctx context.Context, name, token string) error {
 }
 
 func (c *Client) release(ctx context.Context, name, token string) error {
-	_, err := c.endGrant(ctx, request{"/v1/locks/release", object{"name": name, "token": token}, decode[released]})
+	_, err := c.endGrant(ctx, releaseRequest(object{"name": name, "token": token}))
 	return err
+}
+
+func releaseRequest(body object) request {
+	return request{path: "/v1/locks/release", body: body, decode: decode[released]}
 }
 
 // endGrant sends a release or a break. It returns neither an answer nor an error if another copy may have done it.
@@ -260,6 +264,9 @@ func (c *Client) Break(ctx context.Context, name string, fence uint64, reason st
 var (
 	// ErrHeld means that somebody else has the lock, or waits for it.
 	ErrHeld = errors.New("lockstead: somebody else has the lock")
+	// ErrAlreadyDone means that this period of a scheduled job, or a later one, has succeeded. Such an error is also
+	// [ErrHeld], which is its Kind.
+	ErrAlreadyDone = errors.New("lockstead: the job is already done")
 	// ErrNotHolder means that the lock isn't yours any more: it has expired, was released or was broken. Somebody else
 	// may have it, so stop what it protects.
 	ErrNotHolder = errors.New("lockstead: the lock is not yours any more")
@@ -279,16 +286,26 @@ type Error struct {
 	ExpiresIn time.Duration // ErrHeld: when the last of Holders loses the lock if nobody renews it; 0 if that isn't known
 	Lock      LockState     // ErrHeld: the lock that is in the way, and the terms of its holders
 
-	unsure        bool   // ErrUnavailable: the request may have taken effect all the same
-	stranger      bool   // ErrUnavailable: what answers there is no node
-	misconfigured bool   // ErrUnavailable: the scheme is wrong, or the certificate is not trusted
-	allowed       string // ErrRefused: what the field may be, in the words of the node
+	Period       time.Time // ErrHeld, with a schedule: the period that was asked for
+	HolderPeriod time.Time // ErrHeld, with a schedule: the period that the holder runs; zero if it runs none
+	NextPeriod   time.Time // ErrAlreadyDone: when the period after Period begins
+	LastSuccess  *JobRun   // ErrAlreadyDone: who ran the job, and when
+
+	otherSchedule string        // ErrAlreadyDone: the expression in the job's record, if it differs
+	late          time.Duration // ErrAlreadyDone: how far into Period the request was
+	unsure        bool          // ErrUnavailable: the request may have taken effect all the same
+	stranger      bool          // ErrUnavailable: what answers there is no node
+	misconfigured bool          // ErrUnavailable: the scheme is wrong, or the certificate is not trusted
+	allowed       string        // ErrRefused: what the field may be, in the words of the node
 }
 
 func (e *Error) Error() string { return "lockstead: " + e.Message }
 
 // Unwrap returns the kind.
 func (e *Error) Unwrap() error { return e.Kind }
+
+// Is lets [errors.Is] find [ErrAlreadyDone].
+func (e *Error) Is(target error) bool { return target == ErrAlreadyDone && e.Code == "already_done" }
 
 // argumentError refuses a call before anything is sent.
 func argumentError(format string, values ...any) error {

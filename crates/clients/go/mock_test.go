@@ -24,6 +24,7 @@ type call struct {
 	TTL         int64  `json:"ttl_ms"`
 	RequestID   string `json:"request_id"`
 	Done        bool
+	Result      string
 
 	header http.Header
 	ctx    context.Context

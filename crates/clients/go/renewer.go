@@ -35,6 +35,7 @@ type hold struct {
 	name, token string
 	also        []string // the further names
 	isExclusive bool
+	isScheduled bool
 	fence       uint64
 	ttl         time.Duration
 	granted     time.Duration // on the clock of now
@@ -56,7 +57,12 @@ func (h *hold) patience() time.Duration { return max(min(time.Second, h.ttl/8), 
 // renewal returns the tries of one renewal, which go on for the given time.
 func (h *hold) renewal(body object, within time.Duration) *tries {
 	body["name"], body["token"] = h.name, h.token
-	t := h.client.tries(renewRequest(body), budget{start: now(), timeout: within})
+	return h.whileHeld(renewRequest(body), within)
+}
+
+// whileHeld returns the tries of a holder's request, which go on for the given time whatever answers.
+func (h *hold) whileHeld(r request, within time.Duration) *tries {
+	t := h.client.tries(r, budget{start: now(), timeout: within})
 	t.patience, t.hasLock = h.patience(), true
 	return t
 }
@@ -107,6 +113,13 @@ func (r *renewer) noteRefusal(h *hold, err error) error {
 	defer r.mu.Unlock()
 	r.lose(h, reason)
 	return h.lostError
+}
+
+// noteLoss records that a removed hold was lost, with an error of the caller's.
+func (r *renewer) noteLoss(h *hold, reason LostReason, lost *Error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.loseWith(h, reason, lost)
 }
 
 func (r *renewer) run() {
@@ -218,7 +231,11 @@ func (r *renewer) check(h *hold) time.Duration {
 }
 
 func (r *renewer) lose(h *hold, reason LostReason) {
-	h.lostReason, h.lostError = reason, lostError(reason, cmp.Or(h.trouble, r.trouble))
+	r.loseWith(h, reason, lostError(reason, cmp.Or(h.trouble, r.trouble)))
+}
+
+func (r *renewer) loseWith(h *hold, reason LostReason, lost *Error) {
+	h.lostReason, h.lostError = reason, lost
 	r.drop(h, h.lostError)
 	// A handler may block, or call this client.
 	go r.client.logger.Warn("a lock was lost", "lock", h.name, "fence", h.fence, "reason", string(reason),

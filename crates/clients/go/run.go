@@ -30,11 +30,15 @@ func (c *Client) RunOnce(
 }
 
 // Run is [Client.Run] on the terms of l.
+//
+// With a schedule it ends the lock with [Lock.Done] if work succeeds, and with [Lock.Fail] if it fails or panics. If ctx
+// has ended when work returns, the work counts as interrupted and has failed, even if it returns nil.
 func (l Locker) Run(ctx context.Context, name string, options Options, work func(context.Context, *Lock) error) error {
 	return l.RunOnce(ctx, name, 0, options, work)
 }
 
-// RunOnce is [Client.RunOnce] on the terms of l. A keep needs exclusive terms, or the error is [ErrRefused].
+// RunOnce is [Client.RunOnce] on the terms of l. A keep needs exclusive terms without a schedule, or the error is
+// [ErrRefused].
 func (l Locker) RunOnce(
 	ctx context.Context, name string, keep time.Duration, options Options, work func(context.Context, *Lock) error,
 ) error {
@@ -46,6 +50,9 @@ func (l Locker) RunOnce(
 	}
 	if keep > 0 && !l.terms.isExclusive() {
 		return notExclusiveError("keep")
+	}
+	if keep > 0 && l.terms.Schedule != "" {
+		return notWithScheduleError("keep")
 	}
 	options.UnlessDone = options.UnlessDone || keep > 0
 	body, err := l.terms.acquisition(name, options)
@@ -60,18 +67,28 @@ func (l Locker) RunOnce(
 	if err != nil {
 		return err
 	}
-	defer lock.Release()
 	if ctx.Err() != nil {
+		_ = lock.Release() // The work has not begun, so it has no result.
 		return fmt.Errorf("lockstead: %w", ctx.Err())
 	}
-	err = work(lock.Context(), lock)
-	if err == nil && keep > 0 && ctx.Err() != nil && !lock.ended.Load() {
+	return lock.run(ctx, keep, work)
+}
+
+// run runs work, and ends the lock according to its outcome.
+func (l *Lock) run(ctx context.Context, keep time.Duration, work func(context.Context, *Lock) error) error {
+	succeed, fail := func() error { return l.Keep(keep) }, l.Release
+	if l.hold.isScheduled {
+		succeed, fail = l.Done, l.Fail
+	}
+	defer fail()
+	err := work(l.Context(), l)
+	if err == nil && (keep > 0 || l.hold.isScheduled) && ctx.Err() != nil && !l.ended.Load() {
 		err = fmt.Errorf("lockstead: the work was interrupted, so it doesn't count as done: %w", ctx.Err())
 	}
 	if err == nil {
-		return lock.Keep(keep)
+		return succeed()
 	}
-	if lost := lock.Release(); errors.Is(lost, ErrNotHolder) && !errors.Is(err, lost) {
+	if lost := fail(); errors.Is(lost, ErrNotHolder) && !errors.Is(err, lost) {
 		return errors.Join(err, lost)
 	}
 	return err

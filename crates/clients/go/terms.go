@@ -3,6 +3,7 @@ package lockstead
 import (
 	"context"
 	"slices"
+	"time"
 )
 
 // Terms say what to take: see [Client.With]. The zero value is one exclusive lock.
@@ -18,6 +19,15 @@ type Terms struct {
 	// to each.
 	Also []string
 
+	// Schedule makes the lock a job that succeeds once per period. It is a cron expression as in crontab(5), and a sixth
+	// field in front is the second. If the period has succeeded already, the error is [ErrAlreadyDone]. Not with the terms
+	// above, a keep, Options.Owner or Options.UnlessDone.
+	Schedule string
+	// Zone is the IANA time zone of Schedule. Empty means that of this host.
+	Zone string
+	// At picks the period: the latest one that has begun by then. Zero means the time of each call.
+	At time.Time
+
 	_ extensible
 }
 
@@ -30,8 +40,8 @@ type Locker struct {
 	terms  Terms
 }
 
-// With returns a [Locker] for shared locks, semaphores, or several locks at once. If the terms don't go together, its
-// calls return [ErrRefused] before anything is sent.
+// With returns a [Locker] for scheduled jobs, shared locks, semaphores, or several locks at once. If the terms don't go
+// together, its calls return [ErrRefused] before anything is sent.
 func (c *Client) With(terms Terms) Locker {
 	terms.Also = slices.Clone(terms.Also)
 	return Locker{client: c, terms: terms}
@@ -48,8 +58,11 @@ type Grant struct {
 }
 
 // Acquire is [Client.Acquire] on the terms of l, or [Client.AcquireAs] if the options have an owner. A lock that the owner
-// holds on other terms is in the way like anybody else's.
+// holds on other terms is in the way like anybody else's. It takes no schedule, since [Client.Release] records no result.
 func (l Locker) Acquire(ctx context.Context, name string, options Options) (Grant, error) {
+	if l.terms.Schedule != "" {
+		return Grant{}, argumentError("Acquire can't be used with a Schedule: use Run or Lock")
+	}
 	body, err := l.terms.acquisition(name, options)
 	if err != nil {
 		return Grant{}, err
@@ -66,7 +79,11 @@ func (t Terms) acquisition(name string, options Options) (acquisition, error) {
 	if err := t.check(options); err != nil {
 		return acquisition{}, err
 	}
-	body := acquisition{Name: name, Also: t.Also, Limit: t.Limit, Permits: t.Permits}
+	due, err := t.due(options)
+	if err != nil {
+		return acquisition{}, err
+	}
+	body := acquisition{Name: name, Also: t.Also, Limit: t.Limit, Permits: t.Permits, due: due}
 	body.Labels, body.UnlessDone = options.Labels, options.UnlessDone
 	body.TTL, body.Delay = milliseconds(options.TTL), milliseconds(options.Delay)
 	if options.Owner != "" {

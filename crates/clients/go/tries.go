@@ -258,7 +258,7 @@ func (t *tries) settle(ctx context.Context, x *try) bool {
 		t.quietUntil = 0
 	}
 	mayGoOn := ctx.Err() == nil && !t.isWaiting()
-	switch isDecided := x.err == nil || x.err.Kind != ErrUnavailable; {
+	switch isDecided := t.decides(x); {
 	case x.isClosed && (x.isGreeting() || !isDecided):
 	case x.isStale && !x.isRepeated && mayGoOn:
 		t.begin(ctx, x.node, x.isGreeting() || x.node.isHint).isRepeated = true
@@ -296,6 +296,21 @@ func (t *tries) settle(ctx context.Context, x *try) bool {
 		return true
 	}
 	return false
+}
+
+// decides says whether the outcome of a try stands. A node that finds the caller's clock ahead may have a wrong clock
+// itself, so that refusal stands only once all endpoints have given it.
+func (t *tries) decides(x *try) bool {
+	if x.err == nil {
+		return true
+	}
+	if x.err.Code != "clock_ahead" {
+		return x.err.Kind != ErrUnavailable
+	}
+	return !slices.ContainsFunc(t.client.nodes.ranked(), func(n *node) bool {
+		trouble := t.visit(n).trouble
+		return n != x.node && !n.isHint && (trouble == nil || trouble.Code != "clock_ahead")
+	})
 }
 
 // noteTrouble records that a try has failed, or is slow.

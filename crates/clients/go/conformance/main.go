@@ -29,6 +29,9 @@ type request struct {
 	Shared         bool
 	Limit, Permits int
 	Also           []string
+
+	Schedule, Zone, Result string
+	At                     time.Time
 }
 
 type answer map[string]any
@@ -101,7 +104,8 @@ func (d driver) do(ctx context.Context, r request) (answer, error) {
 	case "unlock":
 		lock := d.locks[r.Name]
 		delete(d.locks, r.Name)
-		return answer{}, lock.Release()
+		ends := map[string]func() error{"": lock.Release, "done": lock.Done, "failed": lock.Fail}
+		return answer{}, ends[r.Result]()
 	case "lock_many":
 		return answer{}, d.lockMany(ctx, r)
 	case "held_many":
@@ -121,6 +125,9 @@ func (d driver) do(ctx context.Context, r request) (answer, error) {
 	case "get":
 		info, err := d.client.GetState(ctx, r.Name)
 		return shown(info), err
+	case "job":
+		job, err := d.client.GetJob(ctx, r.Name)
+		return shownJob(job), err
 	case "list":
 		names, locks := []string{}, []answer{}
 		for info, err := range d.client.ListStates(ctx, r.Prefix) {
@@ -150,7 +157,10 @@ func (r request) options() lockstead.Options {
 }
 
 func (d driver) locker(r request) lockstead.Locker {
-	return d.client.With(lockstead.Terms{Shared: r.Shared, Limit: r.Limit, Permits: r.Permits, Also: r.Also})
+	return d.client.With(lockstead.Terms{
+		Shared: r.Shared, Limit: r.Limit, Permits: r.Permits, Also: r.Also,
+		Schedule: r.Schedule, Zone: r.Zone, At: r.At,
+	})
 }
 
 func (r request) hasTerms() bool { return r.Shared || r.Limit != 0 || r.Permits != 0 || r.Also != nil }
@@ -161,7 +171,10 @@ func (d driver) lock(ctx context.Context, r request) (answer, error) {
 		return nil, err
 	}
 	d.locks[r.Name] = lock
-	return answer{"token": lock.Token, "fence": lock.Fence, "names": lock.Names(), "valid_for": lock.ValidFor().Seconds()}, nil
+	return answer{
+		"token": lock.Token, "fence": lock.Fence, "names": lock.Names(), "valid_for": lock.ValidFor().Seconds(),
+		"period": instant(lock.Period),
+	}, nil
 }
 
 func (d driver) lockMany(ctx context.Context, r request) error {
@@ -198,7 +211,7 @@ func (d driver) with(ctx context.Context, r request) (answer, error) {
 	var said answer
 	err := d.locker(r).RunOnce(ctx, r.Name, seconds(r.Keep), r.options(), func(ctx context.Context, lock *lockstead.Lock) error {
 		logWork(r.Name)
-		said = answer{"fence": lock.Fence, "names": lock.Names()}
+		said = answer{"fence": lock.Fence, "names": lock.Names(), "period": instant(lock.Period)}
 		select {
 		case <-time.After(seconds(r.Work)):
 		case <-ctx.Done():
@@ -252,6 +265,8 @@ func failure(err error) answer {
 	said := answer{"error": kinds[e.Kind], "message": e.Error()}
 	if e.Kind == lockstead.ErrHeld {
 		said["name"], said["fences"] = e.Lock.Name, fences(e.Lock.Holders)
+		said["period"], said["holder_period"] = instant(e.Period), instant(e.HolderPeriod)
+		said["already_done"], said["success_fence"] = errors.Is(err, lockstead.ErrAlreadyDone), fenceOf(e.LastSuccess)
 	}
 	return said
 }
@@ -273,6 +288,36 @@ func shown(info lockstead.LockState) answer {
 		"holder_count":  info.HolderCount,
 		"permits_taken": info.PermitsTaken,
 	}
+}
+
+func shownJob(job *lockstead.Job) answer {
+	if job == nil {
+		return answer{"found": false}
+	}
+	return answer{
+		"found":         true,
+		"schedule":      job.Schedule,
+		"zone":          job.Zone,
+		"running":       job.Running,
+		"success_fence": fenceOf(job.LastSuccess),
+		"failure_fence": fenceOf(job.LastFailure),
+	}
+}
+
+// fenceOf is the fence of a run, or nil.
+func fenceOf(run *lockstead.JobRun) any {
+	if run == nil {
+		return nil
+	}
+	return run.Fence
+}
+
+// instant is a time, or nil if it is zero.
+func instant(at time.Time) any {
+	if at.IsZero() {
+		return nil
+	}
+	return at
 }
 
 func fences(holders []lockstead.HolderState) []uint64 {

@@ -1,0 +1,172 @@
+package lockstead
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"time"
+)
+
+// lateMax is how far into its period a job may start before the schedule looks wrong.
+const lateMax = 5 * time.Minute
+
+// Job is the record of a scheduled job: see [Terms]. A time that it doesn't have is zero.
+type Job struct {
+	Name        string    `json:"name"`
+	Schedule    string    `json:"schedule"`    // of the last start
+	Zone        string    `json:"zone"`        // of the last start
+	DonePeriod  time.Time `json:"done_period"` // the last period that succeeded
+	LastStart   JobRun    `json:"last_start"`
+	LastSuccess *JobRun   `json:"last_success"` // nil if there is none
+	LastFailure *JobRun   `json:"last_failure"` // nil if there is none; a lock that expired or was broken counts
+	Running     bool      `json:"running"`
+	NextPeriod  time.Time `json:"next_period"`
+	OverdueAt   time.Time `json:"overdue_at"` // from when on it is overdue, unless it succeeds
+	Overdue     bool      `json:"overdue"`
+
+	_ extensible
+}
+
+func (j Job) isWhole() bool { return j.Name != "" && j.LastStart.Fence > 0 }
+
+// JobRun is one run of a scheduled job.
+type JobRun struct {
+	Fence      uint64    `json:"fence"`
+	Period     time.Time `json:"period"`
+	StartedAt  time.Time `json:"started_at"`
+	DurationMS int64     `json:"duration_ms"` // 0 while it runs, and if it was released without a result
+	Host       string    `json:"host"`
+
+	_ extensible
+}
+
+// GetJob returns the record of a scheduled job, or nil if there is none.
+func (c *Client) GetJob(ctx context.Context, name string) (*Job, error) {
+	get := request{path: "/v1/jobs/get?" + url.Values{"name": {name}}.Encode(), decode: decode[Job]}
+	won, err := c.tries(get, c.budget(0)).call(ctx)
+	if err == nil {
+		job := won.answer.(Job)
+		return &job, nil
+	}
+	if refused := new(Error); errors.As(err, &refused) && refused.Code == "unknown_job" {
+		err = nil
+	}
+	return nil, err
+}
+
+// Done releases a lock that was taken with a schedule, and records that its period has succeeded. It does so even if the
+// context has ended, and tries for as long as the lock is valid. [Locker.Run] calls it for you.
+//
+// The error is [ErrNotHolder] if the lock was lost, or if no node has confirmed the success. The job may run again then.
+// For a lock without a schedule it is [ErrRefused], and you still have to release the lock.
+func (l *Lock) Done() error {
+	if !l.hold.isScheduled {
+		return argumentError("Done needs a lock that was taken with a Schedule: use Release")
+	}
+	return l.end(l.hold.releaseDone)
+}
+
+// Fail releases a lock that was taken with a schedule, and records a failure. Another machine may then run the same
+// period. Like [Lock.Release], it does nothing if the lock has ended already, so you can defer it.
+//
+// For a lock without a schedule the error is [ErrRefused], and you still have to release the lock.
+func (l *Lock) Fail() error {
+	if !l.hold.isScheduled {
+		return argumentError("Fail needs a lock that was taken with a Schedule: use Release")
+	}
+	return l.end(func(time.Duration) error {
+		_, err := l.hold.client.endGrant(context.Background(), l.hold.releaseWith("failed"))
+		return l.hold.explainLoss(err)
+	})
+}
+
+func (h *hold) releaseWith(result string) request {
+	return releaseRequest(object{"name": h.name, "token": h.token, "result": result})
+}
+
+// releaseDone tries while the lock is valid. If the lock is gone after a repeat, it may have expired. Only the record
+// says whether an earlier copy of the request has released it.
+func (h *hold) releaseDone(validFor time.Duration) error {
+	t := h.whileHeld(h.releaseWith("done"), validFor)
+	_, err := t.call(context.Background())
+	var failed *Error
+	if !errors.As(err, &failed) {
+		return err
+	}
+	if t.mayHaveTakenEffect() {
+		job, _ := h.client.GetJob(context.Background(), h.name) // Without an answer, the success stays unconfirmed.
+		if job != nil && job.LastSuccess != nil && job.LastSuccess.Fence == h.fence {
+			return nil
+		}
+	}
+	unconfirmed := &Error{Kind: ErrNotHolder, Code: "not_holder",
+		Message: "the lock was lost before its success was confirmed, so the job may run again: " + failed.Message}
+	h.client.renewer.noteLoss(h, cmp.Or(lostReasonOf(err), LostExpired), unconfirmed)
+	return unconfirmed
+}
+
+// due is the part of an acquire that picks a period. It is empty without a schedule.
+type due struct {
+	Schedule  string `json:"schedule,omitempty"`
+	Zone      string `json:"zone,omitempty"`
+	At        string `json:"at,omitempty"`
+	isAtGiven bool
+}
+
+// due checks the terms of a scheduled job, and fills in their defaults. The cluster checks the expression and the zone.
+func (t Terms) due(options Options) (due, error) {
+	switch {
+	case t.Schedule == "" && (t.Zone != "" || !t.At.IsZero()):
+		return due{}, argumentError("Zone and At need a schedule: set Schedule too")
+	case t.Schedule == "":
+		return due{}, nil
+	case !t.isExclusive():
+		return due{}, notExclusiveError("Schedule")
+	case len(t.Also) > 0:
+		return due{}, notWithScheduleError("Also")
+	case options.Owner != "":
+		return due{}, notWithScheduleError("Owner")
+	case options.UnlessDone:
+		return due{}, notWithScheduleError("UnlessDone")
+	}
+	if t.Zone == "" {
+		if t.Zone = hostZone(); t.Zone == "" {
+			return due{}, argumentError("the time zone of this host is unknown: set Zone to an IANA name, such as Europe/Berlin")
+		}
+	}
+	at := t.At
+	if at.IsZero() {
+		at = time.Now()
+	}
+	return due{Schedule: t.Schedule, Zone: t.Zone, At: at.UTC().Format(time.RFC3339Nano), isAtGiven: !t.At.IsZero()}, nil
+}
+
+func notWithScheduleError(what string) error {
+	return argumentError("%s can't be used with a Schedule", what)
+}
+
+// describePeriod adds to the message of an ErrHeld what it means for a scheduled job.
+func (e *Error) describePeriod() {
+	switch run := e.LastSuccess; {
+	case run != nil:
+		e.Message = fmt.Sprintf("%q: the period of %s is already done: %s ran it at %s", e.Lock.Name,
+			run.Period.Format(time.RFC3339), cmp.Or(unprintable.ReplaceAllString(run.Host, "?"), "an unnamed host"),
+			run.StartedAt.Format(time.RFC3339))
+	case !e.HolderPeriod.IsZero() && e.HolderPeriod.Before(e.Period):
+		e.Message += "; it still runs the earlier period of " + e.HolderPeriod.Format(time.RFC3339)
+	}
+}
+
+// warnIfMisscheduled logs the signs that a job was skipped by mistake.
+func (c *Client) warnIfMisscheduled(body acquisition, done *Error) {
+	if done.otherSchedule != "" {
+		c.logger.Warn("the job is already done, but it last ran with another schedule: use the same one on all hosts",
+			"lock", body.Name, "schedule", body.Schedule, "other_schedule", done.otherSchedule)
+	}
+	if done.late > lateMax && !body.isAtGiven {
+		c.logger.Warn("the job is already done, and was started late in its period: check that the schedule matches its timer",
+			"lock", body.Name, "schedule", body.Schedule, "late", done.late.Truncate(time.Second))
+	}
+}
