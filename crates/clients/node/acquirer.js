@@ -8,7 +8,8 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { ACQUIRE, deadlineOf, namesOf, RELEASE } from "./answers.js";
 import { Call } from "./call.js";
 import { now } from "./clock.js";
-import { UnavailableError } from "./errors.js";
+import { AlreadyDoneError, UnavailableError } from "./errors.js";
+import { warnIfMisscheduled } from "./jobs.js";
 import { KeepCheck, TTL_MIN } from "./keep.js";
 
 /**
@@ -45,7 +46,7 @@ export class Acquirer {
    * @returns {Promise<Reply>}
    */
   async acquire(name, terms) {
-    const { wait, signal, owner } = terms;
+    const { wait, signal, owner, due } = terms;
     const started = performance.now();
     const names = [name, ...terms.also];
     const request = {
@@ -57,6 +58,9 @@ export class Acquirer {
       owner,
       delay_ms: terms.delay,
       unless_done: terms.unlessDone,
+      schedule: due?.schedule,
+      zone: due?.zone,
+      at: due?.at,
       metadata: withProgram(terms.labels),
     };
     const cleansUp = mayCleanUp(request);
@@ -64,7 +68,13 @@ export class Acquirer {
     for (;;) {
       await this.#awaitCleanUp(names, signal);
       const body = { ...request, request_id: randomBytes(16).toString("hex") };
-      const reply = await this.#ask(body, { started, wait, signal });
+      const reply = await this.#ask(body, { started, wait, signal }).catch(
+        (error) => {
+          if (due && error instanceof AlreadyDoneError)
+            warnIfMisscheduled(this.#cluster.log, due, error);
+          throw error;
+        },
+      );
       if (signal?.aborted) {
         if (cleansUp) this.#cleanUp(names, this.#release(reply.answer));
         await this.#awaitCleanUp(names);

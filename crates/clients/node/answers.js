@@ -15,6 +15,7 @@ import { isRecord } from "./options.js";
  * @property {boolean} [isUnchanged] the trouble is known to have had no effect
  * @property {boolean} [isStranger] what answers is no node, nor a proxy for one
  * @property {boolean} [isMisconfigured] the scheme or the certificate is wrong
+ * @property {boolean} [isClockAhead] the node finds the caller's clock ahead
  * @property {string} [cluster] the id, if the response is a node's
  * @property {string} [leader] the address that this node has for the leader
  *
@@ -29,12 +30,20 @@ export const RENEW = "/v1/locks/renew";
 export const RELEASE = "/v1/locks/release";
 export const GET = "/v1/locks/get";
 export const LIST = "/v1/locks/list";
+export const GET_JOB = "/v1/jobs/get";
 export const BREAK = "/v1/admin/locks/break";
 
 // With these codes a node says that it has changed nothing.
 const UNCHANGED = ["no_leader", "catching_up", "overloaded", "request_timeout"];
 // No proxy makes up these codes, so they count without the cluster's header.
-const OWN_CODES = ["held", "done", "not_holder", "not_held"];
+const OWN_CODES = [
+  "held",
+  "done",
+  "already_done",
+  "not_holder",
+  "not_held",
+  "unknown_job",
+];
 // The first byte of a TLS alert.
 const TLS_ALERT = 0x15;
 
@@ -66,6 +75,7 @@ const IS_COMPLETE = {
   [GET]: isLock,
   [LIST]: ({ locks, next }) =>
     areRecords(locks) && locks.every(isLock) && isString(next ?? ""),
+  [GET_JOB]: (job) => isString(job.name) && isRecord(job.last_start),
   [BREAK]: (answer) => isInteger(answer.free_in_ms),
 };
 

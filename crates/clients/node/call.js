@@ -13,6 +13,7 @@ import { deadlineOf, judge, LIVEZ, namesOf } from "./answers.js";
 import { afterReading, afterTurns, now } from "./clock.js";
 import { refusal, UnavailableError } from "./errors.js";
 import { Exchange } from "./exchange.js";
+import { harmless } from "./log.js";
 import { watchPulse } from "./pulse.js";
 
 /**
@@ -155,7 +156,7 @@ export class Call {
     return this.#elapsed >= (isHopeless ? 0 : wait) + timeout;
   }
 
-  /** @param {"trouble" | "isStranger" | "isMisconfigured"} finding */
+  /** @param {"trouble" | "isStranger" | "isMisconfigured" | "isClockAhead"} finding */
   #allEndpoints(finding) {
     const { given } = this.#cluster.addresses;
     return given.every((address) => this.#troubles.get(address)?.[finding]);
@@ -387,6 +388,15 @@ export class Call {
       this.#troubles.clear();
       this.#askedThisRound.clear();
       return this.#start(this.#cluster.addresses.inOrder()[0]);
+    }
+    if (error.code === "clock_ahead") {
+      // The clock that is wrong may be this node's.
+      this.#note(address, {
+        trouble: harmless(error.message),
+        isClockAhead: true,
+      });
+      if (!this.#allEndpoints("isClockAhead"))
+        return this.#advance("after a pause");
     }
     if (this.#mend(attempt, error.code)) return this.#start(address);
     if (error.code === "not_holder" && this.#options.done) {

@@ -6,6 +6,7 @@ import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import {
+  AlreadyDoneError,
   Client,
   HeldError,
   NotHolderError,
@@ -41,8 +42,8 @@ const operations = {
     const options = { ...times, owner, labels, signal, ...terms(rest) };
     const lock = await client.lock(name, options);
     locks.set(name, lock);
-    const { token, fence, names, validFor } = lock;
-    return { token, fence, names, valid_for: validFor / 1_000 };
+    const { token, fence, names, period, validFor } = lock;
+    return { token, fence, names, period, valid_for: validFor / 1_000 };
   },
   held({ name }) {
     const { held, validFor, lostReason } = locks.get(name);
@@ -53,10 +54,12 @@ const operations = {
     await sleep(ms(within), null, { signal }).catch(() => {});
     return { lost: signal.aborted, reason: locks.get(name).lostReason };
   },
-  async unlock({ name }) {
+  async unlock({ name, result }) {
     const lock = locks.get(name);
     locks.delete(name);
-    await lock.release();
+    if (result === "done") await lock.done();
+    else if (result === "failed") await lock.fail();
+    else await lock.release();
   },
   async lock_many({ prefix, count, ttl, ...rest }) {
     const options = { ttl: ms(ttl), ...terms(rest) };
@@ -83,7 +86,7 @@ const operations = {
         if (workLog) appendFileSync(workLog, `${name}\n`);
         await sleep(ms(work), null, { signal }).catch(() => {});
         if (fails) throw failure;
-        return { fence: lock.fence, names: lock.names };
+        return { fence: lock.fence, names: lock.names, period: lock.period };
       });
     } catch (error) {
       if (error !== failure) throw error;
@@ -103,6 +106,15 @@ const operations = {
     const free = { holders: [], holder_count: 0, permits_taken: 0 };
     const { waiters = [], ...lock } = (await client.get(name)) ?? free;
     return { ...lock, fences: fences(lock.holders), waiters: waiters.length };
+  },
+  async job({ name }) {
+    const job = await client.getJob(name);
+    return {
+      ...job,
+      found: job !== undefined,
+      success_fence: job?.last_success?.fence,
+      failure_fence: job?.last_failure?.fence,
+    };
   },
   async list({ prefix }) {
     const listed = [];
@@ -126,6 +138,10 @@ for await (const line of createInterface({ input: process.stdin })) {
     if (error instanceof HeldError) {
       answer.name = error.lockName;
       answer.fences = fences(error.holders);
+      answer.already_done = error instanceof AlreadyDoneError;
+      answer.period = error.period;
+      answer.holder_period = error.holderPeriod;
+      answer.success_fence = error.lastSuccess?.fence;
     }
   }
   console.log(JSON.stringify(answer));
@@ -139,8 +155,16 @@ function kind(error) {
   throw error;
 }
 
-function terms({ shared, limit, permits, also }) {
-  return { shared, limit, permits, also };
+function terms({ shared, limit, permits, also, schedule, zone, at }) {
+  return {
+    shared,
+    limit,
+    permits,
+    also,
+    schedule,
+    zone,
+    at: at && new Date(at),
+  };
 }
 
 function fences(holders) {

@@ -1,4 +1,4 @@
-import { completeLock, inWords } from "./holders.js";
+import { completeLock, doneInWords, inWords } from "./holders.js";
 
 export class LocksteadError extends Error {
   name = "LocksteadError";
@@ -11,6 +11,10 @@ export class LocksteadError extends Error {
 
 export class HeldError extends LocksteadError {
   name = "HeldError";
+}
+
+export class AlreadyDoneError extends HeldError {
+  name = "AlreadyDoneError";
 }
 
 export class NotHolderError extends LocksteadError {
@@ -29,6 +33,7 @@ export class UnavailableError extends LocksteadError {
 export function refusal(error, asked) {
   const { code, message, holders = [], hold_off_ms = 0, allowed } = error;
   if (code === "not_holder") return new NotHolderError(message, { code });
+  if (code === "already_done") return alreadyDone({ ...error, name: asked });
   // After a restore nothing is granted for a while, and nobody holds the lock.
   if (code !== "done" && (code !== "held" || hold_off_ms > 0)) {
     return new RefusedError(message, allowed ? { code, allowed } : { code });
@@ -42,5 +47,22 @@ export function refusal(error, asked) {
     holderCount: lock.holder_count,
     permitsTaken: lock.permits_taken,
     expiresIn: left.length > 0 ? Math.max(...left) : undefined,
+    ...(error.period && { period: new Date(error.period) }),
+    ...(error.holder_period && { holderPeriod: new Date(error.holder_period) }),
+  });
+}
+
+function alreadyDone(error) {
+  return new AlreadyDoneError(doneInWords(error), {
+    code: error.code,
+    lockName: error.name,
+    holders: [],
+    holderCount: 0,
+    permitsTaken: 0,
+    period: new Date(error.period),
+    nextPeriod: new Date(error.next_period),
+    lastSuccess: error.last_success,
+    lateBy: error.late_ms,
+    otherSchedule: error.other_schedule,
   });
 }

@@ -35,8 +35,33 @@ export function inWords(lock, otherwise) {
   const [oldest] = lock.holders;
   let text = otherwise;
   if (oldest) text = lock.holder_count > 1 ? several(lock) : alone(oldest);
+  if (lock.holder_period < lock.period) {
+    text += `; it still runs the earlier period of ${lock.holder_period}`;
+  }
+  return about(lock.name, text);
+}
+
+/**
+ * Says in one line who has done a scheduled job, and when.
+ *
+ * @param {Json} refusal an `already_done`, with the name of the lock
+ */
+export function doneInWords({ name, last_success: run, message }) {
+  if (!run) return about(name, message);
+  const host = run.host || "an unnamed host";
+  return about(
+    name,
+    `the period of ${run.period} is already done: ${host} ran it at ${run.started_at}`,
+  );
+}
+
+/**
+ * @param {string} name
+ * @param {string} text
+ */
+function about(name, text) {
   // No name or label may steer a terminal.
-  return `${JSON.stringify(lock.name)}: ${text}`.replace(
+  return `${JSON.stringify(name)}: ${text}`.replace(
     /[\p{C}\p{Zl}\p{Zp}]/gu,
     "?",
   );

@@ -21,6 +21,9 @@ export class Client {
    *
    * Rejects with a `NotHolderError` if the lock was lost and `work` ended
    * without an error all the same.
+   *
+   * With a `schedule`, the period is done if `work` returns, and the run has
+   * failed if it throws. See `done` of `Lock`.
    */
   withLock<T>(name: string, work: Work<T>): Promise<T>;
   withLock<T>(name: string, options: WorkOptions, work: Work<T>): Promise<T>;
@@ -53,6 +56,9 @@ export class Client {
 
   /** Says who holds a lock and who waits for it; `undefined` if it is free. */
   get(name: string): Promise<LockState | undefined>;
+
+  /** The record of a scheduled job; `undefined` if there is none. */
+  getJob(name: string): Promise<Job | undefined>;
 
   /** The locks that are held and whose names begin with `prefix`. */
   list(prefix?: string): AsyncGenerator<HeldLock, void, undefined>;
@@ -110,7 +116,7 @@ export interface ClientOptions {
 export interface Logger {
   /** Gets each try that has failed or is slow. */
   debug(message: string): unknown;
-  /** Gets failing renewals and lost locks. */
+  /** Gets failing renewals, lost locks, and schedules that look wrong. */
   warn(message: string): unknown;
 }
 
@@ -158,6 +164,17 @@ export interface AcquireOptions extends Terms {
 
 export interface LockOptions extends AcquireOptions {
   /**
+   * Makes the lock a job that succeeds once per period: a cron expression as in
+   * crontab(5). A sixth field in front is the second. If the period has succeeded
+   * already, you get an `AlreadyDoneError`. Not with `keep`, `unlessDone`, `owner`
+   * or other `Terms`.
+   */
+  schedule?: string;
+  /** The IANA time zone of `schedule`. Default: that of this host. */
+  zone?: string;
+  /** Picks the period: the latest one that has begun by then. Default: now. */
+  at?: Date;
+  /**
    * For work that is to be done once, and ends with `lock.keep()`: as soon as
    * somebody has done it, the wait is over and you get a `HeldError`. `withLock`
    * sets it if you give it `keep`.
@@ -189,11 +206,18 @@ export interface WorkOptions extends LockOptions {
 /**
  * A lock that renews itself. It doesn't keep the program running: if that ends
  * without a release, the lock ends with its TTL.
+ *
+ * A lock from a `Client` always has `names`, `done` and `fail`. They are optional
+ * so that a mock can leave them out.
  */
 export interface Lock extends AsyncDisposable {
   readonly name: string;
   /** All locks that were taken together: `name`, and then those of `also`. */
-  readonly names: readonly string[];
+  readonly names?: readonly string[];
+  /** With a `schedule`: when the period of this run began. */
+  readonly period?: Date;
+  /** With a `schedule`: when the next period begins. */
+  readonly nextPeriod?: Date;
   /**
    * A number that rises with every grant. Send it with every write, and refuse a
    * write whose fence is lower than the highest one seen.
@@ -220,20 +244,65 @@ export interface Lock extends AsyncDisposable {
    * `RefusedError` if the cluster grants no lock for so long. The lock is then
    * kept for as long as the cluster allows.
    *
-   * Only an exclusive lock can be kept. For any other you get a `TypeError`, and
-   * still have to release it.
+   * Only an exclusive lock without a `schedule` can be kept. For any other you get
+   * a `TypeError`, and still have to release it.
    */
   keep(length: number): Promise<void>;
+  /**
+   * Releases a lock with a `schedule`, and records that its period has succeeded.
+   * A plain release records neither a success nor a failure.
+   *
+   * It tries for as long as the lock is valid. It rejects with a `NotHolderError`
+   * if the lock was lost, or no node has confirmed the success: the job may run
+   * again then. Without a `schedule` you get a `TypeError`.
+   */
+  done?(): Promise<void>;
+  /**
+   * Releases a lock with a `schedule`, and records a failure. Another machine may
+   * then run the same period. Without a `schedule` you get a `TypeError`.
+   */
+  fail?(): Promise<void>;
 }
 
-/** What a holder takes, or a waiter asks for. */
+/** A scheduled job, as the HTTP interface shows it. Times are RFC 3339, in UTC. */
+export interface Job {
+  name: string;
+  /** The expression and the zone of the last start. */
+  schedule: string;
+  zone: string;
+  /** The last period that succeeded. */
+  done_period: string | null;
+  last_start: JobRun;
+  last_success: JobRun | null;
+  /** A lock that expired or was broken counts as a failure. */
+  last_failure: JobRun | null;
+  running: boolean;
+  next_period: string | null;
+  /** From when on it is overdue, unless it succeeds. */
+  overdue_at: string | null;
+  overdue: boolean;
+}
+
+export interface JobRun {
+  fence: number;
+  period: string;
+  started_at: string;
+  /** `null` while it runs, and if it was released without a result. */
+  duration_ms: number | null;
+  host: string | null;
+}
+
+/**
+ * What a holder takes, or a waiter asks for. A `Client` always sets these fields.
+ * They are optional so that a mock can leave them out.
+ */
 export interface ShownTerms {
   /** All locks that it takes together, sorted. */
-  names: string[];
+  names?: string[];
   /** How many permits it takes of each. */
-  permits: number;
+  permits?: number;
   /** 1 if it is exclusive, `null` if there is no limit. */
-  limit: number | null;
+  limit?: number | null;
 }
 
 /** A holder, as the HTTP interface shows it. */
@@ -257,14 +326,15 @@ export interface Holder extends ShownTerms {
   done: boolean;
 }
 
+/** A `Client` always sets the optional fields. A mock can leave them out. */
 export interface HeldLock {
   name: string;
   /** The oldest first: at most 100. */
   holders: Holder[];
   /** How many hold the lock, including those that `holders` leaves out. */
-  holder_count: number;
+  holder_count?: number;
   /** The permits that all holders take together. */
-  permits_taken: number;
+  permits_taken?: number;
 }
 
 export interface LockState extends HeldLock {
@@ -273,7 +343,7 @@ export interface LockState extends HeldLock {
 }
 
 export interface Waiter extends ShownTerms {
-  mode: Holder["mode"];
+  mode?: Holder["mode"];
   owner: string | null;
   waiting_ms: number;
   metadata: Record<string, string>;
@@ -297,6 +367,23 @@ export class HeldError extends LocksteadError {
   readonly holders: Holder[];
   /** When the last of them loses the lock, unless it renews it. */
   readonly expiresIn: number | undefined;
+  /** With a `schedule`: the period that you asked for. */
+  readonly period?: Date;
+  /** With a `schedule`: the period that the holder runs, if it runs one. */
+  readonly holderPeriod?: Date;
+}
+
+/** This period of a scheduled job, or a later one, has succeeded. */
+export class AlreadyDoneError extends HeldError {
+  readonly period: Date;
+  /** When the period after `period` begins. */
+  readonly nextPeriod: Date;
+  /** Who ran the job, and when. */
+  readonly lastSuccess: JobRun;
+  /** How far `at` was into `period`. */
+  readonly lateBy: number;
+  /** The expression that the job last ran with, if it is not yours. */
+  readonly otherSchedule: string | undefined;
 }
 
 /** The lock isn't yours any more, or never was. */

@@ -7,11 +7,13 @@ import { BREAK, GET, LIST, RELEASE, RENEW } from "./answers.js";
 import { Cluster } from "./cluster.js";
 import { parseEndpoints } from "./endpoints.js";
 import { completeLock } from "./holders.js";
+import { readJob } from "./jobs.js";
 import { Key } from "./key.js";
 import { Lease } from "./lease.js";
 import { Lock } from "./lock.js";
 import { Log } from "./log.js";
 import {
+  ACQUIRE_OPTIONS,
   checkFlag,
   checkInteger,
   checkString,
@@ -25,6 +27,7 @@ import {
 import { Renewer } from "./renewer.js";
 
 export {
+  AlreadyDoneError,
   HeldError,
   LocksteadError,
   NotHolderError,
@@ -67,16 +70,17 @@ export class Client {
       throw new TypeError("work can't be a generator: it would run too late");
     }
     const terms = this.#terms(options, WORK_OPTIONS);
-    const { keep } = terms;
+    const { keep, due } = terms;
     const lock = await this.#lock(name, terms);
     let result;
     try {
       result = await work(lock, lock.signal);
     } catch (error) {
-      await lock.release().catch(() => {});
+      await (due ? lock.fail() : lock.release()).catch(() => {});
       throw error;
     }
-    await (keep > 0 ? lock.keep(keep) : lock[Symbol.asyncDispose]());
+    if (due) await lock.done();
+    else await (keep > 0 ? lock.keep(keep) : lock[Symbol.asyncDispose]());
     return result;
   }
 
@@ -85,13 +89,13 @@ export class Client {
   }
 
   async acquire(name, options) {
-    const terms = this.#terms(options, LOCK_OPTIONS);
+    const terms = this.#terms(options, ACQUIRE_OPTIONS);
     const { answer } = await this.#take(name, terms);
     return answer.token;
   }
 
   async acquireAs(name, owner, options) {
-    const known = knownOptions(options, LOCK_OPTIONS, this.#log);
+    const known = knownOptions(options, ACQUIRE_OPTIONS, this.#log);
     return this.acquire(name, { ...known, owner });
   }
 
@@ -115,6 +119,10 @@ export class Client {
     } catch (error) {
       if (error.code !== "not_held") throw error;
     }
+  }
+
+  async getJob(name) {
+    return readJob(this.#cluster, checkString("name", name));
   }
 
   async *list(prefix) {
@@ -148,7 +156,7 @@ export class Client {
   async #lock(name, terms) {
     const granted = await this.#take(name, terms);
     const lease = new Lease(granted, this.#renewer, this.#log);
-    return new Lock(this.#cluster, lease, granted.answer.fence, terms);
+    return new Lock(this.#cluster, lease, granted.answer, terms);
   }
 
   #take(name, terms) {

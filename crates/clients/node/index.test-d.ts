@@ -1,6 +1,7 @@
 // Compiles only if the types fit what a program does with them.
 
 import {
+  AlreadyDoneError,
   Client,
   HeldError,
   LocksteadError,
@@ -8,6 +9,7 @@ import {
   RefusedError,
   UnavailableError,
   type AcquireOptions,
+  type Job,
   type Lock,
   type LockOptions,
   type LockState,
@@ -60,7 +62,7 @@ await client.renew("a", token, { ttl: 10_000 });
 await client.release("a", same);
 
 const both = await client.lock("a", { limit: 4, permits: 2, also: ["b"] });
-const names: readonly string[] = both.names;
+const names: readonly string[] | undefined = both.names;
 await client.acquire("a", { shared: true, also: names });
 await client.acquireAs("a", "web-3", { ttl: 10_000, limit: 4 });
 
@@ -84,7 +86,10 @@ for await (const { name, holders } of client.list("jobs/")) {
 try {
   await client.lock("a");
 } catch (error) {
-  if (error instanceof HeldError) {
+  if (error instanceof AlreadyDoneError) {
+    console.log(error.period.getTime(), error.lastSuccess.host);
+  } else if (error instanceof HeldError) {
+    console.log(error.holderPeriod?.getTime());
     const expiresIn: number | undefined = error.expiresIn;
     console.log(error.holders[0]?.metadata["host"], expiresIn);
     console.log(error.lockName, error.holderCount, error.permitsTaken);
@@ -98,6 +103,54 @@ try {
   }
 }
 
+const nightly = { schedule: "0 3 * * *", zone: "UTC", at: new Date() };
+await client.withLock("a", nightly, (lock) => lock.period?.getTime());
+const run = await client.lock("a", nightly);
+await run.done?.();
+await run.fail?.();
+const job: Job | undefined = await client.getJob("a");
+console.log(job?.last_success?.fence, job?.overdue);
+
+// Mocks that were written for release 0.2. They must compile unchanged.
+const oldLock: Lock = {
+  name: "a",
+  fence: 1,
+  token: "secret",
+  held: true,
+  validFor: 1_000,
+  signal: new AbortController().signal,
+  lostReason: null,
+  async release() {},
+  async keep() {},
+  async [Symbol.asyncDispose]() {},
+};
+const oldState: LockState = {
+  name: "a",
+  holders: [
+    {
+      fence: 1,
+      owner: null,
+      key: null,
+      mode: "exclusive",
+      acquired_at: "2026-01-02T03:04:05.000Z",
+      expires_in_ms: 1_000,
+      metadata: {},
+      cooldown: null,
+      done: false,
+    },
+  ],
+  waiters: [{ owner: null, waiting_ms: 0, metadata: {} }],
+};
+const oldClient: Pick<Client, "lock" | "get"> = {
+  lock: async (name) => ({ ...oldLock, name }),
+  get: async (name) => ({ ...oldState, name }),
+};
+await oldClient.lock("a");
+
+// @ts-expect-error: a token alone can't record a result
+await client.acquire("a", { schedule: "@daily" });
+// @ts-expect-error: at is a Date
+await client.lock("a", { schedule: "@daily", at: "03:00" });
 // @ts-expect-error: there is no such option
 await client.lock("a", { timeout: 1_000 });
 // @ts-expect-error: times are numbers

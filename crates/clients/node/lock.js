@@ -1,6 +1,7 @@
 import { RELEASE, RENEW } from "./answers.js";
 import { now } from "./clock.js";
 import { NotHolderError, UnavailableError } from "./errors.js";
+import { releaseDone } from "./jobs.js";
 import { keepRefused, longestTtl, TTL_MIN } from "./keep.js";
 import { checkKeep, requireExclusive } from "./options.js";
 
@@ -13,10 +14,14 @@ export class Lock {
   #since = now();
   #released;
 
-  constructor(cluster, lease, fence, { also, shared, limit }) {
+  constructor(cluster, lease, grant, { also, shared, limit, due }) {
     this.name = lease.proof.name;
     this.names = Object.freeze([this.name, ...also]);
-    this.fence = fence;
+    this.fence = grant.fence;
+    if (due) {
+      this.period = new Date(grant.period);
+      this.nextPeriod = new Date(grant.next_period);
+    }
     this.#cluster = cluster;
     this.#lease = lease;
     this.#share = { shared, limit };
@@ -53,7 +58,17 @@ export class Lock {
   async keep(length) {
     const keep = checkKeep(length);
     if (keep > 0) requireExclusive("keep", this.#share);
-    await (this.#released ??= this.#release(keep));
+    if (keep > 0 && this.period)
+      throw new TypeError("keep can't be used with schedule: use done()");
+    await (this.#released ??= this.#release({ keep }));
+  }
+
+  done() {
+    return this.#endRun("done");
+  }
+
+  fail() {
+    return this.#endRun("failed");
   }
 
   async [Symbol.asyncDispose]() {
@@ -65,17 +80,33 @@ export class Lock {
     }
   }
 
-  async #release(keep = 0) {
+  async #endRun(result) {
+    if (!this.period) {
+      throw new TypeError(
+        "done() and fail() need a lock with a schedule: use release()",
+      );
+    }
+    await (this.#released ??= this.#release({ result }));
+  }
+
+  async #release({ keep = 0, result } = {}) {
     const { aborted: lost, reason } = this.signal;
     const { validFor } = this;
     this.#lease.end();
     dropped.unregister(this.#lease);
-    const options = { body: this.#lease.proof, done: {}, background: lost };
+    // A run that has lost its lock is no success.
+    const body = {
+      ...this.#lease.proof,
+      result: result && lost ? "failed" : result,
+    };
+    const options = { body, done: {}, background: lost };
     if (lost) {
       // The cluster may keep a lock for longer than its holder can count on it.
       this.#cluster.call(RELEASE, options).catch(() => {});
       throw reason;
     }
+    if (result === "done")
+      return releaseDone(this.#cluster, this.#lease, this.fence, validFor);
     const left = Math.round(keep - (now() - this.#since));
     try {
       if (left >= TTL_MIN) await this.#keep(keep, left, validFor);

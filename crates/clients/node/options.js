@@ -1,6 +1,8 @@
 // Checks of what the caller passes in. They run before anything is sent.
 
-import { inspect } from "node:util";
+import { inspect, types } from "node:util";
+
+import { hostZone } from "./zone.js";
 
 /** @typedef {import("./log.js").Log} Log */
 
@@ -20,9 +22,20 @@ import { inspect } from "node:util";
  * @property {number | undefined} limit
  * @property {number | undefined} permits
  * @property {string[]} also
+ * @property {Due | undefined} due
  */
 
-export const LOCK_OPTIONS = [
+/**
+ * What picks the period of a scheduled job.
+ *
+ * @typedef {object} Due
+ * @property {string} schedule
+ * @property {string} zone
+ * @property {string} at
+ * @property {boolean} isAtGiven
+ */
+
+export const ACQUIRE_OPTIONS = [
   "ttl",
   "wait",
   "delay",
@@ -35,6 +48,7 @@ export const LOCK_OPTIONS = [
   "permits",
   "also",
 ];
+export const LOCK_OPTIONS = [...ACQUIRE_OPTIONS, "schedule", "zone", "at"];
 export const WORK_OPTIONS = [...LOCK_OPTIONS, "keep"];
 
 /**
@@ -77,7 +91,58 @@ export function checkTerms(options) {
   };
   if (keep > 0) requireExclusive("keep", terms);
   if (terms.unlessDone) requireExclusive("unlessDone", terms);
-  return terms;
+  return { ...terms, due: checkDue(options, terms) };
+}
+
+/**
+ * The cluster checks the expression and the name of the zone.
+ *
+ * @param {Record<string, unknown>} options
+ * @param {Omit<Terms, "due">} terms
+ * @returns {Due | undefined}
+ */
+function checkDue({ schedule, zone, at }, terms) {
+  if (schedule == null) {
+    if ((zone ?? at) == null) return undefined;
+    throw new TypeError("zone and at can't be used without schedule");
+  }
+  requireExclusive("schedule", terms);
+  const conflicts = {
+    keep: terms.keep > 0,
+    unlessDone: terms.unlessDone,
+    owner: terms.owner !== undefined,
+    also: terms.also.length > 0,
+  };
+  for (const [name, isSet] of Object.entries(conflicts)) {
+    if (isSet) throw new TypeError(`schedule can't be used with ${name}`);
+  }
+  return {
+    schedule: checkString("schedule", schedule),
+    zone: checkZone(zone),
+    at: checkDate("at", at ?? new Date()).toISOString(),
+    isAtGiven: at != null,
+  };
+}
+
+/** @param {unknown} value */
+function checkZone(value) {
+  if (value != null) return checkString("zone", value);
+  const zone = hostZone();
+  if (zone) return zone;
+  throw new TypeError(
+    "the time zone of this host is unknown: set zone to an IANA name, such as Europe/Berlin",
+  );
+}
+
+/**
+ * @param {string} name
+ * @param {unknown} value
+ */
+function checkDate(name, value) {
+  if (!types.isDate(value)) throw wrongType(name, "a Date", value);
+  if (Number.isNaN(value.getTime()))
+    throw outOfRange(name, "a valid Date", NaN);
+  return value;
 }
 
 /**

@@ -1,0 +1,83 @@
+// Scheduled jobs: their records, and the release that records a success.
+
+import { GET_JOB, RELEASE } from "./answers.js";
+import { Call } from "./call.js";
+import { harmless } from "./log.js";
+
+/**
+ * @typedef {import("./cluster.js").Cluster} Cluster
+ * @typedef {import("./answers.js").Json} Json
+ * @typedef {Error & { code?: string }} Failure
+ */
+
+// A job that starts later than this in its period may have a wrong schedule.
+const LATE_MAX = 5 * 60_000;
+
+/**
+ * @param {Cluster} cluster
+ * @param {string} name
+ * @returns {Promise<Json | undefined>}
+ */
+export async function readJob(cluster, name) {
+  const query = new URLSearchParams({ name });
+  try {
+    return (await cluster.call(GET_JOB, { query })).answer;
+  } catch (error) {
+    if (/** @type {Failure} */ (error).code !== "unknown_job") throw error;
+    return undefined;
+  }
+}
+
+/**
+ * Releases a lock as done. Rejects as a lost lock unless a node confirms it.
+ *
+ * @param {Cluster} cluster
+ * @param {import("./lease.js").Lease} lease
+ * @param {number} fence
+ * @param {number} timeout for how long the lock is still valid
+ */
+export async function releaseDone(cluster, lease, fence, timeout) {
+  const { proof, patience } = lease;
+  const body = { ...proof, result: "done" };
+  const options = { body, timeout, patience, persists: true };
+  const call = new Call(cluster, RELEASE, options);
+  try {
+    await call.reply;
+  } catch (error) {
+    // Only the record says whether an earlier try has released the lock, or
+    // whether it has expired.
+    if (call.mayHaveTakenEffect) {
+      const job = await readJob(cluster, proof.name).catch(() => undefined);
+      if (job?.last_success?.fence === fence) return;
+    }
+    const { code, message } = /** @type {Failure} */ (error);
+    const isTold = code === "not_holder" || code === "wrong_cluster";
+    throw lease.recordLoss(
+      isTold ? code : "expired",
+      `its success is not confirmed, so the job may run again: ${message}`,
+    );
+  }
+}
+
+/**
+ * Logs the signs that a job was skipped by mistake.
+ *
+ * @param {import("./log.js").Log} log
+ * @param {import("./options.js").Due} due
+ * @param {Json} error an AlreadyDoneError
+ */
+export function warnIfMisscheduled(log, due, error) {
+  const { lockName, otherSchedule, lateBy } = error;
+  const job = `the job ${JSON.stringify(lockName)} is already done`;
+  const schedule = JSON.stringify(due.schedule);
+  if (typeof otherSchedule === "string") {
+    log.warn(
+      `${job}, but it last ran with the schedule "${harmless(otherSchedule)}", not ${schedule}: use the same one on all hosts`,
+    );
+  }
+  if (lateBy > LATE_MAX && !due.isAtGiven) {
+    log.warn(
+      `${job}, and was started ${Math.floor(lateBy / 60_000)} min into its period: check that the schedule ${schedule} matches its timer`,
+    );
+  }
+}
