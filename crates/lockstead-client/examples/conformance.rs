@@ -6,13 +6,13 @@ use std::error::Error;
 use std::fmt::Display;
 use std::fs::OpenOptions;
 use std::io::{self, Write};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use futures::future::join_all;
 use lockstead_client::api::{BreakBody, HolderBody, Holders};
 use lockstead_client::{
     Acquire, AcquireError, AcquireTerms, BreakOutcome, CallError, Client, ClientConfig, Credentials, Endpoint,
-    Freshness, Granted, Guard, Lock, NotAcquired, ReleaseError, RenewError, RunError, Wait,
+    Freshness, Granted, Guard, JobError, Lock, NotAcquired, ReleaseError, RenewError, RunError, Unconfirmed, Wait,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -31,6 +31,10 @@ struct Request {
     limit: Option<u32>,
     permits: Option<u32>,
     also: Vec<String>,
+    schedule: Option<String>,
+    zone: Option<String>,
+    at: Option<String>,
+    result: Option<String>,
     labels: BTreeMap<String, String>,
     owner: String,
     token: String,
@@ -82,9 +86,16 @@ async fn carry_out(client: &Client, guards: &mut HashMap<String, Guard>, request
         }
         "unlock" => {
             let guard = guards.remove(&request.name).expect("a guard is released once");
-            guard.release().await.map(|()| json!({}))?
+            match request.result.as_deref() {
+                Some("done") => guard.done().await?,
+                Some(_) => guard.failed().await?,
+                None => guard.release().await?,
+            }
+            json!({})
         }
         "lock_many" | "held_many" | "unlock_many" => many(client, guards, request).await?,
+        "job" => job(client, &request.name).await?,
+        "with" if request.schedule.is_some() => run_job(&lock, &request).await?,
         "with" if request.fails || request.keep > 0.0 => work_and_keep(&lock, &request).await?,
         "with" => {
             let work = Duration::from_secs_f64(request.work);
@@ -130,6 +141,41 @@ async fn work_and_keep(lock: &Lock, request: &Request) -> Result<Value, Failure>
         .keep(Duration::from_secs_f64(request.keep))
         .await
         .map(|()| json!({"fence": fence, "names": lock.names()}))?)
+}
+
+async fn run_job(lock: &Lock, request: &Request) -> Result<Value, Failure> {
+    let ran = lock.run_job(|run| async move {
+        log_work(&request.name);
+        sleep(Duration::from_secs_f64(request.work)).await;
+        if request.fails { Err("the work has failed") } else { Ok(run) }
+    });
+    match ran.await {
+        Ok(run) => Ok(json!({"fence": run.fence, "period": time_text(run.period), "names": lock.names()})),
+        Err(JobError::Failed(_)) => Ok(json!({"failed": true})),
+        Err(JobError::NotAcquired(error)) => Err(error.into()),
+        Err(lost) => Err(Failure::new("not_holder", &lost)),
+    }
+}
+
+async fn job(client: &Client, name: &str) -> Result<Value, CallError> {
+    let Some(job) = client.job(name, None).await?.outcome else { return Ok(json!({"found": false})) };
+    let [success, failure] = [job.last_success, job.last_failure].map(|run| run.map(|run| run.fence));
+    Ok(json!({
+        "found": true, "schedule": job.schedule, "zone": job.zone, "running": job.running,
+        "success_fence": success, "failure_fence": failure,
+    }))
+}
+
+fn time_text(time: SystemTime) -> String {
+    humantime::format_rfc3339_millis(time).to_string()
+}
+
+/// humantime knows no offsets.
+fn parse_time(text: &str) -> SystemTime {
+    let (local, offset) = text.strip_suffix('Z').map_or_else(|| text.split_at(text.len() - 6), |utc| (utc, "+00:00"));
+    let local = humantime::parse_rfc3339_weak(local).expect("a time is in RFC 3339");
+    let length = humantime::parse_duration(&format!("{}h {}m", &offset[1..3], &offset[4..])).expect("an offset");
+    if offset.starts_with('+') { local - length } else { local + length }
 }
 
 /// Lets a case count how often the work has run.
@@ -181,6 +227,9 @@ fn lock_of(client: &Client, request: &Request) -> Lock {
     let lock = request.limit.into_iter().fold(lock, Lock::limit);
     let lock = request.permits.into_iter().fold(lock, Lock::permits);
     let lock = request.also.iter().fold(lock, Lock::also);
+    let lock = request.schedule.iter().fold(lock, Lock::schedule);
+    let lock = request.zone.iter().fold(lock, Lock::zone);
+    let lock = request.at.as_deref().map(parse_time).into_iter().fold(lock, Lock::at);
     request.labels.iter().fold(lock, |lock, (key, value)| lock.label(key, value))
 }
 
@@ -199,7 +248,10 @@ fn token_of(granted: &Granted, lock: &Lock) -> Value {
 }
 
 fn keep(guards: &mut HashMap<String, Guard>, name: String, guard: Guard) -> Value {
-    let taken = json!({"fence": guard.fence(), "valid_for": valid_for(&guard), "names": guard.names()});
+    let mut taken = json!({"fence": guard.fence(), "valid_for": valid_for(&guard), "names": guard.names()});
+    if let Some(period) = guard.period() {
+        taken["period"] = json!(time_text(period));
+    }
     guards.insert(name, guard);
     taken
 }
@@ -273,6 +325,12 @@ impl From<NotAcquired> for Failure {
         let Self(mut failure) = AcquireError::from(error.clone()).into();
         if let NotAcquired::Held(in_the_way) = error {
             (failure["message"], failure["name"]) = (json!(in_the_way.to_string()), json!(in_the_way.name));
+            if let Some(job) = in_the_way.job {
+                failure["period"] = json!(time_text(job.period));
+                failure["holder_period"] = json!(job.holder_period.map(time_text));
+                failure["already_done"] = json!(job.already_done.is_some());
+                failure["success_fence"] = json!(job.already_done.and_then(|done| Some(done.last_success?.fence)));
+            }
         }
         Self(failure)
     }
@@ -293,6 +351,12 @@ impl From<ReleaseError> for Failure {
             ReleaseError::NotHolder => Self::new("not_holder", &error),
             ReleaseError::Call(error) => error.into(),
         }
+    }
+}
+
+impl From<Unconfirmed> for Failure {
+    fn from(error: Unconfirmed) -> Self {
+        Self::new("not_holder", &error)
     }
 }
 

@@ -12,13 +12,14 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use hyper::StatusCode;
-use lockstead_api::{ACQUIRE_PATH, AcquireAnswer, ErrorBody, ErrorCode};
+use lockstead_api::{ACQUIRE_PATH, AcquireAnswer, ErrorBody, ErrorCode, NewerCode, Refusal};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::asker::Plan;
 use crate::client::{Client, post, read, refused, with_code};
+use crate::endpoint::Endpoint;
 use crate::error::CallError;
 use crate::lease::Lease;
 use crate::outcome::{AcquireOutcome, Granted, Held, Reply};
@@ -165,14 +166,24 @@ impl<'a> Pending<'a> {
 
     /// Requests of at most 50 s of waiting each, until the whole wait is over.
     async fn send_in_turns(&self) -> Result<Reply<AcquireOutcome>, CallError> {
-        let (request, mut rechecks) = (self.request, 0);
+        let (request, mut rechecks, mut behind) = (self.request, 0, Vec::new());
         let length = request.wait.length();
         let copies = if length == Some(Duration::ZERO) { Copies::Many } else { Copies::One };
         let mut tries = self.client.tries_for(copies, length);
         loop {
             let asked_at = tries.elapsed();
             let decided = tries.until_decided(|waited| self.plan(waited)).await?;
-            let reply = reply(&decided, self.request_id)?;
+            let reply = match reply(&decided, self.request_id) {
+                Err(error) if error.newer_code() == Some(NewerCode::ClockAhead) => {
+                    self.client.router.failed(&decided.endpoint);
+                    behind.push(decided.endpoint);
+                    if self.have_all_refused(&behind) || !tries.have_time() {
+                        return Err(error);
+                    }
+                    continue;
+                }
+                reply => reply?,
+            };
             let goes_on = match &reply.outcome {
                 AcquireOutcome::Granted(granted) => {
                     self.may_be_granted.store(false, Ordering::Relaxed);
@@ -192,6 +203,12 @@ impl<'a> Pending<'a> {
                 return Ok(reply);
             }
         }
+    }
+
+    /// Whether every node has said that the caller's clock is ahead of its own. If some are down, the others say it again.
+    fn have_all_refused(&self, behind: &[Endpoint]) -> bool {
+        let endpoints = self.client.endpoints();
+        behind.len() > endpoints.len() || endpoints.iter().all(|endpoint| behind.contains(endpoint))
     }
 
     fn explain(&self, error: CallError) -> CallError {
@@ -294,12 +311,13 @@ fn granted(decided: &Decided, request_id: &str) -> Result<Granted, CallError> {
 }
 
 fn held(decided: &Decided) -> Result<AcquireOutcome, CallError> {
-    let ErrorBody { error } = read(decided)?;
-    if !matches!(error.code, ErrorCode::Held | ErrorCode::Done) {
+    let Refusal { body: ErrorBody { error }, newer_code, .. } = read(decided)?;
+    let is_done = error.code == ErrorCode::Done || newer_code == Some(NewerCode::AlreadyDone);
+    if error.code != ErrorCode::Held && !is_done {
         return Err(refused(decided));
     }
     let (holders, queue_len) = (error.holders.unwrap_or_default(), error.queue_len.unwrap_or(0));
-    let (hold_off_ms, is_done) = (error.hold_off_ms.unwrap_or(0), error.code == ErrorCode::Done);
+    let hold_off_ms = error.hold_off_ms.unwrap_or(0);
     Ok(AcquireOutcome::Held(Held { holders, queue_len, hold_off_ms, is_done }))
 }
 

@@ -15,16 +15,17 @@
 
 use std::io;
 use std::sync::OnceLock;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
-use lockstead_api::Secret;
+use lockstead_api::{JobBody, JobPage, Secret};
 use tokio::runtime::{Builder, Runtime};
 
-use crate::error::{AcquireError, ReleaseError, RenewError};
+use crate::error::{AcquireError, CallError, ReleaseError, RenewError};
 use crate::hold::LostReason;
 use crate::not_acquired::NotAcquired;
 use crate::outcome::{Granted, Renewed};
 use crate::request::Wait;
+use crate::run_job::{JobError, JobRun, Unconfirmed};
 
 static RUNTIME: OnceLock<Runtime> = OnceLock::new();
 
@@ -59,6 +60,38 @@ impl Client {
     #[must_use]
     pub fn lock(&self, name: impl Into<String>) -> Lock {
         Lock { lock: self.client.lock(name), runtime: self.runtime }
+    }
+
+    /// The record of a scheduled job: [`crate::Client::job`].
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub fn job(&self, name: &str, overdue_after: Option<Duration>) -> Result<Option<JobBody>, CallError> {
+        Ok(self.runtime.block_on(self.client.job(name, overdue_after))?.outcome)
+    }
+
+    /// One page of scheduled jobs: [`crate::Client::job_page`].
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub fn job_page(&self, prefix: &str, after: &str, overdue_after: Option<Duration>) -> Result<JobPage, CallError> {
+        Ok(self.runtime.block_on(self.client.job_page(prefix, after, overdue_after))?.outcome)
+    }
+
+    /// Clears a job's last successful period: [`crate::Client::reset_job`].
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub fn reset_job(&self, name: &str, fence: u64) -> Result<(), CallError> {
+        self.runtime.block_on(self.client.reset_job(name, fence)).map(drop)
+    }
+
+    /// Deletes a job's record: [`crate::Client::forget_job`].
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub fn forget_job(&self, name: &str, fence: u64) -> Result<(), CallError> {
+        self.runtime.block_on(self.client.forget_job(name, fence)).map(drop)
     }
 }
 
@@ -124,6 +157,24 @@ impl Lock {
         Self { lock: self.lock.will_keep(length), ..self }
     }
 
+    /// Makes this a job that succeeds at most once per period of a cron expression: [`crate::Lock::schedule`].
+    #[must_use]
+    pub fn schedule(self, expression: impl Into<String>) -> Self {
+        Self { lock: self.lock.schedule(expression), ..self }
+    }
+
+    /// The IANA time zone of the schedule. The default is this host's.
+    #[must_use]
+    pub fn zone(self, zone: impl Into<String>) -> Self {
+        Self { lock: self.lock.zone(zone), ..self }
+    }
+
+    /// The time that picks the period of the schedule. The default is the time of the acquire.
+    #[must_use]
+    pub fn at(self, at: SystemTime) -> Self {
+        Self { lock: self.lock.at(at), ..self }
+    }
+
     /// Tells others who holds the lock, and why.
     #[must_use]
     pub fn label(self, key: impl Into<String>, value: impl Into<String>) -> Self {
@@ -157,6 +208,17 @@ impl Lock {
     pub fn acquire_explained(&self) -> Result<Guard, NotAcquired> {
         let guard = self.runtime.block_on(self.lock.acquire_explained())?;
         Ok(Guard { guard, runtime: self.runtime })
+    }
+
+    /// Runs `work` unless this period has succeeded, and records the result: [`crate::Lock::run_job`]. Nothing stops `work`
+    /// if the lock is lost. For long work, use a guard and look at [`Guard::is_held`].
+    ///
+    /// # Errors
+    /// [`JobError`].
+    pub fn run_job<T, E>(&self, work: impl FnOnce(JobRun) -> Result<T, E>) -> Result<T, JobError<E>> {
+        let running = self.runtime.block_on(self.lock.start_job())?;
+        let result = work(running.run());
+        self.runtime.block_on(running.end(result))
     }
 
     /// Takes the lock if it is free, and does not renew it.
@@ -213,6 +275,12 @@ impl Guard {
         self.guard.names()
     }
 
+    /// The start of the period that this run is for, if the lock has a schedule.
+    #[must_use]
+    pub fn period(&self) -> Option<SystemTime> {
+        self.guard.period()
+    }
+
     /// Whether the lock is surely still held at this moment. Once it is not, it never is again.
     #[must_use]
     pub fn is_held(&self) -> bool {
@@ -231,6 +299,22 @@ impl Guard {
     /// [`ReleaseError::NotHolder`] if the lock was over before.
     pub fn release(self) -> Result<(), ReleaseError> {
         self.runtime.block_on(self.guard.release())
+    }
+
+    /// Releases the lock of a scheduled job, and records a success: [`crate::Guard::done`].
+    ///
+    /// # Errors
+    /// [`Unconfirmed`]: the job may run again.
+    pub fn done(self) -> Result<(), Unconfirmed> {
+        self.runtime.block_on(self.guard.done())
+    }
+
+    /// Releases the lock of a scheduled job, and records a failure: [`crate::Guard::failed`].
+    ///
+    /// # Errors
+    /// As of [`Guard::release`].
+    pub fn failed(self) -> Result<(), ReleaseError> {
+        self.runtime.block_on(self.guard.failed())
     }
 
     /// Keeps the lock from everyone until `length` has passed since it was granted: [`crate::Guard::keep`].

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use hyper::{Method, StatusCode};
 use lockstead_api::{
-    BACKUP_PATH, CLUSTER_PATH, ClusterAnswer, ErrorBody, ErrorCode, GET_PATH, GetAnswer, HealthAnswer, LockState,
-    RELEASE_PATH, RENEW_PATH, ReleaseAnswer, ReleaseBody, RenewAnswer, RenewBody, Secret,
+    BACKUP_PATH, CLUSTER_PATH, ClusterAnswer, ErrorBody, ErrorCode, GET_PATH, GetAnswer, HealthAnswer, JobResult,
+    LockState, RELEASE_PATH, RENEW_PATH, ReleaseAnswer, ReleaseRequest, RenewAnswer, RenewBody, Secret,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -113,18 +113,19 @@ impl Client {
     /// # Errors
     /// [`CallError`].
     pub async fn release(&self, name: &str, token: impl Into<Secret>) -> Result<Reply<ReleaseOutcome>, CallError> {
-        self.release_boxed(name, token.into()).await
+        self.release_with(name, token.into(), None).await
     }
 
     /// A future is compiled in each crate that polls it. Boxed, the frequent calls are compiled and optimised here.
     #[inline(never)]
-    fn release_boxed<'a>(
+    pub(crate) fn release_with<'a>(
         &'a self,
         name: &'a str,
         token: Secret,
+        result: Option<JobResult>,
     ) -> BoxFuture<'a, Result<Reply<ReleaseOutcome>, CallError>> {
         Box::pin(async move {
-            let call = post::<ReleaseAnswer>(RELEASE_PATH, &ReleaseBody { name: name.to_owned(), token });
+            let call = post::<ReleaseAnswer>(RELEASE_PATH, &ReleaseRequest::new(name, token, result));
             let mut tries = self.tries();
             let decided = tries.until_decided(|_| plan(&call)).await?;
             let outcome = match decided.said.status {
@@ -137,6 +138,24 @@ impl Client {
             };
             Ok(Reply { outcome, body: decided.said.body })
         })
+    }
+
+    /// Ends the hold of a scheduled job as a success, as soon as any node answers within `time_left`. "Not holder" may be
+    /// the answer to a repeat: only the job's record can tell.
+    pub(crate) async fn release_as_done(
+        &self,
+        name: &str,
+        token: Secret,
+        silence: Duration,
+        time_left: Duration,
+    ) -> Result<ReleaseOutcome, CallError> {
+        let call = post::<ReleaseAnswer>(RELEASE_PATH, &ReleaseRequest::new(name, token, Some(JobResult::Done)));
+        let decided = Tries::of_a_renewal(self.asker(), silence, time_left).until_decided(|_| plan(&call)).await?;
+        match decided.said.status {
+            StatusCode::OK => Ok(ReleaseOutcome::Released),
+            StatusCode::CONFLICT => not_holder(&decided, ReleaseOutcome::NotHolder),
+            _ => Err(refused(&decided)),
+        }
     }
 
     /// Prolongs a hold.

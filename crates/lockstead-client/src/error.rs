@@ -110,6 +110,12 @@ pub enum CallError {
 }
 
 impl CallError {
+    /// See [`Refusal::newer_code`]; `None` if this is no refusal.
+    #[must_use]
+    pub fn newer_code(&self) -> Option<NewerCode> {
+        if let Self::BadRequest(refusal) = self { refusal.newer_code() } else { None }
+    }
+
     /// The runtime ended before a task of this client did.
     pub(crate) fn shut_down() -> Self {
         Self::OutcomeUnknown { request_id: None, last: "the runtime is shutting down".to_owned() }

@@ -35,6 +35,10 @@ pub(crate) async fn acquire(
     request: &Acquire,
     terms: &AcquireTerms,
 ) -> Result<FileLock, NotAcquired> {
+    terms.schedule.check()?;
+    if terms.schedule.is_given() {
+        return Err(unusable("a file lock keeps no record of runs: for a schedule, connect to a cluster"));
+    }
     if *terms != AcquireTerms::default() {
         let why = "a file lock is exclusive and has one name: for shared, limit or also, connect to a cluster. A single \
                    node will do";

@@ -1,17 +1,19 @@
 //! A lock that renews itself.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
+use lockstead_api::JobResult;
 use lockstead_flock::FileLock;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
 use crate::client::Client;
 use crate::error::{CallError, ReleaseError};
-use crate::hold::{Hold, Loss, LostReason, until_over};
+use crate::hold::{End, Hold, Loss, LostReason, until_over};
 use crate::lease::Lease;
 use crate::outcome::Granted;
+use crate::run_job::Unconfirmed;
 use crate::terms::AcquireTerms;
 
 /// A lock that is held, and renewed until it is released or dropped.
@@ -25,42 +27,51 @@ use crate::terms::AcquireTerms;
 pub struct Guard {
     fence: u64,
     names: Vec<String>,
-    /// Why the lock can't be kept after its work, if it is not exclusive.
+    period: Option<SystemTime>,
+    /// Why the lock can't be kept after its work, if it is not exclusive or has a schedule.
     keep_refusal: Option<Box<CallError>>,
     lease: watch::Receiver<Lease>,
     loss: Arc<Loss>,
-    /// For how long to keep the lock, from its grant. If this ends without a word, the lock is released.
-    keep: oneshot::Sender<Duration>,
+    /// If this is dropped, the lock is released.
+    end: oneshot::Sender<End>,
     /// Renews the lock, then releases or keeps it.
     keeper: JoinHandle<Result<(), ReleaseError>>,
 }
 
 impl Guard {
     /// Starts to renew what was granted.
-    pub(crate) fn of_grant(client: Client, granted: &Granted, names: Vec<String>, terms: &AcquireTerms) -> Self {
-        let (keep, given_up) = oneshot::channel();
+    pub(crate) fn of_grant(
+        client: Client,
+        granted: &Granted,
+        names: Vec<String>,
+        terms: &AcquireTerms,
+        period: Option<SystemTime>,
+    ) -> Self {
+        let (end, given_up) = oneshot::channel();
         let hold = Hold::new(client, granted);
         let (lease, loss) = (hold.lease.subscribe(), Arc::clone(&hold.loss));
         let keeper = tokio::spawn(hold.renew_until(given_up));
         let keep_refusal = terms.check_keep().err().map(Box::new);
-        Self { fence: granted.answer.fence.0, names, keep_refusal, lease, loss, keep, keeper }
+        Self { fence: granted.answer.fence.0, names, period, keep_refusal, lease, loss, end, keeper }
     }
 
     /// Holds a lock in a file. The kernel does it, so there is nothing to renew.
     pub(crate) fn of_file(lock: FileLock, names: Vec<String>) -> Self {
         let fence = lock.fence();
         let (never_lost, lease) = watch::channel(Lease::endless());
-        let (keep, given_up) = oneshot::channel();
+        let (end, given_up) = oneshot::channel();
         let keeper = tokio::spawn(async move {
-            let kept = given_up.await;
+            let end = given_up.await;
             drop(never_lost);
             let released = lock.release().map_err(|error| ReleaseError::from(CallError::File(error.to_string())));
-            match kept {
-                Ok(_) => Err(CallError::File("a lock in a file can't be kept without its holder".to_owned()).into()),
-                Err(_) => released,
+            match end {
+                Ok(End::Keep(_)) => {
+                    Err(CallError::File("a lock in a file can't be kept without its holder".to_owned()).into())
+                }
+                Ok(End::Release(_)) | Err(_) => released,
             }
         });
-        Self { fence, names, keep_refusal: None, lease, loss: Arc::default(), keep, keeper }
+        Self { fence, names, period: None, keep_refusal: None, lease, loss: Arc::default(), end, keeper }
     }
 
     /// The number to send with every write to what the lock protects. It rises with each grant, and stays through
@@ -74,6 +85,12 @@ impl Guard {
     #[must_use]
     pub fn names(&self) -> &[String] {
         &self.names
+    }
+
+    /// The start of the period that this run is for, if the lock has a [`crate::Lock::schedule`].
+    #[must_use]
+    pub fn period(&self) -> Option<SystemTime> {
+        self.period
     }
 
     /// Whether the lock is surely still held at this moment. Once it is not, it never is again.
@@ -100,14 +117,31 @@ impl Guard {
         until_over(&mut self.lease.clone()).await;
     }
 
-    /// Releases the lock. It goes on if this is dropped.
+    /// Releases the lock. It goes on if this is dropped. For a scheduled job, it records neither a success nor a failure.
     ///
     /// # Errors
     /// [`ReleaseError::NotHolder`] if the lock was over before; what was done last may have overlapped with the next
     /// holder.
     pub async fn release(self) -> Result<(), ReleaseError> {
-        drop(self.keep);
-        self.keeper.await.unwrap_or_else(|_| Err(CallError::shut_down().into()))
+        self.end(End::Release(None)).await
+    }
+
+    /// Releases the lock of a scheduled job, and records that its period has succeeded. This is tried until the lease ends,
+    /// and goes on if it is dropped. Without a schedule it is a plain release.
+    ///
+    /// # Errors
+    /// [`Unconfirmed`]: the lock was lost, or no node has confirmed the success. The job may run again.
+    pub async fn done(self) -> Result<(), Unconfirmed> {
+        self.end_with(JobResult::Done).await.map_err(|cause| Unconfirmed { cause })
+    }
+
+    /// Releases the lock of a scheduled job, and records a failure: another host may try this period again. Without a
+    /// schedule it is a plain release.
+    ///
+    /// # Errors
+    /// As of [`Guard::release`].
+    pub async fn failed(self) -> Result<(), ReleaseError> {
+        self.end_with(JobResult::Failed).await
     }
 
     /// Keeps the lock from everyone until `length` has passed since it was granted, without a holder: for work that is to
@@ -116,12 +150,24 @@ impl Guard {
     /// # Errors
     /// [`ReleaseError`]: the lock was lost, or may be, so the work may be done again within that time. If the cluster
     /// refuses `length`, the lock is kept for as long as it allows; [`crate::Lock::will_keep`] finds that out before the
-    /// work. A shared lock or a semaphore can't be kept: it is released, and that is an error.
+    /// work. A shared lock, a semaphore or a scheduled job can't be kept: it is released, and that is an error.
     pub async fn keep(mut self, length: Duration) -> Result<(), ReleaseError> {
         if let Some(refusal) = self.keep_refusal.take() {
             return self.release().await.and(Err((*refusal).into()));
         }
-        let _ended_with_the_runtime = self.keep.send(length);
-        self.keeper.await.unwrap_or_else(|_| Err(CallError::shut_down().into()))
+        self.end(End::Keep(length)).await
+    }
+
+    /// Older nodes refuse a result, so only a scheduled job sends one.
+    pub(crate) fn end_with(self, result: JobResult) -> impl Future<Output = Result<(), ReleaseError>> {
+        let result = self.period.map(|_| result);
+        self.end(End::Release(result))
+    }
+
+    /// Begins at once. The future only brings the outcome.
+    fn end(self, end: End) -> impl Future<Output = Result<(), ReleaseError>> {
+        let Self { end: sender, keeper, .. } = self;
+        let _ended_with_the_runtime = sender.send(end);
+        async { keeper.await.unwrap_or_else(|_| Err(CallError::shut_down().into())) }
     }
 }

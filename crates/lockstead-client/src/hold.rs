@@ -5,7 +5,8 @@ use std::future::pending;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use lockstead_api::Secret;
+use lockstead_api::{JobResult, Secret};
+use lockstead_core::Fence;
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot, watch};
 use tokio::time::{sleep, timeout};
 
@@ -57,11 +58,21 @@ pub(crate) struct Turns {
     ends: Semaphore,
 }
 
+/// How a guard ends its hold.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum End {
+    /// With the result of the run, if the hold is a scheduled job's and it has one.
+    Release(Option<JobResult>),
+    /// For this long from its grant.
+    Keep(Duration),
+}
+
 /// What the task knows.
 pub(crate) struct Hold {
     client: Client,
     name: String,
     token: Secret,
+    fence: Fence,
     ttl: Duration,
     /// Read after the grant had come.
     granted: Moment,
@@ -133,6 +144,7 @@ impl Hold {
         Self {
             name: granted.answer.name.clone(),
             token: granted.answer.token.into(),
+            fence: granted.answer.fence,
             ttl: Duration::from_millis(granted.answer.ttl_ms),
             granted: Moment::now(),
             lease: watch::Sender::new(granted.lease),
@@ -142,26 +154,55 @@ impl Hold {
     }
 
     /// Renews until the guard is gone, then keeps the lock or releases it: nothing is sent after that.
-    pub(crate) async fn renew_until(self, given_up: oneshot::Receiver<Duration>) -> Result<(), ReleaseError> {
+    pub(crate) async fn renew_until(self, given_up: oneshot::Receiver<End>) -> Result<(), ReleaseError> {
         let renewing = async {
             self.renew_while_held().await;
             tracing::warn!("the lock {:?} is lost: {}", self.name, self.loss.reason());
             pending::<()>().await;
         };
-        let kept = tokio::select! {
+        let end = tokio::select! {
             biased;
-            kept = given_up => kept.unwrap_or_default(),
-            () = renewing => Duration::ZERO,
+            end = given_up => end.unwrap_or(End::Release(None)),
+            () = renewing => End::Release(None),
         };
         let _turn = self.client.shared.turns.of_an_end(self.silence()).await;
-        let left = kept.saturating_sub(Moment::now().since(self.granted));
-        if left >= KEEP_MIN {
-            return match keep(kept, left, |ttl| self.renew_as_done(ttl)).await? {
-                RenewOutcome::Renewed(_) => Ok(()),
-                RenewOutcome::NotHolder => Err(ReleaseError::NotHolder),
-            };
+        match end {
+            End::Keep(length) => self.keep_for(length).await,
+            End::Release(Some(JobResult::Done)) => self.succeed().await,
+            End::Release(result) => self.release(result).await,
         }
-        match self.client.release(&self.name, self.token.clone()).await?.outcome {
+    }
+
+    async fn keep_for(&self, length: Duration) -> Result<(), ReleaseError> {
+        let left = length.saturating_sub(Moment::now().since(self.granted));
+        if left < KEEP_MIN {
+            return self.release(None).await;
+        }
+        match keep(length, left, |ttl| self.renew_as_done(ttl)).await? {
+            RenewOutcome::Renewed(_) => Ok(()),
+            RenewOutcome::NotHolder => Err(ReleaseError::NotHolder),
+        }
+    }
+
+    /// Reports a success for as long as the lease lasts. If no answer confirms it, the job's record may.
+    async fn succeed(&self) -> Result<(), ReleaseError> {
+        let valid_for = self.lease.borrow().valid_for();
+        if valid_for.is_zero() {
+            // The work may have overlapped with that of the next holder.
+            let _lost_in_any_case = self.release(Some(JobResult::Failed)).await;
+            return Err(ReleaseError::NotHolder);
+        }
+        let error = match self.client.release_as_done(&self.name, self.token.clone(), self.silence(), valid_for).await {
+            Ok(ReleaseOutcome::Released) => return Ok(()),
+            Ok(ReleaseOutcome::NotHolder) => ReleaseError::NotHolder,
+            Err(error) => error.into(),
+        };
+        let success = self.client.job(&self.name, None).await.ok().and_then(|reply| reply.outcome?.last_success);
+        if success.is_some_and(|run| run.fence == self.fence) { Ok(()) } else { Err(error) }
+    }
+
+    async fn release(&self, result: Option<JobResult>) -> Result<(), ReleaseError> {
+        match self.client.release_with(&self.name, self.token.clone(), result).await?.outcome {
             // After a lost answer, "not holder" counts as released. This guard may know better.
             ReleaseOutcome::Released if self.loss.reason.get() != Some(&LostReason::NotHolder) => Ok(()),
             ReleaseOutcome::Released | ReleaseOutcome::NotHolder => Err(ReleaseError::NotHolder),

@@ -42,6 +42,24 @@
 //! # }
 //! ```
 //!
+//! A scheduled job succeeds once per period, on whichever host comes first:
+//!
+//! ```no_run
+//! # async fn backup(fence: u64) -> std::io::Result<()> { Ok(()) }
+//! # async fn example(client: lockstead_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+//! use std::time::Duration;
+//!
+//! use lockstead_client::{JobError, NotAcquired};
+//!
+//! let nightly = client.lock("jobs/nightly").schedule("0 3 * * *").wait(Duration::from_hours(2));
+//! match nightly.run_job(|run| backup(run.fence)).await {
+//!     Err(JobError::NotAcquired(NotAcquired::Held(why))) => println!("not here: {why}"),
+//!     result => result?,
+//! }
+//! # Ok(())
+//! # }
+//! ```
+//!
 //! A [`Client`] sends each call to the leader, once it has seen that the leader's address works from here. If a node has
 //! no majority, or is silent for a second, it also tries the next one, until the call's time is over. Whatever a proxy
 //! says in place of a node is retried too. A [`CallError`] means that no usable answer came.
@@ -74,6 +92,7 @@ mod exchange;
 mod files;
 mod guard;
 mod hold;
+mod jobs;
 mod keep;
 mod keys;
 mod lease;
@@ -85,11 +104,14 @@ mod outcome;
 mod random;
 mod request;
 mod route;
+mod run_job;
+mod schedule;
 mod terms;
 mod tries;
 mod troubles;
 mod upgrade;
 mod verdict;
+mod zone;
 
 pub use client::{Client, ClientConfig};
 pub use clock::Moment;
@@ -110,4 +132,7 @@ pub use outcome::{
     AcquireOutcome, BreakOutcome, GetOutcome, Granted, Held, ReleaseOutcome, RenewOutcome, Renewed, Reply,
 };
 pub use request::{Acquire, Claim, Freshness, Renew, Wait};
+pub use run_job::{JobError, JobRun, Unconfirmed};
+pub use schedule::{AlreadyDone, JobInTheWay};
 pub use terms::AcquireTerms;
+pub use zone::host_zone;

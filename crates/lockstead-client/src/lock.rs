@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::future::{Future, pending};
 use std::pin::pin;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use std::{env, process};
 
 use lockstead_api::Secret;
@@ -19,6 +19,7 @@ use crate::guard::Guard;
 use crate::not_acquired::NotAcquired;
 use crate::outcome::{Granted, ReleaseOutcome, RenewOutcome, Renewed};
 use crate::request::{Acquire, Claim, Renew, Wait};
+use crate::schedule::parse_time;
 use crate::terms::AcquireTerms;
 
 /// A lock by its name, and how to take it. By default it is exclusive, its TTL is 30 s, and nothing waits.
@@ -136,6 +137,32 @@ impl Lock {
         Self { keep: Some(length), ..self.unless_done() }
     }
 
+    /// Makes this a scheduled job, which succeeds at most once per period of a cron expression such as `0 3 * * *`. A
+    /// period that has succeeded is refused, also during the wait: see [`NotAcquired::already_done`]. Run the job with
+    /// [`Lock::run_job`], or end its guard with [`Guard::done`] or [`Guard::failed`]. This starts no timer.
+    ///
+    /// Only for one exclusive lock, and not with [`Lock::will_keep`].
+    #[must_use]
+    pub fn schedule(mut self, expression: impl Into<String>) -> Self {
+        self.terms.schedule.expression = Some(expression.into());
+        self
+    }
+
+    /// The IANA time zone of the [`Lock::schedule`]. The default is [`crate::host_zone`].
+    #[must_use]
+    pub fn zone(mut self, zone: impl Into<String>) -> Self {
+        self.terms.schedule.zone = Some(zone.into());
+        self
+    }
+
+    /// The time that picks the period of the [`Lock::schedule`]. The default is the time of the acquire. A scheduler should
+    /// give the time for which it planned the run.
+    #[must_use]
+    pub fn at(mut self, at: SystemTime) -> Self {
+        self.terms.schedule.at = Some(at);
+        self
+    }
+
     /// Tells others why the lock is held; the host, the process id and the program are told anyway. 4 KiB for all of them.
     #[must_use]
     pub fn label(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
@@ -216,17 +243,31 @@ impl Lock {
             request = self.checked(self.request.clone()) => request?,
             () = &mut given_up => return Ok(None),
         };
-        let reply = self.client.acquire_or_withdraw(&request, &self.terms, Unseen::IsReleased, given_up).await?;
+        let terms = AcquireTerms { schedule: self.terms.schedule.settled()?, ..self.terms.clone() };
+        let reply = self.client.acquire_or_withdraw(&request, &terms, Unseen::IsReleased, given_up).await?;
         let Some(reply) = reply else { return Ok(None) };
-        Ok(Some(Guard::of_grant(self.client.clone(), reply.granted(&request)?, self.names(), &self.terms)))
+        let granted = reply.granted(&request).inspect_err(|refused| {
+            if let Some(done) = refused.already_done() {
+                self.terms.schedule.warn_of(&request.name, done);
+            }
+        })?;
+        let said = self.is_scheduled().then(|| serde_json::from_slice::<lockstead_api::Granted>(&reply.body).ok());
+        let period = said.flatten().and_then(|said| parse_time(said.period.as_deref()));
+        Ok(Some(Guard::of_grant(self.client.clone(), granted, self.names(), &terms, period)))
     }
 
     /// Takes the lock, runs `work` with its fence, and releases it. If the lock is lost, `work` is dropped at its next
     /// `.await`. Code that blocks is not stopped: look at [`Guard::is_held`] there.
     ///
+    /// This can't tell whether `work` has succeeded, so a [`Lock::schedule`] needs [`Lock::run_job`].
+    ///
     /// # Errors
     /// [`RunError`].
     pub async fn run<T, F: Future<Output = T>>(&self, work: impl FnOnce(u64) -> F) -> Result<T, RunError> {
+        if self.is_scheduled() {
+            let wrong = CallError::wrong("run can't tell a success from a failure: with a schedule, use run_job");
+            return Err(AcquireError::from(wrong).into());
+        }
         let guard = self.acquire().await?;
         let done = tokio::select! {
             biased;
@@ -283,8 +324,17 @@ impl Lock {
         }
     }
 
+    pub(crate) fn is_scheduled(&self) -> bool {
+        self.terms.schedule.is_given()
+    }
+
     async fn take(&self, request: Acquire) -> Result<Granted, AcquireError> {
         let request = self.checked(request).await?;
+        if self.is_scheduled() {
+            return Err(
+                CallError::wrong("a schedule needs a guard to report the result: use run_job or acquire").into()
+            );
+        }
         Ok(self.client.acquire_with(&request, &self.terms).await?.granted(&request)?.clone())
     }
 

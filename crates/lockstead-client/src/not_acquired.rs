@@ -10,12 +10,14 @@ use serde_json::json;
 use crate::error::{AcquireError, CallError};
 use crate::outcome::{AcquireOutcome, Granted, Held, Reply};
 use crate::request::Acquire;
+use crate::schedule::{AlreadyDone, JobInTheWay, time_text};
 
 /// Why a lock was not taken. It says more than an [`AcquireError`], and converts into one.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NotAcquired {
-    /// A lock is not free, and the wait is over: try again later, or wait for longer.
+    /// A lock is not free, and the wait is over: try again later, or wait for longer. Or a scheduled job needs no run: see
+    /// [`NotAcquired::already_done`].
     #[error("{0}")]
     Held(InTheWay),
     /// The cluster holds as much as it may: release something, or raise the limit on every node.
@@ -40,6 +42,16 @@ pub struct InTheWay {
     pub hold_off_ms: u64,
     /// See [`Held::is_done`].
     pub is_done: bool,
+    /// For a request with a schedule: the periods, and who has done the job.
+    pub job: Option<Box<JobInTheWay>>,
+}
+
+impl NotAcquired {
+    /// Set if the request had a schedule, and its period has succeeded already.
+    #[must_use]
+    pub fn already_done(&self) -> Option<&AlreadyDone> {
+        if let Self::Held(lock) = self { lock.already_done() } else { None }
+    }
 }
 
 impl Reply<AcquireOutcome> {
@@ -60,10 +72,17 @@ impl Reply<AcquireOutcome> {
 }
 
 impl InTheWay {
+    /// See [`NotAcquired::already_done`].
+    #[must_use]
+    pub fn already_done(&self) -> Option<&AlreadyDone> {
+        self.job.as_ref()?.already_done.as_ref()
+    }
+
     /// Older nodes and file locks have no `more`. They know only single, exclusive locks.
     pub(crate) fn new(request: &Acquire, held: &Held, more: MoreDetail) -> Self {
         let exclusive = || Holders::deserialize(json!({"holders": held.holders})).unwrap_or_default();
         Self {
+            job: JobInTheWay::new(&more, held.is_done).map(Box::new),
             name: more.name.unwrap_or_else(|| request.name.clone()),
             held: more.held.unwrap_or_else(exclusive),
             queue_len: held.queue_len,
@@ -75,7 +94,13 @@ impl InTheWay {
 
 impl fmt::Display for InTheWay {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(done) = self.already_done() {
+            return write!(f, "{:?} is {done}", self.name);
+        }
         write!(f, "{:?} is not free: ", self.name)?;
+        if let Some(period) = self.job.as_ref().and_then(|job| job.earlier_period()) {
+            write!(f, "the run of an earlier period, {}, has not ended: ", time_text(period))?;
+        }
         let Holders { holders, holder_count, permits_taken, .. } = &self.held;
         let limit = holders.iter().filter_map(|holder| holder.terms.limit).min();
         let Some(oldest) = holders.first().filter(|_| limit != Some(1)) else {

@@ -58,7 +58,8 @@ pub struct Held {
     pub queue_len: u64,
     /// For how long nothing at all is granted after a restore or recovery, in milliseconds; 0 otherwise.
     pub hold_off_ms: u64,
-    /// The lock is kept for work that is done, and the request was for work that isn't.
+    /// The lock is kept for work that is done, and the request was for work that isn't. Or the period of a scheduled job
+    /// has succeeded already.
     pub is_done: bool,
 }
 
@@ -79,6 +80,7 @@ impl fmt::Display for Held {
                 let who = if holder.cooldown.is_some() { "a former holder keeps" } else { "somebody else holds" };
                 write!(f, "{who} the lock, with fence {fence}, for {left_ms} ms more")
             }
+            None if self.is_done => f.write_str("the job is already done for this period"),
             None if self.hold_off_ms > 0 => {
                 write!(f, "no locks are granted for {} ms more: the cluster was restored", self.hold_off_ms)
             }

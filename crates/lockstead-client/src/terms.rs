@@ -1,4 +1,4 @@
-//! The terms of an acquire: shared locks, semaphores, and several locks at once.
+//! The terms of an acquire: shared locks, semaphores, several locks at once, and schedules.
 
 use std::iter::once;
 
@@ -6,6 +6,7 @@ use lockstead_api::{AcquireRequest, ErrorCode, LockMode};
 
 use crate::error::{CallError, Refusal};
 use crate::request::Acquire;
+use crate::schedule::Schedule;
 
 /// How an [`Acquire`] shares its lock, and which other locks it takes. The default is one exclusive lock.
 ///
@@ -21,6 +22,8 @@ pub struct AcquireTerms {
     pub permits: Option<u32>,
     /// See [`crate::Lock::also`].
     pub also: Vec<String>,
+    /// Only for guards, which can report the result of the run.
+    pub(crate) schedule: Schedule,
 }
 
 impl AcquireTerms {
@@ -37,11 +40,25 @@ impl AcquireTerms {
         if self.permits.is_some() && self.limit.is_none() {
             return Err(CallError::wrong("permits needs a limit"));
         }
+        self.schedule.check()?;
+        let others = [
+            ("keep or unless_done", request.unless_done),
+            ("an owner", request.owner.is_some()),
+            ("shared", self.shared),
+            ("limit", self.limit.is_some()),
+            ("also", !self.also.is_empty()),
+        ];
+        if let Some((other, _)) = others.into_iter().find(|(_, is_given)| *is_given && self.schedule.is_given()) {
+            return Err(CallError::wrong(&format!("schedule can't be combined with {other}")));
+        }
         if request.unless_done { self.check_keep() } else { Ok(()) }
     }
 
     /// Work that is to be done once needs a lock that keeps everybody else out.
     pub(crate) fn check_keep(&self) -> Result<(), CallError> {
+        if self.schedule.is_given() {
+            return Err(CallError::wrong("a lock with a schedule can't be kept: end it with done or failed"));
+        }
         if self.shared || self.limit.is_some() {
             return Err(CallError::wrong("keep and unless_done need an exclusive lock: use neither shared nor limit"));
         }
@@ -54,6 +71,7 @@ impl AcquireTerms {
         if !self.also.is_empty() {
             body.names = Some(body.name.take().into_iter().chain(self.also.iter().cloned()).collect());
         }
+        self.schedule.add_to(&mut body);
         body
     }
 
@@ -62,9 +80,14 @@ impl AcquireTerms {
         let is_unknown =
             refusal.code() == ErrorCode::InvalidField && refusal.body.error.message.starts_with("unknown field");
         if is_unknown && *self != Self::default() {
-            refusal.body.error.message.push_str(
-                ": this node is too old for shared locks, semaphores and several locks at once. Upgrade all nodes, then \
-                 run `lockstead upgrade finish`",
+            let what = if self.schedule.is_given() {
+                "scheduled jobs"
+            } else {
+                "shared locks, semaphores and several locks at once"
+            };
+            let said = &mut refusal.body.error.message;
+            *said = format!(
+                "{said}: this node is too old for {what}. Upgrade all nodes, then run `lockstead upgrade finish`"
             );
         }
         refusal

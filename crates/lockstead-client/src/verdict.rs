@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use hyper::StatusCode;
-use lockstead_api::{ErrorBody, ErrorCode};
+use lockstead_api::{ErrorBody, ErrorCode, NewerCode, Refusal};
 use serde::de::DeserializeOwned;
 
 use crate::exchange::{Call, Said};
@@ -20,7 +20,10 @@ pub(crate) fn trouble_in(said: &Said, call: &Call, cluster: Option<&str>) -> Opt
         return (!is_usable).then(|| of_a_stranger(said));
     }
     let Some(ErrorBody { error }) = object(&said.body) else { return Some(of_a_stranger(said)) };
-    let is_node = has_header || error.code.http_status() == said.status.as_u16() && needs_no_header(error.code);
+    let is_done = || object::<Refusal>(&said.body).is_some_and(|it| it.newer_code == Some(NewerCode::AlreadyDone));
+    let is_node = has_header
+        || said.status == StatusCode::CONFLICT && is_done()
+        || error.code.http_status() == said.status.as_u16() && needs_no_header(error.code);
     if !is_node || !(said.status.is_client_error() || said.status.is_server_error()) {
         return Some(of_a_stranger(said));
     }

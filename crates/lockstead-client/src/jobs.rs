@@ -1,0 +1,86 @@
+//! Calls about the records of scheduled jobs.
+
+use std::time::Duration;
+
+use hyper::StatusCode;
+use lockstead_api::{
+    ChangeJobAnswer, ChangeJobBody, FORGET_JOB_PATH, JOB_PATH, JOBS_PATH, JobBody, JobPage, LISTED_MAX, NewerCode,
+    RESET_JOB_PATH,
+};
+use lockstead_core::Fence;
+
+use crate::client::{Client, plan, post, refused};
+use crate::error::CallError;
+use crate::outcome::Reply;
+use crate::request::unsigned_ms;
+
+impl Client {
+    /// The record of a scheduled job; `None` if it has never started. `overdue_after` says how long after the start of a
+    /// period the job counts as overdue; `None` leaves that to the node.
+    ///
+    /// # Errors
+    /// [`CallError`], never an unknown outcome.
+    pub async fn job(&self, name: &str, overdue_after: Option<Duration>) -> Result<Reply<Option<JobBody>>, CallError> {
+        let overdue_after = overdue_after.map(|length| unsigned_ms(length).to_string());
+        match self.ask(JOB_PATH, &with_overdue_after(&[("name", name)], overdue_after.as_deref())).await {
+            Ok(Reply { outcome, body }) => Ok(Reply { outcome: Some(outcome), body }),
+            Err(CallError::BadRequest(refusal)) if refusal.newer_code() == Some(NewerCode::UnknownJob) => {
+                Ok(Reply { outcome: None, body: refusal.raw })
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The scheduled jobs whose names begin with `prefix`, in the order of their names: one page, after the name `after`,
+    /// which is empty for the first one. For `overdue_after`, see [`Client::job`].
+    ///
+    /// # Errors
+    /// [`CallError`], never an unknown outcome.
+    pub async fn job_page(
+        &self,
+        prefix: &str,
+        after: &str,
+        overdue_after: Option<Duration>,
+    ) -> Result<Reply<JobPage>, CallError> {
+        let overdue_after = overdue_after.map(|length| unsigned_ms(length).to_string());
+        let query = [("prefix", prefix), ("after", after), ("limit", &LISTED_MAX.to_string())];
+        self.ask(JOBS_PATH, &with_overdue_after(&query, overdue_after.as_deref())).await
+    }
+
+    /// Clears a job's last successful period, so that it can run again. `fence` is that of its last start.
+    ///
+    /// # Errors
+    /// [`CallError`]; call again if the outcome is unknown. A refusal's [`crate::Refusal::newer_code`] says if the job is
+    /// unknown, runs now, or has started again.
+    pub async fn reset_job(&self, name: &str, fence: u64) -> Result<Reply<()>, CallError> {
+        self.change_job(RESET_JOB_PATH, name, fence).await
+    }
+
+    /// Deletes a job's record. `fence` is that of its last start.
+    ///
+    /// # Errors
+    /// As of [`Client::reset_job`].
+    pub async fn forget_job(&self, name: &str, fence: u64) -> Result<Reply<()>, CallError> {
+        self.change_job(FORGET_JOB_PATH, name, fence).await
+    }
+
+    async fn change_job(&self, path: &str, name: &str, fence: u64) -> Result<Reply<()>, CallError> {
+        let call = post::<ChangeJobAnswer>(path, &ChangeJobBody::new(name, Fence(fence)));
+        let mut tries = self.tries();
+        let decided = tries.until_decided(|_| plan(&call)).await?;
+        if decided.said.status == StatusCode::OK {
+            return Ok(Reply { outcome: (), body: decided.said.body });
+        }
+        let error = refused(&decided);
+        let may_have_forgotten = path == FORGET_JOB_PATH && (decided.left_copy || tries.outcome_was_unknown());
+        if may_have_forgotten && error.newer_code() == Some(NewerCode::UnknownJob) {
+            let body = serde_json::to_vec(&ChangeJobAnswer::new(name)).unwrap_or_default();
+            return Ok(Reply { outcome: (), body: body.into() });
+        }
+        Err(error)
+    }
+}
+
+fn with_overdue_after<'a>(query: &[(&'a str, &'a str)], ms: Option<&'a str>) -> Vec<(&'a str, &'a str)> {
+    query.iter().copied().chain(ms.map(|ms| ("overdue_after_ms", ms))).collect()
+}
