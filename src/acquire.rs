@@ -77,7 +77,7 @@ pub(crate) fn run(args: AcquireArgs) -> Result<Exit, Failure> {
 
 async fn acquire(args: AcquireArgs) -> Result<Exit, Failure> {
     let AcquireArgs { name, ttl, wait, delay, owner, labels, request_id, print: wanted, json, terms, nodes } = args;
-    let terms = AcquireTerms::from(terms);
+    let (given_terms, terms) = (terms.clone(), AcquireTerms::from(terms));
     let wanted = if json { Print::Json } else { wanted };
     let reach = Reach { nodes, json: wanted == Print::Json };
     let request = Acquire {
@@ -108,7 +108,7 @@ async fn acquire(args: AcquireArgs) -> Result<Exit, Failure> {
             if reach.json {
                 print(&reply.body).await?;
             }
-            say(&refused_line(&request.name, &refused));
+            say(&refused_line(&request.name, &given_terms, &refused));
             Ok(match refused {
                 NotAcquired::Held(InTheWay { hold_off_ms: 0, .. }) => Exit::Busy,
                 _ => Exit::Refused,
@@ -177,15 +177,21 @@ fn granted_line(granted: &Granted, also: &[String]) -> String {
 }
 
 /// Why a lock was not granted.
-pub(crate) fn refused_line(name: &str, refused: &NotAcquired) -> String {
+pub(crate) fn refused_line(name: &str, terms: &TermsArgs, refused: &NotAcquired) -> String {
     match refused {
+        NotAcquired::Held(lock @ InTheWay { hold_off_ms: 0, queue_len: 1.., held, .. })
+            if held.holder_count > 0 && terms.has_room_beside(held) =>
+        {
+            let (name, summary) = (quoted(&lock.name), sharing::summary(held).unwrap_or_default());
+            format!("{name} is not free: an earlier request waits for it; {summary}; {} waiting", lock.queue_len)
+        }
         NotAcquired::Held(lock) => held_line(lock),
         other => format!("{} is refused: {other}", quoted(name)),
     }
 }
 
 /// Who is in the way.
-pub(crate) fn held_line(InTheWay { name, held, queue_len, hold_off_ms, .. }: &InTheWay) -> String {
+fn held_line(InTheWay { name, held, queue_len, hold_off_ms, .. }: &InTheWay) -> String {
     if *hold_off_ms > 0 {
         return HoldOff::notice(*hold_off_ms);
     }
@@ -216,7 +222,11 @@ mod tests {
 
     fn line(name: &str, held: &Held) -> String {
         let reply = Reply { outcome: AcquireOutcome::Held(held.clone()), body: Vec::new().into() };
-        refused_line(name, &reply.granted(&Acquire { name: name.to_owned(), ..Acquire::default() }).unwrap_err())
+        refused_line(
+            name,
+            &TermsArgs::default(),
+            &reply.granted(&Acquire { name: name.to_owned(), ..Acquire::default() }).unwrap_err(),
+        )
     }
 
     #[test]

@@ -12,7 +12,8 @@ use crate::bench::BenchArgs;
 use crate::calls::{Reach, cluster_id};
 use crate::cert::CertCommand;
 use crate::config::ServeOptions;
-use crate::exec::args::{ExecArgs, ExecRunArgs};
+use crate::exec::args::{ExecArgs, ExecHoldArgs, ExecRunArgs};
+use crate::job::JobCommand;
 use crate::key::KeyCommand;
 use crate::member::{self, HoldOffCommand, MemberCommand};
 use crate::place::PlaceArgs;
@@ -23,7 +24,7 @@ use crate::{duration, lineage};
 const EXIT_CODES: &str = "\
 Exit codes:
   0      done
-  1      get: nobody holds the lock
+  1      get: nobody holds the lock; job: no such job, or a job is overdue
   2      wrong options, or a wrong request
   69     no node answers, there is no quorum, or the outcome is unknown
   70     internal error
@@ -78,30 +79,37 @@ The command gets LOCKSTEAD_FENCE, a fencing token that rises with each grant. Se
 that receives the writes should refuse any number lower than the highest it has seen. When the command ends, the \
 processes that it started may finish under the lock: see --drain.
 
+With --schedule it also gets LOCKSTEAD_PERIOD, the start of its period in UTC. Exit code 0 marks that period as done, \
+unless the command was interrupted or its processes had to be stopped.
+
 SIGTERM goes to each process of the job, once. SIGINT and SIGQUIT go to the command's process group, and SIGHUP, \
 SIGUSR1 and SIGUSR2 to the command alone.
 
 Exit codes, in addition to the command's own:
   2    wrong options
   69   the cluster is unreachable, has no quorum, or is too slow for --ttl
-  75   somebody else has the lock, or too few permits are left
-  76   the lock was lost, and the command was stopped
-  77   refused: restored cluster, cluster full, key not allowed, or upgrade
-       not finished
+  75   somebody else has the lock, too few permits are left, or the period
+       is done
+  76   the lock was lost and the command was stopped, or its success is not
+       confirmed
+  77   refused: restored cluster, cluster full, key not allowed, upgrade not
+       finished, or wrong clock or time zone for --schedule
   126  the command can't be run
   127  there is no such command
   128+n  signal n ended it
 
 Examples:
   lockstead exec deploy/web -- ./deploy.sh
-  lockstead exec jobs/nightly --keep 20h --skip-ok --quiet -- ./backup.sh
+  lockstead exec jobs/nightly --schedule '0 3 * * *' --skip-ok -- ./backup.sh
+  lockstead exec jobs/nightly --schedule '0 3 * * *' --repeat -- ./backup.sh
+  lockstead exec alerts/disk --keep 1h --skip-ok --quiet -- ./notify.sh
   lockstead exec leader --wait forever --repeat -- ./scheduler   # election
   lockstead exec encoders --limit 4 --wait 1h -- ./encode.sh     # 4 at a time
   lockstead exec accounts/7 --also accounts/9 -- ./transfer.sh")]
     Exec(ExecArgs),
     /// The part of `exec` that holds the lock.
     #[command(hide = true)]
-    ExecHold(ExecArgs),
+    ExecHold(ExecHoldArgs),
     /// The part of `exec` that becomes the command.
     #[command(hide = true)]
     ExecRun(ExecRunArgs),
@@ -161,6 +169,16 @@ Examples:
   lockstead list jobs/nightly                    # shows the fence
   lockstead break jobs/nightly --fence 42 --reason 'web-3 hangs'")]
     Break(BreakArgs),
+    /// List, show, reset and forget scheduled jobs. `exec --schedule` runs them.
+    #[command(
+        subcommand,
+        after_help = "Examples:
+  lockstead job list
+  lockstead job list jobs/ --overdue --overdue-after 3h
+  lockstead job show jobs/nightly
+  lockstead job reset jobs/nightly               # lets this period run again"
+    )]
+    Job(JobCommand),
     /// Show the cluster as each endpoint sees it, and where they disagree.
     #[command(after_help = "\
 Exit codes: 0 the cluster has a leader and a quorum; 69 it doesn't, or nobody answers.
@@ -210,7 +228,8 @@ Examples:
   lockstead key revoke web --cert certs/admin.pem"
     )]
     Key(KeyCommand),
-    /// Save or inspect a backup. It contains no locks, but the highest fence, the members, and hashes of the keys.
+    /// Save or inspect a backup. It contains no locks, but the highest fence, the members, hashes of the keys, and
+    /// the records of scheduled jobs.
     #[command(
         subcommand,
         after_help = "Examples:

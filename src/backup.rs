@@ -16,7 +16,7 @@ use crate::config::TTL_MAX_MS_DEFAULT;
 use crate::exit::{Exit, Failure};
 use crate::text::{length_ms, plain, read_file};
 
-/// A backup has some hundred bytes, and a few for each key and for each node that was ever removed.
+/// A backup has some hundred bytes, and more for each key, each job, and each node that was ever removed.
 const BYTES_MAX: u64 = 25 * 1_024 * 1_024;
 
 /// Takes a backup, or shows what one holds.
@@ -114,6 +114,7 @@ fn json_of(backup: &Backup) -> Value {
         "restore_hold_off_ms": restore_hold_off_ms(backup),
         "retired": residue.retired,
         "keys": keys(backup).collect::<Vec<_>>(),
+        "jobs": residue.jobs.count(),
         "members": backup.members.iter().map(member).collect::<Vec<_>>(),
     })
 }
@@ -139,6 +140,7 @@ fn description(backup: &Backup) -> String {
         ("hold-off", hold_off),
         ("retired", residue.retired.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")),
         ("keys", keys(backup).collect::<Vec<_>>().join(", ")),
+        ("jobs", residue.jobs.count().to_string()),
     ];
     let rows = rows.into_iter().chain(members.map(|member| ("member", member)));
     let lines: Vec<String> = rows.map(|(name, value)| format!("{name:14} {value}").trim_end().to_owned()).collect();

@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep};
 use crate::acquire::refused_line;
 use crate::calls::{Nodes, block_on, client, print, until_signal};
 use crate::exit::{Exit, Failure, say};
+use crate::terms::TermsArgs;
 
 /// How long a lock lasts that is held throughout, if nothing renews or releases it any more.
 const HOLD: Duration = Duration::from_mins(1);
@@ -112,7 +113,10 @@ impl Job {
 
 async fn take(client: &Client, acquire: &Acquire, terms: &AcquireTerms) -> Result<Secret, String> {
     let reply = client.acquire_with(acquire, terms).await.map_err(|error| error.to_string())?;
-    reply.granted(acquire).map(Granted::token).map_err(|refused| refused_line(&acquire.name, &refused))
+    reply
+        .granted(acquire)
+        .map(Granted::token)
+        .map_err(|refused| refused_line(&acquire.name, &TermsArgs::default(), &refused))
 }
 
 async fn measure(args: &BenchArgs) -> Result<Measured, Failure> {

@@ -18,6 +18,10 @@ pub(crate) enum Exit {
     Done,
     /// `get`: nobody holds the lock.
     NothingHeld,
+    /// `job`: no job has this name.
+    UnknownJob,
+    /// `job list --overdue`: a job is overdue.
+    Overdue,
     /// The command line, the configuration or the request is wrong.
     Usage,
     /// `serve`: acknowledged data is damaged or missing.
@@ -39,8 +43,8 @@ pub(crate) enum Exit {
     Busy,
     /// Not the holder, or no longer.
     Lost,
-    /// Refused though nobody holds it: after a restore, at a limit, before an upgrade is finished, or for want of a key
-    /// (`EX_NOPERM`).
+    /// Refused though nobody holds it: after a restore, at a limit, before an upgrade is finished, for want of a key,
+    /// or because the clock or zone of a scheduled job is wrong (`EX_NOPERM`).
     Refused,
     /// `exec`: as the command did.
     Command(u8),
@@ -53,7 +57,7 @@ impl Exit {
     pub(crate) fn code(self) -> u8 {
         match self {
             Self::Done => 0,
-            Self::NothingHeld => 1,
+            Self::NothingHeld | Self::UnknownJob | Self::Overdue => 1,
             Self::Usage => 2,
             Self::Damage => 10,
             Self::DiskFailure => 11,
@@ -120,13 +124,17 @@ impl From<Signal> for Exit {
 impl From<CallError> for Failure {
     fn from(error: CallError) -> Self {
         let exit = match &error {
-            CallError::BadRequest(refusal)
-                if matches!(refusal.code(), ErrorCode::Unauthenticated | ErrorCode::Forbidden)
-                    || refusal.newer_code() == Some(NewerCode::NeedsUpgrade) =>
-            {
-                Exit::Refused
-            }
-            CallError::BadRequest(_) | CallError::OtherCluster { .. } | CallError::File(_) => Exit::Usage,
+            CallError::BadRequest(refusal) => match refusal.newer_code() {
+                Some(NewerCode::NeedsUpgrade | NewerCode::ClockAhead | NewerCode::JobAhead | NewerCode::OtherZone) => {
+                    Exit::Refused
+                }
+                Some(NewerCode::UnknownJob) => Exit::UnknownJob,
+                Some(NewerCode::JobRunning) => Exit::Busy,
+                Some(NewerCode::JobStarted) => Exit::Lost,
+                _ if matches!(refusal.code(), ErrorCode::Unauthenticated | ErrorCode::Forbidden) => Exit::Refused,
+                _ => Exit::Usage,
+            },
+            CallError::OtherCluster { .. } | CallError::File(_) => Exit::Usage,
             CallError::Unreachable { .. }
             | CallError::NoQuorum { .. }
             | CallError::OutcomeUnknown { .. }

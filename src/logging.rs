@@ -26,8 +26,8 @@ pub(crate) fn start_for_a_node(format: LogFormat, filter: EnvFilter) {
 
 /// A command says on stderr, in one short line, why it takes long.
 pub(crate) fn start_for_a_call() {
-    // `exec` says by itself that its lock is lost.
-    let filter = EnvFilter::new("warn,lockstead_client::hold=off");
+    // `exec` says by itself that its lock is lost, or that its schedule looks wrong.
+    let filter = EnvFilter::new("warn,lockstead_client::hold=off,lockstead_client::schedule=off");
     to_stderr(filter).without_time().with_target(false).init();
 }
 

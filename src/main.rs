@@ -15,6 +15,7 @@ mod file_locks;
 mod get;
 mod help;
 mod input;
+mod job;
 mod key;
 mod labels;
 mod lineage;
@@ -69,6 +70,7 @@ fn run() -> Result<exit::Exit, Failure> {
         Command::List(args) => list::run(&args),
         Command::Waiting(args) => list::waiting(&args),
         Command::Break(args) => list::break_lock(args),
+        Command::Job(command) => job::run(command),
         Command::Status(args) => status::run(&args),
         Command::Member(command) => member::run(command),
         Command::HoldOff(HoldOffCommand::End(args)) => member::end_hold_off(args),

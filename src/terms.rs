@@ -3,14 +3,18 @@
 use std::iter::once;
 
 use clap::{Args, value_parser};
-use lockstead_client::api::Terms;
+use lockstead_client::api::{Holders, Terms};
 use lockstead_client::{AcquireTerms, Lock};
-use lockstead_core::terms::{LIMIT_MAX, NAMES_MAX};
+use lockstead_core::name::NAME_BYTES_MAX;
+use lockstead_core::terms::{LIMIT_MAX, NAMES_BYTES_MAX, NAMES_MAX};
 
 use crate::exit::Failure;
 use crate::text::quoted;
 
-#[derive(Args, Clone, Debug)]
+/// How much of a name that is too long is shown.
+const START_BYTES: usize = 32;
+
+#[derive(Args, Clone, Debug, Default)]
 pub(crate) struct TermsArgs {
     /// Hold the lock beside any number of other shared holders, and never beside an exclusive one.
     #[arg(long, conflicts_with_all = ["limit", "permits"])]
@@ -36,8 +40,9 @@ impl TermsArgs {
         if names.len() > NAMES_MAX {
             return Err(Failure::usage(format!("--also: at most {NAMES_MAX} locks can be taken at once")));
         }
-        if self.also.iter().any(String::is_empty) {
-            return Err(Failure::usage("--also: the name is empty"));
+        // The node's answer would be about the field `names`, and not say which of them is wrong.
+        if !self.also.is_empty() {
+            check_names(&names).map_err(Failure::usage)?;
         }
         names.sort_unstable();
         match names.windows(2).find(|pair| pair[0] == pair[1]) {
@@ -59,8 +64,16 @@ impl TermsArgs {
 
     /// Whether a lock has room for this request beside these holds or waiters.
     pub(crate) fn fits_beside<'a>(&self, others: impl Iterator<Item = &'a Terms> + Clone) -> bool {
-        let taken: u64 =
-            others.clone().map(|other| other.permits).chain([self.permits.unwrap_or(1)]).map(u64::from).sum();
+        self.fits(others.clone().map(|other| u64::from(other.permits)).sum(), others)
+    }
+
+    /// Whether a lock has room for this request beside its holders, also those that the node does not show.
+    pub(crate) fn has_room_beside(&self, held: &Holders) -> bool {
+        self.fits(held.permits_taken, held.holders.iter().map(|holder| &holder.terms))
+    }
+
+    fn fits<'a>(&self, taken: u64, others: impl Iterator<Item = &'a Terms>) -> bool {
+        let taken = taken + u64::from(self.permits.unwrap_or(1));
         let limit = if self.shared { None } else { self.limit.or(Some(1)) };
         others.filter_map(|other| other.limit).chain(limit).all(|limit| taken <= limit.into())
     }
@@ -72,6 +85,26 @@ impl TermsArgs {
         let lock = self.permits.into_iter().fold(lock, Lock::permits);
         self.also.iter().fold(lock, Lock::also)
     }
+}
+
+/// Checks the lengths of the first name and those of `--also`.
+fn check_names(names: &[&str]) -> Result<(), String> {
+    for (number, name) in names.iter().enumerate() {
+        let which =
+            if number == 0 { "the lock's name".to_owned() } else { format!("the name of --also number {number}") };
+        if name.is_empty() {
+            return Err(format!("{which} is empty"));
+        }
+        if name.len() > NAME_BYTES_MAX {
+            let (start, bytes) = (quoted(&name[..name.floor_char_boundary(START_BYTES)]), name.len());
+            return Err(format!("{which}, {start}..., has {bytes} bytes: at most {NAME_BYTES_MAX} are allowed"));
+        }
+    }
+    let bytes: usize = names.iter().map(|name| name.len()).sum();
+    if bytes > NAMES_BYTES_MAX {
+        return Err(format!("--also: the names have {bytes} bytes together: at most {NAMES_BYTES_MAX} are allowed"));
+    }
+    Ok(())
 }
 
 impl From<TermsArgs> for AcquireTerms {

@@ -7,11 +7,13 @@ use clap::{Args, ValueHint};
 use lockstead_client::Wait;
 use nix::sys::signal::Signal;
 
+use super::schedule::Turn;
 use crate::place::PlaceArgs;
 use crate::terms::TermsArgs;
 use crate::{duration, labels};
 
 #[derive(Args, Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
 pub(crate) struct ExecArgs {
     /// The lock: 1 to 1024 bytes.
     pub(crate) name: String,
@@ -38,19 +40,34 @@ pub(crate) struct ExecArgs {
     /// free at once.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_delay, default_value = "0")]
     pub(crate) delay: Duration,
-    /// If the command succeeds, keep the lock until this long after it was taken, and for the rest of --ttl at least. So the
-    /// command runs once in that time, on one machine. If it fails or is interrupted, another machine can run it.
+    /// Succeed at most once per period of this cron expression, such as '0 3 * * *', on whichever machine comes first. If
+    /// the command fails, another machine can run it. A sixth field in front is the second. Start exec from cron with the
+    /// same expression, or add --repeat.
+    #[arg(long, value_name = "CRON", conflicts_with_all = ["keep", "shared", "limit", "permits", "also"])]
+    pub(crate) schedule: Option<String>,
+    /// The time zone of --schedule, such as Europe/Berlin [default: this machine's].
+    #[arg(long, value_name = "ZONE", requires = "schedule")]
+    pub(crate) zone: Option<String>,
+    /// With --schedule and --repeat, start with the present period instead of the next one. Without --repeat, don't warn
+    /// that exec was started late in a period that is done.
+    #[arg(long, requires = "schedule")]
+    pub(crate) catch_up: bool,
+    /// Run the command no more often than this: if it succeeds, keep the lock until this long after it was taken, and for
+    /// the rest of --ttl at least. This knows no periods, so a run by hand or an outage shifts or drops later runs, and it
+    /// lasts a day at most by default. For a cron job, use --schedule.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     #[arg(conflicts_with_all = ["repeat", "shared", "limit", "permits"])]
     pub(crate) keep: Option<Duration>,
-    /// Exit with 0 instead of 75 if somebody else has the lock: for a cron job on several machines.
+    /// Exit with 0 instead of 75 if somebody else has the lock: for a cron job on several machines. With --schedule, only
+    /// if the period is done, or the holder runs this period or a later one.
     #[arg(long)]
     pub(crate) skip_ok: bool,
-    /// Print nothing if somebody else has the lock.
+    /// Print nothing if somebody else has the lock, or has done the job. Signs of a mistake in --schedule are still printed.
     #[arg(long)]
     pub(crate) quiet: bool,
     /// Start again when the command has ended or the lock was lost. Use it with `--wait forever`: without that, exec ends
-    /// as soon as somebody else has the lock.
+    /// as soon as somebody else has the lock. With --schedule: try each period once when it begins, and wait for the lock
+    /// until the next one, or for --wait if that is given and shorter.
     #[arg(long)]
     pub(crate) repeat: bool,
     /// Tell others why the lock is held, as in --label why=report. Host, user, process and program are added.
@@ -60,6 +77,15 @@ pub(crate) struct ExecArgs {
     pub(crate) terms: TermsArgs,
     #[command(flatten)]
     pub(crate) place: PlaceArgs,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct ExecHoldArgs {
+    /// With --schedule: the period to ask for, in JSON.
+    #[arg(long, value_parser = Turn::parse)]
+    pub(crate) turn: Option<Turn>,
+    #[command(flatten)]
+    pub(crate) exec: ExecArgs,
 }
 
 #[derive(Args, Clone, Debug)]

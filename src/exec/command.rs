@@ -11,6 +11,7 @@ use rustix::process::{Pid, Signal, getpid, getppid, kill_process};
 use super::args::{ExecArgs, ExecRunArgs};
 use super::children::{Children, Started, this_program};
 use super::lock::Lock;
+use super::schedule::period_text;
 use crate::exit::{Exit, Failure};
 use crate::mark;
 use crate::signals::end_with_parent;
@@ -28,6 +29,7 @@ pub(super) async fn prepare(
     command.args(mask.iter().map(|signal| format!("--blocked={signal}"))).arg("--").args(&args.command);
     // Not the token: CI jobs print their environment, and a command that takes another lock would use the wrong one.
     command.env("LOCKSTEAD_FENCE", lock.fence.to_string()).env("LOCKSTEAD_NAME", &args.name);
+    command.envs(lock.period.map(|period| ("LOCKSTEAD_PERIOD", period_text(period))));
     command.env(mark::VARIABLE, mark::for_job(lock.fence)).process_group(0);
     let (started, _) = children
         .spawn(&mut command)

@@ -5,17 +5,17 @@ use std::path::Path;
 use std::time::Duration;
 
 use lockstead_client::api::{CooldownBody, CooldownWhy, HolderBody};
-use lockstead_client::{Client, Guard, NotAcquired, ReleaseError, Wait};
+use lockstead_client::{Client, Guard, Lease, NotAcquired, ReleaseError, Wait};
 use rustix::process::{Pid, getppid, setsid};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::args::ExecArgs;
+use super::args::{ExecArgs, ExecHoldArgs};
 use super::in_the_way;
 use super::job::Job;
 use super::messages::{ExecMessage, HolderMessage, Messages};
 use super::refusal;
+use super::schedule::Turn;
 use super::times::Times;
-use crate::acquire::{held_line, refused_line};
 use crate::calls::{client, on_this_thread};
 use crate::exit::{Exit, Failure, say};
 use crate::place::Place;
@@ -39,7 +39,7 @@ enum Unacquired {
 }
 
 /// Holds the lock until exec says that the job has ended. The signals that are meant for exec stay blocked here.
-pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
+pub(crate) fn run(ExecHoldArgs { turn, exec: args }: &ExecHoldArgs) -> Result<Exit, Failure> {
     // No signal of the terminal comes here, and no stop for writing to it.
     let _leads_already = setsid();
     let _only_a_name = std::fs::write("/proc/self/comm", mark::HOLDER_NAME);
@@ -61,21 +61,20 @@ pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
         let client = client(&nodes)?;
         let acquired = tokio::select! {
             biased;
-            acquired = acquire(args, &client, &mut messages) => acquired,
+            acquired = acquire(args, turn.as_ref(), &client, &mut messages) => acquired,
             never = in_the_way::announce(args, &client) => never,
         };
         let guard = match acquired {
             Ok(guard) => guard,
             Err(Unacquired::ExecHasEnded) => return Ok(Exit::Done),
             Err(Unacquired::Nested(name)) => return Err(refusal::nested(&name)),
-            Err(Unacquired::Refused(error)) => return refused(args, error),
+            Err(Unacquired::Refused(error)) => return refusal::of_a_cluster(args, error),
         };
-        messages.send(&HolderMessage::Held { fence: guard.fence(), lease: guard.lease() }).await;
+        messages.send(&held(&guard, guard.lease())).await;
         match hold(&mut messages, &guard, times, exec).await {
             ExecMessage::GiveUp => Ok(give_up(&args.name, guard, &client).await),
-            ExecMessage::Keep => give_back(&args.name, args.keep, guard, &client).await,
-            ExecMessage::Unused => release(&args.name, guard).await,
-            _ => give_back(&args.name, None, guard, &client).await,
+            ExecMessage::Unused => released(&args.name, guard.release().await),
+            order => give_back(args, &order, guard, &client).await,
         }
     })
 }
@@ -107,9 +106,15 @@ async fn hold_file(messages: &mut Messages, times: Times, exec: Pid) {
     job.until_gone().await;
 }
 
-async fn acquire(args: &ExecArgs, client: &Client, messages: &mut Messages) -> Result<Guard, Unacquired> {
+async fn acquire(
+    args: &ExecArgs,
+    turn: Option<&Turn>,
+    client: &Client,
+    messages: &mut Messages,
+) -> Result<Guard, Unacquired> {
     let lock = args.terms.apply_to(client.lock(&args.name).ttl(args.ttl).delay(args.delay));
     let lock = if let Some(keep) = args.keep { lock.will_keep(keep) } else { lock };
+    let lock = if let Some(turn) = turn { turn.apply_to(lock) } else { lock };
     let labels = labels::of_the_command(&args.command, args.labels.clone());
     let lock = labels.into_iter().fold(lock, |lock, (key, value)| lock.label(key, value));
     let mut attempt = async |wait: Wait| {
@@ -127,22 +132,11 @@ async fn acquire(args: &ExecArgs, client: &Client, messages: &mut Messages) -> R
             return Err(Unacquired::Nested(name));
         }
     }
-    attempt(args.wait).await
+    attempt(turn.map_or(args.wait, |turn| turn.wait(args.wait))).await
 }
 
-fn refused(args: &ExecArgs, error: NotAcquired) -> Result<Exit, Failure> {
-    match error {
-        NotAcquired::Held(lock) if lock.hold_off_ms == 0 => {
-            // The holder of a lock in its cooldown has died or was stopped: it does not have the job.
-            let has_the_job = lock.is_done
-                || lock.queue_len > 0
-                || lock.held.holders.iter().any(|holder| holder.body.cooldown.is_none());
-            let line = held_line(&lock);
-            if has_the_job { Ok(refusal::busy(args, &line)) } else { Err(Failure::new(Exit::Busy, line)) }
-        }
-        NotAcquired::Call(error) => Err(error.into()),
-        other => Err(Failure::new(Exit::Refused, refused_line(&args.name, &other))),
-    }
+fn held(guard: &Guard, lease: Lease) -> HolderMessage {
+    HolderMessage::Held { fence: guard.fence(), lease, period: guard.period() }
 }
 
 /// Holds the lock until the command has ended; what to do with the lock then.
@@ -176,7 +170,7 @@ async fn hold(messages: &mut Messages, guard: &Guard, times: Times, exec: Pid) -
             }
             () = until_renewed(guard, times), if is_asked && !is_lost => {
                 (is_asked, lease) = (false, guard.lease());
-                messages.send(&HolderMessage::Held { fence: guard.fence(), lease }).await;
+                messages.send(&held(guard, lease)).await;
             }
             // Exec would have killed the command by now, unless it is stopped itself.
             () = lease.until_left(times.reserve / 2), if job.is_some() && !is_stopped => {
@@ -198,25 +192,28 @@ async fn until_renewed(guard: &Guard, times: Times) {
     }
 }
 
-/// Releases a lock whose command has ended, or keeps it until so long after its grant. A release that fails does no harm
-/// if the lock was held until then.
-async fn give_back(name: &str, keep: Option<Duration>, guard: Guard, client: &Client) -> Result<Exit, Failure> {
+/// Ends the hold after the command has ended, as exec has ordered.
+async fn give_back(args: &ExecArgs, order: &ExecMessage, guard: Guard, client: &Client) -> Result<Exit, Failure> {
+    let (name, shown) = (&args.name, quoted(&args.name));
     if !guard.is_held() {
-        let shown = quoted(name);
         say(&format!("the lock {shown} was over before the command ended: another may have run at the same time"));
         return Ok(give_up(name, guard, client).await);
     }
-    if let Some(keep) = keep {
-        return guard.keep(keep).await.map(|()| Exit::Done).map_err(|error| {
-            let message = format!("{} can't be kept, and the command may run again: {error}", quoted(name));
-            Failure::new(Exit::Lost, message)
-        });
-    }
-    release(name, guard).await
+    let recorded = match (order, args.keep) {
+        (ExecMessage::Keep, Some(keep)) => guard
+            .keep(keep)
+            .await
+            .map_err(|error| format!("{shown} can't be kept, and the command may run again: {error}")),
+        (ExecMessage::Done, _) => guard.done().await.map_err(|error| format!("{shown}: {error}")),
+        // Without a schedule, this is a plain release.
+        _ => return released(name, guard.failed().await),
+    };
+    recorded.map(|()| Exit::Done).map_err(|message| Failure::new(Exit::Lost, message))
 }
 
-async fn release(name: &str, guard: Guard) -> Result<Exit, Failure> {
-    match guard.release().await {
+/// A release that fails does no harm if the lock was held until then.
+fn released(name: &str, outcome: Result<(), ReleaseError>) -> Result<Exit, Failure> {
+    match outcome {
         Ok(()) | Err(ReleaseError::NotHolder) => Ok(Exit::Done),
         Err(ReleaseError::Call(error)) => {
             let message = format!("{} can't be released, and expires by itself: {error}", quoted(name));
@@ -228,7 +225,7 @@ async fn release(name: &str, guard: Guard) -> Result<Exit, Failure> {
 /// Releases a lock that was lost, in case it is still held, and says how it was lost.
 async fn give_up(name: &str, guard: Guard, client: &Client) -> Exit {
     let (shown, fence) = (quoted(name), guard.fence());
-    match timeout(LAST_CALL_TIME_MAX, guard.release()).await {
+    match timeout(LAST_CALL_TIME_MAX, guard.failed()).await {
         Ok(Ok(())) => say(&format!("no node had answered in time to renew {shown}")),
         Ok(Err(ReleaseError::NotHolder)) => match in_the_way::after_loss(name, fence, client).await {
             Some(HolderBody { cooldown: Some(CooldownBody { why, reason: Some(reason) }), .. }) => {

@@ -1,10 +1,11 @@
 //! Look-ups of who holds the locks of an exec: for its messages, and to see that it would wait for itself.
 
 use std::future::pending;
+use std::iter::once;
 use std::time::Duration;
 
 use futures::future::join_all;
-use lockstead_client::api::{Holder, HolderBody, Holders, LockMode, LockState};
+use lockstead_client::api::{Holder, HolderBody, Holders, LockMode, LockState, Waiter};
 use lockstead_client::{Client, Freshness, InTheWay};
 use tokio::time::{sleep, timeout};
 
@@ -30,14 +31,34 @@ pub(super) async fn announce<T>(args: &ExecArgs, client: &Client) -> T {
 
 async fn waiting_line(args: &ExecArgs, client: &Client) -> Option<String> {
     let locks = states(&args.terms.names(&args.name), client).await;
-    // If no lock is full, waiters are in the way.
-    let is_full = |lock: &&LockState| !args.terms.fits_beside(lock.held.holders.iter().map(|holder| &holder.terms));
-    let lock = locks.iter().find(is_full).or_else(|| locks.iter().max_by_key(|lock| lock.waiters.len()))?;
+    match locks.iter().find(|lock| !args.terms.has_room_beside(&lock.held)) {
+        Some(full) => behind_holders(full),
+        None => behind_waiter(args, &locks),
+    }
+}
+
+fn behind_holders(lock: &LockState) -> Option<String> {
     let (name, oldest) = (quoted(&lock.name), labels::holder_since(&lock.held.holders.first()?.body));
     Some(match sharing::summary(&lock.held) {
         Some(summary) => format!("waiting for {name}, {summary}; the oldest is {oldest}"),
         None => format!("waiting for {name}, held by {oldest}"),
     })
+}
+
+/// All locks have room, so a request that came earlier is in the way: best one that excludes this one.
+fn behind_waiter(args: &ExecArgs, locks: &[LockState]) -> Option<String> {
+    let own = labels::of_the_command(&args.command, args.labels.clone());
+    let is_own = |waiter: &Waiter| own.iter().all(|(key, value)| waiter.body.metadata.get(key) == Some(value));
+    let earlier = locks.iter().flat_map(|lock| {
+        lock.waiters.iter().take_while(|waiter| !is_own(waiter)).map(move |waiter| (&lock.name, waiter))
+    });
+    let (name, waiter) = earlier.min_by_key(|(_, waiter)| args.terms.fits_beside(once(&waiter.terms)))?;
+    let who = labels::in_short(waiter.body.owner.as_deref(), &waiter.body.metadata);
+    Some(format!(
+        "waiting for {}, behind an earlier request by {who}{}",
+        quoted(name),
+        sharing::terms(name, &waiter.terms)
+    ))
 }
 
 /// The lock that this exec can't get because of the execs around it, if there is one. A refusal shows only one lock, so

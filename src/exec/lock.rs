@@ -4,7 +4,7 @@ use std::io;
 use std::ops::ControlFlow;
 use std::pin::pin;
 use std::process::Stdio;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use lockstead_client::Lease;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -13,6 +13,7 @@ use super::args::ExecArgs;
 use super::children::{Children, Started, this_program};
 use super::messages::{ExecMessage, HolderMessage, Messages};
 use super::on_file::HeldFile;
+use super::schedule::Turn;
 use super::times::Times;
 use crate::exit::{Exit, Failure};
 use crate::place::Place;
@@ -25,6 +26,8 @@ const WITHDRAW_TIME_MAX: Duration = Duration::from_secs(1);
 /// A lock that was granted. If this is dropped, the holder stops the job and releases the lock.
 pub(super) struct Lock {
     pub(super) fence: u64,
+    /// The start of the period of a scheduled job.
+    pub(super) period: Option<SystemTime>,
     pub(super) holder: Started,
     messages: Messages,
     kind: Kind,
@@ -47,6 +50,7 @@ impl Lock {
     /// Takes the lock. Breaks with an exit code if it is refused, or if `interrupted` ends first.
     pub(super) async fn take(
         args: &ExecArgs,
+        turn: Option<&Turn>,
         times: Times,
         children: &Children,
         interrupted: impl Future<Output = Exit>,
@@ -62,15 +66,16 @@ impl Lock {
                 ControlFlow::Break(exit) => return Ok(ControlFlow::Break(exit)),
             };
             // This holder may outlive exec, and must not keep the caller's pipe open then.
-            let (holder, mut messages) = start_holder(children, Stdio::null())?;
+            let (holder, mut messages) = start_holder(children, None, Stdio::null())?;
             // An enclosing exec knows this one by its holder's name. Until then it would signal the command itself.
             tokio::select! {
                 _ready_or_gone = messages.receive::<HolderMessage>() => {}
                 exit = interrupted => return Ok(ControlFlow::Break(exit)),
             }
-            return Ok(ControlFlow::Continue(Self { fence: file.fence(), holder, messages, kind: Kind::File(file) }));
+            let (fence, kind) = (file.fence(), Kind::File(file));
+            return Ok(ControlFlow::Continue(Self { fence, period: None, holder, messages, kind }));
         }
-        let (holder, mut messages) = start_holder(children, Stdio::inherit())?;
+        let (holder, mut messages) = start_holder(children, turn, Stdio::inherit())?;
         let message = tokio::select! {
             biased;
             exit = interrupted => {
@@ -80,9 +85,9 @@ impl Lock {
             }
             message = messages.receive() => message,
         };
-        if let Some(HolderMessage::Held { fence, lease }) = message {
+        if let Some(HolderMessage::Held { fence, lease, period }) = message {
             let kind = Kind::Cluster(KnownLease { times, lease, asked: None });
-            return Ok(ControlFlow::Continue(Self { fence, holder, messages, kind }));
+            return Ok(ControlFlow::Continue(Self { fence, period, holder, messages, kind }));
         }
         match Exit::of(children.until_ended(&holder).await) {
             exit @ Exit::Signal(number) => {
@@ -162,8 +167,9 @@ impl KnownLease {
     }
 }
 
-fn start_holder(children: &Children, stderr: Stdio) -> Result<(Started, Messages), Failure> {
+fn start_holder(children: &Children, turn: Option<&Turn>, stderr: Stdio) -> Result<(Started, Messages), Failure> {
     let mut command = this_program("exec-hold");
+    command.args(turn.map(|turn| format!("--turn={}", serde_json::json!(turn))));
     command.args(std::env::args_os().skip(2)).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(stderr);
     let started = children.spawn(&mut command).and_then(|(holder, child)| {
         let (to_holder, from_holder) = child.stdin.zip(child.stdout).ok_or(io::ErrorKind::BrokenPipe)?;

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
+use std::time::SystemTime;
 
 use lockstead_client::Lease;
 use serde::de::DeserializeOwned;
@@ -12,8 +13,8 @@ use tokio::net::unix::pipe::{Receiver, Sender};
 /// From the holder to exec.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum HolderMessage {
-    /// The lock is held, and this is how long to count on it.
-    Held { fence: u64, lease: Lease },
+    /// The lock is held, and this is how long to count on it. A scheduled job has a period.
+    Held { fence: u64, lease: Lease, period: Option<SystemTime> },
     /// The lock is lost.
     Lost,
     /// The holder of a file lock has its own session and its name.
@@ -31,10 +32,12 @@ pub(super) enum ExecMessage {
     Unused,
     /// The command has left processes behind: hold the file lock until they have ended.
     Linger,
-    /// The command has ended: release the lock.
+    /// The command has ended: release the lock. For a scheduled job, this is a failure.
     Release,
-    /// The command has succeeded: keep the lock for the rest of its period.
+    /// The command has succeeded: keep the lock for the rest of `--keep`.
     Keep,
+    /// The command of a scheduled job has succeeded: record that, and release the lock.
+    Done,
     /// The lock was lost, and the command has ended.
     GiveUp,
 }

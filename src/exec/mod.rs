@@ -25,17 +25,20 @@ mod messages;
 mod on_file;
 mod refusal;
 mod relay;
+mod schedule;
 mod supervisor;
 mod terminal;
 mod times;
 
 use std::time::Duration;
 
-use crate::calls::on_this_thread;
+use crate::calls::{client, on_this_thread};
 use crate::exit::{Exit, Failure};
+use crate::place::Place;
 use crate::text::length;
 use args::ExecArgs;
 use children::Children;
+use schedule::Schedule;
 use supervisor::Supervisor;
 use times::Times;
 
@@ -56,5 +59,15 @@ pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
     if args.keep.is_some_and(|keep| args.wait.length().is_none_or(|wait| wait >= keep)) {
         return Err(Failure::usage("--wait must be shorter than --keep, or the command runs twice in one period"));
     }
-    on_this_thread(async { Supervisor::new(args, times, &Children::watch()?)?.run().await })
+    let schedule = Schedule::of(args)?;
+    if schedule.is_some() {
+        // With `--repeat`, these mistakes would else stay hidden until the first period.
+        match args.place.resolve()? {
+            Place::Cluster(nodes) => drop(client(&nodes)?),
+            Place::Directory(_) => {
+                return Err(Failure::usage("--schedule needs a cluster: a file lock keeps no record of runs"));
+            }
+        }
+    }
+    on_this_thread(async { Supervisor::new(args, times, &Children::watch()?)?.run(schedule).await })
 }

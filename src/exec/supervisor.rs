@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use lockstead_client::Wait;
+use lockstead_client::api::rfc3339;
 use nix::sys::signal::Signal::{
     SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGTSTP, SIGTTIN, SIGTTOU, SIGURG, SIGUSR1, SIGUSR2, SIGWINCH,
 };
@@ -20,6 +21,7 @@ use super::job::Job;
 use super::lock::Lock;
 use super::messages::ExecMessage;
 use super::relay::Relay;
+use super::schedule::{Schedule, Turn};
 use super::terminal::{Terminal, suspend};
 use super::times::Times;
 use crate::exit::{Exit, Failure, say};
@@ -65,10 +67,25 @@ impl<'a> Supervisor<'a> {
         Ok(Self { args, times, children, inbox, terminal, interruption: None })
     }
 
-    pub(super) async fn run(mut self) -> Result<Exit, Failure> {
-        let exit = loop {
+    pub(super) async fn run(mut self, schedule: Option<Schedule>) -> Result<Exit, Failure> {
+        let exit = match schedule {
+            Some(schedule) if self.args.repeat => self.run_each_period(schedule).await?,
+            _ => self.run_now(schedule.as_ref().map(Schedule::present_turn).as_ref()).await?,
+        };
+        // Outside a terminal, a caller that has sent the signal itself gets the exit code.
+        let is_news_to_caller = self.interruption.is_some_and(|it| it.sender != Sender::Process(getppid()));
+        let had_terminal = self.terminal.as_ref().is_some_and(|terminal| terminal.was_lent.get());
+        if exit == Signal::INT.into() && (is_news_to_caller || had_terminal) {
+            end_by_interrupt();
+        }
+        Ok(exit)
+    }
+
+    /// Runs the command once, or with `--repeat` again and again.
+    async fn run_now(&mut self, turn: Option<&Turn>) -> Result<Exit, Failure> {
+        Ok(loop {
             let started = Instant::now();
-            let exit = match self.take_lock().await? {
+            let exit = match self.take_lock(turn).await? {
                 ControlFlow::Continue(lock) => self.run_job(lock).await?,
                 ControlFlow::Break(exit) => break exit,
             };
@@ -80,24 +97,51 @@ impl<'a> Supervisor<'a> {
                 () = sleep_until(started + START_INTERVAL_MIN) => {}
                 exit = self.until_interrupted() => break exit,
             }
-        };
-        // Outside a terminal, a caller that has sent the signal itself gets the exit code.
-        let is_news_to_caller = self.interruption.is_some_and(|it| it.sender != Sender::Process(getppid()));
-        let had_terminal = self.terminal.as_ref().is_some_and(|terminal| terminal.was_lent.get());
-        if exit == Signal::INT.into() && (is_news_to_caller || had_terminal) {
-            end_by_interrupt();
+        })
+    }
+
+    /// Tries each period once. Only a signal ends this, or a mistake that the next period would meet too.
+    async fn run_each_period(&mut self, mut schedule: Schedule) -> Result<Exit, Failure> {
+        // A service manager takes exit code 143 for a failure, and nothing has failed if no command was running.
+        let stopped = |exit: Exit| if exit == Signal::TERM.into() { Exit::Done } else { exit };
+        loop {
+            let turn = tokio::select! {
+                biased;
+                exit = self.until_interrupted() => return Ok(stopped(exit)),
+                turn = schedule.next_turn() => turn?,
+            };
+            let taken =
+                self.take_lock(Some(&turn)).await.unwrap_or_else(|failure| ControlFlow::Break(failure.report()));
+            let exit = match taken {
+                ControlFlow::Continue(lock) => self.run_job(lock).await.unwrap_or_else(Failure::report),
+                ControlFlow::Break(exit) if self.interruption.is_some() => return Ok(stopped(exit)),
+                ControlFlow::Break(exit) if [Exit::Usage, Exit::Refused].map(Exit::code).contains(&exit.code()) => {
+                    return Ok(exit);
+                }
+                ControlFlow::Break(exit) if exit.code() == Exit::Busy.code() => continue,
+                ControlFlow::Break(exit) => exit,
+            };
+            if self.interruption.is_some() {
+                return Ok(exit);
+            }
+            if exit.code() != 0 {
+                let (period, code) = (rfc3339(turn.at), exit.code());
+                say(&format!(
+                    "the try for the period {period} ended with exit code {code}: going on with the next period"
+                ));
+            }
         }
-        Ok(exit)
     }
 
     /// Takes the lock. A grant that has too little time left, and can't be renewed, is given back and asked for again.
-    async fn take_lock(&mut self) -> Result<ControlFlow<Exit, Lock>, Failure> {
+    async fn take_lock(&mut self, turn: Option<&Turn>) -> Result<ControlFlow<Exit, Lock>, Failure> {
         let mut is_retry = false;
         loop {
-            let mut lock = match Lock::take(self.args, self.times, self.children, self.until_interrupted()).await? {
-                ControlFlow::Continue(lock) => lock,
-                refused @ ControlFlow::Break(_) => return Ok(refused),
-            };
+            let mut lock =
+                match Lock::take(self.args, turn, self.times, self.children, self.until_interrupted()).await? {
+                    ControlFlow::Continue(lock) => lock,
+                    refused @ ControlFlow::Break(_) => return Ok(refused),
+                };
             tokio::select! {
                 biased;
                 _ = self.until_interrupted() => {}
@@ -130,7 +174,7 @@ impl<'a> Supervisor<'a> {
             Err(lost) => Err(lost),
         };
         let name = quoted(&self.args.name);
-        let Ok(exit) = end else {
+        let Ok(mut exit) = end else {
             run.relay.iter().for_each(|relay| relay.process.send(Signal::KILL));
             self.stop(&mut run, &format!("The lock {name} was lost, so another job may run at the same time")).await;
             self.take_terminal_back(&run);
@@ -146,12 +190,34 @@ impl<'a> Supervisor<'a> {
             let left = named(&run.job.running());
             say(&format!("stopping what the command left running: {left}. --drain sets how long exec waits for it"));
             self.stop(&mut run, &format!("The lock {name} stays held until they end")).await;
+            if run.lock.period.is_some() && exit.code() == 0 {
+                say("the run has failed, because a part of it had to be stopped");
+                exit = Signal::TERM.into();
+            }
         }
+        Ok(self.give_back(run.lock, exit).await)
+    }
+
+    /// Ends the hold after a job that has ended with `exit`, and returns the exit of exec.
+    async fn give_back(&mut self, lock: Lock, exit: Exit) -> Exit {
         // A command that was interrupted may end with 0, too.
-        let is_kept = self.args.keep.is_some() && exit.code() == 0 && self.interruption.is_none();
-        let holder =
-            self.dismiss_holder(run.lock, if is_kept { ExecMessage::Keep } else { ExecMessage::Release }).await;
-        Ok(if holder == Some(Exit::Lost.code()) { Exit::Lost } else { exit })
+        let has_succeeded = exit.code() == 0 && self.interruption.is_none();
+        if has_succeeded && lock.period.is_some() {
+            return match self.dismiss_holder(lock, ExecMessage::Done).await {
+                Some(0) => exit,
+                // The holder has said why.
+                Some(code) if code == Exit::Lost.code() => Exit::Lost,
+                _ => {
+                    say(&format!(
+                        "{}: the success is not confirmed, so the job may run again",
+                        quoted(&self.args.name)
+                    ));
+                    Exit::Lost
+                }
+            };
+        }
+        let order = if has_succeeded && self.args.keep.is_some() { ExecMessage::Keep } else { ExecMessage::Release };
+        if self.dismiss_holder(lock, order).await == Some(Exit::Lost.code()) { Exit::Lost } else { exit }
     }
 
     async fn start(&self, mut lock: Lock) -> Result<Run<'a>, Failure> {
@@ -247,6 +313,10 @@ impl<'a> Supervisor<'a> {
         lock.tell_holder(&order).await;
         let time_max = match order {
             ExecMessage::GiveUp => GIVE_UP_TIME_MAX,
+            // The release is tried until the lease ends. Then the job's record is read.
+            ExecMessage::Done => {
+                self.times.ttl.saturating_add(self.args.place.timeout).saturating_add(RELEASE_TIME_MORE * 2)
+            }
             _ => self.args.place.timeout.max(self.times.ttl).saturating_add(RELEASE_TIME_MORE),
         };
         tokio::select! {

@@ -37,7 +37,8 @@ fn wrong_terms_are_usage_errors_before_any_node_is_asked() {
         ("--limit -1", "1..=1000000"),
         ("--limit 2 --permits 3", "--permits 3 is more than --limit 2"),
         ("--also M --also L", "\"L\" is given twice"),
-        ("--also=", "empty"),
+        ("--also=M --also=", "--also number 2 is empty"),
+        (&format!("--also={}", "x".repeat(1_025)), "xx\"..., has 1025 bytes"),
         (&too_many.join(" "), "at most 64"),
     ] {
         check(&format!("acquire L {nobody} {options}"), expected);
@@ -78,6 +79,21 @@ fn holders_are_shown_with_their_terms_and_broken_one_by_one() {
     }
     for line in ["get cfg", "list cfg"] {
         must_contain(&lockstead(line).stdout, &["\n  shared by 102 holders\n", ", shared", "\n  and 2 more\n"]);
+    }
+}
+
+#[test]
+fn a_request_that_only_an_earlier_one_keeps_out_is_told_so() {
+    let cluster = Cluster::start(1);
+    let apis = cluster.apis();
+    words(&apis, "acquire read --shared --ttl 1h").must_exit(0);
+    let writer = json!({"names": ["free", "read"], "wait_ms": 60_000, "metadata": {"program": "writer"}});
+    let _waiting = apis[0].start_acquire(&writer).unwrap();
+    cluster.wait_until_waiting(1);
+    for (name, other, refusal) in [("free", "read", "others wait"), ("read", "free", "an earlier request waits")] {
+        let waiting = format!("waiting for \"{name}\", behind an earlier request by writer, together with \"{other}\"");
+        let refused = words(&apis, &format!("exec {name} --shared --wait 1800ms -- true"));
+        must_contain(&refused.must_exit(75).stderr, &[&waiting, refusal]);
     }
 }
 

@@ -15,8 +15,10 @@ ERRORS = {2: "refused", 69: "unavailable", 75: "held", 76: "not_holder", 77: "re
 JOB_FAILED = 42
 # A value that the command does not print. It passes every check.
 NOT_SHOWN = Like("not shown", lambda _: True)
-GUARD = 'echo "$LOCKSTEAD_FENCE"; exec cat'
-WORK = 'echo "$LOCKSTEAD_NAME" >>"${LOCKSTEAD_WORK_LOG:-/dev/null}"; sleep "$1"; echo "$LOCKSTEAD_FENCE"; exit "$2"'
+SHOW_GRANT = 'echo "$LOCKSTEAD_FENCE" $LOCKSTEAD_PERIOD'
+# A guard ends with the exit code on its input, or with 0.
+GUARD = SHOW_GRANT + '; read -r code; exit "${code:-0}"'
+WORK = 'echo "$LOCKSTEAD_NAME" >>"${LOCKSTEAD_WORK_LOG:-/dev/null}"; sleep "$1"; ' + SHOW_GRANT + '; exit "$2"'
 
 
 class Command:
@@ -41,10 +43,10 @@ class Command:
             return False
         return True
 
-    def finish(self, within):
+    def finish(self, within, last_input=None):
         """Closes the input, which ends the job of a guard. Returns the exit code, the output and the messages."""
         try:
-            output, _ = self.process.communicate(timeout=within)
+            output, _ = self.process.communicate(last_input, timeout=within)
         except subprocess.TimeoutExpired:
             raise Unexpected(f"expected {shorten(self.process.args[1:])} to end within {within} s") from None
         self.errors.seek(0)
@@ -72,7 +74,7 @@ class CommandLine:
             return
         verb, *rest = words_of(op, request)
         timeout = [f"--timeout={duration(self.timeout)}"] if self.timeout else []
-        self.commands.append(Command([*self.program, verb, *timeout, *rest], self.environment))
+        self.commands.append(Command([*self.program, *verb.split(), *timeout, *rest], self.environment))
         if op == "cancel":
             threading.Timer(request["after"], self.commands[-1].process.terminate).start()
 
@@ -82,11 +84,12 @@ class CommandLine:
             return Answer(held=not self.guards[name].has_ended(within=0), valid_for=NOT_SHOWN)
         if op == "lost":
             return Answer(lost=self.guards[name].has_ended(self.request["within"]))
-        if op == "lock" and (fence := command.first_line(within)):
+        if op == "lock" and (grant := command.first_line(within)):
             self.guards[name] = command
-            return Answer(fence=int(fence), valid_for=NOT_SHOWN, names=NOT_SHOWN)
+            return Answer(grant_of(grant), valid_for=NOT_SHOWN, names=NOT_SHOWN)
         if op == "unlock":
-            command = self.guards.pop(name)
+            code = str(JOB_FAILED).encode() if self.request.get("result") == "failed" else None
+            return answer_of(op, *self.guards.pop(name).finish(within, code))
         if op == "cancel":
             command.has_ended(within)
         return answer_of(op, *command.finish(within))
@@ -112,7 +115,7 @@ def duration(seconds):
 def words_of(op, request):
     options = [f"--{key}={duration(request[key])}" for key in ("ttl", "wait", "delay", "keep") if key in request]
     options += [f"--{key}={request[key]}" for key in ("owner", "token", "fence", "reason") if key in request]
-    options += [f"--{key}={request[key]}" for key in ("limit", "permits") if key in request]
+    options += [f"--{key}={request[key]}" for key in ("limit", "permits", "schedule", "zone") if key in request]
     options += [f"--also={name}" for name in request.get("also", [])]
     options += ["--shared"] if request.get("shared") else []
     options += [f"--label={key}={value}" for key, value in request.get("labels", {}).items()]
@@ -126,6 +129,8 @@ def words_of(op, request):
         case "with":
             code = JOB_FAILED if request.get("fails") else 0
             return ["exec", *options, name, "--", "sh", "-c", WORK, "sh", str(request["work"]), str(code)]
+        case "job":
+            return ["job show", "--json", name]
         case "renew" | "release" | "get" | "list" | "break":
             return [op, *options, "--json", name]
     raise Unexpected(f"the command line has nothing like {op}")
@@ -146,9 +151,16 @@ def answer_of(op, code, output, message):
         case "renew" | "release" | "unlock", 0:
             return Answer()
         case "with", 0:
-            return Answer(fence=int(output), names=NOT_SHOWN)
+            return Answer(grant_of(output), names=NOT_SHOWN)
         case "with", _ if code == JOB_FAILED:
             return Answer(failed=True)
+        case "unlock", _ if code == JOB_FAILED:
+            return Answer()
+        case "job", 0:
+            fences = {f"{end}_fence": (printed[f"last_{end}"] or {}).get("fence") for end in ("success", "failure")}
+            return Answer(printed, found=True, **fences)
+        case "job", 1:
+            return Answer(found=False)
         case "get", 0:
             return Answer(printed, fences=fences_of(printed), waiters=len(printed["waiters"]))
         case "get", 1:
@@ -160,6 +172,11 @@ def answer_of(op, code, output, message):
     raise Unexpected(f"expected a documented exit code for {op}; came {code}: {shorten(message)}")
 
 
+def grant_of(line):
+    fence, *period = line.decode().split()
+    return {"fence": int(fence), **{"period": text for text in period}}
+
+
 def fences_of(lock):
     return [holder["fence"] for holder in lock["holders"]]
 
@@ -168,6 +185,8 @@ def in_the_way(printed, message):
     """`exec` prints no JSON. It shows only the oldest holder, and no fence for work that is done."""
     if printed:
         return {"name": printed["error"].get("name"), "fences": fences_of(printed["error"])}
+    if done := re.search(r"is already done for the period (\S+): .* with fence (\d+)", message):
+        return {"already_done": True, "period": done[1], "success_fence": int(done[2])}
     fences = [] if "the oldest: " in message else [int(fence) for fence in re.findall(r", fence (\d+)", message)]
     plain_name = re.search(r'"([^"\\]*)" is not free', message)
     return {"name": plain_name[1] if plain_name else NOT_SHOWN, "fences": fences or NOT_SHOWN}
