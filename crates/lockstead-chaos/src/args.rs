@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use clap::builder::ArgPredicate;
 use clap::{Args, Parser, Subcommand};
 
 use crate::faults::Kind;
@@ -60,6 +61,11 @@ pub struct RunArgs {
     /// How many more take shared locks, semaphores and several locks at once; six meet at the same locks
     #[arg(long, value_name = "N", default_value_t = 6, value_parser = clap::value_parser!(u32).range(0..=1_000))]
     pub sharers: u32,
+    /// How many more run scheduled jobs; three meet at a job. None by default with --endpoints, because the records of
+    /// their jobs stay and become overdue
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(0..=1_000))]
+    #[arg(default_value_if("endpoints", ArgPredicate::IsPresent, "0"))]
+    pub runners: u32,
     /// How often an idle leader of the cluster logs lease time, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 250, value_parser = clap::value_parser!(u64).range(10..=60_000))]
     pub tick_ms: u64,
@@ -162,7 +168,7 @@ impl RunArgs {
             words.push(format!("--endpoints {}", self.endpoints.join(",")));
         }
         words.push(format!("--clients {} --watchers {} --sharers {}", self.clients, self.watchers, self.sharers));
-        words.push(format!("--tick-ms {}", self.tick_ms));
+        words.push(format!("--runners {} --tick-ms {}", self.runners, self.tick_ms));
         if let Some(kinds) = &self.faults {
             let names: Vec<String> =
                 kinds.iter().map(|kind| kind.map_or("none".to_owned(), |kind| kind.to_string())).collect();
@@ -209,6 +215,12 @@ mod tests {
     }
 
     #[test]
+    fn jobs_are_left_on_somebody_else_s_cluster_only_on_request() {
+        let runners = ["", "--endpoints a:1", "--endpoints a:1 --runners 6"].map(|words| run(words).runners);
+        assert_eq!(runners, [3, 0, 6]);
+    }
+
+    #[test]
     fn faults_are_chosen_by_name() {
         assert_eq!(run("").kinds(), Kind::all());
         assert_eq!(run("--faults kill-all,drop").kinds(), [Kind::KillAll, Kind::Drop]);
@@ -228,7 +240,7 @@ mod tests {
     #[test]
     fn the_command_to_repeat_a_run_is_that_run() {
         let words = "--seconds 9 --nodes 5 --clients 7 --watchers 2 --sharers 4 --tick-ms 300 --faults drop,slow \
-                     --bin ./a_b --secure --bug x";
+                     --runners 5 --bin ./a_b --secure --bug x";
         let again = run(words).repeat(3);
         let (first, second) = (run(&format!("{words} --seed 3")), run(again.strip_prefix("lockstead-chaos ").unwrap()));
         assert_eq!(format!("{first:?}"), format!("{second:?}"));

@@ -201,7 +201,8 @@ impl Work {
         let origin = now();
         let until = origin + secs(args.seconds);
         let observer = Observer::of(nodes, origin);
-        let crowd = Crowd { clients: args.clients, watchers: args.watchers, sharers: args.sharers };
+        let crowd =
+            Crowd { clients: args.clients, watchers: args.watchers, sharers: args.sharers, runners: args.runners };
         let ground = Arc::new(Ground::new(origin, run, seed, crowd, endpoints, Recorder::writing(file)));
         let clients = workload::start(&ground);
         Ok(Self { owner, header, until, origin, ground, observer, clients })

@@ -40,11 +40,15 @@ const fn overlap(name: &'static str) -> Bug {
     Bug { found_as: "clients overlap", ..bug(name, 10, "--faults none") }
 }
 
-const QUICK: [Bug; 4] = [
+const QUICK: [Bug; 5] = [
     bug("lease-restarts", 40, ""),
     bug("follower-expires", 40, ""),
     overlap("permit-too-many"),
     overlap("half-of-set"),
+    Bug {
+        found_as: "double success",
+        ..bug("double-success", 4, "--clients 1 --watchers 0 --sharers 0 --runners 9 --faults none")
+    },
 ];
 
 const OTHERS: [Bug; 9] = [
@@ -61,7 +65,8 @@ const OTHERS: [Bug; 9] = [
     bug(
         "stale-denial",
         60,
-        "--clients 2 --watchers 8 --sharers 0 --tick-ms 3000 --faults cut-leader,cut-one-way,drop,stop-leader",
+        "--clients 2 --watchers 8 --sharers 0 --runners 0 --tick-ms 3000 \
+         --faults cut-leader,cut-one-way,drop,stop-leader",
     ),
 ];
 
@@ -91,7 +96,8 @@ fn runs_of_30_s_end_without_a_violation() {
         let (code, said) = chaos(&["--nodes", "3", "--seconds", "30", "--seed", &seed.to_string(), &brief_faults()]);
         assert_eq!(code, Some(0), "seed {seed}: {said}");
         let was_asked = |terms| said.contains(&format!("acquire ({terms})"));
-        assert!(["shared", "limit", "names"].into_iter().all(was_asked), "seed {seed}: {said}");
+        assert!(["shared", "limit", "names", "job"].into_iter().all(was_asked), "seed {seed}: {said}");
+        assert!(said.contains("release (done)") && said.contains("already done"), "seed {seed}: {said}");
         assert!(!said.contains("refused: invalid") && !said.contains("needs_upgrade"), "seed {seed}: {said}");
     }
 }

@@ -132,7 +132,7 @@ fn kind_of(deed: &Deed) -> Kind {
 fn confirmed_fence(call: &Call, tokens: &std::collections::HashMap<&str, u64>) -> Option<u64> {
     match (&call.op, &call.answer) {
         (_, Answer::Granted { fence, .. } | Answer::Renewed { fence, .. }) => Some(*fence),
-        (Op::Release { token } | Op::Renew { by: Proof::Token(token), .. }, Answer::Released) => {
+        (Op::Release { token, .. } | Op::Renew { by: Proof::Token(token), .. }, Answer::Released) => {
             tokens.get(token.as_str()).copied()
         }
         (_, Answer::Held { holders, cooldown: false, .. } | Answer::Got { holders, cooldown: false, .. }) => {

@@ -59,9 +59,9 @@ impl<'a> Book<'a> {
         let tokens = tokens(calls);
         for call in calls {
             let fences = match &call.op {
-                Op::Release { token } => tokens.get(token.as_str()).map_or(&[][..], std::slice::from_ref),
+                Op::Release { token, .. } => tokens.get(token.as_str()).map_or(&[][..], std::slice::from_ref),
                 Op::Break { fence, .. } => std::slice::from_ref(fence),
-                Op::Acquire { .. } | Op::Renew { .. } | Op::Get => fences_of(call),
+                Op::Acquire { .. } | Op::Renew { .. } | Op::Get | Op::GetJob => fences_of(call),
             };
             for fence in fences {
                 book.note(call, *fence, drift);
@@ -183,7 +183,7 @@ pub(super) fn owner_of(op: &Op) -> Option<&str> {
     match op {
         Op::Acquire { owner, .. } => owner.as_deref(),
         Op::Renew { by: Proof::Owner(owner), .. } => Some(owner),
-        Op::Renew { .. } | Op::Release { .. } | Op::Get | Op::Break { .. } => None,
+        Op::Renew { .. } | Op::Release { .. } | Op::Get | Op::GetJob | Op::Break { .. } => None,
     }
 }
 

@@ -228,8 +228,8 @@ impl<'a> Reader<'a> {
                 owner: self.owners.of(owner.as_ref()),
                 request: self.requests.of(request_id.as_ref()),
             },
-            (Op::Release { token }, Answer::Released) => Deed::Released { fence: self.fence_of(token) },
-            (Op::Release { token }, Answer::NotHolder) => Deed::Gone { of: Whose::Fence(self.fence_of(token)) },
+            (Op::Release { token, .. }, Answer::Released) => Deed::Released { fence: self.fence_of(token) },
+            (Op::Release { token, .. }, Answer::NotHolder) => Deed::Gone { of: Whose::Fence(self.fence_of(token)) },
             (Op::Break { fence, .. }, Answer::NotHolder) => Deed::Gone { of: Whose::Fence(*fence) },
             (Op::Break { fence, holder_is_dead }, Answer::Broken { free_in_ms }) => {
                 let free_us = call.sent_us.saturating_add(at_least_us(*free_in_ms, self.drift));
@@ -269,7 +269,7 @@ impl<'a> Reader<'a> {
                     read.doubts.push(Doubt { sent_us, of: Whose::Owner(owner), effect: renew(*ttl_ms) });
                 }
             }
-            Op::Release { token } => {
+            Op::Release { token, .. } => {
                 let of = Whose::Fence(self.fence_of(token));
                 read.doubts.push(Doubt { sent_us, of, effect: Effect::Release });
             }
@@ -280,7 +280,7 @@ impl<'a> Reader<'a> {
                 let effect = if *holder_is_dead { Effect::BreakDead } else { Effect::Break };
                 read.doubts.push(Doubt { sent_us, of: Whose::Fence(*fence), effect });
             }
-            Op::Get => {}
+            Op::Get | Op::GetJob => {}
         }
     }
 
@@ -310,7 +310,7 @@ pub(super) fn at_least_us(time_ms: u64, drift: Drift) -> u64 {
 pub(super) fn asked_ttl_ms(call: &Call) -> u64 {
     match call.op {
         Op::Acquire { ttl_ms, .. } | Op::Renew { ttl_ms, .. } => ttl_ms,
-        Op::Release { .. } | Op::Get | Op::Break { .. } => 0,
+        Op::Release { .. } | Op::Get | Op::GetJob | Op::Break { .. } => 0,
     }
 }
 

@@ -10,6 +10,7 @@
 //! 3. **The register**: what the clients themselves counted on, and what a resource guarded by fences saw of it.
 //!
 //! Shared locks, semaphores and locks that are taken together have checks of their own instead, in `sharing`.
+//! The lock of a scheduled job gets all three checks, and those of its periods, in `jobs`.
 //!
 //! Invariants:
 //! 1. A history of a correct service is never rejected: where two readings of an answer are possible, the milder
@@ -21,6 +22,7 @@ mod blame;
 mod book;
 mod claims;
 mod deadlines;
+mod jobs;
 mod leaderless;
 mod limits;
 mod lock_calls;
@@ -95,6 +97,7 @@ impl Checker<'_> {
         self.report.violations.extend(overdue_holds::check(&book, &self.timing));
         self.report.violations.extend(waiters::check(&book, &self.timing));
         self.report.violations.extend(register::overlaps(&book, writes, drift));
+        self.report.violations.extend(jobs::check(calls));
     }
 
     fn linearize(&mut self, lock: &str, calls: &[&Call]) {

@@ -83,10 +83,18 @@ pub enum Kind {
     OverLimit,
     /// A hold that was shown with other locks, other permits or another limit than it was granted.
     WrongTerms,
+    /// Two successful runs of a job in one period.
+    DoubleSuccess,
+    /// A run that was granted after its period, or a later one, had succeeded.
+    RunAfterSuccess,
+    /// An `already_done` or a job record that tells of a success which no release can have caused.
+    SuccessOfNobody,
+    /// A job record that lacks a success which was known before.
+    SuccessForgotten,
 }
 
 /// Every kind with its name in reports, in the order of [`Kind`].
-const NAMES: [(Kind, &str); 22] = [
+const NAMES: [(Kind, &str); 26] = [
     (Kind::TwoHolders, "two holders"),
     (Kind::EarlyGrant, "early grant"),
     (Kind::FenceFell, "fence fell"),
@@ -109,6 +117,10 @@ const NAMES: [(Kind, &str); 22] = [
     (Kind::RegisterRefused, "register refused a fence for no reason"),
     (Kind::OverLimit, "over the limit"),
     (Kind::WrongTerms, "wrong terms"),
+    (Kind::DoubleSuccess, "double success"),
+    (Kind::RunAfterSuccess, "run after a success"),
+    (Kind::SuccessOfNobody, "success of nobody"),
+    (Kind::SuccessForgotten, "success forgotten"),
 ];
 
 impl Kind {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Extent, Shown, Terms};
+use super::{Due, Extent, RunResult, Shown, Success, Terms};
 
 /// One try: one request on one connection to one node. A retry is a call of its own.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -76,11 +76,17 @@ pub enum Op {
         /// What the hold is to take.
         #[serde(default, skip_serializing_if = "Terms::is_plain")]
         terms: Terms,
+        /// The run of a scheduled job that the hold is for.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        due: Option<Box<Due>>,
     },
     /// To end the hold that the token proves.
     Release {
         /// The proof.
         token: String,
+        /// How the run ended that the hold was for.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        result: Option<RunResult>,
     },
     /// To let the hold's TTL begin anew.
     Renew {
@@ -91,6 +97,8 @@ pub enum Op {
     },
     /// To be told who holds the lock.
     Get,
+    /// To be told the record of the lock's job.
+    GetJob,
     /// To end somebody's hold.
     Break {
         /// The fence of the hold.
@@ -105,7 +113,7 @@ impl Op {
     pub(crate) fn wait_ms(&self) -> u64 {
         match self {
             Self::Acquire { wait_ms, .. } => *wait_ms,
-            Self::Release { .. } | Self::Renew { .. } | Self::Get | Self::Break { .. } => 0,
+            Self::Release { .. } | Self::Renew { .. } | Self::Get | Self::GetJob | Self::Break { .. } => 0,
         }
     }
 
@@ -113,7 +121,7 @@ impl Op {
     pub(crate) fn delay_ms(&self) -> u64 {
         match self {
             Self::Acquire { delay_ms, .. } => *delay_ms,
-            Self::Release { .. } | Self::Renew { .. } | Self::Get | Self::Break { .. } => 0,
+            Self::Release { .. } | Self::Renew { .. } | Self::Get | Self::GetJob | Self::Break { .. } => 0,
         }
     }
 
@@ -121,15 +129,20 @@ impl Op {
     pub(crate) fn terms(&self) -> Option<&Terms> {
         match self {
             Self::Acquire { terms, .. } => Some(terms),
-            Self::Release { .. } | Self::Renew { .. } | Self::Get | Self::Break { .. } => None,
+            Self::Release { .. } | Self::Renew { .. } | Self::Get | Self::GetJob | Self::Break { .. } => None,
         }
+    }
+
+    /// The period that it asks to run.
+    pub(crate) fn period(&self) -> Option<&str> {
+        if let Self::Acquire { due: Some(due), .. } = self { Some(&due.period) } else { None }
     }
 
     /// What makes a retry find its grant.
     pub(crate) fn request_id(&self) -> Option<&str> {
         match self {
             Self::Acquire { request_id, .. } => request_id.as_deref(),
-            Self::Release { .. } | Self::Renew { .. } | Self::Get | Self::Break { .. } => None,
+            Self::Release { .. } | Self::Renew { .. } | Self::Get | Self::GetJob | Self::Break { .. } => None,
         }
     }
 }
@@ -173,6 +186,8 @@ pub enum Answer {
         /// How many wait.
         queue_len: u64,
     },
+    /// An acquire was refused: its period or a later one has succeeded.
+    AlreadyDone,
     /// A release ended the hold.
     Released,
     /// A release, a renewal or a break found no such hold.
@@ -200,6 +215,15 @@ pub enum Answer {
     },
     /// A get found the lock free.
     NotHeld,
+    /// The record of a job. One that does not exist shows neither field.
+    GotJob {
+        /// The last successful period.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        done_period: Option<String>,
+        /// The last run that succeeded.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        last_success: Option<Success>,
+    },
     /// The hold is broken, now or before.
     Broken {
         /// How long the lock stays taken from the decision on.
@@ -224,6 +248,8 @@ impl Answer {
     pub(super) fn fits(&self, op: &Op) -> bool {
         match self {
             Self::Granted { .. } | Self::Held { .. } => matches!(op, Op::Acquire { .. }),
+            Self::AlreadyDone => op.period().is_some(),
+            Self::GotJob { .. } => matches!(op, Op::GetJob),
             Self::Released => matches!(op, Op::Release { .. }),
             Self::Renewed { .. } => matches!(op, Op::Renew { .. }),
             Self::NotHolder => matches!(op, Op::Release { .. } | Op::Renew { .. } | Op::Break { .. }),

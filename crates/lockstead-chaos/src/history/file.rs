@@ -174,6 +174,7 @@ mod tests {
             queued_ms: 0,
             delay_ms: 300,
             terms: Terms { also: vec!["b".to_owned()], permits: 1, limit: None },
+            due: None,
         };
         let breaking = Op::Break { fence: 7, holder_is_dead: false };
         let records = [

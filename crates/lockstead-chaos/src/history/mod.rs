@@ -5,6 +5,7 @@
 
 mod call;
 mod file;
+mod job;
 mod show;
 mod terms;
 
@@ -12,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 pub use call::{Answer, Call, Excuse, Lost, Op, Proof};
 pub use file::{ReadError, Writer};
+pub use job::{Due, RunResult, Success};
 pub(crate) use terms::Extent;
 pub use terms::{Holder, Shown, Terms};
 

@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Display, Formatter};
 
-use super::{Answer, Call, Extent, Lost, Op, Proof};
+use super::{Answer, Call, Extent, Lost, Op, Proof, RunResult, Success};
 
 /// A moment of the run, in seconds.
 struct At(u64);
@@ -29,8 +29,11 @@ impl Display for Call {
 impl Display for Op {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Acquire { ttl_ms, wait_ms, owner, request_id, queued_ms, delay_ms, terms } => {
+            Self::Acquire { ttl_ms, wait_ms, owner, request_id, queued_ms, delay_ms, terms, due } => {
                 write!(f, "acquire for {ttl_ms} ms")?;
+                if let Some(due) = due {
+                    write!(f, ", period {}", due.period)?;
+                }
                 if !terms.is_exclusive() {
                     write!(f, ", {}", share(terms.permits, terms.limit))?;
                 }
@@ -51,10 +54,13 @@ impl Display for Op {
                 }
                 request_id.as_ref().map_or(Ok(()), |request_id| write!(f, ", request {request_id:?}"))
             }
-            Self::Release { token } => write!(f, "release by {token:?}"),
+            Self::Release { token, result: None } => write!(f, "release by {token:?}"),
+            Self::Release { token, result: Some(RunResult::Done) } => write!(f, "release by {token:?} as done"),
+            Self::Release { token, result: Some(RunResult::Failed) } => write!(f, "release by {token:?} as failed"),
             Self::Renew { by: Proof::Token(token), ttl_ms } => write!(f, "renew by {token:?} for {ttl_ms} ms"),
             Self::Renew { by: Proof::Owner(owner), ttl_ms } => write!(f, "renew as {owner:?} for {ttl_ms} ms"),
             Self::Get => write!(f, "get"),
+            Self::GetJob => write!(f, "get job"),
             Self::Break { fence, holder_is_dead: false } => write!(f, "break fence {fence}"),
             Self::Break { fence, holder_is_dead: true } => write!(f, "break fence {fence}, whose holder is dead"),
         }
@@ -87,6 +93,12 @@ impl Display for Answer {
             | Self::Got { holders, cooldown, waiters: waiting } => {
                 let how = if *cooldown { "in the cooldown of" } else { "held by" };
                 write!(f, "{how} {holders:?}, {waiting} waiting")
+            }
+            Self::AlreadyDone => write!(f, "already done"),
+            Self::GotJob { done_period, last_success } => {
+                write!(f, "last done period: {}", done_period.as_deref().unwrap_or("none"))?;
+                let Some(Success { fence, period }) = last_success else { return Ok(()) };
+                write!(f, ", last success: fence {fence} in period {period}")
             }
             Self::Released => write!(f, "released"),
             Self::NotHolder => write!(f, "not holder"),

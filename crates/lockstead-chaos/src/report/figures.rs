@@ -4,19 +4,23 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::history::{Answer, Call, Fault, Leaderless, Lost, Op, Terms};
+use crate::history::{Answer, Call, Fault, Leaderless, Lost, Op, RunResult, Terms};
 
 /// The name of an operation.
 pub(super) fn operation(op: &Op) -> &'static str {
     match op {
+        Op::Acquire { due: Some(_), .. } => "acquire (job)",
         Op::Acquire { terms, .. } if !terms.also.is_empty() => "acquire (names)",
         Op::Acquire { terms: Terms { limit: None, .. }, .. } => "acquire (shared)",
         Op::Acquire { terms, .. } if !terms.is_exclusive() => "acquire (limit)",
         Op::Acquire { wait_ms: 0, .. } => "acquire (try)",
         Op::Acquire { .. } => "acquire (wait)",
-        Op::Release { .. } => "release",
+        Op::Release { result: None, .. } => "release",
+        Op::Release { result: Some(RunResult::Done), .. } => "release (done)",
+        Op::Release { result: Some(RunResult::Failed), .. } => "release (failed)",
         Op::Renew { .. } => "renew",
         Op::Get => "get",
+        Op::GetJob => "get job",
         Op::Break { .. } => "break",
     }
 }
@@ -26,10 +30,11 @@ pub(super) fn outcome(answer: &Answer) -> String {
     match answer {
         Answer::Granted { .. } => "granted".to_owned(),
         Answer::Held { .. } => "held".to_owned(),
+        Answer::AlreadyDone => "already done".to_owned(),
         Answer::Released => "released".to_owned(),
         Answer::NotHolder => "not holder".to_owned(),
         Answer::Renewed { .. } => "renewed".to_owned(),
-        Answer::Got { .. } => "got".to_owned(),
+        Answer::Got { .. } | Answer::GotJob { .. } => "got".to_owned(),
         Answer::NotHeld => "not held".to_owned(),
         Answer::Broken { .. } => "broken".to_owned(),
         Answer::Refused { code, .. } => format!("refused: {code}"),
@@ -185,6 +190,7 @@ mod tests {
             queued_ms: 0,
             delay_ms: 0,
             terms: Terms::default(),
+            due: None,
         }
     }
 

@@ -40,7 +40,7 @@ pub(super) fn outcomes(calls: &[Call], unreachable_us: &[u64], seconds: u64) -> 
     let mut series = vec![[0; OUTCOMES.len()]; usize::try_from(seconds).unwrap_or_default()];
     let called = calls.iter().map(|call| {
         let outcome: usize = match call.answer {
-            Answer::Held { .. } | Answer::NotHolder | Answer::NotHeld => 1,
+            Answer::Held { .. } | Answer::AlreadyDone | Answer::NotHolder | Answer::NotHeld => 1,
             Answer::Refused { .. } => 2,
             Answer::Unknown { .. } => 3,
             _ => 0,

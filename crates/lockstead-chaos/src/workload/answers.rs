@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::history::{Answer, Holder, Lost, Op, Shown, Terms};
+use crate::history::{Answer, Holder, Lost, Op, Shown, Success, Terms};
 use crate::http;
 
 /// Reads the answer to an operation. A success that lacks a field says nothing that could be judged: it counts as an
@@ -16,6 +16,7 @@ pub(super) fn read(op: &Op, answer: &http::Answer) -> Answer {
             cooldown: answer.shows_cooldown(),
             queue_len: body["error"]["queue_len"].as_u64().unwrap_or_default(),
         }),
+        (Op::Acquire { due: Some(_), .. }, 409, "already_done") => Some(Answer::AlreadyDone),
         (Op::Release { .. }, 200, _) => Some(Answer::Released),
         (Op::Renew { .. }, 200, _) => renewed(body),
         (Op::Release { .. } | Op::Renew { .. } | Op::Break { .. }, 409, "not_holder") => Some(Answer::NotHolder),
@@ -24,6 +25,7 @@ pub(super) fn read(op: &Op, answer: &http::Answer) -> Answer {
             Some(Answer::Got { holders: answer.holder_fences(), cooldown: answer.shows_cooldown(), waiters })
         }
         (Op::Get, 404, "not_held") => Some(Answer::NotHeld),
+        (Op::GetJob, 200, _) | (Op::GetJob, 404, "unknown_job") => Some(job(body)),
         (Op::Break { .. }, 200, _) => body["free_in_ms"].as_u64().map(|free_in_ms| Answer::Broken { free_in_ms }),
         (_, status, code) => Some(Answer::refused(status, code)),
     };
@@ -51,6 +53,15 @@ fn holder(lock: &str, said: &Value) -> Option<Holder> {
         limit: said.get("limit").map_or(Some(1), Value::as_u64),
     };
     Some(Holder { fence: said["fence"].as_u64()?, terms, cooldown: !said["cooldown"].is_null() })
+}
+
+fn job(body: &Value) -> Answer {
+    let run = &body["last_success"];
+    let success = run["fence"].as_u64().zip(run["period"].as_str());
+    Answer::GotJob {
+        done_period: body["done_period"].as_str().map(str::to_owned),
+        last_success: success.map(|(fence, period)| Success { fence, period: period.to_owned() }),
+    }
 }
 
 fn granted(body: &Value) -> Option<Answer> {

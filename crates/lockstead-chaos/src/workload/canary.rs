@@ -25,6 +25,7 @@ pub(super) fn work(client: u32, ground: &Ground) {
         queued_ms: 0,
         delay_ms: 0,
         terms: Terms::default(),
+        due: None,
     };
     thread::scope(|calls| {
         while !ground.is_stopped() {

@@ -6,9 +6,8 @@ use std::time::{Duration, Instant};
 
 use super::endpoints::Endpoint;
 use super::lanes::Lane;
-use super::moves;
 use super::transport::{Ask, Patience, Told, Transport};
-use super::{Crowd, Ground};
+use super::{Crowd, Ground, jobs, moves};
 use crate::clock::{as_ms, ms, now};
 use crate::dice::Dice;
 use crate::history::{Answer, Drift, Lost, Op, Terms};
@@ -105,16 +104,19 @@ impl Client {
         let transport = Transport::new(number);
         let at = ground.endpoints.any(&mut dice).node;
         let sharer = number.checked_sub(ground.crowd.clients + ground.crowd.watchers);
-        let lane = sharer.map_or_else(|| Lane::of(number), Lane::of_sharer);
+        let runner = sharer.and_then(|sharer| sharer.checked_sub(ground.crowd.sharers));
+        let lane = runner.map(Lane::of_runner).or(sharer.map(Lane::of_sharer)).unwrap_or_else(|| Lane::of(number));
         Self { number, dice, lane, transport, at, request_ids: 0, ground }
     }
 
     /// Works until told to stop.
     pub(super) fn work(mut self) {
-        let Crowd { clients, watchers, .. } = self.ground.crowd;
+        let Crowd { clients, watchers, sharers, .. } = self.ground.crowd;
         while !self.ground.is_stopped() {
             if (clients..clients + watchers).contains(&self.number) {
                 moves::watch(&mut self);
+            } else if self.number >= clients + watchers + sharers {
+                jobs::one(&mut self);
             } else {
                 moves::one(&mut self);
             }

@@ -4,6 +4,7 @@ mod answers;
 mod canary;
 mod client;
 mod endpoints;
+mod jobs;
 mod lanes;
 mod moves;
 mod recorder;
@@ -35,6 +36,8 @@ pub struct Crowd {
     pub watchers: u32,
     /// Those who take shared locks, semaphores and several locks at once.
     pub sharers: u32,
+    /// Those who run scheduled jobs.
+    pub runners: u32,
 }
 
 /// What all clients of a run share.
@@ -101,7 +104,7 @@ pub fn start(ground: &Arc<Ground>) -> Vec<JoinHandle<()>> {
         let work = move || Client::new(number, dice, ground).work();
         thread::Builder::new().stack_size(STACK_BYTES).spawn(work).expect("a thread for a client")
     };
-    let Crowd { clients, watchers, sharers } = ground.crowd;
-    let (clients, shared) = (clients + watchers + sharers, Arc::clone(ground));
+    let Crowd { clients, watchers, sharers, runners } = ground.crowd;
+    let (clients, shared) = (clients + watchers + sharers + runners, Arc::clone(ground));
     (0..clients).map(start_one).chain([thread::spawn(move || canary::work(clients, &shared))]).collect()
 }

@@ -27,6 +27,7 @@ pub(super) fn one(client: &mut Client) {
         queued_ms: 0,
         delay_ms,
         terms: terms.clone(),
+        due: None,
     };
     let held = match client.dice.below(100) {
         // Waits for the lock, with a request id, and uses it.
@@ -84,14 +85,18 @@ pub(super) fn watch(client: &mut Client) {
     client.ask_at(at, &lock, Op::Get, Patience::Short(ms(300)));
 }
 
-/// Uses a hold for a while, as long as it may be counted on, and leaves it.
 fn keep(client: &mut Client, mut hold: Hold) {
+    work_under(client, &mut hold);
+    leave(client, &hold);
+}
+
+/// Uses a hold for a while, as long as it may be counted on.
+pub(super) fn work_under(client: &mut Client, hold: &mut Hold) {
     let until = now() + ms(client.dice.between(&client.lane.keep_ms.clone()));
     while now() < until && hold.is_counted_on() && !client.ground.is_stopped() {
-        take_step(client, &mut hold);
+        take_step(client, hold);
         client.pause(&(5..=(hold.ttl_ms / 6).clamp(20, 400)));
     }
-    leave(client, &hold);
 }
 
 /// Something that a client does while it has the lock.
@@ -129,7 +134,7 @@ fn renew(client: &mut Client, lock: &str, hold: &mut Hold) {
 }
 
 fn leave(client: &mut Client, hold: &Hold) {
-    let (lock, release) = (hold.any_lock(&mut client.dice), Op::Release { token: hold.token.clone() });
+    let (lock, release) = (hold.any_lock(&mut client.dice), Op::Release { token: hold.token.clone(), result: None });
     match client.dice.below(100) {
         0..54 => {
             client.insist(&lock, &release);
@@ -176,6 +181,7 @@ impl Waiting {
             queued_ms: 0,
             delay_ms: 0,
             terms: terms.clone(),
+            due: None,
         };
         let ask = Ask { at: client.node(), lock: lock.to_owned(), op, patience: Patience::Full };
         let ground = Arc::clone(&client.ground);
@@ -271,7 +277,7 @@ mod tests {
     #[test]
     fn an_answer_that_comes_before_the_client_goes_is_received_when_it_comes() {
         let endpoint = answers_once(b"HTTP/1.1 429 Too Many Requests\r\ncontent-length: 2\r\n\r\n{}");
-        let crowd = Crowd { clients: 1, watchers: 0, sharers: 0 };
+        let crowd = Crowd { clients: 1, watchers: 0, sharers: 0, runners: 0 };
         let ground = Ground::new(now(), "a".into(), 1, crowd, vec![endpoint], Recorder::default());
         let mut client = Client::new(0, Dice::new(1, 1), Arc::new(ground));
         let waiting = Waiting::send(&mut client, "a", &Terms::default()).unwrap();

@@ -159,9 +159,12 @@ fn lost(ground: &Ground, ask: &Ask, error: &io::Error) -> Lost {
 /// The request of an operation.
 pub(super) fn bytes_of(lock: &str, op: &Op) -> Vec<u8> {
     let (path, body) = match op {
-        Op::Acquire { ttl_ms, wait_ms, owner, request_id, queued_ms, delay_ms, terms } => {
+        Op::Acquire { ttl_ms, wait_ms, owner, request_id, queued_ms, delay_ms, terms, due } => {
             let mut body = json!({"ttl_ms": ttl_ms, "wait_ms": wait_ms, "delay_ms": delay_ms});
             add_terms(&mut body, lock, terms);
+            if let Some(due) = due {
+                (body["schedule"], body["at"]) = (due.schedule.as_str().into(), due.at.as_str().into());
+            }
             if let Some(owner) = owner {
                 body["owner"] = owner.as_str().into();
             }
@@ -171,7 +174,8 @@ pub(super) fn bytes_of(lock: &str, op: &Op) -> Vec<u8> {
             }
             ("/v1/locks/acquire", body)
         }
-        Op::Release { token } => ("/v1/locks/release", json!({"name": lock, "token": token})),
+        Op::Release { token, result: None } => ("/v1/locks/release", json!({"name": lock, "token": token})),
+        Op::Release { token, result } => ("/v1/locks/release", json!({"name": lock, "token": token, "result": result})),
         Op::Renew { by: Proof::Token(token), ttl_ms } => {
             ("/v1/locks/renew", json!({"name": lock, "token": token, "ttl_ms": ttl_ms}))
         }
@@ -179,6 +183,7 @@ pub(super) fn bytes_of(lock: &str, op: &Op) -> Vec<u8> {
             ("/v1/locks/renew", json!({"name": lock, "owner": owner, "ttl_ms": ttl_ms}))
         }
         Op::Get => return request("GET", &format!("/v1/locks/get?name={}", encoded(lock)), None),
+        Op::GetJob => return request("GET", &format!("/v1/jobs/get?name={}", encoded(lock)), None),
         Op::Break { fence, holder_is_dead } => {
             let body = json!({"name": lock, "fence": fence, "reason": "chaos", "holder_is_dead": holder_is_dead});
             ("/v1/admin/locks/break", body)

@@ -240,13 +240,14 @@ impl Run {
         let delays = self.plan.delay_max_ms > 0;
         match (state.token, state.retry, self.dice.below(100)) {
             (Some(token), _, 0..30) => Op::Renew { by: Proof::Token(token), ttl_ms },
-            (Some(token), _, 30..55) => Op::Release { token },
+            (Some(token), _, 30..55) => Op::Release { token, result: None },
             (token, _, 55..60) if state.fence > 0 && delays => {
                 Op::Break { fence: state.fence, holder_is_dead: token.is_some() && self.dice.chance(50) }
             }
             (_, Some(retry), 0..60) => retry,
             (_, _, 0..70) => Op::Acquire {
                 terms: Terms::default(),
+                due: None,
                 ttl_ms,
                 wait_ms: if self.dice.chance(50) { self.dice.below(self.plan.wait_max_ms) } else { 0 },
                 owner: owner.filter(|_| self.dice.chance(50)),

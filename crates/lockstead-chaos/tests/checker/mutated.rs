@@ -80,7 +80,10 @@ fn a_grant_in_the_middle_of_another_hold_is_found() {
             _ => false,
         };
         let is_released = |token: &String| {
-            history.calls.iter().any(|call| matches!(&call.op, Op::Release { token: released } if released == token))
+            history
+                .calls
+                .iter()
+                .any(|call| matches!(&call.op, Op::Release { token: released, .. } if released == token))
         };
         let is_kept = |call: &&Call| matches!(&call.answer, Answer::Granted { token, .. } if !is_released(token));
         let holders: Vec<&Call> = history.calls.iter().filter(is_long).filter(is_kept).collect();
@@ -96,6 +99,7 @@ fn a_grant_in_the_middle_of_another_hold_is_found() {
             queued_ms: 0,
             delay_ms: 0,
             terms: Terms::default(),
+            due: None,
         };
         let received_us = Some(sent_us + 1_000);
         history.calls.push(Call { id: 1_000_000, op, sent_us, received_us, answer, ..holder });

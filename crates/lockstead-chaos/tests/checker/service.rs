@@ -110,7 +110,8 @@ impl Lock {
         }
         match &request.op {
             Op::Acquire { .. } => self.acquire(request, desk),
-            Op::Release { token } => {
+            Op::GetJob => unreachable!("these clients run no jobs"),
+            Op::Release { token, .. } => {
                 let is_mine = self.hold.as_ref().is_some_and(|hold| hold.token == *token);
                 desk.answers.push((request.call, if is_mine { Answer::Released } else { Answer::NotHolder }));
                 if is_mine {

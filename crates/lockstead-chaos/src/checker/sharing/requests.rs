@@ -23,9 +23,9 @@ pub(super) fn check(calls: &[&Call], spans: &Spans<'_>) -> Vec<Violation> {
         let repeated = call.op.request_id().and_then(|request_id| by_request.get(request_id)).into_iter().flatten();
         violations.extend(repeated.filter_map(|span| forgotten(call, span)));
         let fence = match &call.op {
-            Op::Release { token } | Op::Renew { by: Proof::Token(token), .. } => tokens.get(token.as_str()),
+            Op::Release { token, .. } | Op::Renew { by: Proof::Token(token), .. } => tokens.get(token.as_str()),
             Op::Break { fence, .. } => Some(fence),
-            Op::Acquire { .. } | Op::Renew { .. } | Op::Get => None,
+            Op::Acquire { .. } | Op::Renew { .. } | Op::Get | Op::GetJob => None,
         };
         violations.extend(fence.and_then(|fence| not_found(call, spans.by_fence.get(fence)?)));
     }
