@@ -307,7 +307,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: requests are refused because locks_max or bytes_max is reached"
+          summary: "{{ $labels.cluster }}: requests are refused because locks_max, bytes_max or jobs_max is reached"
           runbook: docs/operations.md#limits
 
       - alert: LocksteadConnectionsNearMax
@@ -319,6 +319,21 @@ groups:
         annotations:
           summary: "Lockstead node {{ $labels.instance }} of {{ $labels.cluster }} has {{ $value }} connections"
           runbook: docs/operations.md#limits
+
+      - alert: LocksteadJobsOverdue
+        # Each node counts in its own table. One that is not ready may have missed the latest successes.
+        # How late a job may be is set on the nodes, by overdue_after.
+        expr: |
+          max by (cluster) (
+            lockstead_jobs_overdue{job="lockstead"} > 0
+            and lockstead_ready{job="lockstead"} == 1
+          )
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.cluster }}: scheduled jobs that have not succeeded in time: {{ $value }}"
+          runbook: docs/operations.md#scheduled-jobs-that-are-overdue
 
       - alert: LocksteadManyWaiters
         expr: sum by (cluster) (lockstead_waiting{job="lockstead"}) > 1000

@@ -895,3 +895,33 @@ tests:
         exp_samples:
           - {labels: '{alertname="LocksteadRoundTripSlow", peer="2"}', value: 1}
           - {labels: '{alertname="LocksteadClockSkew", peer="3"}', value: 1}
+
+  - name: two jobs are overdue until they succeed, and a node that is not ready does not count
+    interval: 1m
+    input_series:
+      - series: up{job="lockstead", cluster="main", instance="a:1"}
+        values: "1x30"
+      - series: lockstead_ready{job="lockstead", cluster="main", instance="a:1"}
+        values: "1x30"
+      - series: lockstead_jobs_overdue{job="lockstead", cluster="main", instance="a:1"}
+        values: "0x9 2x9 0x10"
+      - series: lockstead_ready{job="lockstead", cluster="main", instance="d:1", vote="no"}
+        values: "0x30"
+      - series: lockstead_jobs_overdue{job="lockstead", cluster="main", instance="d:1", vote="no"}
+        values: "7x30"
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 14m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 16m
+        exp_samples: [{labels: '{alertname="LocksteadJobsOverdue"}', value: 1}]
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 21m
+    alert_rule_test:
+      - alertname: LocksteadJobsOverdue
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {cluster: main, severity: warning}
+            exp_annotations:
+              summary: "main: scheduled jobs that have not succeeded in time: 2"
+              runbook: docs/operations.md#scheduled-jobs-that-are-overdue
