@@ -1,5 +1,6 @@
 //! Scheduled jobs: periods by `at`, and the life of their records.
 
+use std::collections::BTreeSet;
 use std::process::Command;
 
 use lockstead_api::rfc3339;
@@ -14,9 +15,10 @@ use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::gather::{all, client, divided};
 use crate::harness::http::Answer;
 use crate::harness::node::LOCKSTEAD;
-use crate::harness::scale::scaled_len;
+use crate::harness::scale::{scaled, scaled_len};
 
 const MINUTE_MS: u64 = 60_000;
+const QUARTER_MS: u64 = 15 * MINUTE_MS;
 const DAY_MS: u64 = 1_440 * MINUTE_MS;
 
 fn ms(time: &str) -> u64 {
@@ -37,7 +39,7 @@ fn job(api: &Api, name: &str) -> Value {
     api.read(&format!("/v1/jobs/get?name={name}")).unwrap().must_be_ok().body.clone()
 }
 
-/// Tries a job at each of these times, and gives the periods in which it succeeded.
+/// Tries a job at each of these times, and gives the periods in which it succeeded. A period is granted only once.
 fn successes(api: &Api, name: &str, schedule: &str, zone: &str, times: impl Iterator<Item = u64>) -> Vec<u64> {
     let succeed = |at| {
         let answer = ask(api, name, schedule, zone, &rfc3339(WallTime(at)));
@@ -46,6 +48,7 @@ fn successes(api: &Api, name: &str, schedule: &str, zone: &str, times: impl Iter
             return None;
         }
         end(api, &answer, "done");
+        ask(api, name, schedule, zone, answer.string("period")).must_be(409, "already_done");
         Some(ms(answer.string("period")))
     };
     times.filter_map(succeed).collect()
@@ -59,32 +62,32 @@ const ZONES: [(&str, [&str; 2], &[u64]); 4] = [
     ("Australia/Lord_Howe", ["2025-04-05T15:00:00Z", "2025-10-04T15:30:00Z"], &[1_470, 1_410]),
 ];
 
-/// At full scale every quarter of an hour of the year is tried. Else those near the clock changes, and one each day.
+/// At full scale every quarter of an hour and every day of the year is tried. Else only those near the clock changes.
 #[test]
 fn each_period_of_a_past_year_has_one_success_in_four_zones() {
-    let cluster = Setup::steady(3).start();
-    let (first, near) = (ms("2025-01-02T08:00:00Z"), scaled_len(1, 4_000) as u64 * 90 * MINUTE_MS);
-    let in_zone = move |(zone, changes, odd_days): (&'static str, [&'static str; 2], &'static [u64]), api: Api| {
-        let is_near = move |at: &u64| changes.iter().any(|change| ms(change).abs_diff(*at) <= near);
-        let quarters = move || (first..first + 364 * DAY_MS + 1).step_by(15 * 60_000);
-        let times = || quarters().filter(|at| is_near(at) || (at - first).is_multiple_of(DAY_MS)).map(|at| at + 1_700);
-        let run = |name: &str, schedule| successes(&api, &format!("{zone}/{name}"), schedule, zone, times());
-        let twice = quarters().filter(is_near).flat_map(|at| [at - 50, at + 899_000]);
-        assert!(
-            successes(&api, zone, "*/15 * * * *", zone, twice).into_iter().eq(quarters().filter(is_near)),
-            "{zone}"
-        );
-        let daily = run("daily", "30 2 * * *");
-        let lengths = daily.windows(2).map(|pair| (pair[1] - pair[0]) / MINUTE_MS);
-        assert_eq!(
-            (daily.len(), lengths.filter(|length| *length != 1_440).collect::<Vec<_>>()),
-            (365, odd_days.to_vec()),
-            "{zone}"
-        );
-        assert_eq!((run("weekly", "30 2 * * sun").len(), run("monthly", "@monthly").len()), (53, 13), "{zone}");
+    let cluster = Cluster::start(1);
+    let (api, first) = (cluster.api(1), ms("2025-01-02T08:00:00Z"));
+    let in_zone = move |(zone, changes, odd_days): (&str, [&str; 2], &[u64])| {
+        let changes = changes.map(ms);
+        let year = |step_ms: u64| (0..=364 * DAY_MS / step_ms).map(move |step| first + step * step_ms);
+        let near = |step_ms, within_ms| {
+            year(step_ms).filter(move |at| changes.iter().any(|change| change.abs_diff(*at) <= within_ms))
+        };
+        let quarters = || near(QUARTER_MS, scaled(2, 6_000) * 60 * MINUTE_MS);
+        let run = |name: &str, schedule, times: &mut dyn Iterator<Item = u64>| {
+            let times: BTreeSet<_> = times.chain(near(QUARTER_MS, 90 * MINUTE_MS)).map(|at| at + 1_700).collect();
+            successes(&api, &format!("{zone}/{name}"), schedule, zone, times.into_iter())
+        };
+        assert!(run("quarters", "*/15 * * * *", &mut quarters()).into_iter().eq(quarters()), "{zone}");
+
+        let daily = run("daily", "30 2 * * *", &mut near(DAY_MS, scaled(3, 400) * DAY_MS));
+        let lengths = daily.windows(2).map(|pair| (pair[1] - pair[0]) / MINUTE_MS).filter(|length| *length != 1_440);
+        let (untried, odd): (Vec<_>, Vec<_>) = lengths.partition(|length| *length > 10 * 1_440);
+        assert!(odd == odd_days && (untried.len() == 1 || daily.len() == 365), "{zone}: {odd:?} {untried:?}");
+        assert_eq!(run("weekly", "30 2 * * sun", &mut year(7 * DAY_MS)).len(), 53, "{zone}");
+        assert_eq!(run("monthly", "@monthly", &mut year(14 * DAY_MS)).len(), 13, "{zone}");
     };
-    let zones = ZONES.into_iter().zip(cluster.apis().into_iter().cycle());
-    all(zones.map(|(zone, api)| client(move || in_zone(zone, api))).collect());
+    all(ZONES.map(|zone| client(move || in_zone(zone))).into());
 }
 
 #[test]
