@@ -3,13 +3,14 @@
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use lockstead_core::WallTime;
 use lockstead_core::jobs::{Job, Schedule};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::MetricType;
+use tokio::time::Instant;
 
 use crate::node::Locks;
 use crate::timetable::Timetable;

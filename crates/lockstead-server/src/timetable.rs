@@ -68,7 +68,7 @@ impl Timetable {
                 named.as_str().split(' ').map(str::to_owned).collect()
             }
             5 | 6 => text.split(' ').map(str::to_owned).collect(),
-            count => return Err(wrong(&format!("it has {count} {}", FIELDS))),
+            count => return Err(wrong(&format!("it has {count} {FIELDS}"))),
         };
         if fields.len() == 5 {
             fields.insert(0, "0".to_owned());
