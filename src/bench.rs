@@ -144,8 +144,8 @@ async fn measure(args: &BenchArgs) -> Result<Measured, Failure> {
         Workload::Share => Job::Cycle(common(), terms.clone()),
         Workload::HandOver => Job::Cycle(Acquire { wait: Wait::UpTo(length), ..common() }, terms.clone()),
         Workload::Renew => {
-            let (name, token) = (own(number).name, tokens[usize::from(number)].clone());
-            Job::Renew(Renew { name, claim: Claim::Token(token), ttl: None, done: false })
+            let (name, claim) = (own(number).name, Claim::Token(tokens[usize::from(number)].clone()));
+            Job::Renew(Renew { name, claim, ttl: None, done: false })
         }
         Workload::Refuse => Job::Refusal(common()),
     });

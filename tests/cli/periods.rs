@@ -67,9 +67,9 @@ fn since_1970(time: SystemTime) -> Duration {
 fn successes(home: &Path) -> BTreeMap<u64, Vec<(String, Duration)>> {
     let mut periods = BTreeMap::<_, Vec<_>>::new();
     for line in fs::read_to_string(home.join("successes")).unwrap_or_default().lines() {
-        let [period, host, started_ms] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
-        let period_s = since_1970(humantime::parse_rfc3339(period).unwrap()).as_secs();
-        periods.entry(period_s).or_default().push((host.to_owned(), ms(started_ms.parse().unwrap())));
+        let [begin, host, started_ms] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
+        let begin_s = since_1970(humantime::parse_rfc3339(begin).unwrap()).as_secs();
+        periods.entry(begin_s).or_default().push((host.to_owned(), ms(started_ms.parse().unwrap())));
     }
     periods
 }

@@ -174,7 +174,7 @@ def answer_of(op, code, output, message):
 
 def grant_of(line):
     fence, *period = line.decode().split()
-    return {"fence": int(fence), **{"period": text for text in period}}
+    return {"fence": int(fence), "period": period[0] if period else None}
 
 
 def fences_of(lock):
