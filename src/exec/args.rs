@@ -67,7 +67,7 @@ pub(crate) struct ExecArgs {
     pub(crate) quiet: bool,
     /// Start again when the command has ended or the lock was lost. Use it with `--wait forever`: without that, exec ends
     /// as soon as somebody else has the lock. With --schedule: try each period once when it begins, and wait for the lock
-    /// until the next one, or for --wait if that is given and shorter.
+    /// until the next one, or for --wait if that is above 0 and shorter.
     #[arg(long)]
     pub(crate) repeat: bool,
     /// Tell others why the lock is held, as in --label why=report. Host, user, process and program are added.

@@ -216,6 +216,9 @@ impl<'a> Supervisor<'a> {
                 }
             };
         }
+        if exit.code() == 0 && lock.period.is_some() {
+            say(&format!("{}: the command was interrupted, so this run counts as failed", quoted(&self.args.name)));
+        }
         let order = if has_succeeded && self.args.keep.is_some() { ExecMessage::Keep } else { ExecMessage::Release };
         if self.dismiss_holder(lock, order).await == Some(Exit::Lost.code()) { Exit::Lost } else { exit }
     }

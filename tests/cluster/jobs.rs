@@ -120,7 +120,14 @@ fn a_run_by_hand_makes_up_for_a_failure_and_leaves_the_next_night_alone() {
     assert_eq!((&record["overdue_at"], &record["overdue"]), (&json!("2025-06-04T03:00:00.000Z"), &json!(true)));
     assert_eq!(api.read("/v1/jobs?overdue_after_ms=315360000000").unwrap().body["jobs"][0]["overdue"], false);
     end(&api, &api.acquire(&json!({"name": "on time", "schedule": "@daily"})).unwrap().must_be_ok(), "done");
-    job(&api, "on+time");
+    let first = job(&api, "on+time");
+    api.post("/v1/admin/jobs/reset", &json!({"name": "on time", "fence": first["last_start"]["fence"]}))
+        .unwrap()
+        .must_be_ok();
+    assert!(
+        ms(job(&api, "on+time")["overdue_at"].as_str().unwrap())
+            > ms(first["last_start"]["started_at"].as_str().unwrap())
+    );
     assert_eq!((api.metric("jobs"), api.metric("jobs_overdue")), (Some(2.0), Some(1.0)));
 
     let change = |action: &str| {

@@ -91,13 +91,16 @@ def jobs_the_zone_is_that_of_the_host_and_a_retry_has_the_same_time(t):
     links, once, lock = [t.link(node) for node in t.cluster.nodes], threading.Lock(), t.lock()
     for link in links:
         link.lose_answer_to(ACQUIRE, once)
-    client = t.client(",".join(link.url for link in links), TZ=":Asia/Tokyo")
+    client = t.client(",".join(link.url for link in links), TZ=":/usr/share/zoneinfo/Asia/Tokyo")
     expect(client("with", name=lock, work=0, schedule="@yearly"), fence=FENCE)
     sent = [request.fields for link in links for request in link.asked(ACQUIRE)]
     expect({"requests": len(sent)}, requests=above(1))
     for fields in sent:
         expect(fields, zone="Asia/Tokyo", at=instant(sent[0].get("at", "")))
     expect(t.cluster.job(lock), zone="Asia/Tokyo", done_period=containing("-12-31t15:00:00"))
+    expect(t.client(TZ="Asia/Tokyo")("with", name=f"{lock}/named", work=0, schedule="@yearly"), fence=FENCE)
+    expect(t.cluster.job(f"{lock}/named"), zone="Asia/Tokyo")
+    expect_refusals(t, [({"schedule": "@yearly"}, "zone")], TZ="JST-9")
 
 
 @case

@@ -139,11 +139,11 @@ def terms_that_do_not_go_together_are_refused_and_hold_nothing(t):
     expect_refusals(t, wrong_terms)
 
 
-def expect_refusals(t, wrong_terms):
+def expect_refusals(t, wrong_terms, **environment):
     """Each of these terms is refused with its word in the message, and nothing is held."""
     client, lock = None, t.lock()
     for wrong, word in wrong_terms:
-        client = client or t.client()
+        client = client or t.client(**environment)
         try:
             seen = client("with", name=lock, work=0, **wrong)
         except Unexpected:

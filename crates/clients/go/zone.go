@@ -18,8 +18,11 @@ var (
 // hostZone returns the IANA name of the time zone that cron uses on this host, or "" if it can't tell. Package time
 // calls that zone "Local", so it is no help.
 func hostZone() string {
-	if name := strings.TrimPrefix(os.Getenv("TZ"), ":"); zoneName.MatchString(name) {
-		return name
+	if given := strings.TrimPrefix(os.Getenv("TZ"), ":"); given != "" && given != "/etc/localtime" {
+		if match := zoneFile.FindStringSubmatch(given); match != nil {
+			return match[1]
+		}
+		return zoneName.FindString(given)
 	}
 	link, err := os.Readlink("/etc/localtime")
 	if errors.Is(err, fs.ErrNotExist) && runtime.GOOS != "windows" {

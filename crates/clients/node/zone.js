@@ -8,12 +8,11 @@ const FILE = /zoneinfo[^/]*\/(?:posix\/|right\/)?(.+)$/;
 
 /** Returns the IANA name, or `undefined` if it can't tell. */
 export function hostZone() {
-  return (
-    asName(process.env.TZ?.replace(/^:/, "")) ??
-    fromLink() ??
-    fromFile() ??
-    fromRuntime()
-  );
+  const given = process.env.TZ?.replace(/^:/, "");
+  if (given && given !== "/etc/localtime") {
+    return FILE.exec(given)?.[1] ?? asName(given);
+  }
+  return fromLink() ?? fromFile() ?? fromRuntime();
 }
 
 function fromLink() {

@@ -5,11 +5,14 @@ use std::{env, fs};
 
 const LOCAL_TIME: &str = "/etc/localtime";
 
-/// The IANA name of this host's time zone: `TZ` if that is a name, else what `/etc/localtime` or `/etc/timezone` says. A
-/// host without `/etc/localtime` is in UTC. `None` if the zone has no name that can be found.
+/// The IANA name of this host's time zone: that of `TZ` if it is set, else what `/etc/localtime` or `/etc/timezone` says.
+/// A host without `/etc/localtime` is in UTC. `None` if the zone has no name that can be found, as with a POSIX rule.
 #[must_use]
 pub fn host_zone() -> Option<String> {
-    env::var("TZ").ok().and_then(|zone| name_in(&zone)).or_else(system_zone)
+    match env::var_os("TZ").unwrap_or_default().to_str()?.trim_start_matches(':') {
+        "" | LOCAL_TIME => system_zone(),
+        zone => name_in(zone),
+    }
 }
 
 fn system_zone() -> Option<String> {

@@ -82,7 +82,7 @@ pub struct Job {
     pub lock: LockKey,
     /// The schedule of its last start.
     pub schedule: Schedule,
-    /// No run was due before this: the caller's time at the first start, or the period that a reset cleared.
+    /// No run was due before this: the caller's time at the first start, or a later period that a reset cleared.
     pub due_since: WallTime,
     /// The last successful period. It and those before it are not run again.
     pub done_period: Option<WallTime>,
@@ -134,7 +134,7 @@ impl Job {
 
     /// The record without its last successful period.
     pub(crate) fn reset(&self, now: WallTime) -> Self {
-        let due_since = self.done_period.map_or(self.due_since, |period| period.min(now));
+        let due_since = self.done_period.map_or(self.due_since, |period| period.max(self.due_since).min(now));
         Self { due_since, done_period: None, ..self.clone() }
     }
 

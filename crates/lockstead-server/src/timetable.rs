@@ -83,12 +83,18 @@ impl Timetable {
             // Either day field may match, unless one of them begins with a star.
             .dom_and_dow(fields[3].starts_with('*') || fields[5].starts_with('*'))
             .build();
-        let fields = fields.join(" ");
-        parser.parse(&format!("{fields} *")).map_err(malformed)?;
+        // Each field by itself, because the parser's errors don't say which is wrong.
+        for (at, name) in ["second", "minute", "hour", "day", "month", "weekday"].into_iter().enumerate() {
+            let mut alone = ["*"; 7];
+            alone[at] = &fields[at];
+            parser
+                .parse(&alone.join(" "))
+                .map_err(|error| wrong(&format!("{name} {:?}: {}", fields[at], why(error))))?;
+        }
         let unknown = || ScheduleError::UnknownZone(zone.chars().take(64).collect());
         let zone = TimeZone::get(zone).map_err(|_| unknown())?;
         let name = zone.iana_name().and_then(|name| ZoneName::parse(name).ok()).ok_or_else(unknown)?;
-        Ok(Self { schedule: Schedule { expression, zone: name }, fields, parser, zone })
+        Ok(Self { schedule: Schedule { expression, zone: name }, fields: fields.join(" "), parser, zone })
     }
 
     /// The timetable of a record. `None` if another version wrote what this one can't read.
@@ -150,13 +156,13 @@ enum Search {
 const NICKNAMES: &str = "the nicknames are @hourly, @daily, @midnight, @weekly, @monthly, @yearly and @annually";
 const FIELDS: &str = "fields; give minute, hour, day, month and weekday, and perhaps the second in front";
 
-fn malformed(error: CronError) -> ScheduleError {
-    ScheduleError::Malformed(match error {
+fn why(error: CronError) -> String {
+    match error {
         CronError::InvalidPattern(why) | CronError::IllegalCharacters(why) | CronError::ComponentError(why) => {
             why.replace("CronPattern", "it")
         }
         other => other.to_string(),
-    })
+    }
 }
 
 /// Reads a time in RFC 3339, from 1970 on.

@@ -20,8 +20,11 @@ final class HostZone
     public static function find(): string
     {
         $warnings = new Warnings();
-        return self::nameIn((string) getenv('TZ'))
-            ?? $warnings->during(static fn (): ?string => self::ofSystem($warnings))
+        $given = ltrim((string) getenv('TZ'), ':');
+        $name = in_array($given, ['', self::LOCALTIME], true)
+            ? $warnings->during(static fn (): ?string => self::ofSystem($warnings))
+            : self::nameIn(explode('zoneinfo/', $given, 2)[1] ?? $given);
+        return $name
             ?? throw new InvalidArgumentException(
                 "Can't tell this host's time zone. Give a zone, such as zone: 'Europe/Berlin'",
             );

@@ -54,7 +54,7 @@ final class ScheduleTest extends TestCase
     public function testAZoneThatCannotBeReadIsAskedFor(): void
     {
         $code = 'try { $client->scheduled("@yearly"); } catch (InvalidArgumentException $e) { echo $e->getMessage(); }';
-        $program = new Program(['-d', 'open_basedir=' . dirname(__DIR__)], $this->name, $code, ['TZ' => 'CET-1CEST']);
+        $program = new Program(['-d', 'open_basedir=' . dirname(__DIR__)], $this->name, $code, ['TZ' => ':/etc/localtime']);
         self::assertStringStartsWith("Can't tell this host's time zone", $program->said());
     }
 

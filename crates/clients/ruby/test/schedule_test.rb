@@ -48,10 +48,10 @@ class ScheduleTest < TestCase
     assert_equal(['@hourly', '@hourly', '6 min'], @log.warnings.map { _1[/@hourly|6 min/] })
   end
 
-  def test_tz_counts_only_if_it_is_a_name
-    host, *zones = [nil, 'CET-1CEST', ':/etc/localtime', ':Etc/GMT+5', 'EST5EDT'].map do |tz|
+  def test_tz_may_be_a_name_or_a_path
+    host, *zones = [nil, '/usr/share/zoneinfo/Asia/Tokyo', ':/etc/localtime', ':Etc/GMT+5', 'EST5EDT'].map do |tz|
       with_environment('TZ' => tz) { @client.lock('x', schedule: '@daily') { @node.locks['x'][:zone] } }
     end
-    assert_equal [host, host, 'Etc/GMT+5', 'EST5EDT'], zones
+    assert_equal ['Asia/Tokyo', host, 'Etc/GMT+5', 'EST5EDT'], zones
   end
 end

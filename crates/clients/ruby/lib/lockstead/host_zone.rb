@@ -9,8 +9,9 @@ module Lockstead
 
     class << self
       def find
-        name_in(ENV.fetch('TZ', '').b.delete_prefix(':')) || of_system ||
-          raise(ArgumentError, "can't tell this host's time zone: give a zone, such as zone: 'Europe/Berlin'")
+        given = ENV.fetch('TZ', '').b.delete_prefix(':')
+        name = ['', LOCALTIME].include?(given) ? of_system : name_in(given.sub(%r{.*zoneinfo/}, ''))
+        name || raise(ArgumentError, "can't tell this host's time zone: give a zone, such as zone: 'Europe/Berlin'")
       end
 
       private
