@@ -54,7 +54,7 @@ final class ScheduleTest extends TestCase
     public function testAZoneThatCannotBeReadIsAskedFor(): void
     {
         $code = 'try { $client->scheduled("@yearly"); } catch (InvalidArgumentException $e) { echo $e->getMessage(); }';
-        $program = new Program(['-d', 'open_basedir=' . dirname(__DIR__)], $this->name, $code, ['TZ' => ':/etc/localtime']);
+        $program = new Program(['-d', 'open_basedir=' . dirname(__DIR__)], $this->name, $code, ['TZ' => '']);
         self::assertStringStartsWith("Can't tell this host's time zone", $program->said());
     }
 
