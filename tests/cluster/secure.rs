@@ -29,15 +29,17 @@ const NAMES: [&str; 5] = ["other/*", "jobs", LOCK, "jobs/*", "*"];
 fn need_of(route: &str) -> Option<(&str, &str)> {
     match route {
         "GET /livez" | "GET /readyz" => None,
-        "GET /v1/locks/get" | "GET /v1/locks/check" => Some(("read", LOCK)),
-        "GET /v1/locks/list" => Some(("read", "jobs/*")),
+        "GET /v1/locks/get" | "GET /v1/locks/check" | "GET /v1/jobs/get" => Some(("read", LOCK)),
+        "GET /v1/locks/list" | "GET /v1/jobs" => Some(("read", "jobs/*")),
         "GET /metrics"
         | "GET /v1/locks/waiting"
         | "GET /v1/admin/cluster"
         | "GET /v1/admin/upgrade"
         | "GET /v1/admin/backup" => Some(("read", "*")),
         "POST /v1/locks/acquire" | "POST /v1/locks/renew" | "POST /v1/locks/release" => Some(("acquire", LOCK)),
-        "POST /v1/admin/locks/break" => Some(("admin", LOCK)),
+        "POST /v1/admin/locks/break" | "POST /v1/admin/jobs/reset" | "POST /v1/admin/jobs/forget" => {
+            Some(("admin", LOCK))
+        }
         _ => Some(("admin", "*")),
     }
 }
@@ -90,9 +92,9 @@ fn requests(door: &Door) -> Vec<(String, String, Option<Vec<u8>>)> {
     for (path, methods) in document["paths"].as_object().unwrap() {
         for (method, said) in methods.as_object().unwrap() {
             let query = match path.as_str() {
-                "/v1/locks/get" => format!("?name={LOCK}"),
+                "/v1/locks/get" | "/v1/jobs/get" => format!("?name={LOCK}"),
                 "/v1/locks/check" => format!("?name={LOCK}&fence=1"),
-                "/v1/locks/list" => "?prefix=jobs/".to_owned(),
+                "/v1/locks/list" | "/v1/jobs" => "?prefix=jobs/".to_owned(),
                 _ => String::new(),
             };
             // Nothing may wait, for the lock or for a node that isn't there.
