@@ -53,7 +53,7 @@ pub(crate) struct ExecArgs {
     #[arg(long, requires = "schedule")]
     pub(crate) catch_up: bool,
     /// Run the command no more often than this: if it succeeds, keep the lock until this long after it was taken, and for
-    /// the rest of --ttl at least. This knows no periods, so a run by hand or an outage shifts or drops later runs, and it
+    /// the rest of --ttl at least. This ignores the calendar, so a run by hand or an outage shifts or drops later runs, and it
     /// lasts a day at most by default. For a cron job, use --schedule.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     #[arg(conflicts_with_all = ["repeat", "shared", "limit", "permits"])]

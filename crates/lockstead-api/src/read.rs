@@ -1,6 +1,7 @@
 //! Reads the body of a request: serde finds its fields, a check looks at each, and one list says what each may be.
 
 use lockstead_core::keys::{SCOPES_BYTES_MAX, SCOPES_MAX};
+use lockstead_core::name::CronExpression;
 use lockstead_core::terms::{LIMIT_MAX, NAMES_BYTES_MAX, NAMES_MAX};
 use lockstead_core::units::FENCE_MAX;
 use lockstead_core::{BreakReason, KeyName, LockName, Metadata, OwnerName, RequestId, Scope, Ttl};
@@ -108,7 +109,9 @@ fn wrong(field: &str, ttl_ms_max: u64) -> ErrorBody {
             (ErrorCode::InvalidField, r#""exclusive" or "shared", and not given with permits or limit"#.to_owned())
         }
         "limit" => (ErrorCode::InvalidField, format!("an integer from 1 to {LIMIT_MAX}, and given if permits is")),
-        "schedule" | "zone" | "at" => (ErrorCode::InvalidField, "a string".to_owned()),
+        "schedule" => (ErrorCode::InvalidField, format!("a cron expression of {}", CronExpression::ALLOWED)),
+        "zone" => (ErrorCode::InvalidField, "the IANA name of a time zone, such as Europe/Berlin".to_owned()),
+        "at" => (ErrorCode::InvalidField, "a time in RFC 3339, from 1970 on".to_owned()),
         "result" => (ErrorCode::InvalidField, r#""done" or "failed""#.to_owned()),
         "permits" => (ErrorCode::InvalidField, "an integer from 1 to limit".to_owned()),
         "token" => (ErrorCode::InvalidToken, "a string; only a renewal can have an owner instead".to_owned()),

@@ -76,7 +76,7 @@ newer_codes! {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Refusal {
-    /// The error as older programs see it.
+    /// The error in the older type. [`Refusal::held`] leaves the holders out of it.
     pub body: ErrorBody,
     /// The code, if `body` has it as `Unknown` and this version knows it.
     pub newer_code: Option<NewerCode>,
@@ -146,7 +146,11 @@ impl Refusal {
             holder_period: held.running_period.map(rfc3339),
             ..MoreDetail::default()
         };
-        Self { body: ErrorBody::held(held), newer_code: None, more: Box::new(more) }
+        // The holders are copied once, into `more`.
+        let &HeldBy { queue_len, hold_off_ms, is_done, .. } = held;
+        let mut body = ErrorBody::held(&HeldBy { queue_len, hold_off_ms, is_done, ..HeldBy::default() });
+        body.error.holders = None;
+        Self { body, newer_code: None, more: Box::new(more) }
     }
 
     /// The request needs a higher level than the cluster has.
@@ -196,7 +200,7 @@ impl From<NewerCode> for Refusal {
 impl Serialize for Refusal {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut detail = Cow::Borrowed(&*self.body.error);
-        if self.more.held.is_some() {
+        if self.more.held.is_some() && detail.holders.is_some() {
             // `more` has the same holders, with their terms.
             detail.to_mut().holders = None;
         }

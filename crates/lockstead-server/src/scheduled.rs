@@ -58,7 +58,11 @@ impl Scheduled {
     fn due(&self, now: WallTime) -> Result<(Due, Period), Refused> {
         let timetable = Timetable::new(&self.expression, self.zone.as_deref().unwrap_or("UTC")).map_err(refusal)?;
         let at = self.at.as_deref().map_or(Some(now), parse_time).ok_or_else(|| {
-            ErrorBody::field(ErrorCode::InvalidField, "at", "a time in RFC 3339, such as 2026-11-29T03:00:00Z")
+            ErrorBody::field(
+                ErrorCode::InvalidField,
+                "at",
+                "a time in RFC 3339 from 1970 on, such as 2026-11-29T03:00:00Z",
+            )
         })?;
         if at.0 > now.0.saturating_add(AHEAD_MS_MAX) {
             let (ahead, now) = (in_words(at.0 - now.0), rfc3339(now));
