@@ -263,9 +263,9 @@ fn only_requests_and_outcomes_of_level_2_get_the_new_frames() {
     };
     let call = PeerCall::decide(Caller::Trusted, Op::Acquire(acquire));
     assert_eq!(call.level(), Level::TWO);
-    check_equal(&call, &format!("0a 00 00 {LOCK} fb3075 08 09 00 00 0a 00 00 01 01 010208 00"));
+    check_equal(&call, &format!("0a 00 00 {LOCK} fb3075 08 09 00 00 0a 00 00 01 01 010208 00 00"));
     let held = HeldBy { unshown: Unshown { holders: 3, permits: 4 }, lock: Some(lock()), ..HeldBy::default() };
-    check_equal(&PeerAnswer::decided(Outcome::Held(held), 5), &format!("0e 01 00 00 00 00 0304 01 {LOCK} 05"));
+    check_equal(&PeerAnswer::decided(Outcome::Held(held), 5), &format!("0e 01 00 00 00 00 0304 01 {LOCK} 00 05"));
     check_equal(&PeerAnswer::decided(Outcome::NeedsUpgrade, 5), "0e 0e 05");
 }
 
