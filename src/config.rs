@@ -14,7 +14,9 @@ use clap::builder::BoolishValueParser;
 use clap::{Arg, ArgAction, Args, Command, ValueEnum};
 use lockstead_client::Endpoint;
 use lockstead_client::api::is_every_address;
+use lockstead_core::history::HISTORY_BYTES_DEFAULT;
 use lockstead_core::jobs::JOBS_MAX_DEFAULT;
+use lockstead_core::name::NAME_BYTES_MAX;
 use toml::{Table, Value};
 
 use crate::calls::endpoints::member_address;
@@ -175,6 +177,14 @@ pub(crate) struct ServeOptions {
     /// lines are always logged.
     #[arg(long, value_name = "FILTER", default_value = log_level::DEFAULT, value_parser = log_level::parse)]
     pub(crate) log_level: LogLevel,
+    /// Log each grant and each end of the locks whose names begin with one of these prefixes, at every log level. `*`
+    /// stands for all locks.
+    #[arg(long, value_name = "PREFIX,…", value_delimiter = ',', value_parser = logged_prefix)]
+    pub(crate) log_locks: Vec<String>,
+    /// The memory for past holds, in bytes. Each takes about 250 bytes, plus its name, owner and labels. With a higher
+    /// value, `lockstead history` reaches further back.
+    #[arg(long, value_name = "BYTES", default_value_t = HISTORY_BYTES_DEFAULT, value_parser = whole(0..=256 << 20))]
+    pub(crate) history_bytes: u64,
     /// For tests: reach the node with this id at this address, whatever it advertises.
     #[arg(long, value_name = "N=HOST:PORT,…", value_delimiter = ',', value_parser = peer_route)]
     pub(crate) peer_route: Vec<(u64, String)>,
@@ -251,6 +261,14 @@ fn reachable(text: &str) -> Result<String, String> {
         return Err("nobody can be reached there; allowed: HOST:PORT of this host".to_owned());
     }
     Ok(endpoint.authority().to_owned())
+}
+
+/// A prefix, which may end in `*` as in the scope of a key. An empty one may be a slip, and would log all locks.
+fn logged_prefix(text: &str) -> Result<String, String> {
+    if text.is_empty() || text.len() > NAME_BYTES_MAX {
+        return Err(format!("allowed: the start of lock names, 1 to {NAME_BYTES_MAX} bytes, or * for all locks"));
+    }
+    Ok(text.strip_suffix('*').unwrap_or(text).to_owned())
 }
 
 fn peer_route(text: &str) -> Result<(u64, String), String> {

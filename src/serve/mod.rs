@@ -224,6 +224,8 @@ fn replica_config(options: &ServeOptions, addresses: &Addresses, tls: Option<Tls
         snapshot_bytes: options.snapshot_bytes,
         snapshot_age_ms: options.snapshot_age_ms,
         tail_bytes_max: options.tail_bytes_max,
+        history_bytes: options.history_bytes,
+        logged_prefixes: options.log_locks.clone(),
         replaces_lost: options.replace_lost,
         tls,
     }

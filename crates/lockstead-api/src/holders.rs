@@ -53,6 +53,12 @@ pub struct Holder {
     pub terms: Terms,
 }
 
+impl Holder {
+    pub(crate) fn new(name: &str, holder: &HolderView) -> Self {
+        Self { body: holder.into(), terms: Terms::new(name, &holder.terms) }
+    }
+}
+
 /// A waiter, as anybody may see it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "WaiterBody")]
@@ -106,7 +112,7 @@ impl Holders {
     /// The holders of the lock `name`.
     #[must_use]
     pub fn new(name: &str, shown: &[HolderView], unshown: Unshown) -> Self {
-        let show = |holder: &HolderView| Holder { body: holder.into(), terms: Terms::new(name, &holder.terms) };
+        let show = |holder| Holder::new(name, holder);
         let permits: u64 = shown.iter().map(|holder| u64::from(holder.terms.share.permits())).sum();
         Self {
             holders: shown.iter().map(show).collect(),

@@ -144,6 +144,28 @@ pub struct KeysAnswer {
     pub keys: Vec<KeyBody>,
 }
 
+/// The caller, as the cluster knows it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct CallerAnswer {
+    /// The name of its API key, `admin.lockstead` for the admin certificate. Null if the cluster asks for none.
+    pub key: Option<String>,
+    /// What it may do, as scopes.
+    pub allow: Vec<String>,
+}
+
+impl CallerAnswer {
+    /// A caller that has this key. `scopes` is `None` if it may do everything.
+    #[must_use]
+    pub fn new(key: Option<&KeyName>, scopes: Option<&[Scope]>) -> Self {
+        let listed = |scopes: &[Scope]| scopes.iter().map(Scope::to_string).collect();
+        Self {
+            key: key.map(|name| name.as_str().to_owned()),
+            allow: scopes.map_or_else(|| vec!["admin:*".to_owned()], listed),
+        }
+    }
+}
+
 /// A key, as anybody may see it who may list them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]

@@ -25,6 +25,7 @@ mod query;
 mod read;
 mod refusal;
 mod upgrade;
+mod watch;
 
 pub use acquire::{AcquireRequest, Granted};
 pub use cluster::{
@@ -38,8 +39,8 @@ pub use error::{ErrorBody, ErrorCode, ErrorDetail};
 pub use holders::{BrokenHold, HeldLock, Holder, Holders, LockPage, LockState, Terms, Waiter};
 pub use jobs::{ChangeJobAnswer, ChangeJobBody, JobBody, JobPage, JobResult, ReleaseRequest, RunBody};
 pub use keys::{
-    KEY_MS_MAX, KEY_PREFIX, KeyAnswer, KeyBody, KeysAnswer, NewKeyBody, RevokeKeyBody, RotateKeyBody, key_hash,
-    key_hash_hex,
+    CallerAnswer, KEY_MS_MAX, KEY_PREFIX, KeyAnswer, KeyBody, KeysAnswer, NewKeyBody, RevokeKeyBody, RotateKeyBody,
+    key_hash, key_hash_hex,
 };
 pub use locks::{
     AcquireAnswer, CooldownBody, CooldownWhy, GetAnswer, HolderBody, LockMode, ReleaseAnswer, ReleaseBody, RenewAnswer,
@@ -50,10 +51,13 @@ pub use members::{
     MemberRefusal, MemberRequest, MembershipId, TermsBody, ToGo, is_every_address, parse_if_match, parse_member_id,
 };
 pub use operate::{BreakAnswer, BreakBody, CheckAnswer, ListAnswer, ListedLock, WaitedForBody, WaitingAnswer};
-pub use query::{CheckQuery, Consistency, GetQuery, JobQuery, JobsQuery, ListQuery, WaitingQuery};
+pub use query::{
+    CheckQuery, Consistency, GetQuery, HistoryQuery, JobQuery, JobsQuery, ListQuery, WaitingQuery, WatchQuery,
+};
 pub use read::parse;
 pub use refusal::{MoreDetail, NewerCode, Refusal};
 pub use upgrade::{FinishUpgradeAnswer, UpgradeAnswer, UpgradeMember};
+pub use watch::{EventId, LockHistory, PastHold, WatchState, WatchedHold};
 
 /// The longest wait of one request, in milliseconds. Longer waits are the caller's loop.
 pub const WAIT_MS_MAX: u64 = 300_000;
@@ -68,6 +72,12 @@ pub const DELAY_MS_MAX: u64 = 60_000;
 pub const OVERDUE_AFTER_MS_MAX: u64 = 3_650 * 86_400_000;
 /// The most locks on one page of a list, and in an answer about what is waited for.
 pub const LISTED_MAX: u64 = 1_000;
+/// The most holds that a watch can begin with.
+pub const WATCHED_MAX: usize = 10_000;
+/// The most that they may take, with their names and labels, in bytes.
+pub const WATCHED_BYTES_MAX: usize = 16 << 20;
+/// How often a watch gets a sign of life, in milliseconds. A client gives a node up after three times as long.
+pub const WATCH_BEAT_MS: u64 = 5_000;
 /// How much longer than its `wait_ms` a request may take, in milliseconds, before it ends with an error.
 pub const REQUEST_GRACE_MS: u64 = 5_000;
 
@@ -88,6 +98,10 @@ pub const LIST_PATH: &str = "/v1/locks/list";
 pub const CHECK_PATH: &str = "/v1/locks/check";
 /// The path of what is waited for.
 pub const WAITING_PATH: &str = "/v1/locks/waiting";
+/// The path of watch.
+pub const WATCH_PATH: &str = "/v1/locks/watch";
+/// The path of history.
+pub const HISTORY_PATH: &str = "/v1/locks/history";
 /// Where a lock is broken.
 pub const BREAK_PATH: &str = "/v1/admin/locks/break";
 /// The path of the answering node's view of the cluster.
@@ -110,6 +124,8 @@ pub const RESET_JOB_PATH: &str = "/v1/admin/jobs/reset";
 /// Where a job's record is deleted.
 pub const FORGET_JOB_PATH: &str = "/v1/admin/jobs/forget";
 
+/// Where a caller learns what its key allows.
+pub const WHOAMI_PATH: &str = "/v1/whoami";
 /// Where the keys are listed.
 pub const KEYS_PATH: &str = "/v1/admin/keys";
 /// Where a key is made.

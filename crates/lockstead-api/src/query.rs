@@ -6,10 +6,13 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use lockstead_core::events::Watched;
+use lockstead_core::name::NAME_BYTES_MAX;
 use lockstead_core::units::FENCE_MAX;
 use lockstead_core::{Fence, LockKey, LockName};
 
 use crate::error::{ErrorBody, ErrorCode};
+use crate::watch::EventId;
 use crate::{LISTED_MAX, OVERDUE_AFTER_MS_MAX};
 
 /// How many locks are shown if nobody says how many.
@@ -165,6 +168,63 @@ impl CheckQuery {
         let [name, fence] = fields(query, ["name", "fence"])?;
         let fence = Fence(number("fence", fence, 1..=FENCE_MAX.0, None)?);
         Ok(Self { lock: LockKey::in_default(&lock_name(name)?), fence })
+    }
+}
+
+/// The query of `GET /v1/locks/watch`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct WatchQuery {
+    /// The locks.
+    pub watched: Watched,
+    /// Whether renewals are events.
+    pub has_renewals: bool,
+    /// The last event that the client has.
+    pub after: Option<EventId>,
+}
+
+impl WatchQuery {
+    /// Reads a query, without its `?`, and the header `Last-Event-ID`, which wins over `after`.
+    ///
+    /// # Errors
+    /// What is wrong, as the body of a 400.
+    pub fn parse(query: &str, last_event_id: Option<String>) -> Result<Self, ErrorBody> {
+        let [name, prefix, renewals, after] = fields(query, ["name", "prefix", "renewals", "after"])?;
+        let watched = match (name, prefix) {
+            (Some(name), None) => Watched::Name(lock_name(Some(name))?),
+            (None, Some(prefix)) if prefix.len() <= NAME_BYTES_MAX => Watched::Prefix(prefix),
+            (None, Some(_)) => return Err(wrong("prefix", format!("at most {NAME_BYTES_MAX} bytes of UTF-8"))),
+            (None, None) | (Some(_), Some(_)) => return Err(wrong("name", "given, or else prefix, but not both")),
+        };
+        let has_renewals =
+            renewals.map_or(Ok(false), |said| said.parse().map_err(|_| wrong("renewals", "true or false")))?;
+        let ids = [("last-event-id", last_event_id), ("after", after)];
+        let after = ids.into_iter().find_map(|(field, id)| {
+            let id = id.filter(|id| !id.is_empty())?;
+            Some(EventId::parse(&id).ok_or_else(|| wrong(field, "the id of an event, unchanged")))
+        });
+        Ok(Self { watched, has_renewals, after: after.transpose()? })
+    }
+}
+
+/// The query of `GET /v1/locks/history`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HistoryQuery {
+    /// The lock.
+    pub lock: LockKey,
+    /// The most holds shown.
+    pub limit: usize,
+}
+
+impl HistoryQuery {
+    /// Reads a query, without its `?`.
+    ///
+    /// # Errors
+    /// What is wrong, as the body of a 400.
+    pub fn parse(query: &str) -> Result<Self, ErrorBody> {
+        let [name, limit] = fields(query, ["name", "limit"])?;
+        Ok(Self { lock: LockKey::in_default(&lock_name(name)?), limit: listed_max(limit)? })
     }
 }
 

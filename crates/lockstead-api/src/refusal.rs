@@ -70,6 +70,8 @@ newer_codes! {
     JobRunning = "job_running", 409;
     /// The job's last start has another fence. Nothing was changed.
     JobStarted = "job_started", 409;
+    /// A watch can begin with at most 10,000 holds, of 16 MiB in all. Watch a longer prefix, or use `list`.
+    InvalidPrefix = "invalid_prefix", 400;
 }
 
 /// The body of an error answer, with all that this version knows of it.

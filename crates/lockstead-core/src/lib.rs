@@ -8,6 +8,8 @@
 pub mod arbiter;
 mod compat;
 pub mod encoding;
+pub mod events;
+pub mod history;
 pub mod identity;
 pub mod jobs;
 pub mod keys;

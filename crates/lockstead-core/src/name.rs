@@ -264,6 +264,10 @@ impl LockKey {
         self.split().1
     }
 
+    pub(crate) fn len_bytes(&self) -> usize {
+        self.0.len()
+    }
+
     /// What the keys of all locks of the namespace `default` begin with whose names begin with `name`.
     fn prefix(name: &str) -> String {
         format!("default\0{name}")
@@ -337,6 +341,12 @@ impl Metadata {
         // Most holds have none; no block of memory is spent to say so.
         let encoded = || bincode::serde::encode_to_vec(&labels, bincode::config::standard()).expect("texts encode");
         Ok(Self((!labels.is_empty()).then(|| encoded().into())))
+    }
+
+    /// The size of the encoded labels; `None` without any.
+    #[must_use]
+    pub fn len_bytes(&self) -> Option<usize> {
+        self.0.as_ref().map(|encoded| encoded.len())
     }
 
     /// The labels, sorted by key.

@@ -74,7 +74,9 @@ impl HolderView {
         Self::for_reader(hold, now, &|_| true)
     }
 
-    fn for_reader(hold: &Hold, now: LeaseTime, may_read: MayRead<'_>) -> Self {
+    /// What a reader sees of `hold` at `now`.
+    #[must_use]
+    pub fn for_reader(hold: &Hold, now: LeaseTime, may_read: MayRead<'_>) -> Self {
         Self {
             fence: hold.fence,
             owner: hold.owner.clone(),

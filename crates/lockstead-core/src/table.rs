@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde::{Deserialize, Serialize};
 
+use crate::events::{Event, Position};
 use crate::identity::NodeId;
 use crate::jobs::{Job, Jobs};
 use crate::keys::Keys;
@@ -44,6 +45,9 @@ pub enum Applied {
     /// It was decided in another term than the entry's own: nothing changed.
     Void,
 }
+
+/// Takes an event, with the lease time of its batch.
+pub type Observer<'a> = &'a mut dyn FnMut(LeaseTime, Event);
 
 /// The table. Two tables are equal if they hold the same records, stated at the same indexes, and the same residue.
 #[derive(Clone, Debug, Default)]
@@ -91,14 +95,27 @@ impl Table {
     /// # Panics
     /// If the table broke its invariant 3.
     pub fn apply(&mut self, index: u64, entry_term: u64, batch: Batch) -> Applied {
+        self.apply_observed(index, entry_term, batch, &mut |_, _| {})
+    }
+
+    fn apply_observed(&mut self, index: u64, entry_term: u64, batch: Batch, observe: Observer<'_>) -> Applied {
         if batch.term != entry_term {
             return Applied::Void;
         }
         self.residue.time = self.residue.time.max(batch.time);
-        for record in batch.records {
+        for (number, record) in (0..).zip(batch.records) {
+            let position = Position::of_record(index, number);
             match record {
-                Record::Hold(hold) | Record::Restate(Live::Hold(hold)) => self.state(index, hold),
-                Record::Drop { lock, fence, reason: _ } => self.drop_hold(&lock, fence),
+                Record::Hold(hold) => {
+                    let before = self.state(index, hold.clone());
+                    observe(batch.time, Event::of_statement(position, before.as_ref(), hold));
+                }
+                Record::Restate(Live::Hold(hold)) => drop(self.state(index, hold)),
+                Record::Drop { lock, fence, reason } => {
+                    if let Some(hold) = self.drop_hold(&lock, fence) {
+                        observe(batch.time, Event::of_drop(position, hold, reason));
+                    }
+                }
                 Record::Key(key) => self.residue.keys.put(key),
                 Record::Job(job) => self.residue.jobs.put(*job),
                 Record::ForgetJob(lock) => self.residue.jobs.forget(&lock),
@@ -113,7 +130,21 @@ impl Table {
     /// # Errors
     /// [`BatchError`]; nothing was changed.
     pub fn apply_encoded(&mut self, index: u64, entry_term: u64, bytes: &[u8]) -> Result<Applied, BatchError> {
-        let applied = self.apply(index, entry_term, Batch::decode(bytes)?);
+        self.apply_with_events(index, entry_term, bytes, &mut |_, _| {})
+    }
+
+    /// As [`Table::apply_encoded`], and reports each change of a hold. The events are true only if the table was complete.
+    ///
+    /// # Errors
+    /// [`BatchError`]; nothing was changed.
+    pub fn apply_with_events(
+        &mut self,
+        index: u64,
+        entry_term: u64,
+        bytes: &[u8],
+        observe: Observer<'_>,
+    ) -> Result<Applied, BatchError> {
+        let applied = self.apply_observed(index, entry_term, Batch::decode(bytes)?, observe);
         if applied == Applied::Done {
             self.residue.level = self.residue.level.max(Level::of_encoded(bytes));
         }
@@ -317,7 +348,8 @@ impl Table {
         self.slots.of(slot).get(fence).expect("invariant 3 of the table: the orders name only live holds")
     }
 
-    fn state(&mut self, index: u64, mut hold: Hold) {
+    /// Puts a hold in force. Gives the one that had its fence.
+    fn state(&mut self, index: u64, mut hold: Hold) -> Option<Hold> {
         self.residue.raise(&hold);
         if let Some(key) = &mut hold.key
             && let Some((known, _)) = self.of_keys.get_key_value(key)
@@ -328,10 +360,10 @@ impl Table {
         for lock in hold.terms().further() {
             self.put_copy(index, lock, hold.clone());
         }
-        self.put_copy(index, &hold.lock.clone(), hold);
+        self.put_copy(index, &hold.lock.clone(), hold)
     }
 
-    fn put_copy(&mut self, index: u64, lock: &LockKey, mut hold: Hold) {
+    fn put_copy(&mut self, index: u64, lock: &LockKey, mut hold: Hold) -> Option<Hold> {
         let (deadline, fence, is_first) = (hold.deadline, hold.fence, hold.lock == *lock);
         self.count_in(&hold, is_first);
         let (slot, before) = match self.locks.entry(lock.clone()) {
@@ -344,20 +376,22 @@ impl Table {
             }
             Entry::Vacant(entry) => (*entry.insert(self.slots.add(hold, index)), None),
         };
-        if let Some((before, stated_before)) = before {
-            self.forget(lock, slot, &before, stated_before);
+        if let Some((before, stated_before)) = &before {
+            self.forget(lock, slot, before, *stated_before);
         }
         if is_first {
             self.deadlines.insert((deadline, fence, slot));
             self.statements.insert((index, fence, slot));
         }
+        before.map(|(before, _)| before)
     }
 
-    fn drop_hold(&mut self, lock: &LockKey, fence: Fence) {
-        let Some(hold) = self.drop_copy(lock, fence) else { return };
+    fn drop_hold(&mut self, lock: &LockKey, fence: Fence) -> Option<Hold> {
+        let hold = self.drop_copy(lock, fence)?;
         for other in hold.terms().locks().filter(|other| *other != lock) {
             self.drop_copy(other, fence);
         }
+        Some(hold)
     }
 
     fn drop_copy(&mut self, lock: &LockKey, fence: Fence) -> Option<Hold> {

@@ -54,6 +54,10 @@ pub struct ReplicaConfig {
     /// The most bytes of log that are kept for held locks (64 MiB), or twice what the held locks take, if that is more;
     /// beyond it the leader logs the oldest ones once more. Raising it spares writes, and makes a restart read more.
     pub tail_bytes_max: u64,
+    /// The most memory for past holds, in bytes (16 MiB). Raising it lets the history reach further back.
+    pub history_bytes: u64,
+    /// Grants and ends are logged for the locks whose names begin with one of these.
+    pub logged_prefixes: Vec<String>,
     /// The certificates by which nodes know each other; `None`: anybody may pass for one.
     pub tls: Option<Tls>,
     /// As the leader, it removes a member that has been silent for 30 s when a new node with its addresses asks to join.

@@ -13,6 +13,7 @@ mod config;
 mod contact;
 mod election;
 mod error;
+mod feed;
 mod files;
 mod found;
 mod host;
@@ -51,6 +52,7 @@ pub use compat::{
 };
 pub use config::{JoinAs, ReplicaConfig};
 pub use error::{JoinError, NotReady, OpenError, StopReason, SubmitError};
+pub use feed::{Cursor, Feed, Seen};
 pub use found::RestoreError;
 pub use host::wall_time;
 pub use identity::has_node;

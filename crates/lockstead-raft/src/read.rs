@@ -1,7 +1,8 @@
 //! Reads that cost the leader's deciding task nothing, or little.
 //!
 //! A node may answer from its own table once it has applied the log up to a *read point*: an index up to which the log was
-//! committed when a majority confirmed the leader, after the question.
+//! committed when a majority confirmed the leader, after the question. A node asks for one at a time, and it serves all
+//! questions that came before.
 
 use std::time::Duration;
 
@@ -23,9 +24,30 @@ impl Replica {
     /// # Errors
     /// [`SubmitError::NoLeader`], or [`SubmitError::CatchingUp`] if this node is too far behind.
     pub async fn read<T>(&self, show: impl FnOnce(&Table) -> T, time_left: Duration) -> Result<T, SubmitError> {
-        let ends = Instant::now() + time_left;
-        let PeerAnswer::ReadPoint { index } = self.ask_leaders(PeerCall::ReadPoint, ends).await? else {
-            return Err(SubmitError::NoLeader);
+        self.catch_up(Duration::ZERO, time_left).await?;
+        self.read_now(show)
+    }
+
+    /// Waits until this node has applied all that was committed `age_max` before the call, in `time_left` at most.
+    ///
+    /// # Errors
+    /// As [`Replica::read`].
+    pub async fn catch_up(&self, age_max: Duration, time_left: Duration) -> Result<(), SubmitError> {
+        let called = Instant::now();
+        let ends = called + time_left;
+        let index = {
+            let mut latest = timeout_at(ends, self.read_point.lock()).await.map_err(|_| SubmitError::NoLeader)?;
+            match *latest {
+                Some((asked, index)) if asked + age_max > called => index,
+                _ => {
+                    let asked = Instant::now();
+                    let PeerAnswer::ReadPoint { index } = self.ask_leaders(PeerCall::ReadPoint, ends).await? else {
+                        return Err(SubmitError::NoLeader);
+                    };
+                    *latest = Some((asked, index));
+                    index
+                }
+            }
         };
         let mut metrics = self.raft.metrics();
         while !self.machine.with(|state| state.is_complete() && state.applied_index() >= index) {
@@ -34,7 +56,7 @@ impl Replica {
                 return Err(SubmitError::CatchingUp);
             }
         }
-        Ok(self.machine.with(|state| show(&state.table)))
+        Ok(())
     }
 
     /// Who waits for what, with `shown_max` locks at most.

@@ -18,6 +18,7 @@ use tokio_util::task::TaskTracker;
 use crate::config::ReplicaConfig;
 use crate::contact::Contacts;
 use crate::error::{OpenError, StopReason, SubmitError, stop};
+use crate::feed::Feed;
 use crate::host::LocalClock;
 use crate::identity::{Identity, SetClusterError};
 use crate::leader::queue::LeaderQueue;
@@ -86,6 +87,8 @@ pub struct Replica {
     pub(crate) changing: Arc<tokio::sync::Mutex<()>>,
     /// When a request of this node was decided last.
     pub(crate) decided_last: watch::Sender<Option<Instant>>,
+    /// The latest read point, and when it was asked for. It is locked while the leader is asked.
+    pub(crate) read_point: tokio::sync::Mutex<Option<(Instant, u64)>>,
     /// Whom this empty node names as the founder of its cluster; 0: nobody.
     pub(crate) founder: AtomicU64,
     /// It was started to found a cluster.
@@ -163,6 +166,15 @@ impl Replica {
     pub fn read_now<T>(&self, show: impl FnOnce(&Table) -> T) -> Result<T, SubmitError> {
         self.machine
             .with(|state| if state.is_complete() { Ok(show(&state.table)) } else { Err(SubmitError::CatchingUp) })
+    }
+
+    /// As [`Replica::read_now`], with the latest events and the history.
+    ///
+    /// # Errors
+    /// [`SubmitError::CatchingUp`].
+    pub fn with_feed<T>(&self, show: impl FnOnce(&Table, &mut Feed) -> T) -> Result<T, SubmitError> {
+        let state = &mut *self.machine.lock();
+        if state.is_complete() { Ok(show(&state.table, &mut state.feed)) } else { Err(SubmitError::CatchingUp) }
     }
 
     /// Shows the keys as this node knows them, which may be old.

@@ -70,6 +70,8 @@ impl Replica {
         dialer.require(identity.marked());
         let network = PeerNetworkFactory::new(dialer.clone());
         let raft = start_raft(card.node_id, &config, network.clone(), log.clone(), machine.clone()).await?;
+        // Openraft has now applied again what this node had applied before its start.
+        machine.lock().feed.begin_recording(config.history_bytes, config.logged_prefixes.clone());
         network.look_members_up(members_in_force(&raft));
         let (tasks, stopping, draining) = (TaskTracker::new(), CancellationToken::new(), CancellationToken::new());
         let links = CallLinks::new(dialer.clone(), tasks.clone(), stopping.clone());
@@ -101,6 +103,7 @@ impl Replica {
             restating,
             changing: Arc::default(),
             decided_last: watch::Sender::new(None),
+            read_point: tokio::sync::Mutex::default(),
             founder: AtomicU64::new(0),
             bootstrapping: AtomicBool::new(false),
             local_clock: LocalClock::start(),

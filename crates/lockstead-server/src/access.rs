@@ -30,6 +30,8 @@ pub(crate) const REFUSALS_PER_SECOND: u32 = 10;
 pub(crate) enum Need {
     /// Nothing: whoever asks for this has no key.
     Nothing,
+    /// Nothing, and a link on another site may lead here: a file of the web page, which holds no data.
+    Link,
     /// To read the whole cluster. Nodes find each other by it, and need no key.
     ReadCluster,
     /// To read the whole cluster, with a key that the leader confirms: a backup has the hashes of all keys.
@@ -64,7 +66,7 @@ pub(crate) fn identify<N: Node>(
     role: Option<Role>,
     headers: &HeaderMap,
 ) -> Result<Caller, Refused> {
-    if shared.config.tls.is_none() || need == Need::Nothing {
+    if shared.config.tls.is_none() || matches!(need, Need::Nothing | Need::Link) {
         return Ok(Caller::Trusted);
     }
     let key = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok()?.split_once(' '));
@@ -88,7 +90,7 @@ pub(crate) async fn admit<N: Node>(shared: &Shared<N>, need: Need, by: &Caller) 
         shared.node.learn_cluster_time().await;
     }
     match need {
-        Need::Nothing | Need::Key => Ok(()),
+        Need::Nothing | Need::Link | Need::Key => Ok(()),
         // What this node knows is enough to look at it. It may be a moment behind.
         Need::ReadCluster => {
             let judged = shared.node.with_keys(|keys| judge_for_cluster(&shared.node, keys, by, Verb::Read));

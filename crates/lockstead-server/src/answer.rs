@@ -35,6 +35,12 @@ impl From<Refusal> for Refused {
     }
 }
 
+impl From<Refused> for Refusal {
+    fn from(refused: Refused) -> Self {
+        refused.0
+    }
+}
+
 /// The outcome of the request was not found out.
 impl From<SubmitError> for Refused {
     fn from(reason: SubmitError) -> Self {

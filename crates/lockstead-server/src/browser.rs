@@ -6,6 +6,8 @@
 //!    pointed at 127.0.0.1 (DNS rebinding) is none of these, while to the browser the page and the node are one site.
 //! 3. What changes something is declared as JSON, which no HTML form can do.
 //!
+//! The files of the web page are checked by the second rule alone, so that a link on another site opens it.
+//!
 //! Curl, the command line, the client libraries and probes send none of these headers and pass.
 
 use axum::body::HttpBody;
@@ -19,18 +21,23 @@ const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 /// Refuses a request that a page of another site may have caused. A node that listens on loopback only gives its names.
 pub(crate) fn refuse<B: HttpBody>(request: &Request<B>, names: Option<&[String]>) -> Result<(), ErrorBody> {
     let headers = request.headers();
-    let host = host(headers, request.version())?;
-    if is_from_another_site(headers, host) {
+    if is_from_another_site(headers, host(headers, request.version())?) {
         return Err(ErrorBody::new(ErrorCode::CrossSite, "web pages of other sites may not call this node"));
     }
-    if let (Some(names), Some(host)) = (names, host)
+    refuse_other_names(request, names)?;
+    if request.method() == Method::POST || !request.body().is_end_stream() { require_json(headers) } else { Ok(()) }
+}
+
+/// Refuses a request that calls a node on loopback by a stranger's name.
+pub(crate) fn refuse_other_names<B>(request: &Request<B>, names: Option<&[String]>) -> Result<(), ErrorBody> {
+    if let (Some(names), Some(host)) = (names, host(request.headers(), request.version())?)
         && !is_of_this_machine(host, names)
     {
         let message =
             "this node listens on loopback only: call it as localhost, by its IP address, or as it was started";
         return Err(ErrorBody::new(ErrorCode::CrossSite, message));
     }
-    if request.method() == Method::POST || !request.body().is_end_stream() { require_json(headers) } else { Ok(()) }
+    Ok(())
 }
 
 /// The one `Host` (RFC 9112, section 3.2); HTTP/1.0 knows none.

@@ -85,6 +85,16 @@ impl<N: Node> Calls<N> {
         if path.contains("{id}") { operation.needs_parameter("path", "id", "The node's id.", &id) } else { operation }
     }
 
+    /// Adds a file of the web page. It is no call of the API.
+    pub(crate) fn add_file(&mut self, path: &'static str, route: MethodRouter<Arc<Shared<N>>>) {
+        self.mount(Route { method: Method::GET, path, need: Need::Link }, route);
+    }
+
+    /// Adds the schema of a type to the document, and gives a reference to it.
+    pub(crate) fn schema_of<T: JsonSchema>(&mut self) -> Value {
+        json!(self.schemas.subschema_for::<T>())
+    }
+
     /// The only way into the router.
     fn mount(&mut self, route: Route, handler: MethodRouter<Arc<Shared<N>>>) {
         self.patterns.push(route.path);

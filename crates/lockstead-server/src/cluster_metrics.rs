@@ -12,7 +12,7 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Unit;
 
 use crate::answer::reason;
-use crate::node::Admin;
+use crate::node::Node;
 
 /// The gauges of what a node knows of itself and its cluster.
 pub(crate) struct ClusterMetrics<N> {
@@ -26,13 +26,16 @@ impl<N> fmt::Debug for ClusterMetrics<N> {
     }
 }
 
-impl<N: Admin> Collector for ClusterMetrics<N> {
+impl<N: Node> Collector for ClusterMetrics<N> {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         // In this order: a node that is not ready for want of a leader does not show beside it that it leads.
         let (readiness, view) = (self.node.readiness(), self.node.view());
         let mut page = Page(encoder);
         page.readiness(&readiness)?;
         page.node(&view)?;
+        if let Ok(fence) = self.node.read_now(|table| table.last_fence().0) {
+            page.gauge("last_fence", "The highest fencing token granted. Each grant raises it by one.", fence)?;
+        }
         page.vitals(&self.node.vitals(&view))?;
         if let Some(tls) = &self.tls {
             page.certificates(tls)?;

@@ -8,11 +8,10 @@ use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use hyper::body::{Body, Bytes, Frame, Incoming, SizeHint};
+use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -25,6 +24,7 @@ use tokio::time::{Instant, Sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
+use crate::activity::Activity;
 use crate::config::ServerConfig;
 use crate::gate::Sender;
 use crate::node::Node;
@@ -39,121 +39,6 @@ const LINGER: Duration = Duration::from_secs(1);
 const LINGER_BYTES_MAX: u64 = 16 * 1_024 * 1_024;
 /// How long the last answer may take to be written once the shutdown does not wait any longer.
 const LAST_WORDS: Duration = Duration::from_secs(1);
-
-/// What a connection does, seen by its task, its socket, its service and the search for one to close.
-#[derive(Debug)]
-pub(crate) struct Activity {
-    /// The begin of the phases' milliseconds: one for the whole server.
-    epoch: Instant,
-    /// Milliseconds since the epoch, shifted left by 2, and the phase that began then.
-    phase_since: AtomicU64,
-    cut: AtomicBool,
-    unread: AtomicBool,
-}
-
-/// Waiting for the first head, or in the middle of a later one.
-const HEAD: u64 = 0;
-/// Between an answer and the next head.
-const IDLE: u64 = 1;
-/// In the middle of a request's body, which has a deadline of its own.
-const BODY: u64 = 2;
-/// In a whole request: its own deadlines hold.
-const BUSY: u64 = 3;
-
-impl Activity {
-    pub(crate) fn new(epoch: Instant) -> Self {
-        let activity =
-            Self { epoch, phase_since: AtomicU64::new(0), cut: AtomicBool::new(false), unread: AtomicBool::new(false) };
-        activity.enter(HEAD);
-        activity
-    }
-
-    /// A request has begun, with this body.
-    pub(crate) fn begin(self: &Arc<Self>, body: Incoming) -> ObservedBody {
-        self.enter(if body.is_end_stream() { BUSY } else { BODY });
-        ObservedBody { body, activity: Arc::clone(self) }
-    }
-
-    pub(crate) fn end(&self) {
-        self.enter(IDLE);
-    }
-
-    /// The answer leaves some of the request's body unread.
-    pub(crate) fn leave_unread(&self) {
-        self.unread.store(true, Ordering::Relaxed);
-    }
-
-    /// The request in flight has to be answered now.
-    pub(crate) fn is_cut(&self) -> bool {
-        self.cut.load(Ordering::Relaxed)
-    }
-
-    /// Since when no whole request is in flight, in milliseconds since the epoch.
-    pub(crate) fn free_since_ms(&self) -> Option<u64> {
-        match self.phase() {
-            (BUSY, _) => None,
-            (_, since_ms) => Some(since_ms),
-        }
-    }
-
-    /// Nothing of a request or its answer is lost if the connection ends here, but what its client has yet to finish.
-    fn is_unfinished(&self) -> bool {
-        matches!(self.phase().0, HEAD | BODY)
-    }
-
-    fn received(&self) {
-        if self.phase().0 == IDLE {
-            self.enter(HEAD);
-        }
-    }
-
-    fn enter(&self, phase: u64) {
-        let since_ms = u64::try_from(self.epoch.elapsed().as_millis()).unwrap_or(u64::MAX >> 2);
-        self.phase_since.store(since_ms << 2 | phase, Ordering::Relaxed);
-    }
-
-    fn phase(&self) -> (u64, u64) {
-        let phase_since = self.phase_since.load(Ordering::Relaxed);
-        (phase_since & 3, phase_since >> 2)
-    }
-
-    fn deadline(&self, config: &ServerConfig) -> Option<Instant> {
-        let (phase, since_ms) = self.phase();
-        let since = self.epoch + Duration::from_millis(since_ms);
-        match phase {
-            HEAD => Some(since + config.header_timeout),
-            IDLE => Some(since + config.idle_timeout),
-            _busy => None,
-        }
-    }
-}
-
-/// A body that notes when its last byte was read.
-pub(crate) struct ObservedBody {
-    body: Incoming,
-    activity: Arc<Activity>,
-}
-
-impl Body for ObservedBody {
-    type Data = Bytes;
-    type Error = hyper::Error;
-
-    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<hyper::Result<Frame<Bytes>>>> {
-        let frame = ready!(Pin::new(&mut self.body).poll_frame(cx));
-        if frame.is_none() || self.body.is_end_stream() {
-            self.activity.enter(BUSY);
-        }
-        Poll::Ready(frame)
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
-    }
-}
 
 /// The client at the other end of a connection.
 #[derive(Clone, Copy)]
@@ -290,7 +175,7 @@ pub(crate) async fn run<N: Node>(
             .await;
         }
     }
-    if activity.unread.load(Ordering::Relaxed) {
+    if activity.has_left_unread() {
         linger(stream).await;
     }
 }
@@ -400,7 +285,7 @@ impl<'a> Clock<'a> {
 
     fn event(&mut self) -> Event {
         let now = Instant::now();
-        if self.grace_end.is_some_and(|end| end <= now) && !self.activity.cut.swap(true, Ordering::Relaxed) {
+        if self.grace_end.is_some_and(|end| end <= now) && self.activity.cut() {
             self.grace_end = Some(now + LAST_WORDS);
             Event::Cut
         } else {

@@ -14,7 +14,7 @@ use lockstead_api::{CLUSTER_HEADER, ErrorBody, ErrorCode};
 use lockstead_raft::Role;
 use tokio::net::TcpStream;
 
-use crate::access::{AuditLine, Object, Route, admit, identify};
+use crate::access::{AuditLine, Need, Object, Route, admit, identify};
 use crate::answer::Answer;
 use crate::browser;
 use crate::node::Node;
@@ -71,7 +71,11 @@ pub(crate) fn check_meant_for_us<N: Node>(shared: &Shared<N>, request: &Request)
 
 /// Runs the handler, if the sender may use its route.
 async fn pass<N: Node>(shared: &Shared<N>, route: &Route, mut request: Request, next: Next) -> Answer {
-    check_meant_for_us(shared, &request)?;
+    if route.need == Need::Link {
+        browser::refuse_other_names(&request, shared.loopback_names.as_deref())?;
+    } else {
+        check_meant_for_us(shared, &request)?;
+    }
     let sender = request.extensions().get::<Sender>().copied().unwrap_or_default();
     let by = identify(shared, route.need, sender.role, request.headers())?;
     let admitted = admit(shared, route.need, &by).await;

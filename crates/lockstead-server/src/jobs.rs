@@ -24,8 +24,8 @@ use crate::node::{Locks, Node};
 use crate::state::Shared;
 use crate::timetable::Timetable;
 
-/// To show a job takes about as long as to show this many bytes of locks: its periods have to be searched.
-const SEARCH_BYTES: u64 = 2_048;
+/// The most jobs on a page. To show one takes as long as to show several locks, because its periods have to be searched.
+const PAGE_JOBS_MAX: usize = 128;
 
 /// The calls of this file.
 pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
@@ -95,8 +95,8 @@ async fn show<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
 async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
     let JobsQuery { page: query, overdue_after, .. } = JobsQuery::parse(request.uri().query().unwrap_or_default())?;
     read_table(&shared, &by, Target::Prefix(&query.prefix), |_| ()).await?;
-    let make = |page_bytes: u64| {
-        let limit = query.limit.min(usize::try_from(page_bytes.div_ceil(SEARCH_BYTES)).unwrap_or(usize::MAX));
+    let make = || {
+        let limit = query.limit.min(PAGE_JOBS_MAX);
         let copied: Vec<_> = shared.node.read_now(|table| {
             let jobs = table.jobs().list(&query.prefix, &query.after).take(limit + 1);
             jobs.map(|job| (Arc::clone(job), table.is_running(job))).collect()

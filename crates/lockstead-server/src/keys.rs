@@ -7,10 +7,10 @@ use axum::extract::{Request, State};
 use axum::http::Method;
 use axum::routing::{get, post};
 use lockstead_api::{
-    ErrorCode, KEYS_PATH, KeyAnswer, KeysAnswer, NEW_KEY_PATH, NewKeyBody, REVOKE_KEY_PATH, ROTATE_KEY_PATH,
-    RevokeKeyBody, RotateKeyBody,
+    CallerAnswer, ErrorBody, ErrorCode, KEYS_PATH, KeyAnswer, KeysAnswer, NEW_KEY_PATH, NewKeyBody, REVOKE_KEY_PATH,
+    ROTATE_KEY_PATH, RevokeKeyBody, RotateKeyBody, WHOAMI_PATH,
 };
-use lockstead_core::{Caller, KeyAction, KeyChange, Op};
+use lockstead_core::{Caller, Denied, KeyAction, KeyChange, KeyName, Op, Target};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
@@ -26,6 +26,11 @@ use crate::state::Shared;
 pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
     let sha256 = "5f70bf18a086007016e948b04aed3b82103a36bea41755b6cddfaf10ace3c6ef";
     let key = json!({"key": "billing-worker"});
+    let about = "Say which API key the caller has, and what it allows. It needs no leader, unless the key is new.";
+    calls
+        .add(Need::Key, Method::GET, WHOAMI_PATH, about, get(whoami::<N>))
+        .answers::<CallerAnswer>(&json!({"key": "billing-worker", "allow": ["acquire:billing/*"]}))
+        .fails_with(&[]);
     calls
         .add(
             Need::Admin,
@@ -58,6 +63,21 @@ pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
         .takes::<RevokeKeyBody>(&key)
         .answers::<KeyAnswer>(&key)
         .fails_with(&[ErrorCode::UnknownKey]);
+}
+
+async fn whoami<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+    refuse_query(request.uri())?;
+    let caller = match by.0 {
+        Caller::Trusted => CallerAnswer::new(None, None),
+        Caller::Admin => CallerAnswer::new(Some(&KeyName::admin()), None),
+        Caller::Key(hash) => {
+            let now = shared.node.cluster_time();
+            let key = shared.node.with_keys(|keys| keys.in_force(hash, now).cloned());
+            let key = key.ok_or_else(|| ErrorBody::denied(Denied::UnknownKey, Target::Cluster))?;
+            CallerAnswer::new(Some(&key.name), Some(&key.scopes))
+        }
+    };
+    Ok(answer::ok(&caller))
 }
 
 async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, request: Request) -> Answer {

@@ -2,8 +2,8 @@
 //!
 //! [`serve`] accepts connections (`serve`), drives each under its timeouts (`connection`), passes requests through one
 //! service (`service`: adds headers, metrics, the log line) and the `gate` of their route (refuses pages of other sites
-//! and, by `access`, whoever lacks a key) to the handlers (`locks`, `jobs`, `cluster`, `members`, `upgrade`, `keys`, `health`).
-//! Each of these files adds its calls to `calls`, with what they say of themselves in `GET /openapi.json`.
+//! and, by `access`, whoever lacks a key) to the handlers (`locks`, `watch`, `jobs`, `cluster`, `members`,
+//! `upgrade`, `keys`, `health`, `page`). Each of these files adds its calls to `calls`, with what they say of themselves in `GET /openapi.json`.
 //!
 //! This crate is internal to the `lockstead` program. Its public names stay, but its types may gain fields and variants.
 //!
@@ -17,6 +17,7 @@
 //!    and the locks that they broke, with the reason.
 
 mod access;
+mod activity;
 mod answer;
 mod body;
 mod browser;
@@ -36,6 +37,7 @@ mod locks;
 mod members;
 mod metrics;
 mod node;
+mod page;
 mod pager;
 mod scheduled;
 mod serve;
@@ -45,6 +47,8 @@ mod state;
 pub mod timetable;
 mod upgrade;
 mod waiting_room;
+mod watch;
+mod watcher;
 
 pub use config::ServerConfig;
 pub use metrics::LogLines;

@@ -22,6 +22,7 @@ use crate::answer::{self, Answer, Asked, Refused};
 use crate::body::read;
 use crate::calls::Calls;
 use crate::node::{Locks, Node};
+use crate::pager::PAGE_BYTES;
 use crate::scheduled::Scheduled;
 use crate::state::Shared;
 
@@ -233,10 +234,10 @@ pub(crate) async fn read_table<N: Locks, T: Send>(
 async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
     let query = ListQuery::parse(request.uri().query().unwrap_or_default())?;
     read_table(&shared, &by, Target::Prefix(&query.prefix), |_| ()).await?;
-    let make = |page_bytes| {
-        let (page, has_more) = shared.node.read_now(|table| {
-            copy_page(table, &query, page_bytes, &table.keys().readable_by(&by, shared.node.cluster_time()))
-        })?;
+    let make = || {
+        let (page, has_more) = shared
+            .node
+            .read_now(|table| copy_page(table, &query, &table.keys().readable_by(&by, shared.node.cluster_time())))?;
         let locks = page.iter().map(|(lock, (shown, unshown))| HeldLock::new(lock.name(), shown, *unshown));
         Ok(answer::ok(&LockPage::new(locks.collect(), has_more)))
     };
@@ -246,11 +247,11 @@ async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
 /// A lock with the holders that are shown of it.
 type Copied = (LockKey, (Vec<HolderView>, Unshown));
 
-/// The locks of one page, and whether more follow. The lock that fills `page_bytes` is the last one.
-fn copy_page(table: &Table, query: &ListQuery, page_bytes: u64, may_read: MayRead<'_>) -> (Vec<Copied>, bool) {
+/// The locks of one page, and whether more follow. The lock that fills [`PAGE_BYTES`] is the last one.
+fn copy_page(table: &Table, query: &ListQuery, may_read: MayRead<'_>) -> (Vec<Copied>, bool) {
     let (mut page, mut bytes) = (Vec::new(), 0);
     for (lock, holders) in table.locks(&query.prefix, &query.after) {
-        if page.len() == query.limit || bytes >= page_bytes {
+        if page.len() == query.limit || bytes >= PAGE_BYTES {
             return (page, true);
         }
         let shown = holders.show(table.time(), may_read);

@@ -9,7 +9,7 @@ use lockstead_api::{
     UpgradeAnswer,
 };
 use lockstead_core::{Caller, ClusterId, Keys, Level, Op, Table, Waits, WallTime};
-use lockstead_raft::{LeaderView, NotReady, Replica, Reply, SnapshotError, SubmitError, wall_time};
+use lockstead_raft::{Feed, LeaderView, NotReady, Replica, Reply, SnapshotError, SubmitError, wall_time};
 use prometheus_client::registry::Registry;
 
 /// What clients ask of a node.
@@ -27,6 +27,23 @@ pub trait Locks: Clone + Send + Sync + 'static {
     /// # Errors
     /// [`SubmitError::CatchingUp`].
     fn read_now<T>(&self, show: impl FnOnce(&Table) -> T) -> Result<T, SubmitError>;
+
+    /// As [`Replica::with_feed`]. By default a node has no events.
+    ///
+    /// # Errors
+    /// [`SubmitError::CatchingUp`].
+    fn with_feed<T>(&self, show: impl FnOnce(&Table, &mut Feed) -> T) -> Result<T, SubmitError> {
+        self.read_now(|table| show(table, &mut Feed::default()))
+    }
+
+    /// As [`Replica::catch_up`]. By default it takes a new read point.
+    fn catch_up(
+        &self,
+        _age_max: Duration,
+        time_left: Duration,
+    ) -> impl Future<Output = Result<(), SubmitError>> + Send {
+        self.read(|_| (), time_left)
+    }
 
     /// As [`Replica::with_keys`].
     fn with_keys<T>(&self, show: impl FnOnce(&Keys) -> T) -> T;
@@ -133,6 +150,14 @@ impl Locks for Arc<Replica> {
 
     fn read_now<T>(&self, show: impl FnOnce(&Table) -> T) -> Result<T, SubmitError> {
         Replica::read_now(self, show)
+    }
+
+    fn with_feed<T>(&self, show: impl FnOnce(&Table, &mut Feed) -> T) -> Result<T, SubmitError> {
+        Replica::with_feed(self, show)
+    }
+
+    fn catch_up(&self, age_max: Duration, time_left: Duration) -> impl Future<Output = Result<(), SubmitError>> + Send {
+        Replica::catch_up(self, age_max, time_left)
     }
 
     fn with_keys<T>(&self, show: impl FnOnce(&Keys) -> T) -> T {

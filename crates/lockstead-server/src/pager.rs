@@ -1,8 +1,7 @@
-//! Pages of lists: one at a time, and with pauses, so that lists don't take the processor from those who renew locks.
+//! A budget for long answers, so that they don't take the CPU from those who renew locks.
 //!
-//! In the long run, lists get a small share of one core. What they don't use is saved up, so an occasional long list is
-//! fast. A crowd of clients gets none of the savings, and short pages, so that each client has its turn soon. Keys take
-//! turns, so one program's crowd does not hold up the others.
+//! A node makes one page at a time, and so many bytes per second. Keys take turns, so a crowd with one key does not hold
+//! up the others.
 
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError};
@@ -11,77 +10,75 @@ use std::time::Duration;
 use axum::body::HttpBody as _;
 use lockstead_api::{ErrorBody, ErrorCode, REQUEST_GRACE_MS};
 use lockstead_core::Caller;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, MutexGuard, OwnedMutexGuard};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::answer::Answer;
 
-/// The processor time of an empty page, with its read point. It is estimated, because a clock also counts a node's stalls.
-const PAGE_COST: Duration = Duration::from_micros(200);
-/// The processor time of each byte of the answer.
-const BYTE_COST: Duration = Duration::from_nanos(12);
-/// A page uses up this many times its cost.
-const USE_FACTOR: u32 = 100;
-/// The most time that is saved up: enough for about 300,000 locks.
-const SAVED_MAX: Duration = Duration::from_secs(100);
-/// The pause after a page is at least this many times its cost.
-const PAUSE_FACTOR: u32 = 10;
-/// A page ends once its locks take this many bytes in the log.
-const PAGE_BYTES: u64 = 256 << 10;
-/// The same for a crowd, and for clients that queue when nothing is saved up.
-const SHORT_PAGE_BYTES: u64 = 4 << 10;
-/// This many clients of one key that want a page at once are a crowd. So are this many keys.
-const CROWD: usize = 4;
+/// A page ends once its contents take this many bytes.
+pub(crate) const PAGE_BYTES: u64 = 256 << 10;
+/// Even an empty page costs as much as this many bytes.
+const EMPTY_PAGE_BYTES: u64 = 2 << 10;
+/// The budget of this much time can be spent at once.
+const BURST: Duration = Duration::from_millis(100);
 
-/// Decides when a node makes its next page, and how large.
+/// Decides when a node makes its next page.
 pub(crate) struct Pager {
-    /// A client first queues with the others of its key. Each has a clone of the queue, so references count clients.
+    /// The budget. Making a byte takes about 12 ns of CPU time.
+    time_per_byte: Duration,
+    /// A client first queues with the others of its key.
     queues: std::sync::Mutex<HashMap<Caller, Arc<Mutex<()>>>>,
-    pace: Mutex<Pace>,
+    /// The pages so far have spent the budget until then.
+    spent_until: Mutex<Instant>,
 }
 
-struct Pace {
-    /// The pages so far have used up the time until then. It may be up to [`SAVED_MAX`] ahead without slowing lists down.
-    used_until: Instant,
-    next_page_at: Instant,
-    has_saved: bool,
+/// The right to make the next page. Dropping it spends nothing.
+pub(crate) struct Turn<'a> {
+    time_per_byte: Duration,
+    spent_until: MutexGuard<'a, Instant>,
+    _first_of_its_key: OwnedMutexGuard<()>,
 }
 
 impl Pager {
-    pub(crate) fn new() -> Self {
-        let now = Instant::now();
-        Self {
-            queues: HashMap::new().into(),
-            pace: Mutex::new(Pace { used_until: now, next_page_at: now, has_saved: true }),
-        }
+    pub(crate) fn new(bytes_per_second: u32) -> Self {
+        let time_per_byte = Duration::from_secs(1) / bytes_per_second;
+        Self { time_per_byte, queues: HashMap::new().into(), spent_until: Mutex::new(Instant::now()) }
     }
 
-    /// Waits for its turn, then calls `make` with the size of the page in bytes. A call that is dropped uses nothing up.
-    pub(crate) async fn page(&self, by: &Caller, make: impl FnOnce(u64) -> Answer) -> Answer {
-        let queue = Arc::clone(self.queues_in_use().entry(by.clone()).or_default());
-        let turn = async { (queue.lock().await, self.pace.lock().await) };
-        let Ok((_first_of_its_key, mut pace)) = timeout(Duration::from_millis(REQUEST_GRACE_MS), turn).await else {
+    /// Waits for its turn, but not for long, and then calls `make`.
+    pub(crate) async fn page(&self, by: &Caller, make: impl FnOnce() -> Answer) -> Answer {
+        let Ok(turn) = timeout(Duration::from_millis(REQUEST_GRACE_MS), self.turn(by)).await else {
             let message = "too many clients list locks at this node: try another node, or try later";
             return Err(ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000).into());
         };
-        sleep_until(pace.next_page_at).await;
-        let queued = self.queues_in_use().len().max(Arc::strong_count(&queue) - 1);
-        let is_slow = queued >= CROWD || (queued > 1 && !pace.has_saved);
-        let (bytes, pause_factor) = if is_slow { (SHORT_PAGE_BYTES, USE_FACTOR) } else { (PAGE_BYTES, PAUSE_FACTOR) };
-        let answer = make(bytes)?;
-
-        let cost = PAGE_COST + BYTE_COST * u32::try_from(answer.body().size_hint().lower()).unwrap_or(u32::MAX);
-        let now = Instant::now();
-        let used_until = pace.used_until.max(now) + cost * USE_FACTOR;
-        let owed = (used_until - now).saturating_sub(SAVED_MAX);
-        *pace = Pace { used_until, next_page_at: now + owed.max(cost * pause_factor), has_saved: owed.is_zero() };
-        Ok(answer)
+        let page = make()?;
+        turn.spend(page.body().size_hint().lower());
+        Ok(page)
     }
 
-    fn queues_in_use(&self) -> std::sync::MutexGuard<'_, HashMap<Caller, Arc<Mutex<()>>>> {
-        let mut queues = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
-        queues.retain(|_, queue| Arc::strong_count(queue) > 1);
-        queues
+    pub(crate) async fn turn(&self, by: &Caller) -> Turn<'_> {
+        let queue = {
+            let mut queues = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
+            if !queues.contains_key(by) {
+                queues.retain(|_, queue| Arc::strong_count(queue) > 1);
+            }
+            Arc::clone(queues.entry(by.clone()).or_default())
+        };
+        let first_of_its_key = queue.lock_owned().await;
+        let spent_until = self.spent_until.lock().await;
+        let owed = spent_until.saturating_duration_since(Instant::now());
+        if owed > BURST {
+            sleep_until(*spent_until - BURST).await;
+        }
+        Turn { time_per_byte: self.time_per_byte, spent_until, _first_of_its_key: first_of_its_key }
+    }
+}
+
+impl Turn<'_> {
+    /// Ends the turn after a page of this size.
+    pub(crate) fn spend(mut self, bytes: u64) {
+        let cost = self.time_per_byte * u32::try_from(EMPTY_PAGE_BYTES + bytes).unwrap_or(u32::MAX);
+        *self.spent_until = Instant::now().max(*self.spent_until) + cost;
     }
 }
 
@@ -93,58 +90,51 @@ mod tests {
 
     use super::*;
 
-    /// This many clients ask at once for a page of up to `bytes`, `rounds` times. How many milliseconds that takes.
-    async fn list(pager: &Arc<Pager>, clients: usize, rounds: usize, bytes: u64) -> u128 {
+    fn pager() -> Arc<Pager> {
+        Arc::new(Pager::new(10_000_000))
+    }
+
+    /// This many clients ask at once for a page of `bytes`, `rounds` times. Gives the tenths of a second that it takes.
+    async fn list(pager: &Arc<Pager>, clients: usize, rounds: usize, bytes: usize) -> u128 {
         let (begun, mut listers) = (Instant::now(), JoinSet::new());
-        let make = move |allowed: u64| Ok(vec![0; bytes.min(allowed).try_into().unwrap()].into_response());
         for pager in vec![Arc::clone(pager); clients] {
             listers.spawn(async move {
                 for _ in 0..rounds {
-                    assert!(pager.page(&Caller::Trusted, make).await.is_ok(), "a client was turned away");
+                    let page = pager.page(&Caller::Trusted, || Ok(vec![0; bytes].into_response())).await;
+                    assert!(page.is_ok(), "a client was turned away");
                 }
             });
         }
         listers.join_all().await;
-        begun.elapsed().as_millis()
+        begun.elapsed().as_millis() / 100
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_long_list_is_fast_unless_lists_go_on_all_the_time() {
-        let pager = Arc::new(Pager::new());
-        for _ in 0..2 {
-            assert_eq!(list(&pager, 1, 100, 250_000).await / 1_000, 3);
-            list(&pager, 1, 300, 250_000).await;
-            assert_eq!(list(&pager, 1, 100, 250_000).await, 32_000);
-            assert!(list(&pager, 2, 10, 250_000).await < 2_000, "two get short pages now");
-            sleep(SAVED_MAX * 10).await;
-        }
+    async fn any_number_of_clients_share_one_budget() {
+        assert_eq!(list(&pager(), 1, 100, 250_000).await, 23);
+        assert_eq!(list(&pager(), 50, 2, 250_000).await, 23);
+        assert_eq!(list(&pager(), 1, 10_000, 0).await, 19, "empty pages count too");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn empty_pages_count_too() {
-        let pager = Arc::new(Pager::new());
-        list(&pager, 1, 10_000, 0).await;
-        assert_eq!(list(&pager, 1, 50, 0).await, 1_000);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_crowd_is_slowed_down_at_once_and_each_client_gets_its_turn_soon() {
-        let pager = Arc::new(Pager::new());
-        assert_eq!(list(&pager, 50, 10, 250_000).await / 1_000, 12);
+    async fn a_few_clients_that_poll_hardly_slow_a_long_list() {
+        let pager = pager();
+        let poll = async {
+            for _ in 0..3 {
+                list(&pager, 6, 1, 30_000).await;
+                sleep(Duration::from_secs(1)).await;
+            }
+        };
+        assert_eq!(tokio::join!(list(&pager, 1, 100, 250_000), poll).0, 24);
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_crowd_of_one_key_does_not_hold_up_another() {
-        let pager = Arc::new(Pager::new());
+        let pager = pager();
         let other = async {
             sleep(Duration::from_secs(1)).await;
-            let make = |bytes| {
-                assert_eq!(bytes, PAGE_BYTES);
-                Ok(().into_response())
-            };
-            timeout(Duration::from_millis(100), pager.page(&Caller::Admin, make)).await.unwrap().is_ok()
+            timeout(Duration::from_millis(60), pager.turn(&Caller::Admin)).await.is_ok()
         };
         assert!(tokio::join!(list(&pager, 50, 2, 250_000), other).1);
-        assert!(pager.queues_in_use().is_empty());
     }
 }

@@ -39,7 +39,7 @@ pub async fn serve<N: Node>(
     shutdown: CancellationToken,
 ) -> io::Result<()> {
     let address = listener.local_addr()?;
-    let shared = Arc::new(Shared::new(node, config, address.ip().to_canonical().is_loopback()));
+    let shared = Arc::new(Shared::new(node, config, address.ip().to_canonical().is_loopback(), shutdown.clone()));
     let gauge = shared.http_metrics.connections.clone();
     let connections = Arc::new(Connections::new(shared.config.connections_max, gauge, shutdown.clone()));
     let (service, tracker) = (HttpService::new(shared), TaskTracker::new());

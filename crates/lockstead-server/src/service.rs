@@ -18,13 +18,14 @@ use lockstead_raft::SubmitError;
 use tower::Service;
 use tracing::debug;
 
+use crate::activity::Activity;
 use crate::answer::Refused;
 use crate::calls::Calls;
-use crate::connection::{Activity, Client};
+use crate::connection::Client;
 use crate::gate::Matched;
 use crate::node::Node;
 use crate::state::Shared;
-use crate::{cluster, health, jobs, keys, locks, members, upgrade};
+use crate::{cluster, health, jobs, keys, locks, members, page, upgrade, watch};
 
 /// The router, and what each answer gets on top of it.
 #[derive(Clone)]
@@ -37,12 +38,14 @@ impl<N: Node> HttpService<N> {
     pub(crate) fn new(shared: Arc<Shared<N>>) -> Self {
         let mut calls = Calls::new(Arc::clone(&shared));
         locks::add(&mut calls);
+        watch::add(&mut calls);
         jobs::add(&mut calls);
         cluster::add(&mut calls);
         members::add(&mut calls);
         upgrade::add(&mut calls);
         keys::add(&mut calls);
         health::add(&mut calls);
+        page::add(&mut calls);
         Self { router: calls.finish(), shared }
     }
 
@@ -65,8 +68,7 @@ impl<N: Node> HttpService<N> {
         let mut response = if only_reads { call.await } else { client.while_there(call).await? };
         let route = response.extensions().get::<Matched>().map_or("unknown", |matched| matched.0);
         self.finish(route, started.elapsed(), &activity, &mut response);
-        activity.end();
-        Ok(response)
+        Ok(response.map(|body| activity.end_with(body)))
     }
 
     fn finish(&self, route: &'static str, took: Duration, activity: &Activity, response: &mut Response) {

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
+use lockstead_core::{Caller, LockKey};
 use prometheus_client::registry::Registry;
+use tokio_util::sync::CancellationToken;
 
 use crate::access::{PerSecond, REFUSALS_PER_SECOND, UNKNOWN_KEYS_PER_SECOND};
 use crate::cluster_metrics::ClusterMetrics;
@@ -13,6 +15,10 @@ use crate::metrics::HttpMetrics;
 use crate::node::Node;
 use crate::pager::Pager;
 use crate::waiting_room::WaitingRoom;
+use crate::watcher::Streams;
+
+/// The budget of lists and histories: about a tenth of a core.
+const LISTED_BYTES_PER_SECOND: u32 = 8_000_000;
 
 /// What handlers share.
 pub(crate) struct Shared<N> {
@@ -20,8 +26,11 @@ pub(crate) struct Shared<N> {
     pub(crate) config: ServerConfig,
     pub(crate) registry: Registry,
     pub(crate) http_metrics: HttpMetrics,
-    pub(crate) waiting_room: WaitingRoom,
+    pub(crate) waiting_room: Arc<WaitingRoom>,
     pub(crate) pager: Pager,
+    pub(crate) streams: Streams,
+    /// Cancelled once the server stops.
+    pub(crate) shutdown: CancellationToken,
     pub(crate) leader_headers: LeaderHeaders,
     pub(crate) unknown_keys: PerSecond,
     /// Log lines of calls that a key was not enough for.
@@ -31,7 +40,7 @@ pub(crate) struct Shared<N> {
 }
 
 impl<N: Node> Shared<N> {
-    pub(crate) fn new(node: N, config: ServerConfig, on_loopback: bool) -> Self {
+    pub(crate) fn new(node: N, config: ServerConfig, on_loopback: bool, shutdown: CancellationToken) -> Self {
         let mut registry = Registry::default();
         let http_metrics = HttpMetrics::register(&mut registry);
         let of_the_node = registry.sub_registry_with_prefix("lockstead");
@@ -39,19 +48,28 @@ impl<N: Node> Shared<N> {
         config.log_lines.register(of_the_node);
         of_the_node.register_collector(Box::new(ClusterMetrics { node: node.clone(), tls: config.tls.clone() }));
         of_the_node.register_collector(Box::new(JobMetrics::new(node.clone(), config.overdue_after)));
-        let waiting_room = WaitingRoom::new(waits_max(config.connections_max));
+        let waits_max = waits_max(config.connections_max);
+        let streams = Streams::new(waits_max, of_the_node);
         let loopback_names = on_loopback.then(|| config.names.clone());
         Self {
             node,
             config,
             registry,
             http_metrics,
-            waiting_room,
-            pager: Pager::new(),
+            waiting_room: Arc::new(WaitingRoom::new(waits_max)),
+            pager: Pager::new(LISTED_BYTES_PER_SECOND),
+            streams,
+            shutdown,
             leader_headers: LeaderHeaders::default(),
             unknown_keys: PerSecond::new(UNKNOWN_KEYS_PER_SECOND),
             refusals: Arc::new(PerSecond::new(REFUSALS_PER_SECOND)),
             loopback_names,
         }
+    }
+
+    /// Tells of each lock whether somebody may read it. It takes the table's lock for each question.
+    pub(crate) fn readable_by<'a>(&'a self, by: &'a Caller) -> impl Fn(&LockKey) -> bool + 'a {
+        let now = self.node.cluster_time();
+        move |lock| self.node.with_keys(|keys| keys.readable_by(by, now)(lock))
     }
 }

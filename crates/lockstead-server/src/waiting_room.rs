@@ -1,16 +1,16 @@
-//! Room for requests that wait for a lock.
+//! Room for requests that keep their connection for long: those that wait for a lock, and watches.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use lockstead_api::{ErrorBody, ErrorCode};
 use lockstead_core::KeyName;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Room for requests that wait, with one place for each of their locks. One key gets half of it at most, so that one program does not keep out all others.
 #[derive(Debug)]
 pub(crate) struct WaitingRoom {
-    places: Semaphore,
+    places: Arc<Semaphore>,
     of_a_key_max: usize,
     /// How many places each key has taken.
     of_keys: Mutex<HashMap<KeyName, usize>>,
@@ -18,27 +18,28 @@ pub(crate) struct WaitingRoom {
 
 /// The places of one request, until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Place<'a> {
-    room: &'a WaitingRoom,
+pub(crate) struct Place {
+    room: Arc<WaitingRoom>,
     key: Option<KeyName>,
-    permit: SemaphorePermit<'a>,
+    permit: OwnedSemaphorePermit,
 }
 
 impl WaitingRoom {
     pub(crate) fn new(places: usize) -> Self {
-        Self { places: Semaphore::new(places), of_a_key_max: places.div_ceil(2), of_keys: Mutex::default() }
+        Self { places: Arc::new(Semaphore::new(places)), of_a_key_max: places.div_ceil(2), of_keys: Mutex::default() }
     }
 
     /// Places for a request with this key for so many locks, or what its sender is told. Nothing was changed then.
-    pub(crate) fn enter(&self, key: Option<KeyName>, locks: usize) -> Result<Place<'_>, ErrorBody> {
+    pub(crate) fn enter(self: &Arc<Self>, key: Option<KeyName>, locks: usize) -> Result<Place, ErrorBody> {
         let full = |what| {
             let message = format!("too many {what} wait at this node: try another node, try later, or send wait_ms 0");
             ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000)
         };
         // However small the room is, an empty one takes any request.
         let places = locks.min(self.of_a_key_max).max(1);
-        let permit =
-            self.places.try_acquire_many(u32::try_from(places).unwrap_or(u32::MAX)).map_err(|_| full("requests"))?;
+        let permit = Arc::clone(&self.places)
+            .try_acquire_many_owned(u32::try_from(places).unwrap_or(u32::MAX))
+            .map_err(|_| full("requests"))?;
         if let Some(key) = &key {
             let mut of_keys = self.of_keys();
             let taken = of_keys.entry(key.clone()).or_default();
@@ -47,7 +48,7 @@ impl WaitingRoom {
             }
             *taken += places;
         }
-        Ok(Place { room: self, key, permit })
+        Ok(Place { room: Arc::clone(self), key, permit })
     }
 
     /// The map is whole between any two statements, so a poisoned lock is as good as any.
@@ -56,7 +57,7 @@ impl WaitingRoom {
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for Place {
     fn drop(&mut self) {
         let Some(key) = &self.key else { return };
         let mut of_keys = self.room.of_keys();
@@ -75,7 +76,7 @@ mod tests {
 
     #[test]
     fn one_key_gets_half_of_the_room_and_all_together_the_whole() {
-        let room = WaitingRoom::new(4);
+        let room = Arc::new(WaitingRoom::new(4));
         let [one, other] = ["one", "other"].map(|name| KeyName::parse(name).ok());
         let first = room.enter(one.clone(), 1).unwrap();
         let places = [room.enter(one.clone(), 1).unwrap(), room.enter(other.clone(), 1).unwrap()];
@@ -89,7 +90,7 @@ mod tests {
 
     #[test]
     fn a_request_takes_a_place_for_each_of_its_locks() {
-        let room = WaitingRoom::new(6);
+        let room = Arc::new(WaitingRoom::new(6));
         let key = KeyName::parse("one").ok();
         let places = room.enter(key.clone(), 2).unwrap();
         assert!(room.enter(key.clone(), 2).unwrap_err().error.message.contains("with this key"));

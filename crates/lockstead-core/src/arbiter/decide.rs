@@ -306,6 +306,11 @@ impl<'a> Deciding<'a> {
         };
         self.end_run(&hold, RunResult::Failed);
         if *holder_is_dead {
+            if hold.cooldown.is_none() {
+                // A drop has no room for the reason, which watchers and the history show. This cooldown ends in its own batch.
+                let why = Cooldown::Broken(reason.clone());
+                self.batch.push(&Record::Hold(hold.clone().cooled_down(why, self.now.lease, hold.token)));
+            }
             self.end(&hold, DropReason::Broken);
             self.answer_logged(request.number, waited_ms, outcome);
         } else if hold.cooldown.is_some() {

@@ -2,7 +2,7 @@
 //! replays the log behind it.
 //!
 //! Invariants:
-//! 1. `table`, `last_applied` and `membership` change together, under one lock that is never held over an await.
+//! 1. `table`, `feed`, `last_applied` and `membership` change together, under one lock that is never held over an await.
 //! 2. A snapshot's label is an index from which replaying the log rebuilds every live record; its log id is in the log,
 //!    or is the last purged or last applied.
 //! 3. Below `built_at` the table is the state of no moment ([`Machine::is_complete`]).
@@ -22,6 +22,7 @@ use super::LogStore;
 use super::snapshot::{Contents, SnapshotFiles, StoredSnapshot};
 use crate::bug::{self, Bug};
 use crate::error::OpenError;
+use crate::feed::Feed;
 use crate::identity::ClusterCell;
 use crate::types::{
     BatchBytes, Entry, EntryApplied, LogId, Membership, Snapshot, SnapshotData, SnapshotMeta, StoredMembership,
@@ -43,6 +44,8 @@ pub(crate) struct StateMachine {
 pub(crate) struct Machine {
     /// The locks.
     pub(crate) table: Table,
+    /// The latest changes of the locks.
+    pub(crate) feed: Feed,
     /// The last entry applied.
     pub(crate) last_applied: Option<LogId>,
     /// The last membership applied.
@@ -162,11 +165,19 @@ impl Machine {
             }
         };
         self.last_applied = Some(entry.log_id);
+        self.feed.applied(entry.log_id.index());
         Ok(EntryApplied(applied))
     }
 
     fn apply_batch(&mut self, log_id: LogId, bytes: &BatchBytes) -> io::Result<Applied> {
-        self.table.apply_encoded(log_id.index(), log_id.committed_leader_id().term, &bytes.0).map_err(|error| {
+        let (index, term) = (log_id.index(), log_id.committed_leader_id().term);
+        let was_complete = self.is_complete();
+        let applied = self.table.apply_with_events(index, term, &bytes.0, &mut |time, event| {
+            if was_complete {
+                self.feed.push(term, time, event);
+            }
+        });
+        applied.map_err(|error| {
             let why = format!("log entry {log_id} cannot be applied: {error}");
             io::Error::new(io::ErrorKind::InvalidData, why)
         })
@@ -178,6 +189,7 @@ impl Machine {
         self.last_applied = snapshot.meta.last_log_id;
         self.membership = snapshot.meta.last_membership.clone();
         self.built_at = contents.built_at;
+        self.feed.skip_to(self.applied_index().max(self.built_at));
         self.adopt(contents.built_at, snapshot);
     }
 

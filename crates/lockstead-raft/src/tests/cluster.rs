@@ -122,6 +122,8 @@ impl Cluster {
             snapshot_age_ms: self.limits.snapshot_age_ms,
             tail_bytes_max: self.limits.tail_bytes_max,
             tls: None,
+            history_bytes: 1 << 20,
+            logged_prefixes: Vec::new(),
             replaces_lost: false,
         }
     }

@@ -1,0 +1,165 @@
+//! The events of a watch, and the past holds of a lock.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use lockstead_core::events::{Change, Position};
+use lockstead_core::{ClusterId, Fence, HolderView, MayRead, WallTime, history};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::holders::{Holder, Terms};
+use crate::locks::{HolderBody, LockMode, rfc3339};
+
+/// The id of an event: `<cluster>.<log index>.<step>`, where the step may be `end`. Clients send it back unchanged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct EventId {
+    /// The cluster whose log it refers to.
+    pub cluster: ClusterId,
+    /// The place in that log.
+    pub position: Position,
+}
+
+impl EventId {
+    /// The id of this position.
+    #[must_use]
+    pub fn new(cluster: ClusterId, position: Position) -> Self {
+        Self { cluster, position }
+    }
+
+    /// Reads an id.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let (cluster, rest) = text.split_once('.')?;
+        let (index, step) = rest.split_once('.')?;
+        let index = index.parse().ok()?;
+        let position =
+            if step == "end" { Position::end_of(index) } else { Position { index, step: step.parse().ok()? } };
+        Some(Self { cluster: cluster.parse().ok()?, position })
+    }
+}
+
+impl fmt::Display for EventId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { cluster, position: Position { index, step } } = self;
+        if self.position == Position::end_of(*index) {
+            write!(f, "{cluster}.{index}.end")
+        } else {
+            write!(f, "{cluster}.{index}.{step}")
+        }
+    }
+}
+
+/// The data of the event `state`. It replaces all that the watcher knew.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct WatchState {
+    /// All holds of the watched locks, by name and then by fence.
+    pub holds: Vec<WatchedHold>,
+}
+
+/// One holder of one lock: the data of the events `held`, `renewed`, `done`, `cooldown` and `ended`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct WatchedHold {
+    /// The lock. A hold of several locks has an event for each.
+    pub name: String,
+    /// The holder after the change.
+    #[serde(flatten)]
+    pub holder: Holder,
+    /// Only in `ended`: `released`, `expired`, `given_back`, `broken` or `cooldown_over`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub why: Option<String>,
+}
+
+impl WatchedHold {
+    /// A holder of the lock `name`, after this change or in a state.
+    #[must_use]
+    pub fn new(name: &str, holder: &HolderView, change: Option<Change>) -> Self {
+        let mut shown = Self { name: name.to_owned(), holder: Holder::new(name, holder), why: None };
+        if let Some(Change::Ended(why)) = change {
+            shown.holder.body.expires_in_ms = 0;
+            shown.why = Some(why.as_str().to_owned());
+        }
+        shown
+    }
+
+    /// The name of the event for a change.
+    #[must_use]
+    pub fn event_of(change: Change) -> &'static str {
+        match change {
+            Change::Held => "held",
+            Change::Renewed => "renewed",
+            Change::Done => "done",
+            Change::Cooldown => "cooldown",
+            Change::Ended(_) => "ended",
+        }
+    }
+}
+
+/// The past holds of a lock, as the answering node remembers them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct LockHistory {
+    /// The lock.
+    pub name: String,
+    /// The holds that have ended, the latest end first. `get` shows the present ones.
+    pub holds: Vec<PastHold>,
+    /// The node remembers older holds than these. Ask with a higher `limit`.
+    pub has_more: bool,
+    /// The node remembers every hold of this lock that ended after this time: RFC 3339, UTC.
+    pub since: String,
+}
+
+impl LockHistory {
+    /// The history of the lock `name`.
+    #[must_use]
+    pub fn new(name: &str, holds: Vec<PastHold>, has_more: bool, since: WallTime) -> Self {
+        Self { name: name.to_owned(), holds, has_more, since: rfc3339(since) }
+    }
+}
+
+/// A hold that has ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct PastHold {
+    /// The fencing token of the grant.
+    #[schemars(with = "u64")]
+    pub fence: Fence,
+    /// The owner, if the holder named one.
+    pub owner: Option<String>,
+    /// The name of the API key that the lock was taken with.
+    pub key: Option<String>,
+    /// How the holder shared the lock.
+    pub mode: LockMode,
+    /// What it took.
+    #[serde(flatten)]
+    pub terms: Terms,
+    /// The holder's labels.
+    pub metadata: BTreeMap<String, String>,
+    /// When the lock was granted: RFC 3339, UTC.
+    pub acquired_at: String,
+    /// When the hold ended: RFC 3339, UTC.
+    pub ended_at: String,
+    /// The time between the two, in milliseconds.
+    pub held_ms: u64,
+    /// `released`, `expired`, `broken`, `given_back` if the grant reached nobody, or `done` if the work was finished and
+    /// the lock was kept.
+    pub why: String,
+    /// The reason that was given for breaking it.
+    pub reason: Option<String>,
+}
+
+impl PastHold {
+    /// A past hold of the lock `name`, as a reader sees it.
+    #[must_use]
+    pub fn new(name: &str, past: &history::PastHold, may_read: MayRead<'_>) -> Self {
+        let Holder { body, terms } =
+            Holder::new(name, &HolderView::for_reader(&past.hold, past.hold.deadline, may_read));
+        let HolderBody { fence, owner, key, mode, acquired_at, metadata, cooldown, .. } = body;
+        let (ended_at, held_ms, why) = (rfc3339(past.ended_at), past.held_ms(), past.ending.as_str().to_owned());
+        let reason = cooldown.and_then(|cooldown| cooldown.reason);
+        Self { fence, owner, key, mode, terms, metadata, acquired_at, ended_at, held_ms, why, reason }
+    }
+}

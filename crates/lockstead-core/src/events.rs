@@ -1,0 +1,247 @@
+//! Events: the changes that applying the log makes to holds, and a ring of the latest ones.
+//!
+//! Invariants:
+//! 1. Every node whose table is complete makes the same events of an entry, at the same positions.
+//! 2. An event has neither a token nor a request id.
+//! 3. The ring has every event after `known_after`, in order.
+
+use std::collections::VecDeque;
+
+use crate::name::{BreakReason, LockKey, LockName};
+use crate::record::{Cooldown, DropReason, Hold};
+use crate::table::Table;
+use crate::terms::NAMES_MAX;
+use crate::units::Token;
+
+/// The most events in the ring.
+pub const RING_EVENTS_MAX: usize = 65_536;
+/// The most memory that they take, in bytes. It matters only if holds have long names or labels.
+const RING_BYTES_MAX: usize = 32 << 20;
+/// Each record has a step for every lock that it may have.
+const STEPS_PER_RECORD: u64 = NAMES_MAX as u64;
+
+/// A place in the sequence of events.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Position {
+    /// The log entry.
+    pub index: u64,
+    /// The place within the entry. It counts records, and within a record its locks.
+    pub step: u64,
+}
+
+impl Position {
+    /// The place after all events of an entry.
+    #[must_use]
+    pub fn end_of(index: u64) -> Self {
+        Self { index, step: u64::MAX }
+    }
+
+    /// The place of a record's first lock.
+    pub(crate) fn of_record(index: u64, record: u64) -> Self {
+        Self { index, step: record * STEPS_PER_RECORD }
+    }
+}
+
+/// A change of a hold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Change {
+    /// It was granted.
+    Held,
+    /// It lasts longer.
+    Renewed,
+    /// Its work is done, and it only keeps its locks.
+    Done,
+    /// It expired or was broken, and its locks are not free yet.
+    Cooldown,
+    /// It is gone.
+    Ended(Ending),
+}
+
+/// The reason why a hold ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// Its holder released it.
+    Released,
+    /// Its TTL ran out.
+    Expired,
+    /// Its grant reached nobody.
+    GivenBack,
+    /// An operator broke it.
+    Broken,
+    /// Its holder finished the work, and left the lock taken.
+    Done,
+    /// It had ended before, and now its cooldown is over too.
+    CooldownOver,
+}
+
+impl Ending {
+    /// Its name in JSON and in the log.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Released => "released",
+            Self::Expired => "expired",
+            Self::GivenBack => "given_back",
+            Self::Broken => "broken",
+            Self::Done => "done",
+            Self::CooldownOver => "cooldown_over",
+        }
+    }
+}
+
+/// One change of one hold, on all its locks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Event {
+    /// The position of its first lock.
+    pub position: Position,
+    /// The change.
+    pub change: Change,
+    /// The hold after the change, or as it was at its end.
+    pub hold: Hold,
+    /// Set if the holder's possession ends here. That is so for one event of each hold.
+    pub ending: Option<Ending>,
+}
+
+impl Event {
+    /// The event of a record that states `hold` in the place of `before`.
+    pub(crate) fn of_statement(position: Position, before: Option<&Hold>, hold: Hold) -> Self {
+        let (change, ending) = match (before, hold.cooldown.as_deref()) {
+            (None, _) => (Change::Held, None),
+            (Some(_), Some(Cooldown::Expired)) => (Change::Cooldown, Some(Ending::Expired)),
+            (Some(_), Some(Cooldown::Broken(_))) => (Change::Cooldown, Some(Ending::Broken)),
+            (Some(before), None) if hold.done && !before.done => (Change::Done, Some(Ending::Done)),
+            (Some(_), None) => (Change::Renewed, None),
+        };
+        Self::new(position, change, hold, ending.filter(|_| before.is_some_and(is_in_use)))
+    }
+
+    /// The event of a record that drops `hold`.
+    pub(crate) fn of_drop(position: Position, hold: Hold, reason: DropReason) -> Self {
+        let why = match reason {
+            DropReason::Released => Ending::Released,
+            DropReason::Expired if hold.cooldown.is_some() => Ending::CooldownOver,
+            DropReason::Expired => Ending::Expired,
+            DropReason::GivenBack => Ending::GivenBack,
+            DropReason::Broken => Ending::Broken,
+        };
+        let ending = is_in_use(&hold).then_some(why);
+        Self::new(position, Change::Ended(why), hold, ending)
+    }
+
+    fn new(position: Position, change: Change, hold: Hold, ending: Option<Ending>) -> Self {
+        Self { position, change, hold: Hold { token: Token([0; 16]), request_id: None, ..hold }, ending }
+    }
+
+    /// The locks of its hold, each with its own position.
+    pub fn locks(&self) -> impl Iterator<Item = (Position, &LockKey)> {
+        let positions = (self.position.step..).map(|step| Position { step, ..self.position });
+        positions.zip(self.hold.terms().locks())
+    }
+
+    fn last_position(&self) -> Position {
+        self.locks().last().map_or(self.position, |(position, _)| position)
+    }
+}
+
+fn is_in_use(hold: &Hold) -> bool {
+    hold.cooldown.is_none() && !hold.done
+}
+
+impl Hold {
+    /// The reason that an operator gave for breaking it.
+    #[must_use]
+    pub fn break_reason(&self) -> Option<&BreakReason> {
+        if let Some(Cooldown::Broken(reason)) = self.cooldown.as_deref() { Some(reason) } else { None }
+    }
+
+    /// An estimate of the memory that a copy keeps in use, in bytes.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        /// The counts of a shared string, and the allocator's share.
+        const OVERHEAD: usize = 32;
+        let names = self.terms().locks().map(LockKey::len_bytes);
+        let owner = self.owner.as_ref().map(|owner| owner.as_str().len());
+        let reason = self.break_reason().map(|reason| reason.as_str().len());
+        let texts = names.chain(owner).chain(reason).chain(self.metadata.len_bytes());
+        size_of::<Event>() + texts.map(|bytes| bytes + OVERHEAD).sum::<usize>()
+    }
+}
+
+/// The locks that somebody watches.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Watched {
+    /// One lock.
+    Name(LockName),
+    /// All locks whose names begin with this.
+    Prefix(String),
+}
+
+impl Watched {
+    /// Whether this lock is one of them.
+    #[must_use]
+    pub fn has(&self, lock: &LockKey) -> bool {
+        match self {
+            Self::Name(name) => lock.name() == name.as_str(),
+            Self::Prefix(prefix) => lock.name().starts_with(prefix.as_str()),
+        }
+    }
+
+    /// Their holds, by name and then by fence. A hold of several locks comes once for each.
+    pub fn holds<'a>(&'a self, table: &'a Table) -> impl Iterator<Item = (&'a LockKey, &'a Hold)> {
+        let (prefix, locks_max) = match self {
+            Self::Name(name) => (name.as_str(), 1),
+            Self::Prefix(prefix) => (prefix.as_str(), usize::MAX),
+        };
+        let locks = table.locks(prefix, "").take(locks_max).filter(|(lock, _)| self.has(lock));
+        locks.flat_map(|(lock, holders)| holders.by_fence().map(move |hold| (lock, hold)))
+    }
+}
+
+/// The latest events of a node, numbered in their order. A reader keeps only a number.
+#[derive(Debug, Default)]
+pub struct Ring {
+    events: VecDeque<Event>,
+    /// The number of the oldest event.
+    first: u64,
+    bytes: usize,
+    known_after: Position,
+}
+
+impl Ring {
+    /// Adds an event, and forgets the oldest ones if there is no room.
+    pub fn push(&mut self, event: Event) {
+        self.bytes += event.hold.memory_bytes();
+        while self.events.len() >= RING_EVENTS_MAX || self.bytes > RING_BYTES_MAX {
+            let Some(oldest) = self.events.pop_front() else { break };
+            self.bytes -= oldest.hold.memory_bytes();
+            self.first += 1;
+            self.known_after = oldest.last_position();
+        }
+        self.events.push_back(event);
+    }
+
+    /// Forgets all events, because those up to the entry `index` are unknown. No reader can go on.
+    pub fn restart(&mut self, index: u64) {
+        *self = Self { first: self.next_number() + 1, known_after: Position::end_of(index), ..Self::default() };
+    }
+
+    /// The number that the next event gets.
+    #[must_use]
+    pub fn next_number(&self) -> u64 {
+        self.first + self.events.len() as u64
+    }
+
+    /// The number of the first event that reaches beyond `position`. `None` if such events were forgotten.
+    #[must_use]
+    pub fn number_after(&self, position: Position) -> Option<u64> {
+        let before = self.events.partition_point(|event| event.last_position() <= position);
+        (position >= self.known_after).then_some(self.first + before as u64)
+    }
+
+    /// The events from this number on. `None` if it was forgotten.
+    #[must_use]
+    pub fn from(&self, number: u64) -> Option<impl Iterator<Item = &Event>> {
+        let skipped = usize::try_from(number.checked_sub(self.first)?).ok()?;
+        Some(self.events.range(skipped.min(self.events.len())..))
+    }
+}

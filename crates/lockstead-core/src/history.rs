@@ -1,0 +1,192 @@
+//! The history of a node: past holds, within a budget of memory.
+//!
+//! Forgetting the oldest hold first would let a flood of one-time names, such as `orders/8812`, push out last night's
+//! deployment. So names are grouped by their *shape*, which is the name without its ids and numbers, and shapes are
+//! grouped into *families* by their first word. Room is made in the largest shape of the largest family.
+//!
+//! Invariant: a shape has every hold of its names that ended after its `since`.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use crate::events::Ending;
+use crate::name::LockKey;
+use crate::record::Hold;
+use crate::units::WallTime;
+
+/// The default budget, in bytes.
+pub const HISTORY_BYTES_DEFAULT: u64 = 16 << 20;
+/// A word of this many bytes is an id, even without a digit.
+const ID_BYTES_MIN: usize = 20;
+/// The memory of a shape without its holds, and of a family of its own, in bytes.
+const SHAPE_BYTES: usize = 1_024;
+
+/// A hold that has ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PastHold {
+    /// The hold at its end.
+    pub hold: Hold,
+    /// Why it ended.
+    pub ending: Ending,
+    /// When it ended, for people.
+    pub ended_at: WallTime,
+}
+
+impl PastHold {
+    /// How long it was held, in milliseconds.
+    #[must_use]
+    pub fn held_ms(&self) -> u64 {
+        self.ended_at.0.saturating_sub(self.hold.acquired_at.0)
+    }
+}
+
+/// The past holds of all locks.
+#[derive(Debug, Default)]
+pub struct History {
+    families: Groups<Groups<Shape>>,
+    bytes: usize,
+    bytes_max: usize,
+    /// How many holds were added in all. It orders groups by their last use.
+    added: u64,
+    /// No end was missed since then.
+    complete_since: WallTime,
+    /// The latest end in the shapes that were forgotten whole.
+    forgotten_until: WallTime,
+}
+
+#[derive(Debug, Default)]
+struct Shape {
+    /// The oldest first, each with the hash of the name under which it is kept.
+    holds: VecDeque<(u64, PastHold)>,
+    since: WallTime,
+}
+
+impl History {
+    /// An empty history that may take this much memory.
+    #[must_use]
+    pub fn new(bytes_max: usize) -> Self {
+        Self { bytes_max, ..Self::default() }
+    }
+
+    /// Notes that holds may have ended before this time without being added.
+    pub fn missed_until(&mut self, time: WallTime) {
+        self.complete_since = self.complete_since.max(time);
+    }
+
+    /// Adds a hold under each of its names.
+    pub fn add(&mut self, past: &PastHold) {
+        for lock in past.hold.terms().locks() {
+            let (family, shape) = group_of(lock.name());
+            self.added += 1;
+            let shape = self.families.grow(family, self.added).grow(shape, self.added);
+            if shape.holds.is_empty() {
+                *shape = Shape { holds: VecDeque::with_capacity(1), since: self.forgotten_until };
+                self.bytes += SHAPE_BYTES;
+            }
+            shape.holds.push_back((hash_of(lock), past.clone()));
+            self.bytes += past.hold.memory_bytes();
+        }
+        while self.bytes > self.bytes_max && self.forget_one().is_some() {}
+    }
+
+    /// The past holds of a lock, the latest end first, and the time after which none is missing.
+    pub fn of<'a>(&'a self, lock: &'a LockKey) -> (impl Iterator<Item = &'a PastHold>, WallTime) {
+        let ((family, shape), hash) = (group_of(lock.name()), hash_of(lock));
+        let shape = self.families.get(family).and_then(|shapes| shapes.get(shape));
+        let since = shape.map_or(self.forgotten_until, |shape| shape.since).max(self.complete_since);
+        let holds = shape.into_iter().flat_map(|shape| shape.holds.iter().rev());
+        let holds = holds.filter(move |(of, _)| *of == hash).map(|(_, past)| past);
+        (holds.filter(move |past| past.hold.terms().locks().any(|named| named == lock)), since)
+    }
+
+    fn forget_one(&mut self) -> Option<()> {
+        let (oldest, was_last) = self.families.shrink_largest(|shapes| shapes.shrink_largest(Shape::forget_oldest))?;
+        self.bytes -= oldest.hold.memory_bytes();
+        if was_last {
+            self.bytes -= SHAPE_BYTES;
+            self.forgotten_until = self.forgotten_until.max(oldest.ended_at);
+        }
+        Some(())
+    }
+}
+
+impl Shape {
+    /// Takes out the oldest hold, and tells whether it was the last.
+    fn forget_oldest(&mut self) -> Option<(PastHold, bool)> {
+        let (_, oldest) = self.holds.pop_front()?;
+        self.since = self.since.max(oldest.ended_at);
+        if self.holds.len() < self.holds.capacity() / 3 {
+            self.holds.shrink_to_fit();
+        }
+        Some((oldest, self.holds.is_empty()))
+    }
+}
+
+/// The hashes of a name's family and shape.
+fn group_of(name: &str) -> (u64, u64) {
+    let is_separator = |letter: char| letter.is_ascii() && !letter.is_ascii_alphanumeric();
+    let is_id = |word: &str| {
+        word.len() >= ID_BYTES_MIN
+            || word.bytes().any(|byte| byte.is_ascii_digit())
+            || word.bytes().all(|byte| byte.is_ascii_hexdigit())
+    };
+    let mut words = name.split(is_separator).filter(|word| !is_id(word));
+    let mut hasher = DefaultHasher::new();
+    words.next().hash(&mut hasher);
+    let family = hasher.finish();
+    words.for_each(|word| word.hash(&mut hasher));
+    (family, hasher.finish())
+}
+
+fn hash_of(lock: &LockKey) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    lock.hash(&mut hasher);
+    hasher.finish()
+}
+
+/// Groups of holds, ordered by their size. A group without holds is not kept.
+#[derive(Debug, Default)]
+struct Groups<T> {
+    by_hash: HashMap<u64, (Rank, T)>,
+    by_rank: BTreeSet<(Rank, u64)>,
+}
+
+/// The highest rank gives way first: the most holds, and among equals the longest unused.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    holds: u64,
+    used: Reverse<u64>,
+}
+
+impl<T: Default> Groups<T> {
+    fn get(&self, hash: u64) -> Option<&T> {
+        self.by_hash.get(&hash).map(|(_, group)| group)
+    }
+
+    /// Counts one more hold in a group. The caller adds it.
+    fn grow(&mut self, hash: u64, used: u64) -> &mut T {
+        let (rank, group) = self.by_hash.entry(hash).or_default();
+        self.by_rank.remove(&(*rank, hash));
+        *rank = Rank { holds: rank.holds + 1, used: Reverse(used) };
+        self.by_rank.insert((*rank, hash));
+        group
+    }
+
+    /// Counts one hold less in the largest group. `take` takes it out.
+    fn shrink_largest<R>(&mut self, take: impl FnOnce(&mut T) -> Option<R>) -> Option<R> {
+        let (_, hash) = self.by_rank.pop_last()?;
+        let (rank, group) = self.by_hash.get_mut(&hash)?;
+        let taken = take(group);
+        rank.holds -= 1;
+        if rank.holds > 0 {
+            self.by_rank.insert((*rank, hash));
+        } else {
+            self.by_hash.remove(&hash);
+            if self.by_hash.len() < self.by_hash.capacity() / 4 {
+                self.by_hash.shrink_to_fit();
+            }
+        }
+        taken
+    }
+}

@@ -1,0 +1,170 @@
+//! The feed of a node: the events that applying the log makes, for watchers, the history and the log of locks.
+//!
+//! It shares the table's lock, so a reader sees both at one moment.
+//!
+//! Invariants:
+//! 1. No event is made while the table is incomplete.
+//! 2. A watcher has no buffer here, only its [`Cursor`]. One that falls out of the ring has to begin again.
+
+mod bells;
+mod past;
+
+use lockstead_core::events::{Change, Event, Position, Ring, Watched};
+use lockstead_core::history::History;
+use lockstead_core::{Hold, LeaseTime, LockKey};
+
+use bells::{Bell, Bells};
+use past::Past;
+
+/// One read looks at no more events than this, because the table's lock is held meanwhile.
+const LOOKED_AT_MAX: usize = 4_096;
+
+/// The latest events of a node, and its history.
+#[derive(Default)]
+pub struct Feed {
+    ring: Ring,
+    /// The last entry whose events are in the ring.
+    applied: u64,
+    /// For watchers that want renewals, and for those that don't.
+    bells: [Bells; 2],
+    past: Past,
+}
+
+/// A watcher's subject, and its place in the feed.
+#[derive(Debug)]
+pub struct Cursor {
+    watched: Watched,
+    has_renewals: bool,
+    /// The number of the next event. `None` until it is placed.
+    next: Option<u64>,
+    /// The watcher knows all up to here. This may lie between two locks of one event.
+    after: Position,
+    /// Set while it has read all events.
+    bell: Option<Bell>,
+}
+
+/// An event on one lock.
+#[derive(Clone, Debug)]
+pub struct Seen {
+    /// Its position.
+    pub position: Position,
+    /// The change.
+    pub change: Change,
+    /// The lock.
+    pub lock: LockKey,
+    /// The hold, without its secrets.
+    pub hold: Hold,
+}
+
+impl Cursor {
+    /// A cursor that is not placed yet.
+    #[must_use]
+    pub fn new(watched: Watched, has_renewals: bool) -> Self {
+        Self { watched, has_renewals, next: None, after: Position::default(), bell: None }
+    }
+
+    /// The locks that it watches.
+    #[must_use]
+    pub fn watched(&self) -> &Watched {
+        &self.watched
+    }
+
+    /// Everything up to this position was read, or is not for this watcher.
+    #[must_use]
+    pub fn position(&self) -> Position {
+        self.after
+    }
+
+    /// Resolves once there may be something to read.
+    pub async fn readable(&mut self) {
+        if let Some(bell) = &mut self.bell {
+            bell.rings().await;
+        }
+    }
+}
+
+impl Feed {
+    /// Places a cursor at the table's present state.
+    pub fn place_now(&self, cursor: &mut Cursor) {
+        (cursor.next, cursor.after, cursor.bell) = (Some(self.ring.next_number()), self.position(), None);
+    }
+
+    /// Places a cursor after `position`. False if this node doesn't know all events from there on.
+    pub fn place_after(&self, cursor: &mut Cursor, position: Position) -> bool {
+        cursor.next = self.ring.number_after(position).filter(|_| position <= self.position());
+        (cursor.after, cursor.bell) = (position, None);
+        cursor.next.is_some()
+    }
+
+    /// The next events of a watcher, which take about `bytes_max` at most. `None` if its cursor has to be placed first.
+    pub fn read(&mut self, cursor: &mut Cursor, bytes_max: usize) -> Option<Vec<Seen>> {
+        if let Some(bell) = cursor.bell.take() {
+            // The events before the one that rang were for others, so it doesn't matter if they are forgotten.
+            cursor.next = Some(bell.rung_by().unwrap_or(self.ring.next_number()));
+        }
+        let next = cursor.next.as_mut()?;
+        let (mut seen, mut bytes) = (Vec::new(), 0);
+        for event in self.ring.from(*next)?.take(LOOKED_AT_MAX) {
+            let is_wanted = cursor.has_renewals || event.change != Change::Renewed;
+            for (position, lock) in event.locks() {
+                if is_wanted && position > cursor.after && cursor.watched.has(lock) {
+                    bytes += event.hold.memory_bytes();
+                    seen.push(Seen { position, change: event.change, lock: lock.clone(), hold: event.hold.clone() });
+                }
+                cursor.after = cursor.after.max(position);
+            }
+            *next += 1;
+            if bytes >= bytes_max {
+                break;
+            }
+        }
+        if *next == self.ring.next_number() {
+            cursor.after = self.position();
+            cursor.bell = Some(self.bells[usize::from(!cursor.has_renewals)].of(&cursor.watched));
+        }
+        Some(seen)
+    }
+
+    /// The past holds.
+    #[must_use]
+    pub fn history(&self) -> &History {
+        self.past.history()
+    }
+
+    fn position(&self) -> Position {
+        Position::end_of(self.applied)
+    }
+
+    /// Begins the history and the log of locks. What was applied before has been logged by an earlier process.
+    pub(crate) fn begin_recording(&mut self, history_bytes: u64, logged_prefixes: Vec<String>) {
+        self.past.begin(history_bytes, logged_prefixes);
+    }
+
+    /// Takes an event of an entry with this term and lease time.
+    pub(crate) fn push(&mut self, term: u64, time: LeaseTime, event: Event) {
+        self.past.note(term, time, &event);
+        let wanting = if event.change == Change::Renewed { &mut self.bells[..1] } else { &mut self.bells[..] };
+        for bells in wanting.iter_mut().filter(|bells| !bells.is_empty()) {
+            event.locks().for_each(|(_, lock)| bells.ring(lock.name(), self.ring.next_number()));
+        }
+        self.ring.push(event);
+    }
+
+    /// Notes that all events of this entry were pushed.
+    pub(crate) fn applied(&mut self, index: u64) {
+        self.applied = self.applied.max(index);
+    }
+
+    /// Notes that the events up to this entry are unknown, because a snapshot stands for them.
+    pub(crate) fn skip_to(&mut self, index: u64) {
+        for bells in &mut self.bells {
+            bells.ring_all(self.ring.next_number());
+        }
+        self.ring.restart(index);
+        self.applied = index;
+        self.past.skip();
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,84 @@
+//! The record of past holds: the history in memory, and the log lines of `--log-locks`.
+
+use lockstead_api::rfc3339;
+use lockstead_core::events::{Change, Event};
+use lockstead_core::history::{History, PastHold};
+use lockstead_core::{BreakReason, Hold, KeyName, LeaseTime, OwnerName, WallTime};
+use tracing::{info, warn};
+
+use crate::host::wall_time;
+
+#[derive(Default)]
+pub(super) struct Past {
+    history: History,
+    logged_prefixes: Vec<String>,
+    is_recording: bool,
+    /// The term, lease time and wall time of the latest grant.
+    last_grant: Option<(u64, LeaseTime, WallTime)>,
+}
+
+impl Past {
+    pub(super) fn history(&self) -> &History {
+        &self.history
+    }
+
+    pub(super) fn begin(&mut self, history_bytes: u64, logged_prefixes: Vec<String>) {
+        self.history = History::new(usize::try_from(history_bytes).unwrap_or(usize::MAX));
+        self.history.missed_until(wall_time());
+        (self.logged_prefixes, self.is_recording) = (logged_prefixes, true);
+    }
+
+    pub(super) fn skip(&mut self) {
+        self.history.missed_until(wall_time());
+        if !self.logged_prefixes.is_empty() {
+            warn!(target: "locks", "lines about locks are missing here, because this node caught up by a snapshot");
+        }
+    }
+
+    pub(super) fn note(&mut self, term: u64, time: LeaseTime, event: &Event) {
+        let hold = &event.hold;
+        if event.change == Change::Held {
+            self.last_grant = Some((term, time, hold.acquired_at));
+            self.log(hold, None);
+        }
+        if let Some(ending) = event.ending.filter(|_| self.is_recording) {
+            let ended_at = self.wall_time_of(term, time).max(hold.acquired_at);
+            let past = PastHold { hold: hold.clone(), ending, ended_at };
+            self.log(hold, Some(&past));
+            self.history.add(&past);
+        }
+    }
+
+    /// The log has wall times only for grants. Counting from the latest one is right even on a node that applies an entry
+    /// late. Lease time stands still between two terms, so then this node's own clock is the better guess.
+    fn wall_time_of(&self, term: u64, time: LeaseTime) -> WallTime {
+        match self.last_grant {
+            Some((of_grant, lease, wall)) if of_grant == term => WallTime(wall.0.saturating_add(time.ms_since(lease))),
+            _ => wall_time(),
+        }
+    }
+
+    /// Logs a grant or an end. Both formats of the log escape strings, so users' text can't forge a line.
+    fn log(&self, hold: &Hold, end: Option<&PastHold>) {
+        if self.logged_prefixes.is_empty() {
+            return;
+        }
+        let is_logged = |name: &&str| self.logged_prefixes.iter().any(|prefix| name.starts_with(prefix.as_str()));
+        for name in hold.terms().locks().map(|lock| lock.name()).filter(is_logged) {
+            info!(
+                target: "locks",
+                lock = name,
+                fence = hold.fence.0,
+                owner = hold.owner.as_ref().map(OwnerName::as_str),
+                key = hold.key.as_ref().map(KeyName::as_str),
+                labels = hold.metadata.len_bytes().map(|_| tracing::field::debug(&hold.metadata)),
+                at = rfc3339(end.map_or(hold.acquired_at, |end| end.ended_at)),
+                held_ms = end.map(PastHold::held_ms),
+                why = end.map(|end| end.ending.as_str()),
+                reason = hold.break_reason().map(BreakReason::as_str),
+                "{}",
+                if end.is_some() { "ended" } else { "granted" },
+            );
+        }
+    }
+}
