@@ -6,10 +6,12 @@ import socket
 import threading
 import time
 from contextlib import suppress
+from http.client import HTTPException, HTTPResponse
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from itertools import takewhile
 
 from expect import readable
-from messages import Request, Response
+from messages import Request, Response, chunk
 
 LOOPBACK = "127.0.0.1"
 
@@ -100,6 +102,26 @@ class Link(Listener):
             response.headers["lockstead-leader"] = self.leader
         return response
 
+    def forward_stream(self, request, spoil=lambda _: None):
+        """Passes an event stream on, block by block, until either end closes.
+
+        If `spoil(block)` returns bytes, the client gets these in place of the block, and then the link closes for good.
+        """
+        with socket.create_connection(self.node) as node:
+            node.sendall(request.encode(request.target))
+            threading.Thread(target=close_with, args=[request, node], daemon=True).start()
+            with HTTPResponse(node) as stream, suppress(HTTPException):
+                stream.begin()
+                if stream.status != 200:
+                    return None
+                headers = {name: stream.headers[name] for name in ("content-type", "lockstead-cluster")}
+                request.client.sendall(Response(200, b"", headers).head({"transfer-encoding": "chunked"}))
+                while block := b"".join(takewhile(bytes.strip, stream)):
+                    last = spoil(block + b"\n")
+                    request.client.sendall(chunk(last or block + b"\n"))
+                    if last:
+                        return self.close()
+
     def asked(self, path):
         """The requests to this path so far."""
         return [request for request in self.requests if request.path == path]
@@ -177,6 +199,13 @@ class Link(Listener):
                 client.sendall(response.encode())
                 if request.headers.get("connection", "").lower() == "close":
                     return
+
+
+def close_with(request, node):
+    """Ends the connection to the node as soon as the client has left."""
+    request.never_answer()
+    with suppress(OSError):
+        node.shutdown(socket.SHUT_RDWR)
 
 
 def url_of(listener, scheme="http"):

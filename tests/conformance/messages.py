@@ -64,9 +64,13 @@ class Response:
         return self.head({"content-length": len(self.body)}) + self.body
 
     def encode_in_chunks(self):
-        chunks = [self.body[start : start + 50] for start in range(0, len(self.body), 50)]
-        body = b"".join(b"%x\r\n%s\r\n" % (len(chunk), chunk) for chunk in [*chunks, b""])
+        parts = [self.body[start : start + 50] for start in range(0, len(self.body), 50)]
+        body = b"".join(map(chunk, [*parts, b""]))
         return self.head({"transfer-encoding": "chunked", "connection": "close"}) + body
+
+
+def chunk(data):
+    return b"%x\r\n%s\r\n" % (len(data), data)
 
 
 def read_message(stream):
