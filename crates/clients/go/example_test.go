@@ -66,3 +66,17 @@ func ExampleClient_Break() {
 		}
 	}
 }
+
+// Follow who leads.
+func ExampleClient_Watch() {
+	for event, err := range client.Watch(ctx, "leader", lockstead.WatchOptions{}) {
+		if err != nil {
+			log.Fatal(err)
+		}
+		if event.Type == lockstead.EventState {
+			fmt.Println("holders:", len(event.Holds))
+		} else {
+			fmt.Println(event.Type, event.Hold.Labels["host"], event.Hold.Why)
+		}
+	}
+}

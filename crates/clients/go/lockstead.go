@@ -4,7 +4,7 @@
 // [Client.Lock] is what most programs need: a lock that renews itself and says when it is lost. [Client.Run] and
 // [Client.RunOnce] run a function under such a lock. [Client.Acquire], [Client.Renew] and [Client.Release] are for
 // programs that keep the token and the time themselves. [Client.With] is for scheduled jobs, shared locks, semaphores, and
-// several locks at once.
+// several locks at once. [Client.Watch] follows who has a lock.
 //
 // No lock can stop a program that was paused and goes on as if nothing had happened. So send [Lock.Fence] with every
 // write, and let the database refuse a lower fence than the highest it has seen.
@@ -64,8 +64,9 @@ func Key(key string) Option {
 // variable is ignored with http endpoints.
 func KeyFile(path string) Option { return func(c *Client) { c.keys.file = path } }
 
-// Logger gets retries at level Debug. At level Warn it gets failing renewals, lost locks, schedules that look wrong, and
-// locks that were garbage-collected while held. It never gets a token or a key. By default nothing is logged.
+// Logger gets retries at level Debug. At level Warn it gets failing renewals, lost locks, interrupted watches, schedules
+// that look wrong, and locks that were garbage-collected while held. It never gets a token or a key. By default nothing
+// is logged.
 func Logger(logger *slog.Logger) Option {
 	return func(c *Client) { c.logger = cmp.Or(logger, slog.New(slog.DiscardHandler)) }
 }

@@ -16,9 +16,13 @@ import (
 )
 
 type request struct {
-	Op, Name, Owner, Token, Prefix, Reason string
+	Op, Name, Owner, Token, Reason string
 
-	TTL, Wait, Delay, Within, Work, After, Keep float64 // in seconds
+	TTL, Wait, Delay, Within, Work, Keep float64 // in seconds
+
+	Prefix   *string // An empty one can be watched.
+	After    any     // seconds in cancel, and an id in watch
+	Renewals bool
 
 	Labels       map[string]string
 	Fence        uint64
@@ -40,6 +44,7 @@ type driver struct {
 	client *lockstead.Client
 	locks  map[string]*lockstead.Lock
 	crowds map[string][]*lockstead.Lock // by prefix
+	watch  *watch
 }
 
 func main() {
@@ -54,7 +59,7 @@ func main() {
 		}
 		client.Timeout = seconds(number)
 	}
-	d := driver{client, map[string]*lockstead.Lock{}, map[string][]*lockstead.Lock{}}
+	d := driver{client, map[string]*lockstead.Lock{}, map[string][]*lockstead.Lock{}, new(watch)}
 	in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
 	for {
 		var r request
@@ -109,14 +114,15 @@ func (d driver) do(ctx context.Context, r request) (answer, error) {
 	case "lock_many":
 		return answer{}, d.lockMany(ctx, r)
 	case "held_many":
-		return answer{"held": d.heldMany(r.Prefix)}, nil
+		return answer{"held": d.heldMany(r.prefix())}, nil
 	case "unlock_many":
-		return answer{}, d.unlockMany(r.Prefix)
+		return answer{}, d.unlockMany(r.prefix())
 	case "with":
 		return d.with(ctx, r)
 	case "cancel":
 		ctx, cancel := context.WithCancel(ctx)
-		defer time.AfterFunc(seconds(r.After), cancel).Stop()
+		after, _ := r.After.(float64)
+		defer time.AfterFunc(seconds(after), cancel).Stop()
 		said, err := d.lock(ctx, r)
 		if errors.Is(err, context.Canceled) {
 			return answer{"cancelled": true}, nil
@@ -130,13 +136,21 @@ func (d driver) do(ctx context.Context, r request) (answer, error) {
 		return shownJob(job), err
 	case "list":
 		names, locks := []string{}, []answer{}
-		for info, err := range d.client.ListStates(ctx, r.Prefix) {
+		for info, err := range d.client.ListStates(ctx, r.prefix()) {
 			if err != nil {
 				return nil, err
 			}
 			names, locks = append(names, info.Name), append(locks, shown(info))
 		}
 		return answer{"names": names, "locks": locks}, nil
+	case "watch":
+		d.watch.open(ctx, d.client, r)
+		return answer{}, nil
+	case "next":
+		return d.watch.next()
+	case "unwatch":
+		d.watch.close()
+		return answer{}, nil
 	case "break":
 		freeIn, err := d.client.Break(ctx, r.Name, r.Fence, r.Reason, r.HolderIsDead)
 		return answer{"free_in": freeIn.Seconds()}, err
@@ -163,6 +177,8 @@ func (d driver) locker(r request) lockstead.Locker {
 	})
 }
 
+func (r request) prefix() string { return *cmp.Or(r.Prefix, new(string)) }
+
 func (r request) hasTerms() bool { return r.Shared || r.Limit != 0 || r.Permits != 0 || r.Also != nil }
 
 func (d driver) lock(ctx context.Context, r request) (answer, error) {
@@ -179,11 +195,11 @@ func (d driver) lock(ctx context.Context, r request) (answer, error) {
 
 func (d driver) lockMany(ctx context.Context, r request) error {
 	for i := range r.Count {
-		lock, err := d.locker(r).Lock(ctx, r.Prefix+strconv.Itoa(i), r.options())
+		lock, err := d.locker(r).Lock(ctx, r.prefix()+strconv.Itoa(i), r.options())
 		if err != nil {
 			return err
 		}
-		d.crowds[r.Prefix] = append(d.crowds[r.Prefix], lock)
+		d.crowds[r.prefix()] = append(d.crowds[r.prefix()], lock)
 	}
 	return nil
 }
