@@ -19,6 +19,7 @@ export class Address {
   failedAt;
   answeredAt = -Infinity;
   prefixDroppedAt = -Infinity;
+  #ca;
 
   /**
    * @param {URL} url
@@ -30,12 +31,24 @@ export class Address {
     this.prefix = url.pathname.replace(/\/+$/, "");
     this.isHint = source === "hint";
     this.isSecure = url.protocol === "https:";
+    this.#ca = ca;
     // The agent unrefs idle sockets, so they don't keep the program running.
-    this.agent = new (this.isSecure ? https : http).Agent({
+    this.agent = this.newAgent({
       keepAlive: true,
       timeout: IDLE_MAX,
       maxFreeSockets: IDLE_CONNECTIONS_MAX,
-      ...(ca && { secureContext: ca }),
+    });
+  }
+
+  /**
+   * A pool of connections of its own. By default it keeps none open.
+   *
+   * @param {http.AgentOptions} [options]
+   */
+  newAgent(options) {
+    return new (this.isSecure ? https : http).Agent({
+      ...options,
+      ...(this.#ca && { secureContext: this.#ca }),
     });
   }
 

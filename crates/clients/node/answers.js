@@ -30,6 +30,7 @@ export const RENEW = "/v1/locks/renew";
 export const RELEASE = "/v1/locks/release";
 export const GET = "/v1/locks/get";
 export const LIST = "/v1/locks/list";
+export const WATCH = "/v1/locks/watch";
 export const GET_JOB = "/v1/jobs/get";
 export const BREAK = "/v1/admin/locks/break";
 
@@ -75,6 +76,8 @@ const IS_COMPLETE = {
   [GET]: isLock,
   [LIST]: ({ locks, next }) =>
     areRecords(locks) && locks.every(isLock) && isString(next ?? ""),
+  // Only an event stream answers a watch.
+  [WATCH]: () => false,
   [GET_JOB]: (job) => isString(job.name) && isRecord(job.last_start),
   [BREAK]: (answer) => isInteger(answer.free_in_ms),
 };
@@ -166,7 +169,7 @@ function judgeFailure({ message, code = "", rawPacket }) {
  * @param {string} text
  * @returns {Json | undefined}
  */
-function parse(text) {
+export function parse(text) {
   try {
     const body = JSON.parse(text);
     return isRecord(body) ? body : undefined;

@@ -50,10 +50,10 @@ import { watchPulse } from "./pulse.js";
  * @property {(() => void)[]} timers
  */
 
-const PATIENCE = 1_000;
+export const PATIENCE = 1_000;
 // A node answers within 5 s. Only a try that is older than this is given up.
-const STALE = 6_000;
-const PAUSE_MIN = 50;
+export const STALE = 6_000;
+export const PAUSE_MIN = 50;
 // Proxies close connections that are silent for a minute.
 const WAIT_MAX = 50_000;
 const EXTRA_TRIES_MAX = 2;

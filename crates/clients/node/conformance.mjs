@@ -18,6 +18,7 @@ const timeout = ms(process.env.LOCKSTEAD_TIMEOUT);
 const client = new Client(undefined, { timeout });
 const locks = new Map();
 const crowds = new Map();
+let watch;
 const workLog = process.env.LOCKSTEAD_WORK_LOG;
 
 const operations = {
@@ -121,6 +122,24 @@ const operations = {
     for await (const lock of client.list(prefix)) listed.push(lock);
     return { names: listed.map((lock) => lock.name), locks: listed };
   },
+  async watch({ name, prefix, renewals, after }) {
+    await operations.unwatch();
+    try {
+      watch =
+        prefix === undefined
+          ? client.watch(name, { renewals, after })
+          : client.watchPrefix(prefix, { renewals, after });
+    } catch (error) {
+      if (!(error instanceof TypeError)) throw error;
+      return { error: "refused", message: error.message };
+    }
+  },
+  async next() {
+    return (await watch.next()).value;
+  },
+  async unwatch() {
+    await watch?.return();
+  },
   async break({ name, fence, reason, holder_is_dead: holderIsDead }) {
     const options = { holderIsDead };
     const broken = await client.breakLock(name, fence, reason, options);
@@ -146,6 +165,7 @@ for await (const line of createInterface({ input: process.stdin })) {
   }
   console.log(JSON.stringify(answer));
 }
+await operations.unwatch();
 
 function kind(error) {
   if (error instanceof HeldError) return "held";

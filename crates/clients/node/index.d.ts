@@ -64,6 +64,31 @@ export class Client {
   list(prefix?: string): AsyncGenerator<HeldLock, void, undefined>;
 
   /**
+   * The state of a lock, and then each change. A watch informs and may lag: only
+   * holding the lock, or a fence, protects anything.
+   *
+   * It has a connection of its own, which closes when you leave the loop or
+   * `signal` aborts. Events are read only as fast as you take them.
+   *
+   * If no node opens the stream within `timeout`, you get an `UnavailableError`.
+   * Once one has, the watch reconnects and resumes by itself for ever. A
+   * `RefusedError` ends it, as when the key was revoked.
+   */
+  watch(
+    name: string,
+    options?: WatchOptions,
+  ): AsyncGenerator<WatchEvent, void, undefined>;
+
+  /**
+   * `watch` for all locks whose names begin with `prefix`, which may be empty. If
+   * they have more than 10,000 holds, you get a `RefusedError`.
+   */
+  watchPrefix(
+    prefix: string,
+    options?: WatchOptions,
+  ): AsyncGenerator<WatchEvent, void, undefined>;
+
+  /**
    * Breaks a lock whose holder doesn't release it. The holder can't renew it
    * any more, and nobody else gets it for `free_in_ms`, while the holder may
    * still count on it.
@@ -116,7 +141,10 @@ export interface ClientOptions {
 export interface Logger {
   /** Gets each try that has failed or is slow. */
   debug(message: string): unknown;
-  /** Gets failing renewals, lost locks, and schedules that look wrong. */
+  /**
+   * Gets failing renewals, lost locks, interrupted watches, and schedules that
+   * look wrong.
+   */
   warn(message: string): unknown;
 }
 
@@ -347,6 +375,57 @@ export interface Waiter extends ShownTerms {
   owner: string | null;
   waiting_ms: number;
   metadata: Record<string, string>;
+}
+
+export interface WatchOptions {
+  /** Asks for `renewed` events too. */
+  renewals?: boolean;
+  /**
+   * The `id` of the last event that you have handled in an earlier watch of the
+   * same locks. The watch resumes after it if it can, and otherwise begins with
+   * a `state`.
+   */
+  after?: string;
+  /** Ends the watch at once. The loop throws the signal's reason. */
+  signal?: AbortSignal;
+}
+
+/** Types of events that only a newer cluster knows are skipped. */
+export type WatchEvent = StateEvent | ChangeEvent;
+
+/** It replaces all that you knew, and may come again at any time. */
+export interface StateEvent {
+  type: "state";
+  /** Opaque, for the option `after`. */
+  id: string;
+  /** Empty if the locks are free. */
+  holds: Hold[];
+}
+
+export interface ChangeEvent {
+  /**
+   * - `held`: the lock was granted
+   * - `renewed`: only with the option `renewals`
+   * - `done`: the work is done, and the hold only keeps others from the lock
+   * - `cooldown`: the holder has lost the lock, which stays taken for a while
+   * - `ended`: the hold is gone
+   */
+  type: "held" | "renewed" | "done" | "cooldown" | "ended";
+  /** Opaque, for the option `after`. */
+  id: string;
+  /** The whole hold as it is now. */
+  hold: Hold;
+}
+
+/**
+ * One holder of one lock. `name` and `fence` identify it. A holder of several
+ * locks has one hold for each.
+ */
+export interface Hold extends Holder {
+  name: string;
+  /** `null` unless the event is `ended`. A newer cluster may have more values. */
+  why:
+    "released" | "expired" | "given_back" | "broken" | "cooldown_over" | null;
 }
 
 /** What all errors of this package have in common. */

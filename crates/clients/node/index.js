@@ -20,11 +20,14 @@ import {
   checkTerms,
   checkTimeLimit,
   checkTtl,
+  checkWatchTerms,
   knownOptions,
   LOCK_OPTIONS,
+  WATCH_OPTIONS,
   WORK_OPTIONS,
 } from "./options.js";
 import { Renewer } from "./renewer.js";
+import { Watcher } from "./watcher.js";
 
 export {
   AlreadyDoneError,
@@ -136,6 +139,16 @@ export class Client {
     } while (after);
   }
 
+  watch(name, options) {
+    const target = { name: checkString("name", name) };
+    if (target.name) return this.#watch(target, options);
+    throw new TypeError("name is empty: to watch all locks, use watchPrefix");
+  }
+
+  watchPrefix(prefix, options) {
+    return this.#watch({ prefix: checkString("prefix", prefix) }, options);
+  }
+
   async breakLock(name, fence, reason, options) {
     const { holderIsDead } = knownOptions(options, ["holderIsDead"], this.#log);
     const body = {
@@ -157,6 +170,11 @@ export class Client {
     const granted = await this.#take(name, terms);
     const lease = new Lease(granted, this.#renewer, this.#log);
     return new Lock(this.#cluster, lease, granted.answer, terms);
+  }
+
+  #watch(target, options) {
+    const known = knownOptions(options, WATCH_OPTIONS, this.#log);
+    return new Watcher(this.#cluster, target, checkWatchTerms(known)).events();
   }
 
   #take(name, terms) {

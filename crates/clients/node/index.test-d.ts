@@ -9,6 +9,7 @@ import {
   RefusedError,
   UnavailableError,
   type AcquireOptions,
+  type Hold,
   type Job,
   type Lock,
   type LockOptions,
@@ -110,6 +111,14 @@ await run.done?.();
 await run.fail?.();
 const job: Job | undefined = await client.getJob("a");
 console.log(job?.last_success?.fence, job?.overdue);
+
+const resumed = { renewals: true, after: "id", signal: lock.signal };
+for await (const event of client.watchPrefix("jobs/", resumed)) {
+  const holds: Hold[] = event.type === "state" ? event.holds : [event.hold];
+  console.log(event.id, holds[0]?.name, holds[0]?.why, holds[0]?.fence);
+}
+// @ts-expect-error: only a state has holds
+for await (const event of client.watch("a")) console.log(event.holds);
 
 // Mocks that were written for release 0.2. They must compile unchanged.
 const oldLock: Lock = {

@@ -35,6 +35,15 @@ import { hostZone } from "./zone.js";
  * @property {boolean} isAtGiven
  */
 
+/**
+ * The checked options of a watch.
+ *
+ * @typedef {object} WatchTerms
+ * @property {boolean} renewals
+ * @property {string} after empty if there is nothing to resume
+ * @property {AbortSignal | undefined} signal
+ */
+
 export const ACQUIRE_OPTIONS = [
   "ttl",
   "wait",
@@ -50,6 +59,7 @@ export const ACQUIRE_OPTIONS = [
 ];
 export const LOCK_OPTIONS = [...ACQUIRE_OPTIONS, "schedule", "zone", "at"];
 export const WORK_OPTIONS = [...LOCK_OPTIONS, "keep"];
+export const WATCH_OPTIONS = ["renewals", "after", "signal"];
 
 /**
  * Returns the options that are `known`, and warns of all others.
@@ -92,6 +102,18 @@ export function checkTerms(options) {
   if (keep > 0) requireExclusive("keep", terms);
   if (terms.unlessDone) requireExclusive("unlessDone", terms);
   return { ...terms, due: checkDue(options, terms) };
+}
+
+/**
+ * @param {Record<string, unknown>} options
+ * @returns {WatchTerms}
+ */
+export function checkWatchTerms({ renewals, after, signal }) {
+  return {
+    renewals: checkFlag("renewals", renewals) ?? false,
+    after: checkString("after", after ?? ""),
+    signal: checkSignal(signal),
+  };
 }
 
 /**
