@@ -94,6 +94,17 @@ async def perform_on_many(
     return {}
 
 
+async def perform_on_watch(client: Any, watches: list[Any], op: str, **options: Any) -> dict[str, Any]:
+    is_async = isinstance(client, lockstead.AsyncClient)
+    if op == "next":
+        return dict(vars(await watches[-1].__anext__() if is_async else next(watches[-1])))
+    if op == "watch":
+        watches.append(client.watch(**options) if "name" in options else client.watch_prefix(**options))
+    else:  # The watch stays in the list, so that it is not the garbage collector that closes it.
+        await result(watches[-1].aclose() if is_async else watches[-1].close())
+    return {}
+
+
 async def perform(client: Any, locks: dict[str, Any], op: str, name: str = "", **options: Any) -> dict[str, Any]:
     if "at" in options:
         options["at"] = datetime.fromisoformat(options["at"].replace("Z", "+00:00"))
@@ -158,9 +169,14 @@ async def main() -> None:
     kind = lockstead.AsyncClient if "--async" in sys.argv else lockstead.Client
     client = kind(timeout=float(os.environ.get("LOCKSTEAD_TIMEOUT", "10")))
     locks: dict[str, Any] = {}
+    watches: list[Any] = []
     while line := await asyncio.to_thread(sys.stdin.readline):
+        request = json.loads(line)
         try:
-            answer = await perform(client, locks, **json.loads(line))
+            if request["op"] in ("watch", "next", "unwatch"):
+                answer = await perform_on_watch(client, watches, **request)
+            else:
+                answer = await perform(client, locks, **request)
         except (lockstead.Error, ValueError) as error:
             answer = {"error": KINDS[type(error)], "message": str(error)}
             if isinstance(error, lockstead.Held):

@@ -8,14 +8,16 @@
 `AsyncClient` is the same for asyncio. All times are in seconds.
 """
 
-from .aio import AsyncClient, AsyncLock
-from .client import Client, Lock
+from ._events import WatchEvent
+from .aio import AsyncClient, AsyncLock, AsyncWatch
+from .client import Client, Lock, Watch
 from .errors import AlreadyDone, Error, Held, NotHolder, Refused, Unavailable
 
 __all__ = [
     "AlreadyDone",
     "AsyncClient",
     "AsyncLock",
+    "AsyncWatch",
     "Client",
     "Error",
     "Held",
@@ -23,4 +25,6 @@ __all__ = [
     "NotHolder",
     "Refused",
     "Unavailable",
+    "Watch",
+    "WatchEvent",
 ]

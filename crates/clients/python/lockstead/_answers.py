@@ -20,6 +20,7 @@ RENEW = "/v1/locks/renew"
 RELEASE = "/v1/locks/release"
 GET = "/v1/locks/get"
 LIST = "/v1/locks/list"
+WATCH = "/v1/locks/watch"
 JOB = "/v1/jobs/get"
 BREAK = "/v1/admin/locks/break"
 
@@ -45,7 +46,7 @@ class Answer(NamedTuple):
 def read(path: str, request: Json | None, response: Response, key: str) -> Answer | Trouble:
     """The answer to a request, if the response is one."""
     status = response.status
-    body = _object(response.body)
+    body = json_object(response.body)
     is_signed = response.cluster is not None
 
     # A node has no cluster id before it has joined, and a proxy may answer /livez itself.
@@ -68,7 +69,7 @@ def read(path: str, request: Json | None, response: Response, key: str) -> Answe
 
 def as_trouble(answer: Answer) -> Trouble:
     """An answer that doesn't decide."""
-    return Trouble(Fault.PASSING, _printable(answer.body["message"]), answer.code in UNCHANGED)
+    return Trouble(Fault.PASSING, printable(answer.body["message"]), answer.code in UNCHANGED)
 
 
 def as_error(answer: Answer, name: str | None = None) -> Error:
@@ -76,7 +77,7 @@ def as_error(answer: Answer, name: str | None = None) -> Error:
 
     `name` is the lock that was asked for: an older node doesn't say which one is in the way.
     """
-    message = _printable(answer.body["message"])
+    message = printable(answer.body["message"])
     if answer.code == "not_holder":
         return NotHolder(message)
     if answer.code == "already_done":
@@ -104,7 +105,7 @@ def _already_done(refusal: Json, name: str | None) -> AlreadyDone:
     message = f"the period {run.get('period')} is already done: {who} ran it at {when}" if run else refusal["message"]
     period, next_period = time_of(refusal.get("period")), time_of(refusal.get("next_period"))
     return AlreadyDone(
-        _printable(f"{name!r}: {message}"), name=name, period=period, next_period=next_period, last_success=run
+        printable(f"{name!r}: {message}"), name=name, period=period, next_period=next_period, last_success=run
     )
 
 
@@ -120,7 +121,7 @@ def _held(refusal: Json, asked_for: str | None) -> Held:
     period, holder_period = time_of(refusal.get("period")), time_of(refusal.get("holder_period"))
     if period and holder_period and holder_period < period:
         message += f"; it still runs the earlier period {refusal['holder_period']}"
-    message = _printable(f"{name!r}: {message}" if name else message)
+    message = printable(f"{name!r}: {message}" if name else message)
     return Held(
         message,
         holders,
@@ -133,7 +134,7 @@ def _held(refusal: Json, asked_for: str | None) -> Held:
     )
 
 
-def _object(data: bytes) -> Json | None:
+def json_object(data: bytes | bytearray) -> Json | None:
     try:
         parsed = json.loads(data)
     except (ValueError, RecursionError) as error:
@@ -201,9 +202,9 @@ def _who(holder: Json) -> str:
 def _quoted(text: str, key: str) -> str:
     """A proxy's text, short and without secrets: it may repeat the request."""
     text = re.sub("[0-9a-f]{32,}", "...", text.replace(key, "...") if key else text)
-    return _printable(text[:QUOTED_LETTERS_MAX])
+    return printable(text[:QUOTED_LETTERS_MAX])
 
 
-def _printable(text: str) -> str:
+def printable(text: str) -> str:
     """The text without characters that could steer a terminal."""
     return "".join(letter if letter.isprintable() else "?" for letter in text[:2000])

@@ -18,6 +18,7 @@ from ._address import read_endpoints
 from ._answers import ACQUIRE, BREAK, GET, JOB, LIST, LIVEZ, RELEASE, RENEW, Answer, as_error
 from ._ask import Ask, Budget, Reply
 from ._cluster import Cluster
+from ._follower import Follower
 from ._hold import Ending, Hold, deadline_of
 from ._inputs import Duration, Json, Terms, ms
 from ._loop import LoopRenewer
@@ -200,6 +201,14 @@ class Calls:
     def page(self, prefix: str, after: str) -> Steps[Json]:
         """One page of the locks that are held."""
         return _body((yield from self._ask(f"{LIST}?{_query(prefix=prefix, after=after, limit=1000)}")))
+
+    def watch(self, field: str, watched: str, renewals: bool, after: str | None) -> Follower:
+        """`field` is "name" or "prefix"."""
+        fields = {field: _inputs.string(field, watched)}
+        if _inputs.boolean("renewals", renewals):
+            fields["renewals"] = "true"
+        last_id = "" if after is None else _inputs.string("after", after)
+        return Follower(self._cluster, self._timeout, _query(**fields), last_id)
 
     def break_lock(self, name: str, fence: int, reason: str, holder_is_dead: bool) -> Steps[Json]:
         request = {

@@ -72,13 +72,19 @@ class Connection:
         """The node sees this even if a child has a copy of the socket. But a child leaves its parent's one open."""
         _open.discard(self)
         try:
+            self.shut_down()
+        finally:
+            self.socket.close()
+
+    def shut_down(self) -> None:
+        """Ends the connection but keeps its descriptor, which another thread may be waiting for."""
+        try:
             if self._pid == os.getpid():
-                self.socket.shutdown(socket.SHUT_RDWR)
+                # The method of `SSLSocket` would also drop the TLS state that the other thread is using.
+                socket.socket.shutdown(self.socket, socket.SHUT_RDWR)
         except OSError as error:
             if is_from_handler(error):
                 raise
-        finally:
-            self.socket.close()
 
 
 class Pool:

@@ -63,7 +63,8 @@ class Exchange:
         except (OSError, HTTPException, ValueError) as error:
             if is_from_handler(error):  # Handlers like to raise TimeoutError, which is an OSError.
                 raise
-            self.outcome = self._trouble(error)
+            has_received = bool(self._reader.received)
+            self.outcome = trouble_of(error, is_sent=self.is_sent, has_received=has_received, is_reused=self._is_reused)
         if (self.interest, self.is_sent) != before:
             self.moved = now()
 
@@ -102,19 +103,21 @@ class Exchange:
             if response := self._reader.response(is_closed=not data):
                 return response
 
-    def _trouble(self, error: Exception) -> Trouble:
-        if isinstance(error, SpeaksTls):
-            return Trouble(Fault.MISCONFIGURED, str(error))
-        if isinstance(error, Garbage):
-            return Trouble(Fault.STRANGER, str(error))
-        if isinstance(error, ssl.SSLCertVerificationError):
-            return Trouble(Fault.MISCONFIGURED, f"its certificate is not trusted: is LOCKSTEAD_CA right? ({error})")
-        # The other kinds of `SSLError` mean only that the connection was lost.
-        if type(error) is ssl.SSLError and not self.is_sent and "EOF" not in str(error):
-            return Trouble(Fault.MISCONFIGURED, f"it doesn't speak TLS: try http:// ({error})")
-        if self._reader.received and not isinstance(error, OSError):
-            # The parser's own message quotes the response.
-            what = "was cut off" if isinstance(error, IncompleteRead) else "is not valid HTTP"
-            return Trouble(Fault.PASSING, f"the response {what}")
-        is_stale = self._is_reused and not self._reader.received
-        return Trouble(Fault.STALE if is_stale else Fault.PASSING, str(error) or type(error).__name__)
+
+def trouble_of(error: Exception, *, is_sent: bool, has_received: bool, is_reused: bool = False) -> Trouble:
+    """The meaning of an error on a connection."""
+    if isinstance(error, SpeaksTls):
+        return Trouble(Fault.MISCONFIGURED, str(error))
+    if isinstance(error, Garbage):
+        return Trouble(Fault.STRANGER, str(error))
+    if isinstance(error, ssl.SSLCertVerificationError):
+        return Trouble(Fault.MISCONFIGURED, f"its certificate is not trusted: is LOCKSTEAD_CA right? ({error})")
+    # The other kinds of `SSLError` mean only that the connection was lost.
+    if type(error) is ssl.SSLError and not is_sent and "EOF" not in str(error):
+        return Trouble(Fault.MISCONFIGURED, f"it doesn't speak TLS: try http:// ({error})")
+    if has_received and not isinstance(error, OSError):
+        # The parser's own message quotes the response.
+        what = "was cut off" if isinstance(error, IncompleteRead) else "is not valid HTTP"
+        return Trouble(Fault.PASSING, f"the response {what}")
+    is_stale = is_reused and not has_received
+    return Trouble(Fault.STALE if is_stale else Fault.PASSING, str(error) or type(error).__name__)

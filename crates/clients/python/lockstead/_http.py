@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import socket
+from collections.abc import Iterator
+from contextlib import contextmanager
 from http.client import HTTPConnection, HTTPException, HTTPResponse
 from typing import Any, NamedTuple, cast
 
@@ -23,6 +25,16 @@ class Response(NamedTuple):
     cluster: str | None
     leader: str | None
     is_reusable: bool  # Its connection can take another request.
+
+
+class Head(NamedTuple):
+    """The status and headers of a response whose body may never end."""
+
+    status: int
+    cluster: str | None
+    is_event_stream: bool
+    is_chunked: bool
+    size: int  # The body begins at this byte.
 
 
 class Garbage(HTTPException):
@@ -61,12 +73,20 @@ class Reader:
         if len(self.received) > RESPONSE_BYTES_MAX:
             raise Garbage("the response is too large")
 
+    def head(self, *, is_closed: bool) -> Head | None:
+        """As `response`, but without waiting for the body."""
+        self._check_protocol()
+        source = _Received(self.received, is_closed)
+        try:
+            with _begin(source) as response:
+                is_event_stream = response.headers.get_content_type() == "text/event-stream"
+                return Head(response.status, _cluster_of(response), is_event_stream, response.chunked, source.at)
+        except _Short:
+            return None
+
     def response(self, *, is_closed: bool) -> Response | None:
         """None if more has to come. Raises `HTTPException` if this can't become a whole response."""
-        if self.received.startswith(TLS_RECORDS):
-            raise SpeaksTls("it doesn't speak HTTP: try https://")
-        if not b"HTTP/".startswith(self.received[:5]):
-            raise Garbage("it doesn't speak HTTP")
+        self._check_protocol()
         # Each parse starts at the first byte, so there is none while it can't succeed.
         may_be_whole = self.received.endswith((b"\n\r\n", b"\n\n")) if self._is_chunked else True
         if not is_closed and (len(self.received) < self._needed or not may_be_whole):
@@ -77,18 +97,34 @@ class Reader:
             self._needed = short.needed
             return None
 
+    def _check_protocol(self) -> None:
+        if self.received.startswith(TLS_RECORDS):
+            raise SpeaksTls("it doesn't speak HTTP: try https://")
+        if not b"HTTP/".startswith(self.received[:5]):
+            raise Garbage("it doesn't speak HTTP")
+
     def _parse(self, source: _Received) -> Response:
-        while True:
-            with HTTPResponse(cast(socket.socket, source)) as response:
-                response.begin()
-                if response.status < 200:  # An interim response: the real one follows.
-                    continue
-                self._is_chunked = response.chunked
-                body = response.read()
-                cluster, leader = response.getheader("lockstead-cluster"), response.getheader("lockstead-leader")
-                is_id = cluster and cluster.isascii() and cluster.isprintable()
-                is_reusable = not response.will_close and not source.is_closed and source.at == len(self.received)
-                return Response(response.status, body, cluster if is_id else None, leader, is_reusable)
+        with _begin(source) as response:
+            self._is_chunked = response.chunked
+            body, leader = response.read(), response.getheader("lockstead-leader")
+            is_reusable = not response.will_close and not source.is_closed and source.at == len(self.received)
+            return Response(response.status, body, _cluster_of(response), leader, is_reusable)
+
+
+@contextmanager
+def _begin(source: _Received) -> Iterator[HTTPResponse]:
+    """The response, read up to its body."""
+    while True:
+        with HTTPResponse(cast(socket.socket, source)) as response:
+            response.begin()
+            if response.status >= 200:  # After an interim response, the real one follows.
+                yield response
+                return
+
+
+def _cluster_of(response: HTTPResponse) -> str | None:
+    cluster = response.getheader("lockstead-cluster")
+    return cluster if cluster and cluster.isascii() and cluster.isprintable() else None
 
 
 class _Writer(HTTPConnection):

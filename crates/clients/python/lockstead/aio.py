@@ -12,8 +12,9 @@ from ._decorator import F, decorator
 from ._inputs import Duration, Json, Labels, Names, terms
 from ._interrupts import is_called_by_with
 from ._loop import run
+from ._watch import AsyncWatch
 
-__all__ = ["AsyncClient", "AsyncLock", "Taking"]
+__all__ = ["AsyncClient", "AsyncLock", "AsyncWatch", "Taking"]
 
 
 class AsyncClient:
@@ -162,6 +163,14 @@ class AsyncClient:
             for lock in page["locks"]:
                 yield lock
             after = page["next"]
+
+    def watch(self, name: str, *, renewals: bool = False, after: str | None = None) -> AsyncWatch:
+        """As `Client.watch`, for `async with` and `async for`."""
+        return AsyncWatch(self._calls.watch("name", name, renewals, after))
+
+    def watch_prefix(self, prefix: str, *, renewals: bool = False, after: str | None = None) -> AsyncWatch:
+        """As `Client.watch_prefix`."""
+        return AsyncWatch(self._calls.watch("prefix", prefix, renewals, after))
 
     async def break_lock(self, name: str, fence: int, reason: str, *, holder_is_dead: bool = False) -> Json:
         """As `Client.break_lock`."""

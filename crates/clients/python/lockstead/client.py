@@ -12,8 +12,9 @@ from ._decorator import F, decorator
 from ._inputs import Duration, Json, Labels, Names, terms
 from ._interrupts import is_called_by_with
 from ._steps import run
+from ._watch import Watch
 
-__all__ = ["Client", "Lock"]
+__all__ = ["Client", "Lock", "Watch"]
 
 
 class Client:
@@ -199,6 +200,22 @@ class Client:
             page = run(self._calls.page(prefix, after))
             yield from page["locks"]
             after = page["next"]
+
+    def watch(self, name: str, *, renewals: bool = False, after: str | None = None) -> Watch:
+        """Follows a lock: first its state, then each change. A watch may lag, so it protects nothing.
+
+        With `renewals`, each renewal is an event too. With the `id` of an event as `after`, the watch goes on from
+        there, or begins with a state if the node can't.
+
+        It connects when you ask for the first event, and raises `Unavailable` if no node serves it within the client's
+        `timeout`. After that it reconnects for ever, and loses or repeats no event, unless a new state replaces them.
+        A node's refusal raises `Refused` at any time.
+        """
+        return Watch(self._calls.watch("name", name, renewals, after))
+
+    def watch_prefix(self, prefix: str, *, renewals: bool = False, after: str | None = None) -> Watch:
+        """As `watch`, for all locks whose names begin with `prefix`, which may be empty."""
+        return Watch(self._calls.watch("prefix", prefix, renewals, after))
 
     def break_lock(self, name: str, fence: int, reason: str, *, holder_is_dead: bool = False) -> Json:
         """Takes the lock away from the holder with this fence.
