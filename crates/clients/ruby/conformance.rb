@@ -52,8 +52,27 @@ class Conformance
     when 'job' then job(@client.job(name))
     when 'list' then @client.list(request[:prefix]).to_a.then { |locks| { names: locks.map { _1[:name] }, locks: } }
     when 'break' then break_lock(name, request)
+    when 'watch' then watch(request)
+    when 'next' then @watch.resume(true).to_h.compact
+    when 'unwatch' then unwatch
     else raise ArgumentError, "unknown op in #{request}"
     end
+  end
+
+  # The fiber waits in the block of the watch, until it is told to go on or to leave the block.
+  def watch(request)
+    options = request.slice(:renewals, :after)
+    name, prefix = request.values_at(:name, :prefix)
+    events = prefix ? @client.watch_prefix(prefix, **options) : @client.watch(name, **options)
+    @watch = Fiber.new { |wanted| events.each { |event| break unless Fiber.yield(event) } if wanted }
+    {}
+  rescue ArgumentError => e
+    { error: 'refused', message: e.message }
+  end
+
+  def unwatch
+    @watch.resume(false) if @watch&.alive?
+    {}
   end
 
   def held(error)

@@ -8,6 +8,7 @@ require_relative 'interruption_test'
 require_relative 'network_test'
 require_relative 'schedule_test'
 require_relative 'terms_test'
+require_relative 'watch_test'
 require_relative 'worker_test'
 
 class LocksteadTest < TestCase

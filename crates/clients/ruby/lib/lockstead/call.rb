@@ -110,9 +110,7 @@ module Lockstead
     def other_answers = @ended.map(&:outcome).grep(Answer)
 
     # What went wrong at each endpoint; nil if nothing did.
-    def trouble
-      @troubles.map { |node, trouble| "#{node.url}: #{trouble.message}" }.join('; ') if @troubles.any?
-    end
+    def trouble = (Trouble.list(@troubles) if @troubles.any?)
 
     private
 

@@ -114,6 +114,22 @@ module Lockstead
       end
     end
 
+    # Yields an Event with the holders of a lock, and then one for each change, until you leave the block. Without a
+    # block it returns an Enumerator. A watch informs and may lag: only holding the lock, or a fence, protects.
+    #
+    # Raises Unavailable if no node serves it within the client's timeout. Once it has begun, it reconnects for ever.
+    #
+    # +renewals+:: also yield an event for each renewal
+    # +after+:: the id of an event, to go on from there. If the node can't, the watch begins with a 'state' as usual
+    def watch(name, renewals: false, after: nil, &block)
+      Watch.new(@cluster, { name: Input.string(:name, name) }, renewals:, after:).each(&block)
+    end
+
+    # As #watch, for all locks whose names begin with +prefix+.
+    def watch_prefix(prefix = '', renewals: false, after: nil, &block)
+      Watch.new(@cluster, { prefix: Input.string(:prefix, prefix) }, renewals:, after:).each(&block)
+    end
+
     # Takes the lock away from the holder with this fence, who can't renew it any more. Nobody else gets it while that
     # holder may still count on it, unless you say that the holder is dead. Raises NotHolder if nobody has this fence.
     def break_lock(name, fence, reason, holder_is_dead: false)

@@ -38,6 +38,14 @@ module Lockstead
         @budget&.bytes_left = bytes
       end
 
+      # Yields a chunked body as it comes. Net::HTTP's own reader waits for two more bytes even if it is interrupted.
+      def each_chunk(&block)
+        while (size = @socket.readline.hex).positive?
+          @socket.read(size, Net::ReadAdapter.new(block))
+          @socket.readline
+        end
+      end
+
       private
 
       def on_connect
@@ -105,6 +113,23 @@ module Lockstead
       @kept_open = response.http_version == '1.1' ? !response.connection_close? : response.connection_keep_alive?
       @idle_since = Lockstead.now
       Response.new(response)
+    end
+
+    # Sends a GET, yields the head of the response, and returns what the block returns. The block may read the body.
+    # Afterwards the connection can only be closed.
+    def stream(path, headers)
+      @http.allow(HEAD_BYTES_MAX)
+      @http.request(Net::HTTP::Get.new(@node.prefix + path, headers)) { |head| return yield head }
+    end
+
+    # Within +stream+: yields a body of any length as it comes. Each read may take +limit+ seconds.
+    def each_piece(head, limit)
+      @http.read_timeout = limit
+      take = proc do |bytes|
+        @http.allow(HEAD_BYTES_MAX)
+        yield bytes
+      end
+      head.chunked? ? @http.each_chunk(&take) : head.read_body(&take)
     end
 
     def reusable?

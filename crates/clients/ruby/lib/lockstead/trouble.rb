@@ -8,6 +8,8 @@ module Lockstead
   # +:stale+:: a reused connection was closed
   # +:stranger+:: something other than a node answered
   # +:misconfigured+:: the scheme is wrong, or the certificate is not trusted
+  # +:too_old+:: the node has no watch
+  # +:old_key+:: the key of a watch was refused, and there is a newer one
   # +:failed+:: anything else
   class Trouble < StandardError # :nodoc:
     # Tokens, request ids and keys, which a proxy may repeat in its error page.
@@ -19,6 +21,9 @@ module Lockstead
       text = text.gsub(SECRET, '[secret]').gsub(/[\p{C}\p{Zl}\p{Zp}]/, '?')
       text.size > length_max ? "#{text[0, length_max]}..." : text
     end
+
+    # One line for a hash of troubles by node.
+    def self.list(troubles) = troubles.map { |node, trouble| "#{node.url}: #{trouble.message}" }.join('; ')
 
     attr_reader :kind
 

@@ -116,30 +116,7 @@ module Lockstead
       @sent = nil if error.is_a?(Errno::ECONNREFUSED)
       return Trouble.new(error.message, :stale) if @reused && !@heard && !error.is_a?(Timeout::Error)
 
-      advice = advice(error.message)
-      return Trouble.new("#{advice} (#{error.message})", :misconfigured) if advice
-
-      Trouble.new(error.message, error.is_a?(Net::HTTPBadResponse) ? :stranger : :failed)
-    end
-
-    # What to check if whoever answers is no node; nil if the connection was only lost.
-    def advice(message)
-      case message.scrub
-      when /certificate verify failed/ then 'its certificate is not trusted: is LOCKSTEAD_CA right?'
-      when /does not match the server certificate/ then 'its certificate is for another name'
-      when /SSL_connect .*(wrong version|unknown protocol|record|packet length)/ then "it doesn't speak TLS: try http://"
-      when /end of file|wrong status/ then "it doesn't speak HTTP: try https://" if tls?
-      end
-    end
-
-    # Whether TLS is spoken at an address of http. Nothing is sent, so it doesn't matter who is there.
-    def tls?
-      return false if node.scheme == 'https' || node.round_trip
-
-      options = { use_ssl: true, verify_mode: OpenSSL::SSL::VERIFY_NONE, open_timeout: Call::GRACE }
-      Net::HTTP.start(node.hostname, node.port, nil, **options) { true }
-    rescue StandardError
-      false
+      Diagnosis.of(error, node)
     end
   end
   private_constant :Try
