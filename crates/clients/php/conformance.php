@@ -35,6 +35,8 @@ $client = new Client(timeout: (float) (getenv('LOCKSTEAD_TIMEOUT') ?: 10));
 $locks = [];
 /** @var array<string, list<Lock>> $crowds by prefix; nothing renews them */
 $crowds = [];
+/** @var array{Generator, bool}|null $watch the events, and whether the current one was reported */
+$watch = null;
 
 $renewAll = static function () use (&$locks): void {
     foreach ($locks as $lock) {
@@ -54,7 +56,7 @@ $work = static function (Lock $lock, float $seconds) use ($renewAll): void {
     }
 };
 
-$answer = static function (array $request) use ($client, &$locks, &$crowds, $work): array {
+$answer = static function (array $request) use ($client, &$locks, &$crowds, &$watch, $work): array {
     ['op' => $op, 'name' => $name] = $request + ['name' => ''];
     $sharing = array_intersect_key($request, ['shared' => 0, 'limit' => 0, 'permits' => 0, 'also' => 0]);
     $taker = $sharing === [] ? $client : $client->using(...$sharing);
@@ -151,6 +153,19 @@ $answer = static function (array $request) use ($client, &$locks, &$crowds, $wor
             ['fence' => $fence, 'reason' => $reason] = $request;
             $broken = $client->breakLock($name, $fence, $reason, $request['holder_is_dead'] ?? false);
             return ['free_in' => $broken['free_in_ms'] / 1000];
+        case 'watch':
+            $events = isset($request['prefix']) ? $client->watchPrefix(...$options) : $client->watch(...$options);
+            $watch = [$events, false];
+            return [];
+        case 'next':
+            if ($watch[1]) {
+                $watch[0]->next();
+            }
+            $watch[1] = true;
+            return array_filter((array) $watch[0]->current(), fn (mixed $value) => $value !== null);
+        case 'unwatch':
+            $watch = null;
+            return [];
         default:
             throw new LogicException("unknown: $op");
     }

@@ -16,6 +16,9 @@ use DateTimeImmutable;
  */
 final class Answer
 {
+    /** The fields that a hold in the event of a watch needs. */
+    public const HOLD = ['name' => 'string', 'why' => '?string'] + self::HOLDER;
+
     /** The fields that each call needs, with their types. */
     private const FIELDS = [
         '/livez' => ['status' => 'string'],
@@ -160,8 +163,12 @@ final class Answer
         return $this->sent + ($waited + $this->int('expires_in_ms') - $margin) / 1000;
     }
 
-    /** @param array<string, string> $types */
-    private static function has(mixed $object, array $types): bool
+    /**
+     * Whether decoded JSON has these fields.
+     *
+     * @param array<string, string> $types by field
+     */
+    public static function has(mixed $object, array $types): bool
     {
         if (!is_array($object)) {
             return false;
@@ -180,6 +187,8 @@ final class Answer
             'list' => self::isListOf($value, []),
             'holders' => self::isListOf($value, self::HOLDER),
             'locks' => self::isListOf($value, self::LOCK),
+            'holds' => self::isListOf($value, self::HOLD),
+            'error' => self::has($value, self::ERROR),
             'run' => self::has($value, self::RUN),
             default => get_debug_type($value) === ltrim($type, '?'),
         } || ($value === null && str_starts_with($type, '?'));

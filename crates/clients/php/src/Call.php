@@ -24,7 +24,7 @@ final class Call
     private readonly Troubles $troubles;
     /** @var array<int, Exchange> by object id, oldest first */
     private array $open = [];
-    private ?Watch $watch = null;
+    private ?WaitWatch $watch = null;
     private int $abandonedWaits = 0;
     private ?Key $key;
     /** @var list<Key> */
@@ -159,7 +159,7 @@ final class Call
         if ($wait > 0) {
             $usual = max(1.0, 3 * $this->cluster->nodes->roundTrip($node));
             $doubled = min($usual * 2 ** min($this->abandonedWaits, 3), Schedule::PATIENCE_SECONDS_MAX);
-            $this->watch = new Watch($try, $this->transport, max($usual, $doubled));
+            $this->watch = new WaitWatch($try, $this->transport, max($usual, $doubled));
         }
         $this->start($try);
     }

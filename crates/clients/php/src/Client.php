@@ -38,6 +38,22 @@ use Throwable;
  *     permits?: int,
  *     limit?: int|null
  * }
+ * @psalm-type WatchedHold = array{
+ *     name: string,
+ *     why?: string|null,
+ *     fence: int,
+ *     owner: string|null,
+ *     key: string|null,
+ *     mode: string,
+ *     acquired_at: string,
+ *     expires_in_ms: int,
+ *     metadata: array<string, string>,
+ *     cooldown: array{why: string, reason: string|null}|null,
+ *     done: bool,
+ *     names?: list<string>,
+ *     permits?: int,
+ *     limit?: int|null
+ * }
  * @psalm-type Waiter = array{
  *     owner: string|null,
  *     waiting_ms: int,
@@ -337,6 +353,34 @@ class Client
             }
             $after = $page['next'] ?? null;
         }
+    }
+
+    /**
+     * Yields an event with the holders of a lock, and then one for each change. A watch informs and may lag: only
+     * holding the lock, or a fence, protects.
+     *
+     * It connects when you begin to iterate, and throws an UnavailableException if no node serves it within the
+     * client's timeout. After that it reconnects for ever. The connection is closed when the generator is destroyed.
+     *
+     * @param bool        $renewals also yield an event for each renewal
+     * @param string|null $after    the id of an event, to go on from there; if the node can't, the watch begins with a
+     *                              `state` as usual
+     *
+     * @return Generator<int, Event>
+     */
+    public function watch(string $name, bool $renewals = false, ?string $after = null): Generator
+    {
+        return (new Watcher($this->cluster, 'name', $name, $renewals, $after))->events();
+    }
+
+    /**
+     * As watch(), for all locks whose names begin with a prefix.
+     *
+     * @return Generator<int, Event>
+     */
+    public function watchPrefix(string $prefix = '', bool $renewals = false, ?string $after = null): Generator
+    {
+        return (new Watcher($this->cluster, 'prefix', $prefix, $renewals, $after))->events();
     }
 
     /**

@@ -65,6 +65,11 @@ final class Cluster
         } elseif ($transport !== null && self::now() - $usedAt < Transport::IDLE_SECONDS_MAX) {
             return $transport;
         }
+        return $this->newTransport();
+    }
+
+    public function newTransport(): Transport
+    {
         return CurlTransport::isAvailable() ? new CurlTransport($this->ca) : new SocketTransport($this->ca);
     }
 

@@ -57,7 +57,7 @@ final class CurlTransport implements Transport
 
     public function advance(float $seconds): void
     {
-        if ($this->run() || $seconds <= 0) {
+        if ($this->run() || $seconds <= 0 || $this->hasStreamBytes()) {
             return;
         }
         if (curl_multi_select($this->multi, $seconds) < 1) {
@@ -146,6 +146,16 @@ final class CurlTransport implements Transport
             }
             $exchange->isOver = $hasEnded = true;
         }
+    }
+
+    private function hasStreamBytes(): bool
+    {
+        foreach ($this->running as [, $exchange]) {
+            if ($exchange->hasStreamBytes()) {
+                return true;
+            }
+        }
+        return false;
     }
 
     private function remove(CurlHandle $handle, Exchange $exchange): void

@@ -92,7 +92,8 @@ final class Exchange
 
     public function addBody(string $bytes): void
     {
-        $max = $this->clusterId() === null ? self::FOREIGN_BODY_BYTES_MAX : self::BODY_BYTES_MAX;
+        $isForeign = $this->clusterId() === null && !$this->isEventStream();
+        $max = $isForeign ? self::FOREIGN_BODY_BYTES_MAX : self::BODY_BYTES_MAX;
         if ($this->status === 0) {
             $this->fail(Trouble::ofGarbage($bytes));
         } elseif (strlen($this->body) + strlen($bytes) > $max) {
@@ -106,8 +107,20 @@ final class Exchange
     public function fail(Trouble $trouble): void
     {
         $this->trouble ??= $trouble;
-        $this->body = '';
+        // The events that came before the trouble still count.
+        $this->body = $this->isEventStream() ? $this->body : '';
         $this->isOver = true;
+    }
+
+    /** Whether the body has no end. Its reader takes the bytes out of `body` as they come. */
+    public function isEventStream(): bool
+    {
+        return $this->status === 200 && stripos($this->headers['content-type'] ?? '', 'text/event-stream') === 0;
+    }
+
+    public function hasStreamBytes(): bool
+    {
+        return $this->body !== '' && $this->isEventStream();
     }
 
     /** The cluster that the response says it comes from. */

@@ -9,7 +9,7 @@ namespace Lockstead;
  *
  * @internal
  */
-final class Watch
+final class WaitWatch
 {
     private const INTERVAL_SECONDS = 1.0;
 

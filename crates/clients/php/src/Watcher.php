@@ -1,0 +1,179 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Lockstead;
+
+use Generator;
+
+/**
+ * The connections of one watch, one after the other. Each resumes where the one before it stopped.
+ *
+ * Nothing is read while the caller deals with an event, so a slow caller needs no more memory than a fast one.
+ *
+ * @internal
+ */
+final class Watcher
+{
+    /** A node sends something every 5 s. */
+    private const SILENCE_SECONDS_MAX = 15.0;
+    /** The pause between two rounds through the endpoints doubles from the first to the second. */
+    private const PAUSE_SECONDS_MIN = 0.05;
+    private const PAUSE_SECONDS_MAX = 1.0;
+    /** A stream that lasts so long ends an outage. A shorter one may be from a node that closes at once. */
+    private const STABLE_SECONDS = 1.0;
+
+    private readonly string $path;
+    private readonly Troubles $troubles;
+    private bool $hasOpened = false;
+    private bool $hasWarned = false;
+    private float $pause = self::PAUSE_SECONDS_MIN;
+    /** @var array<string, true> the URLs whose latest answer says that they have no watch */
+    private array $tooOld = [];
+    /** @var list<Key> */
+    private array $refusedKeys = [];
+
+    /**
+     * @param 'name'|'prefix' $field
+     *
+     * @throws RefusedException
+     */
+    public function __construct(
+        private readonly Cluster $cluster,
+        string $field,
+        string $value,
+        bool $renewals,
+        private ?string $after,
+    ) {
+        if (preg_match('//u', $value) !== 1) {
+            throw new RefusedException("The $field must be UTF-8", "invalid_$field");
+        }
+        $this->path = "/v1/locks/watch?$field=" . rawurlencode($value) . ($renewals ? '&renewals=true' : '');
+        $this->troubles = new Troubles($cluster);
+    }
+
+    /**
+     * @return Generator<int, Event> ends only by an exception
+     *
+     * @throws LocksteadException
+     */
+    public function events(): Generator
+    {
+        $until = Cluster::now() + $this->cluster->timeout;
+        $nodes = array_filter($this->cluster->nodes->inOrder(), $this->cluster->nodes->isGiven(...));
+        // So that watchers spread over the nodes.
+        shuffle($nodes);
+        while (true) {
+            foreach ($nodes as $node) {
+                // Until a stream has opened, one silent node must not use up the whole timeout.
+                $share = $this->hasOpened ? INF : min($this->cluster->timeout / count($nodes), $until - Cluster::now());
+                $stream = $this->follow($node, max(1.0, min($share, self::SILENCE_SECONDS_MAX)));
+                // `yield from` would repeat the keys.
+                foreach ($stream as $event) {
+                    yield $event;
+                }
+                $trouble = $stream->getReturn();
+                if ($trouble !== null) {
+                    $this->note($node, $trouble, $until);
+                }
+            }
+            usleep((int) ($this->pause * random_int(500_000, 1_000_000)));
+            $this->pause = min($this->pause * 2, self::PAUSE_SECONDS_MAX);
+        }
+    }
+
+    /**
+     * Reads from one node for as long as that works.
+     *
+     * @param float $patience for how many seconds to wait for the response to begin
+     *
+     * @return Generator<int, Event, mixed, Trouble|null> returns null if only the key was out of date
+     */
+    private function follow(Address $node, float $patience): Generator
+    {
+        unset($this->tooOld[$node->url]);
+        $path = $this->path . ($this->after === null ? '' : '&after=' . rawurlencode($this->after));
+        $try = new Exchange($node, $path, null, null, $this->cluster->keys->first());
+        $transport = $this->cluster->newTransport();
+        try {
+            $transport->start($try);
+            self::await($transport, $try, $patience);
+            if (!$try->isEventStream()) {
+                return $this->refusal($try);
+            }
+            [$this->hasOpened, $this->refusedKeys, $this->tooOld] = [true, [], []];
+            $stableAt = Cluster::now() + self::STABLE_SECONDS;
+            $reader = new EventReader($this->after);
+            while ($reader->trouble === null && $try->hasStreamBytes()) {
+                [$bytes, $try->body] = [$try->body, ''];
+                yield from $reader->feed($bytes);
+                if ($reader->trouble === null) {
+                    self::await($transport, $try, self::SILENCE_SECONDS_MAX);
+                }
+            }
+            $this->after = $reader->id;
+            if (Cluster::now() >= $stableAt) {
+                [$this->hasWarned, $this->pause] = [false, self::PAUSE_SECONDS_MIN];
+            }
+            return $reader->trouble ?? $try->trouble ?? new Trouble('it closed the connection');
+        } finally {
+            $transport->cancel($try);
+        }
+    }
+
+    /** Waits until the stream has new bytes, or the exchange is over. It fails if that takes too long. */
+    private static function await(Transport $transport, Exchange $try, float $seconds): void
+    {
+        $end = Cluster::now() + $seconds;
+        while (!$try->isOver && !$try->hasStreamBytes()) {
+            $left = $end - Cluster::now();
+            // Bytes come before the timer: the process may have been stopped while they arrived.
+            $transport->advance(max(0.0, min($left, 1.0)));
+            if ($left <= 0 && !$try->isOver && !$try->hasStreamBytes()) {
+                $try->fail(new Trouble(sprintf('no answer for %.1f s', $seconds)));
+            }
+        }
+    }
+
+    /** @throws LocksteadException unless another node or another key may do better */
+    private function refusal(Exchange $try): ?Trouble
+    {
+        $answer = $try->status === 200 ? new Trouble('HTTP 200, but not an event stream', true) : Answer::of($try);
+        if ($answer instanceof Trouble) {
+            return $answer;
+        }
+        if ($answer->code === 'not_found') {
+            $this->tooOld[$try->node->url] = true;
+            if (count($this->tooOld) === count($this->cluster->nodes->givenUrls())) {
+                throw new RefusedException('The nodes are too old for watch. Upgrade them', 'not_found');
+            }
+            return new Trouble('it is too old for watch');
+        }
+        if ($try->key !== null && in_array($answer->code, ['unauthenticated', 'forbidden'], true)) {
+            $this->refusedKeys[] = $try->key;
+            if ($this->cluster->keys->otherThan($this->refusedKeys) !== null) {
+                return null;
+            }
+        }
+        if (in_array($try->status, [400, 401, 403], true)) {
+            $answer->orThrow();
+        }
+        return new Trouble(Text::quoted($answer->string('message')));
+    }
+
+    /** @throws LocksteadException if no stream has opened, and it is time to give up */
+    private function note(Address $node, Trouble $trouble, float $until): void
+    {
+        $what = "{$node->url}: {$trouble->message}";
+        $this->cluster->log->debug("a try of /v1/locks/watch failed at $what");
+        if (!$this->hasOpened) {
+            $this->troubles->add($node, $trouble);
+            if (Cluster::now() >= $until || $this->troubles->areHopeless()) {
+                throw $this->troubles->toException(maybeDone: false);
+            }
+        } elseif (!$this->hasWarned) {
+            $this->hasWarned = true;
+            $this->cluster->log->warning("a watch was interrupted and is tried again: $what");
+        }
+    }
+}
