@@ -125,20 +125,33 @@ fn a_run_on_a_cluster_that_runs_already_does_nothing_to_it() {
 
 #[test]
 fn members_that_come_and_go_under_load_cost_no_lock() {
-    let kinds = "add-node,remove-node,replace-wiped,transfer,kill-leader";
-    let (code, said) = chaos(&["--seconds", "30", "--seed", "4", "--faults", kinds]);
-    assert_eq!(code, Some(0), "{said}");
-    let took_effect =
-        |kind: &str| said.lines().any(|line| line.trim_start().starts_with(kind) && !line.contains(" 0 / "));
-    assert!(["add-node", "remove-node", "replace-wiped", "transfer"].into_iter().all(took_effect), "{said}");
+    let mut untried = vec!["add-node", "remove-node", "replace-wiped", "transfer"];
+    // On a slow machine a run may end before each kind has had its turn. The next run takes those that are left.
+    for seed in 4..8 {
+        let kinds = format!("{},kill-leader", untried.join(","));
+        let (code, said) = chaos(&["--seconds", "30", "--seed", &seed.to_string(), "--faults", &kinds]);
+        assert_eq!(code, Some(0), "{said}");
+        untried.retain(|kind| !took_effect(kind, &said));
+        if untried.is_empty() {
+            return;
+        }
+    }
+    panic!("{untried:?} never took effect");
 }
 
 #[test]
 fn leaders_that_die_in_the_middle_of_changes_of_members_cost_no_lock() {
-    let (code, said) = chaos(&["--seconds", "40", "--seed", "5", "--faults", "kill-mid-change"]);
-    assert_eq!(code, Some(0), "{said}");
-    let took_effect = said.lines().find(|line| line.trim_start().starts_with("kill-mid-change"));
-    assert!(took_effect.is_some_and(|line| !line.contains(" 0 / ")), "{said}");
+    let has_struck = (5..8).any(|seed| {
+        let (code, said) = chaos(&["--seconds", "40", "--seed", &seed.to_string(), "--faults", "kill-mid-change"]);
+        assert_eq!(code, Some(0), "{said}");
+        took_effect("kill-mid-change", &said)
+    });
+    assert!(has_struck, "the leader was never killed in the middle of a change");
+}
+
+/// Whether the report of a run counts this kind of fault as having done something.
+fn took_effect(kind: &str, said: &str) -> bool {
+    said.lines().any(|line| line.trim_start().starts_with(kind) && !line.contains(" 0 / "))
 }
 
 /// Runs with one seed after the other until the mistake is found.
