@@ -19,6 +19,7 @@ use crate::member::{self, HoldOffCommand, MemberCommand};
 use crate::place::PlaceArgs;
 use crate::status::StatusArgs;
 use crate::upgrade::UpgradeCommand;
+use crate::watch::{HistoryArgs, WatchArgs};
 use crate::{duration, lineage};
 
 const EXIT_CODES: &str = "\
@@ -156,6 +157,23 @@ Examples:
     List(ListArgs),
     /// Show which locks are waited for, the longest wait first.
     Waiting(WaitingArgs),
+    /// Print each change of a lock as it happens.
+    #[command(after_help = "\
+It begins with the state, which comes again whenever changes were missed. If its node fails, it goes on at another one. \
+--timeout applies only until the first node has answered.
+
+Examples:
+  lockstead watch leader
+  lockstead watch --prefix jobs/ --json")]
+    Watch(WatchArgs),
+    /// Show who held a lock before, for how long, and how each hold ended.
+    #[command(after_help = "\
+Each node keeps its history in memory, from its start. For a lasting record, see --log-locks of `lockstead serve`.
+
+Examples:
+  lockstead history deploy/prod
+  lockstead history deploy/prod --limit 1000 --json")]
+    History(HistoryArgs),
     /// Break a lock that its holder does not release.
     #[command(after_help = "\
 The holder can't renew the lock any more. Nobody else gets it before the time is over for which the holder may still \

@@ -82,16 +82,21 @@ pub(crate) fn in_short(owner: Option<&str>, labels: &Labels) -> String {
 
 /// As in `backup.sh on web-3 (pid 311, user root, team="db")`.
 pub(crate) fn holder(holder: &HolderBody) -> String {
+    in_full(holder.owner.as_deref(), holder.key.as_deref(), &holder.metadata)
+}
+
+/// As [`holder`], from its parts.
+pub(crate) fn in_full(owner: Option<&str>, key: Option<&str>, labels: &Labels) -> String {
     // Without a program the owner stands in its place.
-    let owner = holder.owner.as_deref().filter(|_| label(&holder.metadata, PROGRAM).is_some()).map(quoted);
-    let [pid, user] = [PID, USER].map(|key| label(&holder.metadata, key));
-    let named = [(PID, pid), (USER, user), ("owner", owner), ("key", holder.key.as_deref().map(plain))];
+    let named_owner = owner.filter(|_| label(labels, PROGRAM).is_some()).map(quoted);
+    let [pid, user] = [PID, USER].map(|key| label(labels, key));
+    let named = [(PID, pid), (USER, user), ("owner", named_owner), ("key", key.map(plain))];
     let named = named.into_iter().filter_map(|(key, value)| Some(format!("{key} {}", value?)));
-    let others = holder.metadata.iter().filter(|(key, _)| ![HOST, USER, PID, PROGRAM].contains(&key.as_str()));
+    let others = labels.iter().filter(|(key, _)| ![HOST, USER, PID, PROGRAM].contains(&key.as_str()));
     let others = others.map(|(key, value)| format!("{}={}", plain(key), quoted(value)));
     let details: Vec<_> = named.chain(others).collect();
     let details = if details.is_empty() { String::new() } else { format!(" ({})", details.join(", ")) };
-    in_short(holder.owner.as_deref(), &holder.metadata) + &details
+    in_short(owner, labels) + &details
 }
 
 /// Who has lost the lock, and when it is free.

@@ -40,6 +40,7 @@ mod stdout;
 mod terms;
 mod text;
 mod upgrade;
+mod watch;
 
 use crate::args::Command;
 use crate::exit::Failure;
@@ -69,6 +70,8 @@ fn run() -> Result<exit::Exit, Failure> {
         Command::Get(args) => get::run(&args),
         Command::List(args) => list::run(&args),
         Command::Waiting(args) => list::waiting(&args),
+        Command::Watch(args) => watch::run(&args),
+        Command::History(args) => watch::history(&args),
         Command::Break(args) => list::break_lock(args),
         Command::Job(command) => job::run(command),
         Command::Status(args) => status::run(&args),

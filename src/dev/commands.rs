@@ -42,7 +42,8 @@ lockstead exec demo -- echo "the cluster still works"
     };
     format!(
         r#"
-The cluster is ready. Paste these commands into another shell:
+The cluster is ready. Its web page is at {url}/ui
+Paste these commands into another shell:
 
 export PATH={directory}:"$PATH"
 export LOCKSTEAD_ENDPOINTS={urls}
@@ -54,6 +55,7 @@ lockstead exec demo -- sh -c 'echo "working with fence $LOCKSTEAD_FENCE"'
 LOCKSTEAD_TOKEN=$(lockstead acquire demo --ttl 5m) && export LOCKSTEAD_TOKEN
 lockstead get demo
 lockstead release demo
+lockstead history demo
 
 # See the cluster.
 lockstead status{admin}

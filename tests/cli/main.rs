@@ -30,3 +30,4 @@ mod stdout;
 mod terminal;
 mod terms;
 mod unreachable;
+mod watch;

@@ -41,6 +41,7 @@ mod snapshots;
 mod stale_tokens;
 mod stalls;
 mod strain;
+mod streams;
 mod transcripts;
 mod turmoil;
 mod upgrades;

@@ -11,6 +11,7 @@ use serde_json::json;
 
 use crate::harness::clock::{as_ms, eventually, now, secs};
 use crate::harness::cluster::{Cluster, Setup};
+use crate::harness::follower::Follower;
 use crate::harness::http::Answer;
 use crate::harness::locker::{insist, take};
 use crate::harness::node::{LOCKSTEAD, Node};
@@ -29,8 +30,11 @@ const NAMES: [&str; 5] = ["other/*", "jobs", LOCK, "jobs/*", "*"];
 fn need_of(route: &str) -> Option<(&str, &str)> {
     match route {
         "GET /livez" | "GET /readyz" => None,
-        "GET /v1/locks/get" | "GET /v1/locks/check" | "GET /v1/jobs/get" => Some(("read", LOCK)),
-        "GET /v1/locks/list" | "GET /v1/jobs" => Some(("read", "jobs/*")),
+        "GET /v1/locks/get" | "GET /v1/locks/check" | "GET /v1/locks/history" | "GET /v1/jobs/get" => {
+            Some(("read", LOCK))
+        }
+        "GET /v1/locks/list" | "GET /v1/locks/watch" | "GET /v1/jobs" => Some(("read", "jobs/*")),
+        "GET /v1/whoami" => Some((VERBS[0], NAMES[0])),
         "GET /metrics"
         | "GET /v1/locks/waiting"
         | "GET /v1/admin/cluster"
@@ -92,9 +96,9 @@ fn requests(door: &Door) -> Vec<(String, String, Option<Vec<u8>>)> {
     for (path, methods) in document["paths"].as_object().unwrap() {
         for (method, said) in methods.as_object().unwrap() {
             let query = match path.as_str() {
-                "/v1/locks/get" | "/v1/jobs/get" => format!("?name={LOCK}"),
+                "/v1/locks/get" | "/v1/locks/history" | "/v1/jobs/get" => format!("?name={LOCK}"),
                 "/v1/locks/check" => format!("?name={LOCK}&fence=1"),
-                "/v1/locks/list" | "/v1/jobs" => "?prefix=jobs/".to_owned(),
+                "/v1/locks/list" | "/v1/locks/watch" | "/v1/jobs" => "?prefix=jobs/".to_owned(),
                 _ => String::new(),
             };
             // Nothing may wait, for the lock or for a node that isn't there.
@@ -223,6 +227,29 @@ fn nodes_that_judge_keys_too_early_or_forget_revocations_are_found() {
         let is_found = (0..5).any(|_| !revoke_keys(&mut cluster, &certs, 1, with_kills).is_empty());
         assert!(is_found, "{bug}");
     }
+}
+
+#[test]
+fn a_watch_sees_only_what_its_key_may_read_and_ends_with_the_key() {
+    let (cluster, certs, _home) = start(1);
+    let door = Door { certs, address: cluster.nodes().next().unwrap().api_address };
+    let watch = |name: &str, life: &str| {
+        let key = door.run(&["key", "new", name, "--allow", "read:billing/*", "--expires", life]);
+        let mut program = Command::new(LOCKSTEAD);
+        program.env("LOCKSTEAD_ENDPOINTS", format!("https://{}", door.address)).env("LOCKSTEAD_KEY", key);
+        let mut follower =
+            Follower::start(program.env("LOCKSTEAD_CA", door.certs.dir().join("ca.pem")), &["--prefix", "billing/"]);
+        follower.next();
+        follower
+    };
+    let (mut revoked, mut expiring) = (watch("revoked", "1h"), watch("expiring", "6s"));
+    door.run(&["acquire", "billing/1", "--also", "salaries"]);
+    assert_eq!(revoked.next()["data"]["names"], json!(["billing/1"]));
+    door.run(&["key", "revoke", "revoked"]);
+    door.run(&["acquire", "billing/2"]);
+    let (status, unread) = revoked.end();
+    assert_eq!((status.code(), unread), (Some(77), Vec::new()));
+    assert_eq!(expiring.end().0.code(), Some(77));
 }
 
 /// Its key is replaced in the file, and the old one ends, while a command runs.

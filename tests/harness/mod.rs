@@ -5,6 +5,7 @@
 pub(crate) mod api;
 pub(crate) mod clock;
 pub(crate) mod cluster;
+pub(crate) mod follower;
 pub(crate) mod gather;
 pub(crate) mod history;
 pub(crate) mod http;

@@ -12,7 +12,8 @@ use futures::future::join_all;
 use lockstead_client::api::{BreakBody, HolderBody, Holders};
 use lockstead_client::{
     Acquire, AcquireError, AcquireTerms, BreakOutcome, CallError, Client, ClientConfig, Credentials, Endpoint,
-    Freshness, Granted, Guard, JobError, Lock, NotAcquired, ReleaseError, RenewError, RunError, Unconfirmed, Wait,
+    EventKind, Freshness, Granted, Guard, JobError, Lock, NotAcquired, ReleaseError, RenewError, RunError, Unconfirmed,
+    Wait, Watch,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -21,6 +22,7 @@ use tokio::time::{sleep, timeout};
 /// What is to be done, and all that can be said about it. Times are in seconds.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a field of the protocol")]
 struct Request {
     op: String,
     name: String,
@@ -39,11 +41,13 @@ struct Request {
     owner: String,
     token: String,
     within: f64,
-    after: f64,
+    /// Seconds, or the id of an event.
+    after: Value,
+    renewals: bool,
     work: f64,
     fails: bool,
     keep: f64,
-    prefix: String,
+    prefix: Option<String>,
     fence: u64,
     reason: String,
     holder_is_dead: bool,
@@ -58,11 +62,14 @@ async fn main() -> Result<(), Box<dyn Error>> {
     if let Ok(seconds) = env::var("LOCKSTEAD_TIMEOUT") {
         config.timeout = Duration::from_secs_f64(seconds.parse()?);
     }
-    let (client, mut guards) = (Client::new(endpoints, config), HashMap::new());
+    let (client, mut guards, mut watch) = (Client::new(endpoints, config), HashMap::new(), None);
     // This blocks no thread but the main one: others renew the guards' locks.
     for line in io::stdin().lines() {
-        let request = serde_json::from_str(&line?)?;
-        let answer = carry_out(&client, &mut guards, request).await;
+        let request: Request = serde_json::from_str(&line?)?;
+        let answer = match request.op.as_str() {
+            "watch" | "next" | "unwatch" => follow(&client, &mut watch, request).await,
+            _ => carry_out(&client, &mut guards, request).await,
+        };
         println!("{}", answer.unwrap_or_else(|Failure(error)| error));
     }
     Ok(())
@@ -106,10 +113,14 @@ async fn carry_out(client: &Client, guards: &mut HashMap<String, Guard>, request
             });
             json!({"fence": fence.await?, "names": lock.names()})
         }
-        "cancel" => match timeout(Duration::from_secs_f64(request.after), lock.acquire_explained()).await {
-            Ok(guard) => keep(guards, request.name, guard?),
-            Err(_) => json!({"cancelled": true}),
-        },
+        "cancel" => {
+            match timeout(Duration::from_secs_f64(request.after.as_f64().unwrap_or(0.0)), lock.acquire_explained())
+                .await
+            {
+                Ok(guard) => keep(guards, request.name, guard?),
+                Err(_) => json!({"cancelled": true}),
+            }
+        }
         "get" => {
             let state = client.lock_state(&request.name, Freshness::Linearizable).await?.outcome;
             let (held, waiters) = state.map(|state| (state.held, state.waiters.len())).unwrap_or_default();
@@ -118,12 +129,27 @@ async fn carry_out(client: &Client, guards: &mut HashMap<String, Guard>, request
             seen
         }
         "list" => {
-            let (names, locks) = list(client, &request.prefix).await?;
+            let (names, locks) = list(client, &request.prefix.unwrap_or_default()).await?;
             json!({"names": names, "locks": locks})
         }
         "break" => break_lock(client, request).await?,
         op => panic!("{op:?} is none of the things that can be done"),
     })
+}
+
+/// Opens, reads or closes the one watch.
+async fn follow(client: &Client, open: &mut Option<Watch>, request: Request) -> Result<Value, Failure> {
+    if let Some(watch) = open.as_mut().filter(|_| request.op == "next") {
+        let event = watch.next().await?;
+        let hold = event.holds.first().filter(|_| event.kind != EventKind::State);
+        return Ok(json!({"type": event.kind.as_str(), "id": event.id, "holds": event.holds, "hold": hold}));
+    }
+    *open = (request.op == "watch").then(|| {
+        let watch = request.prefix.map_or_else(|| client.watch(&request.name), |prefix| client.watch_prefix(&prefix));
+        let watch = if request.renewals { watch.renewals() } else { watch };
+        request.after.as_str().into_iter().fold(watch, Watch::after)
+    });
+    Ok(json!({}))
 }
 
 /// What `Lock::run` doesn't do: keeps the lock if the work succeeds, and releases it otherwise.
@@ -188,7 +214,7 @@ fn log_work(name: &str) {
 
 /// Takes, counts or releases the guards whose names begin with a prefix.
 async fn many(client: &Client, guards: &mut HashMap<String, Guard>, mut request: Request) -> Result<Value, Failure> {
-    let prefix = request.prefix.clone();
+    let prefix = request.prefix.clone().unwrap_or_default();
     match request.op.as_str() {
         "lock_many" => {
             for number in 0..request.count {

@@ -26,6 +26,7 @@ use crate::not_acquired::NotAcquired;
 use crate::outcome::{Granted, Renewed};
 use crate::request::Wait;
 use crate::run_job::{JobError, JobRun, Unconfirmed};
+use crate::watch::WatchEvent;
 
 static RUNTIME: OnceLock<Runtime> = OnceLock::new();
 
@@ -62,6 +63,18 @@ impl Client {
         Lock { lock: self.client.lock(name), runtime: self.runtime }
     }
 
+    /// Watches one lock: [`crate::Client::watch`].
+    #[must_use]
+    pub fn watch(&self, name: &str) -> Watch {
+        Watch { watch: self.client.watch(name), runtime: self.runtime }
+    }
+
+    /// Watches all locks with a prefix: [`crate::Client::watch_prefix`].
+    #[must_use]
+    pub fn watch_prefix(&self, prefix: &str) -> Watch {
+        Watch { watch: self.client.watch_prefix(prefix), runtime: self.runtime }
+    }
+
     /// The record of a scheduled job: [`crate::Client::job`].
     ///
     /// # Errors
@@ -92,6 +105,35 @@ impl Client {
     /// [`CallError`].
     pub fn forget_job(&self, name: &str, fence: u64) -> Result<(), CallError> {
         self.runtime.block_on(self.client.forget_job(name, fence)).map(drop)
+    }
+}
+
+/// The changes of locks, as an iterator that never ends: [`crate::Watch`].
+#[derive(Debug)]
+pub struct Watch {
+    watch: crate::Watch,
+    runtime: &'static Runtime,
+}
+
+impl Watch {
+    /// Reports renewals too.
+    #[must_use]
+    pub fn renewals(self) -> Self {
+        Self { watch: self.watch.renewals(), ..self }
+    }
+
+    /// Begins after the event with this id: [`crate::Watch::after`].
+    #[must_use]
+    pub fn after(self, id: impl Into<String>) -> Self {
+        Self { watch: self.watch.after(id), ..self }
+    }
+}
+
+impl Iterator for Watch {
+    type Item = Result<WatchEvent, CallError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        Some(self.runtime.block_on(self.watch.next()))
     }
 }
 

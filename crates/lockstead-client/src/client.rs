@@ -21,7 +21,7 @@ use crate::asker::{Asker, Plan};
 use crate::credentials::Credentials;
 use crate::endpoint::{Endpoint, EndpointError};
 use crate::error::{CallError, Refusal};
-use crate::exchange::{Call, Connection, Exchange, Sending};
+use crate::exchange::{Call, Connection, Exchange, Said, Sending};
 use crate::files::directory_of;
 use crate::hold::Turns;
 use crate::lease::Lease;
@@ -59,10 +59,10 @@ impl Default for ClientConfig {
 /// A clone is cheap, and shares connections and what was learnt about the cluster.
 #[derive(Clone, Debug)]
 pub struct Client {
-    exchange: Exchange,
+    pub(crate) exchange: Exchange,
     pub(crate) router: Arc<Router>,
     pub(crate) shared: Arc<Shared>,
-    config: ClientConfig,
+    pub(crate) config: ClientConfig,
     /// Where its guards take locks, if not from a cluster.
     pub(crate) directory: Option<Arc<Path>>,
 }
@@ -327,19 +327,23 @@ pub(crate) fn with_code<T>(decided: &Decided, code: ErrorCode, outcome: T) -> Re
 }
 
 pub(crate) fn refused(decided: &Decided) -> CallError {
-    let (status, raw) = (decided.said.status.as_u16(), decided.said.body.clone());
+    refusal(&decided.endpoint, &decided.said)
+}
+
+pub(crate) fn refusal(endpoint: &Endpoint, said: &Said) -> CallError {
+    let (status, raw) = (said.status.as_u16(), said.body.clone());
     match serde_json::from_slice(&raw) {
         Ok(body) => CallError::BadRequest(Refusal { status, body, raw }),
-        Err(_) => not_understood(decided, format!("HTTP {status} without an error in JSON")),
+        Err(_) => not_understood(endpoint, format!("HTTP {status} without an error in JSON")),
     }
 }
 
 pub(crate) fn read<T: DeserializeOwned>(decided: &Decided) -> Result<T, CallError> {
-    serde_json::from_slice(&decided.said.body).map_err(|error| not_understood(decided, error.to_string()))
+    serde_json::from_slice(&decided.said.body).map_err(|error| not_understood(&decided.endpoint, error.to_string()))
 }
 
-fn not_understood(decided: &Decided, why: String) -> CallError {
-    CallError::NotUnderstood { endpoint: decided.endpoint.to_string(), why }
+fn not_understood(endpoint: &Endpoint, why: String) -> CallError {
+    CallError::NotUnderstood { endpoint: endpoint.to_string(), why }
 }
 
 /// A read changes nothing, so there is no outcome to be unknown.

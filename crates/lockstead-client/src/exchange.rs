@@ -66,6 +66,8 @@ pub(crate) enum Connection {
     Pooled,
     /// A new one, which is closed after the answer.
     New,
+    /// A new one. If the answer is a stream of events, it is not read: see [`Sending::into_stream`].
+    Streaming,
 }
 
 /// How a request is sent, and how far it has come.
@@ -75,11 +77,17 @@ pub(crate) struct Sending {
     /// For connecting, the TLS handshake and the answer together.
     time_max: Duration,
     captured: Mutex<Option<CaptureConnection>>,
+    stream: Mutex<Option<Incoming>>,
 }
 
 impl Sending {
     pub(crate) fn new(connection: Connection, time_max: Duration) -> Self {
-        Self { connection, time_max, captured: Mutex::default() }
+        Self { connection, time_max, captured: Mutex::default(), stream: Mutex::default() }
+    }
+
+    /// The body of the answer, if that is a stream of events.
+    pub(crate) fn into_stream(self) -> Option<Incoming> {
+        self.stream.into_inner().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Until then the node knows nothing of the request.
@@ -197,7 +205,7 @@ impl Exchange {
             let request = request(endpoint, call, cluster, shown.as_ref());
             let mut request = request.map_err(|error| Silence::NotSent(error.to_string()))?;
             sending.watch(&mut request);
-            let answer = self.answer(request, sending.connection, Moment::now());
+            let answer = self.answer(request, sending, Moment::now());
             let said = within(sending.time_max, answer).await.ok_or_else(|| sending.timed_out())??;
             let refused = shown.filter(|_| said.status == StatusCode::UNAUTHORIZED && said.cluster.is_some());
             if !key.zip(refused).is_some_and(|(key, refused)| key.has_changed(&refused)) {
@@ -206,18 +214,17 @@ impl Exchange {
         }
     }
 
-    async fn answer(
-        &self,
-        request: Request<Full<Bytes>>,
-        connection: Connection,
-        sent: Moment,
-    ) -> Result<Said, Silence> {
-        let http = match connection {
+    async fn answer(&self, request: Request<Full<Bytes>>, sending: &Sending, sent: Moment) -> Result<Said, Silence> {
+        let http = match sending.connection {
             Connection::Pooled => &self.clients.pooled,
-            Connection::New => &self.clients.unpooled,
+            Connection::New | Connection::Streaming => &self.clients.unpooled,
         };
         let response = http.request(request).await.map_err(|error| silence(&error))?;
         let (status, leader, cluster) = (response.status(), leader(&response), cluster(&response));
+        if sending.connection == Connection::Streaming && is_event_stream(&response) {
+            *sending.stream.lock().unwrap_or_else(PoisonError::into_inner) = Some(response.into_body());
+            return Ok(Said { status, body: Bytes::new(), leader, cluster, sent });
+        }
         let body = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await;
         let body = body.map_err(|error| Silence::Broken(format!("the answer broke off: {error}")))?;
         Ok(Said { status, body: body.to_bytes(), leader, cluster, sent })
@@ -277,6 +284,11 @@ fn request(
         .uri(endpoint.uri(&call.path)?)
         .header(ACCEPT, "application/json")
         .body(Full::new(call.body.clone()))
+}
+
+fn is_event_stream(response: &Response<Incoming>) -> bool {
+    let media_type = response.headers().get(CONTENT_TYPE).map_or(&b""[..], HeaderValue::as_bytes);
+    response.status() == StatusCode::OK && media_type.starts_with(b"text/event-stream")
 }
 
 fn leader(response: &Response<Incoming>) -> Option<Endpoint> {

@@ -60,6 +60,8 @@
 //! # }
 //! ```
 //!
+//! [`Client::watch`] follows a lock that others hold, such as that of an elected leader.
+//!
 //! A [`Client`] sends each call to the leader, once it has seen that the leader's address works from here. If a node has
 //! no majority, or is silent for a second, it also tries the next one, until the call's time is over. Whatever a proxy
 //! says in place of a node is retried too. A [`CallError`] means that no usable answer came.
@@ -106,11 +108,13 @@ mod request;
 mod route;
 mod run_job;
 mod schedule;
+mod sse;
 mod terms;
 mod tries;
 mod troubles;
 mod upgrade;
 mod verdict;
+mod watch;
 mod zone;
 
 pub use client::{Client, ClientConfig};
@@ -135,4 +139,5 @@ pub use request::{Acquire, Claim, Freshness, Renew, Wait};
 pub use run_job::{JobError, JobRun, Unconfirmed};
 pub use schedule::{AlreadyDone, JobInTheWay};
 pub use terms::AcquireTerms;
+pub use watch::{EventKind, Watch, WatchEvent};
 pub use zone::host_zone;

@@ -13,7 +13,7 @@
 //! 2. A client that leaves drops the future of its request, which withdraws a waiter. What would change something is
 //!    not begun, nor gone on with, once its client has left.
 //! 3. Every route says what its caller needs, and `calls` wraps it in its gate as it is added.
-//! 4. No token, owner or secret of a key reaches a log line or a metric's label. Lines of what operators did name keys,
+//! 4. No token, owner or secret of a key reaches a log line of this crate or a metric's label. Lines of what operators did name keys,
 //!    and the locks that they broke, with the reason.
 
 mod access;

@@ -305,21 +305,20 @@ impl<'a> Deciding<'a> {
             Outcome::Broken(broken)
         };
         self.end_run(&hold, RunResult::Failed);
-        if *holder_is_dead {
-            if hold.cooldown.is_none() {
-                // A drop has no room for the reason, which watchers and the history show. This cooldown ends in its own batch.
-                let why = Cooldown::Broken(reason.clone());
-                self.batch.push(&Record::Hold(hold.clone().cooled_down(why, self.now.lease, hold.token)));
-            }
-            self.end(&hold, DropReason::Broken);
-            self.answer_logged(request.number, waited_ms, outcome);
-        } else if hold.cooldown.is_some() {
-            self.answer(request.number, waited_ms, outcome);
-        } else {
-            let free_at = hold.deadline.plus_ms(hold.delay_ms);
-            self.cool_down(hold, Cooldown::Broken(reason.clone()), free_at);
-            self.answer_logged(request.number, waited_ms, outcome);
+        if hold.cooldown.is_some() && !holder_is_dead {
+            return self.answer(request.number, waited_ms, outcome);
         }
+        // Even a hold that ends at once cools down first: a drop has no room for the reason, which the history shows.
+        let free_at = hold.deadline.plus_ms(hold.delay_ms);
+        let left = if hold.cooldown.is_some() {
+            hold
+        } else {
+            self.cool_down(hold, Cooldown::Broken(reason.clone()), free_at)
+        };
+        if *holder_is_dead {
+            self.end(&left, DropReason::Broken);
+        }
+        self.answer_logged(request.number, waited_ms, outcome);
     }
 
     /// A wait that is over: refused, unless its locks just became free for it or are served in the next drain.
@@ -380,15 +379,16 @@ impl<'a> Deciding<'a> {
     }
 
     /// Leaves a hold's cooldown in its place, which nobody can renew, release, repeat, resume or give back.
-    fn cool_down(&mut self, hold: Hold, why: Cooldown, free_at: LeaseTime) {
+    fn cool_down(&mut self, hold: Hold, why: Cooldown, free_at: LeaseTime) -> Hold {
         self.claim(hold.fence);
         if hold.owner.is_some() {
             // A cooldown belongs to nobody, so a waiter of this owner may fit now.
             self.put_off(hold.terms(), hold.owner.as_ref());
         }
         self.view.remove(&hold);
-        let token = (self.token)();
-        self.put(hold.cooled_down(why, free_at, token));
+        let cooldown = hold.cooled_down(why, free_at, (self.token)());
+        self.put(cooldown.clone());
+        cooldown
     }
 
     /// Ends a hold, and the claim to it.

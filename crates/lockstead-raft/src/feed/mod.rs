@@ -161,7 +161,10 @@ impl Feed {
             bells.ring_all(self.ring.next_number());
         }
         self.ring.restart(index);
-        self.applied = index;
+        // A cluster is founded and joined by a snapshot too. That leaves no gap.
+        if std::mem::replace(&mut self.applied, index) > 0 {
+            self.past.warn_of_gap();
+        }
         self.past.skip();
     }
 }

@@ -3,7 +3,7 @@
 use lockstead_api::rfc3339;
 use lockstead_core::events::{Change, Event};
 use lockstead_core::history::{History, PastHold};
-use lockstead_core::{BreakReason, Hold, KeyName, LeaseTime, OwnerName, WallTime};
+use lockstead_core::{BreakReason, Hold, KeyName, LeaseTime, LockKey, OwnerName, WallTime};
 use tracing::{info, warn};
 
 use crate::host::wall_time;
@@ -30,6 +30,9 @@ impl Past {
 
     pub(super) fn skip(&mut self) {
         self.history.missed_until(wall_time());
+    }
+
+    pub(super) fn warn_of_gap(&self) {
         if !self.logged_prefixes.is_empty() {
             warn!(target: "locks", "lines about locks are missing here, because this node caught up by a snapshot");
         }
@@ -64,7 +67,7 @@ impl Past {
             return;
         }
         let is_logged = |name: &&str| self.logged_prefixes.iter().any(|prefix| name.starts_with(prefix.as_str()));
-        for name in hold.terms().locks().map(|lock| lock.name()).filter(is_logged) {
+        for name in hold.terms().locks().map(LockKey::name).filter(is_logged) {
             info!(
                 target: "locks",
                 lock = name,

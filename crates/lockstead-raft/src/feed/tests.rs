@@ -1,1 +1,220 @@
+//! The feed, driven by batches that go through a real table.
 
+use std::collections::BTreeSet;
+
+use futures::FutureExt as _;
+use lockstead_core::events::{Ending, RING_EVENTS_MAX};
+use lockstead_core::{
+    Batch, Cooldown, DropReason, Extent, Fence, Live, LockName, Metadata, Mode, Record, RequestId, Share, Table, Token,
+    Ttl, WallTime,
+};
+use proptest::prelude::*;
+
+use super::*;
+
+/// Later than any clock that runs these tests, so that the history is complete from before it.
+const MIDNIGHT: u64 = 100_000_000_000_000;
+
+#[derive(Default)]
+struct Node {
+    table: Table,
+    feed: Feed,
+    index: u64,
+}
+
+impl Node {
+    fn with_history(bytes: u64) -> Self {
+        let mut node = Self::default();
+        node.feed.begin_recording(bytes, Vec::new());
+        node
+    }
+
+    /// Each batch comes a second after the one before.
+    fn apply(&mut self, records: impl IntoIterator<Item = Record>) {
+        self.index += 1;
+        let batch = Batch { term: 1, time: LeaseTime(self.index * 1_000), records: records.into_iter().collect() };
+        let push = &mut |time, event| self.feed.push(1, time, event);
+        self.table.apply_with_events(self.index, 1, &batch.encode(), push).unwrap();
+        self.feed.applied(self.index);
+    }
+
+    /// Takes and releases each of these locks.
+    fn cycle(&mut self, names: impl Iterator<Item = String>) {
+        let holds: Vec<_> =
+            names.zip(self.table.last_fence().0 + 1..).map(|(name, fence)| hold(&name, fence)).collect();
+        self.apply(holds.iter().flat_map(|hold| [Record::Hold(hold.clone()), end(hold, DropReason::Released)]));
+    }
+
+    fn watch(&mut self, watched: Watched) -> Cursor {
+        let mut cursor = Cursor::new(watched, false);
+        assert!(self.feed.read(&mut cursor, usize::MAX).is_none(), "a new cursor needs a state");
+        self.feed.place_now(&mut cursor);
+        assert_eq!(self.read(&mut cursor), Some(Vec::new()));
+        cursor
+    }
+
+    fn read(&mut self, cursor: &mut Cursor) -> Option<Vec<Change>> {
+        Some(self.feed.read(cursor, usize::MAX)?.iter().map(|seen| seen.change).collect())
+    }
+
+    fn history(&self, name: &str) -> Vec<(Ending, u64)> {
+        self.feed.history().of(&lock(name)).0.map(|past| (past.ending, past.held_ms())).collect()
+    }
+}
+
+fn lock(name: &str) -> LockKey {
+    LockKey::in_default(&LockName::parse(name).unwrap())
+}
+
+fn named(name: &str) -> Watched {
+    Watched::Name(LockName::parse(name).unwrap())
+}
+
+/// `names` are separated by `+`, in their order.
+fn hold(names: &str, fence: u64) -> Hold {
+    let mut locks = names.split('+').map(lock);
+    Hold {
+        lock: locks.next().unwrap(),
+        fence: Fence(fence),
+        token: Token([7; 16]),
+        owner: None,
+        request_id: RequestId::parse("a secret request id").ok(),
+        key: None,
+        mode: Mode::Shared,
+        extent: Extent::new(Share::SHARED, locks.collect()),
+        ttl: Ttl::DEFAULT,
+        deadline: LeaseTime(0),
+        delay_ms: 0,
+        acquired_at: WallTime(MIDNIGHT),
+        metadata: Metadata::default(),
+        cooldown: None,
+        done: false,
+    }
+}
+
+fn end(hold: &Hold, reason: DropReason) -> Record {
+    Record::Drop { lock: hold.lock.clone(), fence: hold.fence, reason }
+}
+
+#[test]
+fn each_change_is_one_event_and_each_hold_ends_once_in_the_history() {
+    let mut node = Node::with_history(1 << 20);
+    let (mut plain, mut all) = (node.watch(named("L")), Cursor::new(named("L"), true));
+    node.feed.place_now(&mut all);
+    let (lost, kept) = (hold("L", 1), hold("K+L", 2));
+    for record in [
+        Record::Hold(lost.clone()),
+        Record::Hold(lost.clone()),
+        Record::Restate(Live::Hold(lost.clone())),
+        Record::Hold(Hold { cooldown: Some(Box::new(Cooldown::Expired)), ..lost.clone() }),
+        end(&lost, DropReason::Expired),
+        Record::Hold(kept.clone()),
+        Record::Hold(Hold { done: true, ..kept.clone() }),
+        end(&kept, DropReason::Expired),
+    ] {
+        node.apply([record]);
+    }
+    let (over, expired) = (Change::Ended(Ending::CooldownOver), Change::Ended(Ending::Expired));
+    let mut expected = vec![Change::Held, Change::Cooldown, over, Change::Held, Change::Done, expired];
+    assert_eq!(node.read(&mut plain), Some(expected.clone()));
+    expected.insert(1, Change::Renewed);
+    let seen = node.feed.read(&mut all, usize::MAX).unwrap();
+    assert_eq!(seen.iter().map(|seen| seen.change).collect::<Vec<_>>(), expected);
+    assert!(seen.iter().all(|seen| seen.hold.token != lost.token && seen.hold.request_id.is_none()));
+    assert_eq!(node.history("L"), [(Ending::Done, 1_000), (Ending::Expired, 3_000)]);
+    assert_eq!(node.history("K"), [(Ending::Done, 1_000)]);
+}
+
+#[test]
+fn an_event_wakes_only_those_who_watch_its_lock() {
+    let mut node = Node::default();
+    let prefixes = ["", "a", "a/", "a/b", "a/a", "a/aé", "a/bé", "a/bé/", "b"].map(|text| Watched::Prefix(text.into()));
+    let mut cursors: Vec<_> = prefixes.into_iter().chain(["a", "a/bé"].map(named)).map(|it| node.watch(it)).collect();
+    node.apply([Record::Hold(hold("a/bé", 1))]);
+    for cursor in &mut cursors {
+        assert_eq!(cursor.readable().now_or_never().is_some(), cursor.watched().has(&lock("a/bé")), "{cursor:?}");
+        node.read(cursor);
+    }
+    node.apply([Record::Hold(hold("a/bé", 1))]);
+    assert!(cursors.iter_mut().all(|cursor| cursor.readable().now_or_never().is_none()), "none wants renewals");
+}
+
+#[test]
+fn only_a_watcher_that_has_missed_one_of_its_events_needs_a_state() {
+    let mut node = Node::default();
+    let (mut slow, mut quiet) = (node.watch(named("busy")), node.watch(named("quiet")));
+    let before = quiet.position();
+    node.cycle(std::iter::repeat_n("busy".to_owned(), RING_EVENTS_MAX / 2 + 1));
+    node.apply([Record::Hold(hold("quiet", 1 << 40))]);
+    assert_eq!((node.read(&mut slow), node.read(&mut quiet)), (None, Some(vec![Change::Held])));
+    assert!(!node.feed.place_after(&mut slow, before));
+    assert!(!node.feed.place_after(&mut slow, Position::end_of(node.index + 1)), "an id from the future");
+    node.feed.skip_to(node.index + 9);
+    assert!(quiet.readable().now_or_never().is_some());
+    assert_eq!(node.read(&mut quiet), None, "a snapshot was installed");
+}
+
+#[test]
+fn a_flood_of_one_time_names_does_not_push_out_a_deployment() {
+    let floods: [fn(u64) -> String; 5] = [
+        |number| format!("orders/{number}"),
+        |number| format!("ci/build-{number}"),
+        |number| format!("{:08x}-{:04x}", number.wrapping_mul(0x9e37_79b9), number % 0xffff),
+        |number| {
+            format!("user/{}@example.com", number.to_string().bytes().map(|it| char::from(it + 55)).collect::<String>())
+        },
+        |_| "deploy/staging".to_owned(),
+    ];
+    for flood in floods {
+        let mut node = Node::with_history(100_000);
+        let rare = ["deploy/prod", "ci/release-v1.2", "nightly"];
+        node.cycle(rare.map(str::to_owned).into_iter());
+        node.cycle((0..5_000).map(flood));
+        for name in rare {
+            assert_eq!(node.history(name).len(), 1, "{name} after {}", flood(4_999));
+            assert!(node.feed.history().of(&lock(name)).1 < WallTime(MIDNIGHT));
+        }
+        let kept: usize = (0..5_000).step_by(50).map(|number| node.history(&flood(number)).len().min(1)).sum();
+        let last = node.history(&flood(4_999)).len();
+        assert!((1..500).contains(&last) && (kept < 10 || last > 1), "the budget holds: {kept} and {last}");
+        assert_eq!(node.feed.history().of(&lock(&flood(0))).1, WallTime(MIDNIGHT), "it says what it has forgotten");
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(7), ..ProptestConfig::default() })]
+
+    /// The watcher is cut off after any event, even between two locks of one hold, and goes on at the other node.
+    #[test]
+    fn a_watcher_that_moves_sees_each_event_once(
+        steps in prop::collection::vec((prop::collection::vec(0..10_usize, 0..6), 0..4_usize), 1..30),
+    ) {
+        const NAMES: [&str; 5] = ["a", "a/1", "a/1+a/2+b", "a/2+a/3", "b"];
+        let (mut nodes, watched) = ([Node::default(), Node::default()], Watched::Prefix("a/".to_owned()));
+        let (mut live, mut known, mut fence) = (Vec::<Hold>::new(), BTreeSet::new(), 0);
+        let mut last = nodes[0].watch(watched.clone()).position();
+        for (turn, (choices, taken)) in steps.into_iter().chain([(Vec::new(), usize::MAX)]).enumerate() {
+            let records: Vec<_> = choices.into_iter().map(|choice| {
+                if choice >= NAMES.len() && !live.is_empty() {
+                    return end(&live.remove(choice % live.len()), DropReason::Released);
+                }
+                fence += 1;
+                live.push(hold(NAMES[choice % NAMES.len()], fence));
+                Record::Hold(hold(NAMES[choice % NAMES.len()], fence))
+            }).collect();
+            for node in &mut nodes {
+                node.apply(records.clone());
+            }
+            let (feed, mut cursor) = (&mut nodes[turn % 2].feed, Cursor::new(watched.clone(), false));
+            prop_assert!(feed.place_after(&mut cursor, last));
+            for seen in feed.read(&mut cursor, usize::MAX).unwrap().into_iter().take(taken) {
+                let key = (seen.lock, seen.hold.fence);
+                let is_news = if seen.change == Change::Held { known.insert(key) } else { known.remove(&key) };
+                prop_assert!(is_news && seen.position > last);
+                last = seen.position;
+            }
+        }
+        let held = watched.holds(&nodes[0].table).map(|(lock, hold)| (lock.clone(), hold.fence));
+        prop_assert_eq!(known.into_iter().collect::<Vec<_>>(), held.collect::<Vec<_>>());
+    }
+}

@@ -12,6 +12,7 @@ mod observing;
 mod operators;
 mod reference;
 mod requests;
+mod streams;
 mod timeouts;
 mod waiting;
 mod wire;

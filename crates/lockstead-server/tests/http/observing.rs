@@ -104,8 +104,14 @@ fn member(id: NodeId, role: MemberRole, reachable: Option<bool>, lag: Option<u64
 
 /// The values of the gauges that are asked of the node at each scrape.
 async fn gauges(server: &Server) -> Vec<String> {
-    const COUNTED_ELSEWHERE: [&str; 4] =
-        ["lockstead_http_", "lockstead_log_lines_", "lockstead_fake_", "lockstead_jobs"];
+    const COUNTED_ELSEWHERE: [&str; 6] = [
+        "lockstead_http_",
+        "lockstead_watchers",
+        "lockstead_last_fence",
+        "lockstead_log_lines_",
+        "lockstead_fake_",
+        "lockstead_jobs",
+    ];
     let page = server.get("/metrics").await.body;
     let shown = page.lines().filter(|line| !COUNTED_ELSEWHERE.iter().any(|other| line.starts_with(other)));
     shown.filter_map(|line| Some(line.strip_prefix("lockstead_")?.to_owned())).collect()

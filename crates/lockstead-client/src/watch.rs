@@ -1,0 +1,308 @@
+//! Watches: streams of events that move from node to node without losing or repeating one.
+
+use std::time::Duration;
+
+use bytes::{Buf as _, Bytes};
+use http_body_util::BodyExt as _;
+use hyper::body::Incoming;
+use lockstead_api::{
+    ErrorCode, HISTORY_PATH, LockHistory, REQUEST_GRACE_MS, WATCH_BEAT_MS, WATCH_PATH, WatchState, WatchedHold,
+};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::backoff::Backoff;
+use crate::client::{Client, of_a_read, percent_encoded, refusal};
+use crate::endpoint::Endpoint;
+use crate::error::CallError;
+use crate::exchange::{Call, Connection, Sending, Silence};
+use crate::outcome::Reply;
+use crate::random;
+use crate::sse::{Block, Reader};
+use crate::troubles::{Trouble, Troubles};
+use crate::verdict::trouble_in;
+
+/// A stream without a byte for this long is dead.
+const SILENCE_MAX: Duration = Duration::from_millis(3 * WATCH_BEAT_MS);
+/// A node opens a stream, or says why not, within this time.
+const OPENING_MAX: Duration = Duration::from_millis(REQUEST_GRACE_MS + 2_000);
+const OPENING_MIN: Duration = Duration::from_secs(1);
+/// A stream that ends sooner counts as a failed try, so that the pauses grow.
+const STEADY_AFTER: Duration = Duration::from_secs(1);
+
+/// The changes of one lock, or of all locks with a prefix. Dropping it closes its connection.
+///
+/// A watch informs, and may lag. Only holding a lock, or comparing fences, protects anything.
+///
+/// ```no_run
+/// # async fn example(client: lockstead_client::Client) -> Result<(), lockstead_client::CallError> {
+/// use lockstead_client::EventKind;
+///
+/// let mut watch = client.watch("leader");
+/// loop {
+///     let event = watch.next().await?;
+///     let leader = event.holds.first().filter(|_| matches!(event.kind, EventKind::State | EventKind::Held));
+///     let leader = leader.map(|hold| &hold.holder.body).filter(|holder| holder.cooldown.is_none());
+///     println!("the leader is at {:?}", leader.and_then(|holder| holder.metadata.get("address")));
+/// }
+/// # }
+/// ```
+#[derive(Debug)]
+pub struct Watch {
+    /// A client of its own, so that its troubles are not taken for those of other calls.
+    client: Client,
+    /// Path and query, without `after`.
+    path: String,
+    last_id: Option<String>,
+    stream: Option<Stream>,
+    has_opened: bool,
+    /// The position of the next endpoint to try, modulo their number.
+    turn: usize,
+    backoff: Backoff,
+}
+
+#[derive(Debug)]
+struct Stream {
+    body: Incoming,
+    unread: Bytes,
+    reader: Reader,
+    opened: Instant,
+}
+
+/// An event of a [`Watch`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct WatchEvent {
+    /// What has happened.
+    pub kind: EventKind,
+    /// Give this to [`Watch::after`] to go on from here.
+    pub id: String,
+    /// For [`EventKind::State`], all holds. Else the one that has changed. Name and fence identify a hold.
+    pub holds: Vec<WatchedHold>,
+    /// The event's JSON, as it came.
+    pub data: Bytes,
+}
+
+/// The kind of an event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum EventKind {
+    /// These are all holds: forget what you knew. It comes first, and again whenever events were missed.
+    State,
+    /// The lock was granted.
+    Held,
+    /// The hold lasts longer. Only with [`Watch::renewals`].
+    Renewed,
+    /// The work is done, and the hold only keeps the lock.
+    Done,
+    /// The hold expired or was broken, and the lock is not free yet.
+    Cooldown,
+    /// The hold is gone.
+    Ended,
+}
+
+impl EventKind {
+    const ALL: [Self; 6] = [Self::State, Self::Held, Self::Renewed, Self::Done, Self::Cooldown, Self::Ended];
+
+    /// Its name in the stream.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::State => "state",
+            Self::Held => "held",
+            Self::Renewed => "renewed",
+            Self::Done => "done",
+            Self::Cooldown => "cooldown",
+            Self::Ended => "ended",
+        }
+    }
+}
+
+impl Client {
+    /// Watches one lock. Nothing is sent yet.
+    #[must_use]
+    pub fn watch(&self, name: &str) -> Watch {
+        Watch::new(self, "name", name)
+    }
+
+    /// Watches all locks whose names begin with `prefix`, if they have at most 10,000 holds. Nothing is sent yet.
+    #[must_use]
+    pub fn watch_prefix(&self, prefix: &str) -> Watch {
+        Watch::new(self, "prefix", prefix)
+    }
+
+    /// The latest holds of a lock that have ended, at most `limit` (1 to 1,000), as the answering node remembers them.
+    ///
+    /// # Errors
+    /// [`CallError`], never an unknown outcome.
+    pub async fn history(&self, name: &str, limit: u32) -> Result<Reply<LockHistory>, CallError> {
+        self.ask(HISTORY_PATH, &[("name", name), ("limit", &limit.to_string())]).await
+    }
+}
+
+impl Watch {
+    fn new(client: &Client, field: &str, text: &str) -> Self {
+        Self {
+            client: Client::new(client.endpoints().to_vec(), client.config.clone()),
+            path: format!("{WATCH_PATH}?{field}={}", percent_encoded(text)),
+            last_id: None,
+            stream: None,
+            has_opened: false,
+            // Watchers spread over the nodes.
+            turn: random::byte().into(),
+            backoff: Backoff::new(),
+        }
+    }
+
+    /// Reports renewals too.
+    #[must_use]
+    pub fn renewals(mut self) -> Self {
+        const FIELD: &str = "&renewals=true";
+        if !self.path.ends_with(FIELD) {
+            self.path.push_str(FIELD);
+        }
+        self
+    }
+
+    /// Begins after the event with this id. If the node no longer knows what came since, the first event is a state.
+    #[must_use]
+    pub fn after(self, id: impl Into<String>) -> Self {
+        Self { last_id: Some(id.into()), stream: None, ..self }
+    }
+
+    /// Waits for the next event. Dropping the future loses none.
+    ///
+    /// # Errors
+    /// [`CallError`] if the request or the key is refused, or if the first stream does not open within the client's timeout.
+    /// Once one has opened, the watch tries the endpoints for ever.
+    pub async fn next(&mut self) -> Result<WatchEvent, CallError> {
+        loop {
+            let Some(stream) = &mut self.stream else {
+                self.stream = Some(self.open().await?);
+                self.has_opened = true;
+                continue;
+            };
+            match stream.next_block().await.and_then(|block| Ok((block.id.clone(), event_of(block)?))) {
+                Ok((id, event)) => {
+                    self.last_id = id.or(self.last_id.take());
+                    if let Some(event) = event {
+                        return Ok(event);
+                    }
+                }
+                Err(Break::Ended(why)) => {
+                    tracing::debug!("a watch moves to another node: {why}");
+                    if stream.opened.elapsed() >= STEADY_AFTER {
+                        self.backoff = Backoff::new();
+                    }
+                    self.stream = None;
+                    sleep(self.backoff.next_pause()).await;
+                }
+                Err(Break::Garbage(why)) => {
+                    self.stream = None;
+                    return Err(CallError::NotUnderstood { endpoint: self.endpoint().to_string(), why });
+                }
+            }
+        }
+    }
+
+    fn endpoint(&self) -> &Endpoint {
+        &self.client.endpoints()[self.turn % self.client.endpoints().len()]
+    }
+
+    /// Tries one endpoint after the other.
+    async fn open(&mut self) -> Result<Stream, CallError> {
+        let (begun, time_max, nodes) = (Instant::now(), self.client.config.timeout, self.client.endpoints().len());
+        let after = self.last_id.as_deref().map(|id| format!("&after={}", percent_encoded(id))).unwrap_or_default();
+        let call = Call { check: |_| false, ..Call::get_any(format!("{}{after}", self.path)) };
+        // At first, a silent node must leave time for the others.
+        let share = time_max.checked_div(u32::try_from(nodes).unwrap_or(u32::MAX)).filter(|_| !self.has_opened);
+        let opening_max = share.map_or(OPENING_MAX, |share| share.clamp(OPENING_MIN, OPENING_MAX));
+        let (mut troubles, mut too_old) = (Troubles::default(), 0);
+        while nodes > 0 && (self.has_opened || begun.elapsed() <= time_max) {
+            self.turn += 1;
+            let trouble = match self.try_at(self.endpoint(), &call, opening_max).await {
+                Ok(Ok(stream)) => return Ok(stream),
+                Ok(Err(trouble)) => {
+                    too_old = 0;
+                    trouble
+                }
+                Err(CallError::BadRequest(mut refusal)) if refusal.code() == ErrorCode::NotFound => {
+                    too_old += 1;
+                    if too_old == nodes {
+                        "these nodes are too old for watch: upgrade them".clone_into(&mut refusal.body.error.message);
+                        return Err(CallError::BadRequest(refusal));
+                    }
+                    Trouble::NotSent("it is too old for watch".to_owned())
+                }
+                Err(refused) => return Err(refused),
+            };
+            troubles.note(&self.client.router, self.endpoint(), trouble);
+            if !self.has_opened && troubles.show_wrong_endpoints(&self.client.router, time_max) {
+                break;
+            }
+            troubles.say_so_if_they_last(&self.client.router);
+            sleep(self.backoff.next_pause()).await;
+        }
+        Err(of_a_read(troubles.error(&self.client.router)))
+    }
+
+    /// A stream, or trouble that another try may not have, or a node's refusal.
+    async fn try_at(
+        &self,
+        endpoint: &Endpoint,
+        call: &Call,
+        time_max: Duration,
+    ) -> Result<Result<Stream, Trouble>, CallError> {
+        let sending = Sending::new(Connection::Streaming, time_max);
+        let said = match self.client.exchange.send(endpoint, call, None, &sending).await {
+            Ok(said) => said,
+            Err(Silence::NotSent(why)) => return Ok(Err(Trouble::NotSent(why))),
+            Err(Silence::NoAnswer(why) | Silence::Broken(why)) => return Ok(Err(Trouble::Unknown(why))),
+            Err(odd @ (Silence::NotHttp | Silence::Odd(_))) => return Ok(Err(Trouble::Odd(odd.to_string()))),
+        };
+        if let Some(body) = sending.into_stream() {
+            return Ok(Ok(Stream { body, unread: Bytes::new(), reader: Reader::default(), opened: Instant::now() }));
+        }
+        trouble_in(&said, call, None).map(Err).ok_or_else(|| refusal(endpoint, &said))
+    }
+}
+
+/// The reason why a stream can't go on.
+enum Break {
+    /// Another stream may go on from the last id.
+    Ended(String),
+    /// Another stream would say the same.
+    Garbage(String),
+}
+
+impl Stream {
+    async fn next_block(&mut self) -> Result<Block, Break> {
+        loop {
+            let mut rest = &self.unread[..];
+            let block = self.reader.next(&mut rest).map_err(|_| Break::Garbage("an event is too long".to_owned()))?;
+            self.unread.advance(self.unread.len() - rest.len());
+            if let Some(block) = block {
+                return Ok(block);
+            }
+            self.unread = match timeout(SILENCE_MAX, self.body.frame()).await {
+                Ok(Some(Ok(frame))) => frame.into_data().unwrap_or_default(),
+                Ok(Some(Err(error))) => return Err(Break::Ended(error.to_string())),
+                Ok(None) => return Err(Break::Ended("the stream was closed".to_owned())),
+                Err(_) => return Err(Break::Ended("the node is silent".to_owned())),
+            };
+        }
+    }
+}
+
+/// `None` for a sign of life, and for a kind of event that only a newer version knows.
+fn event_of(Block { event, data, id }: Block) -> Result<Option<WatchEvent>, Break> {
+    if event == "end" {
+        return Err(Break::Ended(String::from_utf8_lossy(&data).into_owned()));
+    }
+    let Some(kind) = EventKind::ALL.into_iter().find(|kind| kind.as_str() == event) else { return Ok(None) };
+    let holds = match kind {
+        EventKind::State => serde_json::from_slice(&data).map(|state: WatchState| state.holds),
+        _ => serde_json::from_slice(&data).map(|hold| vec![hold]),
+    };
+    let holds = holds.map_err(|error| Break::Garbage(format!("the event {event}: {error}")))?;
+    Ok(Some(WatchEvent { kind, id: id.unwrap_or_default(), holds, data: data.into() }))
+}
