@@ -19,7 +19,33 @@ macro_rules! files {
 }
 
 const INDEX: (&str, &str) = ("/ui", include_str!("../ui/index.html"));
-const FILES: &[(&str, &str)] = files![];
+const FILES: &[(&str, &str)] = files![
+    "access.js",
+    "api.js",
+    "app.js",
+    "break.js",
+    "chart.js",
+    "cluster.js",
+    "connection.js",
+    "dom.js",
+    "format.js",
+    "holders.js",
+    "icon.svg",
+    "jobs.js",
+    "live.js",
+    "lock.js",
+    "locks.js",
+    "members.js",
+    "metrics.js",
+    "paging.js",
+    "poll.js",
+    "routes.js",
+    "search.js",
+    "sign-in.js",
+    "style.css",
+    "timeline.js",
+    "widgets.js",
+];
 
 /// The files of the page.
 pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {

@@ -1,0 +1,231 @@
+// The cluster as this node sees it: members, charts and certificates. It needs no leader.
+
+import { get, getCluster, getMetrics, nodeTime } from "./api.js";
+import { chart } from "./chart.js";
+import { h } from "./dom.js";
+import {
+  counted,
+  dateTime,
+  exactDuration,
+  number,
+  relative,
+  rounded,
+} from "./format.js";
+import { nodeLink } from "./members.js";
+import { gauge, parseMetrics, record } from "./metrics.js";
+import {
+  badge,
+  detail,
+  holdOffNotice,
+  none,
+  section,
+  table,
+  text,
+  tiles,
+} from "./widgets.js";
+
+/** @import { Sample, Series } from "./metrics.js" */
+/** @import { Cluster, Member, Upgrade, View } from "./types.js" */
+/** @typedef {{ samples: Sample[], isLeader: boolean }} Trend */
+
+/** Nodes warn of a certificate from the same time on. */
+const EXPIRY_WARNING_MS = 20 * 86_400_000;
+/** For the level a node asks every member, and it seldom changes. */
+const LEVEL_INTERVAL_MS = 15_000;
+/** @type {Record<string, string | undefined>} */
+const CERTIFICATES = { node: "This node", ca: "CA", public: "public.pem" };
+
+/** @returns {View<{ cluster: Cluster, upgrade: Upgrade, metrics: Series[], trend: Trend }>} */
+export function clusterView() {
+  /** @type {Upgrade} */
+  let upgrade;
+  let levelDue = 0;
+  return {
+    title: "Cluster",
+    async load(signal) {
+      const cluster = await getCluster(signal);
+      if (performance.now() >= levelDue) {
+        upgrade = await get("v1/admin/upgrade", {}, signal);
+        levelDue = performance.now() + LEVEL_INTERVAL_MS;
+      }
+      const metrics = parseMetrics(await getMetrics(signal));
+      return { cluster, upgrade, metrics, trend: record(metrics, nodeTime()) };
+    },
+    lacksLeader: ({ cluster }) => cluster.leader === null,
+    render: ({ cluster, upgrade, metrics, trend }, { now }) => [
+      holdOffNotice(cluster),
+      summary(cluster, upgrade),
+      section("Members", members(cluster), lagNote(cluster)),
+      section("Activity", charts(trend)),
+      section("Certificates", certificates(metrics, now)),
+    ],
+  };
+}
+
+/**
+ * @param {Cluster} cluster
+ * @param {Upgrade} upgrade
+ */
+function summary(cluster, upgrade) {
+  const voters = cluster.members.filter(
+    ({ role }) => role !== "learner",
+  ).length;
+  const level =
+    upgrade.level < upgrade.level_max
+      ? `this node supports ${upgrade.level_max}`
+      : "the newest";
+  return tiles([
+    [
+      "Leader",
+      cluster.leader === null ? "None" : `Node ${cluster.leader}`,
+      `term ${number(cluster.term)}`,
+    ],
+    [
+      "Failures tolerated",
+      number(cluster.failures_tolerated),
+      `of ${counted(voters, "voter")}`,
+    ],
+    ["Level", String(upgrade.level), level],
+    [
+      "Disk",
+      `${rounded(cluster.disk_bytes / 2 ** 20)} MiB`,
+      `on node ${cluster.node_id}`,
+    ],
+  ]);
+}
+
+/** @param {Cluster} cluster */
+function members(cluster) {
+  const micros = (/** @type {number | null | undefined} */ us) =>
+    typeof us === "number" ? exactDuration(us / 1000) : none();
+  const rows = cluster.members.map((member) => {
+    const vitals = cluster.vitals.find(({ id }) => id === member.id);
+    const isThisNode = member.id === cluster.node_id;
+    const skewMs = vitals?.clock_skew_ms ?? null;
+    return {
+      key: member.id,
+      cells: [
+        [
+          h("strong", {}, `Node ${member.id}`),
+          isThisNode && h("span", { class: "muted" }, " (this node)"),
+          detail(nodeLink(member.api)),
+        ],
+        role(member),
+        member.lag === null
+          ? none()
+          : `${number(member.lag)} ${member.lag === 1 ? "entry" : "entries"}`,
+        isThisNode ? none() : micros(vitals?.round_trip_us),
+        micros(vitals?.sync_us),
+        skewMs === null ? none() : exactDuration(skewMs),
+        text(member.version),
+      ],
+    };
+  });
+  return table(
+    "Members",
+    [
+      "Member",
+      "Role",
+      "Lag",
+      "Round trip",
+      "Log sync",
+      "Clock skew",
+      "Version",
+    ],
+    rows,
+  );
+}
+
+/** @param {Member} member */
+function role({ role, reachable }) {
+  const name = role[0].toUpperCase() + role.slice(1);
+  if (reachable === false)
+    return [badge("Unreachable", "bad"), role === "learner" && detail(name)];
+  return badge(name, role === "leader" ? "info" : "");
+}
+
+/** @param {Cluster} cluster */
+function lagNote({ members, leader, node_id }) {
+  const address = members.find(({ id }) => id === leader)?.api;
+  return detail(
+    `Round trips are measured from node ${node_id}. `,
+    leader !== node_id && [
+      "Only the leader knows the lag. ",
+      address && nodeLink(address, "Open the leader's page"),
+    ],
+  );
+}
+
+/** @param {Trend} trend */
+function charts({ samples, isLeader }) {
+  const times = samples.map(({ time }) => time);
+  const grants = chart({
+    title: "Grants per second",
+    about: "In the whole cluster.",
+    unit: "/s",
+    times,
+    lines: [
+      {
+        label: "now",
+        tone: "info",
+        values: samples.map(({ grantsPerSecond }) => grantsPerSecond),
+      },
+    ],
+  });
+  const latency = chart({
+    title: isLeader ? "Commit latency" : "Request latency",
+    about: isLeader
+      ? "From proposing a batch until it is applied."
+      : "Renew, release and get at this node.",
+    unit: "ms",
+    times,
+    lines: [
+      { label: "p50", tone: "info", values: samples.map(({ p50Ms }) => p50Ms) },
+      { label: "p99", tone: "warn", values: samples.map(({ p99Ms }) => p99Ms) },
+    ],
+  });
+  return [
+    h("div", { class: "charts" }, grants, latency),
+    detail("Sampled once a second while this view is open."),
+  ];
+}
+
+/**
+ * @param {Series[]} metrics
+ * @param {number} now
+ */
+function certificates(metrics, now) {
+  const rows = metrics
+    .filter(
+      ({ name }) => name === "lockstead_certificate_expiry_timestamp_seconds",
+    )
+    .sort((a, b) => a.labels.of.localeCompare(b.labels.of))
+    .map(({ labels, value }) => {
+      const expiry = value * 1000;
+      const valid =
+        expiry - now < EXPIRY_WARNING_MS
+          ? badge("Expires soon", "warn")
+          : badge("Valid", "good");
+      const cells = [
+        CERTIFICATES[labels.of] ?? labels.of,
+        expiry <= now ? badge("Expired", "bad") : valid,
+        [relative(expiry, now), detail(dateTime(expiry))],
+      ];
+      return { key: labels.of, cells };
+    });
+  if (rows.length === 0)
+    return h(
+      "p",
+      { class: "muted" },
+      "This node runs without TLS. Anyone who can reach it can take and break every lock.",
+    );
+  return [
+    gauge(metrics, "lockstead_certificates_refused") === 1 &&
+      h(
+        "p",
+        { class: "notice warn" },
+        "This node refused the new files in its --tls-dir, and uses the old ones. Its log says why.",
+      ),
+    table("Certificates", ["Certificate", "State", "Expires"], rows),
+  ];
+}
