@@ -42,6 +42,17 @@ install_language_tools() {
     export PATH=$tools/bin:$tools/node_modules/.bin:$PATH GOCACHE=$tools/go GOTOOLCHAIN=local
 }
 
+# Installs Chromium, and playwright-core where Node.js's `require` finds it.
+install_browser() {
+    local folder=$target/tools/browser wanted=playwright-core@1.64.1
+    install_packages chromium
+    if ! cmp --silent - "$folder/installed" <<<"$wanted"; then
+        npm install --prefix "$folder" --loglevel error --no-audit --no-fund "$wanted"
+        echo "$wanted" >"$folder/installed"
+    fi
+    export NODE_PATH=$folder/node_modules
+}
+
 # Puts nginx and haproxy on the PATH. They are taken out of their packages, because to install those is to run servers.
 install_load_balancers() {
     local folder=$target/tools/balancers program libraries

@@ -1,0 +1,60 @@
+// Measures the time from the start of a navigation until the first screen of locks is painted, with an empty cache.
+//
+//   .ci/page bench [LOCKS]        100,000 locks by default
+
+import { launchBrowser, newTab } from "./browser.mjs";
+import { Cluster } from "./cluster.mjs";
+
+const CLIENTS = 128;
+const RUNS = 5;
+
+const count = Number(process.argv[2] ?? 100_000);
+if (!Number.isInteger(count) || count < 1) {
+  console.error(
+    `bench: the number of locks must be a positive integer, not "${process.argv[2]}"`,
+  );
+  process.exit(2);
+}
+
+const [browser, cluster] = await Promise.all([
+  launchBrowser(),
+  Cluster.start(),
+]);
+let next = 0;
+const fill = async () => {
+  while (next < count) {
+    const metadata = { host: `web-${next % 100}`, program: "worker" };
+    await cluster.acquire(`orders/${next++}`, { ttl_ms: 3_600_000, metadata });
+  }
+};
+await Promise.all(Array.from({ length: CLIENTS }, fill));
+
+const leader = await cluster.leader();
+for (const id of cluster.ids) {
+  const times = [];
+  while (times.length < RUNS)
+    times.push(await firstScreenMs(`${cluster.url(id)}/ui`));
+  const role = id === leader ? "leader" : "follower";
+  console.log(
+    `${count} locks, node ${id} (${role}): first screen after ${times.join(", ")} ms`,
+  );
+}
+await Promise.all([browser.close(), cluster.stop()]);
+
+async function firstScreenMs(url) {
+  const page = await newTab(browser);
+  await page.addInitScript(() => {
+    window.firstScreen = new Promise((resolve) => {
+      // A timer that is set in an animation frame runs after that frame is painted.
+      const check = () =>
+        document.querySelector("tbody tr")
+          ? setTimeout(() => resolve(performance.now()))
+          : requestAnimationFrame(check);
+      requestAnimationFrame(check);
+    });
+  });
+  await page.goto(url);
+  const ms = await page.evaluate(() => window.firstScreen);
+  await page.context().close();
+  return Math.round(ms);
+}

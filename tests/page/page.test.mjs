@@ -1,0 +1,365 @@
+// The built-in web page, in Chromium, against real nodes. Run it with `.ci/page`.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer, request } from "node:http";
+import { after, before, test } from "node:test";
+
+import { launchBrowser, newTab, signIn } from "./browser.mjs";
+import { Cluster } from "./cluster.mjs";
+
+let browser, cluster, secure;
+
+before(async () => {
+  [browser, cluster, secure] = await Promise.all([
+    launchBrowser(),
+    Cluster.start(),
+    Cluster.start({ nodes: 1, secure: true }),
+  ]);
+});
+after(() => Promise.all([browser?.close(), cluster?.stop(), secure?.stop()]));
+
+/**
+ * Runs `use` with a tab that shows `url`. Then fails if the page logged an error, which includes a violation of its
+ * CSP, or if it called another origin. Chromium also logs failed requests, such as the 404 of a free
+ * lock: `failures` matches the expected ones.
+ */
+async function withPage(url, use, failures = /^$/) {
+  const page = await newTab(browser);
+  const problems = [];
+  page.on("pageerror", (error) => problems.push(error.stack));
+  page.on("dialog", (dialog) => problems.push(`a dialog: ${dialog.message()}`));
+  page.on("console", (message) => {
+    if (message.type() === "error" && !failures.test(message.text()))
+      problems.push(message.text());
+  });
+  page.on("request", (sent) => {
+    const isOwn =
+      new URL(sent.url()).origin === new URL(page.url()).origin ||
+      sent.isNavigationRequest();
+    if (!isOwn || sent.url().includes("lsk_"))
+      problems.push(`a request to ${sent.url()}`);
+  });
+  try {
+    await page.goto(url);
+    await use(page);
+  } catch (error) {
+    throw new Error(
+      `${error.message}\n${[...new Set(problems)].join("\n")}\nThe page shows:\n${await page.innerText("body")}`,
+      { cause: error },
+    );
+  } finally {
+    await page.context().close();
+  }
+  assert.deepEqual(problems, []);
+}
+
+/** Serves HTTP on a free port until the test ends, and gives the port. */
+async function serve(t, handler) {
+  const server = createServer(handler).listen(0, "127.0.0.1");
+  t.after(() => server.close());
+  await once(server, "listening");
+  return server.address().port;
+}
+
+const rows = (page, table) =>
+  page.getByRole("table", { name: table }).locator("tbody tr");
+const row = (page, table, ...texts) =>
+  texts.reduce(
+    (found, hasText) => found.filter({ hasText }),
+    rows(page, table),
+  );
+const names = (page) => rows(page, "Locks").locator("a").allTextContents();
+const link = (page, name) => page.getByRole("link", { name, exact: true });
+const button = (page, name) => page.getByRole("button", { name, exact: true });
+const says = (page, text) => page.getByText(text).first().waitFor();
+const isLive = (page) => page.getByText("Live", { exact: true }).waitFor();
+
+test("a grant appears without a reload, and leaves the focus and the selection alone", () =>
+  withPage(`${cluster.url()}/ui`, async (page) => {
+    await says(page, "lockstead exec demo");
+    await cluster.acquire("live/b", {
+      metadata: { host: "web-3", ticket: "T-7" },
+    });
+    await row(
+      page,
+      "Locks",
+      "live/b",
+      "web-3",
+      "ticket=T-7",
+      /9 min \d+ s/,
+    ).waitFor();
+    await link(page, "live/b").focus();
+    await link(page, "live/b").selectText();
+
+    await cluster.acquire("live/a");
+    await link(page, "live/a").waitFor();
+    const kept = await page.evaluate(() => [
+      document.activeElement.textContent,
+      String(getSelection()),
+    ]);
+    assert.deepEqual(kept, ["live/b", "live/b"]);
+  }));
+
+test("the search and the page of the list are in the URL", async () => {
+  const many = Array.from({ length: 55 }, (_, index) => `many/${100 + index}`);
+  await Promise.all(many.map((name) => cluster.acquire(name)));
+  await cluster.release(await cluster.acquire("many/", { owner: "ann" }));
+  await withPage(
+    `${cluster.url()}/ui`,
+    async (page) => {
+      await isLive(page);
+      await page.keyboard.press("/");
+      await page.keyboard.type("many/");
+      await link(page, "many/").waitFor();
+      assert.deepEqual(await names(page), many.slice(0, 50));
+
+      await link(page, "Next").click();
+      await page.reload();
+      await link(page, "many/154").waitFor();
+      assert.deepEqual(await names(page), many.slice(50));
+      assert.equal(await page.getByRole("searchbox").inputValue(), "many/");
+
+      await page.goBack();
+      await link(page, "many/").click();
+      await says(page, "Nobody holds this lock");
+      await row(page, "History", "ann", "Released").waitFor();
+    },
+    /status of 404/,
+  );
+});
+
+test("a break ends the hold that was shown, and never a later one", async () => {
+  const first = await cluster.acquire("stuck", { owner: "first" });
+  const second = cluster.acquire("stuck", {
+    owner: "second",
+    wait_ms: 120_000,
+  });
+  const use = async (page) => {
+    await row(page, "Waiters", "second").waitFor();
+    await button(page, "Break…").click();
+    await page.getByLabel("Reason").fill("too late");
+    await cluster.release(first);
+    await second;
+    await row(page, "Holders", "second").waitFor();
+    await button(page, "Break").click();
+    await says(page, "Nothing was broken");
+    await button(page, "Cancel").click();
+
+    await button(page, "Break…").click();
+    await page.getByLabel("Reason").fill("it hangs");
+    await page.keyboard.press("Enter");
+    await says(page, /is free in \d+ min/);
+    await button(page, "Close").click();
+    await row(page, "Holders", "second", "Broken", "it hangs").waitFor();
+
+    await button(page, "Break…").click();
+    await page.getByLabel("Reason").fill("it hangs");
+    await page.getByLabel("The holder is dead").check();
+    await button(page, "Break").click();
+    await says(page, "Nobody holds this lock");
+    await row(page, "History", "second", "Broken", "it hangs").waitFor();
+    assert.equal(await page.locator(".timeline rect").count(), 2);
+  };
+  await withPage(
+    `${cluster.url()}/ui#/lock?name=stuck`,
+    use,
+    /status of (404|409)/,
+  );
+});
+
+test("names, owners, labels and reasons stay text", async () => {
+  const markup = '<img src=x onerror="alert(1)">';
+  const name = `text/${markup} #?%41+&a=é\n\u202e..`;
+  const shown = `text/${markup} #?%41+&a=é\\n\\u202e..`;
+  const terms = {
+    owner: markup,
+    metadata: { [markup]: "javascript:alert(1)", host: "https://example.com/" },
+  };
+  const { fence } = await cluster.acquire(name, terms);
+  await cluster.call("/v1/admin/locks/break", {
+    name,
+    fence,
+    reason: `<b>${markup}`,
+    holder_is_dead: true,
+  });
+  await cluster.acquire(name, terms);
+  await withPage(`${cluster.url()}/ui#/locks?q=text/`, async (page) => {
+    const elements = () =>
+      page.locator("main :is(img, b, a:not([href^='#/']))").count();
+    await row(page, "Locks", `${markup}=javascript:alert(1)`).waitFor();
+    assert.deepEqual(await names(page), [shown]);
+    assert.equal(await elements(), 0);
+
+    await link(page, shown).click();
+    await page.reload();
+    await row(
+      page,
+      "Holders",
+      `${markup}=javascript:alert(1)`,
+      "https://example.com/",
+    ).waitFor();
+    await row(page, "History", `<b>${markup}`).waitFor();
+    assert.equal(
+      await page.getByRole("heading", { level: 1 }).textContent(),
+      shown,
+    );
+    assert.equal(await elements(), 0);
+  });
+});
+
+test("a job shows that it runs, and how its run ended", async () => {
+  const run = await cluster.acquire("nightly", {
+    schedule: "0 3 * * *",
+    metadata: { host: "cron-1" },
+  });
+  await withPage(`${cluster.url()}/ui#/jobs`, async (page) => {
+    await row(page, "Jobs", "nightly", "0 3 * * *", "Running").waitFor();
+    await cluster.release(run, { result: "done" });
+    await row(page, "Jobs", "Succeeded", "on cron-1").waitFor();
+  });
+});
+
+test("a link on another site opens the page, but that site can't call the API", async (t) => {
+  const port = await serve(t, (_, response) => {
+    response.setHeader("content-type", "text/html");
+    response.end(
+      `<a href="${cluster.url()}/ui#/lock?name=linked">the lock</a>`,
+    );
+  });
+  await cluster.acquire("linked", { owner: "ann" });
+  const page = await newTab(browser);
+  t.after(() => page.context().close());
+  await page.goto(`http://localhost:${port}`);
+
+  const refusals = async () => {
+    const metrics = await (await fetch(`${cluster.url()}/metrics`)).text();
+    return (
+      metrics.match(/^lockstead_http_requests_total\{.*code="403".*$/gm) ?? []
+    );
+  };
+  assert.deepEqual(await refusals(), []);
+  // The browser shows the site no response, so the node's count tells what it answered.
+  await page.evaluate(
+    (url) =>
+      fetch(url, { mode: "no-cors" }).then(
+        () => {},
+        () => {},
+      ),
+    `${cluster.url()}/v1/locks/list`,
+  );
+  assert.equal((await refusals()).length, 1);
+
+  await link(page, "the lock").click();
+  await row(page, "Holders", "ann").waitFor();
+});
+
+test("the page works behind a proxy with a path prefix", async (t) => {
+  const port = await serve(t, (incoming, response) => {
+    const [, path] = incoming.url.split("/tools/locks");
+    if (!path) return response.writeHead(404).end();
+    const forward = (answer) =>
+      answer.pipe(response.writeHead(answer.statusCode, answer.headers));
+    incoming.pipe(
+      request(cluster.url() + path, { headers: incoming.headers }, forward),
+    );
+  });
+  await withPage(`http://127.0.0.1:${port}/tools/locks/ui/#/cluster`, (page) =>
+    row(page, "Members", "Leader").waitFor(),
+  );
+});
+
+test("with TLS, a key sees only its locks until it is revoked", async () => {
+  const scopes = ["read:jobs/*", "read:jobs/b", "admin:deploy"].flatMap(
+    (scope) => ["--allow", scope],
+  );
+  const key = await secure.cli("key", "new", "team", ...scopes);
+  await Promise.all(
+    ["billing", "deploy", "deploy-2", "jobs/a", "jobs/b"].map((name) =>
+      secure.cli("acquire", name, "--ttl", "10m"),
+    ),
+  );
+  const use = async (page) => {
+    await signIn(page, "lsk_wrong");
+    await says(page, "The key is unknown");
+    await signIn(page, key);
+    await isLive(page);
+    await page.reload();
+    await isLive(page);
+    assert.deepEqual(await names(page), ["deploy", "jobs/a", "jobs/b"]);
+    assert.equal(await link(page, "Cluster").count(), 0);
+
+    await link(page, "jobs/a").click();
+    await row(page, "Holders").waitFor();
+    assert.equal(await button(page, "Break…").count(), 0);
+    await page.goto(`${secure.url()}/ui#/lock?name=billing`);
+    await says(page, "Your key does not allow");
+    await page.goto(`${secure.url()}/ui#/lock?name=deploy`);
+    await button(page, "Break…").waitFor();
+
+    await button(page, "Sign out").click();
+    await signIn(page, key);
+    await row(page, "Holders").waitFor();
+    await secure.cli("key", "revoke", "team");
+    await says(page, "was revoked");
+    assert.equal(await page.locator("table").count(), 0);
+    assert.equal(await page.evaluate(() => sessionStorage.length), 0);
+
+    await signIn(
+      page,
+      await secure.cli("key", "new", "viewer", "--allow", "read:*"),
+    );
+    await link(page, "Cluster").click();
+    await row(page, "Certificates", "This node", "Valid").waitFor();
+  };
+  await withPage(`${secure.url()}/ui`, use, /status of 401/);
+});
+
+// This one is the last, because it leaves a node down.
+test("the page outlives the leader, says when the quorum or its node is gone, and recovers", async () => {
+  const leader = await cluster.leader();
+  const [own, other] = cluster.ids.filter((id) => id !== leader);
+  const use = async (page) => {
+    await says(page, "Only the leader knows the lag");
+    await cluster.acquire("failover/before");
+    await page
+      .locator(".chart path[d*=M]")
+      .first()
+      .waitFor({ state: "attached" });
+    await page.goto(`${cluster.url(own)}/ui#/locks?q=failover/`);
+    await link(page, "failover/before").waitFor();
+
+    await cluster.kill(leader);
+    await cluster.cli(
+      "acquire",
+      "failover/after",
+      "--ttl",
+      "10m",
+      "--timeout",
+      "60s",
+    );
+    await link(page, "failover/after").waitFor();
+
+    await cluster.kill(other);
+    await says(page, "No quorum");
+    await says(page, "The data below is old");
+
+    await cluster.kill(own);
+    await says(page, "Disconnected");
+    assert.deepEqual(await names(page), ["failover/after", "failover/before"]);
+    const offered = await link(
+      page,
+      new URL(cluster.url(other)).host,
+    ).getAttribute("href");
+    assert.equal(offered, `${cluster.url(other)}/ui#/locks?q=failover/`);
+
+    await Promise.all([own, other].map((id) => cluster.startNode(id)));
+    await isLive(page);
+    assert.equal(await page.getByText("The data below is old").count(), 0);
+  };
+  await withPage(
+    `${cluster.url(own)}/ui#/cluster`,
+    use,
+    /status of 503|net::ERR_/,
+  );
+});

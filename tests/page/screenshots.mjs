@@ -1,0 +1,186 @@
+// Fills a cluster with plausible data, and takes pictures of every view: light, dark, and on a phone.
+//
+//   .ci/page screenshots FOLDER
+//
+// docs/images/locks.png is locks-light.png.
+
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { launchBrowser, newTab, signIn } from "./browser.mjs";
+import { Cluster } from "./cluster.mjs";
+
+const LOOKS = {
+  light: { viewport: { width: 1280, height: 720 } },
+  dark: { viewport: { width: 1280, height: 720 }, colorScheme: "dark" },
+  phone: { viewport: { width: 375, height: 720 }, isMobile: true },
+};
+const ODD_NAME = `x/\u202eשלום <b>#?%\n${"long".repeat(30)}`;
+
+const folder = process.argv[2] ?? "target/screenshots";
+const [browser, cluster, secure] = await Promise.all([
+  launchBrowser(),
+  Cluster.start(),
+  Cluster.start({ nodes: 1, secure: true }),
+]);
+const tabs = await Promise.all(
+  Object.entries(LOOKS).map(async ([look, options]) => ({
+    look,
+    page: await newTab(browser, options),
+  })),
+);
+const leader = await cluster.leader();
+const by = (host, program, labels) => ({
+  metadata: { host, program, ...labels },
+});
+
+await shoot("empty", "#/locks", "There are no");
+await fillHistory();
+await fillJobs();
+await fillLocks();
+await shoot("locks", "#/locks", "deploy/production");
+await shoot("lock", "#/lock?name=deploy/production", "This node knows");
+await shoot("break", null, "Break this hold?", (page) =>
+  page.getByRole("button", { name: "Break…" }).click(),
+);
+await shoot("semaphore", "#/lock?name=video/encoders", "holders take");
+await shoot("jobs", "#/jobs", "jobs/report");
+await cluster.acquire(
+  ODD_NAME,
+  by("web-1", "sh", { url: `https://ci.example/${"7".repeat(120)}` }),
+);
+await shoot("odd-name", "#/locks?q=x/", "See its history");
+await shoot("cluster", "#/cluster", "Members", () =>
+  cluster.cli("bench", "--clients", "1", "--seconds", "10"),
+);
+
+await shoot("search", "#/locks?q=d", "See its history");
+await Promise.all(
+  cluster.ids.filter((id) => id !== leader).map((id) => cluster.kill(id)),
+);
+await shoot("no-quorum", null, "No quorum");
+await shoot("cluster-no-quorum", "#/cluster", "Unreachable");
+await cluster.stop();
+await shoot("disconnected", null, "Disconnected");
+
+const key = await secure.cli(
+  "key",
+  "new",
+  "billing",
+  "--allow",
+  "acquire:billing/*",
+);
+await secure.cli("acquire", "billing/invoices", "--ttl", "10m");
+await shoot("sign-in", null, "This cluster needs", (page) =>
+  page.goto(`${secure.url()}/ui`),
+);
+await shoot("key", null, "billing/invoices", (page) => signIn(page, key));
+await Promise.all([browser.close(), secure.stop()]);
+
+/** In each tab: goes to the route if there is one, does `prepare`, waits for the text, and takes a picture. */
+function shoot(name, route, text, prepare) {
+  return Promise.all(
+    tabs.map(async ({ look, page }) => {
+      if (route) await page.goto(`${cluster.url(leader)}/ui${route}`);
+      await prepare?.(page);
+      await page.getByText(text).first().waitFor();
+      await page.screenshot({
+        path: join(folder, `${name}-${look}.png`),
+        fullPage: name !== "break",
+      });
+    }),
+  );
+}
+
+async function fillHistory() {
+  const name = "deploy/production";
+  for (const [index, user] of ["ann", "raj", "mei", "ann"].entries()) {
+    const lock = await cluster.acquire(name, {
+      ttl_ms: 1500,
+      wait_ms: 5000,
+      ...by(`ci-${index + 1}`, "deploy.sh", { user }),
+    });
+    await sleep(600 + 200 * index);
+    if (index === 2)
+      await cluster.call("/v1/admin/locks/break", {
+        name,
+        fence: lock.fence,
+        reason: "ci-3 lost its disk",
+        holder_is_dead: true,
+      });
+    else if (index !== 1) await cluster.release(lock);
+    await sleep(300);
+  }
+}
+
+async function fillJobs() {
+  const start = (name, schedule, host, at) =>
+    cluster.acquire(name, {
+      schedule,
+      zone: "Europe/Berlin",
+      at,
+      ...by(host, "backup.sh"),
+    });
+  await start("jobs/backup", "0 3 * * *", "db-2");
+  await cluster.release(await start("jobs/invoices", "0 * * * *", "cron-1"), {
+    result: "done",
+  });
+  await cluster.release(await start("jobs/reindex", "*/15 * * * *", "cron-2"), {
+    result: "failed",
+  });
+  const daysAgo = new Date(Date.now() - 3 * 86_400_000).toISOString();
+  await cluster.release(
+    await start("jobs/report", "30 6 * * *", "cron-1", daysAgo),
+    { result: "done" },
+  );
+}
+
+async function fillLocks() {
+  await cluster.acquire(
+    "deploy/production",
+    by("ci-2", "deploy.sh", { user: "raj", commit: "9f2c1ab" }),
+  );
+  for (const user of ["mei", "ann"]) {
+    // These wait until the cluster stops.
+    cluster
+      .acquire("deploy/production", {
+        wait_ms: 300_000,
+        ...by("ci-4", "deploy.sh", { user }),
+      })
+      .catch(() => {});
+  }
+  await cluster.acquire("leader/scheduler", {
+    ttl_ms: 120_000,
+    owner: "scheduler-7d9f",
+    ...by("k8s-node-3", "scheduler"),
+  });
+  for (const host of ["gpu-1", "gpu-2", "gpu-3"]) {
+    await cluster.acquire("video/encoders", {
+      ttl_ms: 900_000,
+      limit: 4,
+      ...by(host, "ffmpeg"),
+    });
+    await cluster.acquire("data/uploads", {
+      ttl_ms: 300_000,
+      mode: "shared",
+      ...by(host, "import.py"),
+    });
+    await sleep(1000);
+  }
+  await cluster.acquire("terraform/network", {
+    ttl_ms: 100,
+    delay_ms: 60_000,
+    ...by("laptop-ann", "terraform", { user: "ann" }),
+  });
+  const { name, token } = await cluster.acquire(
+    "db/migrate-0042",
+    by("web-1", "migrate"),
+  );
+  await cluster.call("/v1/locks/renew", {
+    name,
+    token,
+    ttl_ms: 3_600_000,
+    done: true,
+  });
+  await sleep(2000);
+}
