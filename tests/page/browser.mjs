@@ -23,14 +23,14 @@ export function launchBrowser() {
   return chromium.launch({ executablePath, args });
 }
 
-/** A tab with storage of its own. It accepts the certificate of a test cluster. */
-export async function newTab(browser, options) {
+/** A browser context. It accepts the certificate of a test cluster. */
+export async function newContext(browser, options) {
   const context = await browser.newContext({
     ignoreHTTPSErrors: true,
     ...options,
   });
   context.setDefaultTimeout(60_000);
-  return context.newPage();
+  return context;
 }
 
 export async function signIn(page, key) {

@@ -3,12 +3,12 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer, request } from "node:http";
-import { after, before, test } from "node:test";
+import { after, before, describe, test } from "node:test";
 
-import { launchBrowser, newTab, signIn } from "./browser.mjs";
+import { launchBrowser, newContext, signIn } from "./browser.mjs";
 import { Cluster } from "./cluster.mjs";
 
-let browser, cluster, secure;
+let browser, context, cluster, secure;
 
 before(async () => {
   [browser, cluster, secure] = await Promise.all([
@@ -16,6 +16,9 @@ before(async () => {
     Cluster.start(),
     Cluster.start({ nodes: 1, secure: true }),
   ]);
+  context = await newContext(browser);
+  // This tab keeps the window open between the tests. A new window takes a second.
+  await context.newPage();
 });
 after(() => Promise.all([browser?.close(), cluster?.stop(), secure?.stop()]));
 
@@ -25,7 +28,7 @@ after(() => Promise.all([browser?.close(), cluster?.stop(), secure?.stop()]));
  * lock: `failures` matches the expected ones.
  */
 async function withPage(url, use, failures = /^$/) {
-  const page = await newTab(browser);
+  const page = await context.newPage();
   const problems = [];
   page.on("pageerror", (error) => problems.push(error.stack));
   page.on("dialog", (dialog) => problems.push(`a dialog: ${dialog.message()}`));
@@ -49,7 +52,7 @@ async function withPage(url, use, failures = /^$/) {
       { cause: error },
     );
   } finally {
-    await page.context().close();
+    await page.close();
   }
   assert.deepEqual(problems, []);
 }
@@ -228,8 +231,8 @@ test("a link on another site opens the page, but that site can't call the API", 
     );
   });
   await cluster.acquire("linked", { owner: "ann" });
-  const page = await newTab(browser);
-  t.after(() => page.context().close());
+  const page = await context.newPage();
+  t.after(() => page.close());
   await page.goto(`http://localhost:${port}`);
 
   const refusals = async () => {
@@ -269,97 +272,102 @@ test("the page works behind a proxy with a path prefix", async (t) => {
   );
 });
 
-test("with TLS, a key sees only its locks until it is revoked", async () => {
-  const scopes = ["read:jobs/*", "read:jobs/b", "admin:deploy"].flatMap(
-    (scope) => ["--allow", scope],
-  );
-  const key = await secure.cli("key", "new", "team", ...scopes);
-  await Promise.all(
-    ["billing", "deploy", "deploy-2", "jobs/a", "jobs/b"].map((name) =>
-      secure.cli("acquire", name, "--ttl", "10m"),
-    ),
-  );
-  const use = async (page) => {
-    await signIn(page, "lsk_wrong");
-    await says(page, "The key is unknown");
-    await signIn(page, key);
-    await isLive(page);
-    await page.reload();
-    await isLive(page);
-    assert.deepEqual(await names(page), ["deploy", "jobs/a", "jobs/b"]);
-    assert.equal(await link(page, "Cluster").count(), 0);
-
-    await link(page, "jobs/a").click();
-    await row(page, "Holders").waitFor();
-    assert.equal(await button(page, "Break…").count(), 0);
-    await page.goto(`${secure.url()}/ui#/lock?name=billing`);
-    await says(page, "Your key does not allow");
-    await page.goto(`${secure.url()}/ui#/lock?name=deploy`);
-    await button(page, "Break…").waitFor();
-
-    await button(page, "Sign out").click();
-    await signIn(page, key);
-    await row(page, "Holders").waitFor();
-    await secure.cli("key", "revoke", "team");
-    await says(page, "was revoked");
-    assert.equal(await page.locator("table").count(), 0);
-    assert.equal(await page.evaluate(() => sessionStorage.length), 0);
-
-    await signIn(
-      page,
-      await secure.cli("key", "new", "viewer", "--allow", "read:*"),
+// These two mostly wait, and use different clusters. They come last, because one leaves a node down.
+describe("losing a key or a node", { concurrency: true }, () => {
+  test("with TLS, a key sees only its locks until it is revoked", async () => {
+    const scopes = ["read:jobs/*", "read:jobs/b", "admin:deploy"].flatMap(
+      (scope) => ["--allow", scope],
     );
-    await link(page, "Cluster").click();
-    await row(page, "Certificates", "This node", "Valid").waitFor();
-  };
-  await withPage(`${secure.url()}/ui`, use, /status of 401/);
-});
-
-// This one is the last, because it leaves a node down.
-test("the page outlives the leader, says when the quorum or its node is gone, and recovers", async () => {
-  const leader = await cluster.leader();
-  const [own, other] = cluster.ids.filter((id) => id !== leader);
-  const use = async (page) => {
-    await says(page, "Only the leader knows the lag");
-    await cluster.acquire("failover/before");
-    await page
-      .locator(".chart path[d*=M]")
-      .first()
-      .waitFor({ state: "attached" });
-    await page.goto(`${cluster.url(own)}/ui#/locks?q=failover/`);
-    await link(page, "failover/before").waitFor();
-
-    await cluster.kill(leader);
-    await cluster.cli(
-      "acquire",
-      "failover/after",
-      "--ttl",
-      "10m",
-      "--timeout",
-      "60s",
+    const key = await secure.cli("key", "new", "team", ...scopes);
+    await Promise.all(
+      ["billing", "deploy", "deploy-2", "jobs/a", "jobs/b"].map((name) =>
+        secure.cli("acquire", name, "--ttl", "10m"),
+      ),
     );
-    await link(page, "failover/after").waitFor();
+    const use = async (page) => {
+      await signIn(page, "lsk_wrong");
+      await says(page, "The key is unknown");
+      await signIn(page, key);
+      await isLive(page);
+      await page.reload();
+      await isLive(page);
+      assert.deepEqual(await names(page), ["deploy", "jobs/a", "jobs/b"]);
+      assert.equal(await link(page, "Cluster").count(), 0);
 
-    await cluster.kill(other);
-    await says(page, "No quorum");
-    await says(page, "The data below is old");
+      await link(page, "jobs/a").click();
+      await row(page, "Holders").waitFor();
+      assert.equal(await button(page, "Break…").count(), 0);
+      await page.goto(`${secure.url()}/ui#/lock?name=billing`);
+      await says(page, "Your key does not allow");
+      await page.goto(`${secure.url()}/ui#/lock?name=deploy`);
+      await button(page, "Break…").waitFor();
 
-    await cluster.kill(own);
-    await says(page, "Disconnected");
-    assert.deepEqual(await names(page), ["failover/after", "failover/before"]);
-    const offered = await link(
-      page,
-      new URL(cluster.url(other)).host,
-    ).getAttribute("href");
-    assert.equal(offered, `${cluster.url(other)}/ui#/locks?q=failover/`);
+      await button(page, "Sign out").click();
+      await signIn(page, key);
+      await row(page, "Holders").waitFor();
+      await secure.cli("key", "revoke", "team");
+      await says(page, "was revoked");
+      assert.equal(await page.locator("table").count(), 0);
+      assert.equal(await page.evaluate(() => sessionStorage.length), 0);
 
-    await Promise.all([own, other].map((id) => cluster.startNode(id)));
-    await isLive(page);
-    assert.equal(await page.getByText("The data below is old").count(), 0);
-  };
-  await withPage(
-    `${cluster.url(own)}/ui#/cluster`,
-    use,
-    /status of 503|net::ERR_/,
-  );
+      await signIn(
+        page,
+        await secure.cli("key", "new", "viewer", "--allow", "read:*"),
+      );
+      await link(page, "Cluster").click();
+      await row(page, "Certificates", "This node", "Valid").waitFor();
+    };
+    await withPage(`${secure.url()}/ui`, use, /status of 401/);
+  });
+
+  test("the page outlives the leader, says when the quorum or its node is gone, and recovers", async () => {
+    const leader = await cluster.leader();
+    const [own, other] = cluster.ids.filter((id) => id !== leader);
+    const use = async (page) => {
+      await says(page, "Only the leader knows the lag");
+      await cluster.acquire("failover/before");
+      await page
+        .locator(".chart path[d*=M]")
+        .first()
+        .waitFor({ state: "attached" });
+      await page.goto(`${cluster.url(own)}/ui#/locks?q=failover/`);
+      await link(page, "failover/before").waitFor();
+
+      await cluster.kill(leader);
+      await cluster.cli(
+        "acquire",
+        "failover/after",
+        "--ttl",
+        "10m",
+        "--timeout",
+        "60s",
+      );
+      await link(page, "failover/after").waitFor();
+
+      await cluster.kill(other);
+      await says(page, "No quorum");
+      await says(page, "The data below is old");
+
+      await cluster.kill(own);
+      await says(page, "Disconnected");
+      assert.deepEqual(await names(page), [
+        "failover/after",
+        "failover/before",
+      ]);
+      const offered = await link(
+        page,
+        new URL(cluster.url(other)).host,
+      ).getAttribute("href");
+      assert.equal(offered, `${cluster.url(other)}/ui#/locks?q=failover/`);
+
+      await Promise.all([own, other].map((id) => cluster.startNode(id)));
+      await isLive(page);
+      assert.equal(await page.getByText("The data below is old").count(), 0);
+    };
+    await withPage(
+      `${cluster.url(own)}/ui#/cluster`,
+      use,
+      /status of 503|net::ERR_/,
+    );
+  });
 });

@@ -7,7 +7,7 @@
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { launchBrowser, newTab, signIn } from "./browser.mjs";
+import { launchBrowser, newContext, signIn } from "./browser.mjs";
 import { Cluster } from "./cluster.mjs";
 
 const LOOKS = {
@@ -26,7 +26,7 @@ const [browser, cluster, secure] = await Promise.all([
 const tabs = await Promise.all(
   Object.entries(LOOKS).map(async ([look, options]) => ({
     look,
-    page: await newTab(browser, options),
+    page: await (await newContext(browser, options)).newPage(),
   })),
 );
 const leader = await cluster.leader();
