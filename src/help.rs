@@ -9,7 +9,7 @@ use crate::text::print_line;
 
 /// The commands by purpose.
 const COMMANDS: [(&str, &[&str]); 3] = [
-    ("Locks", &["exec", "acquire", "renew", "release", "get", "list", "waiting", "break", "job"]),
+    ("Locks", &["exec", "acquire", "renew", "release", "get", "list", "waiting", "watch", "history", "break", "job"]),
     (
         "Clusters",
         &["dev", "serve", "status", "member", "upgrade", "hold-off", "cert", "key", "backup", "recover", "bench"],

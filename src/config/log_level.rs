@@ -8,8 +8,9 @@ use tracing_subscriber::EnvFilter;
 
 pub(super) const DEFAULT: &str = "info,openraft=off";
 const ALLOWED: &str = "off, error, warn, info, debug, trace, or target=level pairs separated by commas";
-/// Audit lines, the lines of `--log-locks`, and warnings about how options were read, are logged at every level.
-const ALWAYS: &str = "audit=info,locks=info,options=warn";
+/// Audit lines, the lines of `--log-locks`, and warnings about how options were read, are logged at every level. A target
+/// matches by prefix, so `locks` would cover the whole program.
+const ALWAYS: &str = "audit=info,holds=info,options=warn";
 /// The beginnings of the targets that a node logs to.
 const TARGETS: [&str; 9] = ["lockstead", "audit", "options", "openraft", "sled", "hyper", "rustls", "axum", "tokio"];
 

@@ -120,7 +120,7 @@ fn history_and_log_say_who_held_a_lock_and_how_it_ended_and_a_restart_repeats_no
 
     let logged = |node: &Node, last: &str| {
         let log = eventually("the last line", secs(10), || Some(node.output()).filter(|log| log.contains(last)));
-        log.lines().filter(|line| line.contains(" locks: ")).map(str::to_owned).collect::<Vec<_>>()
+        log.lines().filter(|line| line.contains(" holds: ")).map(str::to_owned).collect::<Vec<_>>()
     };
     let lines = logged(cluster.node(1), "reason=\"stuck\"");
     assert!(lines.len() == 6 && lines[0].contains(r#"owner="ci\nforged""#), "{lines:#?}");

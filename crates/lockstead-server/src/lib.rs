@@ -44,6 +44,7 @@ mod serve;
 mod service;
 mod starting;
 mod state;
+mod streams;
 pub mod timetable;
 mod upgrade;
 mod waiting_room;

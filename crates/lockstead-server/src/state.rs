@@ -14,8 +14,8 @@ use crate::leader_headers::LeaderHeaders;
 use crate::metrics::HttpMetrics;
 use crate::node::Node;
 use crate::pager::Pager;
+use crate::streams::Streams;
 use crate::waiting_room::WaitingRoom;
-use crate::watcher::Streams;
 
 /// The budget of lists and histories: about a tenth of a core.
 const LISTED_BYTES_PER_SECOND: u32 = 8_000_000;

@@ -35,7 +35,6 @@ pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
     let text = json!({"type": "string"});
     let about = "Follow one lock, or all locks with a prefix, as server-sent events. The stream begins with `state`, unless \
                  it resumes.";
-    let example = "event: state\ndata: {\"holds\":[]}\nid: 7b0d3f2a9d184e6fb7c05d21e8a94c63.1849.end\n\n";
     let data = [calls.schema_of::<WatchState>(), calls.schema_of::<WatchedHold>()];
     calls
         .add(Need::Key, Method::GET, WATCH_PATH, about, get(watch::<N>))
@@ -44,7 +43,7 @@ pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
         .takes_parameter("query", "renewals", "Send `renewed` too.", &json!({"type": "boolean", "default": false}))
         .takes_parameter("query", "after", "Resume after the event with this id.", &text)
         .takes_parameter("header", LAST_EVENT_ID, "The same as `after`, and it wins over it.", &text)
-        .answers_as(EVENT_STREAM, &json!({"schema": text, "x-event-data": data, "example": example}))
+        .answers_as(EVENT_STREAM, &json!({"schema": text, "x-event-data": data}))
         .also_fails_with(&[NewerCode::InvalidPrefix])
         .fails_with(&[ErrorCode::InvalidName, ErrorCode::Overloaded]);
     let limit = json!({"type": "integer", "minimum": 1, "maximum": LISTED_MAX, "default": 100});

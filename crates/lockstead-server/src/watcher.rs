@@ -17,16 +17,13 @@ use lockstead_api::{
 use lockstead_core::events::{Position, Watched};
 use lockstead_core::{Caller, ClusterId, Hold, HolderView, LeaseTime, LockKey, Table, Target, Verb};
 use lockstead_raft::{Cursor, Feed, SubmitError};
-use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 use serde::Serialize;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::answer::Refused;
 use crate::locks::{READ_TIME_MAX, read_table};
 use crate::node::Node;
-use crate::pager::Pager;
 use crate::state::Shared;
 use crate::waiting_room::Place;
 
@@ -36,34 +33,8 @@ const BEAT: Duration = Duration::from_millis(WATCH_BEAT_MS);
 const READ_POINT_AGE_MAX: Duration = Duration::from_secs(1);
 /// A chunk ends once it has this many bytes.
 const CHUNK_BYTES: usize = 16 << 10;
-/// The budget of all streams together: about a quarter of a core.
-const BYTES_PER_SECOND: u32 = 20_000_000;
 /// A state with more holds is large. It is copied whole, and kept until its client has read it.
 const SMALL_STATE_MAX: usize = 64;
-/// The most large states that a node keeps at a time.
-const LARGE_STATES_MAX: usize = 32;
-
-/// The limits that all streams of a node share.
-pub(crate) struct Streams {
-    pager: Pager,
-    places: Arc<Semaphore>,
-    open: Gauge,
-    large_states: Arc<Semaphore>,
-}
-
-impl Streams {
-    /// Streams take places in the waiting room, but they leave a third of it to those who wait for locks.
-    pub(crate) fn new(waits_max: usize, registry: &mut Registry) -> Self {
-        let open = Gauge::default();
-        registry.register("watchers", "Open streams of watch", open.clone());
-        Self {
-            pager: Pager::new(BYTES_PER_SECOND),
-            places: Arc::new(Semaphore::new(waits_max - waits_max / 3)),
-            open,
-            large_states: Arc::new(Semaphore::new(LARGE_STATES_MAX)),
-        }
-    }
-}
 
 /// One client's stream.
 pub(crate) struct Watcher<N> {

@@ -34,7 +34,7 @@ impl Past {
 
     pub(super) fn warn_of_gap(&self) {
         if !self.logged_prefixes.is_empty() {
-            warn!(target: "locks", "lines about locks are missing here, because this node caught up by a snapshot");
+            warn!(target: "holds", "lines about locks are missing here, because this node caught up by a snapshot");
         }
     }
 
@@ -69,7 +69,7 @@ impl Past {
         let is_logged = |name: &&str| self.logged_prefixes.iter().any(|prefix| name.starts_with(prefix.as_str()));
         for name in hold.terms().locks().map(LockKey::name).filter(is_logged) {
             info!(
-                target: "locks",
+                target: "holds",
                 lock = name,
                 fence = hold.fence.0,
                 owner = hold.owner.as_ref().map(OwnerName::as_str),
