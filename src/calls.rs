@@ -198,7 +198,7 @@ pub(crate) async fn print(answer: &[u8]) -> Result<(), Failure> {
 }
 
 /// A reader that went away is no fault: the shell sees what SIGPIPE would have shown it.
-fn unprinted(error: &io::Error) -> Failure {
+pub(crate) fn unprinted(error: &io::Error) -> Failure {
     match error.kind() {
         io::ErrorKind::BrokenPipe => Failure::new(Exit::Signal(13), "nobody reads the answer"),
         _ => Failure::new(Exit::Internal, format!("the answer cannot be printed: {error}")),

@@ -16,6 +16,16 @@ pub(crate) fn must_take_a_token() -> Result<(), Failure> {
     })
 }
 
+/// Resolves once stdout is a pipe or a terminal whose other end is gone.
+pub(crate) async fn is_abandoned() {
+    let stdout = io::stdout();
+    let waiting = move || rustix::io::retry_on_intr(|| poll(&mut [PollFd::new(&stdout, PollFlags::empty())], None));
+    if !matches!(tokio::task::spawn_blocking(waiting).await, Ok(Ok(_))) {
+        // The next write tells.
+        std::future::pending::<()>().await;
+    }
+}
+
 fn fault() -> Result<(), String> {
     let stdout = io::stdout();
     let access = fcntl_getfl(&stdout).map_err(|error| format!("stdout cannot be used: {error}"))? & OFlags::RWMODE;

@@ -1,5 +1,7 @@
 //! `lockstead watch` and `history`: locks over time.
 
+use std::io;
+use std::pin::pin;
 use std::time::SystemTime;
 
 use clap::{ArgGroup, Args};
@@ -8,11 +10,11 @@ use lockstead_client::{EventKind, WatchEvent};
 use lockstead_core::units::in_words;
 use serde_json::json;
 
-use crate::calls::{Nodes, Reach, ask, block_on, client, print, until_signal};
+use crate::calls::{Nodes, Reach, ask, block_on, client, print, unprinted, until_signal};
 use crate::exit::{Exit, Failure};
 use crate::status::table;
 use crate::text::{plain, quoted};
-use crate::{labels, sharing};
+use crate::{labels, sharing, stdout};
 
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("locks").required(true))]
@@ -61,8 +63,13 @@ pub(crate) fn run(args: &WatchArgs) -> Result<Exit, Failure> {
         if let Some(id) = &args.after {
             watch = watch.after(id);
         }
+        // So that `watch | grep -m1 ended` ends, though the next event may be far off.
+        let mut abandoned = pin!(stdout::is_abandoned());
         loop {
-            let event = until_signal(watch.next()).await?;
+            let event = tokio::select! {
+                event = until_signal(watch.next()) => event?,
+                () = &mut abandoned => return Err(unprinted(&io::ErrorKind::BrokenPipe.into())),
+            };
             let text = if args.json { as_json(&event) } else { description(&event, SystemTime::now()) };
             print(text.as_bytes()).await?;
         }

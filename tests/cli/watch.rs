@@ -3,6 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
+use crate::harness::clock::{eventually, secs};
 use crate::harness::cluster::Cluster;
 use crate::harness::follower::Follower;
 use crate::run::{lockstead, run};
@@ -24,9 +25,9 @@ fn a_watch_prints_a_line_for_each_change_and_the_history_has_the_hold() {
         assert!(expected.iter().all(|part| line.contains(part)), "{line}");
     }
     drop(lines);
-    run(&apis, &["exec", NAME, "--label", "why=second", "--", "true"]).must_exit(0);
-    assert_eq!(watching.wait().unwrap().code(), Some(141), "it ends once nobody reads");
+    assert_eq!(eventually("it ends once nobody reads", secs(30), || watching.try_wait().unwrap()).code(), Some(141));
 
+    run(&apis, &["exec", NAME, "--label", "why=second", "--", "true"]).must_exit(0);
     let history = run(&apis, &["history", NAME, "--limit", "1"]).must_exit(0).stdout;
     let lines: Vec<_> = history.lines().collect();
     assert!(lines.len() == 3 && lines[1].contains(" released ") && lines[1].contains("why=\"second\""), "{history}");

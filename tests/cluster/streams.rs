@@ -84,6 +84,21 @@ fn watchers_end_with_what_list_shows_after_kills_restarts_and_a_snapshot_install
 }
 
 #[test]
+fn a_node_that_catches_up_knows_when_a_hold_ended() {
+    let mut cluster = Cluster::start(3);
+    let (leader, [next, late]) = cluster.leader_and_others::<2>();
+    cluster.node(late).kill();
+    let held = take(&cluster.api(leader), "L", secs(600));
+    cluster.api(leader).post("/v1/admin/leader", &json!({"to": next})).unwrap();
+    insist(&[cluster.api(leader)], secs(30), |api| api.release("L", &held.token));
+    cluster.node(late).start();
+    let [there, later] = [leader, late].map(|id| {
+        insist(&[cluster.api(id)], secs(30), |api| api.read("/v1/locks/history?name=L")).body["holds"].clone()
+    });
+    assert!(there[0]["held_ms"].is_u64() && there == later, "{there} and {later}");
+}
+
+#[test]
 fn a_large_state_comes_whole_and_a_larger_one_is_refused() {
     let cluster = Cluster::start(1);
     let api = cluster.api(1);

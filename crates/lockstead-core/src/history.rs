@@ -19,6 +19,8 @@ use crate::units::WallTime;
 pub const HISTORY_BYTES_DEFAULT: u64 = 16 << 20;
 /// A word of this many bytes is an id, even without a digit.
 const ID_BYTES_MIN: usize = 20;
+/// A name that begins with a shorter word of letters, such as `db` or `feed`, does not begin with a hex number.
+const HEX_BYTES_MIN: usize = 8;
 /// The memory of a shape without its holds, and of a family of its own, in bytes.
 const SHAPE_BYTES: usize = 1_024;
 
@@ -126,12 +128,14 @@ impl Shape {
 /// The hashes of a name's family and shape.
 fn group_of(name: &str) -> (u64, u64) {
     let is_separator = |letter: char| letter.is_ascii() && !letter.is_ascii_alphanumeric();
-    let is_id = |word: &str| {
+    let is_id = |place: usize, word: &str| {
+        let may_be_hex = place > 0 || word.len() >= HEX_BYTES_MIN;
         word.len() >= ID_BYTES_MIN
             || word.bytes().any(|byte| byte.is_ascii_digit())
-            || word.bytes().all(|byte| byte.is_ascii_hexdigit())
+            || may_be_hex && word.bytes().all(|byte| byte.is_ascii_hexdigit())
     };
-    let mut words = name.split(is_separator).filter(|word| !is_id(word));
+    let words = name.split(is_separator).filter(|word| !word.is_empty()).enumerate();
+    let mut words = words.filter(|(place, word)| !is_id(*place, word)).map(|(_, word)| word);
     let mut hasher = DefaultHasher::new();
     words.next().hash(&mut hasher);
     let family = hasher.finish();

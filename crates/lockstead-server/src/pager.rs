@@ -10,6 +10,7 @@ use std::time::Duration;
 use axum::body::HttpBody as _;
 use lockstead_api::{ErrorBody, ErrorCode, REQUEST_GRACE_MS};
 use lockstead_core::Caller;
+use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::{Mutex, MutexGuard, OwnedMutexGuard};
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -19,12 +20,14 @@ use crate::answer::Answer;
 pub(crate) const PAGE_BYTES: u64 = 256 << 10;
 /// Even an empty page costs as much as this many bytes.
 const EMPTY_PAGE_BYTES: u64 = 2 << 10;
+/// The usual CPU time of a byte. A page that takes longer, because it has to search, costs as many bytes as fit its time.
+const NANOS_PER_BYTE: u128 = 12;
 /// The budget of this much time can be spent at once.
 const BURST: Duration = Duration::from_millis(100);
 
 /// Decides when a node makes its next page.
 pub(crate) struct Pager {
-    /// The budget. Making a byte takes about 12 ns of CPU time.
+    /// The budget.
     time_per_byte: Duration,
     /// A client first queues with the others of its key.
     queues: std::sync::Mutex<HashMap<Caller, Arc<Mutex<()>>>>,
@@ -32,8 +35,9 @@ pub(crate) struct Pager {
     spent_until: Mutex<Instant>,
 }
 
-/// The right to make the next page. Dropping it spends nothing.
+/// The right to make the next page, without an await. Dropping it spends nothing.
 pub(crate) struct Turn<'a> {
+    begun: Duration,
     time_per_byte: Duration,
     spent_until: MutexGuard<'a, Instant>,
     _first_of_its_key: OwnedMutexGuard<()>,
@@ -70,16 +74,23 @@ impl Pager {
         if owed > BURST {
             sleep_until(*spent_until - BURST).await;
         }
-        Turn { time_per_byte: self.time_per_byte, spent_until, _first_of_its_key: first_of_its_key }
+        Turn { begun: cpu_time(), time_per_byte: self.time_per_byte, spent_until, _first_of_its_key: first_of_its_key }
     }
 }
 
 impl Turn<'_> {
     /// Ends the turn after a page of this size.
     pub(crate) fn spend(mut self, bytes: u64) {
-        let cost = self.time_per_byte * u32::try_from(EMPTY_PAGE_BYTES + bytes).unwrap_or(u32::MAX);
+        let searched = cpu_time().saturating_sub(self.begun).as_nanos() / NANOS_PER_BYTE;
+        let cost =
+            self.time_per_byte * u32::try_from(searched.max((EMPTY_PAGE_BYTES + bytes).into())).unwrap_or(u32::MAX);
         *self.spent_until = Instant::now().max(*self.spent_until) + cost;
     }
+}
+
+/// The CPU time of this thread. Unlike a clock, it doesn't count a stall of the process.
+fn cpu_time() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -109,11 +120,23 @@ mod tests {
         begun.elapsed().as_millis() / 100
     }
 
+    /// CPU time counts too, so a page may cost a little more than its bytes.
     #[tokio::test(start_paused = true)]
     async fn any_number_of_clients_share_one_budget() {
-        assert_eq!(list(&pager(), 1, 100, 250_000).await, 23);
-        assert_eq!(list(&pager(), 50, 2, 250_000).await, 23);
-        assert_eq!(list(&pager(), 1, 10_000, 0).await, 19, "empty pages count too");
+        for (clients, rounds) in [(1, 100), (50, 2)] {
+            assert!((23..30).contains(&list(&pager(), clients, rounds, 250_000).await));
+        }
+        assert!(list(&pager(), 1, 10_000, 0).await >= 19, "empty pages count too");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_search_costs_its_time_however_little_it_finds() {
+        let (pager, begun) = (pager(), Instant::now());
+        let turn = pager.turn(&Caller::Trusted).await;
+        while cpu_time() < turn.begun + Duration::from_millis(36) {}
+        turn.spend(0);
+        pager.turn(&Caller::Trusted).await;
+        assert!(begun.elapsed() >= Duration::from_millis(200));
     }
 
     #[tokio::test(start_paused = true)]
@@ -125,7 +148,7 @@ mod tests {
                 sleep(Duration::from_secs(1)).await;
             }
         };
-        assert_eq!(tokio::join!(list(&pager, 1, 100, 250_000), poll).0, 24);
+        assert!(tokio::join!(list(&pager, 1, 100, 250_000), poll).0 < 30);
     }
 
     #[tokio::test(start_paused = true)]
@@ -133,7 +156,7 @@ mod tests {
         let pager = pager();
         let other = async {
             sleep(Duration::from_secs(1)).await;
-            timeout(Duration::from_millis(60), pager.turn(&Caller::Admin)).await.is_ok()
+            timeout(Duration::from_millis(200), pager.turn(&Caller::Admin)).await.is_ok()
         };
         assert!(tokio::join!(list(&pager, 50, 2, 250_000), other).1);
     }

@@ -15,16 +15,17 @@ use lockstead_api::{
     WatchedHold,
 };
 use lockstead_core::events::{Position, Watched};
-use lockstead_core::{Caller, ClusterId, Hold, HolderView, LeaseTime, LockKey, Table, Target, Verb};
+use lockstead_core::{Caller, ClusterId, HolderView, Table, Target, Verb};
 use lockstead_raft::{Cursor, Feed, SubmitError};
 use serde::Serialize;
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::answer::Refused;
 use crate::locks::{READ_TIME_MAX, read_table};
 use crate::node::Node;
 use crate::state::Shared;
+use crate::streams::KeptState;
 use crate::waiting_room::Place;
 
 /// The time between two checks that the node is up to date. After each, the client gets a sign of life.
@@ -55,29 +56,18 @@ enum Step {
     /// It waits until it may copy a large state.
     AwaitRoom,
     /// It sends the rest of a state.
-    SendState(State),
+    SendState(KeptState),
     /// It has sent `end`.
     Closed,
-}
-
-/// The holds of one moment that are yet to be sent.
-struct State {
-    holds: VecDeque<(LockKey, Hold)>,
-    time: LeaseTime,
-    _room: Option<OwnedSemaphorePermit>,
 }
 
 impl<N: Node> Watcher<N> {
     /// Checks the request, at a read point. So the node has applied every event that the client can have seen.
     pub(crate) async fn begin(shared: Arc<Shared<N>>, by: Caller, query: WatchQuery) -> Result<Self, Refused> {
         let WatchQuery { watched, has_renewals, after, .. } = query;
-        let full = || {
-            let message = "too many clients watch or wait at this node: try another node, or try later";
-            ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000)
-        };
-        let stream_place = Arc::clone(&shared.streams.places).try_acquire_owned().map_err(|_| full())?;
+        let stream_place = Arc::clone(&shared.streams.places).try_acquire_owned().map_err(|_| overloaded())?;
         let key = shared.node.with_keys(|keys| keys.of_caller(&by).cloned());
-        let place = shared.waiting_room.enter(key, 1).map_err(|_| full())?;
+        let place = shared.waiting_room.enter(key, 1).map_err(|_| overloaded())?;
         read_table(&shared, &by, target_of(&watched), |_| ()).await?;
         let cluster = shared.node.cluster_id().ok_or(SubmitError::CatchingUp)?;
 
@@ -87,7 +77,7 @@ impl<N: Node> Watcher<N> {
             let resumes = after.is_some_and(|id| id.cluster == cluster && feed.place_after(&mut cursor, id.position));
             if resumes { Ok(0) } else { count_holds(cursor.watched(), table) }
         })?;
-        turn.spend(*counted.as_ref().unwrap_or(&WATCHED_MAX) as u64);
+        turn.spend(0);
         counted?;
         shared.streams.open.inc();
         Ok(Self {
@@ -104,8 +94,10 @@ impl<N: Node> Watcher<N> {
 
     /// Waits for the next bytes to send. `None` after the event `end`.
     pub(crate) async fn next_chunk(&mut self) -> Option<Vec<u8>> {
-        if matches!(self.step, Step::Closed) {
-            return None;
+        match &self.step {
+            Step::Closed => return None,
+            Step::SendState(state) => state.lock().stalled_since = None,
+            Step::Read(_) | Step::AwaitRoom => {}
         }
         let shutdown = self.shared.shutdown.clone();
         let stopping = || Err(ErrorBody::new(ErrorCode::NoLeader, "this node is stopping: try another node").into());
@@ -129,15 +121,16 @@ impl<N: Node> Watcher<N> {
         while chunk.is_empty() {
             self.until_there_is_work().await?;
             let turn = shared.streams.pager.turn(&self.by).await;
-            match &mut self.step {
+            let made = match &mut self.step {
                 Step::Read(room) => {
                     let room = room.take();
-                    self.read(room, &mut chunk)?;
+                    self.read(room, &mut chunk)
                 }
                 Step::SendState(_) => self.write_state(&mut chunk),
-                Step::AwaitRoom | Step::Closed => chunk.extend(b": alive\n\n"),
-            }
+                Step::AwaitRoom | Step::Closed => Ok(()),
+            };
             turn.spend(chunk.len() as u64);
+            made?;
         }
         Ok(chunk)
     }
@@ -152,10 +145,8 @@ impl<N: Node> Watcher<N> {
                 }
             }
             Step::AwaitRoom => {
-                let room = Arc::clone(&self.shared.streams.large_states).acquire_owned();
-                if let Ok(room) = timeout_at(self.next_beat, room).await {
-                    self.step = Step::Read(room.ok());
-                }
+                let room = timeout(BEAT, self.shared.streams.room()).await.map_err(|_| overloaded())?;
+                self.step = Step::Read(Some(room));
             }
             Step::Read(_) | Step::SendState(_) | Step::Closed => {}
         }
@@ -186,7 +177,7 @@ impl<N: Node> Watcher<N> {
         let Some(seen) = seen else {
             if matches!(self.step, Step::SendState(_)) {
                 chunk.extend(b"event: state\ndata: {\"holds\":[");
-                self.write_state(chunk);
+                self.write_state(chunk)?;
             }
             return Ok(());
         };
@@ -213,26 +204,30 @@ impl<N: Node> Watcher<N> {
         let mut holds = VecDeque::with_capacity(count_holds(watched, table)?);
         holds.extend(watched.holds(table).map(|(lock, hold)| (lock.clone(), hold.clone())));
         feed.place_now(&mut self.cursor);
-        Ok(Step::SendState(State { holds, time: table.time(), _room: room }))
+        Ok(Step::SendState(self.shared.streams.keep(holds, table.time(), room)))
     }
 
-    /// Writes the next part of the state.
-    fn write_state(&mut self, chunk: &mut Vec<u8>) {
-        let Step::SendState(state) = &mut self.step else { return };
-        let may_read = self.shared.readable_by(&self.by);
-        while let Some((lock, hold)) = state.holds.pop_front() {
-            let holder = HolderView::for_reader(&hold, state.time, &may_read);
-            write_json(chunk, &WatchedHold::new(lock.name(), &holder, None));
-            if !state.holds.is_empty() {
-                chunk.push(b',');
-                if chunk.len() >= CHUNK_BYTES {
-                    return;
+    /// Writes the next part of the state, unless it was given up.
+    fn write_state(&mut self, chunk: &mut Vec<u8>) -> Result<(), Refused> {
+        if let Step::SendState(state) = &self.step {
+            let (state, may_read) = (&mut *state.lock(), self.shared.readable_by(&self.by));
+            let holds = state.holds.as_mut().ok_or_else(overloaded)?;
+            while let Some((lock, hold)) = holds.pop_front() {
+                let holder = HolderView::for_reader(&hold, state.time, &may_read);
+                write_json(chunk, &WatchedHold::new(lock.name(), &holder, None));
+                if !holds.is_empty() {
+                    chunk.push(b',');
+                    if chunk.len() >= CHUNK_BYTES {
+                        state.stalled_since = Some(Instant::now());
+                        return Ok(());
+                    }
                 }
             }
         }
         chunk.extend(b"]}");
         self.end_event(chunk, self.cursor.position());
         (self.step, self.is_beat_due) = (Step::Read(None), false);
+        Ok(())
     }
 
     fn end_event(&self, chunk: &mut Vec<u8>, position: Position) {
@@ -244,6 +239,11 @@ impl<N> Drop for Watcher<N> {
     fn drop(&mut self) {
         self.shared.streams.open.dec();
     }
+}
+
+fn overloaded() -> ErrorBody {
+    let message = "too many clients watch or wait at this node: try another node, or try later";
+    ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000)
 }
 
 fn target_of(watched: &Watched) -> Target<'_> {

@@ -140,9 +140,9 @@ impl Feed {
         self.past.begin(history_bytes, logged_prefixes);
     }
 
-    /// Takes an event of an entry with this term and lease time.
-    pub(crate) fn push(&mut self, term: u64, time: LeaseTime, event: Event) {
-        self.past.note(term, time, &event);
+    /// Takes an event of an entry with this lease time.
+    pub(crate) fn push(&mut self, time: LeaseTime, event: Event) {
+        self.past.note(time, &event);
         let wanting = if event.change == Change::Renewed { &mut self.bells[..1] } else { &mut self.bells[..] };
         for bells in wanting.iter_mut().filter(|bells| !bells.is_empty()) {
             event.locks().for_each(|(_, lock)| bells.ring(lock.name(), self.ring.next_number()));

@@ -13,8 +13,8 @@ pub(super) struct Past {
     history: History,
     logged_prefixes: Vec<String>,
     is_recording: bool,
-    /// The term, lease time and wall time of the latest grant.
-    last_grant: Option<(u64, LeaseTime, WallTime)>,
+    /// The lease time and the wall time of the latest grant.
+    last_grant: Option<(LeaseTime, WallTime)>,
 }
 
 impl Past {
@@ -38,27 +38,24 @@ impl Past {
         }
     }
 
-    pub(super) fn note(&mut self, term: u64, time: LeaseTime, event: &Event) {
+    pub(super) fn note(&mut self, time: LeaseTime, event: &Event) {
         let hold = &event.hold;
         if event.change == Change::Held {
-            self.last_grant = Some((term, time, hold.acquired_at));
+            self.last_grant = Some((time, hold.acquired_at));
             self.log(hold, None);
         }
         if let Some(ending) = event.ending.filter(|_| self.is_recording) {
-            let ended_at = self.wall_time_of(term, time).max(hold.acquired_at);
+            let ended_at = self.wall_time_of(time).max(hold.acquired_at);
             let past = PastHold { hold: hold.clone(), ending, ended_at };
             self.log(hold, Some(&past));
             self.history.add(&past);
         }
     }
 
-    /// The log has wall times only for grants. Counting from the latest one is right even on a node that applies an entry
-    /// late. Lease time stands still between two terms, so then this node's own clock is the better guess.
-    fn wall_time_of(&self, term: u64, time: LeaseTime) -> WallTime {
-        match self.last_grant {
-            Some((of_grant, lease, wall)) if of_grant == term => WallTime(wall.0.saturating_add(time.ms_since(lease))),
-            _ => wall_time(),
-        }
+    /// The log has wall times only for grants, so an end is counted from the latest one. This node's own clock would be
+    /// wrong whenever it catches up. Lease time stands still without a leader, so the result may be early, but never late.
+    fn wall_time_of(&self, time: LeaseTime) -> WallTime {
+        self.last_grant.map_or_else(wall_time, |(lease, wall)| WallTime(wall.0.saturating_add(time.ms_since(lease))))
     }
 
     /// Logs a grant or an end. Both formats of the log escape strings, so users' text can't forge a line.
@@ -74,7 +71,7 @@ impl Past {
                 fence = hold.fence.0,
                 owner = hold.owner.as_ref().map(OwnerName::as_str),
                 key = hold.key.as_ref().map(KeyName::as_str),
-                labels = hold.metadata.len_bytes().map(|_| tracing::field::debug(&hold.metadata)),
+                labels = hold.metadata.len_bytes().map(|_| tracing::field::display(labels_of(hold))),
                 at = rfc3339(end.map_or(hold.acquired_at, |end| end.ended_at)),
                 held_ms = end.map(PastHold::held_ms),
                 why = end.map(|end| end.ending.as_str()),
@@ -84,4 +81,9 @@ impl Past {
             );
         }
     }
+}
+
+/// The labels as a JSON object.
+fn labels_of(hold: &Hold) -> serde_json::Value {
+    hold.metadata.labels().into_iter().collect()
 }

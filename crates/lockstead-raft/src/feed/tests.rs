@@ -33,7 +33,7 @@ impl Node {
     fn apply(&mut self, records: impl IntoIterator<Item = Record>) {
         self.index += 1;
         let batch = Batch { term: 1, time: LeaseTime(self.index * 1_000), records: records.into_iter().collect() };
-        let push = &mut |time, event| self.feed.push(1, time, event);
+        let push = &mut |time, event| self.feed.push(time, event);
         self.table.apply_with_events(self.index, 1, &batch.encode(), push).unwrap();
         self.feed.applied(self.index);
     }
@@ -167,7 +167,7 @@ fn a_flood_of_one_time_names_does_not_push_out_a_deployment() {
     ];
     for flood in floods {
         let mut node = Node::with_history(100_000);
-        let rare = ["deploy/prod", "ci/release-v1.2", "nightly"];
+        let rare = ["deploy/prod", "ci/release-v1.2", "nightly", "db"];
         node.cycle(rare.map(str::to_owned).into_iter());
         node.cycle((0..5_000).map(flood));
         for name in rare {

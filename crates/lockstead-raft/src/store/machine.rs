@@ -174,7 +174,7 @@ impl Machine {
         let was_complete = self.is_complete();
         let applied = self.table.apply_with_events(index, term, &bytes.0, &mut |time, event| {
             if was_complete {
-                self.feed.push(term, time, event);
+                self.feed.push(time, event);
             }
         });
         applied.map_err(|error| {
