@@ -19,7 +19,7 @@ import time
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "conformance"))
-from cluster import Cluster  # noqa: E402
+from cluster import Cluster
 
 ROUND_SECONDS = 10
 
@@ -27,13 +27,21 @@ ROUND_SECONDS = 10
 class Watcher:
     def __init__(self, node, query):
         self.socket, self.events, self.states = socket.create_connection(node.address.rsplit(":", 1)), 0, 0
+        self.has_new_state = asyncio.Event()
         self.socket.sendall(f"GET /v1/locks/watch?{query} HTTP/1.0\r\n\r\n".encode())
 
     async def read(self):
         reader, _writer = await asyncio.open_connection(sock=self.socket, limit=1 << 27)
         while line := await reader.readline():
             self.events += line.startswith(b"event: ended")
-            self.states += line.startswith(b"event: state")
+            if line.startswith(b"event: state"):
+                self.states += 1
+                self.has_new_state.set()
+
+    async def until_states(self, count):
+        while self.states < count:
+            await self.has_new_state.wait()
+            self.has_new_state.clear()
 
 
 def resident_mib(node):
@@ -66,14 +74,11 @@ async def measure(args, cluster):
     stalled = [Watcher(node, "prefix=") for _ in range(args.stalled)]
     reading = [Watcher(node, query) for query in ["prefix=", *(f"name={name}" for name in names)]]
     readers = [asyncio.create_task(watcher.read()) for watcher in reading]
-    while not all(watcher.states for watcher in reading):
-        await asyncio.sleep(0.1)
+    await asyncio.gather(*(watcher.until_states(1) for watcher in reading))
     await rounds(f"{args.watchers} watch", args.rounds)
     readers += [asyncio.create_task(watcher.read()) for watcher in stalled]
     with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(60):
-            while not all(watcher.states > 1 for watcher in stalled):
-                await asyncio.sleep(0.1)
+        await asyncio.wait_for(asyncio.gather(*(watcher.until_states(2) for watcher in stalled)), 60)
     whole = sum((watcher.events, watcher.states) == (args.rounds, 1) for watcher in reading[1:])
     print(f"{whole} of {len(names)} watchers of one lock got each of its events, and no second state")
     print(f"the watcher of all locks got {reading[0].events} ends and {reading[0].states} states")
