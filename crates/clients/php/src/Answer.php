@@ -16,8 +16,12 @@ use DateTimeImmutable;
  */
 final class Answer
 {
-    /** The fields that a hold in the event of a watch needs. */
-    public const HOLD = ['name' => 'string', 'why' => '?string'] + self::HOLDER;
+    /**
+     * The fields that a hold in the event of a watch needs.
+     *
+     * @var array<string, string>
+     */
+    public const HOLD = ['name' => 'string', 'why' => '?string', ...self::HOLDER];
 
     /** The fields that each call needs, with their types. */
     private const FIELDS = [
@@ -120,7 +124,7 @@ final class Answer
                     $this->time('holder_period'),
                 ),
             $this->code === 'not_holder' => new NotHolderException($message, $this->code),
-            default => new RefusedException($message, $this->code),
+            default => new RefusedException($message, $this->code ?? ''),
         };
     }
 
@@ -133,7 +137,7 @@ final class Answer
     /** Empty if the field is missing. */
     public function string(string $field): string
     {
-        return is_string($this->fields[$field] ?? null) ? (string) $this->fields[$field] : '';
+        return is_string($this->fields[$field] ?? null) ? $this->fields[$field] : '';
     }
 
     /** Null if the field is missing. */

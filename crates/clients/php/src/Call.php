@@ -310,7 +310,7 @@ final class Call
         $this->transport->cancel($try);
         $this->maybeDone = $this->maybeDone || ($try->content !== null && $try->copies > (int) $isAccountedFor);
         unset($this->open[spl_object_id($try)]);
-        if ($this->watch?->waiting === $try) {
+        if ($this->watch !== null && $this->watch->waiting === $try) {
             $this->watch->close();
             $this->watch = null;
         }

@@ -20,7 +20,7 @@ final class Cluster
     public ?string $id = null;
     /** Whether the log already says that renewals fail. */
     public bool $hasWarnedOfRenewals = false;
-    /** @var list<array{Transport, int|false, float}> at most one, with its process and the time of its last use */
+    /** @var list<array{Transport, int|bool, float}> at most one, with its process and the time of its last use */
     private array $idle = [];
 
     public function __construct(

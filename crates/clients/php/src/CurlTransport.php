@@ -62,7 +62,7 @@ final class CurlTransport implements Transport
         }
         if (curl_multi_select($this->multi, $seconds) < 1) {
             // Without a socket to watch, curl returns at once.
-            usleep((int) (($this->running === [] ? $seconds : 0.001) * 1e6));
+            usleep(max(0, (int) (($this->running === [] ? $seconds : 0.001) * 1e6)));
         }
         $this->run();
     }
@@ -112,6 +112,7 @@ final class CurlTransport implements Transport
      * Makes curl trust the same certificates as PHP's own streams.
      *
      * @return array<int, string>
+     * @mago-expect analysis:unavailable-constant(3) PHP has had CURLOPT_CAINFO since version 4.
      */
     private function trust(): array
     {
@@ -133,7 +134,10 @@ final class CurlTransport implements Transport
         [$active, $hasEnded] = [0, false];
         curl_multi_exec($this->multi, $active);
         while (true) {
-            /** @var array{handle: CurlHandle, result: int}|false $news */
+            /**
+             * @var array{handle: CurlHandle, result: int}|false $news
+             * @mago-expect analysis:too-few-arguments The second one is optional.
+             */
             $news = curl_multi_info_read($this->multi);
             if ($news === false) {
                 return $hasEnded;

@@ -23,6 +23,7 @@ final class FatalErrors
 
     /** @var array<int, Closure(): void> by the object id of their owners, which they keep alive */
     private static array $cleanups = [];
+    /** @mago-expect analysis:write-only-property It only takes up memory. */
     private static string $reserve = '';
     /** Until shutdown, an object that shows whether destructors still run. Then the one that stands in for them. */
     private static ?Finalizer $sentinel = null;

@@ -34,7 +34,6 @@ final class Key
             throw new InvalidArgumentException('keyFile or LOCKSTEAD_KEY_FILE must be a path, not the key itself');
         }
         $warnings = new Warnings();
-        /** @var string|false $text */
         $text = $warnings->during(
             static fn (): mixed => file_get_contents($path, length: self::FILE_BYTES_MAX + 1),
         );

@@ -41,7 +41,7 @@ final class SocketTransport implements Transport
                 $read[$id] = $socket;
             }
         }
-        $microseconds = (int) ($seconds * 1e6);
+        $microseconds = max(0, (int) ($seconds * 1e6));
         $select = static function () use (&$read, &$write, &$except, $microseconds): int|false {
             return stream_select($read, $write, $except, 0, $microseconds);
         };
@@ -50,7 +50,7 @@ final class SocketTransport implements Transport
         } elseif ((new Warnings())->during($select) === false) {
             // A signal has come, or the process has more files open than select() can watch. Polling still works.
             [$write, $except] = [[], []];
-            usleep(min($microseconds, 2000));
+            usleep($microseconds < 2000 ? $microseconds : 2000);
         }
         foreach ($this->running as $id => [$connection, $exchange]) {
             $this->step($connection, $exchange, array_key_exists($id, $write + $except));

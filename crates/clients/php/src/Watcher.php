@@ -77,7 +77,7 @@ final class Watcher
                     $this->note($node, $trouble, $until);
                 }
             }
-            usleep((int) ($this->pause * random_int(500_000, 1_000_000)));
+            usleep(max(0, (int) ($this->pause * random_int(500_000, 1_000_000))));
             $this->pause = min($this->pause * 2, self::PAUSE_SECONDS_MAX);
         }
     }
@@ -104,12 +104,13 @@ final class Watcher
             [$this->hasOpened, $this->refusedKeys, $this->tooOld] = [true, [], []];
             $stableAt = Cluster::now() + self::STABLE_SECONDS;
             $reader = new EventReader($this->after);
-            while ($reader->trouble === null && $try->hasStreamBytes()) {
+            while ($try->hasStreamBytes()) {
                 [$bytes, $try->body] = [$try->body, ''];
                 yield from $reader->feed($bytes);
-                if ($reader->trouble === null) {
-                    self::await($transport, $try, self::SILENCE_SECONDS_MAX);
+                if ($reader->trouble !== null) {
+                    break;
                 }
+                self::await($transport, $try, self::SILENCE_SECONDS_MAX);
             }
             $this->after = $reader->id;
             if (Cluster::now() >= $stableAt) {
@@ -125,14 +126,19 @@ final class Watcher
     private static function await(Transport $transport, Exchange $try, float $seconds): void
     {
         $end = Cluster::now() + $seconds;
-        while (!$try->isOver && !$try->hasStreamBytes()) {
+        while (self::isSilent($try)) {
             $left = $end - Cluster::now();
             // Bytes come before the timer: the process may have been stopped while they arrived.
             $transport->advance(max(0.0, min($left, 1.0)));
-            if ($left <= 0 && !$try->isOver && !$try->hasStreamBytes()) {
+            if ($left <= 0 && self::isSilent($try)) {
                 $try->fail(new Trouble(sprintf('no answer for %.1f s', $seconds)));
             }
         }
+    }
+
+    private static function isSilent(Exchange $try): bool
+    {
+        return !$try->isOver && !$try->hasStreamBytes();
     }
 
     /** @throws LocksteadException unless another node or another key may do better */
