@@ -2,7 +2,6 @@
 
 import threading
 
-from answers import RENEW
 from expect import FENCE, between, expect
 from registry import case, needs_a_lasting_client, needs_background_renewals
 
@@ -61,8 +60,7 @@ def a_renewal_that_is_stuck_does_not_hold_up_the_others(t):
     link, stuck, prefix = t.link(), t.lock(), f"{t.lock()}/"
 
     def swallow_renewals_of_one_lock(request):
-        is_stuck = request.path == RENEW and request.fields["name"] == stuck
-        return request.never_answer() if is_stuck else link.forward(request)
+        return request.never_answer() if stuck in request.renewed else link.forward(request)
 
     link.rule = swallow_renewals_of_one_lock
     client = t.client(link.url)

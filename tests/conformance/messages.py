@@ -6,6 +6,8 @@ from socket import socket
 
 from expect import readable
 
+BATCH = "/v1/locks/batch"
+
 
 @dataclass
 class Request:
@@ -28,6 +30,13 @@ class Request:
     @property
     def fields(self):
         return json.loads(self.body or "{}")
+
+    @property
+    def renewed(self):
+        """The names of the locks that it renews, alone or in a batch."""
+        if self.path == BATCH:
+            return [operation["renew"]["name"] for operation in self.fields["operations"] if "renew" in operation]
+        return [self.fields["name"]] if self.path == "/v1/locks/renew" else []
 
     def encode(self, target):
         return encode_head(f"{self.method} {target} HTTP/1.1", self.headers) + self.body

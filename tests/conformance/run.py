@@ -30,7 +30,7 @@ from registry import CASES, LeftOut
 from setting import Setting, Shared
 
 # The modules with the cases that share one cluster. Those with the longest cases come first.
-TOPICS = "many_locks", "cases", "slow", "answers", "hints", "losses", "terms", "jobs", "watch", "inputs"
+TOPICS = "many_locks", "batches", "cases", "slow", "answers", "hints", "losses", "terms", "jobs", "watch", "inputs"
 CLIENTS = *LANGUAGES, "cli"
 # The locks that the cases about lists find.
 CROWD = 1_100
