@@ -22,12 +22,14 @@ import { isRecord } from "./options.js";
  * @typedef {object} Reply the answer that has decided a call
  * @property {Json} answer
  * @property {number} sent when the request that it answers was sent
+ * @property {import("./addresses.js").Address} [address] where it came from
  */
 
 export const LIVEZ = "/livez";
 export const ACQUIRE = "/v1/locks/acquire";
 export const RENEW = "/v1/locks/renew";
 export const RELEASE = "/v1/locks/release";
+export const BATCH = "/v1/locks/batch";
 export const GET = "/v1/locks/get";
 export const LIST = "/v1/locks/list";
 export const WATCH = "/v1/locks/watch";
@@ -73,6 +75,7 @@ const IS_COMPLETE = {
     hasTimes(answer),
   [RENEW]: hasTimes,
   [RELEASE]: (answer) => isString(answer.name),
+  [BATCH]: ({ answers }) => Array.isArray(answers),
   [GET]: isLock,
   [LIST]: ({ locks, next }) =>
     areRecords(locks) && locks.every(isLock) && isString(next ?? ""),
@@ -115,8 +118,39 @@ export function judge(outcome, path, name) {
   const { status, headers } = outcome;
   const cluster = String(headers["lockstead-cluster"] ?? "") || undefined;
   const leader = headers["lockstead-leader"]?.toString();
+  // An older node refuses a batch, which is no fault of its address. If the
+  // refusal has another reason, the single calls meet it too.
+  if (path === BATCH && status >= 400 && status < 500) {
+    return { error: { code: "batch_refused", message: `HTTP ${status}` } };
+  }
   const body = parse(outcome.text);
+  return judgeBody({ status, body, cluster, leader }, path, name);
+}
 
+/**
+ * Judges one of the answers in a node's response to a batch.
+ *
+ * @param {Json | null} part
+ * @param {string} path of the single call
+ * @param {string} name the lock that the answer must be about
+ * @param {string | undefined} cluster the id in the response
+ * @returns {Verdict}
+ */
+export function judgePart(part, path, name, cluster) {
+  const { status, body } = part ?? {};
+  if (!isInteger(status) || !isRecord(body)) {
+    return { trouble: "an answer in a batch is malformed" };
+  }
+  return judgeBody({ status, body, cluster }, path, name);
+}
+
+/**
+ * @param {{ status: number, body?: Json, cluster?: string, leader?: string }} response
+ * @param {string} path
+ * @param {string} [name]
+ * @returns {Verdict}
+ */
+function judgeBody({ status, body, cluster, leader }, path, name) {
   // A node has no id until it has joined its cluster.
   if (status === 200 && body && (cluster || path === LIVEZ)) {
     const fits = name === undefined || body.name === name;

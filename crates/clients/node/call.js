@@ -36,6 +36,8 @@ import { watchPulse } from "./pulse.js";
  * @property {boolean} [background] it doesn't keep the program running
  * @property {AbortSignal} [signal]
  * @property {(trouble: string) => void} [onTrouble] all endpoints have had some
+ * @property {(address: Address, started: number) => void} [onSlow] a try is
+ *   silent for longer than `patience`
  * @property {(answer: Json) => void} [onStray] a try is answered after the end
  *
  * @typedef {object} Try
@@ -107,7 +109,11 @@ export class Call {
       this.#resolve = resolve;
       this.#reject = reject;
       options.signal?.throwIfAborted();
-      this.#start(cluster.addresses.inOrder()[0]);
+      const [best] = cluster.addresses.inOrder();
+      this.#start(best);
+      // All endpoints have just failed others, such as this renewal's batch.
+      if (options.persists && best.hasJustFailed)
+        cluster.wantHint(this.#onHint);
       options.signal?.addEventListener("abort", this.#onAbort);
     });
   }
@@ -299,6 +305,7 @@ export class Call {
       const what = exchange.isConnected ? "answer" : "connection";
       const trouble = `no ${what} within ${Math.round(delay)} ms`;
       this.#note(address, { trouble }, attempt.started);
+      this.#options.onSlow?.(address, attempt.started);
       this.#advance("at once");
     };
     timers.push(afterReading(delay, onSlow));
@@ -374,7 +381,7 @@ export class Call {
       return this.#advance("after a pause");
     }
     this.#end();
-    this.#resolve(reply);
+    this.#resolve({ ...reply, address });
   }
 
   /**

@@ -52,6 +52,11 @@ export class Lease {
     return this.hasEnded ? 0 : Math.max(0, this.deadline - now());
   }
 
+  /** When a quarter of its TTL has passed, and it must be renewed. */
+  get due() {
+    return this.deadline - this.ttl * 0.75;
+  }
+
   /** After how much silence another node is asked. */
   get patience() {
     return Math.min(1_000, this.ttl / 8);

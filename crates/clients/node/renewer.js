@@ -1,13 +1,15 @@
-// The renewals of all locks of one client, on one timer. All times are in
-// milliseconds.
+// The renewals of all locks of one client, on one timer. Renewals that are due
+// together share a batch. All times are in milliseconds.
 
 import { deadlineOf, RENEW } from "./answers.js";
+import { Batch, fitting, OPERATIONS_MAX } from "./batch.js";
 import { Call } from "./call.js";
 import { now } from "./clock.js";
 import { Schedule } from "./schedule.js";
 
 /** @typedef {import("./lease.js").Lease} Lease */
 
+// How many requests are open at a time. A batch counts as one.
 const IN_FLIGHT = 16;
 // A renewal that has had no turn for this long may go beyond IN_FLIGHT, so that
 // stuck renewals, a slow link or a blocked event loop don't starve it.
@@ -16,15 +18,29 @@ const IN_FLIGHT_MAX = 256;
 // Timers stand still while the machine is suspended.
 const SLEEP_MAX = 1_000;
 const WARNING_INTERVAL = 30_000;
+// A renewal may be early by this part of its TTL to join a batch, so that locks
+// which were taken at different times get into step.
+const LEAD = 1 / 32;
+// No batch is sent for this long after one has failed: a proxy may break them all.
+const BATCH_PAUSE = 10_000;
 
 export class Renewer {
   #cluster;
   /** @type {Schedule<Lease>} */
   #renewals = new Schedule();
+  /**
+   * Those of `#renewals` that are first tries, by when they may join a batch.
+   *
+   * @type {Schedule<Lease>}
+   */
+  #joiners = new Schedule();
   /** @type {Schedule<Lease>} */
   #deadlines = new Schedule();
   /** @type {Map<Lease, Call>} */
-  #inFlight = new Map();
+  #calls = new Map();
+  /** @type {Set<Batch>} */
+  #batches = new Set();
+  #batchFailedAt = -Infinity;
   /** @type {NodeJS.Timeout | undefined} */
   #timer;
   #wakesAt = Infinity;
@@ -48,16 +64,37 @@ export class Renewer {
    * @param {Lease} lease
    */
   watch(lease) {
-    this.#renewals.set(lease, lease.deadline - lease.ttl * 0.75);
+    this.#renewals.set(lease, lease.due);
+    this.#joiners.set(lease, lease.due - lease.ttl * LEAD);
     this.#deadlines.set(lease, lease.deadline);
     this.#sleep(now());
   }
 
   /** @param {Lease} lease */
   forget(lease) {
-    this.#renewals.delete(lease);
+    this.#unschedule(lease);
     this.#deadlines.delete(lease);
-    this.#inFlight.get(lease)?.cancel(new Error("the lock has ended"));
+    this.#stopAsking(lease);
+  }
+
+  /** @param {Lease} lease */
+  #unschedule(lease) {
+    this.#renewals.delete(lease);
+    this.#joiners.delete(lease);
+  }
+
+  /** @param {Lease} lease */
+  #stopAsking(lease) {
+    this.#calls.get(lease)?.cancel(new Error("the answer is not needed"));
+    this.#calls.delete(lease);
+    for (const batch of this.#batches) batch.forget(lease);
+  }
+
+  /** When the next request may start. */
+  get #nextTurn() {
+    const inFlight = this.#calls.size + this.#batches.size;
+    if (inFlight >= IN_FLIGHT_MAX) return Infinity;
+    return this.#renewals.next + (inFlight < IN_FLIGHT ? 0 : OVERDUE);
   }
 
   #wake() {
@@ -69,20 +106,18 @@ export class Renewer {
 
   /** @param {number} time */
   #renewWhatIsDue(time) {
-    const room = IN_FLIGHT - this.#inFlight.size;
-    const due = this.#renewals.take(time, room);
-    const moreRoom = IN_FLIGHT_MAX - this.#inFlight.size - due.length;
-    due.push(...this.#renewals.take(time - OVERDUE, moreRoom));
-    for (const lease of due) this.#renew(lease, time);
+    while (this.#nextTurn <= time) {
+      const mayBatch = time - this.#batchFailedAt >= BATCH_PAUSE;
+      const leases = mayBatch ? this.#joiners.peek(time, OPERATIONS_MAX) : [];
+      if (leases.length > 1) this.#renewTogether(fitting(leases));
+      else this.#renewAlone(this.#renewals.peek(time, 1)[0], time);
+    }
     this.#sleep(time);
   }
 
   /** @param {number} time */
   #sleep(time) {
-    const { size } = this.#inFlight;
-    const delay = size < IN_FLIGHT ? 0 : OVERDUE;
-    const due = size < IN_FLIGHT_MAX ? this.#renewals.next + delay : Infinity;
-    const next = Math.min(due, this.#deadlines.next);
+    const next = Math.min(this.#nextTurn, this.#deadlines.next);
     if (next === Infinity) return;
     const at = Math.min(next, time + SLEEP_MAX);
     if (at >= this.#wakesAt) return;
@@ -92,11 +127,33 @@ export class Renewer {
     this.#timer = setTimeout(() => this.#wake(), pause).unref();
   }
 
+  /** @param {Lease[]} leases */
+  async #renewTogether(leases) {
+    for (const lease of leases) this.#unschedule(lease);
+    const batch = new Batch(this.#cluster, leases, {
+      onRenewed: (lease, reply) => this.#takeRenewal(lease, reply),
+      onNotHolder: (lease, message) => lease.lose("not_holder", message),
+      onUndecided: (undecided) => {
+        const time = now();
+        for (const lease of undecided) {
+          this.#renewals.set(lease, Math.min(lease.due, time));
+        }
+        this.#renewWhatIsDue(time);
+      },
+      onFailure: () => (this.#batchFailedAt = now()),
+    });
+    this.#batches.add(batch);
+    await batch.ended;
+    this.#batches.delete(batch);
+    this.#useFreePlace();
+  }
+
   /**
    * @param {Lease} lease
    * @param {number} time
    */
-  async #renew(lease, time) {
+  async #renewAlone(lease, time) {
+    this.#unschedule(lease);
     if (lease.hasEnded) return;
     const call = new Call(this.#cluster, RENEW, {
       body: lease.proof,
@@ -107,18 +164,22 @@ export class Renewer {
       background: true,
       onTrouble: (trouble) => this.#note(lease, trouble),
     });
-    this.#inFlight.set(lease, call);
+    this.#calls.set(lease, call);
     try {
-      const reply = await call.reply;
-      this.trouble = undefined;
-      lease.extend(deadlineOf(reply), reply.answer.ttl_ms);
+      this.#takeRenewal(lease, await call.reply);
     } catch (error) {
-      this.#takeFailure(lease, /** @type {NodeJS.ErrnoException} */ (error));
+      // Otherwise the lease has ended, or a slow batch has renewed it.
+      if (this.#calls.get(lease) === call) {
+        this.#takeFailure(lease, /** @type {NodeJS.ErrnoException} */ (error));
+      }
     }
-    this.#inFlight.delete(lease);
+    this.#useFreePlace();
+  }
+
+  #useFreePlace() {
     // On a blocked event loop a new connection may take longer than a node
     // allows, so the one that is free now goes to the oldest renewal without.
-    for (const other of this.#inFlight.values()) {
+    for (const other of [...this.#batches, ...this.#calls.values()]) {
       if (other.useIdleConnection()) break;
     }
     this.#renewWhatIsDue(now());
@@ -126,10 +187,20 @@ export class Renewer {
 
   /**
    * @param {Lease} lease
+   * @param {import("./answers.js").Reply} reply
+   */
+  #takeRenewal(lease, reply) {
+    this.#stopAsking(lease);
+    this.trouble = undefined;
+    lease.extend(deadlineOf(reply), reply.answer.ttl_ms);
+  }
+
+  /**
+   * @param {Lease} lease
    * @param {NodeJS.ErrnoException} error
    */
   #takeFailure(lease, { code, message }) {
-    if (lease.hasEnded) return;
+    this.#calls.delete(lease);
     if (code === "not_holder" || code === "wrong_cluster") {
       return lease.lose(code, message);
     }

@@ -35,13 +35,23 @@ export class Schedule {
   }
 
   /**
-   * Removes and returns the first items that are due at `time`.
+   * The first items that are due at `time`.
+   *
+   * @param {number} time
+   */
+  peek(time, countMax = Infinity) {
+    const count = Math.min(this.#countUntil(time), countMax);
+    return this.#entries.slice(0, count).map(({ item }) => item);
+  }
+
+  /**
+   * As `peek`, but removes them.
    *
    * @param {number} time
    */
   take(time, countMax = Infinity) {
-    const count = Math.min(this.#countUntil(time), countMax);
-    const items = this.#entries.splice(0, count).map(({ item }) => item);
+    const items = this.peek(time, countMax);
+    this.#entries.splice(0, items.length);
     for (const item of items) this.#times.delete(item);
     return items;
   }

@@ -157,9 +157,11 @@ describe("behind a proxy", { concurrency: true, ...limit }, () => {
   test("stuck renewals don't starve another one", async (t) => {
     const name = newName();
     const isRenewal = ({ path }) => path.endsWith("/renew");
-    const link = await proxy(t, (request, forward) =>
-      isRenewal(request) && !request.body.includes(name) ? never : forward(),
-    );
+    const link = await proxy(t, (request, forward) => {
+      if (request.path.endsWith("/batch")) return { status: 404 };
+      const isStuck = isRenewal(request) && !request.body.includes(name);
+      return isStuck ? never : forward();
+    });
     const client = new Client(link.url, patient);
     const take = (name) => client.lock(name, { ttl: 10_000 });
     const stuck = await Promise.all(
