@@ -83,6 +83,7 @@ class FakeNode
     when 'acquire' then acquire(fields)
     when 'renew' then renew(fields)
     when 'release' then mine(fields) ? ok(@locks.delete(fields[:name]).slice(:name)) : FakeNode.error(409, 'not_holder')
+    when 'batch' then ok({ answers: fields[:operations].map { |operation| part(renew(operation[:renew])) } })
     when 'list' then ok(fields[:query].include?('after=a') ? page('b', nil) : page('a', 'a'))
     else ok({ status: 'live' })
     end
@@ -107,5 +108,6 @@ class FakeNode
   def mine(fields) = @locks[fields[:name]]&.then { |lock| lock if lock[:token] == fields[:token] }
   def terms(lock) = { **lock.slice(:name, :fence, :ttl_ms), expires_in_ms: lock[:ttl_ms] }
   def page(name, after) = { locks: [{ name: }], next: after }
+  def part(response) = { status: response.split[1].to_i, body: JSON.parse(response.lines.last) }
   def ok(body) = FakeNode.response(200, body)
 end

@@ -3,6 +3,7 @@
 # What only a program in Ruby can do with a lock. Run all tests with: ruby test/lockstead_test.rb
 
 require_relative 'test_case'
+require_relative 'batch_test'
 require_relative 'input_test'
 require_relative 'interruption_test'
 require_relative 'network_test'
@@ -96,7 +97,7 @@ class LocksteadTest < TestCase
   end
 
   def test_a_stuck_renewal_does_not_hold_up_the_others
-    @node.intercept { |call, fields| :silence if call == 'renew' && fields[:name].start_with?('stuck') }
+    @node.intercept { |call, fields| :silence if %w[renew batch].include?(call) && fields.to_s.include?('stuck') }
     locks = %w[stuck1 stuck2 stuck3 x].map { |name| @client.lock(name, ttl: 4) }
     eventually('x is renewed twice') { @node.requests.count { |_, fields| fields[:token] == locks.last.token } >= 2 }
   ensure

@@ -80,7 +80,7 @@ module Lockstead
     end
 
     # Whether the only try is open and not yet slow, so that +advance+ has nothing to do.
-    def quiet?(now) = @tries.size == 1 && @latest.outcome.nil? && !@watch && now < @next_at
+    def quiet?(now) = @tries.size == 1 && @latest.outcome.nil? && !@watch && !@hint_wanted && now < @next_at
 
     def close
       @watch&.close
@@ -270,8 +270,7 @@ module Lockstead
 
     # Returns the first node of the new round, or nil if the round begins with a pause.
     def next_round(now)
-      @cluster.check_hint(@bell)
-      @hint_wanted = @cluster.proven_hint.nil?
+      want_hint
       @asked.clear
       node = next_node(now) if @tries.include?(@latest)
       return node if node
@@ -283,7 +282,14 @@ module Lockstead
       nil
     end
 
+    def want_hint
+      @cluster.check_hint(@bell)
+      @hint_wanted = @cluster.proven_hint.nil?
+    end
+
     def start(node, now)
+      # All endpoints have just failed others, such as this renewal's batch.
+      want_hint if @persistent && @latest.nil? && node.avoided?
       fresh = @tries.any? { |try| try.node == node }
       @latest = Try.new(@cluster, node, @request, @bell, fresh:, workers: @workers)
       @tries << @latest

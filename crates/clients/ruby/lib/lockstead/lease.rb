@@ -69,6 +69,9 @@ module Lockstead
       ((@deadline - (@ttl * 0.75)) / step).ceil * step
     end
 
+    # By how many seconds a renewal may be early to join a batch, so that locks taken at different times get into step.
+    def lead = @ttl / 32
+
     # The request is the same for every renewal, so its JSON is generated only once.
     def renew_request = @renew_request ||= Request.renew(name, token)
 

@@ -10,7 +10,7 @@ module Lockstead
     # For how long a response proves that the address belongs to the cluster, in seconds.
     PROOF_LASTS = 30
 
-    attr_reader :scheme, :hostname, :port, :prefix, :url, :pool, :failed_at
+    attr_reader :scheme, :hostname, :port, :prefix, :url, :pool, :failed_at, :answered_at
     # How long the last request took that did not wait for a lock, in seconds; nil before the first response.
     attr_accessor :round_trip
 

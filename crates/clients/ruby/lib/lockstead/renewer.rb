@@ -2,22 +2,23 @@
 
 module Lockstead
   # The renewals of all locks of a client. One thread takes them from a queue that is ordered by due time, and drives
-  # their calls. It ends when no lock is held.
+  # their calls. Renewals that are due together share a Batch. The thread ends when no lock is held.
   #
   # Each open try has a thread, which is reused for later tries. With the renewer's own and the hint check's,
   # there are at most 16.
   #
   # Only background threads may use it.
   class Renewer # :nodoc:
-    # How many locks are being renewed at a time.
+    # How many calls and batches there are at a time.
     RENEWALS_MAX = 10
+    # How many of those may be batches. The other places stay free for the locks of batches that hang.
+    BATCHES_MAX = 5
+    # For how long no batch is sent after one has failed, in seconds: a proxy may break them all.
+    BATCH_PAUSE = 10
     # How many further tries there are beside slow ones. No node gets them all, because it may hang too.
     EXTRA_TRIES_MAX = 4
     # The shortest time between two warnings about failing renewals, in seconds.
     WARNING_INTERVAL = 10
-
-    # A place in the queue.
-    Entry = Struct.new(:due, :lease)
 
     # Why renewals fail at the moment, if they do. It also explains the loss of a lock that never got its turn.
     attr_reader :trouble
@@ -25,26 +26,22 @@ module Lockstead
     def initialize(cluster)
       @cluster = cluster
       @mutex = Mutex.new
-      @warned_at = -Float::INFINITY
+      @warned_at = @batch_failed_at = -Float::INFINITY
       reset
     end
 
     def add(lease)
       @mutex.synchronize do
         reset if @pid != Process.pid
-        insert(lease, lease.due)
+        @queue.add(lease)
         @thread = Background.thread { run } unless @thread&.alive?
-        @bell.ring if @queue.first.lease == lease
+        @bell.ring if @queue.next_due == lease.due
       end
     end
 
     # Forgets a lease that has ended.
     def remove(lease)
-      @mutex.synchronize do
-        index = @queue.rindex { |entry| entry.lease == lease }
-        @queue.delete_at(index) if index
-        @bell.ring if index.nil? || @queue.empty?
-      end
+      @mutex.synchronize { @bell.ring if !@queue.delete(lease) || @queue.empty? }
     end
 
     private
@@ -52,8 +49,9 @@ module Lockstead
     # A forked child renews none of its parent's locks.
     def reset
       @pid = Process.pid
-      @queue = []
+      @queue = RenewalQueue.new
       @calls = {}
+      @batches = []
       @bell = Bell.new
       @thread = nil
     end
@@ -69,9 +67,10 @@ module Lockstead
     def work(workers)
       loop do
         now = Lockstead.now
+        @batches.dup.each { |batch| advance_batch(batch, now) }
         make_way(now)
         @calls.to_a.each { |lease, call| advance(lease, call) unless call.quiet?(now) && lease.held? }
-        take_due(now).each { |lease| start(lease, workers) }
+        start_due(now, workers)
         workers.trim(now)
         wake_at = next_turn
         break unless wake_at
@@ -80,26 +79,24 @@ module Lockstead
       end
     end
 
-    def insert(lease, due)
-      @queue.insert(@queue.bsearch_index { |entry| entry.due > due } || @queue.size, Entry.new(due, lease))
-    end
+    def full? = @calls.size + @batches.size >= RENEWALS_MAX
 
-    # The leases to renew now, as many as there is room for.
-    def take_due(now)
-      @mutex.synchronize do
-        due = []
-        due << @queue.shift.lease while @calls.size + due.size < RENEWALS_MAX && due?(now)
-        due
+    # Starts the renewals that are due, as many as there is room for.
+    def start_due(now, workers)
+      until full?
+        may_batch = @batches.size < BATCHES_MAX && now - @batch_failed_at >= BATCH_PAUSE
+        leases = @mutex.synchronize { (may_batch && @queue.shift_batch(now)) || [@queue.shift] if @queue.due?(now) }
+        break unless leases
+
+        leases.one? ? start(leases.first, workers) : @batches << Batch.new(@cluster, leases, @bell, workers)
       end
     end
 
-    def due?(now) = @queue.any? && @queue.first.due <= now
-
     # When there is something to do next; nil if no lock is held, and the thread must end.
     def next_turn
-      times = @calls.map { |lease, call| [call.wake_at, lease.deadline].min }
+      times = @calls.map { |lease, call| [call.wake_at, lease.deadline].min } + @batches.map(&:wake_at)
       @mutex.synchronize do
-        times << @queue.first.due if @queue.any? && @calls.size < RENEWALS_MAX
+        times << @queue.next_due unless @queue.empty? || full?
         @thread = nil if times.empty?
       end
       times.min
@@ -107,8 +104,9 @@ module Lockstead
 
     # Renewals that get nowhere go to the back of the queue if others wait for their place.
     def make_way(now)
-      return unless @calls.size == RENEWALS_MAX && @mutex.synchronize { due?(now) }
+      return unless full? && @mutex.synchronize { @queue.due?(now) }
 
+      @batches.select(&:overtaken?).each { |batch| @batches.delete(batch).close }
       @calls.select { |_, call| call.stalled?(now) }.each_key { |lease| requeue(lease, now) }
     end
 
@@ -121,7 +119,7 @@ module Lockstead
     end
 
     def advance(lease, call)
-      return requeue(lease, nil) unless lease.held?
+      return requeue(lease) unless lease.held?
 
       answer = call.advance { |node| room_at?(node) }
       return settle(lease, answer) if answer
@@ -133,6 +131,16 @@ module Lockstead
       retry_later(lease, e.message)
     end
 
+    def advance_batch(batch, now)
+      # The leases of a slow batch are back in the queue, or have calls of their own.
+      slow = batch.failed?
+      news = batch.advance(now)
+      @batch_failed_at = now if batch.failed? && !slow
+      @batches.delete(batch) if batch.over?
+      @mutex.synchronize { @queue.delete_if { |lease| news[lease] } } if slow && news.any?
+      news.each { |lease, answer| answer && lease.held? ? settle(lease, answer) : requeue(lease, [lease.due, now].min) }
+    end
+
     def room_at?(node)
       extra = @calls.values.flat_map { |call| call.tries.drop(1) }
       return true if extra.size < EXTRA_TRIES_MAX && extra.count { |try| try.node == node } < EXTRA_TRIES_MAX - 1
@@ -142,12 +150,13 @@ module Lockstead
 
     def settle(lease, answer)
       @trouble = nil
+      @batches.each { |batch| @bell.ring if batch.forget(lease) }
       case answer.code
       when nil then lease.prolong(answer)
       when 'not_holder', 'wrong_cluster' then lease.lose(answer.code)
       else answer.value # Any other refusal says nothing about the lock.
       end
-      requeue(lease, lease.due)
+      requeue(lease)
     rescue Error => e
       retry_later(lease, e.message)
     end
@@ -158,10 +167,10 @@ module Lockstead
       requeue(lease, [Lockstead.now + lease.patience, lease.deadline].min)
     end
 
-    # Ends the lease's call. If the lease is still held, its next renewal is at +due+.
-    def requeue(lease, due)
+    # Ends the lease's call. If the lease is still held, it waits for its next renewal, or for +retry_at+.
+    def requeue(lease, retry_at = nil)
       @calls.delete(lease)&.close
-      @mutex.synchronize { insert(lease, due) if lease.held? }
+      @mutex.synchronize { (retry_at ? @queue.add_alone(lease, retry_at) : @queue.add(lease)) if lease.held? }
       lease.report_loss
     end
 

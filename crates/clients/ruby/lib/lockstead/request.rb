@@ -35,6 +35,11 @@ module Lockstead
       def get(name) = new("/v1/locks/get?#{URI.encode_www_form(name:)}", FOUND)
       def job(name) = new("/v1/jobs/get?#{URI.encode_www_form(name:)}", JOB)
       def list(prefix, after) = new("/v1/locks/list?#{URI.encode_www_form(prefix:, after:, limit: 1000)}", PAGE)
+
+      def batch(operations)
+        shape = ->(body) { (body in { answers: Array => answers }) && answers.size == operations.size }
+        new('/v1/locks/batch', shape, { operations: })
+      end
     end
 
     attr_reader :path, :shape

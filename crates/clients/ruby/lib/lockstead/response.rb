@@ -18,18 +18,28 @@ module Lockstead
     end
 
     # The JSON of the response, if it is a node's decision. A success must have this +shape+. Raises Trouble otherwise.
-    def decision(shape)
-      body = parse
-      return body if @status == 200 && cluster_id && shape.call(body) && !body.key?(:error)
+    def decision(shape) = judge(@status, parse, shape)
 
-      error = body[:error] if body in { error: { code: String } }
-      return body if error && refusal?(error)
-      raise Trouble.new(error[:message] || error[:code], kind_for(error[:code])) if error && cluster_id
+    # As +decision+, for one of the answers in the response to a batch.
+    def decision_of_part(part, shape)
+      raise Trouble, 'an answer is malformed' unless part in { status: Integer, body: Hash }
 
-      raise foreign(error)
+      judge(part[:status], part[:body], shape)
     end
 
+    def client_error? = (400..499).cover?(@status)
+
     private
+
+    def judge(status, body, shape)
+      return body if status == 200 && cluster_id && shape.call(body) && !body.key?(:error)
+
+      error = body[:error] if body in { error: { code: String } }
+      return body if error && refusal?(status, error)
+      raise Trouble.new(error[:message] || error[:code], kind_for(error[:code])) if error && cluster_id
+
+      raise foreign(status, error)
+    end
 
     def header(http, name)
       value = http[name]
@@ -42,8 +52,8 @@ module Lockstead
       nil
     end
 
-    def refusal?(error)
-      return false unless (400..499).cover?(@status) && @status != 408
+    def refusal?(status, error)
+      return false unless (400..499).cover?(status) && status != 408
       return false if error[:code] == 'clock_ahead' # This node's clock may be the wrong one.
       return false if %w[held done].include?(error[:code]) && !Request::HELD.call(error)
 
@@ -57,10 +67,10 @@ module Lockstead
     end
 
     # A proxy may be busy, or lack its nodes for a while. That does not show that the address is wrong.
-    def foreign(error)
-      passing = @status >= 500 || [408, 429].include?(@status)
+    def foreign(status, error)
+      passing = status >= 500 || [408, 429].include?(status)
       words = Trouble.printable(error&.fetch(:message, nil) || @text.b[0, 1000].split.join(' '), 100)
-      Trouble.new("HTTP #{@status}, but not the answer of a Lockstead node#{" (#{words})" unless words.empty?}",
+      Trouble.new("HTTP #{status}, but not the answer of a Lockstead node#{" (#{words})" unless words.empty?}",
                   passing ? :failed : :stranger)
     end
   end

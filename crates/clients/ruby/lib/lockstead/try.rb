@@ -15,6 +15,8 @@ module Lockstead
 
     # +sent+ is when the request left, or nil. +outcome+ is an Answer or a Trouble, or nil while the try is open.
     attr_reader :node, :started, :sent, :outcome, :wait
+    # The Response to the request, if a whole one has come.
+    attr_reader :response
 
     # Without a +request+ it only asks for /livez. With +fresh+ it uses a new connection. +limit+ is for each step, in
     # seconds. Without +workers+ it gets a worker of its own.
@@ -87,7 +89,7 @@ module Lockstead
 
     def send_request(key)
       @sent = Lockstead.now
-      response = exchange(@request.path, @request.body, key)
+      @response = exchange(@request.path, @request.body, key)
       node.round_trip = Lockstead.now - sent if wait.zero?
       response
     end

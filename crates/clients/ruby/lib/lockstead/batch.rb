@@ -1,0 +1,127 @@
+# frozen_string_literal: true
+
+module Lockstead
+  # One request that renews several leases. It is only a first try: a lease that it leaves undecided goes on with a Call
+  # of its own. A slow batch stays open meanwhile, because it may still be the first to be answered.
+  #
+  # Only the renewer's thread may use it.
+  class Batch # :nodoc:
+    OPERATIONS_MAX = 256
+    BODY_BYTES_MAX = 60_000
+
+    # The first +leases+, as many as fit into one batch.
+    def self.fitting(leases)
+      bytes = '{"operations":[]}'.bytesize
+      leases.first(OPERATIONS_MAX).take_while do |lease|
+        (bytes += '{"renew":},'.bytesize + lease.renew_request.body.bytesize) <= BODY_BYTES_MAX
+      rescue JSON::GeneratorError
+        false # Its own call reports that.
+      end
+    end
+
+    def initialize(cluster, leases, bell, workers)
+      @cluster = cluster
+      @bell = bell
+      @workers = workers
+      @node = cluster.nodes.first
+      @patience = leases.map(&:patience).min
+      start(leases, fresh: false)
+    end
+
+    # Does what is due without blocking. Returns the news: an Answer for each lease that is decided, and nil for each
+    # that must go on alone. A lease gets nil only once. If the batch is slow, an Answer may still follow.
+    def advance(now)
+      return take(@try.outcome) if @try.outcome
+
+      close if now >= @try.started + Call::GRACE || @waiting.none? { |lease, _| lease.held? }
+      note_silence(now) if !@slow_since && now >= @try.started + @patience
+      over? || @slow_since ? hand_back : {}
+    end
+
+    # When +advance+ has something to do, unless the bell rings before.
+    def wake_at = @try.started + (@slow_since ? Call::GRACE : @patience)
+
+    # Whether the batch as a whole has failed, or is slow.
+    def failed? = @failed
+
+    def over? = @over
+
+    # Whether it is slow, and another node has answered since.
+    def overtaken? = @slow_since && @cluster.nodes.any? { |node| node != @node && node.answered_at > @slow_since }
+
+    # Drops a lease that another call has decided.
+    def forget(lease) = @waiting.delete(lease)
+
+    def close
+      @over = true
+      @try.close
+    end
+
+    private
+
+    def start(leases, fresh:)
+      # The leases that still want an answer, and the place of each in the request.
+      @waiting = leases.each_with_index.to_h
+      request = Request.batch(leases.map { |lease| { renew: { name: lease.name, token: lease.token } } })
+      @try = Try.new(@cluster, @node, request, @bell, fresh:, workers: @workers)
+    end
+
+    def take(outcome)
+      return send_again if outcome.is_a?(Trouble) && outcome.kind == :stale && !@slow_since
+
+      @over = true
+      return decide(outcome) if outcome.is_a?(Answer) && !outcome.code
+
+      @failed = true
+      # An older node refuses a batch. If the refusal has another reason, the single calls meet it too.
+      note(outcome.is_a?(Trouble) ? outcome.message : outcome.code) unless @try.response&.client_error?
+      hand_back
+    end
+
+    # The connection was closed while it was idle.
+    def send_again
+      @node.pool.close_older_than(Float::INFINITY)
+      held, ended = @waiting.keys.partition(&:held?)
+      held.empty? ? close : start(held, fresh: true)
+      ended.to_h { |lease| [lease, nil] }
+    end
+
+    def decide(outcome)
+      @node.answered
+      parts = outcome.body[:answers]
+      hand_back.merge(@waiting.to_h { |lease, index| [lease, answer_for(lease, parts[index])] }.compact)
+    end
+
+    def answer_for(lease, part)
+      shape = ->(body) { Request::RENEWED.call(body) && body[:name] == lease.name }
+      answer = Answer.new(@try.response.decision_of_part(part, shape), @try.sent)
+      answer if answer.code.nil? || answer.code == 'not_holder'
+    rescue Trouble => e
+      note(e.message)
+      nil
+    end
+
+    def hand_back
+      return {} if @handed_back
+
+      @handed_back = true
+      @waiting.transform_values { nil }
+    end
+
+    # The idle connections of a silent node may be dead too, as after a firewall forgot them.
+    def note_silence(now)
+      @slow_since = now
+      @failed = true
+      @node.pool.close_older_than(@try.started)
+      note("no answer within #{@patience.round(3)} s")
+    end
+
+    # The single calls ask a node that has failed last.
+    def note(trouble)
+      @node.failed
+      @cluster.log.debug("a batch of renewals at #{@node.url}: #{trouble}") unless @noted
+      @noted = true
+    end
+  end
+  private_constant :Batch
+end
