@@ -18,6 +18,7 @@ LIVEZ = "/livez"
 ACQUIRE = "/v1/locks/acquire"
 RENEW = "/v1/locks/renew"
 RELEASE = "/v1/locks/release"
+BATCH = "/v1/locks/batch"
 GET = "/v1/locks/get"
 LIST = "/v1/locks/list"
 WATCH = "/v1/locks/watch"
@@ -45,10 +46,26 @@ class Answer(NamedTuple):
 
 def read(path: str, request: Json | None, response: Response, key: str) -> Answer | Trouble:
     """The answer to a request, if the response is one."""
-    status = response.status
     body = json_object(response.body)
-    is_signed = response.cluster is not None
+    return _read(path, request, response.status, body, key, is_signed=response.cluster is not None)
 
+
+def read_batch(path: str, requests: list[Json], response: Response) -> list[Answer | Trouble] | None:
+    """The answers to a batch of calls to `path`, if the response has one for each."""
+    answers = (json_object(response.body) or {}).get("answers")
+    if response.status != 200 or not isinstance(answers, list) or len(answers) != len(requests):
+        return None
+    return [
+        _read(path, request, answer["status"], answer["body"], key="", is_signed=response.cluster is not None)
+        if isinstance(answer, dict) and _is_count(answer.get("status")) and isinstance(answer.get("body"), dict)
+        else Trouble(Fault.PASSING, "not an answer of a Lockstead node")
+        for request, answer in zip(requests, answers)
+    ]
+
+
+def _read(
+    path: str, request: Json | None, status: int, body: Json | None, key: str, *, is_signed: bool
+) -> Answer | Trouble:
     # A node has no cluster id before it has joined, and a proxy may answer /livez itself.
     if status == 200 and body is not None and (is_signed or path == LIVEZ) and _is_answer_to(path, request, body):
         return Answer(status, "", body)

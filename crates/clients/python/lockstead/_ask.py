@@ -229,9 +229,7 @@ class Ask:
             return slow_at
         one.is_slow = True
         log.debug("%s: %s is slow", self._path.partition("?")[0], one.address)
-        self._cluster.has_failed(one.address)
-        # If a firewall has forgotten this connection, it has forgotten the idle ones too.
-        self._cluster.pool.close_older(one.address, self._slow)
+        self._cluster.has_slowed(one.address, self._slow)
         return math.inf
 
     def _probe(self, one: _Try) -> float:

@@ -27,6 +27,7 @@ class Cluster:
         # The hint, once a node of this cluster has answered there.
         self.verified: Address | None = None
         self.round_trips: dict[Address, float] = {}
+        self.no_batches_until: dict[Address, float] = {}
         self._leader: Address | None = None
         self._leader_header: str | None = None
         self._failed: dict[Address, float] = {}
@@ -59,6 +60,12 @@ class Cluster:
         self._failed[address] = now()
         if address == self.verified:
             self.verified = None
+
+    def has_slowed(self, address: Address, silence: float) -> None:
+        """A try has had no answer for `silence` seconds."""
+        self.has_failed(address)
+        # If a firewall has forgotten its connection, it has forgotten the idle ones too.
+        self.pool.close_older(address, silence)
 
     def has_served(self, address: Address) -> None:
         self._failed.pop(address, None)

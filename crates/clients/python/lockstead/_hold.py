@@ -7,7 +7,8 @@ from collections.abc import Callable
 from typing import Literal, NamedTuple
 
 from ._answers import time_of
-from ._ask import Reply
+from ._ask import SLOW, Reply
+from ._inputs import Json
 from ._steps import log, now
 from .errors import NotHolder
 
@@ -39,6 +40,8 @@ class Hold:
         self.token: str = grant["token"]
         self.fence: int = grant["fence"]
         self.ttl: float = grant["ttl_ms"] / 1000
+        # After this a renewal counts as slow.
+        self.slow = min(SLOW, self.ttl / 8)
         self.is_scheduled = is_scheduled
         self.period = time_of(grant.get("period"))
         self.granted = now()
@@ -66,11 +69,19 @@ class Hold:
     def after_failure(self) -> Ending:
         return Ending(result="failed" if self.is_scheduled else None)
 
+    @property
+    def proof(self) -> Json:
+        return {"name": self.name, "token": self.token}
+
     def valid_for(self) -> float:
         left = self.deadline - now()
         if left <= 0 and self.is_active:
             self.lose("expired")  # For good, even if a renewal is answered at this very moment.
         return left if left > 0 and self.is_active else 0.0
+
+    def extend(self, renewal: Reply) -> None:
+        self.deadline = max(self.deadline, deadline_of(renewal))
+        self.trouble = None
 
     def lose(self, reason: LostReason) -> None:
         if self.lost_reason is None:

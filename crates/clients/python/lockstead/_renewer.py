@@ -1,4 +1,8 @@
-"""The renewals of many locks: a queue in the order in which they are due, and a bounded number under way."""
+"""The renewals of many locks: a queue in the order in which they are due, and a bounded number under way.
+
+Renewals that are due together get their first try in a batch. A lock that it leaves undecided goes back into the queue
+with a `trouble`, and is then renewed alone.
+"""
 
 from __future__ import annotations
 
@@ -6,32 +10,38 @@ import heapq
 import itertools
 import math
 from collections import deque
-from collections.abc import Container
+from collections.abc import Container, Sequence
+from contextlib import closing
 
+from . import _batch
 from ._answers import RENEW, as_error
 from ._ask import ANSWER_MAX, SLOW, Ask, Budget
 from ._cluster import Cluster
-from ._hold import Hold, deadline_of
+from ._hold import Hold
 from ._steps import Steps, Wait, log, now
 from .errors import Error, NotHolder, Refused, Unavailable
 
-# Renewals under way. Those that are slow count only for the second limit, so that they don't hold up the others.
+# Renewals and batches under way. Slow ones count only for the second limit, so that they don't hold up the others.
 PROMPT_MAX = 32
 UNDER_WAY_MAX = 64
 # A renewal may start this much early, together with others. That saves waking up for each.
 EARLY_MAX = 0.05
+# A renewal joins a batch up to this share of its TTL early, so that locks get into step.
+JOINS_EARLY = 1 / 32
 WARNING_PAUSE = 10.0
 
 
 class _Job:
     """A call in the background, and what it waits for."""
 
-    def __init__(self, steps: Steps[None], hold: Hold | None = None) -> None:
+    def __init__(self, steps: Steps[None], holds: Sequence[Hold] = ()) -> None:
         self.steps = steps
-        self.hold = hold
+        self.renews = bool(holds)
+        # The lock of a single renewal. A batch puts its locks back into the queue itself.
+        self.hold = holds[0] if len(holds) == 1 else None
         self.started = now()
         self.wait = Wait(-math.inf)
-        self.slow_at = self.started + (min(SLOW, hold.ttl / 8) if hold else 0.0)
+        self.slow_at = self.started + min((hold.slow for hold in holds), default=0.0)
 
 
 class Renewer:
@@ -58,10 +68,10 @@ class Renewer:
                 self._stop(job)
 
         self._make_room()
-        renewals = [job for job in self._jobs if job.hold]
+        renewals = [job for job in self._jobs if job.renews]
         room = min(PROMPT_MAX - sum(job.slow_at > moment for job in renewals), UNDER_WAY_MAX - len(renewals))
-        for hold in self._take_due(room):
-            self._jobs.append(_Job(self._renew(hold), hold))
+        while room > 0 and (holds := self._take_due()):
+            self._jobs.append(_Job(self._renew(holds[0]) if len(holds) == 1 else self._renew_together(holds), holds))
             self._advance(self._jobs[-1])
             room -= 1
 
@@ -86,26 +96,42 @@ class Renewer:
             self._queue = sorted(entry for entry in self._queue if entry[2] in self._holds)
 
     def _schedule(self, hold: Hold, pause: float = 0.0) -> None:
-        """A renewal is due when a quarter of the TTL is over."""
-        due = max(hold.deadline - 0.75 * hold.ttl, min(now() + pause, hold.deadline))
+        due = max(_due(hold), min(now() + pause, hold.deadline))
         heapq.heappush(self._queue, (due, next(self._numbers), hold))
 
-    def _take_due(self, count_max: int) -> list[Hold]:
-        due: list[Hold] = []
-        while self._queue and len(due) < count_max:
+    def _first(self) -> tuple[float, Hold] | None:
+        """The head of the queue, and when it is due."""
+        while self._queue:
             at, _, hold = self._queue[0]
-            if at > now() + min(EARLY_MAX, hold.ttl / 100):
-                break
+            if hold.valid_for() and at >= _due(hold):
+                return at, hold
             heapq.heappop(self._queue)
-            if hold.valid_for():
-                due.append(hold)
+            if hold.valid_for():  # The late answer of a batch has renewed it.
+                self._schedule(hold)
             else:
                 self._holds.discard(hold)
-        return due
+        return None
+
+    def _take_due(self) -> list[Hold]:
+        """The locks for the next request, if one is due."""
+        first = self._first()
+        if first is None or first[0] > now() + min(EARLY_MAX, first[1].ttl / 100):
+            return []
+        holds = [heapq.heappop(self._queue)[2]]
+        if holds[0].trouble or not _batch.may_send(self._cluster):
+            return holds
+        size = _batch.size_of(holds[0])
+        while len(holds) < _batch.OPERATIONS_MAX and (first := self._first()):
+            at, hold = first
+            size += _batch.size_of(hold)
+            if hold.trouble or at > now() + hold.ttl * JOINS_EARLY or size > _batch.OPERATIONS_BYTES_MAX:
+                break
+            holds.append(heapq.heappop(self._queue)[2])
+        return holds
 
     def _make_room(self) -> None:
         """If all places are taken and a lock waits, the renewals that have been stuck for long go to the back."""
-        renewals = [job for job in self._jobs if job.hold]
+        renewals = [job for job in self._jobs if job.renews]
         if len(renewals) < UNDER_WAY_MAX or not self._queue or self._queue[0][0] > now():
             return
         patience = min(ANSWER_MAX, self._queue[0][2].ttl / 3)
@@ -126,13 +152,13 @@ class Renewer:
         self._jobs.remove(job)
         job.steps.close()
         if job.hold and job.hold.valid_for():
-            self._schedule(job.hold, pause=min(SLOW, job.hold.ttl / (8 if job.hold.trouble else 100)))
+            self._schedule(job.hold, pause=job.hold.slow if job.hold.trouble else _rest(job.hold))
         elif job.hold:
             self._holds.discard(job.hold)
 
     def _renew(self, hold: Hold) -> Steps[None]:
         budget = Budget.of(hold.deadline - now())
-        ask = Ask(self._cluster, RENEW, {"name": hold.name, "token": hold.token}, budget, ttl=hold.ttl)
+        ask = Ask(self._cluster, RENEW, hold.proof, budget, ttl=hold.ttl)
         hold.trouble = ask.troubles
         try:
             reply = yield from ask.run()
@@ -142,8 +168,18 @@ class Renewer:
             return self._refused(hold, error)
         if reply.answer.status != 200:
             return self._refused(hold, as_error(reply.answer))
-        hold.deadline = max(hold.deadline, deadline_of(reply))
-        hold.trouble = None
+        hold.extend(reply)
+
+    def _renew_together(self, holds: list[Hold]) -> Steps[None]:
+        with closing(_batch.Batch(self._cluster, holds)) as batch:
+            try:
+                is_open = yield from batch.run_until_slow()
+            finally:
+                for hold in holds:  # An undecided lock gets its old place back.
+                    self._schedule(hold, pause=-math.inf if hold.trouble else _rest(hold))
+            if is_open:
+                self._warn(holds[0])
+                yield from batch.run_late()
 
     def _refused(self, hold: Hold, error: Error) -> None:
         if not hold.is_active:  # Its own release may have overtaken the renewal.
@@ -168,9 +204,19 @@ class Renewer:
         until = self._queue[0][0] if self._queue and has_room else math.inf
         for job in self._jobs:
             until = min(until, job.wait.until)
-            if job.hold and job.slow_at > moment:
+            if job.renews and job.slow_at > moment:
                 until = min(until, job.slow_at)
             elif job.hold:
                 until = min(until, job.hold.deadline)
                 self._warn(job.hold)
         return Wait(until, [socket for job in self._jobs for socket in job.wait.sockets])
+
+
+def _due(hold: Hold) -> float:
+    """A renewal is due when a quarter of the TTL is over."""
+    return hold.deadline - 0.75 * hold.ttl
+
+
+def _rest(hold: Hold) -> float:
+    """The shortest pause after a renewal that has succeeded."""
+    return min(SLOW, hold.ttl / 100)

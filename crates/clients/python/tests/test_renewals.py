@@ -36,7 +36,8 @@ def test_many_locks_need_one_thread_and_it_ends_with_them(client, name):
 
 def test_stuck_renewals_do_not_hold_up_another(proxy, name, caplog):
     def change(asked, said):
-        return proxy.hang() if asked.path.endswith("renew") and asked.body["name"] != name else said.whole()
+        is_stuck = asked.path.endswith("batch") or (asked.path.endswith("renew") and asked.body["name"] != name)
+        return proxy.hang() if is_stuck else said.whole()
 
     client = lasting(proxy, change)
     locks = [client.lock(each, ttl=80) for each in [*(f"{name}/{number}" for number in range(40)), name]]
