@@ -56,6 +56,8 @@ func (c *Client) acquire(ctx context.Context, body acquisition, b budget) (grant
 		rand.Read(id[:]) // It never fails.
 		body.RequestID = hex.EncodeToString(id[:])
 		t := c.tries(body.request(), b)
+		// The grant of an owner is never freed by cleanUp, so only closing its own connection withdraws the request.
+		t.mayCombine = body.Owner == nil
 		won, err := t.run(ctx)
 		if err == nil {
 			granted := won.answer.(grant)

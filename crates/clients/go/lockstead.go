@@ -127,7 +127,9 @@ func (c *Client) Renew(ctx context.Context, name, token string, ttl time.Duratio
 	if ttl != 0 {
 		body["ttl_ms"] = milliseconds(ttl)
 	}
-	_, err := c.tries(renewRequest(body), c.budget(0)).call(ctx)
+	t := c.tries(renewRequest(body), c.budget(0))
+	t.mayCombine = true
+	_, err := t.call(ctx)
 	return err
 }
 
@@ -154,12 +156,13 @@ func (c *Client) release(ctx context.Context, name, token string) error {
 }
 
 func releaseRequest(body object) request {
-	return request{path: "/v1/locks/release", body: body, decode: decode[released]}
+	return request{path: releasePath, body: body, decode: decode[released]}
 }
 
 // endGrant sends a release or a break. It returns neither an answer nor an error if another copy may have done it.
 func (c *Client) endGrant(ctx context.Context, r request) (answer, error) {
 	t := c.tries(r, c.budget(0))
+	t.mayCombine = r.path == releasePath
 	won, err := t.call(ctx)
 	if err == nil {
 		return won.answer, nil

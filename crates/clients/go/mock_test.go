@@ -25,6 +25,7 @@ type call struct {
 	RequestID   string `json:"request_id"`
 	Done        bool
 	Result      string
+	Operations  []map[string]call // of a batch
 
 	header http.Header
 	ctx    context.Context
@@ -57,6 +58,8 @@ func (c *cluster) decide(r call) (status int, body string) {
 	switch {
 	case r.Op == "livez":
 		return 200, `{"status":"live"}`
+	case r.Op == "batch":
+		return 404, `{"error":{"code":"not_found","message":"no"}}`
 	case r.TTL > ttlMaxMS:
 		return 400, `{"error":{"code":"invalid_ttl","message":"no","allowed":"an integer from 100 to 86400000, or 0"}}`
 	case r.Op == "acquire" && g == nil:
@@ -98,7 +101,7 @@ func (c *cluster) count(op string) (count int) {
 	return count
 }
 
-// answer responds as a node does.
+// answer responds as a node does that knows no batches.
 func (c *cluster) answer(w http.ResponseWriter, r call) {
 	status, body := c.decide(r)
 	w.Header().Set("Lockstead-Cluster", "ours")

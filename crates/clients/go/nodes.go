@@ -32,6 +32,9 @@ type node struct {
 	isHint    bool // Only an answer has named it. From this machine it may lead anywhere.
 	transport *http.Transport
 
+	acquiresAndReleases lane
+	renewals            lane // apart, so that no acquire holds up a renewal
+
 	mu     sync.Mutex
 	health health
 }
@@ -42,6 +45,9 @@ type health struct {
 	heardAt    time.Duration // any HTTP response
 	verifiedAt time.Duration // a response with our cluster id; reset by a failure
 	roundTrip  time.Duration
+
+	batchFailedAt time.Duration
+	slowBatches   int // that are still open
 }
 
 func newNodes(addresses []string, config *tls.Config) *nodes {

@@ -28,6 +28,11 @@ func (q *queue) remove(h *hold) {
 	}
 }
 
+func (q *queue) has(h *hold) bool {
+	_, isQueued := q.places[h]
+	return isQueued
+}
+
 // earliest returns the first moment, or Forever if the queue is empty.
 func (q *queue) earliest() time.Duration {
 	if len(q.entries) == 0 {

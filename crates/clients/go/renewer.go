@@ -15,7 +15,8 @@ const (
 )
 
 // renewer renews all locks of a client, and ends those that have expired. It has one goroutine while there are locks,
-// and one more for each renewal in flight. The first one never waits for the network, so a loss is signalled on time.
+// and one more for each renewal or batch in flight. The first one never waits for the network, so a loss is signalled
+// on time.
 type renewer struct {
 	client *Client
 	wake   chan struct{} // with room for one signal
@@ -24,6 +25,7 @@ type renewer struct {
 	isRunning bool
 	deadlines queue // all holds
 	due       queue // the holds that have no renewal in flight
+	dueSoon   queue // those of them that may go in a batch, by the time from which they may
 	inFlight  int
 	trouble   string // of any renewal since the last success
 	warnedAt  time.Duration
@@ -45,6 +47,8 @@ type hold struct {
 	// The mutex of the renewer guards the rest.
 	deadline    time.Duration      // on the clock of now; 0 when the lock is over
 	stopRenewal context.CancelFunc // of the renewal in flight, or nil
+	leaveBatch  context.CancelFunc // of its latest batch, or nil
+	failedNode  *node              // where that batch has failed, if it has since the last success
 	trouble     string             // of its renewals since the last success
 	failedTurns int                // since the last success
 	lostReason  LostReason
@@ -53,6 +57,9 @@ type hold struct {
 
 // patience is after how much silence another node is asked.
 func (h *hold) patience() time.Duration { return max(min(time.Second, h.ttl/8), 10*time.Millisecond) }
+
+// renewAt is when a quarter of the TTL is over. It needs the mutex of the renewer.
+func (h *hold) renewAt() time.Duration { return h.deadline - h.ttl/4*3 }
 
 // renewal returns the tries of one renewal, which go on for the given time.
 func (h *hold) renewal(body object, within time.Duration) *tries {
@@ -68,7 +75,7 @@ func (h *hold) whileHeld(r request, within time.Duration) *tries {
 }
 
 func renewRequest(body object) request {
-	return request{path: "/v1/locks/renew", body: body, decode: decode[lease]}
+	return request{path: renewPath, body: body, decode: decode[lease]}
 }
 
 // add renews a hold from now on.
@@ -146,11 +153,15 @@ func (r *renewer) step() (wakeAt time.Duration, goesOn bool) {
 	for r.deadlines.earliest() <= now() {
 		r.lose(r.deadlines.take(), LostExpired)
 	}
-	for _, h := range r.takeDue(renewalsAtOnceMax - r.inFlight) {
+	for ; r.inFlight < renewalsAtOnceMax && r.due.earliest() <= now(); r.inFlight++ {
+		h := r.due.take()
+		if b := r.takeBatch(h); b != nil {
+			go r.renewTogether(b)
+			continue
+		}
 		var ctx context.Context
 		ctx, h.stopRenewal = context.WithCancel(context.Background())
-		r.inFlight++
-		go r.renew(ctx, h, grace<<min(h.failedTurns, 2))
+		go r.renew(ctx, h, grace<<min(h.failedTurns, 2), h.failedNode)
 	}
 	wakeAt = r.deadlines.earliest()
 	if r.inFlight < renewalsAtOnceMax {
@@ -161,9 +172,12 @@ func (r *renewer) step() (wakeAt time.Duration, goesOn bool) {
 }
 
 // renew renews one hold. After its turn the hold goes to the back of the queue, so that stuck renewals make room for
-// others. The next turn is longer, in case the link is only slow.
-func (r *renewer) renew(ctx context.Context, h *hold, turn time.Duration) {
+// others. The next turn is longer, in case the link is only slow. failedNode, if any, is asked last.
+func (r *renewer) renew(ctx context.Context, h *hold, turn time.Duration, failedNode *node) {
 	t := h.renewal(object{}, turn)
+	if failedNode != nil {
+		t.visit(failedNode).startedAt = t.start
+	}
 	t.onTrouble = func(report string) { r.noteTrouble(h, report, now()-t.start >= t.patience) }
 	won, err := t.call(ctx)
 	var refused *Error
@@ -179,8 +193,9 @@ func (r *renewer) renew(ctx context.Context, h *hold, turn time.Duration) {
 	switch {
 	case r.check(h) == 0: // A lock that was lost stays lost, since somebody may have been told.
 	case err == nil:
-		h.trouble, r.trouble, h.failedTurns = "", "", 0
-		r.prolong(h, won.answer.(lease).deadline(won.sent), won.sent+h.patience())
+		r.noteRenewal(h, &won.exchange)
+	case errors.Is(err, context.Canceled): // A slow batch has renewed it.
+		r.prolong(h, 0, 0)
 	case lostReasonOf(err) != "":
 		r.lose(h, lostReasonOf(err))
 	default:
@@ -206,19 +221,33 @@ func (r *renewer) noteTrouble(h *hold, trouble string, isSerious bool) {
 
 // The methods below need the mutex.
 
-// takeDue takes up to limit holds whose renewal is due.
-func (r *renewer) takeDue(limit int) (due []*hold) {
-	for len(due) < limit && r.due.earliest() <= now() {
-		due = append(due, r.due.take())
+// noteRenewal takes in a success.
+func (r *renewer) noteRenewal(h *hold, won *exchange) {
+	h.trouble, r.trouble, h.failedTurns, h.failedNode = "", "", 0, nil
+	h.stopRequests()
+	r.prolong(h, won.answer.(lease).deadline(won.sent), won.sent+h.patience())
+}
+
+// stopRequests gives up what is in flight for a hold.
+func (h *hold) stopRequests() {
+	if h.stopRenewal != nil {
+		h.stopRenewal()
 	}
-	return due
+	if h.leaveBatch != nil {
+		h.leaveBatch()
+	}
 }
 
 // prolong sets a later deadline. The next renewal is due when a quarter of the TTL is over, but not before notBefore.
+// It may join a batch a little earlier, so that locks that were taken at different times get into step.
 func (r *renewer) prolong(h *hold, deadline, notBefore time.Duration) {
 	h.deadline = max(h.deadline, deadline)
 	r.deadlines.set(h, h.deadline)
-	r.due.set(h, max(h.deadline-h.ttl/4*3, notBefore))
+	if h.stopRenewal == nil { // Otherwise the end of that renewal sets the next one.
+		dueAt := max(h.renewAt(), notBefore)
+		r.due.set(h, dueAt)
+		r.dueSoon.set(h, dueAt-h.ttl/32)
+	}
 }
 
 // check returns for how long a hold is valid. It notices an expiry even before the goroutine of the renewer does.
@@ -245,11 +274,10 @@ func (r *renewer) loseWith(h *hold, reason LostReason, lost *Error) {
 func (r *renewer) drop(h *hold, cause error) {
 	h.deadline = 0
 	h.end(cause)
-	if h.stopRenewal != nil {
-		h.stopRenewal()
-	}
+	h.stopRequests()
 	r.deadlines.remove(h)
 	r.due.remove(h)
+	r.dueSoon.remove(h)
 	r.signal()
 }
 

@@ -19,6 +19,8 @@ import (
 
 const (
 	livezPath      = "/livez"
+	renewPath      = "/v1/locks/renew"
+	releasePath    = "/v1/locks/release"
 	bodyBytesMax   = 32 << 20
 	quotedBytesMax = 300
 )
@@ -28,6 +30,14 @@ type request struct {
 	path   string
 	body   any // nil for a GET
 	decode func([]byte) answer
+}
+
+// read returns the success or the error in a response. Both are nil if it is something else.
+func (r request) read(status int, text []byte) (answer, *Error) {
+	if status == http.StatusOK {
+		return r.decode(text), nil
+	}
+	return nil, decodeError(status, text)
 }
 
 // greeting asks an address which cluster it belongs to, and whether it is alive.
@@ -40,14 +50,17 @@ type exchange struct {
 	key  string
 	wait time.Duration // how long the node may hold the request in the queue of a lock
 
+	members []member // if it carries a batch
+
 	isConnected atomic.Bool // The request may have arrived. This field may be read while the exchange goes on.
 
-	sent        time.Duration // a moment before the request was sent
-	isHeard     bool          // some HTTP response has come
-	isStale     bool          // a kept connection turned out to be closed
-	isAbandoned bool          // its node stopped answering while it waited
-	answer      answer
-	err         *Error // ErrUnavailable if the exchange has decided nothing
+	sent         time.Duration // a moment before the request was sent
+	status       int           // of any HTTP response, or 0
+	isStale      bool          // a kept connection turned out to be closed
+	isAbandoned  bool          // its node stopped answering while it waited
+	isTurnedBack bool          // its batch says to send it alone
+	answer       answer
+	err          *Error // ErrUnavailable if the exchange has decided nothing
 }
 
 func (x *exchange) isGreeting() bool { return x.path == livezPath }
@@ -85,6 +98,9 @@ func (c *Client) roundTrip(ctx context.Context, x *exchange) (*http.Response, []
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GotConn: func(connection httptrace.GotConnInfo) {
 			x.isConnected.Store(true)
+			for _, m := range x.members {
+				m.isConnected.Store(true)
+			}
 			isReused.Store(connection.Reused)
 		},
 		GotFirstResponseByte: func() { hasBegun.Store(true) },
@@ -116,7 +132,7 @@ func (c *Client) roundTrip(ctx context.Context, x *exchange) (*http.Response, []
 		return nil, nil, err
 	}
 	defer response.Body.Close()
-	x.isHeard = true
+	x.status = response.StatusCode
 	x.node.note(func(h *health) { h.heardAt = now() })
 	if response.StatusCode == http.StatusSwitchingProtocols { // No context can end the reading of such a body.
 		return response, nil, nil
@@ -134,11 +150,7 @@ func (c *Client) roundTrip(ctx context.Context, x *exchange) (*http.Response, []
 // judge returns what a response decides. Only Lockstead's own, whole answer decides anything.
 func (c *Client) judge(x *exchange, response *http.Response, text []byte) (answer, *Error) {
 	status, cluster := response.StatusCode, response.Header.Get("Lockstead-Cluster")
-	var decoded answer
-	if status == http.StatusOK {
-		decoded = x.decode(text)
-	}
-	refused := decodeError(status, text)
+	decoded, refused := x.read(status, text)
 	if decoded == nil && refused == nil {
 		return nil, strangerError(status, nil)
 	}
@@ -235,7 +247,7 @@ func (c *Client) isAlive(ctx context.Context, n *node, within time.Duration) boo
 	for {
 		probe := exchange{request: greeting, node: n, key: c.keys.get()}
 		if c.send(ctx, &probe); !probe.isStale {
-			return probe.isHeard
+			return probe.status != 0
 		}
 	}
 }

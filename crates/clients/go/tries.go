@@ -48,6 +48,7 @@ type tries struct {
 	budget
 	patience   time.Duration // after how much silence the next try starts, at first
 	hasLock    bool          // The caller holds a lock, so it goes on whatever answers.
+	mayCombine bool          // The next copy may go in a batch. Only the first one ever does.
 	onTrouble  func(string)  // if not nil, it gets the report after each try that fails or is slow
 	open       []*try        // oldest first
 	ended      chan *try
@@ -239,10 +240,13 @@ func (t *tries) begin(ctx context.Context, n *node, greets bool) *try {
 	t.open = append(t.open, x)
 	// The owner closes the try. An acquire may want its answer after the caller has left.
 	ctx, x.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	doublings := min(t.abandoned, 3)
+	doublings, combines := min(t.abandoned, 3), t.mayCombine && !greets
+	t.mayCombine = t.mayCombine && greets
 	go func() {
 		if x.wait > 0 {
 			t.client.sendWaiting(ctx, &x.exchange, func() time.Duration { return min(n.answerTime()<<doublings, grace) })
+		} else if combines {
+			t.client.sendCombined(ctx, &x.exchange, x.slowAt-x.started)
 		} else {
 			t.client.send(ctx, &x.exchange)
 		}

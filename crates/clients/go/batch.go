@@ -1,0 +1,130 @@
+package lockstead
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"path"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	batchOperationsMax = 256
+	batchBytesMax      = 60_000
+	// batchPause is how long an address gets no batches after one has failed. It may be an older node, or a proxy that
+	// breaks only batches.
+	batchPause = 10 * time.Second
+)
+
+// batch is several exchanges with one node that travel in one request.
+type batch struct {
+	node       *node
+	key        string
+	members    []member
+	operations []json.RawMessage // one for each member
+	bytes      int               // of the operations, with a comma each
+}
+
+// member is an exchange in a batch. Its context ends when nobody needs its answer any more.
+type member struct {
+	*exchange
+	ctx context.Context
+}
+
+// batchAnswers is the answer to a batch.
+type batchAnswers struct {
+	Answers []struct {
+		Status int
+		Body   json.RawMessage
+	}
+}
+
+func (batchAnswers) isWhole() bool { return true }
+
+// takesBatches is false for a while after a batch has failed here, and while one is overdue.
+func (n *node) takesBatches() bool {
+	h := n.history()
+	return h.slowBatches <= 0 && !isWithin(h.batchFailedAt, batchPause)
+}
+
+// operation returns the request as a part of a batch.
+func (r request) operation() json.RawMessage {
+	text, _ := json.Marshal(object{path.Base(r.path): r.body}) // Strings and numbers can't fail.
+	return text
+}
+
+// add adds a member if there is room. There always is for the first one.
+func (b *batch) add(m member, operation json.RawMessage) bool {
+	bytes := b.bytes + len(operation) + 1
+	if len(b.members) == batchOperationsMax || len(b.members) > 0 && bytes+len(`{"operations":[]}`) > batchBytesMax {
+		return false
+	}
+	b.members, b.operations, b.bytes = append(b.members, m), append(b.operations, operation), bytes
+	return true
+}
+
+// sendBatch is send for all members at once. A member gets its outcome even if its context has ended, since the
+// connection is closed only when all contexts have. onSlow is called after a silence as long as patience.
+func (c *Client) sendBatch(b *batch, patience time.Duration, onSlow func()) {
+	ctx, cancel := context.WithCancelCause(context.Background())
+	defer cancel(nil)
+	var gone atomic.Int64
+	leave := func() {
+		if gone.Add(1) == int64(len(b.members)) {
+			cancel(errClosed)
+		}
+	}
+	for _, m := range b.members {
+		defer context.AfterFunc(m.ctx, leave)()
+	}
+	silence := time.AfterFunc(patience, func() {
+		b.node.note(func(h *health) { h.slowBatches++ })
+		onSlow()
+	})
+	whole := &exchange{request: b.request(), node: b.node, key: b.key, members: b.members}
+	c.send(ctx, whole)
+	wasSlow := !silence.Stop()
+	b.node.note(func(h *health) {
+		if wasSlow {
+			h.slowBatches--
+		}
+		if whole.err != nil && (wasSlow || ctx.Err() == nil) {
+			h.batchFailedAt = now()
+		}
+	})
+	for i, m := range b.members {
+		m.takeShare(whole, i)
+	}
+}
+
+func (b *batch) request() request {
+	return request{path: "/v1/locks/batch", body: object{"operations": b.operations}, decode: func(text []byte) answer {
+		var decoded batchAnswers
+		// Broken JSON leaves the list empty. A value of a wrong type is skipped, and so spoils only its own answer.
+		if _ = json.Unmarshal(text, &decoded); len(decoded.Answers) != len(b.members) {
+			return nil
+		}
+		return decoded
+	}}
+}
+
+// takeShare sets the outcome of the member with index i from that of its batch.
+func (m member) takeShare(whole *exchange, i int) {
+	m.sent = whole.sent
+	switch {
+	case whole.status/100 == 4: // The single call will meet any real refusal.
+		m.isTurnedBack = true
+	case whole.err != nil:
+		failed := *whole.err
+		m.err, m.isStale = &failed, whole.isStale
+	default:
+		own := whole.answer.(batchAnswers).Answers[i]
+		if m.isTurnedBack = own.Status == http.StatusRequestEntityTooLarge; m.isTurnedBack {
+			return
+		}
+		if m.answer, m.err = m.read(own.Status, own.Body); m.answer == nil && m.err == nil {
+			m.err = strangerError(own.Status, nil)
+		}
+	}
+}

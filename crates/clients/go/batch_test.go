@@ -1,0 +1,289 @@
+package lockstead_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"lockstead"
+)
+
+// members returns the calls in a batch.
+func (r call) members() (members []call) {
+	for _, operation := range r.Operations {
+		for op, member := range operation {
+			member.Op = op
+			members = append(members, member)
+		}
+	}
+	return members
+}
+
+// decideAll returns the answers to a batch.
+func (c *cluster) decideAll(r call) (answers []string) {
+	for _, member := range r.members() {
+		status, body := c.decide(member)
+		answers = append(answers, fmt.Sprintf(`{"status":%d,"body":%s}`, status, body))
+	}
+	return answers
+}
+
+func writeAnswers(w http.ResponseWriter, answers []string) {
+	w.Header().Set("Lockstead-Cluster", "ours")
+	io.WriteString(w, `{"answers":[`+strings.Join(answers, ",")+`]}`)
+}
+
+// crowd is goroutines of one client that acquire a lock each, some of them in a batch that has no response yet.
+type crowd struct {
+	table   *cluster
+	client  *lockstead.Client
+	batch   call
+	respond chan func(http.ResponseWriter)
+	callers map[string]*caller
+}
+
+type caller struct {
+	cancel context.CancelFunc
+	ended  chan struct{}
+	token  string
+	err    error
+}
+
+func (c *caller) wait() *caller {
+	<-c.ended
+	return c
+}
+
+// newCrowd starts callers until the scheduler has put some of them in a batch.
+func newCrowd(t *testing.T) *crowd {
+	c := &crowd{table: newCluster(), respond: make(chan func(http.ResponseWriter), 1), callers: map[string]*caller{}}
+	var first atomic.Pointer[call]
+	c.client = connect(t, serve(t, func(w http.ResponseWriter, r call) {
+		if r.Op != "batch" {
+			c.table.answer(w, r)
+		} else if !first.CompareAndSwap(nil, &r) {
+			writeAnswers(w, c.table.decideAll(r))
+		} else {
+			select {
+			case respond := <-c.respond:
+				respond(w)
+			case <-r.ctx.Done():
+			}
+		}
+	}).URL)
+	var running atomic.Int64
+	eventually(t, "a batch arrives", func() bool {
+		for i := 0; running.Load() < 8 && i < 8 && first.Load() == nil; i++ {
+			running.Add(1)
+			ctx, cancel := context.WithCancel(t.Context())
+			name, one := fmt.Sprint(len(c.callers)), &caller{cancel: cancel, ended: make(chan struct{})}
+			c.callers[name] = one
+			go func() {
+				defer close(one.ended)
+				defer running.Add(-1)
+				one.token, one.err = c.client.Acquire(ctx, name, 0, 0)
+			}()
+		}
+		return first.Load() != nil
+	})
+	c.batch = *first.Load()
+	return c
+}
+
+// member returns the lock and the caller at a place in the batch.
+func (c *crowd) member(i int) (string, *caller) {
+	name := c.batch.members()[i].Name
+	return name, c.callers[name]
+}
+
+func (c *crowd) answer() {
+	answers := c.table.decideAll(c.batch)
+	c.respond <- func(w http.ResponseWriter) { writeAnswers(w, answers) }
+}
+
+func (c *crowd) checkHolds(t *testing.T, i int) {
+	t.Helper()
+	name, one := c.member(i)
+	one.wait()
+	if g := c.table.grant(name); one.err != nil || g.token() != one.token {
+		t.Errorf("the caller has %q and %v, the cluster %+v", one.token, one.err, g)
+	}
+}
+
+func TestLateBatchLeavesNoLockOfACancelledCaller(t *testing.T) {
+	t.Parallel()
+	c := newCrowd(t)
+	name, one := c.member(0)
+	if one.cancel(); !errors.Is(one.wait().err, context.Canceled) {
+		t.Fatal(one.err)
+	}
+	eventually(t, "the caller has withdrawn", func() bool { return c.table.count("release") > 0 })
+	c.answer()
+	eventually(t, "the late grant is released", func() bool { return c.table.grant(name).fence == 0 })
+	c.checkHolds(t, 1)
+}
+
+func TestLateBatchReleasesOnlyAGrantThatIsNotTheCallers(t *testing.T) {
+	t.Parallel()
+	c := newCrowd(t)
+	c.checkHolds(t, 0) // by the second try
+	name, done := c.member(1)
+	if err := c.client.Release(t.Context(), name, done.wait().token); err != nil {
+		t.Fatal(err)
+	}
+	c.answer()
+	eventually(t, "the second grant is released", func() bool { return c.table.grant(name).fence == 0 })
+	take(t, c.client, "a later request", lockstead.Options{}).Release()
+	c.checkHolds(t, 0)
+}
+
+func TestCallsSurviveABrokenBatch(t *testing.T) {
+	t.Parallel()
+	for name, respond := range map[string]func(http.ResponseWriter, []string){
+		"404":       func(w http.ResponseWriter, _ []string) { w.WriteHeader(404) },
+		"502":       func(w http.ResponseWriter, _ []string) { w.WriteHeader(502) },
+		"too few":   func(w http.ResponseWriter, all []string) { writeAnswers(w, all[1:]) },
+		"one 413":   func(w http.ResponseWriter, all []string) { all[0] = `{"status":413}`; writeAnswers(w, all) },
+		"one wrong": func(w http.ResponseWriter, all []string) { all[0] = `7`; writeAnswers(w, all) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCrowd(t)
+			c.respond <- func(w http.ResponseWriter) { respond(w, c.table.decideAll(c.batch)) }
+			c.checkHolds(t, 0)
+			c.checkHolds(t, 1)
+		})
+	}
+}
+
+func TestOnlyAcquiresWithoutAWaitOrAnOwnerShareABatch(t *testing.T) {
+	t.Parallel()
+	table := newCluster()
+	var batched atomic.Int64
+	client := connect(t, serve(t, func(w http.ResponseWriter, r call) {
+		if r.Op != "batch" {
+			table.answer(w, r)
+			return
+		}
+		for _, member := range r.members() {
+			if batched.Add(1); !strings.HasPrefix(member.Name, "plain") {
+				t.Error("a batch has", member.Name)
+			}
+		}
+		writeAnswers(w, table.decideAll(r))
+	}).URL)
+	kinds := map[string]lockstead.Options{"plain": {}, "owner": {Owner: "me"}, "wait": {Wait: 40 * time.Second}}
+	eventually(t, "there are batches", func() bool {
+		var callers sync.WaitGroup
+		for range 8 {
+			for kind, options := range kinds {
+				callers.Add(1)
+				go func() {
+					defer callers.Done()
+					client.With(lockstead.Terms{}).Acquire(t.Context(), kind, options)
+				}()
+			}
+		}
+		callers.Wait()
+		return batched.Load() > 20
+	})
+}
+
+const renewedTTL = 4 * time.Second
+
+// holdInStep takes locks at the same time, so that they are due together. respond gets their renewals.
+func holdInStep(t *testing.T, table *cluster, prefix string, respond func(http.ResponseWriter, call)) []*lockstead.Lock {
+	client := connect(t, serve(t, func(w http.ResponseWriter, r call) {
+		if r.Op == "renew" || r.Op == "batch" && r.members()[0].Op == "renew" {
+			respond(w, r)
+		} else if r.Op == "batch" {
+			writeAnswers(w, table.decideAll(r))
+		} else {
+			table.answer(w, r)
+		}
+	}).URL)
+	take(t, client, "first", lockstead.Options{}).Release() // It learns the id of the cluster, so that no acquire has to.
+	locks := make([]*lockstead.Lock, 24)
+	var callers sync.WaitGroup
+	for i := range locks {
+		callers.Add(1)
+		go func() {
+			defer callers.Done()
+			lock, err := client.Lock(t.Context(), fmt.Sprint(prefix, i), lockstead.Options{TTL: renewedTTL})
+			if locks[i] = lock; err != nil {
+				t.Error(err)
+				return
+			}
+			t.Cleanup(func() { lock.Release() })
+		}()
+	}
+	if callers.Wait(); t.Failed() {
+		t.FailNow()
+	}
+	return locks
+}
+
+func TestRenewalsGoInBatchesOfLimitedSize(t *testing.T) {
+	t.Parallel()
+	table := newCluster()
+	var batches atomic.Int64
+	holdInStep(t, table, strings.Repeat("<", 1_000), func(w http.ResponseWriter, r call) {
+		if r.Op == "renew" {
+			table.answer(w, r)
+			return
+		}
+		if batches.Add(1); len(r.Operations) > 9 { // JSON makes 6 bytes of each <.
+			t.Error("a batch has", r.header.Get("Content-Length"), "bytes")
+		}
+		writeAnswers(w, table.decideAll(r))
+	})
+	eventually(t, "there are batches", func() bool { return batches.Load() >= 2 })
+}
+
+func TestRenewalsGoAloneAfterABatchWasRefused(t *testing.T) {
+	t.Parallel()
+	table := newCluster()
+	locks := holdInStep(t, table, "", table.answer)
+	eventually(t, "a batch is refused", func() bool { return table.count("batch") > 0 })
+	eventually(t, "all are renewed", func() bool { return table.count("renew") >= len(locks) })
+	refused := table.count("batch")
+	eventually(t, "all are renewed again", func() bool { return table.count("renew") >= 2*len(locks) })
+	if table.count("batch") > refused {
+		t.Error("batches go on")
+	}
+}
+
+func TestSlowBatchOfRenewalsStillCounts(t *testing.T) {
+	t.Parallel()
+	table, repeated := newCluster(), make(chan struct{})
+	noteRepeat := sync.OnceFunc(func() { close(repeated) })
+	var first atomic.Pointer[call]
+	locks := holdInStep(t, table, "", func(w http.ResponseWriter, r call) {
+		if r.Op == "batch" && first.CompareAndSwap(nil, &r) {
+			select {
+			case <-repeated:
+				writeAnswers(w, table.decideAll(r))
+			case <-r.ctx.Done():
+			}
+			return
+		}
+		if batch := first.Load(); batch != nil && r.Name == batch.members()[0].Name {
+			noteRepeat()
+		}
+		<-r.ctx.Done()
+	})
+	later := time.Now().Add(renewedTTL) // than any deadline that an acquire gave
+	eventually(t, "a batch arrives", func() bool { return first.Load() != nil })
+	lock := locks[slices.IndexFunc(locks, func(l *lockstead.Lock) bool { return l.Name == first.Load().members()[0].Name })]
+	eventually(t, "the deadline moves", func() bool { return time.Now().Add(lock.ValidFor()).After(later) || !lock.Held() })
+	if !lock.Held() {
+		t.Error("the lock was lost")
+	}
+}
