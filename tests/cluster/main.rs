@@ -9,6 +9,7 @@ mod abandoned;
 mod admin_ends;
 mod backup;
 mod basics;
+mod batches;
 mod breaks;
 mod certificates;
 mod chains;

@@ -34,7 +34,7 @@ fn need_of(route: &str) -> Option<(&str, &str)> {
             Some(("read", LOCK))
         }
         "GET /v1/locks/list" | "GET /v1/locks/watch" | "GET /v1/jobs" => Some(("read", "jobs/*")),
-        "GET /v1/whoami" => Some((VERBS[0], NAMES[0])),
+        "GET /v1/whoami" | "POST /v1/locks/batch" => Some((VERBS[0], NAMES[0])),
         "GET /metrics"
         | "GET /v1/locks/waiting"
         | "GET /v1/admin/cluster"
@@ -191,6 +191,19 @@ fn a_lock_that_a_key_does_not_allow_leaves_an_audit_line_without_its_name() {
     door.knock(Some(&key), "GET", "/v1/locks/get?name=salaries", None).must_be(403, "forbidden");
     let log = eventually("there is a line", WITHIN, || Some(node.output()).filter(|log| log.contains("status=403")));
     assert!(log.matches("GET /v1/locks/get by=key billing").count() == 1 && !log.contains("salaries"), "{log}");
+}
+
+#[test]
+fn a_key_is_judged_for_each_operation_of_a_batch() {
+    let (cluster, certs, _home) = start(1);
+    let node = cluster.nodes().next().unwrap();
+    let door = Door { certs, address: node.api_address };
+    let key = door.run(&["key", "new", "billing", "--allow", "acquire:billing/*"]);
+    let body = json!({"operations": [{"acquire": {"name": "salaries"}}, {"acquire": {"name": "billing/1"}}]});
+    let response = door.knock(Some(&key), "POST", "/v1/locks/batch", Some(body.to_string().as_bytes())).must_be_ok();
+    assert_eq!([0, 1].map(|at| &response.body["answers"][at]["status"]), [403, 200]);
+    let log = eventually("there is a line", WITHIN, || Some(node.output()).filter(|log| log.contains("status=403")));
+    assert_eq!(log.matches("POST /v1/locks/acquire by=key billing").count(), 1, "{log}");
 }
 
 fn revoke_keys(cluster: &mut Cluster, certs: &Certs, tries: u64, with_kills: bool) -> Vec<String> {

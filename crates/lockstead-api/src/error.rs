@@ -123,7 +123,7 @@ error_codes! {
     WrongCluster = "wrong_cluster", 409;
     /// The membership is no longer the one of `if-match`. Nothing was changed.
     MembershipChanged = "membership_changed", 412;
-    /// The body is too large, or its `names` are.
+    /// The body is too large, its `names` are, or it has too many `operations`.
     TooLarge = "too_large", 413;
     /// The body is not declared as JSON: send `content-type: application/json`.
     UnsupportedMediaType = "unsupported_media_type", 415;
@@ -135,7 +135,7 @@ error_codes! {
     OutcomeUnknown = "outcome_unknown", 503;
     /// The node is still reading the log. Ask another node, or try again.
     CatchingUp = "catching_up", 503;
-    /// Too many requests wait for locks at this node. Nothing was changed: ask another node, or don't wait.
+    /// Too many requests wait at this node. Nothing was changed: ask another node, or don't wait.
     Overloaded = "overloaded", 503;
 }
 

@@ -8,6 +8,7 @@
 //! which read the answers of older nodes too: [`AcquireRequest`], [`Granted`], [`LockState`], [`LockPage`] and [`Refusal`].
 
 mod acquire;
+mod batch;
 mod cluster;
 mod compat;
 mod error;
@@ -28,6 +29,7 @@ mod upgrade;
 mod watch;
 
 pub use acquire::{AcquireRequest, Granted};
+pub use batch::{BATCH_OPERATIONS_MAX, BatchAnswer, BatchBody, Operation, OperationAnswer};
 pub use cluster::{
     ClusterAnswer, HealthAnswer, MemberBody, MemberRole, MemberVitals, SnapshotAnswer, SnapshotBody, TailBody,
 };
@@ -90,6 +92,8 @@ pub const ACQUIRE_PATH: &str = "/v1/locks/acquire";
 pub const RELEASE_PATH: &str = "/v1/locks/release";
 /// The path of renew.
 pub const RENEW_PATH: &str = "/v1/locks/renew";
+/// Where acquires, renewals and releases are sent together.
+pub const BATCH_PATH: &str = "/v1/locks/batch";
 /// The path of get.
 pub const GET_PATH: &str = "/v1/locks/get";
 /// The path of list.

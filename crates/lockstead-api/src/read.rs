@@ -8,6 +8,7 @@ use lockstead_core::{BreakReason, KeyName, LockName, Metadata, OwnerName, Reques
 use serde::de::DeserializeOwned;
 use serde_path_to_error::Segment;
 
+use crate::batch::OPERATIONS;
 use crate::error::{ErrorBody, ErrorCode};
 use crate::members::ADDRESS;
 use crate::{DELAY_MS_MAX, KEY_MS_MAX, NAMES_WAIT_MS_MAX, NODE_ID_MAX, QUEUED_MS_MAX, WAIT_MS_MAX};
@@ -109,6 +110,7 @@ fn wrong(field: &str, ttl_ms_max: u64) -> ErrorBody {
             (ErrorCode::InvalidField, r#""exclusive" or "shared", and not given with permits or limit"#.to_owned())
         }
         "limit" => (ErrorCode::InvalidField, format!("an integer from 1 to {LIMIT_MAX}, and given if permits is")),
+        "operations" => (ErrorCode::InvalidField, OPERATIONS.to_owned()),
         "schedule" => (ErrorCode::InvalidField, format!("a cron expression of {}", CronExpression::ALLOWED)),
         "zone" => (ErrorCode::InvalidField, "the IANA name of a time zone, such as Europe/Berlin".to_owned()),
         "at" => (ErrorCode::InvalidField, "a time in RFC 3339, from 1970 on".to_owned()),

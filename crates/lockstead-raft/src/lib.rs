@@ -43,6 +43,7 @@ mod tests;
 mod timing;
 mod tls;
 mod types;
+mod undelivered;
 mod vitals;
 
 pub use backup::{Backup, BackupError, BackupMember};
@@ -64,3 +65,4 @@ pub use snapshot_now::SnapshotError;
 pub use status::LeaderView;
 pub use tls::{ADMIN_NAME, CertificateInfo, Expiry, NODE_NAME, Role, Tls, TlsError, certificates_in, expiry_of};
 pub use types::Member;
+pub use undelivered::Undelivered;

@@ -90,10 +90,9 @@ impl Leaders<'_> {
     pub(crate) async fn next(&mut self) -> Option<Leader> {
         let known = Leader::known(&self.replica.raft.server_metrics()).filter(|_| self.last.is_none());
         let found = if let Some(known) = known.filter(|_| !self.replica.node.draining.is_cancelled()) {
-            // Nearly every request finds its leader so. What few need is boxed: each request would carry it about.
             Some(known).filter(|_| Instant::now() < self.ends)
         } else {
-            Box::pin(self.wait()).await
+            self.wait().await
         }?;
         self.last = Some((found.id, found.term));
         Some(found)
@@ -178,6 +177,16 @@ impl Replica {
     /// # Errors
     /// [`SubmitError`].
     pub async fn submit(&self, by: Caller, op: Op, time_left: Duration) -> Result<Reply, SubmitError> {
+        self.carry(by, op, time_left).await.map(|(reply, _)| reply)
+    }
+
+    /// As [`Replica::submit`], and tells who has decided if that was another node.
+    pub(crate) async fn carry(
+        &self,
+        by: Caller,
+        op: Op,
+        time_left: Duration,
+    ) -> Result<(Reply, Option<Box<Leader>>), SubmitError> {
         let mut request = self.lock_request(by, op, time_left);
         let level = request.op.level();
         // The leader may be too old to be asked, and this node may lag: its table decides, once it is up to date.
@@ -185,23 +194,29 @@ impl Replica {
             && self.machine.with(|state| state.table.level()) < level
             && Box::pin(self.read(Table::level, time_left)).await? < level
         {
-            return Ok(Reply { outcome: Outcome::NeedsUpgrade, waited_ms: 0 });
+            return Ok((Reply { outcome: Outcome::NeedsUpgrade, waited_ms: 0 }, None));
         }
         let mut leaders = self.leaders(request.ends);
-        while let Some(leader) = leaders.next().await {
-            let sent = if leader.id == self.id() {
-                self.decide_here(&request).await
+        // Most requests come to the leader. What only the others need is boxed: each request would carry it about.
+        let mut leads = self.queue.borrow().is_some();
+        loop {
+            let other_node = if std::mem::take(&mut leads) {
+                None
             } else {
-                Box::pin(self.forward(&leader, &mut request)).await
+                let leader = Box::pin(leaders.next()).await.ok_or(SubmitError::NoLeader)?;
+                (leader.id != self.id()).then(|| Box::new(leader))
+            };
+            let sent = match &other_node {
+                None => self.decide_here(&request).await,
+                Some(leader) => Box::pin(self.forward(leader, &mut request)).await,
             };
             match sent {
-                Sent::Answered(reply) => return Ok(reply),
+                Sent::Answered(reply) => return Ok((reply, other_node)),
                 Sent::Failed(SubmitError::OutcomeUnknown) if matches!(request.op, Op::Get(_)) => {}
                 Sent::Failed(why) => return Err(why),
                 Sent::NotLeader => {}
             }
         }
-        Err(SubmitError::NoLeader)
     }
 
     fn lock_request(&self, by: Caller, op: Op, time_left: Duration) -> LockRequest {
@@ -395,11 +410,15 @@ fn received(delivery: Delivery) -> Sent {
     }
 }
 
-/// The reply of an outcome. What is left of the caller's own hold is aged; with nothing left it is no good to its
+fn answered(outcome: Outcome, waited_ms: u64, age: impl FnOnce(u64) -> u64) -> Sent {
+    aged(Reply { outcome, waited_ms }, age).map_or_else(Sent::Failed, Sent::Answered)
+}
+
+/// A reply some time later. What is left of the caller's own hold is aged; with nothing left it is no good to its
 /// caller. What is said of other holds was true at the decision, between question and answer, and stays as it is: how
 /// far lease time has come since, only the leader knows.
-fn answered(mut outcome: Outcome, waited_ms: u64, age: impl FnOnce(u64) -> u64) -> Sent {
-    let left_ms = match &mut outcome {
+pub(crate) fn aged(mut reply: Reply, age: impl FnOnce(u64) -> u64) -> Result<Reply, SubmitError> {
+    let left_ms = match &mut reply.outcome {
         Outcome::Granted(grant) => &mut grant.left_ms,
         Outcome::Renewed(renewal) => &mut renewal.left_ms,
         Outcome::Held(_)
@@ -419,13 +438,10 @@ fn answered(mut outcome: Outcome, waited_ms: u64, age: impl FnOnce(u64) -> u64) 
         | Outcome::JobChanged
         | Outcome::JobRefused(_)
         | Outcome::KeyChanged
-        | Outcome::KeyRefused(_) => return Sent::Answered(Reply { outcome, waited_ms }),
+        | Outcome::KeyRefused(_) => return Ok(reply),
     };
     *left_ms = age(*left_ms);
-    match *left_ms {
-        0 => Sent::Failed(SubmitError::OutcomeUnknown),
-        _ => Sent::Answered(Reply { outcome, waited_ms }),
-    }
+    if *left_ms == 0 { Err(SubmitError::OutcomeUnknown) } else { Ok(reply) }
 }
 
 #[expect(dead_code, reason = "keeps the future of a request Send, checked at compile time")]

@@ -5,8 +5,8 @@ use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use lockstead_api::{
-    AcquireAnswer, BreakAnswer, BrokenHold, ChangeJobAnswer, ErrorBody, ErrorCode, Granted, KeyAnswer, LockState,
-    MemberError, NewerCode, Refusal, ReleaseAnswer, RenewAnswer, RunBody, rfc3339,
+    AcquireAnswer, AcquireRequest, BreakAnswer, BrokenHold, ChangeJobAnswer, ErrorBody, ErrorCode, Granted, KeyAnswer,
+    LockState, MemberError, NewerCode, Refusal, ReleaseAnswer, RenewAnswer, RunBody, rfc3339,
 };
 use lockstead_core::jobs::{Due, Job, JobRefusal};
 use lockstead_core::{Denied, Outcome, Target, Unshown};
@@ -63,36 +63,63 @@ impl From<MemberError> for Refused {
     }
 }
 
+impl Refused {
+    /// Its status and its body.
+    pub(crate) fn to_parts(&self) -> (StatusCode, Vec<u8>) {
+        (StatusCode::from_u16(self.0.http_status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR), encoded(&self.0))
+    }
+}
+
 impl IntoResponse for Refused {
     fn into_response(self) -> Response {
-        let error = &self.0.body.error;
-        let status = StatusCode::from_u16(self.0.http_status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        let retry_after = error.retry_after_ms.map(|ms| [(RETRY_AFTER, ms.div_ceil(1_000).max(1))]);
+        let (status, body) = self.to_parts();
+        let retry_after = self.0.body.error.retry_after_ms.map(|ms| [(RETRY_AFTER, ms.div_ceil(1_000).max(1))]);
         // RFC 9110, 15.5.2 demands it, and some HTTP clients fail at a 401 without it.
         let challenge =
             (status == StatusCode::UNAUTHORIZED).then_some([(WWW_AUTHENTICATE, r#"Bearer realm="lockstead""#)]);
-        (retry_after, challenge, json(status, &self.0)).into_response()
+        (retry_after, challenge, response(status, body)).into_response()
     }
 }
 
 /// The parts of a request that its answer repeats.
-pub(crate) struct Asked<'a> {
+pub(crate) struct Asked {
     /// The lock, the job or the key.
-    pub(crate) name: &'a str,
+    name: String,
     /// All names of an acquire of several locks.
-    pub(crate) names: Vec<String>,
+    names: Vec<String>,
     /// The run of an acquire with a schedule.
-    pub(crate) run: Option<(&'a Due, Period)>,
+    pub(crate) run: Option<Box<Run>>,
 }
 
-impl<'a> Asked<'a> {
-    pub(crate) fn about(name: &'a str) -> Self {
-        Self { name, names: Vec::new(), run: None }
+/// The run that an acquire with a schedule has asked for.
+pub(crate) struct Run {
+    pub(crate) due: Due,
+    pub(crate) period: Period,
+    /// How long it had waited before it was decided for the last time.
+    pub(crate) waited_before_ms: u64,
+}
+
+impl Asked {
+    pub(crate) fn about(name: &str) -> Self {
+        Self { name: name.to_owned(), names: Vec::new(), run: None }
+    }
+
+    pub(crate) fn of_an_acquire(body: &AcquireRequest) -> Self {
+        let names = body.names.clone().unwrap_or_default();
+        Self { name: names.first().or(body.name.as_ref()).cloned().unwrap_or_default(), names, run: None }
     }
 }
 
 /// The answer to a request that was decided.
-pub(crate) fn decided(Asked { name, names, run }: Asked<'_>, Reply { outcome, waited_ms }: Reply) -> Answer {
+pub(crate) fn decided(asked: Asked, reply: Reply) -> Answer {
+    Ok(response(StatusCode::OK, body_of(asked, reply)?))
+}
+
+/// The body of the 200 for a request that was decided.
+pub(crate) fn body_of(Asked { name, names, run }: Asked, reply: Reply) -> Result<Vec<u8>, Refused> {
+    let Reply { outcome, waited_ms } = reply;
+    let waited_ms = waited_ms + run.as_ref().map_or(0, |run| run.waited_before_ms);
+    let (name, run) = (name.as_str(), run.as_ref().map(|run| (&run.due, run.period)));
     let refused = match outcome {
         // A hold that may be over by now is nothing to be told of as held.
         Outcome::Granted(grant) if grant.left_ms == 0 => return Err(SubmitError::OutcomeUnknown.into()),
@@ -101,18 +128,18 @@ pub(crate) fn decided(Asked { name, names, run }: Asked<'_>, Reply { outcome, wa
             let mut granted = Granted::new(AcquireAnswer::new(name, &grant, waited_ms), names);
             granted.period = run.map(|(_, period)| rfc3339(period.begins));
             granted.next_period = run.map(|(_, period)| rfc3339(period.ends));
-            return Ok(ok(&granted));
+            return Ok(encoded(&granted));
         }
-        Outcome::Renewed(renewal) => return Ok(ok(&RenewAnswer::new(name, &renewal))),
-        Outcome::Released => return Ok(ok(&ReleaseAnswer { name: name.to_owned() })),
-        Outcome::Got(view) => return Ok(ok(&LockState::new(name, &view, Unshown::default()))),
-        Outcome::GotPart(view, unshown) => return Ok(ok(&LockState::new(name, &view, unshown))),
-        Outcome::Broken(broken) => return Ok(ok(&BrokenHold::new(BreakAnswer::new(name, &broken), &[]))),
+        Outcome::Renewed(renewal) => return Ok(encoded(&RenewAnswer::new(name, &renewal))),
+        Outcome::Released => return Ok(encoded(&ReleaseAnswer { name: name.to_owned() })),
+        Outcome::Got(view) => return Ok(encoded(&LockState::new(name, &view, Unshown::default()))),
+        Outcome::GotPart(view, unshown) => return Ok(encoded(&LockState::new(name, &view, unshown))),
+        Outcome::Broken(broken) => return Ok(encoded(&BrokenHold::new(BreakAnswer::new(name, &broken), &[]))),
         Outcome::BrokenSeveral(broken, locks) => {
-            return Ok(ok(&BrokenHold::new(BreakAnswer::new(name, &broken), &locks)));
+            return Ok(encoded(&BrokenHold::new(BreakAnswer::new(name, &broken), &locks)));
         }
-        Outcome::GaveBack => return Ok(ok(&serde_json::Map::new())),
-        Outcome::KeyChanged => return Ok(ok(&KeyAnswer { key: name.to_owned() })),
+        Outcome::GaveBack => return Ok(encoded(&serde_json::Map::new())),
+        Outcome::KeyChanged => return Ok(encoded(&KeyAnswer { key: name.to_owned() })),
         Outcome::KeyRefused(refusal) => ErrorBody::key_refused(refusal),
         Outcome::Denied(denied) => ErrorBody::denied(denied, Target::Lock(name)),
         Outcome::DeniedFurther { verb, lock: Some(lock) } => {
@@ -128,7 +155,7 @@ pub(crate) fn decided(Asked { name, names, run }: Asked<'_>, Reply { outcome, wa
             refusal.more.period = run.map(|(_, period)| rfc3339(period.begins));
             return Err(refusal.into());
         }
-        Outcome::JobChanged => return Ok(ok(&ChangeJobAnswer::new(name))),
+        Outcome::JobChanged => return Ok(encoded(&ChangeJobAnswer::new(name))),
         Outcome::JobRefused(refusal) => return Err(job_refused(&refusal, run).into()),
         Outcome::NeedsUpgrade => return Err(Refusal::needs_upgrade().into()),
         Outcome::NotHeld => ErrorBody::new(ErrorCode::NotHeld, "nobody holds the lock"),
@@ -201,12 +228,22 @@ pub(crate) fn ok(answer: &impl Serialize) -> Response {
     json(StatusCode::OK, answer)
 }
 
-/// A body of JSON. The types of the API have text keys only, so that writing them cannot fail.
+/// A response with a body of JSON.
 pub(crate) fn json(status: StatusCode, body: &impl Serialize) -> Response {
+    response(status, encoded(body))
+}
+
+/// A response with a body that is JSON already.
+pub(crate) fn response(status: StatusCode, body: Vec<u8>) -> Response {
+    (status, [(CONTENT_TYPE, JSON)], Body::from(body)).into_response()
+}
+
+/// The types of the API have text keys only, so that writing them cannot fail.
+fn encoded(body: &impl Serialize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(256);
     let written = serde_json::to_writer(&mut bytes, body);
     debug_assert!(written.is_ok(), "{written:?}");
-    (status, [(CONTENT_TYPE, JSON)], Body::from(bytes)).into_response()
+    bytes
 }
 
 /// Why a node is not ready in one word, as programs read it.

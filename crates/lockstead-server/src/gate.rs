@@ -11,6 +11,7 @@ use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use axum::routing::MethodRouter;
 use lockstead_api::{CLUSTER_HEADER, ErrorBody, ErrorCode};
+use lockstead_core::Caller;
 use lockstead_raft::Role;
 use tokio::net::TcpStream;
 
@@ -34,6 +35,10 @@ pub(crate) struct Sender {
 impl Sender {
     pub(crate) fn at(socket: &TcpStream, role: Option<Role>) -> Self {
         Self { address: socket.peer_addr().ok(), role }
+    }
+
+    fn address(self) -> String {
+        self.address.map_or_else(|| "gone".to_owned(), |address| address.to_string())
     }
 }
 
@@ -79,16 +84,13 @@ async fn pass<N: Node>(shared: &Shared<N>, route: &Route, mut request: Request, 
     let sender = request.extensions().get::<Sender>().copied().unwrap_or_default();
     let by = identify(shared, route.need, sender.role, request.headers())?;
     let admitted = admit(shared, route.need, &by).await;
-    let begin_line = |call, object| {
-        let address = sender.address.map_or_else(|| "gone".to_owned(), |address| address.to_string());
-        AuditLine::begin(shared, &by, address, call, object)
-    };
     let mut line = None;
     if route.is_audited() {
         // Begun now, so that it is also written if the client leaves. The handler fills the object in.
         let object = Object::default();
         request.extensions_mut().insert(object.clone());
-        line = begin_line(format!("{} {:.PATH_LETTERS_MAX$}", request.method(), request.uri().path()), object);
+        let call = format!("{} {:.PATH_LETTERS_MAX$}", request.method(), request.uri().path());
+        line = AuditLine::begin(shared, &by, sender.address(), call, object);
     }
     let response: Response = match admitted {
         Ok(()) => {
@@ -97,11 +99,17 @@ async fn pass<N: Node>(shared: &Shared<N>, route: &Route, mut request: Request, 
         }
         Err(refused) => refused.into_response(),
     };
-    if line.is_none() && response.status() == StatusCode::FORBIDDEN {
-        line = begin_line(format!("{} {}", route.method, route.path), Object::default());
-    }
     if let Some(line) = &mut line {
         line.status = Some(response.status().as_u16());
+    } else if response.status() == StatusCode::FORBIDDEN {
+        log_forbidden(shared, &by, sender, format!("{} {}", route.method, route.path));
     }
     Ok(response)
+}
+
+/// Writes the audit line of a call that a key did not allow.
+pub(crate) fn log_forbidden<N: Node>(shared: &Shared<N>, by: &Caller, sender: Sender, call: String) {
+    if let Some(mut line) = AuditLine::begin(shared, by, sender.address(), call, Object::default()) {
+        line.status = Some(StatusCode::FORBIDDEN.as_u16());
+    }
 }

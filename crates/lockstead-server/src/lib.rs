@@ -2,7 +2,7 @@
 //!
 //! [`serve`] accepts connections (`serve`), drives each under its timeouts (`connection`), passes requests through one
 //! service (`service`: adds headers, metrics, the log line) and the `gate` of their route (refuses pages of other sites
-//! and, by `access`, whoever lacks a key) to the handlers (`locks`, `watch`, `jobs`, `cluster`, `members`,
+//! and, by `access`, whoever lacks a key) to the handlers (`locks`, `batch`, `watch`, `jobs`, `cluster`, `members`,
 //! `upgrade`, `keys`, `health`, `page`). Each of these files adds its calls to `calls`, with what they say of themselves in `GET /openapi.json`.
 //!
 //! This crate is internal to the `lockstead` program. Its public names stay, but its types may gain fields and variants.
@@ -19,6 +19,7 @@
 mod access;
 mod activity;
 mod answer;
+mod batch;
 mod body;
 mod browser;
 mod calls;

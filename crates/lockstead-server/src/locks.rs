@@ -14,7 +14,9 @@ use lockstead_api::{
     WAITING_PATH, WaitingAnswer, WaitingQuery,
 };
 use lockstead_core::units::FENCE_MAX;
-use lockstead_core::{Caller, Get, HolderView, LockKey, LockView, MayRead, Op, Record, Table, Target, Unshown, Verb};
+use lockstead_core::{
+    Acquire, Caller, Get, HolderView, LockKey, LockView, MayRead, Op, Record, Table, Target, Unshown, Verb,
+};
 use serde_json::json;
 
 use crate::access::{Need, Object};
@@ -26,7 +28,7 @@ use crate::pager::PAGE_BYTES;
 use crate::scheduled::Scheduled;
 use crate::state::Shared;
 
-const TOKEN: &str = "5b0c3f2a9d184e6fb7c05d21e8a94c63";
+pub(crate) const TOKEN: &str = "5b0c3f2a9d184e6fb7c05d21e8a94c63";
 /// The time limit for list, check and waiting.
 pub(crate) const READ_TIME_MAX: Duration = Duration::from_millis(REQUEST_GRACE_MS);
 
@@ -163,25 +165,28 @@ fn add_reads<N: Node>(calls: &mut Calls<N>) {
 
 async fn acquire<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
     let ttl_ms_max = shared.config.ttl_ms_max;
-    let check = |body: AcquireRequest| {
-        Ok((body.names.clone().unwrap_or_default(), Scheduled::of(&body), body.check(ttl_ms_max)?))
-    };
-    let (names, scheduled, acquire) = read(&shared.config, request, check).await?;
+    let (mut asked, scheduled, acquire) = read(&shared.config, request, |body| check_acquire(body, ttl_ms_max)).await?;
     let key = || shared.node.with_keys(|keys| keys.of_caller(&by).cloned());
     let _places = match acquire.wait_ms {
         0 => None,
-        _ => Some(shared.waiting_room.enter(key(), names.len().max(1))?),
+        _ => Some(shared.waiting_room.enter(key(), acquire.terms().locks().count())?),
     };
-    if let Some(scheduled) = scheduled {
-        return Box::pin(scheduled.acquire(&shared.node, by.0, acquire)).await;
-    }
-    let name = names.first().map_or(acquire.lock.name(), String::as_str).to_owned();
-    let time_left = Duration::from_millis(acquire.wait_ms + REQUEST_GRACE_MS);
+    let reply = if let Some(scheduled) = scheduled {
+        Box::pin(scheduled.acquire(&shared.node, by.0, acquire, &mut asked)).await?.deliver()?
+    } else {
+        let time_left = Duration::from_millis(acquire.wait_ms + REQUEST_GRACE_MS);
+        shared.node.submit(by.0, Op::Acquire(acquire), time_left).await?
+    };
     // Nothing may be awaited between the node's answer and the response (invariant 1).
-    answer::decided(
-        Asked { names, ..Asked::about(&name) },
-        shared.node.submit(by.0, Op::Acquire(acquire), time_left).await?,
-    )
+    answer::decided(asked, reply)
+}
+
+/// Checks an acquire, and keeps what the leader is not sent.
+pub(crate) fn check_acquire(
+    body: AcquireRequest,
+    ttl_ms_max: u64,
+) -> Result<(Asked, Option<Box<Scheduled>>, Acquire), &'static str> {
+    Ok((Asked::of_an_acquire(&body), Scheduled::of(&body), body.check(ttl_ms_max)?))
 }
 
 async fn release<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {

@@ -9,7 +9,7 @@ use lockstead_api::{
     UpgradeAnswer,
 };
 use lockstead_core::{Caller, ClusterId, Keys, Level, Op, Table, Waits, WallTime};
-use lockstead_raft::{Feed, LeaderView, NotReady, Replica, Reply, SnapshotError, SubmitError, wall_time};
+use lockstead_raft::{Feed, LeaderView, NotReady, Replica, Reply, SnapshotError, SubmitError, Undelivered, wall_time};
 use prometheus_client::registry::Registry;
 
 /// What clients ask of a node.
@@ -21,6 +21,16 @@ pub trait Locks: Clone + Send + Sync + 'static {
         op: Op,
         time_left: Duration,
     ) -> impl Future<Output = Result<Reply, SubmitError>> + Send;
+
+    /// As [`Replica::submit_undelivered`]. By default nothing is given back.
+    fn submit_undelivered(
+        &self,
+        by: Caller,
+        op: Op,
+        time_left: Duration,
+    ) -> impl Future<Output = Result<Undelivered<'_>, SubmitError>> + Send {
+        async move { self.submit(by, op, time_left).await.map(Undelivered::from) }
+    }
 
     /// As [`Replica::read_now`].
     ///
@@ -146,6 +156,15 @@ impl Locks for Arc<Replica> {
         time_left: Duration,
     ) -> impl Future<Output = Result<Reply, SubmitError>> + Send {
         Replica::submit(self, by, op, time_left)
+    }
+
+    fn submit_undelivered(
+        &self,
+        by: Caller,
+        op: Op,
+        time_left: Duration,
+    ) -> impl Future<Output = Result<Undelivered<'_>, SubmitError>> + Send {
+        Replica::submit_undelivered(self, by, op, time_left)
     }
 
     fn read_now<T>(&self, show: impl FnOnce(&Table) -> T) -> Result<T, SubmitError> {

@@ -6,9 +6,9 @@ use lockstead_api::{AcquireRequest, ErrorBody, ErrorCode, NewerCode, REQUEST_GRA
 use lockstead_core::jobs::{AHEAD_MS_MAX, Due, JobRefusal};
 use lockstead_core::units::in_words;
 use lockstead_core::{Acquire, Caller, Op, Outcome, WallTime};
-use lockstead_raft::Reply;
+use lockstead_raft::Undelivered;
 
-use crate::answer::{self, Answer, Asked, Refused};
+use crate::answer::{Asked, Refused, Run};
 use crate::node::Locks;
 use crate::timetable::{Period, ScheduleError, Timetable, parse_time};
 
@@ -30,7 +30,13 @@ impl Scheduled {
 
     /// Asks for the run. The leader can't read schedules, so it names the record's zone if that is another one. If the
     /// period is the same there, it is asked again.
-    pub(crate) async fn acquire(&self, node: &impl Locks, by: Caller, acquire: Acquire) -> Answer {
+    pub(crate) async fn acquire<'a>(
+        &self,
+        node: &'a impl Locks,
+        by: Caller,
+        acquire: Acquire,
+        asked: &mut Asked,
+    ) -> Result<Undelivered<'a>, Refused> {
         let (mut due, period) = self.due(node.cluster_time())?;
         let mut waited_ms = 0;
         loop {
@@ -41,15 +47,15 @@ impl Scheduled {
                 ..acquire.clone()
             };
             let time_left = Duration::from_millis(again.wait_ms + REQUEST_GRACE_MS);
-            let reply = node.submit(by.clone(), Op::Acquire(again), time_left).await?;
-            waited_ms += reply.waited_ms;
-            match &reply.outcome {
+            let reply = node.submit_undelivered(by.clone(), Op::Acquire(again), time_left).await?;
+            match &reply.peek().outcome {
                 Outcome::JobRefused(JobRefusal::OtherZone(zone)) if self.agrees_in(zone.as_str(), &due) => {
+                    waited_ms += reply.peek().waited_ms;
                     due.agreeing_zones.push(zone.clone());
                 }
                 _ => {
-                    let asked = Asked { run: Some((&due, period)), ..Asked::about(acquire.lock.name()) };
-                    return answer::decided(asked, Reply { waited_ms, ..reply });
+                    asked.run = Some(Box::new(Run { due, period, waited_before_ms: waited_ms }));
+                    return Ok(reply);
                 }
             }
         }

@@ -25,7 +25,7 @@ use crate::connection::Client;
 use crate::gate::Matched;
 use crate::node::Node;
 use crate::state::Shared;
-use crate::{cluster, health, jobs, keys, locks, members, page, upgrade, watch};
+use crate::{batch, cluster, health, jobs, keys, locks, members, page, upgrade, watch};
 
 /// The router, and what each answer gets on top of it.
 #[derive(Clone)]
@@ -38,6 +38,7 @@ impl<N: Node> HttpService<N> {
     pub(crate) fn new(shared: Arc<Shared<N>>) -> Self {
         let mut calls = Calls::new(Arc::clone(&shared));
         locks::add(&mut calls);
+        batch::add(&mut calls);
         watch::add(&mut calls);
         jobs::add(&mut calls);
         cluster::add(&mut calls);

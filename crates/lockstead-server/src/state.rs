@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use lockstead_core::{Caller, LockKey};
 use prometheus_client::registry::Registry;
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use crate::access::{PerSecond, REFUSALS_PER_SECOND, UNKNOWN_KEYS_PER_SECOND};
@@ -19,6 +20,9 @@ use crate::waiting_room::WaitingRoom;
 
 /// The budget of lists and histories: about a tenth of a core.
 const LISTED_BYTES_PER_SECOND: u32 = 8_000_000;
+/// How many operations of batches a node works on at once. This bounds their memory, and how long a single renewal
+/// waits behind them.
+const BATCHED_AT_ONCE: usize = 4_096;
 
 /// What handlers share.
 pub(crate) struct Shared<N> {
@@ -27,6 +31,8 @@ pub(crate) struct Shared<N> {
     pub(crate) registry: Registry,
     pub(crate) http_metrics: HttpMetrics,
     pub(crate) waiting_room: Arc<WaitingRoom>,
+    /// A permit for each operation of a batch that is being worked on.
+    pub(crate) batch_room: Semaphore,
     pub(crate) pager: Pager,
     pub(crate) streams: Streams,
     /// Cancelled once the server stops.
@@ -57,6 +63,7 @@ impl<N: Node> Shared<N> {
             registry,
             http_metrics,
             waiting_room: Arc::new(WaitingRoom::new(waits_max)),
+            batch_room: Semaphore::new(BATCHED_AT_ONCE),
             pager: Pager::new(LISTED_BYTES_PER_SECOND),
             streams,
             shutdown,

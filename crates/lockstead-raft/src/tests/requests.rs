@@ -36,6 +36,24 @@ async fn every_node_takes_every_request() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_grant_is_given_back_unless_it_is_delivered() {
+    let cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    for node in [leader, cluster.others(leader)[0]] {
+        let (dropped, delivered) = (format!("dropped at {node}"), format!("delivered at {node}"));
+        let submit = |name| {
+            let op = acquire(name).ttl_ms(3_600_000).op();
+            cluster.node(node).submit_undelivered(Caller::Trusted, op, Duration::from_secs(20))
+        };
+        let (to_drop, to_deliver) = (submit(&dropped).await.unwrap(), submit(&delivered).await.unwrap());
+        assert!(matches!(to_deliver.deliver().unwrap().outcome, Outcome::Granted(_)));
+        drop(to_drop);
+        cluster.grant(node, acquire(&dropped).wait_ms(10_000).op()).await;
+        assert!(matches!(cluster.submit(node, get(&delivered)).await.unwrap().outcome, Outcome::Got(_)));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_release_and_the_grant_to_the_next_waiter_are_one_entry() {
     let no_ticks = LogLimits { tick_ms: 60_000, ..LogLimits::default() };
     let cluster = Arc::new(Cluster::start_with(1, no_ticks).await);
