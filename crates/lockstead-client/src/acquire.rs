@@ -3,6 +3,9 @@
 //! A node cannot know that nobody has read its answer. So a call that is dropped sends its request once more, without a
 //! wait. That finds the grant, if there is one, and the client releases it. A grant with an owner is never released that
 //! way: another program with the same owner may be counting on it already.
+//!
+//! A try in a batch can't be taken back by closing its connection, so the client listens for its answer even after the
+//! call. It can release that grant only if nobody else can get it: acquires with an owner or a caller's request id go alone.
 
 use std::collections::HashMap;
 use std::future::{Future, pending};
@@ -10,11 +13,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 use hyper::StatusCode;
 use lockstead_api::{ACQUIRE_PATH, AcquireAnswer, ErrorBody, ErrorCode, NewerCode, Refusal};
+use lockstead_core::Fence;
 use tokio::runtime::Handle;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
 use crate::asker::Plan;
@@ -25,6 +29,7 @@ use crate::lease::Lease;
 use crate::outcome::{AcquireOutcome, Granted, Held, Reply};
 use crate::random;
 use crate::request::{Acquire, Wait};
+use crate::share::{Kind, LateAnswers, Share};
 use crate::terms::AcquireTerms;
 use crate::tries::{Copies, Decided};
 
@@ -54,6 +59,8 @@ struct Pending<'a> {
     unseen: Unseen,
     runtime: Handle,
     may_be_granted: AtomicBool,
+    /// `None` if the request goes alone.
+    late: Option<LateAnswers>,
 }
 
 impl Client {
@@ -124,9 +131,7 @@ impl Client {
             reply = pending.send() => return reply.map(Some),
             () = given_up => {}
         }
-        if let Some(withdrawal) = pending.withdraw() {
-            let _ended_with_the_runtime = withdrawal.await;
-        }
+        let _ended_with_the_runtime = join_all(pending.withdraw().into_iter().chain(pending.release_late(None))).await;
         Ok(None)
     }
 
@@ -146,7 +151,10 @@ impl<'a> Pending<'a> {
         request_id: &'a str,
         unseen: Unseen,
     ) -> Self {
-        Self { client, request, terms, request_id, unseen, runtime: Handle::current(), may_be_granted: false.into() }
+        let is_private = unseen == Unseen::IsReleased && request.owner.is_none() && request.request_id.is_none();
+        let late = (is_private && request.wait.length() == Some(Duration::ZERO)).then(LateAnswers::default);
+        let (runtime, may_be_granted) = (Handle::current(), false.into());
+        Self { client, request, terms, request_id, unseen, runtime, may_be_granted, late }
     }
 
     /// A future is compiled in each crate that polls it. Boxed, the frequent calls are compiled and optimised here.
@@ -156,8 +164,16 @@ impl<'a> Pending<'a> {
             if self.can_be_repeated() {
                 self.client.shared.withdrawals.until_over(self.lowest_name()).await;
             }
-            self.send_in_turns().await.map_err(|error| {
+            let reply = self.send_in_turns().await;
+            match &reply {
+                Ok(Reply { outcome: AcquireOutcome::Granted(granted), .. }) => {
+                    self.release_late(Some(granted.answer.fence));
+                }
                 // The caller is told the request id, and may still ask for the grant.
+                Err(CallError::OutcomeUnknown { .. }) => drop(self.take_late()),
+                _ => {}
+            }
+            reply.map_err(|error| {
                 self.may_be_granted.store(false, Ordering::Relaxed);
                 self.explain(error)
             })
@@ -225,7 +241,7 @@ impl<'a> Pending<'a> {
         self.may_be_granted.store(true, Ordering::Relaxed);
         let body = self.terms.add_to(self.request.body(self.request_id, waited).into());
         let call = post::<AcquireAnswer>(ACQUIRE_PATH, &body);
-        Plan { call, wait: self.request.wait.next(waited).ask }
+        Plan { call, wait: self.request.wait.next(waited).ask, kind: self.late.clone().map(Kind::Acquire) }
     }
 
     /// A copy gets a grant of its own if the first one was over when it arrived.
@@ -238,6 +254,27 @@ impl<'a> Pending<'a> {
                 drop(running);
             });
         }
+    }
+
+    fn take_late(&self) -> Vec<oneshot::Receiver<Share>> {
+        self.late.as_ref().map(LateAnswers::take).unwrap_or_default()
+    }
+
+    /// Starts to release what batches still bring, unless it is the caller's `own` grant once more.
+    fn release_late(&self, own: Option<Fence>) -> Option<JoinHandle<()>> {
+        let late = Some(self.take_late()).filter(|late| !late.is_empty())?;
+        let client = self.client.clone();
+        Some(self.runtime.spawn(async move {
+            let release = async |share: oneshot::Receiver<Share>| {
+                if let Ok(Share::Said(said)) = share.await
+                    && let Ok(grant) = serde_json::from_slice::<AcquireAnswer>(&said.body)
+                    && Some(grant.fence) != own
+                {
+                    client.give_back(&grant).await;
+                }
+            };
+            join_all(late.into_iter().map(release)).await;
+        }))
     }
 
     /// Starts to find and release the grant, if there may be one.
@@ -276,6 +313,7 @@ impl<'a> Pending<'a> {
 impl Drop for Pending<'_> {
     fn drop(&mut self) {
         self.withdraw();
+        self.release_late(None);
     }
 }
 

@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::batches::Batches;
 use crate::endpoint::Endpoint;
 use crate::exchange::{Call, Connection, Exchange, Said, Sending, Silence};
 use crate::route::{HINT_CHECK, Router};
+use crate::share::{Kind, Share};
 use crate::troubles::Trouble;
 use crate::verdict::trouble_in;
 
@@ -23,33 +25,54 @@ const PROBE_TIME_MAX: Duration = Duration::from_secs(6);
 pub(crate) struct Asker<'a> {
     pub(crate) exchange: &'a Exchange,
     pub(crate) router: &'a Arc<Router>,
+    pub(crate) batches: &'a Arc<Batches>,
 }
 
 /// A request and how long it waits at the node.
 pub(crate) struct Plan {
     pub(crate) call: Call,
     pub(crate) wait: Duration,
+    /// What it is in a batch, if it may go in one.
+    pub(crate) kind: Option<Kind>,
 }
 
 impl Asker<'_> {
     /// Sends a request; its answer if that decides the call.
     pub(crate) async fn ask(self, endpoint: &Endpoint, plan: &Plan, sending: &Sending) -> Result<Said, Trouble> {
         let (cluster, asked) = (self.router.cluster(), Instant::now());
-        let said = match self.exchange.send(endpoint, &plan.call, cluster.as_deref(), sending).await {
+        let said = match self.send(endpoint, plan, sending).await {
             Ok(said) => said,
-            Err(silence) => return Err(self.explain(endpoint, silence).await),
+            Err(silence) => return Err(Box::pin(self.explain(endpoint, silence)).await),
         };
         self.learn_cluster(&said)?;
         if let Some(leader) = &said.leader {
             self.router.learn_leader(leader);
         }
-        if let Some(trouble) = trouble_in(&said, &plan.call, cluster.as_deref()) {
+        if let Some(trouble) = trouble_in(&said, &plan.call, cluster) {
             return Err(trouble);
         }
         if plan.wait.is_zero() {
             self.router.learn_round_trip(endpoint, asked.elapsed());
         }
         Ok(said)
+    }
+
+    /// Sends a request in a batch if others like it are under way. A repeat goes alone: it needs a new connection.
+    async fn send(self, endpoint: &Endpoint, plan: &Plan, sending: &Sending) -> Result<Said, Silence> {
+        let kind = plan.kind.as_ref().filter(|_| sending.connection == Connection::Pooled);
+        let counted = kind.map(|kind| (kind, self.batches.count(kind)));
+        if let Some((kind, under_way)) = &counted
+            && under_way.has_company
+            && self.router.takes_batches(endpoint)
+        {
+            let seat = self.batches.join((self.exchange, self.router), endpoint, (kind, &plan.call.body), sending);
+            match seat.share(sending).await {
+                Share::Said(said) => return Ok(said),
+                Share::Silence(silence) => return Err(silence),
+                Share::GoAlone => {}
+            }
+        }
+        Box::pin(self.exchange.send(endpoint, &plan.call, self.router.cluster(), sending)).await
     }
 
     /// Asks for the cluster before a request is sent; whether the response named one. Any response will do: a proxy may
@@ -81,10 +104,10 @@ impl Asker<'_> {
     /// Finds out in the background whether the leader's address leads to this cluster, if that is due.
     pub(crate) fn check_hint(self) {
         let Some(hint) = self.router.hint_to_check() else { return };
-        let (exchange, router) = (self.exchange.without_key(), Arc::clone(self.router));
+        let (exchange, router, batches) = (self.exchange.without_key(), Arc::clone(self.router), Arc::default());
         tokio::spawn(async move {
             let sending = Sending::new(Connection::Pooled, HINT_CHECK);
-            match (Asker { exchange: &exchange, router: &router }).is_alive(&hint, &sending).await {
+            match (Asker { exchange: &exchange, router: &router, batches: &batches }).is_alive(&hint, &sending).await {
                 Ok(Said { status, cluster: Some(cluster), .. }) if status.is_success() => {
                     router.hint_belongs_to(&hint, &cluster);
                 }
@@ -95,7 +118,7 @@ impl Asker<'_> {
 
     async fn is_alive(self, endpoint: &Endpoint, sending: &Sending) -> Result<Said, Silence> {
         let asked = Instant::now();
-        let said = self.exchange.send(endpoint, &Call::get_any("/livez".to_owned()), None, sending).await?;
+        let said = self.exchange.send(endpoint, &Call::get_any("/livez"), None, sending).await?;
         self.router.learn_round_trip(endpoint, asked.elapsed());
         Ok(said)
     }
@@ -113,6 +136,9 @@ impl Asker<'_> {
     fn learn_cluster(self, said: &Said) -> Result<(), Trouble> {
         let Some(found) = &said.cluster else { return Ok(()) };
         let expected = self.router.learn_cluster(found);
-        if expected == *found { Ok(()) } else { Err(Trouble::OtherCluster { expected, found: found.clone() }) }
+        if expected == &**found {
+            return Ok(());
+        }
+        Err(Trouble::OtherCluster { expected: expected.to_owned(), found: found.to_string() })
     }
 }

@@ -18,6 +18,7 @@ use serde::de::DeserializeOwned;
 
 use crate::acquire::Withdrawals;
 use crate::asker::{Asker, Plan};
+use crate::batches::Batches;
 use crate::credentials::Credentials;
 use crate::endpoint::{Endpoint, EndpointError};
 use crate::error::{CallError, Refusal};
@@ -28,6 +29,7 @@ use crate::lease::Lease;
 use crate::outcome::{GetOutcome, ReleaseOutcome, RenewOutcome, Renewed, Reply};
 use crate::request::{Claim, Freshness, Renew, whole_ms};
 use crate::route::Router;
+use crate::share::Kind;
 use crate::tries::{Copies, Decided, Tries};
 use crate::verdict::is_json;
 
@@ -51,8 +53,11 @@ impl Default for ClientConfig {
 /// A client of one cluster. It follows the leader, goes on to the next endpoint on trouble, and repeats what may safely
 /// be repeated.
 ///
-/// Dropping the future of a call drops its connection, by which the cluster withdraws the request: a waiting acquire
-/// leaves the queue, and a grant that raced the drop is released.
+/// Dropping the future of a call withdraws its request: a waiting acquire leaves the queue, and a grant that raced the
+/// drop is released.
+///
+/// Renewals, releases and acquires without a wait share a request if they are made at the same time. So one client for all
+/// tasks is much faster than one for each. A call never waits for company.
 ///
 /// [`Client::lock`] is what most programs need. The other calls answer as the HTTP interface does, its JSON included.
 ///
@@ -70,6 +75,7 @@ pub struct Client {
 /// What the clones of a client have in common, beside connections and routes.
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
+    pub(crate) batches: Arc<Batches>,
     pub(crate) turns: Turns,
     pub(crate) withdrawals: Withdrawals,
     /// The longest keep that the cluster has allowed.
@@ -127,7 +133,7 @@ impl Client {
         Box::pin(async move {
             let call = post::<ReleaseAnswer>(RELEASE_PATH, &ReleaseRequest::new(name, token, result));
             let mut tries = self.tries();
-            let decided = tries.until_decided(|_| plan(&call)).await?;
+            let decided = tries.until_decided(|_| Plan { kind: Some(Kind::Release), ..plan(&call) }).await?;
             let outcome = match decided.said.status {
                 StatusCode::OK => ReleaseOutcome::Released,
                 StatusCode::CONFLICT if decided.left_copy || tries.outcome_was_unknown() => {
@@ -229,7 +235,7 @@ impl Client {
     /// # Errors
     /// [`CallError`], never an unknown outcome.
     pub async fn backup(&self) -> Result<Bytes, CallError> {
-        let call = Call::get_any(BACKUP_PATH.to_owned());
+        let call = Call::get_any(BACKUP_PATH);
         let decided = self.tries_of_a_long_call().until_decided(|_| plan(&call)).await.map_err(of_a_read)?;
         match decided.said.status {
             StatusCode::OK => Ok(decided.said.body),
@@ -281,13 +287,13 @@ impl Client {
     }
 
     fn asker(&self) -> Asker<'_> {
-        Asker { exchange: &self.exchange, router: &self.router }
+        Asker { exchange: &self.exchange, router: &self.router, batches: &self.shared.batches }
     }
 }
 
 pub(crate) async fn renew_by(mut tries: Tries<'_>, request: &Renew) -> Result<Reply<RenewOutcome>, CallError> {
     let call = post::<RenewAnswer>(RENEW_PATH, &renew_body(request));
-    let decided = tries.until_decided(|_| plan(&call)).await?;
+    let decided = tries.until_decided(|_| Plan { kind: Some(Kind::Renew), ..plan(&call) }).await?;
     let outcome = match decided.said.status {
         StatusCode::OK => RenewOutcome::Renewed(renewed(&decided)?),
         StatusCode::CONFLICT => not_holder(&decided, RenewOutcome::NotHolder)?,
@@ -355,17 +361,17 @@ pub(crate) fn of_a_read(error: CallError) -> CallError {
 }
 
 pub(crate) fn plan(call: &Call) -> Plan {
-    Plan { call: call.clone(), wait: Duration::ZERO }
+    Plan { call: call.clone(), wait: Duration::ZERO, kind: None }
 }
 
 /// Asks for an answer of type `T`.
 pub(crate) fn get<T: DeserializeOwned>(path: String) -> Call {
-    Call { method: Method::GET, path, body: Bytes::new(), if_match: None, check: is_json::<T> }
+    Call { method: Method::GET, path: path.into(), body: Bytes::new(), if_match: None, check: is_json::<T> }
 }
 
-pub(crate) fn post<T: DeserializeOwned>(path: &str, body: &impl Serialize) -> Call {
+pub(crate) fn post<T: DeserializeOwned>(path: &'static str, body: &impl Serialize) -> Call {
     let body = serde_json::to_vec(body).unwrap_or_default();
-    Call { method: Method::POST, path: path.to_owned(), body: body.into(), if_match: None, check: is_json::<T> }
+    Call { method: Method::POST, path: path.into(), body: body.into(), if_match: None, check: is_json::<T> }
 }
 
 fn get_path(name: &str, freshness: Freshness) -> String {

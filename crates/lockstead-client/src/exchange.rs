@@ -1,9 +1,10 @@
 //! One try: one request to one node.
 
+use std::borrow::Cow;
 use std::error::Error;
 use std::io;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,6 +20,7 @@ use rustix::net::sockopt::set_socket_linger;
 use rustls::{AlertDescription, CertificateError, RootCertStore};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tower::ServiceExt;
 use tower::util::MapResponse;
@@ -43,7 +45,7 @@ const EXTENSION: Duration = Duration::from_millis(500);
 pub(crate) struct Call {
     pub(crate) method: Method,
     /// Path and query.
-    pub(crate) path: String,
+    pub(crate) path: Cow<'static, str>,
     /// A JSON body, empty for none.
     pub(crate) body: Bytes,
     /// The header `if-match`.
@@ -54,8 +56,8 @@ pub(crate) struct Call {
 
 impl Call {
     /// A GET whose answer may have any body.
-    pub(crate) fn get_any(path: String) -> Self {
-        Self { method: Method::GET, path, body: Bytes::new(), if_match: None, check: |_| true }
+    pub(crate) fn get_any(path: impl Into<Cow<'static, str>>) -> Self {
+        Self { method: Method::GET, path: path.into(), body: Bytes::new(), if_match: None, check: |_| true }
     }
 }
 
@@ -75,14 +77,16 @@ pub(crate) enum Connection {
 pub(crate) struct Sending {
     pub(crate) connection: Connection,
     /// For connecting, the TLS handshake and the answer together.
-    time_max: Duration,
+    pub(crate) time_max: Duration,
+    /// Whether the batch that it has joined may reach the node.
+    batch: OnceLock<watch::Receiver<bool>>,
     captured: Mutex<Option<CaptureConnection>>,
     stream: Mutex<Option<Incoming>>,
 }
 
 impl Sending {
     pub(crate) fn new(connection: Connection, time_max: Duration) -> Self {
-        Self { connection, time_max, captured: Mutex::default(), stream: Mutex::default() }
+        Self { connection, time_max, batch: OnceLock::new(), captured: Mutex::default(), stream: Mutex::default() }
     }
 
     /// The body of the answer, if that is a stream of events.
@@ -94,13 +98,19 @@ impl Sending {
     pub(crate) fn has_connected(&self) -> bool {
         let captured = self.captured.lock().unwrap_or_else(PoisonError::into_inner);
         captured.as_ref().is_some_and(|captured| captured.connection_metadata().is_some())
+            || self.batch.get().is_some_and(|may_arrive| *may_arrive.borrow())
+    }
+
+    /// The request is part of a batch, which goes on at least until this is dropped.
+    pub(crate) fn go_with(&self, batch: watch::Receiver<bool>) {
+        let _joined_before = self.batch.set(batch);
     }
 
     fn watch(&self, request: &mut Request<Full<Bytes>>) {
         *self.captured.lock().unwrap_or_else(PoisonError::into_inner) = Some(capture_connection(request));
     }
 
-    fn timed_out(&self) -> Silence {
+    pub(crate) fn timed_out(&self) -> Silence {
         let ms = self.time_max.as_millis();
         if self.has_connected() {
             Silence::NoAnswer(format!("no answer within {ms} ms"))
@@ -117,13 +127,20 @@ pub(crate) struct Said {
     pub(crate) body: Bytes,
     pub(crate) leader: Option<Endpoint>,
     /// The lineage that the node belongs to.
-    pub(crate) cluster: Option<String>,
+    pub(crate) cluster: Option<Arc<str>>,
     /// Read before the request was sent.
     pub(crate) sent: Moment,
 }
 
+impl Said {
+    /// One of the answers within this one.
+    pub(crate) fn with(&self, status: StatusCode, body: Bytes) -> Self {
+        Self { status, body, leader: self.leader.clone(), cluster: self.cluster.clone(), sent: self.sent }
+    }
+}
+
 /// Why a try brought no answer.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum Silence {
     /// No connection: the node knows nothing of the request.
     #[error("{0}")]
@@ -232,7 +249,7 @@ impl Exchange {
 }
 
 /// A timeout that allows for a blocked runtime. The answer may have arrived meanwhile, and another task has to read it.
-async fn within<T>(time_max: Duration, work: impl Future<Output = T>) -> Option<T> {
+pub(crate) async fn within<T>(time_max: Duration, work: impl Future<Output = T>) -> Option<T> {
     let (mut work, mut time_max) = (pin!(work), time_max);
     for _ in 0..=EXTENSIONS_MAX {
         let started = Instant::now();
@@ -295,8 +312,8 @@ fn leader(response: &Response<Incoming>) -> Option<Endpoint> {
     response.headers().get(LEADER_HEADER)?.to_str().ok()?.parse().ok()
 }
 
-fn cluster(response: &Response<Incoming>) -> Option<String> {
-    Some(response.headers().get(CLUSTER_HEADER)?.to_str().ok()?.to_owned()).filter(|id| !id.is_empty())
+fn cluster(response: &Response<Incoming>) -> Option<Arc<str>> {
+    response.headers().get(CLUSTER_HEADER)?.to_str().ok().filter(|id| !id.is_empty()).map(Arc::from)
 }
 
 fn silence(error: &hyper_util::client::legacy::Error) -> Silence {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use lockstead_api::{JobResult, Secret};
 use lockstead_core::Fence;
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::Client;
 use crate::clock::Moment;
@@ -26,6 +26,8 @@ const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
 const AT_ONCE: usize = 32;
 /// How many more renewals are sent if they have waited for an eighth of their TTL.
 const URGENT_AT_ONCE: usize = 16;
+/// Renewals are sent on a beat, so they are early by at most this part of their TTL.
+const BEATS_PER_TTL: u32 = 64;
 
 /// Why a guard has lost its lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,6 +58,7 @@ pub(crate) struct Turns {
     renewals: Semaphore,
     urgent: Semaphore,
     ends: Semaphore,
+    first_beat: Instant,
 }
 
 /// How a guard ends its hold.
@@ -114,7 +117,7 @@ impl Loss {
 impl Default for Turns {
     fn default() -> Self {
         let [renewals, urgent, ends] = [AT_ONCE, URGENT_AT_ONCE, AT_ONCE].map(Semaphore::new);
-        Self { renewals, urgent, ends }
+        Self { renewals, urgent, ends, first_beat: Instant::now() }
     }
 }
 
@@ -228,13 +231,22 @@ impl Hold {
         self.renew(&Renew { ttl: Some(ttl), done: true, ..self.renewal() }).await
     }
 
+    /// Three quarters of the TTL, and so much more that the renewal falls on a beat of the client. So locks that were
+    /// taken at different times are renewed in one request.
+    fn left_at_renewal(&self, lease: &Lease) -> Duration {
+        let (left, beat) = (self.ttl * 3 / 4, self.ttl / BEATS_PER_TTL);
+        let due = self.client.shared.turns.first_beat.elapsed() + lease.valid_for().saturating_sub(left);
+        let after_beat_ns = due.as_nanos().checked_rem(beat.as_nanos()).and_then(|ns| ns.try_into().ok());
+        left + Duration::from_nanos(after_beat_ns.unwrap_or(0))
+    }
+
     /// Renews at a quarter of the TTL, then asks again every second (or eighth of the TTL) until a node answers.
     async fn renew_while_held(&self) {
         let request = self.renewal();
         let mut lease = self.lease.subscribe();
         loop {
             let known = *lease.borrow_and_update();
-            known.until_left_looking_every(self.ttl * 3 / 4, CLOCK_INTERVAL).await;
+            known.until_left_looking_every(self.left_at_renewal(&known), CLOCK_INTERVAL).await;
             let in_turn = async {
                 let _turn = self.client.shared.turns.of_a_renewal(self.ttl).await;
                 self.renew(&request).await

@@ -64,7 +64,7 @@ impl Client {
         self.change_job(FORGET_JOB_PATH, name, fence).await
     }
 
-    async fn change_job(&self, path: &str, name: &str, fence: u64) -> Result<Reply<()>, CallError> {
+    async fn change_job(&self, path: &'static str, name: &str, fence: u64) -> Result<Reply<()>, CallError> {
         let call = post::<ChangeJobAnswer>(path, &ChangeJobBody::new(name, Fence(fence)));
         let mut tries = self.tries();
         let decided = tries.until_decided(|_| plan(&call)).await?;

@@ -88,7 +88,7 @@ impl Client {
         self.ask(KEYS_PATH, &[]).await
     }
 
-    async fn change_key(&self, path: &str, body: &impl Serialize) -> Result<(), CallError> {
+    async fn change_key(&self, path: &'static str, body: &impl Serialize) -> Result<(), CallError> {
         let call = post::<KeyAnswer>(path, body);
         let decided = self.tries().until_decided(|_| plan(&call)).await?;
         match decided.said.status {

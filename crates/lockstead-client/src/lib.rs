@@ -83,6 +83,7 @@
 mod acquire;
 mod asker;
 mod backoff;
+mod batches;
 pub mod blocking;
 mod client;
 mod clock;
@@ -108,6 +109,7 @@ mod request;
 mod route;
 mod run_job;
 mod schedule;
+mod share;
 mod sse;
 mod terms;
 mod tries;

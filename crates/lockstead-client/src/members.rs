@@ -31,7 +31,7 @@ impl Client {
         // A later try waits for what is left of the wait.
         let plan = |waited| {
             let wait = wait.saturating_sub(waited);
-            Plan { call: call(request, wait), wait }
+            Plan { call: call(request, wait), wait, kind: None }
         };
         let decided = tries.until_decided(plan).await?;
         match decided.said.status {
@@ -69,7 +69,7 @@ fn call(MemberRequest { change, if_match, force, .. }: &MemberRequest, wait: Dur
         }
     };
     let if_match = if_match.map(|membership| format!("\"{membership}\""));
-    Call { method, path, body, if_match, check: is_json::<MemberAnswer> }
+    Call { method, path: path.into(), body, if_match, check: is_json::<MemberAnswer> }
 }
 
 fn json(body: &impl Serialize) -> Bytes {

@@ -4,7 +4,7 @@
 //! given endpoints, it is not asked before it has shown that it belongs to this cluster.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -14,6 +14,8 @@ use crate::endpoint::Endpoint;
 /// How long a node that has failed is asked after the others, even if it is the leader. Any node forwards, so nothing
 /// is lost.
 const AVOID: Duration = Duration::from_secs(5);
+/// How long a node gets no batches after one has failed: it may be older, or behind a proxy that breaks them.
+const WITHOUT_BATCHES: Duration = Duration::from_secs(10);
 /// How long the check of a hint may take, and how often it is repeated while it fails.
 pub(crate) const HINT_CHECK: Duration = Duration::from_secs(5);
 /// A client warns of trouble with its nodes at most this often, however many calls meet it.
@@ -24,6 +26,8 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) struct Router {
     endpoints: Vec<Endpoint>,
     leaders: Leaders,
+    /// The first cluster that a node named.
+    cluster: OnceLock<String>,
     state: Mutex<State>,
 }
 
@@ -44,8 +48,6 @@ struct State {
     hint: Option<Hint>,
     /// Only of the given endpoints and the hint.
     health: HashMap<Endpoint, Health>,
-    /// The first cluster that a node named.
-    cluster: Option<String>,
     /// What went wrong last, unless a node has answered since.
     trouble: Option<String>,
     warned_at: Option<Instant>,
@@ -62,13 +64,14 @@ struct Hint {
 #[derive(Clone, Copy, Debug, Default)]
 struct Health {
     failed_at: Option<Instant>,
+    batch_failed_at: Option<Instant>,
     round_trip: Duration,
 }
 
 impl Router {
     pub(crate) fn new(endpoints: Vec<Endpoint>, leaders: Leaders) -> Self {
         let health = endpoints.iter().map(|endpoint| (endpoint.clone(), Health::default())).collect();
-        Self { endpoints, leaders, state: Mutex::new(State { health, ..State::default() }) }
+        Self { endpoints, leaders, cluster: OnceLock::new(), state: Mutex::new(State { health, ..State::default() }) }
     }
 
     /// The leader, else the endpoint that last did not fail, else the next one, else the hint: the first of them that
@@ -116,20 +119,20 @@ impl Router {
     /// Takes in that the hint answers as a node of `cluster`.
     pub(crate) fn hint_belongs_to(&self, endpoint: &Endpoint, cluster: &str) {
         let mut state = self.state();
-        let is_ours = state.cluster.as_deref() == Some(cluster);
+        let is_ours = self.cluster() == Some(cluster);
         if let Some(hint) = state.hint.as_mut().filter(|hint| is_ours && hint.endpoint == *endpoint) {
             hint.check_at = None;
         }
     }
 
     /// The cluster that this client talks to, once it knows.
-    pub(crate) fn cluster(&self) -> Option<String> {
-        self.state().cluster.clone()
+    pub(crate) fn cluster(&self) -> Option<&str> {
+        self.cluster.get().map(AsRef::as_ref)
     }
 
     /// Takes in that a node belongs to a cluster; the cluster that this client talks to, which is the first.
-    pub(crate) fn learn_cluster(&self, cluster: &str) -> String {
-        self.state().cluster.get_or_insert_with(|| cluster.to_owned()).clone()
+    pub(crate) fn learn_cluster(&self, cluster: &str) -> &str {
+        self.cluster.get_or_init(|| cluster.to_owned())
     }
 
     /// Takes in that a node could not serve a request: the next try goes elsewhere.
@@ -145,6 +148,18 @@ impl Router {
         if self.endpoints.get(state.position) == Some(endpoint) {
             state.position = (state.position + 1) % self.endpoints.len();
         }
+    }
+
+    /// Takes in that a batch has failed as a whole.
+    pub(crate) fn batch_failed(&self, endpoint: &Endpoint) {
+        if let Some(health) = self.state().health.get_mut(endpoint) {
+            health.batch_failed_at = Some(Instant::now());
+        }
+    }
+
+    pub(crate) fn takes_batches(&self, endpoint: &Endpoint) -> bool {
+        let failed_at = self.state().health.get(endpoint).and_then(|health| health.batch_failed_at);
+        failed_at.is_none_or(|at| at.elapsed() >= WITHOUT_BATCHES)
     }
 
     /// Takes in that a node has decided a call.

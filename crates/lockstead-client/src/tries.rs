@@ -293,10 +293,12 @@ impl<'a> Tries<'a> {
         let (asker, to, how) = (self.asker, endpoint.clone(), Arc::clone(&sending));
         let (is_watched, abandoned) = (self.copies == Copies::One, self.abandoned);
         let answer = Box::pin(async move {
+            // Boxed, so that only calls that wait pay for its size.
+            let silent = async { Box::pin(asker.until_silent(&to, abandoned)).await };
             tokio::select! {
                 biased;
                 said = asker.ask(&to, &plan, &how) => said.map(Answer::Decides),
-                why = asker.until_silent(&to, abandoned), if is_watched => {
+                why = silent, if is_watched => {
                     Err(if how.has_connected() { Trouble::Unknown(why) } else { Trouble::NotSent(why) })
                 }
             }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use hyper::StatusCode;
 use lockstead_api::{ErrorBody, ErrorCode, NewerCode, Refusal};
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use crate::exchange::{Call, Said};
@@ -44,7 +45,7 @@ pub(crate) fn is_json<T: DeserializeOwned>(body: &Bytes) -> bool {
 }
 
 /// serde alone would read a struct from an array, too.
-fn object<T: DeserializeOwned>(body: &[u8]) -> Option<T> {
+pub(crate) fn object<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Option<T> {
     body.trim_ascii_start().starts_with(b"{").then(|| serde_json::from_slice(body).ok())?
 }
 

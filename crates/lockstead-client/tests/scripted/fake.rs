@@ -10,7 +10,7 @@ use lockstead_client::Endpoint;
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 
 /// What the node does with one request.
 pub(crate) enum Step {
@@ -22,6 +22,8 @@ pub(crate) enum Step {
     Raw(String),
     /// Answers after this time.
     SayAfter(Duration, u16, String),
+    /// Answers 200 when it is told to.
+    SayWhen(Arc<Notify>, String),
     /// Closes the connection without an answer.
     HangUp,
     /// Keeps silent and never closes.
@@ -188,6 +190,10 @@ async fn serve(listener: TcpListener, state: Arc<State>) {
                     Step::SayAfter(pause, status, body) => {
                         tokio::time::sleep(pause).await;
                         state.answer(&mut stream, status, &body, None).await;
+                    }
+                    Step::SayWhen(told, body) => {
+                        told.notified().await;
+                        state.answer(&mut stream, 200, &body, None).await;
                     }
                     Step::HangUp => return,
                     Step::Hang => return state.keep_silent(&mut stream).await,

@@ -1,5 +1,6 @@
 //! The client against nodes that answer by script.
 
+mod batches;
 mod fake;
 mod guard;
 mod proxies;

@@ -1,0 +1,252 @@
+//! Tries that go to one node at the same time share a request.
+//!
+//! Nothing waits for a timer or for another request: a batch takes what the tasks that can run now bring. All else about
+//! a call stays its own: its time limits, its verdict, its further tries.
+//!
+//! Invariants:
+//! 1. A try counts as sent from the moment at which it joins a batch, until the batch is known not to have been sent.
+//! 2. A batch's connection is closed once all its tries were dropped, and not before.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use hyper::{Method, StatusCode};
+use lockstead_api::{BATCH_OPERATIONS_MAX, BATCH_PATH, BatchAnswer};
+use tokio::runtime::{Handle, Id};
+use tokio::sync::{oneshot, watch};
+use tokio::task::yield_now;
+
+use crate::endpoint::Endpoint;
+use crate::exchange::{Call, Connection, Exchange, Said, Sending, Silence, within};
+use crate::route::Router;
+use crate::share::{Kind, LateAnswers, Share};
+use crate::verdict::object;
+
+/// The most that the operations of a batch take. A node reads 64 KiB.
+const BYTES_MAX: usize = 60_000;
+/// How often a batch lets other tasks run while they bring more.
+const ROUNDS_MAX: usize = 8;
+
+/// The batches of one client that are not sent yet.
+#[derive(Debug, Default)]
+pub(crate) struct Batches {
+    /// How many tries are under way that could share a batch: acquires and releases, and renewals.
+    under_way: [AtomicUsize; 2],
+    gathering: Mutex<Vec<Batch>>,
+}
+
+/// Counts a try as under way, until it is dropped.
+pub(crate) struct UnderWay<'a> {
+    count: &'a AtomicUsize,
+    pub(crate) has_company: bool,
+}
+
+/// What the tries of a batch have in common.
+#[derive(Debug, PartialEq, Eq)]
+struct Lane {
+    endpoint: Endpoint,
+    /// Renewals stay among themselves, so that nothing else can delay them.
+    is_of_renewals: bool,
+    /// A runtime that is blocked or gone must not keep the calls of another.
+    runtime: Id,
+}
+
+#[derive(Debug)]
+struct Batch {
+    lane: Lane,
+    /// Without its end.
+    body: Vec<u8>,
+    shares: Vec<oneshot::Sender<Share>>,
+    /// Whether it may reach the node. Each of its tries holds a receiver.
+    may_arrive: watch::Sender<bool>,
+}
+
+/// The task that sends a batch. If it is dropped before, the tries go alone.
+struct Carrier {
+    batches: Arc<Batches>,
+    exchange: Exchange,
+    router: Arc<Router>,
+    /// Names the batch.
+    may_arrive: watch::Sender<bool>,
+}
+
+/// A try in a batch. If it is dropped, its answer goes to the call's late answers.
+pub(crate) struct Seat<'a> {
+    share: Option<oneshot::Receiver<Share>>,
+    late: Option<&'a LateAnswers>,
+}
+
+impl Batches {
+    pub(crate) fn count(&self, kind: &Kind) -> UnderWay<'_> {
+        let count = &self.under_way[usize::from(matches!(kind, Kind::Renew))];
+        UnderWay { count, has_company: count.fetch_add(1, Ordering::Relaxed) > 0 }
+    }
+
+    /// Adds a try to a batch that has room for it, or to a new one.
+    pub(crate) fn join<'a>(
+        self: &Arc<Self>,
+        (exchange, router): (&Exchange, &Arc<Router>),
+        endpoint: &Endpoint,
+        (kind, body): (&'a Kind, &[u8]),
+        sending: &Sending,
+    ) -> Seat<'a> {
+        let (runtime, is_of_renewals) = (Handle::current(), matches!(kind, Kind::Renew));
+        let lane = Lane { endpoint: endpoint.clone(), is_of_renewals, runtime: runtime.id() };
+        let mut gathering = self.gathering();
+        let found = gathering.iter().position(|batch| batch.lane == lane && batch.has_room_for(body));
+        let at = found.unwrap_or_else(|| {
+            gathering.push(Batch::new(lane));
+            gathering.len() - 1
+        });
+        let batch = &mut gathering[at];
+        let share = batch.add(kind, body);
+        sending.go_with(batch.may_arrive.subscribe());
+        if found.is_none() {
+            let (batches, exchange, router) = (Arc::clone(self), exchange.clone(), Arc::clone(router));
+            let carrier = Carrier { batches, exchange, router, may_arrive: batch.may_arrive.clone() };
+            // A runtime that is shutting down drops the task at once, which takes this lock.
+            drop(gathering);
+            runtime.spawn(carrier.run());
+        }
+        Seat { share: Some(share), late: if let Kind::Acquire(late) = kind { Some(late) } else { None } }
+    }
+
+    fn gathering(&self) -> MutexGuard<'_, Vec<Batch>> {
+        self.gathering.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for UnderWay<'_> {
+    fn drop(&mut self) {
+        self.count.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl Batch {
+    fn new(lane: Lane) -> Self {
+        Self { lane, body: br#"{"operations":["#.to_vec(), shares: Vec::new(), may_arrive: watch::Sender::new(true) }
+    }
+
+    fn has_room_for(&self, body: &[u8]) -> bool {
+        self.shares.len() < BATCH_OPERATIONS_MAX && self.body.len() + body.len() <= BYTES_MAX
+    }
+
+    fn add(&mut self, kind: &Kind, body: &[u8]) -> oneshot::Receiver<Share> {
+        let comma = if self.shares.is_empty() { "" } else { "," };
+        for part in [comma.as_bytes(), b"{\"", kind.name().as_bytes(), b"\":", body, b"}"] {
+            self.body.extend_from_slice(part);
+        }
+        let (sender, receiver) = oneshot::channel();
+        self.shares.push(sender);
+        receiver
+    }
+
+    /// Tells all tries the same.
+    fn tell_all(self, share: &Share) {
+        if matches!(share, Share::GoAlone | Share::Silence(Silence::NotSent(_))) {
+            self.may_arrive.send_replace(false);
+        }
+        for sender in self.shares {
+            let _dropped = sender.send(share.clone());
+        }
+    }
+
+    /// Tells each try its answer.
+    fn tell_each(self, said: &Said, BatchAnswer { answers, .. }: BatchAnswer<'_>) {
+        for (sender, answer) in self.shares.into_iter().zip(answers) {
+            let share = match StatusCode::from_u16(answer.status).unwrap_or(StatusCode::BAD_GATEWAY) {
+                StatusCode::PAYLOAD_TOO_LARGE => Share::GoAlone,
+                // A copy, so that an answer that is kept does not keep all others.
+                status => Share::Said(said.with(status, Bytes::copy_from_slice(answer.body.get().as_bytes()))),
+            };
+            let _dropped = sender.send(share);
+        }
+    }
+}
+
+impl Carrier {
+    async fn run(self) {
+        let Some(mut batch) = self.gather().await else { return };
+        if batch.shares.len() == 1 {
+            return batch.tell_all(&Share::GoAlone);
+        }
+        batch.body.extend_from_slice(b"]}");
+        let body = std::mem::take(&mut batch.body).into();
+        let call = Call { method: Method::POST, body, ..Call::get_any(BATCH_PATH) };
+        let endpoint = &batch.lane.endpoint;
+        // Each try has a time limit of its own.
+        let sending = Sending::new(Connection::Pooled, Duration::MAX);
+        let response = tokio::select! {
+            biased;
+            () = self.may_arrive.closed() => return,
+            response = self.exchange.send(endpoint, &call, self.router.cluster(), &sending) => response,
+        };
+        if let Ok(said @ Said { status: StatusCode::OK, .. }) = &response
+            && let Some(answer) = object::<BatchAnswer<'_>>(&said.body)
+            && answer.answers.len() == batch.shares.len()
+        {
+            return batch.tell_each(said, answer);
+        }
+        self.router.batch_failed(endpoint);
+        batch.tell_all(&match response {
+            // As from an older node. If the refusal is meant for every call, each will get it.
+            Ok(said) if said.status.is_client_error() => Share::GoAlone,
+            Ok(said) if said.status == StatusCode::OK => {
+                Share::Silence(Silence::Broken("the response to a batch does not have its answers".to_owned()))
+            }
+            Ok(said) => Share::Said(said),
+            Err(silence) => Share::Silence(silence),
+        });
+    }
+
+    /// Takes the batch, once the other tasks have had their turn and brought nothing more.
+    async fn gather(&self) -> Option<Batch> {
+        let mut tries = 0;
+        for _ in 0..ROUNDS_MAX {
+            yield_now().await;
+            let now = self.batches.gathering().iter().find(|batch| self.carries(batch))?.shares.len();
+            if std::mem::replace(&mut tries, now) == now || now == BATCH_OPERATIONS_MAX {
+                break;
+            }
+        }
+        self.take()
+    }
+
+    fn take(&self) -> Option<Batch> {
+        let mut gathering = self.batches.gathering();
+        let at = gathering.iter().position(|batch| self.carries(batch))?;
+        Some(gathering.swap_remove(at))
+    }
+
+    fn carries(&self, batch: &Batch) -> bool {
+        batch.may_arrive.same_channel(&self.may_arrive)
+    }
+}
+
+impl Drop for Carrier {
+    fn drop(&mut self) {
+        if let Some(unsent) = self.take() {
+            unsent.tell_all(&Share::GoAlone);
+        }
+    }
+}
+
+impl Seat<'_> {
+    /// Waits for what the batch brings for this try, as long as the try may take.
+    pub(crate) async fn share(mut self, sending: &Sending) -> Share {
+        let Some(share) = &mut self.share else { return Share::GoAlone };
+        let Some(share) = within(sending.time_max, share).await else { return Share::Silence(sending.timed_out()) };
+        self.share = None;
+        share.unwrap_or_else(|_| Share::Silence(Silence::NoAnswer("the runtime is shutting down".to_owned())))
+    }
+}
+
+impl Drop for Seat<'_> {
+    fn drop(&mut self) {
+        if let Some((late, share)) = self.late.zip(self.share.take()) {
+            late.expect(share);
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! Calls that are made at the same time.
+
+use std::sync::Arc;
+
+use futures::future::join_all;
+use futures::poll;
+use lockstead_client::{Acquire, AcquireOutcome, Claim, Client, ReleaseOutcome, Renew, Wait};
+use serde_json::{Value, json};
+use tokio::sync::Notify;
+
+use crate::fake::{Asked, FakeNode, Step, error, say, until};
+use crate::{GRANT, HELD, acquire, client};
+
+const BATCH: &str = "/v1/locks/batch";
+const RELEASED: &str = r#"{"name":"l"}"#;
+
+fn answers(each: &[(u16, &str)]) -> String {
+    let answer = |(status, body): &(u16, &str)| format!(r#"{{"status":{status},"body":{body}}}"#);
+    format!(r#"{{"answers":[{}]}}"#, Vec::from_iter(each.iter().map(answer)).join(","))
+}
+
+fn targets(node: &FakeNode) -> Vec<String> {
+    node.asked().iter().map(|asked| asked.target.replace("/v1/locks/", "")).collect()
+}
+
+fn operations(asked: &Asked) -> &[Value] {
+    asked.body["operations"].as_array().map_or(&[], Vec::as_slice)
+}
+
+fn renewal(name: &str) -> Renew {
+    Renew { name: name.into(), claim: Claim::Token("0".into()), ttl: None, done: false }
+}
+
+/// Runs `work` while a release is under way that the node does not answer. So its calls are not alone.
+async fn in_company<T>(client: &Client, node: &FakeNode, work: impl Future<Output = T>) -> T {
+    node.hang_at("/v1/locks/release");
+    let mut company = Box::pin(client.release("company", "0"));
+    tokio::select! {
+        _ = &mut company => panic!("it was answered"),
+        () = until(|| node.hanging() == 1) => node.hang_at(""),
+    }
+    // Not polled any more, so it is not repeated.
+    work.await
+}
+
+#[tokio::test]
+async fn calls_at_the_same_time_share_a_request_and_each_gets_its_own_answer() {
+    let node = FakeNode::start(vec![say(200, &answers(&[(409, HELD), (200, GRANT), (200, RELEASED)]))]).await;
+    let (client, request) = (client(&[&node.endpoint]), acquire(Wait::No));
+    let calls =
+        async { tokio::join!(biased; client.acquire(&request), client.acquire(&request), client.release("l", "0")) };
+    let (held, granted, released) = in_company(&client, &node, calls).await;
+    assert!(matches!(held.unwrap().outcome, AcquireOutcome::Held(_)));
+    assert_eq!(granted.unwrap().body, GRANT);
+    assert_eq!(released.unwrap().outcome, ReleaseOutcome::Released);
+    assert_eq!(targets(&node), ["release", "batch"]);
+    assert_eq!(operations(&node.asked()[1])[2], json!({"release": {"name": "l", "token": "0"}}));
+}
+
+#[tokio::test]
+async fn batches_keep_their_limits_and_their_kinds_apart() {
+    let node = FakeNode::start_hanging().await;
+    let client = client(&[&node.endpoint]);
+    let renewals = Vec::from_iter((0..40).map(|_| renewal(&"\0".repeat(1_024))));
+    let (owner, request_id) = (Some("ann".to_owned()), Some("0123456789abcdef".to_owned()));
+    let alone = [Acquire { owner, ..acquire(Wait::No) }, Acquire { request_id, ..acquire(Wait::No) }];
+    let calls = async {
+        tokio::join!(
+            join_all((0..600).map(|_| client.release("l", "0"))),
+            join_all(renewals.iter().map(|renewal| client.renew(renewal))),
+            join_all(alone.iter().map(|request| client.acquire(request))),
+        )
+    };
+    let sent = || node.asked().iter().map(|asked| operations(asked).len().max(1)).sum::<usize>();
+    tokio::select! {
+        _ = calls => panic!("they were answered"),
+        () = until(|| sent() >= 642) => {}
+    }
+    let batches = Vec::from_iter(node.asked().into_iter().filter(|asked| asked.target == BATCH));
+    assert!((8..=20).contains(&batches.len()), "{}", batches.len());
+    for batch in &batches {
+        assert!(operations(batch).len() <= 256 && batch.body.to_string().len() <= 65_536);
+        let are_all = |call| operations(batch).iter().all(|operation| operation.get(call).is_some());
+        assert!(are_all("renew") || are_all("release"));
+    }
+}
+
+#[tokio::test]
+async fn after_a_batch_that_fails_as_a_whole_the_calls_go_alone() {
+    let failures = [
+        error(404, "not_found"),
+        Step::Stranger(413, "too large".to_owned()),
+        Step::Stranger(502, "bad gateway".to_owned()),
+        say(200, &answers(&[(200, RELEASED)])),
+        Step::HangUp,
+    ];
+    for failure in failures {
+        let node = FakeNode::start([failure].into_iter().chain((0..4).map(|_| say(200, RELEASED))).collect()).await;
+        let client = client(&[&node.endpoint]);
+        let twice_two = async {
+            for _ in 0..2 {
+                for released in join_all((0..2).map(|_| client.release("l", "0"))).await {
+                    assert_eq!(released.unwrap().outcome, ReleaseOutcome::Released);
+                }
+            }
+        };
+        in_company(&client, &node, twice_two).await;
+        assert_eq!(targets(&node), ["release", "batch", "release", "release", "release", "release"]);
+    }
+}
+
+#[tokio::test]
+async fn an_operation_whose_answer_has_no_room_goes_alone() {
+    let too_large = r#"{"error":{"code":"too_large","message":"m"}}"#;
+    let node = FakeNode::start(vec![say(200, &answers(&[(409, HELD), (413, too_large)])), say(409, HELD)]).await;
+    let (client, request) = (client(&[&node.endpoint]), acquire(Wait::No));
+    for reply in in_company(&client, &node, join_all((0..2).map(|_| client.acquire(&request)))).await {
+        assert!(matches!(reply.unwrap().outcome, AcquireOutcome::Held(_)));
+    }
+    assert_eq!(targets(&node), ["release", "batch", "acquire"]);
+}
+
+#[tokio::test]
+async fn a_batch_is_closed_when_its_last_caller_leaves() {
+    let node = FakeNode::start(vec![Step::Hang]).await;
+    let client = client(&[&node.endpoint]);
+    let leaving = async {
+        tokio::select! {
+            _ = join_all((0..2).map(|_| client.release("l", "0"))) => panic!("they were answered"),
+            () = until(|| targets(&node).len() == 2) => {}
+        }
+        node.until_given_up(1).await;
+    };
+    in_company(&client, &node, leaving).await;
+}
+
+#[tokio::test]
+async fn the_grant_of_a_caller_that_has_left_is_released_even_if_it_comes_after_the_withdrawal() {
+    let answer = Arc::new(Notify::new());
+    let late = Step::SayWhen(Arc::clone(&answer), answers(&[(200, GRANT), (409, HELD)]));
+    let node = FakeNode::start(vec![late, say(409, HELD), say(200, RELEASED)]).await;
+    let (client, request) = (client(&[&node.endpoint]), acquire(Wait::No));
+    let calls = async {
+        let (mut leaving, mut staying) = (Box::pin(client.acquire(&request)), Box::pin(client.acquire(&request)));
+        assert!(poll!(&mut leaving).is_pending() && poll!(&mut staying).is_pending());
+        until(|| targets(&node).len() == 2).await;
+        drop(leaving);
+        until(|| targets(&node).len() == 3).await;
+        answer.notify_one();
+        until(|| targets(&node).len() == 4).await;
+    };
+    in_company(&client, &node, calls).await;
+    assert_eq!(targets(&node), ["release", "batch", "acquire", "release"]);
+    assert_eq!(node.asked()[3].body["token"], "000102030405060708090a0b0c0d0e0f");
+}
+
+#[tokio::test]
+async fn of_the_grants_that_a_slow_batch_brings_only_those_are_released_that_no_caller_has() {
+    let other = GRANT.replace(r#""fence":7"#, r#""fence":8"#).replace("0001", "ffff");
+    let answer = Arc::new(Notify::new());
+    let late = Step::SayWhen(Arc::clone(&answer), answers(&[(200, GRANT), (200, &other), (409, HELD)]));
+    let node = FakeNode::start(vec![late, say(200, GRANT), say(200, GRANT), say(200, RELEASED)]).await;
+    let (client, request) = (client(&[&node.endpoint]), acquire(Wait::No));
+    let calls = async {
+        let [mut same, mut second, mut staying] = [(); 3].map(|()| Box::pin(client.acquire(&request)));
+        assert!(poll!(&mut same).is_pending() && poll!(&mut second).is_pending() && poll!(&mut staying).is_pending());
+        // Their repeats are answered.
+        assert_eq!([same.await.unwrap().body, second.await.unwrap().body], [GRANT, GRANT]);
+        answer.notify_one();
+        until(|| targets(&node).len() >= 5).await;
+    };
+    in_company(&client, &node, calls).await;
+    assert_eq!(targets(&node), ["release", "batch", "acquire", "acquire", "release"]);
+    assert_eq!(node.asked()[4].body["token"], "ffff02030405060708090a0b0c0d0e0f");
+}
