@@ -4,17 +4,18 @@ use std::convert::Infallible;
 use std::fmt::Write as _;
 use std::future::pending;
 use std::io::IsTerminal as _;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use futures::future::join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use hdrhistogram::Histogram;
 use lockstead_client::api::Secret;
 use lockstead_client::{
     Acquire, AcquireOutcome, AcquireTerms, CallError, Claim, Client, Freshness, Granted, Renew, RenewOutcome, Wait,
 };
 use serde_json::json;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::acquire::refused_line;
@@ -43,6 +44,9 @@ pub(crate) struct BenchArgs {
     /// How long to measure.
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600))]
     pub(crate) seconds: u64,
+    /// All callers share one client, which sends calls that are made at the same time in one request.
+    #[arg(long)]
+    pub(crate) combined: bool,
     /// Print JSON.
     #[arg(long)]
     pub(crate) json: bool,
@@ -149,26 +153,26 @@ async fn measure(args: &BenchArgs) -> Result<Measured, Failure> {
         }
         Workload::Refuse => Job::Refusal(common()),
     });
-    // Each has connections of its own.
-    let callers = (0..args.clients).map(|_| client(&args.nodes)).collect::<Result<Vec<_>, _>>()?;
-    let (begun, done) = (Instant::now(), AtomicU64::new(0));
-    let calls = callers.into_iter().zip(jobs).map(|(client, job)| repeat(client, job, begun + length, &done));
-    let results = tokio::select! {
-        results = join_all(calls) => results,
-        never = show_progress(&done) => match never {},
-    };
-    let measured = Measured::new(results, begun.elapsed());
+    let caller = |_| if args.combined { Ok(holder.clone()) } else { client(&args.nodes) };
+    let callers = (0..args.clients).map(caller).collect::<Result<Vec<_>, _>>()?;
+    let (begun, measured) = (Instant::now(), Arc::new(Mutex::default()));
+    let repeating = |(client, job)| repeat(client, job, begun + length, Arc::clone(&measured));
+    let tasks: JoinSet<_> = callers.into_iter().zip(jobs).map(repeating).collect();
+    tokio::select! {
+        _ended = tasks.join_all() => {}
+        never = show_progress(&measured) => match never {},
+    }
+    let measured = Measured { elapsed: begun.elapsed(), ..std::mem::take(&mut lock(&measured)) };
     // What can't be released ends with its TTL.
     let releases = stream::iter(holds.iter().zip(tokens)).map(|(hold, token)| holder.release(&hold.name, token));
     releases.buffer_unordered(AT_ONCE).count().await;
     Ok(measured)
 }
 
-/// What one client measured.
-#[derive(Default)]
+/// What the clients have measured.
 struct Measured {
-    /// How long each operation took; the shortest first, once all are together.
-    took: Vec<Duration>,
+    /// How long the operations took, in microseconds, to three digits.
+    took: Histogram<u64>,
     failed: u64,
     /// Why the last one failed.
     why: Option<String>,
@@ -176,63 +180,64 @@ struct Measured {
 }
 
 /// Says every second how many operations were done in it, if somebody looks.
-async fn show_progress(done: &AtomicU64) -> Infallible {
+async fn show_progress(measured: &Mutex<Measured>) -> Infallible {
+    let mut before = 0;
     while std::io::stderr().is_terminal() {
         sleep(Duration::from_secs(1)).await;
-        say(&format!("{} per second", done.swap(0, Ordering::Relaxed)));
+        let done = lock(measured).took.len();
+        say(&format!("{} per second", done - std::mem::replace(&mut before, done)));
     }
     pending().await
 }
 
-async fn repeat(client: Client, job: Job, ends: Instant, done: &AtomicU64) -> Measured {
-    let mut measured = Measured::default();
-    while Instant::now() < ends {
-        let begun = Instant::now();
-        match job.once(&client).await {
-            Ok(()) => {
-                measured.took.push(begun.elapsed());
-                done.fetch_add(1, Ordering::Relaxed);
-            }
-            Err(why) => {
-                measured.failed += 1;
-                measured.why = Some(why);
-                sleep(PAUSE).await;
-            }
+async fn repeat(client: Client, job: Job, ends: Instant, measured: Arc<Mutex<Measured>>) {
+    let mut begun = Instant::now();
+    while begun < ends {
+        if let Err(why) = job.once(&client).await {
+            lock(&measured).fail(why);
+            sleep(PAUSE).await;
+        } else {
+            lock(&measured).record(begun.elapsed());
         }
+        begun = Instant::now();
     }
-    measured
+}
+
+fn lock(measured: &Mutex<Measured>) -> MutexGuard<'_, Measured> {
+    measured.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Default for Measured {
+    fn default() -> Self {
+        let took = Histogram::new(3).expect("up to five digits are allowed");
+        Self { took, failed: 0, why: None, elapsed: Duration::ZERO }
+    }
 }
 
 impl Measured {
-    fn new(clients: Vec<Self>, elapsed: Duration) -> Self {
-        let mut all = Self { elapsed, ..Self::default() };
-        for client in clients {
-            all.took.extend(client.took);
-            all.failed += client.failed;
-            all.why = client.why.or(all.why);
-        }
-        all.took.sort_unstable();
-        all
+    fn record(&mut self, took: Duration) {
+        let _beyond_any_run = self.took.record(u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
+    }
+
+    fn fail(&mut self, why: String) {
+        self.failed += 1;
+        self.why = Some(why);
     }
 
     fn per_second(&self) -> f64 {
-        self.count() / self.elapsed.as_secs_f64()
-    }
-
-    fn count(&self) -> f64 {
-        f64::from(u32::try_from(self.took.len()).unwrap_or(u32::MAX))
+        f64::from(u32::try_from(self.took.len()).unwrap_or(u32::MAX)) / self.elapsed.as_secs_f64()
     }
 
     /// The time within which so many of 100 operations were done, in milliseconds.
-    fn ms_of(&self, percent: usize) -> f64 {
-        let place = (self.took.len() * percent).div_ceil(100).max(1) - 1;
-        ms(self.took[place])
+    fn ms_of(&self, percent: u8) -> f64 {
+        Duration::from_micros(self.took.value_at_percentile(percent.into())).as_secs_f64() * 1_000.0
     }
 
     fn as_json(&self, args: &BenchArgs) -> String {
         json!({
             "workload": args.workload.to_possible_value().map(|workload| workload.get_name().to_owned()),
             "clients": args.clients,
+            "combined": args.combined,
             "seconds": self.elapsed.as_secs_f64(),
             "operations": self.took.len(),
             "failed": self.failed,
@@ -245,8 +250,9 @@ impl Measured {
     fn description(&self, args: &BenchArgs) -> String {
         let workload = args.workload.to_possible_value();
         let about = workload.and_then(|workload| workload.get_help().map(ToString::to_string)).unwrap_or_default();
+        let combined = if args.combined { " with combined calls" } else { "" };
         let mut text = format!(
-            "{about}: {} clients for {} s\n{:.0} per second. Latency: p50 {:.1} ms, p99 {:.1} ms, max {:.1} ms\n",
+            "{about}: {} clients{combined} for {} s\n{:.0} per second. Latency: p50 {:.1} ms, p99 {:.1} ms, max {:.1} ms\n",
             args.clients,
             args.seconds,
             self.per_second(),
@@ -266,22 +272,10 @@ impl Measured {
 
     /// How many operations took up to 1, 2, 4, … milliseconds, and more than the row before.
     fn histogram(&self) -> Vec<(u64, u64)> {
-        let (mut rows, mut rest) = (Vec::new(), &self.took[..]);
-        let mut up_to_ms = 1;
-        while !rest.is_empty() {
-            let within = rest.partition_point(|took| *took <= Duration::from_millis(up_to_ms));
-            if within > 0 || !rows.is_empty() {
-                rows.push((up_to_ms, within as u64));
-            }
-            rest = &rest[within..];
-            up_to_ms *= 2;
-        }
-        rows
+        let rows = self.took.iter_log(1_000, 2.0);
+        let rows = rows.map(|row| (row.value_iterated_to().div_ceil(1_000), row.count_since_last_iteration()));
+        rows.skip_while(|(_, count)| *count == 0).collect()
     }
-}
-
-fn ms(length: Duration) -> f64 {
-    length.as_secs_f64() * 1_000.0
 }
 
 #[cfg(test)]
@@ -290,11 +284,10 @@ mod tests {
 
     #[test]
     fn what_was_measured_is_summed_up() {
-        let took = |ms: &[u64]| Measured {
-            took: ms.iter().copied().map(Duration::from_millis).collect(),
-            ..Measured::default()
-        };
-        let measured = Measured::new(vec![took(&[3, 5, 3]), took(&[40, 4])], Duration::from_secs(2));
+        let mut measured = Measured { elapsed: Duration::from_secs(2), ..Measured::default() };
+        for us in [3_000, 5_000, 3_000, 40_000, 3_990] {
+            measured.record(Duration::from_micros(us));
+        }
         assert!((measured.per_second() - 2.5).abs() < 1e-9);
         assert_eq!([50, 99, 100].map(|percent| format!("{:.1}", measured.ms_of(percent))), ["4.0", "40.0", "40.0"]);
         assert_eq!(measured.histogram(), [(4, 3), (8, 1), (16, 0), (32, 0), (64, 1)]);
