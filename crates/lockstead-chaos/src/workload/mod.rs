@@ -1,6 +1,7 @@
 //! Clients that go about their work: what they do, and how they note what they were told.
 
 mod answers;
+mod batches;
 mod canary;
 mod client;
 mod endpoints;

@@ -191,7 +191,7 @@ impl Waiting {
         };
         let sent = now();
         // What cannot be sent is lost: whoever looks for the answer sees that.
-        let _lost = conn.send(&bytes_of(lock, &ask.op));
+        let _lost = conn.send(&bytes_of(lock, &ask.op, None));
         Some(Self { ground, ask, conn, sent })
     }
 

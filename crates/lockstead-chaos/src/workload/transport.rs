@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use super::batches::{Batches, Position};
 use super::{Endpoint, Ground, answers};
 use crate::availability::granted_us;
 use crate::clock::{ms, now, secs};
@@ -51,15 +52,21 @@ pub(super) struct Told {
 pub(super) struct Transport {
     client: u32,
     conns: BTreeMap<u64, Conn>,
+    batches: Batches,
 }
 
 impl Transport {
     pub(super) fn new(client: u32) -> Self {
-        Self { client, conns: BTreeMap::new() }
+        Self { client, conns: BTreeMap::new(), batches: Batches::default() }
     }
 
     /// One try. `None` if nothing of it ever went out.
     pub(super) fn call(&mut self, ground: &Ground, ask: &Ask) -> Option<Told> {
+        let in_batch = self.batches.position_of(&ask.op);
+        self.call_as(ground, ask, in_batch)
+    }
+
+    fn call_as(&mut self, ground: &Ground, ask: &Ask, in_batch: Option<Position>) -> Option<Told> {
         let endpoint = &ask.at;
         self.conns.retain(|node, _| ground.endpoints.knows(*node));
         let kept = self.conns.remove(&endpoint.node).filter(Conn::is_idle);
@@ -69,7 +76,7 @@ impl Transport {
             return None;
         };
         let sent = now();
-        let result = conn.send(&bytes_of(&ask.lock, &ask.op));
+        let result = conn.send(&bytes_of(&ask.lock, &ask.op, in_batch));
         let result = result.and_then(|()| wait_for_answer(&mut conn, ground, ask, sent));
         if result.is_err() && is_fresh && was_refused(endpoint, &conn) {
             ground.recorder.note_unreachable(endpoint.node, ground.us(now()));
@@ -78,6 +85,12 @@ impl Transport {
         if result.is_ok() {
             self.conns.insert(endpoint.node, conn);
         }
+        let result = match (result, in_batch) {
+            // An older node.
+            (Ok(response), Some(_)) if response.status == 404 => return self.call_as(ground, ask, None),
+            (Ok(response), Some(position)) => Ok(position.answer(response)),
+            (result, _) => result,
+        };
         Some(self.told(ground, ask, sent, result))
     }
 
@@ -157,7 +170,7 @@ fn lost(ground: &Ground, ask: &Ask, error: &io::Error) -> Lost {
 }
 
 /// The request of an operation.
-pub(super) fn bytes_of(lock: &str, op: &Op) -> Vec<u8> {
+pub(super) fn bytes_of(lock: &str, op: &Op, in_batch: Option<Position>) -> Vec<u8> {
     let (path, body) = match op {
         Op::Acquire { ttl_ms, wait_ms, owner, request_id, queued_ms, delay_ms, terms, due } => {
             let mut body = json!({"ttl_ms": ttl_ms, "wait_ms": wait_ms, "delay_ms": delay_ms});
@@ -189,7 +202,10 @@ pub(super) fn bytes_of(lock: &str, op: &Op) -> Vec<u8> {
             ("/v1/admin/locks/break", body)
         }
     };
-    request("POST", path, Some(body.to_string().as_bytes()))
+    match in_batch {
+        Some(position) => position.request(path, body),
+        None => request("POST", path, Some(body.to_string().as_bytes())),
+    }
 }
 
 /// One exclusive lock is asked for as older nodes understand it.
