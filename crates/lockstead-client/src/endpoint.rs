@@ -11,11 +11,15 @@ use hyper::http::uri::{Authority, PathAndQuery};
 ///
 /// Behind a proxy, an address with a scheme may end in a path prefix, as in `http://proxy:80/locks`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Endpoint {
+pub struct Endpoint(Arc<Parts>);
+
+/// Shared, because every try copies and compares endpoints.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Parts {
     is_tls: bool,
     authority: Authority,
     /// Empty, or with a slash at its start and none at its end.
-    prefix: Arc<str>,
+    prefix: Box<str>,
 }
 
 /// An address or a file that can't be used.
@@ -46,41 +50,41 @@ impl Endpoint {
     /// What goes before the path of each request, as in `/locks`. Usually empty.
     #[must_use]
     pub fn prefix(&self) -> &str {
-        &self.prefix
+        &self.0.prefix
     }
 
     /// The address without its scheme, `host:port`.
     #[must_use]
     pub fn authority(&self) -> &str {
-        self.authority.as_str()
+        self.0.authority.as_str()
     }
 
     /// The host alone, an IPv6 address in brackets.
     #[must_use]
     pub fn host(&self) -> &str {
-        self.authority.host()
+        self.0.authority.host()
     }
 
     /// Whether the node speaks TLS.
     #[must_use]
     pub fn is_tls(&self) -> bool {
-        self.is_tls
+        self.0.is_tls
     }
 
     /// The same address, for a node that speaks TLS.
     #[must_use]
     pub fn over_tls(self) -> Self {
-        Self { is_tls: true, ..self }
+        Self(Arc::new(Parts { is_tls: true, ..Arc::unwrap_or_clone(self.0) }))
     }
 
     fn scheme(&self) -> &'static str {
-        if self.is_tls { "https" } else { "http" }
+        if self.0.is_tls { "https" } else { "http" }
     }
 
     /// The full address of a path (with its query) on this node.
     pub(crate) fn uri(&self, path: &str) -> Result<Uri, hyper::http::Error> {
         let path = [self.prefix(), path].concat();
-        Uri::builder().scheme(self.scheme()).authority(self.authority.clone()).path_and_query(path).build()
+        Uri::builder().scheme(self.scheme()).authority(self.0.authority.clone()).path_and_query(path).build()
     }
 }
 
@@ -121,7 +125,7 @@ fn parse(text: &str, port: Port) -> Result<Endpoint, &'static str> {
     match (authority.port_u16(), authority.host()) {
         (None | Some(0), _) => Err("a port from 1 to 65535 is needed"),
         (_, "") => Err("a host is needed"),
-        (Some(_), _) => Ok(Endpoint { is_tls, authority, prefix: prefix.into() }),
+        (Some(_), _) => Ok(Endpoint(Arc::new(Parts { is_tls, authority, prefix: prefix.into() }))),
     }
 }
 
@@ -141,7 +145,7 @@ fn unusable(text: &str, why: &str) -> EndpointError {
 
 impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}://{}{}", self.scheme(), self.authority, self.prefix)
+        write!(f, "{}://{}{}", self.scheme(), self.0.authority, self.0.prefix)
     }
 }
 

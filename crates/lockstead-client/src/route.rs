@@ -3,7 +3,6 @@
 //! The leader's address is a hint: seen from here it may be silent, or lead to something else. Unless it is one of the
 //! given endpoints, it is not asked before it has shown that it belongs to this cluster.
 
-use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -47,7 +46,7 @@ struct State {
     leader: Option<Endpoint>,
     hint: Option<Hint>,
     /// Only of the given endpoints and the hint.
-    health: HashMap<Endpoint, Health>,
+    health: Vec<(Endpoint, Health)>,
     /// What went wrong last, unless a node has answered since.
     trouble: Option<String>,
     warned_at: Option<Instant>,
@@ -68,6 +67,16 @@ struct Health {
     round_trip: Duration,
 }
 
+impl State {
+    fn health(&self, endpoint: &Endpoint) -> Health {
+        self.health.iter().find(|(known, _)| known == endpoint).map(|(_, health)| *health).unwrap_or_default()
+    }
+
+    fn health_mut(&mut self, endpoint: &Endpoint) -> Option<&mut Health> {
+        self.health.iter_mut().find(|(known, _)| known == endpoint).map(|(_, health)| health)
+    }
+}
+
 impl Router {
     pub(crate) fn new(endpoints: Vec<Endpoint>, leaders: Leaders) -> Self {
         let health = endpoints.iter().map(|endpoint| (endpoint.clone(), Health::default())).collect();
@@ -81,29 +90,32 @@ impl Router {
         let (before, after) = self.endpoints.split_at(state.position);
         let hint = state.hint.as_ref().filter(|hint| hint.check_at.is_none()).map(|hint| &hint.endpoint);
         let leader = state.leader.as_ref().filter(|leader| self.is_given(leader) || hint == Some(leader));
-        let failed_at = |endpoint: &&Endpoint| {
-            state.health.get(*endpoint).and_then(|health| health.failed_at).filter(|at| at.elapsed() < AVOID)
-        };
-        let all = leader.into_iter().chain(after).chain(before).chain(hint);
-        all.filter(|endpoint| may(endpoint)).min_by_key(failed_at).cloned()
+        let failed_at = |endpoint: &&Endpoint| state.health(endpoint).failed_at.filter(|at| at.elapsed() < AVOID);
+        let all = leader.into_iter().chain(after).chain(before).chain(hint).filter(|endpoint| may(endpoint));
+        all.clone().find(|endpoint| failed_at(endpoint).is_none()).or_else(|| all.min_by_key(failed_at)).cloned()
     }
 
     /// Takes in that a node named a leader.
     pub(crate) fn learn_leader(&self, leader: &Endpoint) {
-        let is_given = self.is_given(leader);
+        let mut state = self.state();
+        if state.leader.as_ref() == Some(leader) {
+            return;
+        }
+        let given = self.endpoints.iter().find(|given| *given == leader);
+        let is_given = given.is_some();
         // No token leaves TLS.
         let is_like_us = self.endpoints.iter().all(|known| known.is_tls() == leader.is_tls());
         let is_believed = is_given || self.leaders == Leaders::Any && is_like_us;
-        let mut state = self.state();
-        if !is_believed || state.leader.as_ref() == Some(leader) {
+        if !is_believed {
             return;
         }
-        state.leader = Some(leader.clone());
+        // A clone compares faster than an equal.
+        state.leader = Some(given.unwrap_or(leader).clone());
         if let Some(former) = state.hint.take_if(|hint| hint.endpoint != *leader) {
-            state.health.remove(&former.endpoint);
+            state.health.retain(|(known, _)| *known != former.endpoint);
         }
         if !is_given && state.hint.is_none() {
-            state.health.insert(leader.clone(), Health::default());
+            state.health.push((leader.clone(), Health::default()));
             state.hint = Some(Hint { endpoint: leader.clone(), check_at: Some(Instant::now()) });
         }
     }
@@ -139,7 +151,7 @@ impl Router {
     pub(crate) fn failed(&self, endpoint: &Endpoint) {
         let mut state = self.state();
         state.leader.take_if(|leader| leader == endpoint);
-        if let Some(health) = state.health.get_mut(endpoint) {
+        if let Some(health) = state.health_mut(endpoint) {
             health.failed_at = Some(Instant::now());
         }
         if let Some(hint) = state.hint.as_mut().filter(|hint| hint.endpoint == *endpoint) {
@@ -152,34 +164,33 @@ impl Router {
 
     /// Takes in that a batch has failed as a whole.
     pub(crate) fn batch_failed(&self, endpoint: &Endpoint) {
-        if let Some(health) = self.state().health.get_mut(endpoint) {
+        if let Some(health) = self.state().health_mut(endpoint) {
             health.batch_failed_at = Some(Instant::now());
         }
     }
 
     pub(crate) fn takes_batches(&self, endpoint: &Endpoint) -> bool {
-        let failed_at = self.state().health.get(endpoint).and_then(|health| health.batch_failed_at);
-        failed_at.is_none_or(|at| at.elapsed() >= WITHOUT_BATCHES)
+        self.state().health(endpoint).batch_failed_at.is_none_or(|at| at.elapsed() >= WITHOUT_BATCHES)
     }
 
     /// Takes in that a node has decided a call.
     pub(crate) fn served(&self, endpoint: &Endpoint) {
         let mut state = self.state();
         state.trouble = None;
-        if let Some(health) = state.health.get_mut(endpoint) {
+        if let Some(health) = state.health_mut(endpoint) {
             health.failed_at = None;
         }
     }
 
     /// Takes in how long a request took that did not wait at the node.
     pub(crate) fn learn_round_trip(&self, endpoint: &Endpoint, round_trip: Duration) {
-        if let Some(health) = self.state().health.get_mut(endpoint) {
+        if let Some(health) = self.state().health_mut(endpoint) {
             health.round_trip = round_trip;
         }
     }
 
     pub(crate) fn round_trip(&self, endpoint: &Endpoint) -> Duration {
-        self.state().health.get(endpoint).map(|health| health.round_trip).unwrap_or_default()
+        self.state().health(endpoint).round_trip
     }
 
     /// Remembers what went wrong, for guards that expire because of it.
