@@ -244,7 +244,7 @@ impl LockKey {
     /// The lock `name` of the namespace `default`.
     #[must_use]
     pub fn in_default(name: &LockName) -> Self {
-        Self(Arc::from(format!("default\0{}", name.as_str())))
+        Self(Arc::from(Self::prefix(name.as_str())))
     }
 
     /// The lock that a change of a key names in the frames of level 1. No request can name this namespace.
@@ -270,7 +270,7 @@ impl LockKey {
 
     /// What the keys of all locks of the namespace `default` begin with whose names begin with `name`.
     fn prefix(name: &str) -> String {
-        format!("default\0{name}")
+        ["default\0", name].concat()
     }
 
     /// Reads `namespace NUL name`.

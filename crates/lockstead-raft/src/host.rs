@@ -64,13 +64,28 @@ pub fn wall_time() -> WallTime {
 /// 128 bits that nobody can guess.
 pub(crate) fn random() -> u128 {
     let mut bytes = [0; 16];
-    getrandom::fill(&mut bytes).expect("the kernel's random source works: without it no token is secret");
+    fill(&mut bytes);
     u128::from_be_bytes(bytes)
 }
 
-/// A fresh token.
-pub(crate) fn token() -> Token {
-    Token(random().to_be_bytes())
+fn fill(bytes: &mut [u8]) {
+    getrandom::fill(bytes).expect("the kernel's random source works: without it no token is secret");
+}
+
+/// Fresh tokens, many from each system call.
+#[derive(Default)]
+pub(crate) struct Tokens(Vec<[u8; 16]>);
+
+impl Tokens {
+    pub(crate) fn take(&mut self) -> Token {
+        loop {
+            if let Some(bytes) = self.0.pop() {
+                return Token(bytes);
+            }
+            self.0.resize(64, [0; 16]);
+            fill(self.0.as_flattened_mut());
+        }
+    }
 }
 
 /// A node's own clock for waits and deadlines of requests: milliseconds since the node started.

@@ -7,6 +7,7 @@ use std::future::{Future, pending};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures::TryFutureExt as _;
 use lockstead_core::{Caller, GiveBack, Level, LocalTime, NodeId, Op, Outcome, RequestId, RequestNumber, Table};
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
@@ -176,8 +177,8 @@ impl Replica {
     ///
     /// # Errors
     /// [`SubmitError`].
-    pub async fn submit(&self, by: Caller, op: Op, time_left: Duration) -> Result<Reply, SubmitError> {
-        self.carry(by, op, time_left).await.map(|(reply, _)| reply)
+    pub fn submit(&self, by: Caller, op: Op, time_left: Duration) -> impl Future<Output = Result<Reply, SubmitError>> {
+        self.carry(by, op, time_left).map_ok(|(reply, _)| reply)
     }
 
     /// As [`Replica::submit`], and tells who has decided if that was another node.
@@ -292,7 +293,11 @@ impl Replica {
             },
         };
         // The place is taken first: a request that never gets one leaves no note behind either.
-        let place = match timeout_at(request.ends, queue.requests.reserve()).await {
+        let place = match queue.requests.try_reserve() {
+            Ok(place) => Ok(Ok(place)),
+            Err(_) => Box::pin(timeout_at(request.ends, queue.requests.reserve())).await,
+        };
+        let place = match place {
             Ok(Ok(place)) => place,
             Ok(Err(_)) => return Sent::NotLeader,
             Err(_) => return Sent::Failed(SubmitError::NoLeader),
@@ -306,7 +311,7 @@ impl Replica {
             biased;
             delivery = receiver.answer() => delivery,
             () = sleep_until(request.ends) => return Sent::Failed(given_up(&receiver)),
-            () = self.node.draining.cancelled() => return last_answer(&mut receiver).await,
+            () = self.node.draining.cancelled() => return Box::pin(last_answer(&mut receiver)).await,
         };
         received(delivery)
     }

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use futures::TryFutureExt as _;
 use lockstead_core::{Caller, GiveBack, Op};
 
 use crate::error::SubmitError;
@@ -27,17 +28,18 @@ impl Replica {
     ///
     /// # Errors
     /// [`SubmitError`].
-    pub async fn submit_undelivered(
+    pub fn submit_undelivered(
         &self,
         by: Caller,
         op: Op,
         time_left: Duration,
-    ) -> Result<Undelivered<'_>, SubmitError> {
+    ) -> impl Future<Output = Result<Undelivered<'_>, SubmitError>> {
         let lock = op.acquired_lock().cloned();
-        let (reply, other_node) = self.carry(by, op, time_left).await?;
-        let give_back = lock.and_then(|lock| reply.outcome.give_back(&lock));
-        let unread = Unread(give_back.map(|give_back| (self, other_node, give_back)));
-        Ok(Undelivered { reply, received: ClockPair::now(), unread })
+        self.carry(by, op, time_left).map_ok(move |(reply, other_node)| {
+            let give_back = lock.and_then(|lock| reply.outcome.give_back(&lock));
+            let unread = Unread(give_back.map(|give_back| (self, other_node, give_back)));
+            Undelivered { reply, received: ClockPair::now(), unread }
+        })
     }
 }
 

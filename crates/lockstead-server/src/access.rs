@@ -86,8 +86,11 @@ pub(crate) fn identify<N: Node>(
 /// Checks that the sender may use a route.
 pub(crate) async fn admit<N: Node>(shared: &Shared<N>, need: Need, by: &Caller) -> Result<(), Refused> {
     if let Caller::Key(hash) = by {
-        must_be_known(shared, *hash).await?;
-        shared.node.learn_cluster_time().await;
+        // What few requests need is boxed: each would carry it about.
+        if !shared.node.with_keys(|keys| keys.name_of(*hash).is_some()) {
+            Box::pin(must_be_known(shared, *hash)).await?;
+        }
+        Box::pin(shared.node.learn_cluster_time()).await;
     }
     match need {
         Need::Nothing | Need::Link | Need::Key => Ok(()),
@@ -96,23 +99,19 @@ pub(crate) async fn admit<N: Node>(shared: &Shared<N>, need: Need, by: &Caller) 
             let judged = shared.node.with_keys(|keys| judge_for_cluster(&shared.node, keys, by, Verb::Read));
             judged.map_err(|denied| ErrorBody::denied(denied, Target::Cluster).into())
         }
-        Need::Backup => check(shared, by, Verb::Read).await,
-        Need::Admin => check(shared, by, Verb::Admin).await,
+        Need::Backup => Box::pin(check(shared, by, Verb::Read)).await,
+        Need::Admin => Box::pin(check(shared, by, Verb::Admin)).await,
     }
 }
 
 /// Refuses a key that the cluster has never had, before anybody else has work with it. One that was just made may be new to
 /// this node.
 async fn must_be_known<N: Locks>(shared: &Shared<N>, hash: KeyHash) -> Result<(), Refused> {
-    let is_known = |keys: &Keys| keys.name_of(hash).is_some();
-    if shared.node.with_keys(is_known) {
-        return Ok(());
-    }
     if !shared.unknown_keys.has_room() {
         let message = "too many requests with unknown keys: try again in a second";
         return Err(ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000).into());
     }
-    if shared.node.read(|table| is_known(table.keys()), JUDGE_TIME_MAX).await? {
+    if shared.node.read(|table| table.keys().name_of(hash).is_some(), JUDGE_TIME_MAX).await? {
         return Ok(());
     }
     Err(ErrorBody::denied(Denied::UnknownKey, Target::Cluster).into())

@@ -10,6 +10,8 @@
 //!
 //! Curl, the command line, the client libraries and probes send none of these headers and pass.
 
+use std::net::{IpAddr, SocketAddr};
+
 use axum::body::HttpBody;
 use axum::http::header::{CONTENT_TYPE, HOST, HeaderMap, HeaderName, ORIGIN};
 use axum::http::uri::Authority;
@@ -62,13 +64,14 @@ fn is_from_another_site(headers: &HeaderMap, host: Option<&str>) -> bool {
 }
 
 fn is_of_this_machine(host: &str, names: &[String]) -> bool {
-    host.parse::<Authority>().is_ok_and(|authority| {
-        let name = authority.host();
-        let address = name.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(name);
-        name.eq_ignore_ascii_case("localhost")
-            || address.parse::<std::net::IpAddr>().is_ok()
-            || names.iter().any(|own| own.eq_ignore_ascii_case(name))
-    })
+    host.parse::<SocketAddr>().is_ok()
+        || host.parse::<Authority>().is_ok_and(|authority| {
+            let name = authority.host();
+            let address = name.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(name);
+            name.eq_ignore_ascii_case("localhost")
+                || address.parse::<IpAddr>().is_ok()
+                || names.iter().any(|own| own.eq_ignore_ascii_case(name))
+        })
 }
 
 fn require_json(headers: &HeaderMap) -> Result<(), ErrorBody> {

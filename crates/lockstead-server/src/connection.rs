@@ -39,6 +39,8 @@ const LINGER: Duration = Duration::from_secs(1);
 const LINGER_BYTES_MAX: u64 = 16 * 1_024 * 1_024;
 /// How long the last answer may take to be written once the shutdown does not wait any longer.
 const LAST_WORDS: Duration = Duration::from_secs(1);
+/// For how long the kernel's word that a client is there counts. The end of a connection takes as long to travel.
+const KERNEL_ANSWER_LASTS: Duration = Duration::from_millis(1);
 
 /// The client at the other end of a connection.
 #[derive(Clone, Copy)]
@@ -51,14 +53,19 @@ impl Client<'_> {
     /// Goes on with `call` only while the client is there, whatever it has sent that nobody has read.
     ///
     /// # Errors
-    /// The client has closed or reset the connection, or closed its half of it. `call` is dropped.
-    pub(crate) async fn while_there<T>(self, call: impl Future<Output = T>) -> io::Result<T> {
+    /// The client has closed or reset the connection, or closed its half of it. `call` is to be dropped.
+    pub(crate) async fn while_there<T>(self, mut call: Pin<&mut impl Future<Output = T>>) -> io::Result<T> {
         // Unread bytes make a socket readable as well; no other sign than the end counts as urgent.
         let mut leaving = pin!(self.socket.ready(Interest::PRIORITY));
-        let mut call = pin!(call);
+        let mut ask_at = Instant::now();
         poll_fn(|cx| {
             // After a stall, `call` may be woken before the runtime has heard of the end: the kernel knows it.
-            if leaving.as_mut().poll(cx).is_ready() || self.has_left() {
+            let now = Instant::now();
+            let asks = now >= ask_at;
+            if asks {
+                ask_at = now + KERNEL_ANSWER_LASTS;
+            }
+            if leaving.as_mut().poll(cx).is_ready() || (asks && self.has_left()) {
                 return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
             }
             call.as_mut().poll(cx).map(Ok)

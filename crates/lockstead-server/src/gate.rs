@@ -10,7 +10,7 @@ use axum::http::StatusCode;
 use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use axum::routing::MethodRouter;
-use lockstead_api::{CLUSTER_HEADER, ErrorBody, ErrorCode};
+use lockstead_api::{ErrorBody, ErrorCode};
 use lockstead_core::Caller;
 use lockstead_raft::Role;
 use tokio::net::TcpStream;
@@ -18,6 +18,7 @@ use tokio::net::TcpStream;
 use crate::access::{AuditLine, Need, Object, Route, admit, identify};
 use crate::answer::Answer;
 use crate::browser;
+use crate::leader_headers::CLUSTER;
 use crate::node::Node;
 use crate::state::Shared;
 
@@ -66,9 +67,9 @@ pub(crate) fn gated<N: Node>(
 /// Refuses a request from a page of another site, or one that names another cluster (in hex digits of either case).
 pub(crate) fn check_meant_for_us<N: Node>(shared: &Shared<N>, request: &Request) -> Result<(), ErrorBody> {
     browser::refuse(request, shared.loopback_names.as_deref())?;
-    let Some(meant) = request.headers().get(CLUSTER_HEADER) else { return Ok(()) };
-    let Some(mine) = shared.node.cluster_id().map(|id| id.to_string()) else { return Ok(()) };
-    if meant.as_bytes().eq_ignore_ascii_case(mine.as_bytes()) {
+    let Some(meant) = request.headers().get(CLUSTER) else { return Ok(()) };
+    let Some(mine) = shared.node.cluster_id() else { return Ok(()) };
+    if meant.to_str().is_ok_and(|meant| meant.to_ascii_lowercase().parse() == Ok(mine)) {
         return Ok(());
     }
     Err(ErrorBody::new(ErrorCode::WrongCluster, format!("this node belongs to cluster {mine}")))

@@ -9,7 +9,7 @@ use lockstead_raft::LeaderView;
 use crate::node::Admin;
 
 const LEADER: HeaderName = HeaderName::from_static(lockstead_api::LEADER_HEADER);
-const CLUSTER: HeaderName = HeaderName::from_static(lockstead_api::CLUSTER_HEADER);
+pub(crate) const CLUSTER: HeaderName = HeaderName::from_static(lockstead_api::CLUSTER_HEADER);
 
 /// The headers, made anew only when what they say has changed.
 #[derive(Debug, Default)]

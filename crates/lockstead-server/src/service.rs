@@ -54,22 +54,27 @@ impl<N: Node> HttpService<N> {
     ///
     /// # Errors
     /// The client has left: what would have changed something is not begun any more.
-    pub(crate) async fn answer(
+    pub(crate) fn answer(
         mut self,
         activity: Arc<Activity>,
         client: Client<'_>,
         request: Request<Incoming>,
-    ) -> io::Result<Response> {
+    ) -> impl Future<Output = io::Result<Response>> {
+        // Outside of the future, which would keep room for the request, and be copied with it.
         let mut request = request.map(|body| activity.begin(body));
         request.extensions_mut().insert(client.sender);
         let started = tokio::time::Instant::now();
         let only_reads = request.method().is_safe();
-        let call = pin!(self.router.call(request));
-        let call = unless_cut(&activity, call);
-        let mut response = if only_reads { call.await } else { client.while_there(call).await? };
-        let route = response.extensions().get::<Matched>().map_or("unknown", |matched| matched.0);
-        self.finish(route, started.elapsed(), &activity, &mut response);
-        Ok(response.map(|body| activity.end_with(body)))
+        let mut call = Box::pin(self.router.call(request));
+        async move {
+            let mut response = {
+                let call = pin!(unless_cut(&activity, call.as_mut()));
+                if only_reads { call.await } else { client.while_there(call).await? }
+            };
+            let route = response.extensions().get::<Matched>().map_or("unknown", |matched| matched.0);
+            self.finish(route, started.elapsed(), &activity, &mut response);
+            Ok(response.map(|body| activity.end_with(body)))
+        }
     }
 
     fn finish(&self, route: &'static str, took: Duration, activity: &Activity, response: &mut Response) {

@@ -27,7 +27,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::linger::Linger;
 use super::verdict::{Verdict, verdict};
 use crate::bug::{self, Bug};
-use crate::host::{ClockPair, token};
+use crate::host::{ClockPair, Tokens};
 use crate::leader::queue::{AnswerSender, Decision, Delivery, Inbox, Note, QueuedRequest};
 use crate::leader::term::{Term, TermEnd, quorum};
 use crate::replica::Replica;
@@ -61,6 +61,7 @@ pub(crate) struct LeaderTask {
     senders: HashMap<RequestNumber, (AnswerSender, Option<LockKey>)>,
     last_batch: Instant,
     linger: Linger,
+    tokens: Tokens,
     notes_numbered: u64,
 }
 
@@ -124,6 +125,7 @@ impl LeaderTask {
             senders: HashMap::new(),
             last_batch: Instant::now(),
             linger: Linger::default(),
+            tokens: Tokens::default(),
             notes_numbered: 0,
         }
     }
@@ -353,10 +355,10 @@ impl LeaderTask {
         let lease_latest = self.clock.latest(self.elapsed_us).max(lease);
         let now = Now { lease, lease_latest, local: self.replica.local_clock.now(), wall: self.replica.cluster_time() };
         self.decided_at = self.clocks;
-        let Self { replica, arbiter, last_batch, tick, .. } = self;
+        let Self { replica, arbiter, last_batch, tick, tokens, .. } = self;
         replica.machine.with(|state| {
             let restating = replica.restating.due(state);
-            arbiter.decide(&state.table, now, last_batch.elapsed() >= *tick, restating, &mut || token())
+            arbiter.decide(&state.table, now, last_batch.elapsed() >= *tick, restating, &mut || tokens.take())
         })
     }
 
