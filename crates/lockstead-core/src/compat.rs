@@ -13,6 +13,9 @@ pub struct SessionId(pub u64);
 
 impl Op {
     /// The first of [`Op::locks`], or a made-up lock if there is none.
+    ///
+    /// # Panics
+    /// For a swap without steps.
     #[must_use]
     pub fn lock(&self) -> &LockKey {
         match self {
@@ -24,6 +27,7 @@ impl Op {
             Self::Break(breaking) => &breaking.lock,
             Self::Key(change) => &change.lock,
             Self::Job(change) => &change.lock,
+            Self::Swap(swap) => &swap.steps.first().expect("a swap has a step").lock,
         }
     }
 }

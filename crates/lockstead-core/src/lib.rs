@@ -21,6 +21,7 @@ pub mod request;
 pub mod residue;
 pub mod saved_text;
 pub mod shown;
+pub mod swap;
 pub mod table;
 pub mod terms;
 pub mod units;
@@ -43,5 +44,5 @@ pub use request::{
 pub use residue::{FencesUsedUp, HoldOff, Residue};
 pub use shown::{MayRead, TermsView, Unshown};
 pub use table::{Applied, Holders, Table};
-pub use terms::{Extent, Share, Terms};
+pub use terms::{Extent, Share, Terms, Via};
 pub use units::{Fence, LeaseTime, LocalTime, Token, Ttl, TtlError, WallTime};

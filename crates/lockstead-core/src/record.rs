@@ -13,7 +13,7 @@ use crate::jobs::Job;
 use crate::keys::Key;
 use crate::level::Level;
 use crate::name::{BreakReason, KeyName, LockKey, Metadata, OwnerName, RequestId};
-use crate::terms::{Extent, Terms};
+use crate::terms::{Extent, Terms, Via};
 use crate::units::{Fence, LeaseTime, Token, Ttl, WallTime};
 use crate::{encoding, v0};
 
@@ -54,7 +54,7 @@ pub struct Hold {
     pub key: Option<KeyName>,
     /// How the hold shares its lock.
     pub mode: Mode,
-    /// Its further locks, and its share of a semaphore.
+    /// Its further locks, its share of a semaphore, and its protocol.
     pub extent: Extent,
     /// The TTL last granted.
     pub ttl: Ttl,
@@ -171,6 +171,12 @@ impl Hold {
     #[must_use]
     pub fn terms(&self) -> Terms<'_> {
         self.extent.terms(&self.lock, self.mode)
+    }
+
+    /// Whether a Redis client holds it, so that a swap can change it.
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        self.terms().via == Via::Redis && self.cooldown.is_none()
     }
 
     /// Whether this owner, with this key, can go on with it.

@@ -9,6 +9,7 @@ use crate::name::{BreakReason, LockKey, Metadata, OwnerName, RequestId};
 use crate::record::Mode;
 pub use crate::shown::{HeldBy, HolderView, LockView, WaiterView};
 use crate::shown::{TermsView, Unshown};
+use crate::swap::{Found, Swap};
 use crate::terms::{Extent, Terms};
 use crate::units::{Fence, LocalTime, Token, Ttl, WallTime};
 
@@ -50,6 +51,8 @@ pub enum Op {
     Key(KeyChange),
     /// Change the record of a job.
     Job(JobChange),
+    /// Change the locks of a Redis client, if they are as expected.
+    Swap(Swap),
 }
 
 impl Op {
@@ -63,9 +66,10 @@ impl Op {
             | Self::GiveBack(GiveBack { lock, .. })
             | Self::Job(JobChange { lock, .. })
             | Self::Break(Break { lock, .. }) => Some(Terms::exclusive(lock)),
-            Self::Key(_) => None,
+            Self::Key(_) | Self::Swap(_) => None,
         };
-        terms.into_iter().flat_map(Terms::locks)
+        let steps = if let Self::Swap(swap) = self { &swap.steps[..] } else { &[] };
+        terms.into_iter().flat_map(Terms::locks).chain(steps.iter().map(|step| &step.lock))
     }
 
     /// The lock under which a grant for it is given back; `None` unless it is an acquire.
@@ -81,7 +85,8 @@ impl Op {
             Self::Acquire(acquire) if acquire.terms() != Terms::exclusive(&acquire.lock) => Level::TWO,
             Self::Acquire(Acquire { due: Some(_), .. })
             | Self::Release(Release { result: Some(_), .. })
-            | Self::Job(_) => Level::TWO,
+            | Self::Job(_)
+            | Self::Swap(_) => Level::TWO,
             Self::Acquire(_)
             | Self::Release(_)
             | Self::Renew(_)
@@ -269,6 +274,12 @@ pub enum Outcome {
     JobChanged,
     /// The run did not begin, or the record was not changed.
     JobRefused(JobRefusal),
+    /// The locks were as the swap expected, and it is done.
+    Swapped,
+    /// A lock is not as the swap expected. This is how each of them is. Nothing was changed.
+    Seen(Vec<Found>),
+    /// A hold that the swap would change was taken with another key. Nothing was changed.
+    OtherKey,
 }
 
 /// What there may only be so much of.
@@ -303,6 +314,9 @@ impl Outcome {
             | Self::GotPart(..)
             | Self::JobChanged
             | Self::JobRefused(_)
+            | Self::Swapped
+            | Self::Seen(_)
+            | Self::OtherKey
             | Self::LimitExceeded { what: Limited::Jobs | Limited::JobBytes, .. } => false,
             Self::Granted(_)
             | Self::LimitExceeded { .. }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::name::{KeyName, LockKey, Metadata, OwnerName};
 use crate::record::{Cooldown, Hold, Mode, Record};
-use crate::terms::{Share, Terms};
+use crate::terms::{Share, Terms, Via};
 use crate::units::{Fence, LeaseTime, WallTime};
 
 /// The most holders of one lock that are shown, and the most waiters.
@@ -102,12 +102,14 @@ pub struct TermsView {
     pub share: Share,
     /// If it has several locks, those that the reader may know of. Else empty.
     pub locks: Vec<LockKey>,
+    /// Through which protocol it has come.
+    pub via: Via,
 }
 
 impl TermsView {
     pub(crate) fn of(terms: Terms<'_>, may_read: MayRead<'_>) -> Self {
         let locks = terms.locks().filter(|lock| terms.has_several() && may_read(lock));
-        Self { share: terms.share, locks: locks.cloned().collect() }
+        Self { share: terms.share, locks: locks.cloned().collect(), via: terms.via }
     }
 }
 

@@ -96,18 +96,38 @@ impl From<Share> for Load {
     }
 }
 
-/// The terms that a first lock and a [`Mode`] can't express: a semaphore's share, and further locks.
+/// The protocol through which a hold was taken. Any client can set any label, but none can set this.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Via {
+    /// The HTTP API.
+    #[default]
+    Native,
+    /// A Redis client.
+    Redis,
+    /// Terraform's state lock.
+    Terraform,
+}
+
+/// The terms that a first lock and a [`Mode`] can't express: a semaphore's share, further locks, and the protocol.
 ///
 /// Most holds have none of these, so this is a single pointer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "Option<Parts>", into = "Option<Parts>")]
+#[serde(from = "StoredExtent", into = "StoredExtent")]
 pub struct Extent(Option<Arc<Parts>>);
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Parts {
     semaphore: Option<Share>,
     /// Sorted, each name once.
     further: Vec<LockKey>,
+    via: Via,
+}
+
+#[derive(Serialize, Deserialize)]
+enum StoredExtent {
+    Empty,
+    Native { semaphore: Option<Share>, further: Vec<LockKey> },
+    Foreign(Via),
 }
 
 impl Extent {
@@ -117,7 +137,13 @@ impl Extent {
     #[must_use]
     pub fn new(share: Share, further: Vec<LockKey>) -> Self {
         let semaphore = Some(share).filter(|share| ![Share::EXCLUSIVE, Share::SHARED].contains(share));
-        Some(Parts { semaphore, further }).into()
+        StoredExtent::Native { semaphore, further }.into()
+    }
+
+    /// The extent of a hold of one lock that was taken through this protocol.
+    #[must_use]
+    pub fn via(via: Via) -> Self {
+        Self((via != Via::Native).then(|| Arc::new(Parts { via, ..Parts::default() })))
     }
 
     /// Whether it adds nothing to a lock and a mode.
@@ -132,23 +158,32 @@ impl Extent {
             Mode::Shared => Share::SHARED,
         };
         let share = self.0.as_ref().and_then(|parts| parts.semaphore).unwrap_or(of_mode);
-        Terms { first, further: self.0.as_ref().map_or(&[], |parts| &parts.further), share }
+        let via = self.0.as_ref().map_or(Via::Native, |parts| parts.via);
+        Terms { first, further: self.0.as_ref().map_or(&[], |parts| &parts.further), share, via }
     }
 }
 
-impl From<Option<Parts>> for Extent {
-    fn from(parts: Option<Parts>) -> Self {
-        Self(parts.filter(|parts| parts.semaphore.is_some() || !parts.further.is_empty()).map(|mut parts| {
-            parts.further.sort();
-            parts.further.dedup();
-            Arc::new(parts)
-        }))
+impl From<StoredExtent> for Extent {
+    fn from(stored: StoredExtent) -> Self {
+        match stored {
+            StoredExtent::Native { semaphore, mut further } if semaphore.is_some() || !further.is_empty() => {
+                further.sort();
+                further.dedup();
+                Self(Some(Arc::new(Parts { semaphore, further, via: Via::Native })))
+            }
+            StoredExtent::Empty | StoredExtent::Native { .. } => Self(None),
+            StoredExtent::Foreign(via) => Self::via(via),
+        }
     }
 }
 
-impl From<Extent> for Option<Parts> {
+impl From<Extent> for StoredExtent {
     fn from(extent: Extent) -> Self {
-        extent.0.map(Arc::unwrap_or_clone)
+        match extent.0.map(Arc::unwrap_or_clone) {
+            None => Self::Empty,
+            Some(Parts { semaphore, further, via: Via::Native }) => Self::Native { semaphore, further },
+            Some(Parts { via, .. }) => Self::Foreign(via),
+        }
     }
 }
 
@@ -159,12 +194,14 @@ pub struct Terms<'a> {
     further: &'a [LockKey],
     /// What it takes of each lock.
     pub share: Share,
+    /// Through which protocol. A request id finds its hold only through the same.
+    pub via: Via,
 }
 
 impl<'a> Terms<'a> {
     /// One lock, alone.
     pub(crate) fn exclusive(lock: &'a LockKey) -> Self {
-        Self { first: lock, further: &[], share: Share::EXCLUSIVE }
+        Self { first: lock, further: &[], share: Share::EXCLUSIVE, via: Via::Native }
     }
 
     /// Its locks, in the order of their names.

@@ -13,6 +13,7 @@ use crate::name::{KeyName, LockKey, Metadata, OwnerName, RequestId};
 use crate::record::{Cooldown, Mode};
 use crate::request::{Break, Broken, Get, GiveBack, Grant, Limited, Renew, Renewal};
 use crate::shown::{TermsView, Unshown};
+use crate::swap::{Found, Swap};
 use crate::terms::Extent;
 use crate::units::{Fence, Token, Ttl, WallTime};
 
@@ -53,6 +54,8 @@ pub enum Op {
     Key(KeyChange),
     #[serde(skip)]
     Job(JobChange),
+    #[serde(skip)]
+    Swap(Swap),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -122,6 +125,12 @@ pub enum Outcome {
     JobChanged,
     #[serde(skip)]
     JobRefused(JobRefusal),
+    #[serde(skip)]
+    Swapped,
+    #[serde(skip)]
+    Seen(Vec<Found>),
+    #[serde(skip)]
+    OtherKey,
 }
 
 #[derive(Serialize, Deserialize)]

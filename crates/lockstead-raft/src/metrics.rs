@@ -111,7 +111,7 @@ impl ReplicaMetrics {
             Outcome::RequestIdReused => "request_id_reused",
             Outcome::NotHolder => "not_holder",
             Outcome::Denied(Denied::UnknownKey) => "unauthenticated",
-            Outcome::Denied(Denied::Lacks(_)) | Outcome::DeniedFurther { .. } => "forbidden",
+            Outcome::Denied(Denied::Lacks(_)) | Outcome::DeniedFurther { .. } | Outcome::OtherKey => "forbidden",
             Outcome::Released
             | Outcome::Renewed(_)
             | Outcome::Got(_)
@@ -122,6 +122,8 @@ impl ReplicaMetrics {
             | Outcome::NeedsUpgrade
             | Outcome::JobChanged
             | Outcome::JobRefused(_)
+            | Outcome::Swapped
+            | Outcome::Seen(_)
             | Outcome::KeyChanged
             | Outcome::KeyRefused(_) => return,
         };

@@ -442,6 +442,9 @@ pub(crate) fn aged(mut reply: Reply, age: impl FnOnce(u64) -> u64) -> Result<Rep
         | Outcome::GotPart(..)
         | Outcome::JobChanged
         | Outcome::JobRefused(_)
+        | Outcome::Swapped
+        | Outcome::Seen(_)
+        | Outcome::OtherKey
         | Outcome::KeyChanged
         | Outcome::KeyRefused(_) => return Ok(reply),
     };

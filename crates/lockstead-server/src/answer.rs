@@ -158,6 +158,7 @@ pub(crate) fn body_of(Asked { name, names, run }: Asked, reply: Reply) -> Result
         Outcome::JobChanged => return Ok(encoded(&ChangeJobAnswer::new(name))),
         Outcome::JobRefused(refusal) => return Err(job_refused(&refusal, run).into()),
         Outcome::NeedsUpgrade => return Err(Refusal::needs_upgrade().into()),
+        Outcome::Swapped | Outcome::Seen(_) | Outcome::OtherKey => return Err(SubmitError::OutcomeUnknown.into()),
         Outcome::NotHeld => ErrorBody::new(ErrorCode::NotHeld, "nobody holds the lock"),
         Outcome::NotHolder => not_holder(),
         Outcome::LimitExceeded { what, limit, current } => ErrorBody::limit_exceeded(what, limit, current),

@@ -176,6 +176,7 @@ impl<'a> Deciding<'a> {
                 Op::Get(get) => self.answer(request.number, self.waited_ms(request), self.got(&get.lock, &request.by)),
                 Op::Key(change) => self.change_key(request, change),
                 Op::Job(change) => self.change_job(request, change),
+                Op::Swap(swap) => self.swap(request, swap, key.as_ref()),
             }
         }
         self.serve_put_off();
@@ -196,13 +197,14 @@ impl<'a> Deciding<'a> {
             Op::Break(Break { lock, .. }) | Op::Job(JobChange { lock, .. }) => {
                 self.judge(by, Verb::Admin, Target::Lock(lock.name()))
             }
+            Op::Swap(swap) => self.judge_swap(by, swap),
             Op::Key(_) => self.judge(by, Verb::Admin, Target::Cluster),
             // Only nodes ask for this.
             Op::GiveBack(_) => Ok(None),
         }
     }
 
-    fn judge(&self, by: &Caller, verb: Verb, target: Target<'_>) -> Result<Option<KeyName>, Outcome> {
+    pub(super) fn judge(&self, by: &Caller, verb: Verb, target: Target<'_>) -> Result<Option<KeyName>, Outcome> {
         self.view.keys().judge(by, verb, target, self.now.wall).map_err(Outcome::Denied)
     }
 
@@ -392,7 +394,7 @@ impl<'a> Deciding<'a> {
     }
 
     /// Ends a hold, and the claim to it.
-    fn end(&mut self, hold: &Hold, reason: DropReason) {
+    pub(super) fn end(&mut self, hold: &Hold, reason: DropReason) {
         self.batch.push(&Record::Drop { lock: hold.lock.clone(), fence: hold.fence, reason });
         self.view.remove(hold);
         self.put_off(hold.terms(), hold.owner.as_ref());

@@ -25,6 +25,7 @@ mod queue;
 mod refuse;
 mod restate;
 mod serve;
+mod swap;
 mod view;
 
 use std::collections::{BTreeMap, HashMap, HashSet};

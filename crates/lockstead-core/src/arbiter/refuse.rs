@@ -120,11 +120,20 @@ impl Deciding<'_> {
     }
 
     fn within_limits(&self, hold: &Hold, bytes: u64) -> Result<(), Outcome> {
-        let (limits, view, places) = (&self.arbiter.limits, &self.view, hold.terms().places());
-        let of_key = hold.key.as_ref().map_or(0, |key| view.held_with(key));
-        let of_key_max = hold.key.as_ref().and_then(|key| view.keys().get(key)?.locks_max).unwrap_or(u64::MAX);
+        self.has_room_for(hold.key.as_ref(), (1, hold.terms().places(), bytes))
+    }
+
+    /// The limit that forbids a key so many more fences, places and bytes.
+    pub(super) fn has_room_for(
+        &self,
+        key: Option<&KeyName>,
+        (fences, places, bytes): (u64, u64, u64),
+    ) -> Result<(), Outcome> {
+        let (limits, view) = (&self.arbiter.limits, &self.view);
+        let of_key = key.map_or(0, |key| view.held_with(key));
+        let of_key_max = key.and_then(|key| view.keys().get(key)?.locks_max).unwrap_or(u64::MAX);
         let (what, limit, current) = match () {
-            () if view.last_fence() >= FENCE_MAX => (Limited::Fences, FENCE_MAX.0, view.last_fence().0),
+            () if view.last_fence().0 + fences > FENCE_MAX.0 => (Limited::Fences, FENCE_MAX.0, view.last_fence().0),
             () if view.places() + places > limits.locks_max => (Limited::Locks, limits.locks_max, view.places()),
             () if view.live_bytes() + bytes > limits.bytes_max => (Limited::Bytes, limits.bytes_max, view.live_bytes()),
             () if of_key + places > of_key_max => (Limited::LocksOfKey, of_key_max, of_key),

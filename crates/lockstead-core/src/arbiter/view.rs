@@ -160,6 +160,11 @@ impl<'a> Taken<'a> {
         self.each(move |holders| holders.find(clue))
     }
 
+    /// One of the holds.
+    pub(super) fn any(self) -> Option<&'a Hold> {
+        self.each(Holders::by_fence).next()
+    }
+
     /// The holds whose deadline is at or before `now`.
     pub(super) fn expired(self, now: LeaseTime) -> impl Iterator<Item = &'a Hold> {
         self.each(move |holders| holders.expired(now))

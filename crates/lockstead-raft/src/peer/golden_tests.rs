@@ -6,11 +6,12 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use lockstead_api::{AddressKind, MemberAnswer, MemberChange, MemberRefusal, MemberRequest, MembershipId, ToGo};
+use lockstead_core::swap::{Change, Found, Standing, Step, Swap};
 use lockstead_core::{
     Acquire, Break, BreakReason, Broken, Caller, ClusterId, Cooldown, Extent, Fence, Get, GiveBack, Grant, HeldBy,
     HolderView, Incarnation, KeyAction, KeyChange, KeyHash, KeyName, Level, Limited, LockKey, LockName, LockView,
     Metadata, Mode, Op, Outcome, OwnerName, Proof, Release, Renew, Renewal, RequestId, Share, TermsView, Token, Ttl,
-    Unshown, WaitedFor, WaiterView, Waits, WallTime,
+    Unshown, Via, WaitedFor, WaiterView, Waits, WallTime,
 };
 use openraft::EntryPayload;
 use openraft::raft::{
@@ -267,6 +268,19 @@ fn only_requests_and_outcomes_of_level_2_get_the_new_frames() {
     let held = HeldBy { unshown: Unshown { holders: 3, permits: 4 }, lock: Some(lock()), ..HeldBy::default() };
     check_equal(&PeerAnswer::decided(Outcome::Held(held), 5), &format!("0e 01 00 00 00 00 0304 01 {LOCK} 00 05"));
     check_equal(&PeerAnswer::decided(Outcome::NeedsUpgrade, 5), "0e 0e 05");
+}
+
+#[test]
+fn swaps_lie_in_these_bytes() {
+    let request_id = RequestId::parse("0000000000000000").unwrap();
+    let (id, open) =
+        (format!("10 {}", "30".repeat(16)), Standing::Open { fence: Fence(7), request_id: request_id.clone() });
+    let step = Step { lock: lock(), expected: open, change: Some(Change::Retime(Ttl::DEFAULT, Metadata::default())) };
+    let call = PeerCall::decide(Caller::Trusted, Op::Swap(Swap { request_id, steps: vec![step] }));
+    check_equal(&call, &format!("0a 00 08 {id} 01 {LOCK} 01 07 {id} 01 01 fb3075 00"));
+    check_equal(&PeerAnswer::decided(Outcome::Swapped, 5), "0e 14 05");
+    check_equal(&PeerAnswer::decided(Outcome::Seen(vec![Found::free()]), 5), "0e 15 01 00 00 00 05");
+    check_equal(&Extent::via(Via::Terraform), "02 02");
 }
 
 #[test]

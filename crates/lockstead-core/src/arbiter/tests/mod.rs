@@ -9,6 +9,7 @@ mod script_holds;
 mod script_jobs;
 mod script_keys;
 mod script_restate;
+mod script_swap;
 mod script_take_back;
 mod script_terms;
 
@@ -24,6 +25,7 @@ use crate::name::{CronExpression, ZoneName};
 use crate::record::{Batch, Cooldown, Hold, Live, Record};
 use crate::request::{Acquire, Break, Get, GiveBack, Op, Outcome, Proof, Release, Renew};
 use crate::residue::Residue;
+use crate::swap::{Change, Found, Standing, Step, Swap};
 use crate::units::Ttl;
 use crate::{Extent, Level, Share};
 
@@ -39,6 +41,8 @@ const WALL_START_MS: u64 = 1_700_000_000_000;
 /// - `N release LOCK #FENCE`, `N renew LOCK #FENCE|OWNER [ttl= done]`, `N get LOCK`, `N giveback LOCK #FENCE [term=]`;
 ///   `#bad` for what is no token; `N break LOCK #FENCE [dead]`
 /// - `N key NAME new SECRET SCOPE [locks=]`, `N key NAME rotate SECRET [overlap=]`, `N key NAME revoke`
+/// - `N swap ID STEP…`, each step `LOCK,EXPECTED[,CHANGE]`: `free`, `taken`, or `#1a` for fence 1 and id a; `take=TTL`,
+///   `retime=TTL` or `end`
 /// - any of these with `by=SECRET`: on behalf of that key; with `by=admin`: by who has the admin certificate
 /// - `cancel N`
 /// - `decide`: prints the batch and the answers (`*` = logged); `tick` is the same with a tick due; both, and `go`,
@@ -120,6 +124,23 @@ fn key_action(words: &[&str]) -> KeyAction {
 
 fn request_id(text: &str) -> RequestId {
     RequestId::parse(&format!("request-id-of-{text:>16}")).unwrap()
+}
+
+fn step(text: &str) -> Step {
+    let words: Vec<_> = text.split(',').collect();
+    let expected = match words[1].as_bytes() {
+        b"free" => Standing::Free,
+        [b'#', fence, _] => {
+            Standing::Open { fence: Fence((fence - b'0').into()), request_id: request_id(&words[1][2..]) }
+        }
+        _ => Standing::Taken,
+    };
+    let change = words.get(2).map(|word| match word.split_once('=') {
+        Some(("take", ms)) => Change::Take(ttl(ms.parse().unwrap()), Metadata::default()),
+        Some((_, ms)) => Change::Retime(ttl(ms.parse().unwrap()), Metadata::default()),
+        None => Change::End,
+    });
+    Step { lock: lock_key(words[0]), expected, change }
 }
 
 fn acquire(words: &[&str]) -> Acquire {
@@ -272,6 +293,10 @@ impl Script {
                 ttl: option(words, "ttl").map(|ms| ttl(ms.parse().unwrap())),
                 done: words.contains(&"done"),
             }),
+            "swap" => {
+                let steps = words.iter().filter(|word| word.contains(',')).map(|word| step(word)).collect();
+                Op::Swap(Swap { request_id: request_id(words[1]), steps })
+            }
             "get" => Op::Get(Get { lock: lock_key(words[1]) }),
             "giveback" => Op::GiveBack(GiveBack {
                 lock: lock_key(words[1]),
@@ -422,6 +447,13 @@ fn show_outcome(outcome: &Outcome) -> String {
         }
         Outcome::Broken(broken) => format!("broke #{} left={}", broken.fence.0, broken.left_ms),
         Outcome::JobRefused(JobRefusal::AlreadyDone(job)) => format!("already {}", show_job(job)),
+        Outcome::Seen(found) => {
+            let show = |found: &Found| match &found.standing {
+                Standing::Open { fence, .. } => format!("#{} left={}", fence.0, found.left_ms),
+                other => format!("{other:?} left={}", found.left_ms).to_lowercase(),
+            };
+            format!("seen {}", found.iter().map(show).collect::<Vec<_>>().join(", "))
+        }
         other => format!("{other:?}"),
     }
 }

@@ -1,0 +1,133 @@
+//! Swap: all of its steps, or none.
+
+use super::decide::Deciding;
+use crate::keys::{Caller, Denied, Target, Verb};
+use crate::name::{KeyName, LockKey, Metadata};
+use crate::record::{DropReason, Hold, Mode, REQUEST_BYTES_MAX, Record};
+use crate::request::{Limited, Outcome, Request};
+use crate::swap::{Change, Found, Standing, Step, Swap};
+use crate::terms::{Extent, Via};
+use crate::units::{Fence, Token, Ttl};
+
+impl Deciding<'_> {
+    /// Whether somebody may look at these locks and make these changes; the key that allows it, if one is needed.
+    pub(super) fn judge_swap(&self, by: &Caller, swap: &Swap) -> Result<Option<KeyName>, Outcome> {
+        if !swap.is_possible() {
+            return Err(Outcome::LimitExceeded { what: Limited::Bytes, limit: REQUEST_BYTES_MAX as u64, current: 0 });
+        }
+        let mut key = None;
+        for Step { lock, change, .. } in &swap.steps {
+            let verb = if change.is_some() { Verb::Acquire } else { Verb::Read };
+            key = match self.judge(by, verb, Target::Lock(lock.name())) {
+                Err(Outcome::Denied(Denied::Lacks(verb))) => {
+                    Err(Outcome::DeniedFurther { verb, lock: Some(lock.clone()) })
+                }
+                judged => judged,
+            }?;
+        }
+        Ok(key)
+    }
+
+    pub(super) fn swap(&mut self, request: &Request, swap: &Swap, key: Option<&KeyName>) {
+        let (number, waited_ms) = (request.number, self.waited_ms(request));
+        let found: Vec<_> = swap.steps.iter().map(|step| self.found(&step.lock)).collect();
+        let is_its_own = |found: &Found| matches!(&found.standing, Standing::Open { request_id, .. } if *request_id == swap.request_id);
+        if found.iter().any(is_its_own) {
+            return self.answer(number, waited_ms, Outcome::Swapped);
+        }
+        if swap.steps.iter().zip(&found).any(|(step, found)| step.expected != found.standing) {
+            return self.answer(number, waited_ms, Outcome::Seen(found));
+        }
+        if let Err(refusal) = self.check_changes(swap, key) {
+            return self.answer(number, waited_ms, refusal);
+        }
+        for step in &swap.steps {
+            self.change(swap, step, key);
+        }
+        if swap.writes() {
+            self.answer_logged(number, waited_ms, Outcome::Swapped);
+        } else {
+            self.answer(number, waited_ms, Outcome::Swapped);
+        }
+    }
+
+    fn found(&self, lock: &LockKey) -> Found {
+        let Some(hold) = self.view.of(lock).any() else {
+            if !self.is_held_off() && !self.arbiter.queues.has_waiters(lock) {
+                return Found::free();
+            }
+            let left_ms = self.view.table().no_grant_before().ms_since(self.now.lease);
+            return Found { standing: Standing::Taken, left_ms, ..Found::free() };
+        };
+        let left_ms = hold.left_ms(self.now.lease_latest);
+        match &hold.request_id {
+            Some(request_id) if hold.is_open() => Found {
+                standing: Standing::Open { fence: hold.fence, request_id: request_id.clone() },
+                left_ms,
+                metadata: hold.metadata.clone(),
+            },
+            _ => Found { standing: Standing::Taken, left_ms, ..Found::free() },
+        }
+    }
+
+    /// The holds that are changed must be the caller's, and the new ones must be within the limits.
+    fn check_changes(&self, swap: &Swap, key: Option<&KeyName>) -> Result<(), Outcome> {
+        let (mut fences, mut places, mut bytes) = (0, 0, 0);
+        for step in &swap.steps {
+            let before = self.view.of(&step.lock).any();
+            if step.change.is_some() && before.is_some_and(|hold| !hold.is_of(key)) {
+                return Err(Outcome::OtherKey);
+            }
+            if let Some(Change::Take(ttl, labels)) = &step.change {
+                fences += 1;
+                places += u64::from(before.is_none());
+                let added = Record::restated_bytes(&self.open_hold(swap, &step.lock, (*ttl, labels), key));
+                bytes += added.saturating_sub(before.map_or(0, Record::restated_bytes));
+            }
+        }
+        // An end or a renewal is never refused, even above a limit that was lowered.
+        if fences == 0 { Ok(()) } else { self.has_room_for(key, (fences, places, bytes)) }
+    }
+
+    fn change(&mut self, swap: &Swap, Step { lock, change, .. }: &Step, key: Option<&KeyName>) {
+        let Some(change) = change else { return };
+        let before = self.view.of(lock).any().cloned();
+        match (change, before) {
+            (Change::Take(ttl, labels), before) => {
+                if let Some(before) = before {
+                    self.end(&before, DropReason::Released);
+                }
+                let token = (self.token)();
+                self.put(Hold { token, ..self.open_hold(swap, lock, (*ttl, labels), key) });
+            }
+            (Change::Retime(ttl, labels), Some(before)) => {
+                self.view.remove(&before);
+                let Hold { fence, token, acquired_at, .. } = before;
+                self.put(Hold { fence, token, acquired_at, ..self.open_hold(swap, lock, (*ttl, labels), key) });
+            }
+            (Change::End, Some(before)) => self.end(&before, DropReason::Released),
+            (Change::Retime(..) | Change::End, None) => unreachable!("the lock is open, as expected"),
+        }
+    }
+
+    /// The next hold, still without a token.
+    fn open_hold(&self, swap: &Swap, lock: &LockKey, (ttl, labels): (Ttl, &Metadata), key: Option<&KeyName>) -> Hold {
+        Hold {
+            lock: lock.clone(),
+            fence: Fence(self.view.last_fence().0 + 1),
+            token: Token([0; 16]),
+            owner: None,
+            request_id: Some(swap.request_id.clone()),
+            key: key.cloned(),
+            mode: Mode::Exclusive,
+            extent: Extent::via(Via::Redis),
+            ttl,
+            deadline: self.now.lease_latest.plus_ms(ttl.as_ms()),
+            delay_ms: 0,
+            acquired_at: self.now.wall,
+            metadata: labels.clone(),
+            cooldown: None,
+            done: false,
+        }
+    }
+}
