@@ -1,6 +1,6 @@
 //! The command line.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -428,6 +428,12 @@ pub(crate) struct DevArgs {
     /// reach it can take every lock.
     #[arg(long, value_name = "IP", default_value = "127.0.0.1", value_parser = crate::dev::parse_ip)]
     pub(crate) listen: IpAddr,
+    /// Serve Redis lock clients at this address, as in 127.0.0.1:6379. The other nodes use the next ports.
+    #[arg(long, value_name = "IP:PORT", value_parser = crate::dev::parse_redis_address)]
+    pub(crate) redis_listen: Option<SocketAddr>,
+    /// The TTL of a key that a Redis client sets without one, as in 10m [default: such keys are refused].
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse, requires = "redis_listen")]
+    pub(crate) redis_default_ttl: Option<Duration>,
     /// Don't start a killed node again. By default it starts after 3 s.
     #[arg(long)]
     pub(crate) no_restart: bool,

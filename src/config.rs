@@ -111,6 +111,14 @@ pub(crate) struct ServeOptions {
     #[arg(long, value_name = "N", value_parser = whole(0..=lineage::FENCE_FLOOR_MAX - 1))]
     pub(crate) fence_floor: Option<u64>,
 
+    /// Serve Redis lock clients at this address. TLS and API keys apply as for --listen [default: off].
+    #[arg(long, help_heading = "Redis clients", value_name = "HOST:PORT")]
+    pub(crate) redis_listen: Option<String>,
+    /// The TTL of a key that a Redis client sets without one, as in 10m. Such a lock ends after this time, and its holder
+    /// is not told [default: such keys are refused].
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    pub(crate) redis_default_ttl: Option<Duration>,
+
     /// The longest TTL that a client can ask for, in milliseconds. With a higher value, a dead holder can block a lock
     /// for longer.
     #[arg(long, help_heading = "Limits, the same on all nodes", value_name = "MS", default_value_t = TTL_MAX_MS_DEFAULT,

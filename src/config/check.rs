@@ -2,11 +2,11 @@
 
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use lockstead_client::Endpoint;
 use lockstead_client::api::rfc3339;
-use lockstead_core::{Fence, HoldOff, Key, Keys, WallTime};
+use lockstead_core::{Fence, HoldOff, Key, Keys, Ttl, WallTime};
 use lockstead_raft::{Backup, JoinAs, NewLineage, has_node};
 
 use super::{BackupKeys, ServeOptions};
@@ -18,6 +18,8 @@ pub(crate) struct NodeConfig {
     pub(crate) options: ServeOptions,
     pub(crate) listen: SocketAddr,
     pub(crate) peer_listen: SocketAddr,
+    pub(crate) redis_listen: Option<SocketAddr>,
+    pub(crate) redis_default_ttl_ms: Option<u64>,
     pub(crate) entry: Entry,
 }
 
@@ -59,8 +61,22 @@ impl NodeConfig {
                 "--peer-listen or --advertise-peer: another port is needed, because clients reach this node at {api}"
             ));
         }
-        Ok(Self { listen, peer_listen, entry: entry(&options)?, options })
+        let redis_listen = options.redis_listen.as_ref().map(|text| self::listen("--redis-listen", text, &options));
+        let redis_listen = redis_listen.transpose()?;
+        if let Some(taken) = redis_listen.filter(|redis| redis.port() != 0 && [listen, peer_listen].contains(redis)) {
+            return Err(format!(
+                "--redis-listen: another port is needed, because --listen or --peer-listen is {taken}"
+            ));
+        }
+        let redis_default_ttl_ms =
+            options.redis_default_ttl.map(|ttl| default_ttl_ms(ttl, options.ttl_max_ms)).transpose()?;
+        Ok(Self { listen, peer_listen, redis_listen, redis_default_ttl_ms, entry: entry(&options)?, options })
     }
+}
+
+fn default_ttl_ms(ttl: Duration, max_ms: u64) -> Result<u64, String> {
+    let ms = u64::try_from(ttl.as_millis()).ok().filter(|ms| (Ttl::MIN_MS..=max_ms).contains(ms));
+    ms.ok_or_else(|| format!("--redis-default-ttl: allowed: {} ms to {max_ms} ms (--ttl-max-ms)", Ttl::MIN_MS))
 }
 
 fn listen(option: &str, text: &str, options: &ServeOptions) -> Result<SocketAddr, String> {

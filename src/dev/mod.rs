@@ -82,14 +82,20 @@ impl<'a> Cluster<'a> {
         let ports = args.port..args.port + args.nodes;
         let addresses = |port| [(args.listen, port), (Ipv4Addr::LOCALHOST.into(), port + PEER_PORT_OFFSET)];
         ports.clone().flat_map(addresses).map(SocketAddr::from).try_for_each(check_free)?;
+        let redis: Vec<_> = (1..=args.nodes).filter_map(|id| redis_address(args, id)).collect();
+        redis.iter().copied().try_for_each(check_free_for_redis)?;
         let host = reached_at(args.listen);
         let certs = args.secure.then(|| data_dir.join("certs"));
         let scheme = if certs.is_some() { "https" } else { "http" };
         let endpoints: Vec<_> = ports.map(|port| format!("{scheme}://{}", SocketAddr::new(host, port))).collect();
         let endpoints = endpoints.join(",");
         let client = client(&endpoints, host, certs.as_deref())?;
-        if !args.secure && !args.listen.is_loopback() {
-            print(&format!("anyone who can reach {} can take every lock: add --secure to prevent that", args.listen));
+        if let Some(ip) = unguarded_address(args) {
+            print(&format!("anyone who can reach {ip} can take every lock: add --secure to prevent that"));
+        }
+        if !redis.is_empty() {
+            let addresses: Vec<_> = redis.iter().map(ToString::to_string).collect();
+            print(&format!("give a Redis client one of these addresses: {}", addresses.join(", ")));
         }
         print(&format!("the nodes write their logs to {}/node-*.log", shell_word(data_dir)));
         let nodes = (1..=args.nodes).map(|id| Node::start(id, args, data_dir, &endpoints)).collect::<Result<_, _>>()?;
@@ -196,6 +202,28 @@ fn check_free(address: SocketAddr) -> Result<(), Failure> {
         Failure::usage(format!("port {} can't be used: {error}. {advice}", address.port()))
     };
     TcpListener::bind(address).map(drop).map_err(taken)
+}
+
+fn check_free_for_redis(address: SocketAddr) -> Result<(), Failure> {
+    let unusable = |error| Failure::usage(format!("--redis-listen: {address} can't be used: {error}"));
+    TcpListener::bind(address).map(drop).map_err(unusable)
+}
+
+/// Where a node serves Redis clients.
+fn redis_address(args: &DevArgs, id: u16) -> Option<SocketAddr> {
+    args.redis_listen.map(|first| SocketAddr::new(first.ip(), first.port() + id - 1))
+}
+
+/// An address at which other hosts could take locks without a key.
+fn unguarded_address(args: &DevArgs) -> Option<IpAddr> {
+    let mut addresses = [args.listen].into_iter().chain(args.redis_listen.map(|address| address.ip()));
+    addresses.find(|ip| !args.secure && !ip.is_loopback())
+}
+
+/// Reads the value of `--redis-listen`.
+pub(crate) fn parse_redis_address(text: &str) -> Result<SocketAddr, &'static str> {
+    let address = text.parse().ok().filter(|address: &SocketAddr| (1..=65_400).contains(&address.port()));
+    address.ok_or("allowed: an IP address and a port from 1 to 65400, as in 127.0.0.1:6379")
 }
 
 /// Reads the value of `--listen`.

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{PEER_PORT_OFFSET, print, reached_at};
+use super::{PEER_PORT_OFFSET, print, reached_at, redis_address, unguarded_address};
 use crate::args::DevArgs;
 use crate::exit::{Exit, Failure};
 use crate::text::plain;
@@ -64,10 +64,16 @@ impl<'a> Node<'a> {
         if args.nodes > 1 {
             command.args(["--join", endpoints]);
         }
+        if let Some(address) = redis_address(args, id) {
+            command.args(["--redis-listen", &address.to_string()]);
+        }
+        if let Some(ttl) = args.redis_default_ttl {
+            command.args(["--redis-default-ttl", &format!("{}ms", ttl.as_millis())]);
+        }
         command.arg("--data-dir").arg(data_dir.join(format!("node-{id}")));
         if args.secure {
             command.arg("--tls-dir").arg(data_dir.join("certs/localhost"));
-        } else if !args.listen.is_loopback() {
+        } else if unguarded_address(args).is_some() {
             command.arg("--allow-unauthenticated");
         }
         command.stdin(Stdio::null()).stdout(log_end.try_clone()?).stderr(log_end);

@@ -48,6 +48,9 @@ pub(super) async fn wait_for_names(options: &ServeOptions) {
         return;
     }
     wait_for_name("--listen", &options.listen).await;
+    if let Some(address) = &options.redis_listen {
+        wait_for_name("--redis-listen", address).await;
+    }
     if why_not_local(&options.peer_listen).await.is_some() {
         tokio::select! {
             () = wait_for_name("--peer-listen", &options.peer_listen) => {}

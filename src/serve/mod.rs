@@ -140,6 +140,8 @@ async fn start(config: &NodeConfig, tls: Option<Tls>) -> Result<(Node, Addresses
     let data_dir = &config.options.data_dir;
     let api_listener = host::bind("--listen", config.listen, data_dir)?;
     let peer_listener = host::bind("--peer-listen", config.peer_listen, data_dir)?;
+    let redis_listener =
+        config.redis_listen.map(|address| host::bind("--redis-listen", address, data_dir)).transpose()?;
     let why = "this node waits until its name in --join resolves to its host: see its log";
     let addresses = tokio::select! {
         biased;
@@ -165,13 +167,20 @@ async fn start(config: &NodeConfig, tls: Option<Tls>) -> Result<(Node, Addresses
     let server_config = ServerConfig {
         ttl_ms_max: config.options.ttl_max_ms,
         overdue_after: config.options.overdue_after,
+        redis_default_ttl_ms: config.redis_default_ttl_ms,
         names: names(&config.options),
         drain_grace: DRAIN,
         log_lines: STDERR.counts().clone(),
         tls,
         ..ServerConfig::default()
     };
-    let server = lockstead_server::spawn(api_listener, replica.clone(), server_config, stop_serving.clone());
+    let server = lockstead_server::spawn_with_redis(
+        api_listener,
+        redis_listener,
+        replica.clone(),
+        server_config,
+        stop_serving.clone(),
+    );
     Ok((Node { replica, server, stop_serving }, addresses))
 }
 

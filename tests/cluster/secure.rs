@@ -53,9 +53,9 @@ fn includes(order: &[&str], given: &str, least: &str) -> bool {
     order.iter().skip_while(|known| **known != least).any(|known| *known == given)
 }
 
-struct Door {
-    certs: Certs,
-    address: SocketAddr,
+pub(crate) struct Door {
+    pub(crate) certs: Certs,
+    pub(crate) address: SocketAddr,
 }
 
 impl Door {
@@ -66,7 +66,7 @@ impl Door {
     }
 
     /// Runs the program as the administrator; what it prints.
-    fn run(&self, args: &[&str]) -> String {
+    pub(crate) fn run(&self, args: &[&str]) -> String {
         let mut command = Command::new(LOCKSTEAD);
         command.args(args).env("LOCKSTEAD_ENDPOINTS", format!("https://{}", self.address));
         command.env("LOCKSTEAD_CA", self.certs.dir().join("ca.pem"));

@@ -54,7 +54,8 @@ pub use members::{
 };
 pub use operate::{BreakAnswer, BreakBody, CheckAnswer, ListAnswer, ListedLock, WaitedForBody, WaitingAnswer};
 pub use query::{
-    CheckQuery, Consistency, GetQuery, HistoryQuery, JobQuery, JobsQuery, ListQuery, WaitingQuery, WatchQuery,
+    CheckQuery, Consistency, GetQuery, HistoryQuery, JobQuery, JobsQuery, ListQuery, TerraformQuery, WaitingQuery,
+    WatchQuery,
 };
 pub use read::parse;
 pub use refusal::{MoreDetail, NewerCode, Refusal};
@@ -106,6 +107,8 @@ pub const WAITING_PATH: &str = "/v1/locks/waiting";
 pub const WATCH_PATH: &str = "/v1/locks/watch";
 /// The path of history.
 pub const HISTORY_PATH: &str = "/v1/locks/history";
+/// Where Terraform locks and unlocks its state.
+pub const TERRAFORM_PATH: &str = "/v1/terraform";
 /// Where a lock is broken.
 pub const BREAK_PATH: &str = "/v1/admin/locks/break";
 /// The path of the answering node's view of the cluster.

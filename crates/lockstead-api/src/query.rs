@@ -9,11 +9,11 @@ use std::time::Duration;
 use lockstead_core::events::Watched;
 use lockstead_core::name::NAME_BYTES_MAX;
 use lockstead_core::units::FENCE_MAX;
-use lockstead_core::{Fence, LockKey, LockName};
+use lockstead_core::{Fence, LockKey, LockName, Ttl};
 
 use crate::error::{ErrorBody, ErrorCode};
 use crate::watch::EventId;
-use crate::{LISTED_MAX, OVERDUE_AFTER_MS_MAX};
+use crate::{LISTED_MAX, OVERDUE_AFTER_MS_MAX, QUEUED_MS_MAX, WAIT_MS_MAX};
 
 /// How many locks are shown if nobody says how many.
 const LISTED_DEFAULT: u64 = 100;
@@ -147,6 +147,43 @@ impl WaitingQuery {
     pub fn parse(query: &str) -> Result<Self, ErrorBody> {
         let [limit] = fields(query, ["limit"])?;
         Ok(Self { limit: listed_max(limit)? })
+    }
+}
+
+/// The query of `/v1/terraform`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TerraformQuery {
+    /// The lock.
+    pub lock: LockKey,
+    /// How long to wait for it, in milliseconds.
+    pub wait_ms: u64,
+    ttl_ms: u64,
+}
+
+impl TerraformQuery {
+    /// Reads a query, without its `?`.
+    ///
+    /// # Errors
+    /// What is wrong, as the body of a 400.
+    pub fn parse(query: &str) -> Result<Self, ErrorBody> {
+        let [name, ttl_ms, wait_ms] = fields(query, ["name", "ttl_ms", "wait_ms"])?;
+        Ok(Self {
+            lock: LockKey::in_default(&lock_name(name)?),
+            wait_ms: number("wait_ms", wait_ms, 0..=WAIT_MS_MAX, Some(0))?,
+            ttl_ms: number("ttl_ms", ttl_ms, Ttl::MIN_MS..=QUEUED_MS_MAX, Some(Ttl::MAX_MS_DEFAULT))?,
+        })
+    }
+
+    /// Its TTL, a day by default. Terraform never renews, so one above `ttl_ms_max` is not cut.
+    ///
+    /// # Errors
+    /// It is too long, as the body of a 400.
+    pub fn ttl(&self, ttl_ms_max: u64) -> Result<Ttl, ErrorBody> {
+        Ttl::from_request(Some(self.ttl_ms.try_into().unwrap_or(i64::MAX)), ttl_ms_max).map_err(|_| {
+            let allowed = format!("at most {ttl_ms_max} (--ttl-max-ms), not {}", self.ttl_ms);
+            ErrorBody::field(ErrorCode::InvalidTtl, "ttl_ms", allowed)
+        })
     }
 }
 

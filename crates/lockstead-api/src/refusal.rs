@@ -159,8 +159,8 @@ impl Refusal {
     #[must_use]
     pub fn needs_upgrade() -> Self {
         let message = format!(
-            "scheduled jobs, shared locks, semaphores and several locks at once need cluster level {}: upgrade all \
-             nodes, then run `lockstead upgrade finish`",
+            "scheduled jobs, shared locks, semaphores, several locks at once, Redis clients and Terraform need cluster \
+             level {}: upgrade all nodes, then run `lockstead upgrade finish`",
             Level::TWO
         );
         Self::new(NewerCode::NeedsUpgrade, message)

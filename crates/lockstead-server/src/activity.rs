@@ -47,6 +47,16 @@ impl Activity {
         ObservedBody { body, activity: Arc::clone(self) }
     }
 
+    /// A whole request is being answered.
+    pub(crate) fn enter_request(&self) {
+        self.enter(BUSY);
+    }
+
+    /// It has its answer.
+    pub(crate) fn leave_request(&self) {
+        self.enter(IDLE);
+    }
+
     /// A request ends with this body: now if it is whole, else with the end of its stream.
     pub(crate) fn end_with(self: Arc<Self>, body: axum::body::Body) -> axum::body::Body {
         if body.size_hint().exact().is_none() {

@@ -23,9 +23,9 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::access::Need;
 use crate::answer::{self, Answer, Asked, Refused};
+use crate::audit::Sender;
 use crate::body::read;
 use crate::calls::Calls;
-use crate::gate::{Sender, log_forbidden};
 use crate::locks::{TOKEN, check_acquire};
 use crate::node::Node;
 use crate::scheduled::Scheduled;
@@ -88,7 +88,7 @@ async fn batch<N: Node>(
         body.push(b'}');
         shared.http_metrics.answered(route, status, took);
         if status == StatusCode::FORBIDDEN {
-            log_forbidden(&shared, &by, sender, format!("POST {route}"));
+            shared.gate.log_forbidden(&by, sender, format!("POST {route}"));
         }
     }
     body.extend_from_slice(b"]}");

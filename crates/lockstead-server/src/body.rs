@@ -1,6 +1,6 @@
 //! Reads request bodies within their bounds, and refuses what stands where nothing may stand.
 
-use axum::body::HttpBody;
+use axum::body::{Bytes, HttpBody};
 use axum::extract::Request;
 use axum::http::Uri;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
@@ -17,19 +17,23 @@ pub(crate) async fn read<B: DeserializeOwned, T>(
     check: impl FnOnce(B) -> Result<T, &'static str>,
 ) -> Result<T, ErrorBody> {
     refuse_query(request.uri())?;
+    parse(&bytes_of(config, request).await?, config.ttl_ms_max, check)
+}
+
+/// Reads the body of a request as it is.
+pub(crate) async fn bytes_of(config: &ServerConfig, request: Request) -> Result<Bytes, ErrorBody> {
     let body = request.into_body();
     let declared_bytes = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
     if declared_bytes > config.body_bytes_max {
         return Err(too_large(config));
     }
     // The timer is only set if the body is not there yet.
-    let bytes = match timeout(config.body_timeout, Limited::new(body, config.body_bytes_max).collect()).await {
-        Ok(Ok(collected)) => collected.to_bytes(),
-        Ok(Err(error)) if error.is::<LengthLimitError>() => return Err(too_large(config)),
-        Ok(Err(_)) => return Err(ErrorBody::new(ErrorCode::InvalidJson, "the body could not be read to its end")),
-        Err(_) => return Err(ErrorBody::new(ErrorCode::RequestTimeout, "the body did not arrive in time")),
-    };
-    parse(&bytes, config.ttl_ms_max, check)
+    match timeout(config.body_timeout, Limited::new(body, config.body_bytes_max).collect()).await {
+        Ok(Ok(collected)) => Ok(collected.to_bytes()),
+        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(too_large(config)),
+        Ok(Err(_)) => Err(ErrorBody::new(ErrorCode::InvalidJson, "the body could not be read to its end")),
+        Err(_) => Err(ErrorBody::new(ErrorCode::RequestTimeout, "the body did not arrive in time")),
+    }
 }
 
 /// Refuses any query: a field that stands there would be ignored otherwise.

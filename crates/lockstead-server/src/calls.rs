@@ -12,9 +12,8 @@ use schemars::JsonSchema;
 use schemars::generate::{SchemaGenerator, SchemaSettings};
 use serde_json::{Map, Value, json};
 
-use crate::access::{Need, Route};
+use crate::access::{Matched, Need, Route, check_meant_for_us, gated};
 use crate::answer::{JSON, Refused};
-use crate::gate::{Matched, check_meant_for_us, gated};
 use crate::node::Node;
 use crate::state::Shared;
 
@@ -68,6 +67,7 @@ impl<N: Node> Calls<N> {
     }
 
     /// Adds a call, and what its caller needs. `route` has to answer this method.
+    #[expect(clippy::needless_pass_by_value, reason = "callers name a constant")]
     pub(crate) fn add(
         &mut self,
         need: Need,
@@ -77,7 +77,7 @@ impl<N: Node> Calls<N> {
         route: MethodRouter<Arc<Shared<N>>>,
     ) -> Operation<'_> {
         let verb = method.as_str().to_ascii_lowercase();
-        self.mount(Route { method, path, need }, route);
+        self.mount(Route { path, need }, route);
         let said = &mut self.paths.entry(path).or_insert_with(|| json!({}))[verb];
         *said = json!({"summary": about, "parameters": [], "responses": {}});
         let operation = Operation { said, schemas: &mut self.schemas };
@@ -87,7 +87,12 @@ impl<N: Node> Calls<N> {
 
     /// Adds a file of the web page. It is no call of the API.
     pub(crate) fn add_file(&mut self, path: &'static str, route: MethodRouter<Arc<Shared<N>>>) {
-        self.mount(Route { method: Method::GET, path, need: Need::Link }, route);
+        self.mount(Route { path, need: Need::Link }, route);
+    }
+
+    /// Adds the route for Terraform, whose methods the document can't describe.
+    pub(crate) fn add_for_terraform(&mut self, path: &'static str, route: MethodRouter<Arc<Shared<N>>>) {
+        self.mount(Route { path, need: Need::Password }, route);
     }
 
     /// Adds the schema of a type to the document, and gives a reference to it.
@@ -119,7 +124,7 @@ impl<N: Node> Calls<N> {
             "components": {"schemas": self.schemas.take_definitions(true)},
         });
         let document = document.to_string();
-        let route = Route { method: Method::GET, path: DOCUMENT_PATH, need: Need::Nothing };
+        let route = Route { path: DOCUMENT_PATH, need: Need::Nothing };
         self.mount(route, get(async || ([(CONTENT_TYPE, JSON)], document)));
         let patterns = self.patterns;
         let wrong_method = move |State(shared): State<Arc<Shared<N>>>, path: MatchedPath, request: Request| async move {

@@ -35,6 +35,8 @@ pub struct ServerConfig {
     pub drain_grace: Duration,
     /// A job is overdue this long after a period began. `None`: the period's length, at most 6 h.
     pub overdue_after: Option<Duration>,
+    /// The TTL of a key that a Redis client gives none, in milliseconds. `None`: such a key is refused.
+    pub redis_default_ttl_ms: Option<u64>,
     /// The node's certificates. `None`: plain HTTP, without keys.
     pub tls: Option<Tls>,
     /// No bound: what `/metrics` shows of the log of this process.
@@ -53,6 +55,7 @@ impl Default for ServerConfig {
             idle_timeout: Duration::from_secs(75),
             drain_grace: Duration::from_secs(5),
             overdue_after: None,
+            redis_default_ttl_ms: None,
             tls: None,
             log_lines: LogLines::default(),
         }

@@ -15,8 +15,9 @@ use lockstead_core::jobs::{Job, JobAction};
 use lockstead_core::{Caller, Op, Table, Target};
 use serde_json::json;
 
-use crate::access::{Need, Object};
+use crate::access::Need;
 use crate::answer::{self, Answer};
+use crate::audit::Object;
 use crate::body::read;
 use crate::calls::Calls;
 use crate::locks::{read_table, submit};

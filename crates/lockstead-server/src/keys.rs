@@ -14,8 +14,9 @@ use lockstead_core::{Caller, Denied, KeyAction, KeyChange, KeyName, Op, Target};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use crate::access::{Need, Object};
+use crate::access::Need;
 use crate::answer::{self, Answer, Asked};
+use crate::audit::Object;
 use crate::body::{read, refuse_query};
 use crate::calls::Calls;
 use crate::locks::READ_TIME_MAX;

@@ -1,9 +1,10 @@
-//! The HTTP interface of a node.
+//! What clients reach of a node: HTTP, and the protocol of Redis.
 //!
-//! [`serve`] accepts connections (`serve`), drives each under its timeouts (`connection`), passes requests through one
-//! service (`service`: adds headers, metrics, the log line) and the `gate` of their route (refuses pages of other sites
-//! and, by `access`, whoever lacks a key) to the handlers (`locks`, `batch`, `watch`, `jobs`, `cluster`, `members`,
-//! `upgrade`, `keys`, `health`, `page`). Each of these files adds its calls to `calls`, with what they say of themselves in `GET /openapi.json`.
+//! [`serve`] accepts connections (`serve`, `socket`), drives each under its timeouts (`connection`), passes requests through one
+//! service (`service`: adds headers, metrics, the log line) and the checks of their route (`access`: refuses pages of other
+//! sites, and asks the `gate` about keys) to the handlers (`locks`, `batch`, `terraform`, `watch`, `jobs`, `cluster`,
+//! `members`, `upgrade`, `keys`, `health`, `page`). Each of these files adds its calls to `calls`, with what they say of
+//! themselves in `GET /openapi.json`. `redis` serves its own connections, behind the same gate.
 //!
 //! This crate is internal to the `lockstead` program. Its public names stay, but its types may gain fields and variants.
 //!
@@ -12,13 +13,14 @@
 //!    between: the time left of a hold is that of its writing.
 //! 2. A client that leaves drops the future of its request, which withdraws a waiter. What would change something is
 //!    not begun, nor gone on with, once its client has left.
-//! 3. Every route says what its caller needs, and `calls` wraps it in its gate as it is added.
+//! 3. Every route says what its caller needs, and `calls` wraps it in its checks as it is added.
 //! 4. No token, owner or secret of a key reaches a log line of this crate or a metric's label. Lines of what operators did name keys,
 //!    and the locks that they broke, with the reason.
 
 mod access;
 mod activity;
 mod answer;
+mod audit;
 mod batch;
 mod body;
 mod browser;
@@ -40,12 +42,15 @@ mod metrics;
 mod node;
 mod page;
 mod pager;
+mod redis;
 mod scheduled;
 mod serve;
 mod service;
+mod socket;
 mod starting;
 mod state;
 mod streams;
+mod terraform;
 pub mod timetable;
 mod upgrade;
 mod waiting_room;
@@ -55,5 +60,5 @@ mod watcher;
 pub use config::ServerConfig;
 pub use metrics::LogLines;
 pub use node::{Admin, Locks, Node};
-pub use serve::{serve, spawn};
+pub use serve::{serve, serve_with_redis, spawn, spawn_with_redis};
 pub use starting::serve_while_starting;

@@ -19,8 +19,9 @@ use lockstead_core::{
 };
 use serde_json::json;
 
-use crate::access::{Need, Object};
+use crate::access::Need;
 use crate::answer::{self, Answer, Asked, Refused};
+use crate::audit::Object;
 use crate::body::read;
 use crate::calls::Calls;
 use crate::node::{Locks, Node};
@@ -166,10 +167,9 @@ fn add_reads<N: Node>(calls: &mut Calls<N>) {
 async fn acquire<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
     let ttl_ms_max = shared.config.ttl_ms_max;
     let (mut asked, scheduled, acquire) = read(&shared.config, request, |body| check_acquire(body, ttl_ms_max)).await?;
-    let key = || shared.node.with_keys(|keys| keys.of_caller(&by).cloned());
     let _places = match acquire.wait_ms {
         0 => None,
-        _ => Some(shared.waiting_room.enter(key(), acquire.terms().locks().count())?),
+        _ => Some(shared.gate.wait(&by, acquire.terms().locks().count())?),
     };
     let reply = if let Some(scheduled) = scheduled {
         Box::pin(scheduled.acquire(&shared.node, by.0, acquire, &mut asked)).await?.deliver()?

@@ -14,11 +14,11 @@ use lockstead_api::{
     LeaderBody, MEMBER_PATH, MEMBERS_PATH, MemberAnswer, MemberChange, MemberRequest, MembershipId, PROMOTE_PATH,
     TermsBody, parse_if_match, parse_member_id,
 };
-use lockstead_core::{Caller, NodeId, Verb};
+use lockstead_core::{Caller, NodeId, Target, Verb};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use crate::access::{self, Need};
+use crate::access::Need;
 use crate::answer::{self, Answer, Refused};
 use crate::body::read;
 use crate::calls::{Calls, Operation};
@@ -129,7 +129,7 @@ async fn change<N: Node, B: DeserializeOwned>(
     let if_match = if_match(request.headers())?;
     let request = MemberRequest { if_match, ..read(&shared.config, request, check).await? };
     // The body may have been long in coming.
-    access::check(shared, &by, Verb::Admin).await?;
+    shared.gate.check(&by, Verb::Admin, Target::Cluster).await?;
     let reply = shared.node.change_members(request).await?;
     Ok(with_etag(answer::ok(&reply), Some(reply.membership)))
 }

@@ -25,11 +25,18 @@ struct RouteLabels {
     route: &'static str,
 }
 
-/// The metrics of the HTTP interface.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct CommandLabels {
+    command: String,
+    result: &'static str,
+}
+
+/// The metrics of what clients ask.
 #[derive(Debug)]
 pub(crate) struct HttpMetrics {
     requests: Family<RequestLabels, Counter>,
     request_seconds: Family<RouteLabels, Histogram, fn() -> Histogram>,
+    redis_commands: Family<CommandLabels, Counter>,
     pub(crate) connections: Gauge,
 }
 
@@ -38,6 +45,7 @@ impl HttpMetrics {
         let metrics = Self {
             requests: Family::default(),
             request_seconds: Family::new_with_constructor(|| Histogram::new(SECONDS_BUCKETS)),
+            redis_commands: Family::default(),
             connections: Gauge::default(),
         };
         registry.register("lockstead_http_requests", "Responses, by route and status code", metrics.requests.clone());
@@ -47,6 +55,8 @@ impl HttpMetrics {
             Unit::Seconds,
             metrics.request_seconds.clone(),
         );
+        let text = "Replies to Redis clients, by command and result";
+        registry.register("lockstead_redis_commands", text, metrics.redis_commands.clone());
         registry.register("lockstead_http_connections", "Open connections", metrics.connections.clone());
         metrics
     }
@@ -54,6 +64,11 @@ impl HttpMetrics {
     pub(crate) fn answered(&self, route: &'static str, status: StatusCode, took: Duration) {
         self.requests.get_or_create(&RequestLabels { route, code: status.as_u16() }).inc();
         self.request_seconds.get_or_create(&RouteLabels { route }).observe(took.as_secs_f64());
+    }
+
+    /// `command` is never one that a client made up.
+    pub(crate) fn answered_redis(&self, command: &str, result: &'static str) {
+        self.redis_commands.get_or_create(&CommandLabels { command: command.to_owned(), result }).inc();
     }
 }
 

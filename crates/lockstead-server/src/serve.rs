@@ -4,8 +4,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join;
 use lockstead_raft::Replica;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -14,8 +15,9 @@ use tracing::{info, warn};
 
 use crate::config::ServerConfig;
 use crate::connection;
-use crate::connections::Connections;
+use crate::connections::{Connections, Member};
 use crate::node::Node;
+use crate::redis::Redis;
 use crate::service::HttpService;
 use crate::state::Shared;
 
@@ -38,37 +40,72 @@ pub async fn serve<N: Node>(
     config: ServerConfig,
     shutdown: CancellationToken,
 ) -> io::Result<()> {
+    serve_with_redis(listener, None, node, config, shutdown).await
+}
+
+/// As [`serve`], and serves Redis clients on a second listener, if there is one. Both share one budget of connections.
+///
+/// # Errors
+/// As of [`serve`], or the threads for scripts can't be started.
+pub async fn serve_with_redis<N: Node>(
+    listener: TcpListener,
+    redis_listener: Option<TcpListener>,
+    node: N,
+    config: ServerConfig,
+    shutdown: CancellationToken,
+) -> io::Result<()> {
     let address = listener.local_addr()?;
     let shared = Arc::new(Shared::new(node, config, address.ip().to_canonical().is_loopback(), shutdown.clone()));
-    let gauge = shared.http_metrics.connections.clone();
-    let connections = Arc::new(Connections::new(shared.config.connections_max, gauge, shutdown.clone()));
-    let (service, tracker) = (HttpService::new(shared), TaskTracker::new());
+    let redis = match redis_listener {
+        Some(listener) => {
+            info!("listening for Redis clients on {}", listener.local_addr()?);
+            Some((listener, Arc::new(Redis::start(Arc::clone(&shared))?)))
+        }
+        None => None,
+    };
+    let (service, tracker) = (HttpService::new(Arc::clone(&shared)), TaskTracker::new());
     info!("listening for clients on {address}");
-    shutdown.run_until_cancelled(accept_all(&listener, &connections, &service, &tracker, &shutdown)).await;
-    drop(listener);
+    let http = accept_all(listener, &shared.gate.connections, |stream, member| {
+        tracker.spawn(connection::run(stream, service.clone(), member));
+    });
+    let redis = async {
+        let Some((listener, redis)) = redis else { return };
+        let serve = |stream, member| {
+            let redis = Arc::clone(&redis);
+            tracker.spawn(async move { redis.run(stream, member).await });
+        };
+        accept_all(listener, &shared.gate.connections, serve).await;
+    };
+    shutdown.run_until_cancelled(join(http, redis)).await;
     tracker.close();
     tracker.wait().await;
     Ok(())
 }
 
-/// Runs [`serve`] for a real node in a task. It is not generic, so the server is compiled here and not in each caller.
-#[inline(never)]
+/// Runs [`serve`] for a real node in a task.
 pub fn spawn(
     listener: TcpListener,
     replica: Arc<Replica>,
     config: ServerConfig,
     shutdown: CancellationToken,
 ) -> JoinHandle<io::Result<()>> {
-    tokio::spawn(serve(listener, replica, config, shutdown))
+    spawn_with_redis(listener, None, replica, config, shutdown)
 }
 
-async fn accept_all<N: Node>(
-    listener: &TcpListener,
-    connections: &Arc<Connections>,
-    service: &HttpService<N>,
-    tracker: &TaskTracker,
-    shutdown: &CancellationToken,
-) {
+/// Runs [`serve_with_redis`] for a real node in a task. It is not generic, so the server is compiled here and not in each
+/// caller.
+#[inline(never)]
+pub fn spawn_with_redis(
+    listener: TcpListener,
+    redis_listener: Option<TcpListener>,
+    replica: Arc<Replica>,
+    config: ServerConfig,
+    shutdown: CancellationToken,
+) -> JoinHandle<io::Result<()>> {
+    tokio::spawn(serve_with_redis(listener, redis_listener, replica, config, shutdown))
+}
+
+async fn accept_all(listener: TcpListener, connections: &Arc<Connections>, serve: impl Fn(TcpStream, Member)) {
     let mut said: Option<Instant> = None;
     loop {
         match listener.accept().await {
@@ -77,12 +114,7 @@ async fn accept_all<N: Node>(
                 let slot = connections.slot().await;
                 // Only costs latency if it fails, and it fails only if the connection is gone already.
                 let _gone = stream.set_nodelay(true);
-                let member = connections.add(client.ip(), slot);
-                let (service, shutdown) = (service.clone(), shutdown.clone());
-                tracker.spawn(async move {
-                    connection::run(stream, service, Arc::clone(&member.activity), member.close.clone(), shutdown)
-                        .await;
-                });
+                serve(stream, connections.add(client.ip(), slot));
             }
             Err(error) if is_of_the_connection(&error) => {}
             Err(error) => {

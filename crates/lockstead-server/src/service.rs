@@ -18,14 +18,14 @@ use lockstead_raft::SubmitError;
 use tower::Service;
 use tracing::debug;
 
+use crate::access::Matched;
 use crate::activity::Activity;
 use crate::answer::Refused;
 use crate::calls::Calls;
-use crate::connection::Client;
-use crate::gate::Matched;
 use crate::node::Node;
+use crate::socket::Client;
 use crate::state::Shared;
-use crate::{batch, cluster, health, jobs, keys, locks, members, page, upgrade, watch};
+use crate::{batch, cluster, health, jobs, keys, locks, members, page, terraform, upgrade, watch};
 
 /// The router, and what each answer gets on top of it.
 #[derive(Clone)]
@@ -39,6 +39,7 @@ impl<N: Node> HttpService<N> {
         let mut calls = Calls::new(Arc::clone(&shared));
         locks::add(&mut calls);
         batch::add(&mut calls);
+        terraform::add(&mut calls);
         watch::add(&mut calls);
         jobs::add(&mut calls);
         cluster::add(&mut calls);

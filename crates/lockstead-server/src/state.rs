@@ -1,22 +1,20 @@
 //! What all requests share.
 
-use std::sync::Arc;
-
 use lockstead_core::{Caller, LockKey};
 use prometheus_client::registry::Registry;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use crate::access::{PerSecond, REFUSALS_PER_SECOND, UNKNOWN_KEYS_PER_SECOND};
 use crate::cluster_metrics::ClusterMetrics;
 use crate::config::{ServerConfig, waits_max};
+use crate::connections::Connections;
+use crate::gate::Gate;
 use crate::job_metrics::JobMetrics;
 use crate::leader_headers::LeaderHeaders;
 use crate::metrics::HttpMetrics;
 use crate::node::Node;
 use crate::pager::Pager;
 use crate::streams::Streams;
-use crate::waiting_room::WaitingRoom;
 
 /// The budget of lists and histories: about a tenth of a core.
 const LISTED_BYTES_PER_SECOND: u32 = 8_000_000;
@@ -30,7 +28,7 @@ pub(crate) struct Shared<N> {
     pub(crate) config: ServerConfig,
     pub(crate) registry: Registry,
     pub(crate) http_metrics: HttpMetrics,
-    pub(crate) waiting_room: Arc<WaitingRoom>,
+    pub(crate) gate: Gate<N>,
     /// A permit for each operation of a batch that is being worked on.
     pub(crate) batch_room: Semaphore,
     pub(crate) pager: Pager,
@@ -38,9 +36,6 @@ pub(crate) struct Shared<N> {
     /// Cancelled once the server stops.
     pub(crate) shutdown: CancellationToken,
     pub(crate) leader_headers: LeaderHeaders,
-    pub(crate) unknown_keys: PerSecond,
-    /// Log lines of calls that a key was not enough for.
-    pub(crate) refusals: Arc<PerSecond>,
     /// The names of this node, if it listens on loopback only.
     pub(crate) loopback_names: Option<Vec<String>>,
 }
@@ -54,22 +49,20 @@ impl<N: Node> Shared<N> {
         config.log_lines.register(of_the_node);
         of_the_node.register_collector(Box::new(ClusterMetrics { node: node.clone(), tls: config.tls.clone() }));
         of_the_node.register_collector(Box::new(JobMetrics::new(node.clone(), config.overdue_after)));
-        let waits_max = waits_max(config.connections_max);
-        let streams = Streams::new(waits_max, of_the_node);
+        let streams = Streams::new(waits_max(config.connections_max), of_the_node);
+        let connections = Connections::new(config.connections_max, http_metrics.connections.clone(), shutdown.clone());
         let loopback_names = on_loopback.then(|| config.names.clone());
         Self {
+            gate: Gate::new(node.clone(), &config, connections),
             node,
             config,
             registry,
             http_metrics,
-            waiting_room: Arc::new(WaitingRoom::new(waits_max)),
             batch_room: Semaphore::new(BATCHED_AT_ONCE),
             pager: Pager::new(LISTED_BYTES_PER_SECOND),
             streams,
             shutdown,
             leader_headers: LeaderHeaders::default(),
-            unknown_keys: PerSecond::new(UNKNOWN_KEYS_PER_SECOND),
-            refusals: Arc::new(PerSecond::new(REFUSALS_PER_SECOND)),
             loopback_names,
         }
     }

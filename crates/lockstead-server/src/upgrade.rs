@@ -7,10 +7,10 @@ use axum::extract::{Request, State};
 use axum::http::Method;
 use axum::routing::{get, post};
 use lockstead_api::{ErrorCode, FinishUpgradeAnswer, UPGRADE_FINISH_PATH, UPGRADE_PATH, UpgradeAnswer};
-use lockstead_core::{Caller, Verb};
+use lockstead_core::{Caller, Target, Verb};
 use serde_json::json;
 
-use crate::access::{self, Need};
+use crate::access::Need;
 use crate::answer::{self, Answer};
 use crate::body::{read, refuse_query};
 use crate::calls::Calls;
@@ -43,6 +43,6 @@ async fn status<N: Node>(State(shared): State<Arc<Shared<N>>>, request: Request)
 async fn finish<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
     read(&shared.config, request, |Nothing {}| Ok(())).await?;
     // The key may have been revoked while the body arrived.
-    access::check(&shared, &by, Verb::Admin).await?;
+    shared.gate.check(&by, Verb::Admin, Target::Cluster).await?;
     Ok(answer::ok(&shared.node.finish_upgrade().await?))
 }

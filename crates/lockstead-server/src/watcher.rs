@@ -66,8 +66,7 @@ impl<N: Node> Watcher<N> {
     pub(crate) async fn begin(shared: Arc<Shared<N>>, by: Caller, query: WatchQuery) -> Result<Self, Refused> {
         let WatchQuery { watched, has_renewals, after, .. } = query;
         let stream_place = Arc::clone(&shared.streams.places).try_acquire_owned().map_err(|_| overloaded())?;
-        let key = shared.node.with_keys(|keys| keys.of_caller(&by).cloned());
-        let place = shared.waiting_room.enter(key, 1).map_err(|_| overloaded())?;
+        let place = shared.gate.wait(&by, 1).map_err(|_| overloaded())?;
         read_table(&shared, &by, target_of(&watched), |_| ()).await?;
         let cluster = shared.node.cluster_id().ok_or(SubmitError::CatchingUp)?;
 

@@ -1,0 +1,277 @@
+//! The commands about keys, carried out on a copy of their locks.
+
+use lockstead_core::swap::{Change, Found, STEPS_MAX, Standing, Step};
+use lockstead_core::{LockKey, LockName, Metadata, Ttl};
+use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, percent_encode};
+
+use super::resp::Reply;
+
+/// The label with the value of a key.
+const VALUE_LABEL: &str = "lockstead.redis";
+/// The label of a key that was given no TTL.
+const NO_TTL_LABEL: &str = "lockstead.redis.no_ttl";
+const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
+const VALUE_BYTES_MAX: usize = 1_024;
+/// The value of a lock that no Redis client holds.
+const TAKEN_VALUE: &str = "(held in Lockstead)";
+/// How many letters of an unknown command are repeated.
+const SHOWN_LETTERS_MAX: usize = 40;
+
+/// The text of an error, with its code as the first word.
+pub(super) type Failure = String;
+
+/// How long keys last.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Ttls {
+    pub(super) max_ms: u64,
+    /// For a key that is given none.
+    pub(super) default_ms: Option<u64>,
+}
+
+/// The keys of a command or a script, and what has become of them so far.
+#[derive(Clone, Debug)]
+pub(super) struct Draft {
+    entries: Vec<Entry>,
+    ttls: Ttls,
+}
+
+#[derive(Clone, Debug)]
+struct Entry {
+    key: Vec<u8>,
+    lock: LockKey,
+    found: Standing,
+    /// `None` if the key does not exist.
+    value: Option<Vec<u8>>,
+    /// `None` if it has no TTL.
+    left_ms: Option<u64>,
+    /// Its time was set.
+    is_timed: bool,
+    /// It was deleted, or got another value.
+    is_replaced: bool,
+}
+
+/// What the names of the locks of a database begin with.
+pub(super) fn prefix_of(database: u8) -> String {
+    if database == 0 { String::new() } else { format!("db{database}/") }
+}
+
+/// The keys among the arguments of a command; `None` if it is no command about keys.
+pub(super) fn keys_of<'a>(command: &str, arguments: &'a [Vec<u8>]) -> Option<&'a [Vec<u8>]> {
+    match command {
+        "del" | "unlink" | "exists" => Some(arguments),
+        "set" | "setnx" | "setex" | "psetex" | "get" | "ttl" | "pttl" | "expire" | "pexpire" | "lockstead.fence" => {
+            Some(&arguments[..arguments.len().min(1)])
+        }
+        _ => None,
+    }
+}
+
+pub(super) fn unknown(command: &str) -> Failure {
+    format!("ERR unknown command '{command:.SHOWN_LETTERS_MAX$}': Lockstead keeps locks, not data")
+}
+
+pub(super) fn wrong_arguments(command: &str) -> Failure {
+    format!("ERR wrong number of arguments for '{command}' command")
+}
+
+pub(super) fn syntax_error() -> Failure {
+    "ERR syntax error".to_owned()
+}
+
+pub(super) fn integer(text: &[u8]) -> Result<i64, Failure> {
+    let number = str::from_utf8(text).ok().and_then(|text| text.parse().ok());
+    number.ok_or_else(|| "ERR value is not an integer or out of range".to_owned())
+}
+
+impl Draft {
+    /// These keys of a database, as if none of them existed.
+    pub(super) fn new(database: u8, keys: &[Vec<u8>], ttls: Ttls) -> Result<Self, Failure> {
+        let mut entries = Vec::<Entry>::new();
+        for key in keys {
+            if entries.iter().any(|entry| entry.key == *key) {
+                continue;
+            }
+            if entries.len() == STEPS_MAX {
+                return Err(format!("ERR more than {STEPS_MAX} keys"));
+            }
+            let text = str::from_utf8(key).ok().filter(|text| !text.is_empty());
+            let name = text.and_then(|text| LockName::parse(&(prefix_of(database) + text)).ok());
+            let name = name.ok_or_else(|| format!("ERR a key must be {}", LockName::ALLOWED))?;
+            entries.push(Entry::new(key.clone(), LockKey::in_default(&name), Found::free()));
+        }
+        Ok(Self { entries, ttls })
+    }
+
+    pub(super) fn has_keys(&self) -> bool {
+        !self.entries.is_empty()
+    }
+
+    /// The same keys, as the leader has found them.
+    pub(super) fn as_found(&self, found: Vec<Found>) -> Self {
+        let entry = |(entry, found): (&Entry, Found)| Entry::new(entry.key.clone(), entry.lock.clone(), found);
+        Self { entries: self.entries.iter().zip(found).map(entry).collect(), ttls: self.ttls }
+    }
+
+    /// What is expected of each lock, and what is to become of it.
+    pub(super) fn steps(&self) -> Result<Vec<Step>, Failure> {
+        self.entries.iter().map(|entry| Ok(entry.step(entry.change(self.ttls)?))).collect()
+    }
+
+    /// What is expected of each lock, if nothing is changed.
+    pub(super) fn looks(&self) -> Vec<Step> {
+        self.entries.iter().map(|entry| entry.step(None)).collect()
+    }
+
+    /// Carries out a command, whose name is in lower case.
+    pub(super) fn run(&mut self, command: &str, arguments: &[Vec<u8>]) -> Result<Reply, Failure> {
+        let unit_ms = if command.starts_with('p') { 1 } else { 1_000 };
+        match (command, arguments) {
+            ("set", [key, value, options @ ..]) => self.set_with(key, value, options),
+            ("setnx", [key, value]) => Ok(Reply::number(self.set(key, value, None, Some(false))?)),
+            ("setex" | "psetex", [key, time, value]) => {
+                let ttl_ms = self.ttl_ms(time, unit_ms)?.ok_or_else(|| invalid_time(command))?;
+                self.set(key, value, Some(ttl_ms), None).map(|_| Reply::ok())
+            }
+            ("get", [key]) => Ok(self.entry(key)?.value.clone().map_or(Reply::Nil, Reply::Bulk)),
+            ("exists", [_, ..]) => self.count(arguments, |entry| Ok(entry.value.is_some())),
+            ("del" | "unlink", [_, ..]) => self.count(arguments, Entry::delete),
+            ("ttl" | "pttl", [key]) => Ok(match self.entry(key)? {
+                Entry { value: None, .. } => Reply::Integer(-2),
+                Entry { left_ms: None, .. } => Reply::Integer(-1),
+                Entry { left_ms: Some(left_ms), .. } => Reply::number((*left_ms + unit_ms / 2) / unit_ms),
+            }),
+            ("expire" | "pexpire", [key, time]) => {
+                let ttl_ms = self.ttl_ms(time, unit_ms)?;
+                let entry = self.entry(key)?;
+                Ok(Reply::number(if let Some(ttl_ms) = ttl_ms { entry.expire(ttl_ms) } else { entry.delete() }?))
+            }
+            ("expire" | "pexpire", [_, _, ..]) => Err(syntax_error()),
+            ("lockstead.fence", [key, value]) => Ok(match self.entry(key)? {
+                Entry { found: Standing::Open { fence, .. }, value: Some(own), is_replaced: false, .. }
+                    if own == value =>
+                {
+                    Reply::number(fence.0)
+                }
+                _ => Reply::Nil,
+            }),
+            _ if keys_of(command, arguments).is_some() => Err(wrong_arguments(command)),
+            _ => Err(unknown(command)),
+        }
+    }
+
+    fn entry(&mut self, key: &[u8]) -> Result<&mut Entry, Failure> {
+        let entry = self.entries.iter_mut().find(|entry| entry.key == key);
+        entry.ok_or_else(|| "ERR a script may only use the keys that it is given".to_owned())
+    }
+
+    /// Does something to each key, or to none; for how many that was true.
+    fn count(&mut self, keys: &[Vec<u8>], each: fn(&mut Entry) -> Result<bool, Failure>) -> Result<Reply, Failure> {
+        let mut changed = self.clone();
+        let count = keys.iter().map(|key| each(changed.entry(key)?).map(i64::from)).sum::<Result<_, _>>()?;
+        *self = changed;
+        Ok(Reply::Integer(count))
+    }
+
+    /// A time that a command names, in milliseconds; `None` if it is 0 or less.
+    fn ttl_ms(&self, time: &[u8], unit_ms: u64) -> Result<Option<u64>, Failure> {
+        let ms = u64::try_from(integer(time)?).unwrap_or(0).saturating_mul(unit_ms);
+        if ms > self.ttls.max_ms {
+            return Err(too_long(self.ttls));
+        }
+        Ok((ms > 0).then(|| ms.max(Ttl::MIN_MS)))
+    }
+
+    fn set_with(&mut self, key: &[u8], value: &[u8], options: &[Vec<u8>]) -> Result<Reply, Failure> {
+        let (mut ttl_ms, mut if_exists, mut options) = (None, None, options.iter());
+        while let Some(option) = options.next() {
+            match option.to_ascii_lowercase().as_slice() {
+                condition @ (b"nx" | b"xx") if if_exists.is_none() => if_exists = Some(condition == b"xx"),
+                unit @ (b"ex" | b"px") if ttl_ms.is_none() => {
+                    let (time, unit_ms) =
+                        (options.next().ok_or_else(syntax_error)?, if unit == b"ex" { 1_000 } else { 1 });
+                    ttl_ms = Some(self.ttl_ms(time, unit_ms)?.ok_or_else(|| invalid_time("set"))?);
+                }
+                _ => return Err(syntax_error()),
+            }
+        }
+        Ok(if self.set(key, value, ttl_ms, if_exists)? { Reply::ok() } else { Reply::Nil })
+    }
+
+    /// Whether the key was set.
+    fn set(&mut self, key: &[u8], value: &[u8], ttl_ms: Option<u64>, if_exists: Option<bool>) -> Result<bool, Failure> {
+        if value.len() > VALUE_BYTES_MAX {
+            return Err(format!("ERR value is longer than {VALUE_BYTES_MAX} bytes"));
+        }
+        let entry = self.entry(key)?;
+        if if_exists.is_some_and(|wanted| wanted != entry.value.is_some()) {
+            return Ok(false);
+        }
+        entry.must_be_changeable()?;
+        entry.is_replaced |= entry.value.as_deref() != Some(value);
+        (entry.value, entry.left_ms, entry.is_timed) = (Some(value.to_vec()), ttl_ms, true);
+        Ok(true)
+    }
+}
+
+impl Entry {
+    fn new(key: Vec<u8>, lock: LockKey, Found { standing, left_ms, metadata }: Found) -> Self {
+        let labels = metadata.labels();
+        let label = |wanted| labels.iter().find(|(name, _)| *name == wanted).map(|(_, text)| *text);
+        let value = match standing {
+            Standing::Free => None,
+            Standing::Open { .. } => Some(percent_decode_str(label(VALUE_LABEL).unwrap_or_default()).collect()),
+            Standing::Taken => Some(TAKEN_VALUE.into()),
+        };
+        let left_ms = label(NO_TTL_LABEL).is_none().then_some(left_ms);
+        Self { key, lock, found: standing, value, left_ms, is_timed: false, is_replaced: false }
+    }
+
+    fn must_be_changeable(&self) -> Result<(), Failure> {
+        if self.found == Standing::Taken {
+            Err("ERR the lock is not held by a Redis client".to_owned())
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Whether it existed.
+    fn delete(&mut self) -> Result<bool, Failure> {
+        self.must_be_changeable()?;
+        self.is_replaced = true;
+        Ok(self.value.take().is_some())
+    }
+
+    /// Whether it exists.
+    fn expire(&mut self, ttl_ms: u64) -> Result<bool, Failure> {
+        self.must_be_changeable()?;
+        (self.left_ms, self.is_timed) = (Some(ttl_ms), true);
+        Ok(self.value.is_some())
+    }
+
+    fn step(&self, change: Option<Change>) -> Step {
+        Step { lock: self.lock.clone(), expected: self.found.clone(), change }
+    }
+
+    fn change(&self, ttls: Ttls) -> Result<Option<Change>, Failure> {
+        let Some(value) = &self.value else { return Ok((self.found != Standing::Free).then_some(Change::End)) };
+        if !self.is_timed {
+            return Ok(None);
+        }
+        let no_ttl = "ERR a lock needs an expire time: give one, or start Lockstead with --redis-default-ttl";
+        let ttl_ms = self.left_ms.or(ttls.default_ms).ok_or(no_ttl)?;
+        let ttl =
+            Ttl::from_request(Some(ttl_ms.try_into().unwrap_or(i64::MAX)), ttls.max_ms).map_err(|_| too_long(ttls))?;
+        let mut labels = vec![(VALUE_LABEL.to_owned(), percent_encode(value, ESCAPED).to_string())];
+        labels.extend(self.left_ms.is_none().then(|| (NO_TTL_LABEL.to_owned(), String::new())));
+        let labels = Metadata::parse(labels).map_err(|error| format!("ERR {error}"))?;
+        Ok(Some(if self.is_replaced { Change::Take(ttl, labels) } else { Change::Retime(ttl, labels) }))
+    }
+}
+
+fn too_long(ttls: Ttls) -> Failure {
+    format!("ERR expire time is above the longest TTL of {} ms", ttls.max_ms)
+}
+
+fn invalid_time(command: &str) -> Failure {
+    format!("ERR invalid expire time in '{command}' command")
+}

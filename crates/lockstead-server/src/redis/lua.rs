@@ -1,0 +1,187 @@
+//! One evaluation of a script, in a fresh state that can reach nothing but its draft.
+//!
+//! Invariant: no function of the environment runs for long without an instruction of Lua in between, and none catches an
+//! error. So the limits hold.
+
+use std::cell::{Cell, RefCell};
+use std::time::Duration;
+
+use mlua::chunk::ChunkMode;
+use mlua::{Function, HookTriggers, Lua, LuaOptions, StdLib, Table, Value, Variadic, VmState};
+use rustix::time::{ClockId, clock_gettime};
+
+use super::draft::{Draft, Failure, unknown};
+use super::resp::Reply;
+
+const MEMORY_BYTES_MAX: usize = 1 << 20;
+const INSTRUCTIONS_MAX: u32 = 10_000;
+const CPU_TIME_MAX: Duration = Duration::from_millis(20);
+/// The limits are checked after so many instructions.
+const CHECK_EVERY: u32 = 100;
+/// The most bytes of the arguments of one command, and of an answer.
+const BYTES_MAX: usize = 128 * 1_024;
+/// The most letters of an error.
+const ERROR_LETTERS_MAX: usize = 300;
+/// What python-redis-lock's scripts push to, to wake their waiters.
+pub(super) const SIGNAL_PREFIX: &[u8] = b"lock-signal:";
+
+/// Evaluates a script.
+///
+/// # Errors
+/// The script has failed: nothing of the draft counts.
+pub(super) fn evaluate(
+    source: &[u8],
+    keys: &[Vec<u8>],
+    arguments: &[Vec<u8>],
+    draft: &mut Draft,
+) -> Result<Reply, Failure> {
+    let (draft, failed_call) = (RefCell::new(draft), Cell::new(None));
+    let evaluated = Lua::new_with(StdLib::STRING | StdLib::TABLE | StdLib::MATH, LuaOptions::new()).and_then(|lua| {
+        lua.scope(|scope| {
+            let call = scope.create_function(|lua, parts: Variadic<Value>| {
+                let reply = run(&mut draft.borrow_mut(), &parts).map_err(|failure| {
+                    failed_call.set(Some(failure));
+                    mlua::Error::runtime("a command has failed")
+                });
+                to_lua(lua, reply?)
+            })?;
+            let pcall = scope.create_function(|lua, parts: Variadic<Value>| {
+                to_lua(lua, run(&mut draft.borrow_mut(), &parts).unwrap_or_else(Reply::Error))
+            })?;
+            let environment = environment(&lua, call, pcall)?;
+            for (name, texts) in [("KEYS", keys), ("ARGV", arguments)] {
+                let texts = texts.iter().map(|text| lua.create_string(text)).collect::<Result<Vec<_>, _>>()?;
+                environment.raw_set(name, texts)?;
+            }
+            set_limits(&lua)?;
+            let script = lua.load(source).set_name("=script").set_mode(ChunkMode::Text).set_environment(environment);
+            from_lua(&script.call(())?, &mut { BYTES_MAX }, false)
+        })
+    });
+    evaluated.map_err(|error| failed_call.take().unwrap_or_else(|| format!("ERR script: {}", why(&error))))
+}
+
+fn environment(lua: &Lua, call: Function, pcall: Function) -> mlua::Result<Table> {
+    let globals = lua.globals();
+    let part_of = |table: &Table, names: &[&str]| {
+        let part = lua.create_table_with_capacity(0, names.len())?;
+        names.iter().try_for_each(|name| part.raw_set(*name, table.raw_get::<Value>(*name)?)).map(|()| part)
+    };
+    let environment = part_of(&globals, &["tonumber", "tostring", "type", "pairs", "ipairs", "error", "assert"])?;
+    environment.raw_set("math", part_of(&globals.raw_get("math")?, &["floor", "ceil", "min", "max"])?)?;
+    environment.raw_set("unpack", globals.raw_get::<Table>("table")?.raw_get::<Value>("unpack")?)?;
+    environment.raw_set("table", lua.create_table_from([("insert", lua.create_function(insert)?)])?)?;
+
+    // Methods of strings reach the real table.
+    let real: Table = globals.raw_get("string")?;
+    let string = part_of(&real, &["sub", "len", "lower", "upper"])?;
+    real.clear()?;
+    string.for_each(|name: Value, function: Value| real.raw_set(name, function))?;
+    environment.raw_set("string", real)?;
+
+    let reply =
+        |field: &'static str| lua.create_function(move |lua, text: Value| lua.create_table_from([(field, text)]));
+    let redis = [("call", call), ("pcall", pcall), ("status_reply", reply("ok")?), ("error_reply", reply("err")?)];
+    environment.raw_set("redis", lua.create_table_from(redis)?)?;
+    Ok(environment)
+}
+
+/// Lua's own would move the elements up to a length that a few keys can make as high as 2^62.
+fn insert(_: &Lua, (table, rest): (Table, Variadic<Value>)) -> mlua::Result<()> {
+    match &rest[..] {
+        _ if table.raw_len() > INSTRUCTIONS_MAX as usize => Err(mlua::Error::runtime("the table is too long")),
+        [value] => table.raw_push(value),
+        [Value::Integer(position), value] => table.raw_insert(*position, value),
+        _ => Err(mlua::Error::runtime("wrong arguments to 'insert'")),
+    }
+}
+
+fn set_limits(lua: &Lua) -> mlua::Result<()> {
+    lua.set_memory_limit(MEMORY_BYTES_MAX)?;
+    let (ends, instructions) = (cpu_time() + CPU_TIME_MAX, Cell::new(0));
+    lua.set_hook(HookTriggers::new().every_nth_instruction(CHECK_EVERY), move |_, _| {
+        instructions.update(|so_far| so_far + CHECK_EVERY);
+        if instructions.get() > INSTRUCTIONS_MAX {
+            Err(mlua::Error::runtime(format!("it takes more than {INSTRUCTIONS_MAX} instructions")))
+        } else if cpu_time() > ends {
+            Err(mlua::Error::runtime(format!("it takes more than {} ms", CPU_TIME_MAX.as_millis())))
+        } else {
+            Ok(VmState::Continue)
+        }
+    })
+}
+
+/// The CPU time of this thread.
+pub(super) fn cpu_time() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
+}
+
+/// Carries out what a script has given to `redis.call`.
+fn run(draft: &mut Draft, parts: &[Value]) -> Result<Reply, Failure> {
+    let mut room = BYTES_MAX;
+    let text = |part: &Value| match part {
+        Value::String(text) => copy_within(&text.as_bytes(), &mut room).ok_or("ERR script: a command is too long"),
+        Value::Integer(number) => Ok(number.to_string().into_bytes()),
+        // A whole float has no decimals here, as in Lua 5.1.
+        Value::Number(number) => Ok(number.to_string().into_bytes()),
+        _ => Err("ERR script: the arguments of a command must be strings or numbers"),
+    };
+    let parts = parts.iter().map(text).collect::<Result<Vec<_>, _>>()?;
+    let (command, arguments) = parts.split_first().ok_or("ERR script: a command needs a name")?;
+    match (String::from_utf8_lossy(command).to_ascii_lowercase().as_str(), arguments) {
+        ("lpush", [list, _]) if list.starts_with(SIGNAL_PREFIX) => Ok(Reply::Integer(1)),
+        (command @ "lockstead.fence", _) => Err(unknown(command)),
+        (command, arguments) => draft.run(command, arguments),
+    }
+}
+
+fn copy_within(bytes: &[u8], room: &mut usize) -> Option<Vec<u8>> {
+    *room = room.checked_sub(bytes.len())?;
+    Some(bytes.to_vec())
+}
+
+fn to_lua(lua: &Lua, reply: Reply) -> mlua::Result<Value> {
+    Ok(match reply {
+        Reply::Status(text) => Value::Table(lua.create_table_from([("ok", text)])?),
+        Reply::Error(text) => Value::Table(lua.create_table_from([("err", text)])?),
+        Reply::Integer(number) => Value::Integer(number),
+        Reply::Bulk(bytes) => Value::String(lua.create_string(bytes)?),
+        // No command of a script answers with a list.
+        Reply::Nil | Reply::NilArray | Reply::Array(_) | Reply::Map(_) => Value::Boolean(false),
+    })
+}
+
+/// `room` counts down the bytes of the answer: a list can name one long string many times.
+fn from_lua(value: &Value, room: &mut usize, is_in_list: bool) -> mlua::Result<Reply> {
+    let mut copy = |text: &mlua::LuaString| {
+        copy_within(&text.as_bytes(), room).ok_or_else(|| mlua::Error::runtime("its answer has more than 128 KiB"))
+    };
+    let line = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
+    Ok(match value {
+        Value::Boolean(true) => Reply::Integer(1),
+        Value::Integer(number) => Reply::Integer(*number),
+        #[expect(clippy::cast_possible_truncation, reason = "Redis cuts the decimals off too")]
+        Value::Number(number) => Reply::Integer(*number as i64),
+        Value::String(text) => Reply::Bulk(copy(text)?),
+        Value::Table(table) => match (table.raw_get("err")?, table.raw_get("ok")?) {
+            (Value::String(text), _) => Reply::Error(line(copy(&text)?)),
+            (_, Value::String(text)) => Reply::Status(line(copy(&text)?)),
+            _ if is_in_list => return Err(mlua::Error::runtime("its answer is nested")),
+            _ => Reply::Array(
+                table.sequence_values().map(|item| from_lua(&item?, room, true)).collect::<Result<_, _>>()?,
+            ),
+        },
+        _ => Reply::Nil,
+    })
+}
+
+fn why(error: &mlua::Error) -> String {
+    let text = match error {
+        mlua::Error::CallbackError { cause, .. } => return why(cause),
+        mlua::Error::MemoryError(_) => "it takes more than 1 MiB of memory",
+        mlua::Error::RuntimeError(text) | mlua::Error::SyntaxError { message: text, .. } => text,
+        other => &other.to_string(),
+    };
+    // Without the stack trace.
+    text.lines().next().unwrap_or_default().chars().take(ERROR_LETTERS_MAX).collect()
+}
