@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Clients of all languages share twenty locks while nodes are killed, stopped and restarted.
+"""Clients of all languages and Redis clients share twenty locks while nodes are killed, stopped and restarted.
 
     tests/conformance/chaos.py --seconds 60
 
-Some of the clients are stopped for a while, too. What the guards said of themselves becomes a history for the checker of
-lockstead-chaos, which finds two that counted on one lock at the same time. It needs that program and `lockstead`, as
-`cargo build --workspace` leaves them.
+Some of the native clients are stopped for a while, too. What their guards said of themselves, and what the Redis clients
+may count on, becomes a history for the checker of lockstead-chaos. That finds two that counted on one lock at the same
+time, and fences that don't rise. It needs that program and `lockstead`, as `cargo build --workspace` leaves them.
 """
 
 import argparse
@@ -22,8 +22,10 @@ from pathlib import Path
 
 from cluster import Cluster, Node
 from driver import LANGUAGES, PROGRAM, Driver, command_of
+from redis_clients import RedisClient
 
-LOCKS, CLIENTS_OF_EACH = 20, 4
+LOCKS = [f"chaos/{number}" for number in range(20)]
+CLIENTS_OF_EACH, REDIS_CLIENTS = 4, 8
 
 
 class History:
@@ -41,10 +43,10 @@ class History:
     def now_us(self):
         return (time.monotonic_ns() - self.begun) // 1_000
 
-    def note(self, client, lock, sent_us, op, answer):
+    def note(self, client, lock, sent_us, op, answer, received_us=None):
         call = {"record": "call", "id": next(self.numbers), "client": client, "lock": lock, "op": op, "answer": answer}
         # It may have asked any node, and some of them were down.
-        call |= {"node": 0, "excuse": "node_killed", "sent_us": sent_us, "received_us": self.now_us()}
+        call |= {"node": 0, "excuse": "node_killed", "sent_us": sent_us, "received_us": received_us or self.now_us()}
         self.records.append(call)
 
     def save(self, path):
@@ -57,7 +59,7 @@ def work(client, driver, history, until):
     """Takes one lock after the other until it is time. Returns how often it got one, did not, and lost one."""
     dice, seen = random.Random(client), Counter()
     while time.monotonic() < until:
-        lock, ttl_ms = f"chaos/{dice.randrange(LOCKS)}", dice.choice([1_000, 2_000, 5_000])
+        lock, ttl_ms = dice.choice(LOCKS), dice.choice([1_000, 2_000, 5_000])
         sent_us = history.now_us()
         taken = driver("lock", name=lock, ttl=ttl_ms / 1_000, wait=dice.choice([0, 1, 5]))
         if taken.get("error") in ("held", "unavailable"):
@@ -123,21 +125,29 @@ def main():
     with tempfile.TemporaryDirectory(prefix="lockstead-conformance-") as folder:
         folder = Path(folder)
         commands = {language: command_of(language, binary, folder) for language in languages}
-        cluster, history = Cluster(3, binary, folder / "nodes"), History()
+        cluster, history = Cluster(3, binary, folder / "nodes", speaks_redis=True), History()
         until = time.monotonic() + args.seconds
-        with ThreadPoolExecutor(len(languages) * CLIENTS_OF_EACH) as pool:
+        with ThreadPoolExecutor(len(languages) * CLIENTS_OF_EACH + REDIS_CLIENTS) as pool:
             drivers = [Driver(commands[language], cluster.endpoints) for language in languages * CLIENTS_OF_EACH]
             working = [pool.submit(work, client, driver, history, until) for client, driver in enumerate(drivers)]
+            groups = {language: working[number :: len(languages)] for number, language in enumerate(languages)}
+            redis = [RedisClient(len(drivers) + n, cluster.redis_addresses, history) for n in range(REDIS_CLIENTS)]
+            groups["redis"] = [pool.submit(client.work, LOCKS, until) for client in redis]
             print(f"faults: {dict(disturb(cluster, drivers, until))}")
         saved = args.history or folder / "history.jsonl"
         history.save(saved)
         cluster.end()
-        for number, language in enumerate(languages):
-            seen = sum((client.result() for client in working[number :: len(languages)]), Counter())
-            print(f"{language}: {dict(seen)}")
-            if seen["taken"] < args.seconds / 4:
-                return f"{language} took too few locks to mean anything"
-        return subprocess.run([binary.parent / "lockstead-chaos", "check", saved], check=False).returncode
+        taken = {}
+        for group, clients in groups.items():
+            seen = sum((client.result() for client in clients), Counter())
+            print(f"{group}: {dict(seen)}")
+            taken[group] = seen["taken"]
+        native = sum(taken[language] for language in languages)
+        print(f"locks taken: {native} by native clients, {taken['redis']} by Redis clients", flush=True)
+        checked = subprocess.run([binary.parent / "lockstead-chaos", "check", saved], check=False)
+        if idle := [group for group, count in taken.items() if count < max(args.seconds / 4, 1)]:
+            return f"{', '.join(idle)} took too few locks to mean anything"
+        return checked.returncode
 
 
 if __name__ == "__main__":

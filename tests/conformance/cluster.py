@@ -106,7 +106,7 @@ class Node:
 class Cluster:
     """Nodes that founded a cluster together. What is asked of it, the first node answers that can."""
 
-    def __init__(self, size, binary, folder, speaks_tls=False):
+    def __init__(self, size, binary, folder, speaks_tls=False, speaks_redis=False):
         folder.mkdir()
         self.certificates = Certificates(binary, folder / "certificates") if speaks_tls else None
         self.nodes = [Node(number, binary, folder, self.certificates) for number in range(1, size + 1)]
@@ -114,6 +114,9 @@ class Cluster:
             founders = ",".join(node.address for node in self.nodes)
             for node in self.nodes:
                 node.command += ["--join", founders]
+        self.redis_addresses = [(LOOPBACK, free_port()) for _ in self.nodes if speaks_redis]
+        for node, (host, port) in zip(self.nodes, self.redis_addresses, strict=False):
+            node.command += ["--redis-listen", f"{host}:{port}"]
         for node in self.nodes:
             node.start()
         self.until_ready()
