@@ -6,6 +6,7 @@ keys:
   a-name-that-is-as-long-as-a-name-may-get: {allow: ["admin:*"], overlap: 1h 30m}
 storage: {size: 10Gi, className: fast}
 service: {type: LoadBalancer, annotations: {example.com/internal: "true"}}
+redis: {port: 6380, defaultTtl: 1m 30s}
 clusterDomain: example.org
 listen: "[::]"
 extraArgs: [--ttl-max-ms, "3600000"]

@@ -147,11 +147,39 @@ def test_odd_release_names_get_valid_names_of_their_own(release):
         ("restore.secret=backup", "needs restore.keys"),
         ("extraArgs={--node-id=1}", "can't have --node-id"),
         ("extraArgs={--holders-are-dead}", "can't have --holders-are-dead"),
+        ("extraArgs={--redis-listen=0.0.0.0:6379}", "set redis.port"),
+        ("redis.port=7501", "neither 7401 nor 7501"),
+        ("redis.port=379", "1024 or higher"),
+        ("redis.defaultTtl=10m", "needs redis.port"),
+        ("redis.port=6379,redis.defaultTtl=600", "defaultTtl"),
         ("podLabels.lockstead/size=x", "can't have lockstead/size"),
     ],
 )
 def test_wrong_values_are_refused(api, value, message):
     assert message in Release(api, "default").refusal("template", value)
+
+
+@both_helms
+def test_redis_is_off_by_default_and_only_the_service_for_clients_leads_to_it(release):
+    def redis(*values):
+        objects = accepted(release, *values)
+        [node] = objects["StatefulSet"][0]["spec"]["template"]["spec"]["containers"]
+        targets = {port["name"]: port["containerPort"] for port in node["ports"]}
+        routes = [
+            (service["metadata"]["name"], port["port"], targets[port["targetPort"]])
+            for service in objects["Service"]
+            for port in service["spec"]["ports"]
+            if port["name"] == "redis"
+        ]
+        return [word for word in node["args"] if "redis" in word], routes
+
+    # The values of an older chart have no `redis`.
+    assert redis() == redis("redis=null") == ([], [])
+    assert redis("redis.port=6379") == (["--redis-listen=0.0.0.0:6379"], [(release.name, 6379, 6379)])
+    options = ["--redis-listen=[::]:6380", "--redis-default-ttl=1m 30s"]
+    assert redis(*VARIANTS["all else"]) == (options, [(release.name, 6380, 6380)])
+    notes = release.helm("install", "--dry-run=server", "redis.port=6379").stdout
+    assert f"rediss://{release.name}.{release.namespace}.svc.cluster.local:6379" in notes
 
 
 def test_the_service_monitor_has_a_key_and_the_labels_that_the_alerts_use(release):

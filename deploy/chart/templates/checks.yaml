@@ -23,10 +23,21 @@
 {{- if and .Values.restore.secret (not .Values.restore.keys) }}
   {{- fail "restore.secret needs restore.keys: keep or drop the API keys in the backup." }}
 {{- end }}
+{{- /* After --reuse-values from an older chart, there is no .Values.redis. */}}
+{{- $redisPort := int (.Values.redis).port }}
+{{- if and (.Values.redis).defaultTtl (not $redisPort) }}
+  {{- fail "redis.defaultTtl needs redis.port." }}
+{{- end }}
+{{- if and $redisPort (or (lt $redisPort 1024) (has $redisPort (list 7401 7501))) }}
+  {{- fail "redis.port must be 1024 or higher, because the nodes don't run as root, and neither 7401 nor 7501." }}
+{{- end }}
 {{- $own := "node-id|data-dir|(peer-)?listen|advertise(-peer)?|tls-dir|bootstrap|join|learner|standby|replace-lost|restore|keys|hold-off|holders-are-dead|fence-floor" }}
 {{- range .Values.extraArgs }}
   {{- if regexMatch (printf "^--(%s|config)(=|$)" $own) . }}
     {{- fail (printf "extraArgs can't have %s: the chart decides how a node finds its place in the cluster." .) }}
+  {{- end }}
+  {{- if hasPrefix "--redis-" . }}
+    {{- fail (printf "extraArgs can't have %s: set redis.port and redis.defaultTtl." .) }}
   {{- end }}
 {{- end }}
 {{- range $label, $_ := .Values.podLabels }}

@@ -16,6 +16,9 @@ spec:
     {{- end }}
   ports:
     - {name: client, port: 7401, targetPort: client}
+    {{- with (.Values.redis).port }}
+    - {name: redis, port: {{ int . }}, targetPort: redis}
+    {{- end }}
 ---
 # A name for each node. Nodes must find each other before they can get ready.
 apiVersion: v1

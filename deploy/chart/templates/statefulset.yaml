@@ -85,6 +85,12 @@ spec:
             {{- if .Values.restore.secret }}
             - --config=/restore/$(POD_NAME).toml
             {{- end }}
+            {{- with (.Values.redis).port }}
+            - --redis-listen={{ $.Values.listen }}:{{ int . }}
+            {{- end }}
+            {{- with (.Values.redis).defaultTtl }}
+            - --redis-default-ttl={{ . }}
+            {{- end }}
             {{- range .Values.extraArgs }}
             - {{ quote . }}
             {{- end }}
@@ -100,6 +106,9 @@ spec:
           ports:
             - {name: client, containerPort: 7401}
             - {name: peer, containerPort: 7501}
+            {{- with (.Values.redis).port }}
+            - {name: redis, containerPort: {{ int . }}}
+            {{- end }}
           startupProbe:
             httpGet: {path: /livez, port: client, scheme: {{ $scheme }}}
             periodSeconds: 2
