@@ -70,7 +70,7 @@ struct Crowd {
 
 impl Crowd {
     fn start(cluster: &Cluster, ttl: Duration) -> Self {
-        let endpoints = Vec::from_iter(cluster.apis().iter().map(|api| api.address.to_string()));
+        let endpoints = cluster.apis().iter().map(|api| api.address.to_string()).collect::<Vec<_>>();
         let (runtime, client) = (Runtime::new().unwrap(), Client::connect(&endpoints.join(",")).unwrap());
         let mut crowd = Self { runtime, callers: JoinSet::new(), claims: Arc::default(), is_stopped: Arc::default() };
         for caller in 0..CALLERS {

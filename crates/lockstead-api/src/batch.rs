@@ -13,7 +13,8 @@ use crate::refusal::Refusal;
 /// The most operations in a batch.
 pub const BATCH_OPERATIONS_MAX: usize = 256;
 /// What the field `operations` may be.
-pub(crate) const OPERATIONS: &str = "a list of objects that have one field each: acquire, renew or release";
+pub(crate) const OPERATIONS: &str =
+    "a list of objects that have one field each, acquire, renew or release, whose value is an object";
 
 /// Independent operations. It is no transaction: they are decided in any order, and each succeeds or fails alone.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -53,8 +54,10 @@ impl<'a> Operation<'a> {
     /// # Errors
     /// It is none, as the body of a 400.
     pub fn parse(text: &'a RawValue) -> Result<Self, ErrorBody> {
-        serde_json::from_str(text.get())
-            .map_err(|_| ErrorBody::field(ErrorCode::InvalidField, "operations", OPERATIONS))
+        let has_object =
+            |(Self::Acquire(body) | Self::Renew(body) | Self::Release(body)): &Self| body.get().starts_with('{');
+        let operation = serde_json::from_str(text.get()).ok().filter(has_object);
+        operation.ok_or_else(|| ErrorBody::field(ErrorCode::InvalidField, "operations", OPERATIONS))
     }
 }
 

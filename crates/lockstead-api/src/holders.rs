@@ -2,7 +2,7 @@
 //!
 //! The older types without these can't gain fields, so the types here wrap them, and read the answers of older nodes too.
 
-use lockstead_core::{HolderView, LockKey, LockView, TermsView, Unshown, WaiterView};
+use lockstead_core::{HolderView, LockKey, LockView, TermsView, Unshown, Via, WaiterView};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -20,19 +20,27 @@ pub struct Terms {
     pub permits: u32,
     /// The most permits that may be taken in all while it holds: 1 if it is exclusive, null if there is no limit.
     pub limit: Option<u32>,
+    /// `redis` or `terraform`, if it has come through that protocol. Unlike a label, no client can set this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub via: Option<String>,
 }
 
 /// An older node names no terms. All its locks are exclusive.
 impl Default for Terms {
     fn default() -> Self {
-        Self { names: Vec::new(), permits: 1, limit: Some(1) }
+        Self { names: Vec::new(), permits: 1, limit: Some(1), via: None }
     }
 }
 
 impl Terms {
     fn new(name: &str, terms: &TermsView) -> Self {
         let names = if terms.locks.is_empty() { vec![name.to_owned()] } else { names_of(&terms.locks) };
-        Self { names, permits: terms.share.permits(), limit: terms.share.limit() }
+        let via = match terms.via {
+            Via::Native => None,
+            Via::Redis => Some("redis".to_owned()),
+            Via::Terraform => Some("terraform".to_owned()),
+        };
+        Self { names, permits: terms.share.permits(), limit: terms.share.limit(), via }
     }
 }
 
@@ -85,7 +93,8 @@ fn exclusive() -> LockMode {
 #[schemars(!from)]
 #[non_exhaustive]
 pub struct Holders {
-    /// Who holds the lock, the oldest first: at most 100, and fewer if they have long names or labels.
+    /// Who holds the lock, the oldest first: at most 100, and fewer if they have long names or labels. If very many
+    /// requests are refused at once, a refusal may show only the oldest.
     pub holders: Vec<Holder>,
     /// How many holders it has in all.
     pub holder_count: u64,

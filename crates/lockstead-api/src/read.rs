@@ -83,6 +83,7 @@ fn broken_rule(fault: &str) -> Option<ErrorBody> {
             let allowed = "given only for one exclusive lock, and without owner and unless_done";
             ErrorBody::field(ErrorCode::InvalidField, "schedule", allowed)
         }
+        "wait_ms of a batch" => ErrorBody::field(ErrorCode::InvalidWait, "wait_ms", "0 in a batch"),
         "no schedule" => ErrorBody::field(ErrorCode::InvalidField, "schedule", "given if zone or at is"),
         _ => return None,
     })

@@ -57,10 +57,9 @@ impl Asker<'_> {
         Ok(said)
     }
 
-    /// Sends a request in a batch if others like it are under way. A repeat goes alone: it needs a new connection.
+    /// Sends a request in a batch if others like it are under way.
     async fn send(self, endpoint: &Endpoint, plan: &Plan, sending: &Sending) -> Result<Said, Silence> {
-        let kind = plan.kind.as_ref().filter(|_| sending.connection == Connection::Pooled);
-        let counted = kind.map(|kind| (kind, self.batches.count(kind)));
+        let counted = plan.kind.as_ref().map(|kind| (kind, self.batches.count(kind)));
         if let Some((kind, under_way)) = &counted
             && under_way.has_company
             && self.router.takes_batches(endpoint)

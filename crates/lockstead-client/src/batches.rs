@@ -157,7 +157,8 @@ impl Batch {
     fn tell_each(self, said: &Said, BatchAnswer { answers, .. }: BatchAnswer<'_>) {
         for (sender, answer) in self.shares.into_iter().zip(answers) {
             let share = match StatusCode::from_u16(answer.status).unwrap_or(StatusCode::BAD_GATEWAY) {
-                StatusCode::PAYLOAD_TOO_LARGE => Share::GoAlone,
+                // Alone, a refused key is read from its file again.
+                StatusCode::PAYLOAD_TOO_LARGE | StatusCode::UNAUTHORIZED => Share::GoAlone,
                 // A copy, so that an answer that is kept does not keep all others.
                 status => Share::Said(said.with(status, Bytes::copy_from_slice(answer.body.get().as_bytes()))),
             };
@@ -180,7 +181,7 @@ impl Carrier {
         let sending = Sending::new(Connection::Pooled, Duration::MAX);
         let response = tokio::select! {
             biased;
-            () = self.may_arrive.closed() => return,
+            () = self.may_arrive.closed() => return self.router.batch_failed(endpoint),
             response = self.exchange.send(endpoint, &call, self.router.cluster(), &sending) => response,
         };
         if let Ok(said @ Said { status: StatusCode::OK, .. }) = &response

@@ -77,6 +77,7 @@ pub(crate) struct Tries<'a> {
     pace: Pace,
     /// How many waits were closed without an answer.
     abandoned: u32,
+    has_asked: bool,
     backoff: Backoff,
     troubles: Troubles,
 }
@@ -141,7 +142,7 @@ impl<'a> Tries<'a> {
             answer_grace: if wait.is_some() { ANSWER_GRACE.min(timeout) } else { ANSWER_GRACE },
         };
         let (backoff, troubles) = (Backoff::new(), Troubles::default());
-        Self { asker, copies, started, deadline, timeout, pace, abandoned: 0, backoff, troubles }
+        Self { asker, copies, started, deadline, timeout, pace, abandoned: 0, has_asked: false, backoff, troubles }
     }
 
     /// Tries of a renewal, until `time_max` has passed. They don't slow down: after an outage a lock has little time
@@ -288,7 +289,11 @@ impl<'a> Tries<'a> {
         Open { endpoint, asked: Instant::now(), stage: Stage::Greeting, sending, is_reported: false, answer }
     }
 
-    fn request(&self, endpoint: Endpoint, connection: Connection, stage: Stage, plan: Plan) -> Open<'a> {
+    fn request(&mut self, endpoint: Endpoint, connection: Connection, stage: Stage, mut plan: Plan) -> Open<'a> {
+        // Only a first try may go in a batch, so whatever goes wrong with batches costs a call one try at most.
+        if std::mem::replace(&mut self.has_asked, true) {
+            plan.kind = None;
+        }
         let sending = Arc::new(Sending::new(connection, self.time_for(plan.wait)));
         let (asker, to, how) = (self.asker, endpoint.clone(), Arc::clone(&sending));
         let (is_watched, abandoned) = (self.copies == Copies::One, self.abandoned);

@@ -10,8 +10,8 @@ use axum::http::{Method, StatusCode};
 use axum::routing::post;
 use futures::future::join_all;
 use lockstead_api::{
-    ACQUIRE_PATH, BATCH_OPERATIONS_MAX, BATCH_PATH, BatchAnswer, BatchBody, ErrorBody, ErrorCode, Operation,
-    RELEASE_PATH, RENEW_PATH, REQUEST_GRACE_MS, Refusal, ReleaseRequest, RenewBody, parse,
+    ACQUIRE_PATH, AcquireRequest, BATCH_OPERATIONS_MAX, BATCH_PATH, BatchAnswer, BatchBody, ErrorBody, ErrorCode,
+    Operation, RELEASE_PATH, RENEW_PATH, REQUEST_GRACE_MS, Refusal, ReleaseRequest, RenewBody, parse,
 };
 use lockstead_core::{Acquire, Caller, Op, Outcome};
 use lockstead_raft::Undelivered;
@@ -32,7 +32,7 @@ use crate::scheduled::Scheduled;
 use crate::state::Shared;
 
 /// A response that has so many bytes takes no further list of holders.
-const RESPONSE_FULL_BYTES: usize = 1 << 20;
+const RESPONSE_FULL_BYTES: usize = 256 * 1_024;
 
 /// An operation whose fields are in order.
 enum Checked {
@@ -41,8 +41,7 @@ enum Checked {
 }
 
 pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
-    let about =
-        "Acquire without a wait, renew or release up to 256 locks in one request. Each operation has its own answer.";
+    let about = "Acquire without a wait, renew or release up to 256 locks in one request. Each operation has its own answer. It is no transaction, and the operations are decided in any order.";
     calls
         .add(Need::Key, Method::POST, BATCH_PATH, about, post(batch::<N>))
         .takes::<BatchBody>(&json!({"operations": [
@@ -130,11 +129,12 @@ async fn decide<'a, N: Node>(
 fn check(text: &RawValue, ttl_ms_max: u64) -> (&'static str, Result<(Asked, Checked), ErrorBody>) {
     match Operation::parse(text) {
         Ok(Operation::Acquire(body)) => {
-            let acquire = parse(body.get().as_bytes(), ttl_ms_max, |body| check_acquire(body, ttl_ms_max));
-            let checked = acquire.and_then(|(asked, scheduled, acquire)| match scheduled {
-                _ if acquire.wait_ms > 0 => Err(ErrorBody::field(ErrorCode::InvalidWait, "wait_ms", "0 in a batch")),
-                Some(scheduled) => Ok((asked, Checked::Scheduled(scheduled, acquire))),
-                None => Ok((asked, Checked::Plain(Op::Acquire(acquire)))),
+            let acquire = parse(body.get().as_bytes(), ttl_ms_max, |body: AcquireRequest| {
+                if body.wait_ms > Some(0) { Err("wait_ms of a batch") } else { check_acquire(body, ttl_ms_max) }
+            });
+            let checked = acquire.map(|(asked, scheduled, acquire)| match scheduled {
+                Some(scheduled) => (asked, Checked::Scheduled(scheduled, acquire)),
+                None => (asked, Checked::Plain(Op::Acquire(acquire))),
             });
             (ACQUIRE_PATH, checked)
         }

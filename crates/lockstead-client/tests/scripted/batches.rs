@@ -16,7 +16,7 @@ const RELEASED: &str = r#"{"name":"l"}"#;
 
 fn answers(each: &[(u16, &str)]) -> String {
     let answer = |(status, body): &(u16, &str)| format!(r#"{{"status":{status},"body":{body}}}"#);
-    format!(r#"{{"answers":[{}]}}"#, Vec::from_iter(each.iter().map(answer)).join(","))
+    format!(r#"{{"answers":[{}]}}"#, each.iter().map(answer).collect::<Vec<_>>().join(","))
 }
 
 fn targets(node: &FakeNode) -> Vec<String> {
@@ -61,7 +61,7 @@ async fn calls_at_the_same_time_share_a_request_and_each_gets_its_own_answer() {
 async fn batches_keep_their_limits_and_their_kinds_apart() {
     let node = FakeNode::start_hanging().await;
     let client = client(&[&node.endpoint]);
-    let renewals = Vec::from_iter((0..40).map(|_| renewal(&"\0".repeat(1_024))));
+    let renewals = (0..40).map(|_| renewal(&"\0".repeat(1_024))).collect::<Vec<_>>();
     let (owner, request_id) = (Some("ann".to_owned()), Some("0123456789abcdef".to_owned()));
     let alone = [Acquire { owner, ..acquire(Wait::No) }, Acquire { request_id, ..acquire(Wait::No) }];
     let calls = async {
@@ -76,7 +76,7 @@ async fn batches_keep_their_limits_and_their_kinds_apart() {
         _ = calls => panic!("they were answered"),
         () = until(|| sent() >= 642) => {}
     }
-    let batches = Vec::from_iter(node.asked().into_iter().filter(|asked| asked.target == BATCH));
+    let batches = node.asked().into_iter().filter(|asked| asked.target == BATCH).collect::<Vec<_>>();
     assert!((8..=20).contains(&batches.len()), "{}", batches.len());
     for batch in &batches {
         assert!(operations(batch).len() <= 256 && batch.body.to_string().len() <= 65_536);
@@ -93,6 +93,7 @@ async fn after_a_batch_that_fails_as_a_whole_the_calls_go_alone() {
         Step::Stranger(502, "bad gateway".to_owned()),
         say(200, &answers(&[(200, RELEASED)])),
         Step::HangUp,
+        Step::Hang,
     ];
     for failure in failures {
         let node = FakeNode::start([failure].into_iter().chain((0..4).map(|_| say(200, RELEASED))).collect()).await;
@@ -102,6 +103,7 @@ async fn after_a_batch_that_fails_as_a_whole_the_calls_go_alone() {
                 for released in join_all((0..2).map(|_| client.release("l", "0"))).await {
                     assert_eq!(released.unwrap().outcome, ReleaseOutcome::Released);
                 }
+                until(|| node.hanging() == 1).await;
             }
         };
         in_company(&client, &node, twice_two).await;
@@ -110,14 +112,26 @@ async fn after_a_batch_that_fails_as_a_whole_the_calls_go_alone() {
 }
 
 #[tokio::test]
-async fn an_operation_whose_answer_has_no_room_goes_alone() {
-    let too_large = r#"{"error":{"code":"too_large","message":"m"}}"#;
-    let node = FakeNode::start(vec![say(200, &answers(&[(409, HELD), (413, too_large)])), say(409, HELD)]).await;
-    let (client, request) = (client(&[&node.endpoint]), acquire(Wait::No));
-    for reply in in_company(&client, &node, join_all((0..2).map(|_| client.acquire(&request)))).await {
-        assert!(matches!(reply.unwrap().outcome, AcquireOutcome::Held(_)));
+async fn an_operation_goes_alone_if_its_answer_has_no_room_or_its_key_is_refused() {
+    for (status, code) in [(413, "too_large"), (401, "unauthenticated")] {
+        let refusal = json!({"error": {"code": code, "message": "m"}}).to_string();
+        let node = FakeNode::start(vec![say(200, &answers(&[(409, HELD), (status, &refusal)])), say(409, HELD)]).await;
+        let (client, request) = (client(&[&node.endpoint]), acquire(Wait::No));
+        for reply in in_company(&client, &node, join_all((0..2).map(|_| client.acquire(&request)))).await {
+            assert!(matches!(reply.unwrap().outcome, AcquireOutcome::Held(_)));
+        }
+        assert_eq!(targets(&node), ["release", "batch", "acquire"]);
     }
-    assert_eq!(targets(&node), ["release", "batch", "acquire"]);
+}
+
+#[tokio::test]
+async fn after_a_silent_batch_the_next_node_gets_single_calls() {
+    let (silent, next) =
+        (FakeNode::start_hanging().await, FakeNode::start((0..4).map(|_| say(200, RELEASED)).collect()).await);
+    let client = client(&[&silent.endpoint, &next.endpoint]);
+    assert!(join_all((0..4).map(|_| client.release("l", "0"))).await.iter().all(Result::is_ok));
+    assert!(targets(&silent).contains(&"batch".to_owned()));
+    assert_eq!(targets(&next), ["release"; 4]);
 }
 
 #[tokio::test]

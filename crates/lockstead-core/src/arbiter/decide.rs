@@ -1,5 +1,7 @@
 //! One drain: the order of its work, the room in its batch, and every operation but acquire.
 
+use std::cell::Cell;
+
 use super::view::{View, is_expired};
 use super::{Arbiter, Decided, Drain, Now, Undo};
 use crate::jobs::{JobChange, RunResult};
@@ -38,6 +40,8 @@ pub(super) struct Deciding<'a> {
     pub(super) restated: u64,
     /// The places of the waiters that were looked at.
     pub(super) looked_at: u64,
+    /// About how many bytes of holders its refusals show.
+    pub(super) refusal_bytes: Cell<usize>,
 }
 
 impl<'a> Deciding<'a> {
@@ -64,6 +68,7 @@ impl<'a> Deciding<'a> {
             expired: 0,
             restated: 0,
             looked_at: 0,
+            refusal_bytes: Cell::new(0),
         }
     }
 

@@ -11,6 +11,15 @@ use crate::shown::{HeldBy, HolderView, LockView, SHOWN_BYTES_MAX, SHOWN_MAX, Ter
 use crate::table::Clue;
 use crate::units::FENCE_MAX;
 
+/// Once the refusals of a drain show so many bytes of holders, further ones show only the oldest. Thousands of long
+/// lists would keep the leader from its heartbeats.
+const REFUSAL_BYTES_MAX: usize = 256 * 1_024;
+
+fn bytes_of(holder: &HolderView) -> usize {
+    let names = holder.terms.locks.iter().map(LockKey::len_bytes).sum::<usize>();
+    size_of::<HolderView>() + holder.metadata.len_bytes().unwrap_or(0) + names
+}
+
 impl Deciding<'_> {
     /// Answers a request that still waits: a lock is held, unless its key was revoked meanwhile.
     pub(super) fn refuse_waiting(&mut self, number: RequestNumber) {
@@ -50,7 +59,9 @@ impl Deciding<'_> {
     }
 
     fn held_by(&self, by: &Caller, acquire: &Acquire, lock: &LockKey) -> HeldBy {
-        let (holders, unshown) = self.holders(lock, by);
+        let most = if self.refusal_bytes.get() < REFUSAL_BYTES_MAX { SHOWN_MAX } else { 1 };
+        let (holders, unshown) = self.holders(lock, by, most);
+        self.refusal_bytes.update(|bytes| bytes + holders.iter().map(bytes_of).sum::<usize>());
         HeldBy {
             holders,
             queue_len: self.arbiter.queues.len(lock),
@@ -64,7 +75,7 @@ impl Deciding<'_> {
 
     /// Who holds a lock and who waits. A read changes nothing: an expired hold is shown until it is dropped.
     pub(super) fn got(&self, lock: &LockKey, by: &Caller) -> Outcome {
-        let (holders, unshown) = self.holders(lock, by);
+        let (holders, unshown) = self.holders(lock, by, SHOWN_MAX);
         match (LockView { holders, waiters: self.waiters(lock, by) }) {
             view if view == LockView::default() => Outcome::NotHeld,
             view if unshown.holders == 0 => Outcome::Got(view),
@@ -72,8 +83,8 @@ impl Deciding<'_> {
         }
     }
 
-    fn holders(&self, lock: &LockKey, by: &Caller) -> (Vec<HolderView>, Unshown) {
-        self.view.of(lock).show(self.now.lease, &self.view.keys().readable_by(by, self.now.wall))
+    fn holders(&self, lock: &LockKey, by: &Caller, most: usize) -> (Vec<HolderView>, Unshown) {
+        self.view.of(lock).show(most, self.now.lease, &self.view.keys().readable_by(by, self.now.wall))
     }
 
     fn waiters(&self, lock: &LockKey, by: &Caller) -> Vec<WaiterView> {

@@ -7,7 +7,7 @@ use crate::jobs::Job;
 use crate::keys::{Key, Keys};
 use crate::name::{KeyName, LockKey};
 use crate::record::{Hold, Record};
-use crate::shown::{HolderView, MayRead, SHOWN_MAX, Unshown, show_holds};
+use crate::shown::{HolderView, MayRead, Unshown, show_holds};
 use crate::table::{Clue, Holders, Table};
 use crate::terms::Load;
 use crate::units::{Fence, LeaseTime};
@@ -177,12 +177,12 @@ impl<'a> Taken<'a> {
         Load { permits: self.totals().permits, bound: bounds.min().unwrap_or(u32::MAX) }
     }
 
-    /// As [`Holders::show`].
-    pub(super) fn show(self, now: LeaseTime, may_read: MayRead<'_>) -> (Vec<HolderView>, Unshown) {
+    /// As [`Holders::show`], with `most` holders at most.
+    pub(super) fn show(self, most: usize, now: LeaseTime, may_read: MayRead<'_>) -> (Vec<HolderView>, Unshown) {
         let (applied, stated) = (self.applied(Holders::by_fence), self.stated(Holders::by_fence));
-        let mut oldest: Vec<_> = applied.take(SHOWN_MAX).chain(stated.take(SHOWN_MAX)).collect();
+        let mut oldest: Vec<_> = applied.take(most).chain(stated.take(most)).collect();
         oldest.sort_by_key(|hold| hold.fence);
-        show_holds(oldest.into_iter(), self.totals(), now, may_read)
+        show_holds(oldest.into_iter().take(most), self.totals(), now, may_read)
     }
 
     fn totals(self) -> Unshown {

@@ -32,7 +32,6 @@ async fn a_bad_operation_fails_alone_and_as_it_would_alone() {
         ("acquire", json!({"name": "a", "ttl_ms": "long"})),
         ("acquire", json!({"name": "a", "colour": 1})),
         ("acquire", json!({"name": "a", "schedule": "daily"})),
-        ("acquire", json!(["a"])),
         ("renew", json!({"name": "a"})),
         ("release", json!({"token": "a"})),
     ];
@@ -56,7 +55,7 @@ async fn what_is_no_operation_or_would_wait_fails_alone() {
     let body = json!({"name": "a", "token": "0"});
     let operations = [
         json!(7),
-        json!(null),
+        json!({"acquire": ["a"]}),
         json!("renew"),
         json!({}),
         json!({"get": body}),
@@ -65,7 +64,7 @@ async fn what_is_no_operation_or_would_wait_fails_alone() {
     for answer in answers(&server, &batch(operations)).await {
         assert_eq!((&answer["status"], &answer["body"]["error"]["field"]), (&json!(400), &json!("operations")));
     }
-    let waiting = answers(&server, &batch([json!({"acquire": {"name": "a", "wait_ms": 1}})])).await;
+    let waiting = answers(&server, &batch([json!({"acquire": {"name": "a", "wait_ms": 999_999_999}})])).await;
     assert_eq!(waiting[0]["body"]["error"]["message"], "wait_ms must be 0 in a batch");
     assert!(answers(&server, &batch([])).await.is_empty());
     assert!(server.events.try_recv().is_err());
@@ -117,7 +116,7 @@ async fn long_lists_of_holders_do_not_make_a_response_grow_without_bounds() {
     let refusals = (0..255).map(|_| answer(Outcome::Held(held.clone())));
     let server = Server::start(refusals.chain([answer(grant(30_000))]).collect()).await;
     let answers = answers(&server, &acquires(256)).await;
-    assert!(json!(answers).to_string().len() < 1_200_000);
+    assert!(json!(answers).to_string().len() < 400_000);
     assert_eq!([0, 254, 255].map(|at| &answers[at]["status"]), [409, 413, 200]);
 }
 

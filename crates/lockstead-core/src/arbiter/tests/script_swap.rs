@@ -130,7 +130,7 @@ fn the_largest_swaps_fit_into_their_batches() {
         };
         Swap { request_id: request_id(&number.to_string()), steps: (0..steps).map(step).collect() }
     };
-    let steps = (1..).take_while(|steps| swap(0, *steps).is_possible()).last().unwrap();
+    let steps = (1..=64).take_while(|steps| swap(0, *steps).is_possible()).last().unwrap();
     assert_eq!(steps, REQUEST_BYTES_MAX / 4_300);
     for number in 0..20 {
         let (arrived, ends, by, op) = (LocalTime(0), LocalTime(1_000), Caller::Admin, Op::Swap(swap(number, steps)));

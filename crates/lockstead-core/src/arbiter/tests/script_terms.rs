@@ -276,3 +276,23 @@ fn the_largest_sets_fit_into_batches_and_answers() {
     let [Outcome::Held(held)] = &outcomes[..] else { panic!("{}", outcomes.len()) };
     assert_eq!((held.holders.len(), held.unshown.holders, script.table.cooldowns()), (3, 17, 20 * 64));
 }
+
+#[test]
+fn many_refusals_at_once_count_all_holders_but_do_not_all_show_them() {
+    let mut script = at_level_2();
+    for number in 1..=100 {
+        script.run(&format!("{number} acquire - L shared"));
+    }
+    settle(&mut script);
+    for number in 101..=1_100 {
+        script.run(&format!("{number} acquire - L"));
+    }
+    let shown = |outcome: Outcome| {
+        let Outcome::Held(held) = outcome else { panic!("{outcome:?}") };
+        assert_eq!((held.holders[0].fence.0, held.holders.len() as u64 + held.unshown.holders), (1, 100));
+        held.holders.len()
+    };
+    let shown: Vec<_> = settle(&mut script).0.into_iter().map(shown).collect();
+    assert_eq!((shown[0], shown[999]), (100, 1));
+    assert!(shown.iter().sum::<usize>() < 5_000);
+}
