@@ -67,6 +67,9 @@ fn parse(text: &str) -> Result<(String, String), String> {
     }
 }
 
+/// Clients that are known by a label. Like any label, it is a claim.
+const KINDS: [(&str, &str); 2] = [("lockstead.redis", "a Redis client"), ("lockstead.terraform", "Terraform")];
+
 type Labels = BTreeMap<String, String>;
 
 fn label(labels: &Labels, key: &str) -> Option<String> {
@@ -77,7 +80,8 @@ fn label(labels: &Labels, key: &str) -> Option<String> {
 pub(crate) fn in_short(owner: Option<&str>, labels: &Labels) -> String {
     let program = label(labels, PROGRAM).or_else(|| owner.map(quoted));
     let place = label(labels, HOST).map_or_else(String::new, |host| format!(" on {host}"));
-    program.unwrap_or_else(|| "an unnamed client".to_owned()) + &place
+    let kind = KINDS.iter().find(|(key, _)| labels.contains_key(*key)).map_or("an unnamed client", |(_, kind)| kind);
+    program.unwrap_or_else(|| kind.to_owned()) + &place
 }
 
 /// As in `backup.sh on web-3 (pid 311, user root, team="db")`.
@@ -145,6 +149,7 @@ mod tests {
     #[test]
     fn a_holder_is_named_by_what_is_known_of_it() {
         check_holder("null", "{}", "an unnamed client");
+        check_holder("null", r#"{"lockstead.redis":"1"}"#, r#"a Redis client (lockstead.redis="1")"#);
         check_holder(r#""o\u001b""#, "{}", r#""o\u{1b}""#);
         let caller = r#"{"host":"web-3","pid":"311","program":"backup.sh","user":"root","team":"db"}"#;
         check_holder("null", caller, r#"backup.sh on web-3 (pid 311, user root, team="db")"#);

@@ -1,5 +1,6 @@
 //! Redis clients, byte by byte.
 
+use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
@@ -59,9 +60,11 @@ impl Redis {
                 self.0.read_exact(&mut text).unwrap();
                 String::from_utf8_lossy(&text[..length]).into_owned()
             }
-            (Some("*"), Some(length)) => format!("[{}]", Vec::from_iter((0..length).map(|_| self.reply())).join(" ")),
+            (Some("*"), Some(length)) => {
+                format!("[{}]", (0..length).map(|_| self.reply()).collect::<Vec<_>>().join(" "))
+            }
             (Some("%"), Some(length)) => {
-                format!("{{{}}}", Vec::from_iter((0..2 * length).map(|_| self.reply())).join(" "))
+                format!("{{{}}}", (0..2 * length).map(|_| self.reply()).collect::<Vec<_>>().join(" "))
             }
             _ => line.to_owned(),
         }
@@ -76,7 +79,7 @@ impl Redis {
     #[track_caller]
     fn check(&mut self, lines: &str) {
         for (command, expected) in lines.lines().map(|line| line.split_once(" => ").unwrap()) {
-            let reply = self.call(&Vec::from_iter(command.split_whitespace()));
+            let reply = self.call(&command.split_whitespace().collect::<Vec<_>>());
             let is_right = expected.strip_suffix('…').map_or(reply == expected, |start| reply.starts_with(start));
             assert!(is_right, "{}: {reply}", command.trim());
         }
@@ -110,6 +113,7 @@ fn commands_answer_as_in_redis_through_a_follower() {
          KEYS * => [a b]
          EXPIRE b 0 => :1
          DEL a a b => :1
+         FLUSHDB now => -ERR syntax error
          FLUSHDB => +OK
          EXISTS db3/a => :1
          FLUSHALL => +OK
@@ -124,6 +128,9 @@ fn commands_answer_as_in_redis_through_a_follower() {
          GET => -ERR wrong number of arguments for 'get' command
          SELECT 16 => -ERR DB index is out of range
          HSET a b c => -ERR unknown command 'hset': Lockstead keeps locks, not data
+         MULTI => +OK
+         SET a 1 EX 600 => -ERR Lockstead has no transactions: use a script
+         EXEC => -EXECABORT…
          EXISTS a => :0
          HELLO 4 => -NOPROTO…
          HELLO 3 SETNAME me => {server redis version 7.0.0 proto :3 …
@@ -131,8 +138,8 @@ fn commands_answer_as_in_redis_through_a_follower() {
     );
     assert_eq!(redis.call(&["SET", "a", &"x".repeat(1_025), "EX", "1"]), "-ERR value is longer than 1024 bytes");
     assert_eq!(redis.call(&["GET", ""]), "-ERR a key must be 1 to 1024 bytes of UTF-8");
-    let keys = Vec::from_iter((0..65).map(|number| number.to_string()));
-    let command = Vec::from_iter(["DEL"].into_iter().chain(keys.iter().map(String::as_str)));
+    let keys = (0..65).map(|number| number.to_string()).collect::<Vec<_>>();
+    let command = ["DEL"].into_iter().chain(keys.iter().map(String::as_str)).collect::<Vec<_>>();
     assert_eq!(redis.call(&command), "-ERR more than 64 keys");
     redis.0.get_mut().write_all(b"POST / HTTP/1.1\r\n\r\nSET a 1 EX 600\r\n").unwrap();
     assert_eq!([redis.reply(), redis.reply()], ["-ERR Protocol error: a command must be an array of bulk strings", ""]);
@@ -146,6 +153,7 @@ fn a_key_is_an_ordinary_hold_that_outlives_the_leader() {
     redis.check("SETNX L me => :1\nPTTL L => :-1");
     let holder = api.acquire(&json!({"name": "L"})).unwrap().must_be(409, "held").body["error"]["holders"][0].clone();
     assert_eq!(holder["metadata"], json!({"lockstead.redis": "me", "lockstead.redis.no_ttl": ""}));
+    assert_eq!(holder["via"], "redis");
     cluster.node(leader).kill();
     let fence = eventually("there is a leader", secs(60), || {
         Some(redis.call(&["LOCKSTEAD.FENCE", "L", "me"])).filter(|reply| !reply.starts_with("-LOADING"))
@@ -209,6 +217,8 @@ fn scripts_keep_their_limits_and_change_nothing_if_they_fail() {
         ("return unpack({}, 1, 1e6)", "-ERR script: "),
         ("return ('x'):rep(2)", "-ERR script: script:1: attempt to call a nil value (method 'rep')"),
         ("return pcall(error)", "-ERR script: script:1: attempt to call a nil value (global 'pcall')"),
+        ("error({err = 'MINE no'})", "-MINE no"),
+        ("error('no')", "-ERR script: no"),
         ("return {{1}}", "-ERR script: its answer is nested"),
         ("return redis.call('get', 'other')", "-ERR a script may only use the keys that it is given"),
         ("return redis.call('hset', KEYS[1], 1, 2)", "-ERR unknown command 'hset'"),
@@ -224,6 +234,23 @@ fn scripts_keep_their_limits_and_change_nothing_if_they_fail() {
                 return {redis.pcall('get').err:sub(1, 9), 2.9, true, false, redis.status_reply('fine')}";
     assert_eq!(redis.call(&["EVAL", both, "2", "K", "L", "1200000"]), "[ERR wrong :2 :1 $-1 +fine]");
     redis.check("EXISTS K L => :2");
+}
+
+#[test]
+fn a_quick_script_does_not_queue_behind_slow_ones() {
+    let mut cluster = Setup::of(1).with_args(&LISTEN).start();
+    let comparing =
+        "if ARGV[1] then return 1 end local s = '\\0' for i = 1, 19 do s = s .. s end while true do _ = s < s end";
+    let mut quick = Redis::at(&mut cluster, 1);
+    let mut slow: Vec<_> = (0..150).map(|_| Redis::at(&mut cluster, 1)).collect();
+    for redis in &mut slow {
+        redis.send(&["EVAL", comparing, "0"]);
+    }
+    // Behind them it would be told to try again, as some of them are.
+    assert_eq!(quick.call(&["EVAL", comparing, "0", "quick"]), ":1");
+    let mut replies: BTreeSet<_> = slow.iter_mut().map(Redis::reply).collect();
+    replies.remove("-ERR script: it takes more than 20 ms");
+    assert_eq!(replies, ["-TRYAGAIN too many slow scripts are waiting".to_owned()].into());
 }
 
 #[test]

@@ -87,6 +87,7 @@ fn the_password_is_the_key_and_only_an_administrator_ends_the_lock_of_another_ke
     assert_eq!(status(&ci, "LOCK", "/v1/terraform?name=other", Some("a")), 403);
     for forced in [Some("a"), None] {
         assert_eq!(status(&ci, "LOCK", PATH, Some("a")), 200);
+        assert_eq!(status(&other, "LOCK", PATH, Some("a")), 423);
         assert_eq!([&other, &admin].map(|key| status(key, "UNLOCK", PATH, forced)), [403, 200]);
     }
     assert_eq!([("LOCK", "b"), ("UNLOCK", "b")].map(|(method, id)| status(&ci, method, PATH, Some(id))), [200, 200]);

@@ -15,8 +15,8 @@ use axum::routing::any;
 use lockstead_api::{ErrorBody, ErrorCode, REQUEST_GRACE_MS, Refusal, TERRAFORM_PATH, TerraformQuery};
 use lockstead_core::name::{METADATA_BYTES_MAX, REQUEST_ID_BYTES_MAX};
 use lockstead_core::{
-    Acquire, Break, BreakReason, Caller, Extent, Get, HoldOff, HolderView, LockKey, Metadata, Mode, Op, Outcome,
-    Release, RequestId, Ttl, Via,
+    Acquire, Break, BreakReason, Caller, Denied, Extent, Get, HoldOff, HolderView, LockKey, Metadata, Mode, Op,
+    Outcome, Release, RequestId, Target, Ttl, Verb, Via,
 };
 use lockstead_raft::{Reply, SubmitError};
 use serde::Deserialize;
@@ -135,6 +135,10 @@ fn in_the_way(status: StatusCode, holder: Option<&HolderView>, hold_off_ms: u64)
         None if hold_off_ms > 0 => HoldOff::notice(hold_off_ms),
         None => "others wait for the lock".to_owned(),
     };
+    made_up_info(status, holder, &why)
+}
+
+fn made_up_info(status: StatusCode, holder: Option<&HolderView>, why: &str) -> Response {
     let who = holder.and_then(|holder| holder.owner.as_ref()).map_or("", |owner| owner.as_str());
     let id = format!("lockstead-{}", holder.map_or(0, |holder| holder.fence.0));
     answer::json(status, &json!({"ID": id, "Who": who, "Info": why}))
@@ -151,6 +155,13 @@ impl<N: Node> Call<'_, N> {
         match self.acquire(run, ttl, query.wait_ms).await? {
             Outcome::Granted(grant) => Ok(answer::ok(&json!({"fence": grant.fence.0}))),
             Outcome::Held(held) => Ok(in_the_way(StatusCode::LOCKED, held.holders.first(), held.hold_off_ms)),
+            // Terraform takes a 409 for a held lock too, and then prints no reason.
+            Outcome::NeedsUpgrade => {
+                Ok(made_up_info(StatusCode::LOCKED, None, &Refusal::needs_upgrade().body.error.message))
+            }
+            Outcome::RequestIdReused => {
+                Ok(made_up_info(StatusCode::LOCKED, None, "another key has the lock with this ID"))
+            }
             refusal => self.refuse(refusal),
         }
     }
@@ -198,6 +209,10 @@ impl<N: Node> Call<'_, N> {
     }
 
     async fn force(&self, holder: &HolderView) -> Result<Outcome, SubmitError> {
+        // A refusal gets its audit line from the route.
+        if self.shared.gate.check_here(&self.by, Verb::Admin, Target::Lock(self.lock.name())).is_err() {
+            return Ok(Outcome::Denied(Denied::Lacks(Verb::Admin)));
+        }
         let mut line = self.shared.gate.begin_line(&self.by, self.sender, format!("UNLOCK {TERRAFORM_PATH}"));
         let reason = BreakReason::parse("terraform force-unlock").expect("it is within the bounds of a reason");
         if let Some(line) = &line {

@@ -4,6 +4,7 @@
 //! error. So the limits hold.
 
 use std::cell::{Cell, RefCell};
+use std::rc::Rc;
 use std::time::Duration;
 
 use mlua::chunk::ChunkMode;
@@ -13,11 +14,9 @@ use rustix::time::{ClockId, clock_gettime};
 use super::draft::{Draft, Failure, unknown};
 use super::resp::Reply;
 
-const MEMORY_BYTES_MAX: usize = 1 << 20;
 const INSTRUCTIONS_MAX: u32 = 10_000;
-const CPU_TIME_MAX: Duration = Duration::from_millis(20);
-/// The limits are checked after so many instructions.
-const CHECK_EVERY: u32 = 100;
+/// The limits are checked after so many instructions. To compare two long strings can take milliseconds.
+const CHECK_EVERY: u32 = 10;
 /// The most bytes of the arguments of one command, and of an answer.
 const BYTES_MAX: usize = 128 * 1_024;
 /// The most letters of an error.
@@ -25,40 +24,85 @@ const ERROR_LETTERS_MAX: usize = 300;
 /// What python-redis-lock's scripts push to, to wake their waiters.
 pub(super) const SIGNAL_PREFIX: &[u8] = b"lock-signal:";
 
-/// Evaluates a script.
-///
-/// # Errors
-/// The script has failed: nothing of the draft counts.
+/// What an evaluation may take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Budget {
+    memory_bytes: usize,
+    cpu_time: Duration,
+}
+
+impl Budget {
+    /// Ten times what the scripts of lock libraries take.
+    pub(super) const SMALL: Self = Self { memory_bytes: 128 * 1_024, cpu_time: Duration::from_millis(1) };
+    pub(super) const FULL: Self = Self { memory_bytes: 1 << 20, cpu_time: Duration::from_millis(20) };
+}
+
+/// Why a script has no answer. Nothing of its draft counts.
+#[derive(Debug)]
+pub(super) enum Stop {
+    Failed(Failure),
+    OutOfMemory,
+    OutOfTime,
+}
+
+impl From<Stop> for Failure {
+    fn from(stop: Stop) -> Self {
+        match stop {
+            Stop::Failed(failure) => failure,
+            Stop::OutOfMemory => "ERR script: it takes more than 1 MiB of memory".to_owned(),
+            Stop::OutOfTime => "ERR script: it takes more than 20 ms".to_owned(),
+        }
+    }
+}
+
+/// Notes why a script ends, and gives the error that ends it.
+#[derive(Clone, Default)]
+struct Stopper(Rc<Cell<Option<Stop>>>);
+
+impl Stopper {
+    fn stop(&self, why: Stop) -> mlua::Error {
+        self.0.set(Some(why));
+        mlua::Error::runtime("stopped")
+    }
+}
+
 pub(super) fn evaluate(
     source: &[u8],
-    keys: &[Vec<u8>],
-    arguments: &[Vec<u8>],
+    (keys, arguments): (&[Vec<u8>], &[Vec<u8>]),
     draft: &mut Draft,
-) -> Result<Reply, Failure> {
-    let (draft, failed_call) = (RefCell::new(draft), Cell::new(None));
+    budget: Budget,
+) -> Result<Reply, Stop> {
+    let (draft, stopper) = (RefCell::new(draft), Stopper::default());
     let evaluated = Lua::new_with(StdLib::STRING | StdLib::TABLE | StdLib::MATH, LuaOptions::new()).and_then(|lua| {
         lua.scope(|scope| {
             let call = scope.create_function(|lua, parts: Variadic<Value>| {
-                let reply = run(&mut draft.borrow_mut(), &parts).map_err(|failure| {
-                    failed_call.set(Some(failure));
-                    mlua::Error::runtime("a command has failed")
-                });
-                to_lua(lua, reply?)
+                to_lua(
+                    lua,
+                    run(&mut draft.borrow_mut(), &parts).map_err(|failure| stopper.stop(Stop::Failed(failure)))?,
+                )
             })?;
             let pcall = scope.create_function(|lua, parts: Variadic<Value>| {
                 to_lua(lua, run(&mut draft.borrow_mut(), &parts).unwrap_or_else(Reply::Error))
             })?;
+            let error = scope.create_function(|_, what: Value| -> mlua::Result<()> {
+                Err(match from_lua(&what, &mut { BYTES_MAX }, true)? {
+                    Reply::Error(failure) => stopper.stop(Stop::Failed(failure)),
+                    Reply::Bulk(text) => mlua::Error::runtime(String::from_utf8_lossy(&text)),
+                    _ => mlua::Error::runtime("it has raised an error"),
+                })
+            })?;
             let environment = environment(&lua, call, pcall)?;
+            environment.raw_set("error", error)?;
             for (name, texts) in [("KEYS", keys), ("ARGV", arguments)] {
                 let texts = texts.iter().map(|text| lua.create_string(text)).collect::<Result<Vec<_>, _>>()?;
                 environment.raw_set(name, texts)?;
             }
-            set_limits(&lua)?;
+            set_limits(&lua, budget, stopper.clone())?;
             let script = lua.load(source).set_name("=script").set_mode(ChunkMode::Text).set_environment(environment);
             from_lua(&script.call(())?, &mut { BYTES_MAX }, false)
         })
     });
-    evaluated.map_err(|error| failed_call.take().unwrap_or_else(|| format!("ERR script: {}", why(&error))))
+    evaluated.map_err(|error| stopper.0.take().unwrap_or_else(|| why(&error)))
 }
 
 fn environment(lua: &Lua, call: Function, pcall: Function) -> mlua::Result<Table> {
@@ -67,7 +111,7 @@ fn environment(lua: &Lua, call: Function, pcall: Function) -> mlua::Result<Table
         let part = lua.create_table_with_capacity(0, names.len())?;
         names.iter().try_for_each(|name| part.raw_set(*name, table.raw_get::<Value>(*name)?)).map(|()| part)
     };
-    let environment = part_of(&globals, &["tonumber", "tostring", "type", "pairs", "ipairs", "error", "assert"])?;
+    let environment = part_of(&globals, &["tonumber", "tostring", "type", "pairs", "ipairs", "assert"])?;
     environment.raw_set("math", part_of(&globals.raw_get("math")?, &["floor", "ceil", "min", "max"])?)?;
     environment.raw_set("unpack", globals.raw_get::<Table>("table")?.raw_get::<Value>("unpack")?)?;
     environment.raw_set("table", lua.create_table_from([("insert", lua.create_function(insert)?)])?)?;
@@ -96,15 +140,15 @@ fn insert(_: &Lua, (table, rest): (Table, Variadic<Value>)) -> mlua::Result<()> 
     }
 }
 
-fn set_limits(lua: &Lua) -> mlua::Result<()> {
-    lua.set_memory_limit(MEMORY_BYTES_MAX)?;
-    let (ends, instructions) = (cpu_time() + CPU_TIME_MAX, Cell::new(0));
+fn set_limits(lua: &Lua, budget: Budget, stopper: Stopper) -> mlua::Result<()> {
+    lua.set_memory_limit(budget.memory_bytes)?;
+    let (ends, instructions) = (cpu_time() + budget.cpu_time, Cell::new(0));
     lua.set_hook(HookTriggers::new().every_nth_instruction(CHECK_EVERY), move |_, _| {
         instructions.update(|so_far| so_far + CHECK_EVERY);
         if instructions.get() > INSTRUCTIONS_MAX {
             Err(mlua::Error::runtime(format!("it takes more than {INSTRUCTIONS_MAX} instructions")))
         } else if cpu_time() > ends {
-            Err(mlua::Error::runtime(format!("it takes more than {} ms", CPU_TIME_MAX.as_millis())))
+            Err(stopper.stop(Stop::OutOfTime))
         } else {
             Ok(VmState::Continue)
         }
@@ -112,7 +156,7 @@ fn set_limits(lua: &Lua) -> mlua::Result<()> {
 }
 
 /// The CPU time of this thread.
-pub(super) fn cpu_time() -> Duration {
+fn cpu_time() -> Duration {
     clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
 }
 
@@ -175,13 +219,13 @@ fn from_lua(value: &Value, room: &mut usize, is_in_list: bool) -> mlua::Result<R
     })
 }
 
-fn why(error: &mlua::Error) -> String {
+fn why(error: &mlua::Error) -> Stop {
     let text = match error {
         mlua::Error::CallbackError { cause, .. } => return why(cause),
-        mlua::Error::MemoryError(_) => "it takes more than 1 MiB of memory",
+        mlua::Error::MemoryError(_) => return Stop::OutOfMemory,
         mlua::Error::RuntimeError(text) | mlua::Error::SyntaxError { message: text, .. } => text,
         other => &other.to_string(),
     };
     // Without the stack trace.
-    text.lines().next().unwrap_or_default().chars().take(ERROR_LETTERS_MAX).collect()
+    Stop::Failed(format!("ERR script: {:.ERROR_LETTERS_MAX$}", text.lines().next().unwrap_or_default()))
 }

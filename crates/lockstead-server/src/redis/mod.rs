@@ -132,13 +132,14 @@ impl<N: Node> Redis<N> {
                     return Ok(Ok(parts));
                 }
                 Ok(None) if !input.is_empty() => {
-                    _ = ends.get_or_insert(Instant::now() + self.shared.config.body_timeout)
+                    ends.get_or_insert(Instant::now() + self.shared.config.body_timeout);
                 }
                 Ok(None) => {}
                 Err(why) => return Ok(Err(why)),
             }
             let reading = stream.read_buf(input);
-            if 0 == if let Some(ends) = ends { timeout_at(ends, reading).await? } else { reading.await }? {
+            let bytes = if let Some(ends) = ends { timeout_at(ends, reading).await? } else { reading.await };
+            if bytes? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }

@@ -41,7 +41,7 @@ impl Work<'_> {
                 let mut draft = draft.clone();
                 draft.run(command, arguments).map(|reply| (reply, draft))
             }
-            Self::Script(scripts, invocation) => scripts.evaluate(invocation, draft.clone()).await,
+            Self::Script(scripts, invocation) => scripts.evaluate(invocation, draft).await,
         };
         let changed = evaluated.and_then(|(reply, changed)| Ok((reply, changed.steps()?)));
         changed.unwrap_or_else(|failure| (Reply::Error(failure), draft.looks()))
@@ -49,7 +49,6 @@ impl Work<'_> {
 
     /// Carries it out on the locks of `draft`.
     pub(super) async fn decide(&self, node: &impl Locks, by: &Caller, mut draft: Draft) -> Result<Reply, Failure> {
-        let ends = Instant::now() + Duration::from_millis(REQUEST_GRACE_MS);
         for round in 0..ROUNDS_MAX {
             let (reply, steps) = self.evaluate(&draft).await;
             let is_guess = round == 0 && draft.has_keys();
@@ -60,7 +59,7 @@ impl Work<'_> {
             if !swap.is_possible() {
                 return Err("ERR the keys and values that are changed at once take more than 32 KiB".to_owned());
             }
-            match send(node, by, &swap, ends).await? {
+            match send(node, by, &swap).await? {
                 Outcome::Swapped => return Ok(reply),
                 Outcome::Seen(found) => draft = draft.as_found(found),
                 Outcome::OtherKey => return Err("NOPERM the lock was taken with another key".to_owned()),
@@ -76,8 +75,9 @@ impl Work<'_> {
 }
 
 /// Sends a swap until it is answered.
-async fn send(node: &impl Locks, by: &Caller, swap: &Swap, ends: Instant) -> Result<Outcome, Failure> {
+async fn send(node: &impl Locks, by: &Caller, swap: &Swap) -> Result<Outcome, Failure> {
     let (begun, mut may_be_done) = (Instant::now(), false);
+    let ends = begun + Duration::from_millis(REQUEST_GRACE_MS);
     loop {
         let time_left = ends.saturating_duration_since(Instant::now());
         match node.submit(by.clone(), Op::Swap(swap.clone()), time_left).await.map(|reply| reply.outcome) {

@@ -10,7 +10,7 @@ use super::draft::{self, Draft, Failure, Ttls, integer, prefix_of, syntax_error,
 use super::lua::SIGNAL_PREFIX;
 use super::pattern;
 use super::resp::{Reply, Version};
-use super::rounds::{Work, failure};
+use super::rounds::{UNKNOWN, Work, failure};
 use super::scripts::{Invocation, Script, Scripts};
 use crate::audit::Sender;
 use crate::gate::Gate;
@@ -42,6 +42,8 @@ pub(super) struct Session<'a, N> {
     /// `None` until it has given a key, if one is needed.
     by: Option<Caller>,
     database: u8,
+    /// Clients send a whole transaction at once. If only `MULTI` were refused, the commands behind it would run.
+    is_in_transaction: bool,
     pub(super) version: Version,
 }
 
@@ -52,7 +54,16 @@ pub(super) fn is_known(command: &str) -> bool {
 
 impl<'a, N: Node> Session<'a, N> {
     pub(super) fn new(gate: &'a Gate<N>, scripts: &'a Scripts, ttls: Ttls, sender: Sender) -> Self {
-        Self { gate, scripts, ttls, sender, by: gate.identify(sender, None), database: 0, version: Version::Two }
+        Self {
+            gate,
+            scripts,
+            ttls,
+            sender,
+            by: gate.identify(sender, None),
+            database: 0,
+            is_in_transaction: false,
+            version: Version::Two,
+        }
     }
 
     pub(super) fn is_admitted(&self) -> bool {
@@ -61,13 +72,14 @@ impl<'a, N: Node> Session<'a, N> {
 
     /// Answers a command, whose name is in lower case.
     pub(super) async fn answer(&mut self, command: &str, arguments: &[Vec<u8>]) -> Reply {
-        let reply = self.run(command, arguments).await.unwrap_or_else(Reply::Error);
-        if let (Reply::Error(failure), Some(by)) = (&reply, &self.by)
+        // What a script says is a reply, whatever its words are.
+        let reply = self.run(command, arguments).await;
+        if let (Err(failure), Some(by)) = (&reply, &self.by)
             && failure.starts_with("NOPERM")
         {
             self.gate.log_forbidden(by, self.sender, format!("Redis {}", command.to_ascii_uppercase()));
         }
-        reply
+        reply.unwrap_or_else(Reply::Error)
     }
 
     async fn run(&mut self, command: &str, arguments: &[Vec<u8>]) -> Result<Reply, Failure> {
@@ -78,6 +90,9 @@ impl<'a, N: Node> Session<'a, N> {
             _ => {}
         }
         let by = &self.caller()?;
+        if self.is_in_transaction || command == "multi" {
+            return self.refuse_transaction(command);
+        }
         if let Some(keys) = draft::keys_of(command, arguments) {
             return self.decide(by, self.database, keys, Work::Command(command, arguments)).await;
         }
@@ -92,6 +107,9 @@ impl<'a, N: Node> Session<'a, N> {
                 Box::pin(self.run_of_two_words(by, &command, rest)).await
             }
             ("keys", [pattern]) => Box::pin(self.keys(by, pattern)).await,
+            ("flushdb" | "flushall", [mode]) if !matches!(&mode.to_ascii_lowercase()[..], b"sync" | b"async") => {
+                Err(syntax_error())
+            }
             ("flushdb" | "flushall", [] | [_]) => Box::pin(self.flush(by, command)).await,
             ("blpop", [list, seconds]) if list.starts_with(SIGNAL_PREFIX) => {
                 Box::pin(self.wait(by, list, seconds)).await
@@ -111,6 +129,16 @@ impl<'a, N: Node> Session<'a, N> {
             ))),
             _ if is_known(command) => Err(wrong_arguments(command)),
             _ => Err(unknown(command)),
+        }
+    }
+
+    /// As Redis does if the commands of a transaction are wrong, so that every client gets out of it.
+    fn refuse_transaction(&mut self, command: &str) -> Result<Reply, Failure> {
+        self.is_in_transaction = !matches!(command, "exec" | "discard");
+        match command {
+            "multi" | "discard" => Ok(Reply::ok()),
+            "exec" => Err("EXECABORT Lockstead has no transactions: use a script".to_owned()),
+            _ => Err("ERR Lockstead has no transactions: use a script".to_owned()),
         }
     }
 
@@ -230,18 +258,23 @@ impl<'a, N: Node> Session<'a, N> {
         let is_of_all = command == "flushall";
         let prefix = if is_of_all { String::new() } else { prefix_of(self.database) };
         self.gate.check(by, Verb::Admin, Target::Prefix(&prefix)).await.map_err(failure)?;
-        let _line = self.gate.begin_line(by, self.sender, format!("Redis {}", command.to_ascii_uppercase()));
+        let mut line = self.gate.begin_line(by, self.sender, format!("Redis {}", command.to_ascii_uppercase()));
         let (mut pages, mut last_refusal) = (self.pages(&prefix).await?, None);
-        while let Some(names) = pages.next(&self.gate.node).await? {
+        // From here on some keys may be gone.
+        let unknown = |_| UNKNOWN.to_owned();
+        while let Some(names) = pages.next(&self.gate.node).await.map_err(unknown)? {
             for name in names.into_iter().filter(|name| is_of_all || key_in(self.database, name).is_some()) {
                 let key = [name.into_bytes()];
                 match self.decide(by, 0, &key, Work::Command("del", &key)).await {
                     Err(failure) if failure.starts_with("NOPERM") => last_refusal = Some(failure),
-                    deleted => drop(deleted?),
+                    deleted => drop(deleted.map_err(unknown)?),
                 }
             }
         }
-        last_refusal.map_or(Ok(Reply::ok()), Err)
+        if let Some(line) = &mut line {
+            line.status = Some(200);
+        }
+        Ok(last_refusal.map_or_else(Reply::ok, Reply::Error))
     }
 
     async fn pages<'p>(&self, prefix: &'p str) -> Result<Pages<'p>, Failure> {
