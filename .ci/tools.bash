@@ -42,6 +42,15 @@ install_language_tools() {
     export PATH=$tools/bin:$tools/node_modules/.bin:$PATH GOCACHE=$tools/go GOTOOLCHAIN=local
 }
 
+# Installs packages from conda-forge: FOLDER PACKAGE=VERSION...
+install_conda_packages() {
+    cmp --silent - "$1/installed" <<<"$*" && return
+    command -v micromamba >/dev/null || { echo "$0: install micromamba, for ${*:2}" >&2 && exit 1; }
+    rm -rf "$1"
+    micromamba create --quiet --yes --prefix "$1" --override-channels --channel conda-forge "${@:2}"
+    echo "$*" >"$1/installed"
+}
+
 # Installs Chromium, and playwright-core where Node.js's `require` finds it.
 install_browser() {
     local folder=$target/tools/browser wanted=playwright-core@1.64.1
