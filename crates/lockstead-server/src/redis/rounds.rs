@@ -7,6 +7,7 @@
 //! 2. No client is told of a hold whose TTL may be over.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lockstead_api::{ErrorCode, REQUEST_GRACE_MS, Refusal};
@@ -44,23 +45,43 @@ impl Work<'_> {
             Self::Script(scripts, invocation) => scripts.evaluate(invocation, draft).await,
         };
         let changed = evaluated.and_then(|(reply, changed)| Ok((reply, changed.steps()?)));
-        changed.unwrap_or_else(|failure| (Reply::Error(failure), draft.looks()))
+        let (reply, steps) = changed.unwrap_or_else(|failure| (Reply::Error(failure), draft.looks()));
+        if let Self::Script(_, invocation) = self
+            && steps.iter().any(|step| matches!(step.change, Some(Change::Take(..))))
+        {
+            invocation.script.takes_locks.store(true, Ordering::Relaxed);
+        }
+        (reply, steps)
+    }
+
+    /// Whether it is a script like those that renew and release, as far as is known.
+    fn only_changes_held_locks(&self) -> bool {
+        matches!(self, Self::Script(_, invocation) if !invocation.script.takes_locks.load(Ordering::Relaxed))
     }
 
     /// Carries it out on the locks of `draft`.
     pub(super) async fn decide(&self, node: &impl Locks, by: &Caller, mut draft: Draft) -> Result<Reply, Failure> {
         for round in 0..ROUNDS_MAX {
-            let (reply, steps) = self.evaluate(&draft).await;
             let is_guess = round == 0 && draft.has_keys();
-            if !is_guess && steps.iter().all(|step| step.change.is_none()) {
-                return Ok(reply);
-            }
+            let (reply, steps) = if is_guess && self.only_changes_held_locks() {
+                (None, draft.looks())
+            } else {
+                let (reply, steps) = self.evaluate(&draft).await;
+                if !is_guess && steps.iter().all(|step| step.change.is_none()) {
+                    return Ok(reply);
+                }
+                (Some(reply), steps)
+            };
             let swap = Swap { request_id: request_id()?, steps };
             if !swap.is_possible() {
                 return Err("ERR the keys and values that are changed at once take more than 32 KiB".to_owned());
             }
             match send(node, by, &swap).await? {
-                Outcome::Swapped => return Ok(reply),
+                Outcome::Swapped => {
+                    if let Some(reply) = reply {
+                        return Ok(reply);
+                    }
+                }
                 Outcome::Seen(found) => draft = draft.as_found(found),
                 Outcome::OtherKey => return Err("NOPERM the lock was taken with another key".to_owned()),
                 Outcome::LimitExceeded { .. } => return Err("OOM too many locks".to_owned()),

@@ -5,6 +5,7 @@
 
 use std::collections::HashMap;
 use std::io;
+use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -24,8 +25,11 @@ const KEPT_MAX: usize = 1_000;
 /// How long an evaluation may wait for a thread.
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// The source of a script.
-pub(super) type Script = [u8];
+pub(super) struct Script {
+    source: Vec<u8>,
+    /// It has taken a lock before. Only then is it worth evaluating on the guess that its locks are free.
+    pub(super) takes_locks: AtomicBool,
+}
 
 /// A script with the values of `KEYS` and `ARGV`.
 pub(super) struct Invocation {
@@ -78,7 +82,8 @@ impl Scripts {
         {
             kept.remove(&oldest);
         }
-        let script = Arc::from(source);
+        let known = kept.remove(&sha).map(|(script, _)| script).filter(|known| known.source == source);
+        let script = known.unwrap_or_else(|| Arc::new(Script { source: source.to_vec(), takes_locks: false.into() }));
         kept.insert(sha.clone(), (Arc::clone(&script), Instant::now()));
         Ok((script, sha))
     }
@@ -130,7 +135,7 @@ fn work(queue: &Mutex<Receiver<Job>>) {
     let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).recv().ok();
     for mut job in std::iter::from_fn(next).filter(|job| !job.done.is_closed()) {
         let Invocation { script, keys, arguments } = &*job.invocation;
-        let reply = lua::evaluate(script, (keys, arguments), &mut job.draft, job.budget);
+        let reply = lua::evaluate(&script.source, (keys, arguments), &mut job.draft, job.budget);
         let _client_has_left = job.done.send(reply.map(|reply| (reply, job.draft)));
     }
 }
