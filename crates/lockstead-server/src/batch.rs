@@ -64,6 +64,7 @@ async fn batch<N: Node>(
     Extension(sender): Extension<Sender>,
     request: Request,
 ) -> Answer {
+    shared.gate.must_be_in_force(&by)?;
     let operations = read(&shared.config, request, |body: BatchBody| Ok(body.operations)).await?;
     let arrived = Instant::now();
     let ends = arrived + Duration::from_millis(REQUEST_GRACE_MS);

@@ -55,6 +55,8 @@ impl HttpMetrics {
             Unit::Seconds,
             metrics.request_seconds.clone(),
         );
+        // An alert needs the 0 before the first failure.
+        drop(metrics.redis_commands.get_or_create(&CommandLabels { command: "set".to_owned(), result: "unavailable" }));
         let text = "Replies to Redis clients, by command and result";
         registry.register("lockstead_redis_commands", text, metrics.redis_commands.clone());
         registry.register("lockstead_http_connections", "Open connections", metrics.connections.clone());
