@@ -1,0 +1,146 @@
+//! One connection of a Redis client.
+//!
+//! Invariant: a command is dropped once its client has left. Else a command that lay in a stopped node could shorten a
+//! hold that its client has renewed elsewhere since.
+
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustix::net::sockopt::{set_socket_keepalive, set_tcp_keepidle};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use super::draft::Ttls;
+use super::resp::{self, Parts, Reply};
+use super::rounds;
+use super::scripts::Scripts;
+use super::session::{self, Session};
+use crate::connections::Member;
+use crate::node::Node;
+use crate::socket::{self, Client};
+use crate::state::Shared;
+
+/// Redis clients keep idle connections for ever. After this time the kernel finds out whether their hosts are still there.
+const KEEPALIVE: Duration = Duration::from_mins(5);
+/// A connection keeps buffers of this size between commands.
+const BUFFER_BYTES: usize = 4_096;
+
+/// What all Redis connections of a node share.
+pub(crate) struct Redis<N> {
+    shared: Arc<Shared<N>>,
+    scripts: Scripts,
+}
+
+impl<N: Node> Redis<N> {
+    pub(crate) fn start(shared: Arc<Shared<N>>) -> io::Result<Self> {
+        Ok(Self { shared, scripts: Scripts::start()? })
+    }
+
+    /// Serves a connection to its end.
+    pub(crate) async fn run(&self, mut stream: TcpStream, member: Member) {
+        let _gone = set_socket_keepalive(&stream, true).and_then(|()| set_tcp_keepidle(&stream, KEEPALIVE));
+        {
+            let (reader, writer) = stream.split();
+            let Some((stream, client)) = socket::open(reader, writer.as_ref(), &self.shared.config, &member).await
+            else {
+                return;
+            };
+            let ended = self.serve(stream, client, &member).await;
+            tracing::debug!(?ended, "a Redis connection ended");
+        }
+        socket::close(stream, &member).await;
+    }
+
+    async fn serve(
+        &self,
+        mut stream: impl AsyncRead + AsyncWrite + Unpin,
+        client: Client<'_>,
+        member: &Member,
+    ) -> io::Result<()> {
+        let config = &self.shared.config;
+        let ttls = Ttls { max_ms: config.ttl_ms_max, default_ms: config.redis_default_ttl_ms };
+        let mut session = Session::new(&self.shared.gate, &self.scripts, ttls, client.sender);
+        let (mut input, mut output) = (Vec::with_capacity(BUFFER_BYTES), Vec::new());
+        let mut cut = pin!(async {
+            member.close.cancelled().await;
+            sleep(config.drain_grace).await;
+        });
+        loop {
+            let reading = self.read(&mut stream, &mut input, session.is_admitted());
+            let Some(read) = member.close.run_until_cancelled(reading).await else { return Ok(()) };
+            let (reply, is_last) = match read? {
+                Ok(parts) => {
+                    member.activity.enter_request();
+                    let command = String::from_utf8_lossy(&parts[0]).to_ascii_lowercase();
+                    let answering = pin!(session.answer(&command, &parts[1..]));
+                    let reply = tokio::select! {
+                        biased;
+                        reply = client.while_there(answering) => reply?,
+                        () = &mut cut => Reply::error(rounds::UNKNOWN),
+                    };
+                    self.count(&command, &reply);
+                    (reply, command == "quit")
+                }
+                Err(why) => {
+                    member.activity.leave_unread();
+                    (Reply::error(format!("ERR Protocol error: {why}")), true)
+                }
+            };
+            member.activity.leave_request();
+            reply.write(session.version, &mut output);
+            let writing = async { stream.write_all(&output).await.and(stream.flush().await) };
+            tokio::select! {
+                biased;
+                written = timeout(config.idle_timeout, writing) => written??,
+                // Its client does not read, and the room is needed.
+                () = member.close.cancelled() => return Ok(()),
+            }
+            if is_last {
+                return stream.shutdown().await;
+            }
+            output.clear();
+            output.shrink_to(BUFFER_BYTES);
+            input.shrink_to(BUFFER_BYTES);
+        }
+    }
+
+    /// Takes the next command out of `input`, or says why there is none. Only a client that is admitted may be idle.
+    async fn read(
+        &self,
+        stream: &mut (impl AsyncRead + Unpin),
+        input: &mut Vec<u8>,
+        is_admitted: bool,
+    ) -> io::Result<Result<Parts, &'static str>> {
+        let mut ends = (!is_admitted).then(|| Instant::now() + self.shared.config.header_timeout);
+        loop {
+            match resp::parse(input) {
+                Ok(Some((parts, bytes))) => {
+                    input.drain(..bytes);
+                    return Ok(Ok(parts));
+                }
+                Ok(None) if !input.is_empty() => {
+                    ends.get_or_insert(Instant::now() + self.shared.config.body_timeout);
+                }
+                Ok(None) => {}
+                Err(why) => return Ok(Err(why)),
+            }
+            let reading = stream.read_buf(input);
+            let bytes = if let Some(ends) = ends { timeout_at(ends, reading).await? } else { reading.await };
+            if bytes? == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+        }
+    }
+
+    fn count(&self, command: &str, reply: &Reply) {
+        let result = match reply {
+            Reply::Error(failure) if [rounds::UNKNOWN, rounds::NO_LEADER].contains(&failure.as_str()) => "unavailable",
+            Reply::Error(_) => "error",
+            _ => "ok",
+        };
+        self.shared.http_metrics.answered_redis(if session::is_known(command) { command } else { "unknown" }, result);
+    }
+}
