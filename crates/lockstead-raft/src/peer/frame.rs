@@ -295,9 +295,9 @@ mod tests {
     }
 
     /// A frame of the largest size of which the last byte is missing.
-    async fn send_unfinished(connection: &mut Connection) -> io::Result<()> {
-        connection.writer.write(&u32::try_from(FRAME_BYTES_MAX).unwrap().to_be_bytes()).await?;
-        connection.writer.write(&vec![1; FRAME_BYTES_MAX - 1]).await
+    async fn send_unfinished(connection: &mut Connection, bytes: usize) -> io::Result<()> {
+        connection.writer.write(&u32::try_from(bytes).unwrap().to_be_bytes()).await?;
+        connection.writer.write(&vec![1; bytes - 1]).await
     }
 
     #[tokio::test]
@@ -317,13 +317,13 @@ mod tests {
         assert_eq!(room.available_permits(), 20 << 20, "a frame that was read takes no room");
         assert!(large.reader.arrived.capacity() <= OWN_BYTES_MAX);
         // The first takes most of the room, and keeps it while it waits.
-        let stalled = async { tokio::join!(send_unfinished(&mut first), large.receive::<String>()).1 };
+        let stalled = async { tokio::join!(send_unfinished(&mut first, 18 << 20), large.receive::<String>()).1 };
         let others = async {
-            while room.available_permits() > 5 << 20 {
+            while room.available_permits() > (2 << 20) + OWN_BYTES_MAX {
                 tokio::task::yield_now().await;
             }
             let (mut second, mut refused) = connect().await;
-            let sending = tokio::spawn(async move { send_unfinished(&mut second).await });
+            let sending = tokio::spawn(async move { send_unfinished(&mut second, FRAME_BYTES_MAX).await });
             let error = refused.receive::<String>().await.unwrap_err();
             assert!(error.to_string().contains("too many large frames"), "{error}");
             drop(refused);
