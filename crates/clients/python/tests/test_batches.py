@@ -153,7 +153,8 @@ def test_another_node_renews_the_locks_of_a_silent_batch(program, proxy, new_pro
     program.take(2)
     program.skip(TTL / 4)
     program.until(lambda: proxy.bodies("batch"))
-    program.skip(1)
+    # Without a new lock, whose answer would make the silent node the first choice again.
+    program.skipped += 1
     program.until_renewed()
     assert {body["name"] for body in other.bodies("renew")} == {"0", "1"}
 
