@@ -62,7 +62,7 @@ def batches_renew_many_guards_with_few_requests(t):
 @needs_a_lasting_client
 @needs_background_renewals
 def batches_that_fail_lose_no_lock_and_are_not_tried_again_and_again(t):
-    times, count = {what: [] for what in FAILURES}, 3
+    times, count = {what: [] for what in FAILURES}, 8
     prefixes = {what: f"{t.lock()}/{number}/" for number, what in enumerate(FAILURES)}
 
     def fail_batches(link, what, request):
@@ -96,14 +96,18 @@ def batches_that_fail_lose_no_lock_and_are_not_tried_again_and_again(t):
 @needs_a_lasting_client
 @needs_background_renewals
 def batches_lose_a_broken_lock_alone(t):
-    link, broken, prefix = t.link(), t.lock(), f"{t.lock()}/"
+    link, prefix = t.link(), f"{t.lock()}/"
     client = t.client(link.url)
     expect(client("lock_many", prefix=prefix, count=4, ttl=TTL))
-    taken = client("lock", name=broken, ttl=TTL)
-    expect(taken, fence=FENCE)
-    make_all_due(client, meanwhile=lambda: t.cluster.break_lock(broken, taken["fence"]))
-    expect(client("lost", name=broken, within=30), lost=True, reason="not_holder")
-    expect({"was_in_a_batch": any(broken in batch.renewed for batch in link.asked(BATCH))}, was_in_a_batch=True)
+    # Several, because a client may send the first renewals that are due alone.
+    broken = {name: client("lock", name=name, ttl=TTL) for name in (t.lock() + f"-{number}" for number in range(6))}
+    for taken in broken.values():
+        expect(taken, fence=FENCE)
+    make_all_due(client, meanwhile=lambda: [t.cluster.break_lock(name, it["fence"]) for name, it in broken.items()])
+    for name in broken:
+        expect(client("lost", name=name, within=30), lost=True, reason="not_holder")
+    was_in_a_batch = any(name in batch.renewed for batch in link.asked(BATCH) for name in broken)
+    expect({"was_in_a_batch": was_in_a_batch}, was_in_a_batch=True)
     expect(client("held_many", prefix=prefix), held=4)
     expect(client("unlock_many", prefix=prefix))
 
