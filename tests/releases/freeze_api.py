@@ -14,15 +14,20 @@ from pathlib import Path
 MODULES = {
     "api": ["lockstead_core", "lockstead_core::keys"],
     "client": ["lockstead_api"],
-    "client::blocking": ["lockstead_client"],
+    "client::blocking": ["lockstead_client", "lockstead_api"],
     "flock": [],
 }
 FOREIGN = [
     *("std::collections::BTreeMap", "std::fmt", "std::fmt::Debug", "std::hash::Hash", "std::io", "std::path::Path"),
     *("std::path::PathBuf", "std::str::FromStr", "std::sync::Arc", "std::time::Duration", "tokio_util::bytes::Bytes"),
     *("serde::Serialize", "serde::de::DeserializeOwned", "rustls::pki_types::ServerName"),
+    *("std::time::SystemTime", "serde_json::value::RawValue", "lockstead_client::api", "lockstead_core::history"),
+    *(f"lockstead_core::events::{name}" for name in ("Change", "Position", "Watched")),
+    *(f"lockstead_core::jobs::{name}" for name in ("Job", "JobAction", "JobChange", "Run")),
 ]
 DERIVED = {"Deserialize": "DeserializeOwned", "thiserror::Error": "std::error::Error", "JsonSchema": "Sized"}
+# Traits that name a private type, or a crate that users don't get from us.
+NOT_PUBLIC = "From<SaidHolders>", "JsonSchema"
 FUNCTION = r"pub (?:const )?(async )?fn (\w+)(<[^(]*>)?\((.*?)\)(?: -> ([^{\n]*))? \{\n"
 
 
@@ -62,33 +67,41 @@ def implements(name, traits):
 def enum(name, variants, is_open):
     arms = []
     for variant in variants:
-        label, rest = re.match(r"(\w+)\s*(.*)", variant, re.DOTALL).groups()
+        is_sealed, label, rest = re.match(r"(#\[non_exhaustive\]\s*)?(\w+)\s*(.*)", variant, re.DOTALL).groups()
         arms.append(f"{name}::{label}{' { .. }' if rest else ''}")
         if rest.startswith("("):
             yield f"let _: fn{rest} -> _ = {name}::{label};"
-        elif rest:
+        elif rest and not is_sealed:
             yield build(f"{name}::{label}", split(rest[1:-1]))
     yield f"let _ = |it| match it {{ {' | '.join(arms)} => (), {'_ => ()' if is_open else ''} }};"
 
 
+def concrete(text):
+    return re.sub(r"\b[TE]\b", "u8", text).replace("'a", "'static")
+
+
 def types(text, public):
-    pattern = r"^((?:#[^\n]*\n)*)pub (struct|enum) (\w+)(<T>)?(?:\([^\n]*;| \{(.*?)^\})"
+    pattern = r"^((?:#[^\n]*\n)*)pub (struct|enum) (\w+)(<[TE]>|<'a>)?(?:\([^\n]*;| \{(.*?)^\})"
     for attributes, kind, name, generic, body in re.findall(pattern, text, re.MULTILINE | re.DOTALL):
         if name not in public:
             continue
         derived = split(",".join(re.findall(r"derive\((.*)\)", attributes)))
         traits = [DERIVED.get(trait, trait) for trait in derived]
-        yield implements(name + ("<u8>" if generic else ""), [*traits, "Send", "Sync", "Unpin"])
-        members = split(re.sub(r"\bT\b", "u8", re.sub(r"#\[\w+\]|#\[.*?\)\]\n", "", body, flags=re.DOTALL)))
+        if generic == "<'a>":
+            traits = [trait.replace("DeserializeOwned", "serde::Deserialize<'static>") for trait in traits]
+        yield implements(name + concrete(generic), [*traits, "Send", "Sync", "Unpin"])
+        members = split(
+            concrete(re.sub(r"#\[(?!non_)\w+\]|#\[\w+\(borrow\)\]|#\[\w+\(.*?\)\]\n", "", body, flags=re.DOTALL))
+        )
         fields = [member[4:] for member in members if member.startswith("pub ")]
         is_open = "non_exhaustive" in attributes
         if kind == "enum":
-            yield from enum(name, members, is_open)
+            yield from enum(name + "::<u8>" * (generic == "<E>"), members, is_open)
         elif fields and len(fields) == len(members) and not is_open:
             yield build(name, fields)
         else:
             for field, type_ in (field.split(": ") for field in fields):
-                yield f"let _ = |it: {name}| -> {type_} {{ it.{field} }};"
+                yield f"let _ = |it: {name}{concrete(generic)}| -> {type_} {{ it.{field} }};"
 
 
 def call(owner, is_async, name, generics, parameters, result):
@@ -102,10 +115,12 @@ def call(owner, is_async, name, generics, parameters, result):
 
 
 def statements(text, public):
-    # ErrorCode comes from a macro, whose body is indented.
-    if macro := re.search(r"^macro_rules! error_codes.*?^\}", text, re.MULTILINE | re.DOTALL):
-        codes = "".join(f"{name},\n" for name in re.findall(r'^    (\w+) = "\w+", \d+;', text, re.MULTILINE))
-        text += re.sub(r"\$\(#\[doc = \$about\].*", codes, re.sub(r"^ {8}", "", macro[0], flags=re.MULTILINE)) + "\n"
+    # The enums of error codes come from macros, whose bodies are indented.
+    for _, macro, listed in re.findall(
+        r"^macro_rules! (\w+_codes)(.*?^\}).*?^\1! \{(.*?)^\}", text, re.MULTILINE | re.DOTALL
+    ):
+        codes = "".join(f"{name},\n" for name in re.findall(r'^    (\w+) = "\w+", \d+;', listed, re.MULTILINE))
+        text += re.sub(r"\$\(#\[doc = \$about\].*", codes, re.sub(r"^ {8}", "", macro, flags=re.MULTILINE)) + "\n"
     yield from types(text, public)
     for name, type_ in re.findall(r"^pub const (\w+): (.*?) =", text, re.MULTILINE):
         if name in public:
@@ -116,6 +131,8 @@ def statements(text, public):
     for trait, name, body in re.findall(
         r"^impl (?:(\S+) for )?(\w+) \{(?:\}|(.*?)^\})", text, re.MULTILINE | re.DOTALL
     ):
+        if trait in NOT_PUBLIC:
+            continue
         if trait not in ("", "Drop") and public & {name, *re.findall(r"\w+", trait)}:
             yield implements(name, [trait.replace("&", "&'static ")])
         elif name in public:

@@ -3,6 +3,8 @@
 import http.client
 import json
 import os
+import re
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -72,13 +74,13 @@ class Node:
         require(ran.returncode == 0, ran)
         return ran.stdout
 
-    def ask(self, path, body=None):
+    def ask(self, path, body=None, method="POST"):
         """Status and body of the response, or None if there is none or the request should be repeated."""
         if self.certificates:
             connection = http.client.HTTPSConnection(self.api, timeout=10, context=self.certificates.context)
         else:
             connection = http.client.HTTPConnection(self.api, timeout=10)
-        method, text = ("GET", None) if body is None else ("POST", json.dumps(body))
+        method, text = ("GET", None) if body is None else (method, json.dumps(body))
         try:
             connection.request(method, path, text, {"content-type": "application/json"})
             response = connection.getresponse()
@@ -90,17 +92,27 @@ class Node:
         is_json = "json" in response.getheader("content-type", "")
         return None if response.status == 503 else (response.status, json.loads(text) if is_json else text)
 
-    def insist(self, path, body=None):
+    def insist(self, path, body=None, method="POST"):
         def answer():
             require(self.process.poll() is None, f"node {self.id} exited with {self.process.returncode}")
-            return self.ask(path, body)
+            return self.ask(path, body, method)
 
         return eventually(f"node {self.id} answers {path}", answer, PATIENCE)
 
-    def ok(self, path, body=None):
-        status, answer = self.insist(path, body)
+    def ok(self, path, body=None, method="POST"):
+        status, answer = self.insist(path, body, method)
         require(status == 200, f"node {self.id}, {path} {body}: {answer}")
         return answer
+
+    def redis(self, key, *command):
+        """The reply to one command over TLS, as it came."""
+        port = re.findall(r"Redis clients on \S+:(\d+)", self.log.read_text())[-1]
+        plain = socket.create_connection((LOOPBACK, port), timeout=PATIENCE)
+        with self.certificates.context.wrap_socket(plain, server_hostname=LOOPBACK) as connection:
+            for words in ("AUTH", key), command, ("QUIT",):
+                bulks = "".join(f"${len(word)}\r\n{word}\r\n" for word in words)
+                connection.sendall(f"*{len(words)}\r\n{bulks}".encode())
+            return connection.makefile(newline="").read().removeprefix("+OK\r\n").removesuffix("+OK\r\n")
 
     def lead(self):
         def leads():

@@ -9,7 +9,7 @@ import tarfile
 import tempfile
 from pathlib import Path
 
-from nodes import Certificates, Node
+from nodes import Certificates, Node, require
 
 DAY_MS = 86_400_000
 ACQUIRE, RENEW, RELEASE = (f"/v1/locks/{call}" for call in ("acquire", "renew", "release"))
@@ -88,23 +88,74 @@ def store_cooldown_and_done(node):
     ]
 
 
+def store_terms(node):
+    """Readers, a semaphore and several locks at once."""
+    asked = [{"name": "readers", "mode": "shared"}, {"name": "readers", "mode": "shared", "owner": "web-3"}]
+    asked += [{"name": "semaphore", "limit": 4, "permits": 3}, {"names": ["set/b", "set/a"], "metadata": {"a": "b"}}]
+    *_, several = (node.ok(ACQUIRE, body | {"ttl_ms": DAY_MS}) for body in asked)
+    return [
+        *((f"/v1/locks/get?name={name}", None) for name in ("readers", "semaphore", "set/a", "set/b")),
+        (ACQUIRE, {"name": "readers"}),
+        (ACQUIRE, {"name": "semaphore", "limit": 4, "permits": 2}),
+        (ACQUIRE, {"names": ["set/c", "set/a"]}),
+        (RENEW, {"name": "set/a", "token": several["token"], "ttl_ms": DAY_MS}),
+        (RELEASE, {"name": "set/b", "token": several["token"]}),
+        ("/v1/locks/get?name=set/a", None),
+    ]
+
+
+def store_jobs(node):
+    """A job that has succeeded, one that has failed, and one that runs."""
+    due = {"schedule": "0 3 * * *", "zone": "Europe/Berlin", "at": "2026-01-15T02:00:01Z", "ttl_ms": DAY_MS}
+    runs = {
+        result: node.ok(ACQUIRE, due | {"name": f"nightly/{result}", "metadata": {"host": "web-3"}})
+        for result in ("done", "failed", "running")
+    }
+    for result in "done", "failed":
+        node.ok(RELEASE, {"name": f"nightly/{result}", "token": runs[result]["token"], "result": result})
+    return [
+        *((f"/v1/jobs/get?name=nightly/{result}", None) for result in runs),
+        ("/v1/jobs", None),
+        *((ACQUIRE, due | {"name": f"nightly/{result}"}) for result in ("done", "running")),
+        (ACQUIRE, due | {"name": "nightly/done", "zone": "Asia/Tokyo"}),
+        (RELEASE, {"name": "nightly/running", "token": runs["running"]["token"], "result": "done"}),
+    ]
+
+
+def store_state_lock(node):
+    path, run = "/v1/terraform?name=tf/prod", {"ID": "a-run", "Who": "ann@büro"}
+    node.ok(path, run, "LOCK")
+    return [(path, run, "LOCK"), (path, {"ID": "another"}, "LOCK"), (path, run, "UNLOCK")]
+
+
+def store_redis_lock(node, key):
+    """Returns the commands that show it."""
+    require(node.redis(key, "SET", "redis/lock", "a value", "NX", "PX", str(DAY_MS)) == "+OK\r\n", "SET failed")
+    return [("GET", "redis/lock"), ("SET", "redis/lock", "another", "NX", "PX", "1000"), ("DEL", "redis/lock")]
+
+
 def record(binary, out, home):
     lines = list(dict.fromkeys(options(binary)))
     (out / "options.txt").write_text("".join(f"{line}\n" for line in lines))
     # The first release has no TLS, keys, cooldowns or `exec`.
     is_first = "cert --help" not in lines
     *nodes, removed = plan(home, None if is_first else Certificates(binary, home / "certs"), is_first)
-    first = nodes[0]
+    first, has_level_2 = nodes[0], "job --help" in lines
+    first.options += ["--redis-listen=127.0.0.1:0"] * has_level_2
     start(nodes, binary)
     start([removed], binary)
     first.output(binary, "member", "remove", "4")
     removed.must_exit(12)
     key = None if is_first else first.output(binary, "key", "new", "operator", "--allow", "admin:*").strip()
+    # Before the snapshot, so that it has the records of the jobs.
+    commands = store_redis_lock(first, key) if has_level_2 else []
+    of_level_2 = store_terms(first) + store_jobs(first) + store_state_lock(first) if has_level_2 else []
     requests = store_locks(nodes)
     if not is_first:
         requests += store_cooldown_and_done(first)
         (home / "locks").mkdir()
         subprocess.check_call([binary, "exec", "jobs/né", f"--endpoints=file://{home}/locks", "--", "true"])
+    requests += of_level_2
     requests += [("/v1/admin/members", {"id": 4, "peer": removed.peer, "api": removed.api})]
     requests += [("/v1/admin/members/2/promote", {}), ("/v1/admin/snapshot", {}), ("/v1/admin/cluster", None)]
     requests += [("/readyz", None), ("/livez", None)]
@@ -121,8 +172,12 @@ def record(binary, out, home):
     # The release itself shows what a restart from these files has to answer.
     start(nodes, binary)
     first.lead()
-    fields = ("path", "body", "status", "answer")
-    facts["calls"] = [dict(zip(fields, request + first.insist(*request), strict=True)) for request in requests]
+    facts["calls"] = [
+        dict(zip(("path", "body", "method"), request, strict=False))
+        | dict(zip(("status", "answer"), first.insist(*request), strict=True))
+        for request in requests
+    ]
+    facts["redis"] = [{"command": command, "reply": first.redis(key, *command)} for command in commands]
     (out / "cluster.json").write_text(json.dumps(facts, indent=1) + "\n")
     metrics = re.findall(r"^# TYPE (.*\n)", first.ok("/metrics"), re.MULTILINE)
     (out / "metrics.txt").write_text("".join(sorted(metrics)))

@@ -1,6 +1,7 @@
 //! Three killed nodes of each release, started again by this version with their old options.
 
-use std::net::SocketAddr;
+use std::io::{Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use lockstead_chaos::cluster::node::Launch;
 use lockstead_chaos::http::{Answer, Conn, request};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::{ClientConfig, RootCertStore};
+use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -35,11 +36,15 @@ fn a_killed_cluster_of_each_release_keeps_its_locks_responses_keys_and_metrics()
         }
         cluster.replay(&json!({"path": "/v1/admin/leader", "body": {"to": 1}, "status": 200, "answer": {"leader": 1}}));
         recorded["calls"].as_array().unwrap().iter().for_each(|call| cluster.replay(call));
+        for call in recorded["redis"].as_array().into_iter().flatten() {
+            let reply = cluster.redis(recorded["key"].as_str().unwrap(), &call["command"]);
+            assert_eq!(reply, format!("+OK\r\n{}+OK\r\n", call["reply"].as_str().unwrap()), "{call}");
+        }
 
         let first = &cluster.nodes[0];
-        let grant = cluster.ask(first, "/v1/locks/acquire", &json!({"name": "new", "owner": "test"}));
+        let grant = cluster.ask(first, "POST", "/v1/locks/acquire", &json!({"name": "new", "owner": "test"}));
         assert_eq!(grant.body["fence"], recorded["backup"]["last_fence"].as_u64().unwrap() + 1, "{grant:?}");
-        let metrics = cluster.ask(first, "/metrics", &Value::Null).text;
+        let metrics = cluster.ask(first, "GET", "/metrics", &Value::Null).text;
         let old = release.read("metrics.txt");
         let missing: Vec<_> = old.lines().filter(|line| !metrics.contains(&format!("# TYPE {line}\n"))).collect();
         assert!(missing.is_empty(), "{release:?} had the metrics {missing:?}");
@@ -69,7 +74,7 @@ impl Restarted {
         }
         let cluster = Self { nodes, tls: certs.as_deref().map(administrator), home };
         for node in &cluster.nodes {
-            cluster.ask(node, "/readyz", &Value::Null);
+            cluster.ask(node, "GET", "/readyz", &Value::Null);
         }
         cluster
     }
@@ -77,8 +82,9 @@ impl Restarted {
     /// Repeats a recorded call until it gets the recorded response: a busy node may lag, or miss a heartbeat.
     fn replay(&self, call: &Value) {
         let give_up = now() + secs(20);
+        let method = call["method"].as_str().unwrap_or(if call["body"].is_null() { "GET" } else { "POST" });
         eventually("the recorded response", secs(120), || {
-            let answer = self.ask(&self.nodes[0], call["path"].as_str().unwrap(), &call["body"]);
+            let answer = self.ask(&self.nodes[0], method, call["path"].as_str().unwrap(), &call["body"]);
             let differs = difference("status", &call["status"], &answer.status.into())
                 .or_else(|| difference("the body", &call["answer"], &answer.body));
             let Some(differs) = differs else { return Some(()) };
@@ -87,12 +93,28 @@ impl Restarted {
         });
     }
 
-    /// The first response other than 503. A null body makes the request a GET.
-    fn ask(&self, node: &Node, path: &str, body: &Value) -> Answer {
-        let bytes = match body {
-            Value::Null => request("GET", path, None),
-            body => request("POST", path, Some(body.to_string().as_bytes())),
-        };
+    /// The replies of the first node to `AUTH`, one command and `QUIT`.
+    fn redis(&self, key: &str, command: &Value) -> String {
+        let output = self.nodes[0].output();
+        let address = output.rsplit_once("Redis clients on ").unwrap().1.split_whitespace().next().unwrap();
+        let socket = TcpStream::connect(address).unwrap();
+        socket.set_read_timeout(Some(secs(40))).unwrap();
+        let tls = ClientConnection::new(self.tls.clone().unwrap(), "127.0.0.1".try_into().unwrap()).unwrap();
+        let (mut stream, mut replies) = (StreamOwned::new(tls, socket), Vec::new());
+        for words in [&json!(["AUTH", key]), command, &json!(["QUIT"])].map(|words| words.as_array().unwrap()) {
+            write!(stream, "*{}\r\n", words.len()).unwrap();
+            for word in words.iter().map(|word| word.as_str().unwrap()) {
+                write!(stream, "${}\r\n{word}\r\n", word.len()).unwrap();
+            }
+        }
+        let _closed_either_way = stream.read_to_end(&mut replies);
+        String::from_utf8(replies).unwrap()
+    }
+
+    /// The first response other than 503.
+    fn ask(&self, node: &Node, method: &str, path: &str, body: &Value) -> Answer {
+        let body = (!body.is_null()).then(|| body.to_string());
+        let bytes = request(method, path, body.as_deref().map(str::as_bytes));
         let give_up = now() + secs(60);
         eventually("a response", secs(120), || {
             assert!(now() < give_up, "no response to {path}: {}", node.output());

@@ -12,11 +12,12 @@ use std::time::SystemTime;
 use serde_json::Value;
 use tempfile::TempDir;
 
-const RELEASES: [Release; 2] = [Release("3dbcc9b"), Release("4c4eb8b")];
+const RELEASES: [Release; 3] = [Release("3dbcc9b"), Release("4c4eb8b"), Release("df7ef9a")];
 
 /// Fields whose values depend on timing, or are meant for people. Only their types have to stay.
-const VARYING: &str = "allowed applied built_at bytes committed disk_bytes entries index lag last_contact_ms last_log \
-                       lease_ms matched membership message purged_to starts term version waited_ms";
+const VARYING: &str = "allowed applied built_at bytes clock_skew_ms committed disk_bytes entries index lag \
+                       last_contact_ms last_log late_ms lease_ms matched membership message next_period overdue \
+                       overdue_at purged_to round_trip_us starts sync_us term version waited_ms";
 
 /// A release, by its commit.
 #[derive(Clone, Copy, Debug)]
