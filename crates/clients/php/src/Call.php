@@ -25,7 +25,8 @@ final class Call
     /** @var array<int, Exchange> by object id, oldest first */
     private array $open = [];
     private ?WaitWatch $watch = null;
-    private int $abandonedWaits = 0;
+    /** @var array<string, int> by URL */
+    private array $abandonedWaits = [];
     private ?Key $key;
     /** @var list<Key> */
     private array $refusedKeys = [];
@@ -119,7 +120,8 @@ final class Call
             if ($node === null) {
                 return;
             }
-            if (!$this->makeRoom()) {
+            // The tries that hang at one address must not keep another one from being asked.
+            if ($this->hasTryAt($node) && !$this->makeRoom()) {
                 continue;
             }
             $isTrusted = $this->cluster->nodes->isTrusted($node);
@@ -158,7 +160,8 @@ final class Call
         $try = new Exchange($node, $this->request->path, $content, $this->cluster->id, $this->key, $wait, $isFresh);
         if ($wait > 0) {
             $usual = max(1.0, 3 * $this->cluster->nodes->roundTrip($node));
-            $doubled = min($usual * 2 ** min($this->abandonedWaits, 3), Schedule::PATIENCE_SECONDS_MAX);
+            $doublings = min($this->abandonedWaits[$node->url] ?? 0, 3);
+            $doubled = min($usual * 2 ** $doublings, Schedule::PATIENCE_SECONDS_MAX);
             $this->watch = new WaitWatch($try, $this->transport, max($usual, $doubled));
         }
         $this->start($try);
@@ -175,7 +178,8 @@ final class Call
         $watch = $this->watch;
         $trouble = $watch?->check();
         if ($watch !== null && $trouble !== null) {
-            $this->abandonedWaits++;
+            $url = $watch->waiting->node->url;
+            $this->abandonedWaits[$url] = ($this->abandonedWaits[$url] ?? 0) + 1;
             $this->fail($watch->waiting, $trouble);
         }
     }
