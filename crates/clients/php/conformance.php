@@ -31,7 +31,8 @@ const KINDS = [
 ];
 
 $client = new Client(timeout: (float) (getenv('LOCKSTEAD_TIMEOUT') ?: 10));
-/** @var array<string, Lock> $locks */
+$second = new Client(timeout: (float) (getenv('LOCKSTEAD_TIMEOUT') ?: 10));
+/** @var array<string, Lock> $locks by the key of the guard */
 $locks = [];
 /** @var array<string, list<Lock>> $crowds by prefix; nothing renews them */
 $crowds = [];
@@ -56,8 +57,8 @@ $work = static function (Lock $lock, float $seconds) use ($renewAll): void {
     }
 };
 
-$answer = static function (array $request) use ($client, &$locks, &$crowds, &$watch, $work): array {
-    ['op' => $op, 'name' => $name] = $request + ['name' => ''];
+/** Returns the copy of a client that has the options of a request, and the arguments that are left for the call. */
+$prepare = static function (Client $client, array $request): array {
     $sharing = array_intersect_key($request, ['shared' => 0, 'limit' => 0, 'permits' => 0, 'also' => 0]);
     $taker = $sharing === [] ? $client : $client->using(...$sharing);
     $schedule = array_intersect_key($request, ['schedule' => 0, 'zone' => 0, 'at' => 0]);
@@ -65,12 +66,20 @@ $answer = static function (array $request) use ($client, &$locks, &$crowds, &$wa
         $schedule['at'] = new DateTimeImmutable($schedule['at']);
     }
     $taker = $schedule === [] ? $taker : $taker->scheduled(...$schedule);
-    $options = array_diff_key($request, $sharing, $schedule, ['op' => 0, 'work' => 0, 'fails' => 0, 'within' => 0]);
+    $taker = isset($request['outages']) ? $taker->watching(outages: $request['outages']) : $taker;
+    $others = array_flip(['op', 'work', 'fails', 'within', 'guard', 'second', 'outages']);
+    return [$taker, array_diff_key($request, $sharing, $schedule, $others)];
+};
+
+$answer = static function (array $request) use ($client, $second, &$locks, &$crowds, &$watch, $work, $prepare): array {
+    ['op' => $op, 'name' => $name] = $request + ['name' => ''];
+    $guard = $request['guard'] ?? $name;
+    [$taker, $options] = $prepare(($request['second'] ?? false) ? $second : $client, $request);
     switch ($op) {
         case 'acquire':
             return ['token' => $taker->acquire(...$options)];
         case 'acquire_as':
-            return ['token' => $taker->acquireAs(...$options)];
+            return ['token' => $taker->acquireAs(...array_diff_key($options, ['labels' => 0]))];
         case 'renew':
             $client->renew(...$options);
             return [];
@@ -78,7 +87,7 @@ $answer = static function (array $request) use ($client, &$locks, &$crowds, &$wa
             $client->release(...$options);
             return [];
         case 'lock':
-            $lock = $locks[$name] = $taker->lock(...$options);
+            $lock = $locks[$guard] = $taker->lock(...$options);
             return [
                 'token' => $lock->token,
                 'fence' => $lock->fence,
@@ -87,24 +96,28 @@ $answer = static function (array $request) use ($client, &$locks, &$crowds, &$wa
                 'period' => $lock->period?->format(DATE_RFC3339),
             ];
         case 'held':
-            $lock = $locks[$name];
+            $lock = $locks[$guard];
             return ['held' => $lock->isHeld(), 'valid_for' => $lock->validFor(), 'reason' => $lock->lostReason()];
         case 'lost':
             try {
-                $work($locks[$name], $request['within']);
+                $work($locks[$guard], $request['within']);
                 return ['lost' => false, 'reason' => null];
             } catch (NotHolderException) {
-                return ['lost' => true, 'reason' => $locks[$name]->lostReason()];
+                return ['lost' => true, 'reason' => $locks[$guard]->lostReason()];
             }
         case 'unlock':
-            $lock = $locks[$name];
-            unset($locks[$name]);
+            $lock = $locks[$guard];
+            unset($locks[$guard]);
             match ($request['result'] ?? null) {
                 'done' => $lock->done(),
                 'failed' => $lock->failed(),
-                null => $lock->release(),
+                null => isset($request['keep']) ? $lock->keep($request['keep']) : $lock->release(),
             };
             return [];
+        case 'nest':
+            [$outer, $outerOptions] = $prepare($client, $request['outer']);
+            [$inner, $innerOptions] = $prepare($client, $request['inner']);
+            return $outer->with($name, fn () => $inner->with($name, fn () => [], ...$innerOptions), ...$outerOptions);
         case 'lock_many':
             for ($number = 0; $number < $request['count']; $number++) {
                 $crowds[$request['prefix']][] = $taker->lock($request['prefix'] . $number, $request['ttl']);
@@ -154,7 +167,7 @@ $answer = static function (array $request) use ($client, &$locks, &$crowds, &$wa
             $broken = $client->breakLock($name, $fence, $reason, $request['holder_is_dead'] ?? false);
             return ['free_in' => $broken['free_in_ms'] / 1000];
         case 'watch':
-            $events = isset($request['prefix']) ? $client->watchPrefix(...$options) : $client->watch(...$options);
+            $events = isset($request['prefix']) ? $taker->watchPrefix(...$options) : $taker->watch(...$options);
             $watch = [$events, false];
             return [];
         case 'next':

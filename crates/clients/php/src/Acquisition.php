@@ -20,39 +20,61 @@ final class Acquisition
     /** If the search for a grant takes a free lock, and that answer is lost too, the lock is taken for this long. */
     private const SEARCH_TTL_MS = 1000;
 
+    /** @var array<array-key, true> the tokens that this process has released or lost during the request */
+    public array $revoked = [];
+
     private readonly int|false $process;
+    private readonly Registry $registry;
+    private readonly SelfWait $selfWait;
     private readonly float $start;
     private string $requestId;
     private ?Call $call = null;
     private ?Answer $grant = null;
+    private ?Hold $hold = null;
     /** Whether an earlier call with this request id may have been granted. */
     private bool $maybeGranted = false;
     private bool $isSettled = false;
 
-    public function __construct(private readonly Cluster $cluster, private readonly Terms $terms)
+    public function __construct(public readonly Cluster $cluster, public readonly Terms $terms)
     {
         $this->process = getmypid();
+        $this->registry = Registry::current();
+        $this->selfWait = new SelfWait($cluster, $terms);
         $this->start = Cluster::now();
         $this->requestId = bin2hex(random_bytes(16));
     }
 
+    /** @throws LocksteadException */
+    public function lock(): Lock
+    {
+        return $this->run(function (): Lock {
+            if ($this->terms->owner !== null) {
+                $this->registry->addAcquire($this);
+            }
+            return $this->toLock($this->obtain());
+        });
+    }
+
+    /** @throws LocksteadException */
+    public function token(): string
+    {
+        return $this->run(fn (): string => $this->obtain()->string('token'));
+    }
+
     /**
-     * Gets the lock.
-     *
      * @template T
      *
-     * @param callable(Answer): T $accept makes the caller's result, which is responsible for the lock from then on
+     * @param callable(): T $take makes the caller's result, which is responsible for the lock from then on
      *
      * @return T
-     *
-     * @throws LocksteadException
      */
-    public function run(callable $accept): mixed
+    private function run(callable $take): mixed
     {
         FatalErrors::register($this, $this->giveBack(...));
         $givesBack = new Finalizer($this->giveBack(...));
         try {
-            $result = $accept($this->obtain());
+            $this->completeReleases();
+            $result = $take();
             $this->isSettled = true;
             return $result;
         } catch (UnavailableException $trouble) {
@@ -60,22 +82,44 @@ final class Acquisition
             $this->isSettled = true;
             throw $trouble;
         } finally {
+            // The finalizer does this too, so an exception from a signal handler can't skip it.
+            $this->unregister();
             unset($givesBack);
         }
+    }
+
+    private function completeReleases(): void
+    {
+        if ($this->terms->owner !== null) {
+            $this->registry->completeReleases($this->cluster, $this->terms->claim, $this->until());
+        }
+        $this->revoked = [];
+    }
+
+    private function until(): float
+    {
+        return $this->start + $this->terms->wait + $this->cluster->timeout;
+    }
+
+    private function toLock(Answer $answer): Lock
+    {
+        [$terms, $token] = [$this->terms, $answer->string('token')];
+        $grant = $this->registry->addGrant(new Grant($this->registry, $this->cluster, $terms->claim, $token));
+        $hold = $this->hold = new Hold($this->cluster, $grant, $terms, $answer);
+        $hold->register();
+        if (array_key_exists($token, $this->revoked)) {
+            $hold->revoke();
+        }
+        return new Lock($hold, $terms->name, $token, $answer->int('fence'), $terms->sharing, $answer->time('period'));
     }
 
     private function obtain(): Answer
     {
         $waitEnds = $this->start + $this->terms->wait;
-        $until = $waitEnds + $this->cluster->timeout;
         while (true) {
             $isLastRequest = $waitEnds - Cluster::now() <= self::WAIT_SECONDS_MAX;
             $this->maybeGranted = $this->maybeGranted || $this->call?->maybeDone === true;
-            $fields = $this->terms->fields() + ['request_id' => $this->requestId];
-            $start = $this->start;
-            // The closure must not hold $this: a cycle would keep the call's connections open.
-            $body = static fn (): array => $fields + self::times($start, $waitEnds);
-            $call = $this->call = new Call($this->cluster, new Request(Request::ACQUIRE, $body, $until));
+            $call = $this->call = new Call($this->cluster, $this->request($waitEnds));
             $answer = $call->run();
             if ($answer->code === 'held' && !$isLastRequest) {
                 continue;
@@ -89,16 +133,36 @@ final class Acquisition
                     $this->release($other);
                 }
             }
-            if ($answer->deadline() > Cluster::now()) {
+            if (array_key_exists($answer->string('token'), $this->revoked)) {
+                $this->completeReleases();
+            } elseif ($answer->deadline() > Cluster::now()) {
                 return $answer;
-            }
-            $this->release($answer);
-            if (Cluster::now() > $until) {
-                throw new UnavailableException('The answer came after the TTL was over. Use a longer one.', false);
+            } else {
+                $this->release($answer);
+                if (Cluster::now() > $this->until()) {
+                    throw new UnavailableException('The answer came after the TTL was over. Use a longer one.', false);
+                }
             }
             [$this->grant, $this->call, $this->maybeGranted] = [null, null, false];
             $this->requestId = bin2hex(random_bytes(16));
         }
+    }
+
+    private function request(float $waitEnds): Request
+    {
+        [$cluster, $claim, $selfWait, $start] = [$this->cluster, $this->terms->claim, $this->selfWait, $this->start];
+        $fields = $this->terms->fields() + ['request_id' => $this->requestId];
+        // A new client learns its cluster only during the call, so each try looks for this process's own holds.
+        // The closure must not hold $this: a cycle would keep the call's connections open.
+        $body = static function () use ($cluster, $claim, $selfWait, $fields, $start, $waitEnds): array {
+            $selfWait->check();
+            if (Registry::current()->isNested($cluster, $claim)) {
+                // Any labels would replace those of the outer guard.
+                unset($fields['metadata']);
+            }
+            return $fields + self::times($start, $waitEnds);
+        };
+        return new Request(Request::ACQUIRE, $body, $this->until());
     }
 
     private function alreadyDone(Answer $done): AlreadyDoneException
@@ -120,8 +184,19 @@ final class Acquisition
         ];
     }
 
+    private function unregister(): void
+    {
+        if (!$this->isSettled) {
+            $this->hold?->unregister();
+        }
+        if ($this->terms->owner !== null && getmypid() === $this->process) {
+            $this->registry->removeAcquire($this, $this->cleanupEnds());
+        }
+    }
+
     private function giveBack(): void
     {
+        $this->unregister();
         if ($this->isSettled || $this->terms->owner !== null || getmypid() !== $this->process) {
             FatalErrors::forget($this);
             return;
@@ -146,12 +221,16 @@ final class Acquisition
         }
     }
 
+    private function cleanupEnds(): float
+    {
+        return Cluster::now() + min($this->cluster->timeout, self::CLEANUP_SECONDS_MAX);
+    }
+
     /** @param array<string, mixed> $body */
     private function cleanUp(string $path, array $body): ?Answer
     {
-        $until = Cluster::now() + min($this->cluster->timeout, self::CLEANUP_SECONDS_MAX);
         try {
-            return (new Call($this->cluster, new Request($path, $body, $until)))->run();
+            return (new Call($this->cluster, new Request($path, $body, $this->cleanupEnds())))->run();
         } catch (LocksteadException) {
             // The TTL ends the lock.
             return null;

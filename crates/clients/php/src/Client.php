@@ -94,6 +94,7 @@ class Client
     private readonly KeepLimit $keepLimit;
     private Sharing $sharing;
     private ?Timetable $timetable = null;
+    private bool $outages = false;
 
     /**
      * Connects to nothing yet. Variables are read from the environment, $_ENV and $_SERVER, in this order.
@@ -110,7 +111,8 @@ class Client
      * @param string|SplFileInfo|null $keyFile
      *     a file with the key, in place of `key`; it is read again when the cluster refuses the key
      * @param object|null $logger
-     *     a PSR-3 logger: `debug` for tries that fail, `warning` for failing renewals and lost or forgotten locks
+     *     a PSR-3 logger: `debug` for tries that fail, `warning` for failing renewals and lost or forgotten locks,
+     *     and for a wait for your own lock, which goes to error_log() if there is no logger
      */
     public function __construct(
         #[\SensitiveParameter] string|array|null $endpoints = null,
@@ -182,6 +184,20 @@ class Client
     }
 
     /**
+     * Returns a copy of this client whose watch() and watchPrefix() have this option. It is not a parameter of those
+     * methods, for the reason given at using().
+     *
+     * @param bool $outages also yield `disconnected` when a watch has lost its stream and has tried every endpoint in
+     *                      vain, and `reconnected` when it has a stream again
+     */
+    public function watching(bool $outages): static
+    {
+        $copy = clone $this;
+        $copy->outages = $outages;
+        return $copy;
+    }
+
+    /**
      * Holds a lock while $work runs, and returns what $work returns. Call renew() on the lock between the steps.
      *
      * @template T
@@ -247,7 +263,7 @@ class Client
      * @param float                 $ttl    how long the lock outlasts its last renewal
      * @param float                 $wait   how long to wait if somebody else has the lock; INF waits for ever
      * @param string|null           $owner  if this owner has the lock already, take it over; two programs with the same
-     *                                      owner both get the lock
+     *                                      owner both get the lock; within one process, the last object frees it
      * @param float                 $delay  how much longer the lock stays taken after it has expired or was broken, so
      *                                      that what you began can end
      * @param Labels                $labels tell others who has the lock, and why, in up to 256 bytes each; `host`,
@@ -265,16 +281,7 @@ class Client
         bool $unlessDone = false,
     ): Lock {
         $terms = new Terms($name, $this->sharing, $ttl, $wait, $owner, $delay, $labels, $unlessDone, $this->timetable);
-        return (new Acquisition($this->cluster, $terms))->run(fn (Answer $grant): Lock => new Lock(
-            $this->cluster,
-            $name,
-            $grant->string('token'),
-            $grant->int('fence'),
-            $grant->int('ttl_ms') / 1000,
-            $grant->deadline(),
-            $this->sharing,
-            $grant->time('period'),
-        ));
+        return (new Acquisition($this->cluster, $terms))->lock();
     }
 
     /** Takes a lock, and returns the token for renew() and release(). Nothing renews the lock by itself. */
@@ -299,10 +306,14 @@ class Client
         $this->cluster->ask(Request::RENEW, ['name' => $name, 'token' => $token, 'ttl_ms' => $ttlMs]);
     }
 
-    /** Frees a lock. */
+    /** Frees a lock at once. Each Lock object of this process that has this token is lost. */
     public function release(string $name, string $token): void
     {
-        $this->cluster->ask(Request::RELEASE, ['name' => $name, 'token' => $token]);
+        $revoke = static function () use ($name, $token): bool {
+            Registry::current()->revoke($name, $token);
+            return true;
+        };
+        (new Release($this->cluster, $name, $token, $revoke))->send(Cluster::now() + $this->cluster->timeout);
     }
 
     /**
@@ -370,7 +381,7 @@ class Client
      */
     public function watch(string $name, bool $renewals = false, ?string $after = null): Generator
     {
-        return (new Watcher($this->cluster, 'name', $name, $renewals, $after))->events();
+        return (new Watcher($this->cluster, 'name', $name, $renewals, $this->outages, $after))->events();
     }
 
     /**
@@ -380,7 +391,7 @@ class Client
      */
     public function watchPrefix(string $prefix = '', bool $renewals = false, ?string $after = null): Generator
     {
-        return (new Watcher($this->cluster, 'prefix', $prefix, $renewals, $after))->events();
+        return (new Watcher($this->cluster, 'prefix', $prefix, $renewals, $this->outages, $after))->events();
     }
 
     /**
@@ -411,7 +422,6 @@ class Client
     private function takeToken(Terms $terms): string
     {
         $this->requireUnscheduled('acquire() or acquireAs()');
-        $acquisition = new Acquisition($this->cluster, $terms);
-        return $acquisition->run(static fn (Answer $grant): string => $grant->string('token'));
+        return (new Acquisition($this->cluster, $terms))->token();
     }
 }

@@ -41,6 +41,18 @@ final class Cluster
         return hrtime(true) / 1e9;
     }
 
+    /** Whether both clients are known to talk to the same cluster. */
+    public function isSame(self $other): bool
+    {
+        return $this === $other || ($this->id !== null && $this->id === $other->id);
+    }
+
+    /** Whether the clients are known to talk to different clusters. */
+    public function isOther(self $other): bool
+    {
+        return $this->id !== null && $other->id !== null && $this->id !== $other->id;
+    }
+
     /**
      * Asks until a node decides, for as long as the client's timeout allows.
      *

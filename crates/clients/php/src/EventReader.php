@@ -32,19 +32,19 @@ final class EventReader
     }
 
     /**
-     * @return Generator<int, Event> the events that these bytes complete
+     * @return Generator<int, Event|null> for each block that these bytes complete, its event or null
      *
      * @throws UnavailableException
      */
     public function feed(string $bytes): Generator
     {
         foreach (explode("\n", $bytes) as $index => $part) {
-            $event = $index > 0 ? $this->endLine() : null;
-            if ($event !== null) {
+            if ($index > 0 && $this->endLine()) {
+                $event = $this->endBlock();
+                if ($this->trouble !== null) {
+                    return;
+                }
                 yield $event;
-            }
-            if ($this->trouble !== null) {
-                return;
             }
             if (strlen($this->data) + strlen($this->line) + strlen($part) > self::BYTES_MAX) {
                 throw new UnavailableException('An event of the watch is over 128 MiB', false);
@@ -53,11 +53,12 @@ final class EventReader
         }
     }
 
-    private function endLine(): ?Event
+    /** Returns whether the line ends a block. */
+    private function endLine(): bool
     {
         [$line, $this->line] = [rtrim($this->line, "\r"), ''];
         if ($line === '') {
-            return $this->endBlock();
+            return true;
         }
         $colon = strcspn($line, ':');
         $value = substr($line, $colon + (substr($line, $colon, 2) === ': ' ? 2 : 1));
@@ -67,7 +68,7 @@ final class EventReader
             'data' => $this->data .= $this->data === '' ? $value : "\n$value",
             default => null,
         };
-        return null;
+        return false;
     }
 
     private function endBlock(): ?Event

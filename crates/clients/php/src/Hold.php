@@ -4,7 +4,9 @@ declare(strict_types=1);
 
 namespace Lockstead;
 
+use Fiber;
 use Throwable;
+use WeakReference;
 
 /**
  * The state of a Lock, whose methods say what these do. It is an object of its own, so that it can be kept for the
@@ -15,7 +17,17 @@ use Throwable;
 final class Hold
 {
     private readonly int|false $process;
+    /** @var WeakReference<object>|null the fiber that took the lock; null for the main program */
+    private readonly ?WeakReference $fiber;
+    private readonly string $name;
+    private readonly string $token;
     private readonly float $granted;
+    /** Only for a scheduled job. */
+    private readonly ?SuccessReport $report;
+    /** What the renewals ask for. Without an owner it is null, because no other guard can change the lock's TTL. */
+    private readonly ?int $ownTtlMs;
+    private float $ttl = 0.0;
+    private float $deadline = 0.0;
     private bool $isReleased = false;
     /** The argument of a finish() that has begun and not ended. If it is interrupted, it is repeated. */
     private float|Result|null $unfinished = null;
@@ -23,18 +35,41 @@ final class Hold
     private ?string $lostReason = null;
     private ?LocksteadException $lastTrouble = null;
 
-    /** @param SuccessReport|null $report only for a scheduled job */
     public function __construct(
         private readonly Cluster $cluster,
-        private readonly string $name,
-        private readonly string $token,
-        private float $ttl,
-        private float $deadline,
-        private readonly ?SuccessReport $report = null,
+        private readonly Grant $grant,
+        Terms $terms,
+        Answer $answer,
     ) {
+        $fiber = Fiber::getCurrent();
+        $this->fiber = $fiber === null ? null : WeakReference::create($fiber);
         $this->process = getmypid();
+        $this->name = $terms->name;
+        $this->token = $grant->token;
         $this->granted = Cluster::now();
+        $isJob = $answer->time('period') !== null;
+        $this->report = $isJob ? new SuccessReport($cluster, $terms->name, $answer->int('fence')) : null;
+        $this->ownTtlMs = $terms->owner !== null && $terms->ttlMs > 0 ? $terms->ttlMs : null;
+        $this->extend($answer);
+    }
+
+    /** From now on this guard counts for its token, and is released after a fatal error. */
+    public function register(): void
+    {
+        $this->grant->add($this);
         FatalErrors::register($this, $this->abandon(...));
+    }
+
+    public function unregister(): void
+    {
+        $this->grant->remove($this);
+        FatalErrors::forget($this);
+    }
+
+    public function isHeldByThisFiber(): bool
+    {
+        $current = Fiber::getCurrent();
+        return ($current === null ? $this->fiber === null : $this->fiber?->get() === $current) && $this->validFor() > 0;
     }
 
     public function validFor(): float
@@ -58,13 +93,20 @@ final class Hold
             return;
         }
         try {
-            $answer = $this->askToRenew()->orThrow();
-            [$this->deadline, $this->ttl] = [$answer->deadline(), $answer->int('ttl_ms') / 1000];
+            $this->extend($this->askToRenew($this->ownTtlMs === null ? [] : ['ttl_ms' => $this->ownTtlMs])->orThrow());
             $this->cluster->hasWarnedOfRenewals = false;
         } catch (LocksteadException $trouble) {
             $this->lose($trouble);
         }
         $this->requireHeld();
+    }
+
+    /** Notes that the token is gone, which this guard has not heard from the cluster itself. */
+    public function revoke(): void
+    {
+        if ($this->validFor() > 0) {
+            $this->lose(new NotHolderException('The lock is not held with this token any more', 'not_holder'));
+        }
     }
 
     public function keep(float $seconds): void
@@ -80,12 +122,15 @@ final class Hold
             return;
         }
         $this->requireHeld();
+        if (!$ending instanceof Result) {
+            $this->grant->keepUntil($this->granted + $ending);
+        }
         [$this->isReleased, $this->unfinished] = [true, $ending];
         try {
             $this->end($ending);
-            $this->unfinished = null;
+            $this->finished();
         } catch (LocksteadException $trouble) {
-            $this->unfinished = null;
+            $this->finished();
             if ($trouble instanceof NotHolderException) {
                 $this->lose($trouble);
                 throw $this->lossError();
@@ -109,7 +154,13 @@ final class Hold
             }
             $this->cluster->log->warning("the lock \"{$this->name}\" was still held when its object was destroyed");
         }
-        FatalErrors::forget($this);
+        $this->unregister();
+    }
+
+    private function extend(Answer $answer): void
+    {
+        $this->deadline = $answer->deadline();
+        $this->ttl = min($answer->int('ttl_ms'), $this->ownTtlMs ?? PHP_INT_MAX) / 1000;
     }
 
     /** A forked child has the object, but not the lock. */
@@ -129,7 +180,13 @@ final class Hold
         } catch (LocksteadException) {
             // The first request has ended the lock, or its TTL does.
         }
+        $this->finished();
+    }
+
+    private function finished(): void
+    {
         $this->unfinished = null;
+        $this->unregister();
     }
 
     private function end(float|Result $ending): void
@@ -150,7 +207,7 @@ final class Hold
     {
         $left = $this->granted + $keep - Cluster::now();
         if ($left < KeepLimit::SECONDS_MIN) {
-            $this->cluster->ask(Request::RELEASE, ['name' => $this->name, 'token' => $this->token]);
+            $this->grant->release($this->cluster, $this->name, Cluster::now() + $this->cluster->timeout);
             return;
         }
         $answer = $this->askToRenew(['ttl_ms' => Seconds::toMilliseconds($left), 'done' => true]);
@@ -190,7 +247,10 @@ final class Hold
             default => 'expired',
         };
         $this->lastTrouble = $trouble;
-        FatalErrors::forget($this);
+        $this->unregister();
+        if ($this->lostReason === 'not_holder') {
+            Registry::current()->revoke($this->name, $this->token);
+        }
         $this->cluster->log->warning($this->lossError()->getMessage());
     }
 

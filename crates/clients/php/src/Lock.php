@@ -17,25 +17,19 @@ class Lock
     /** @var non-empty-list<string> all locks of this hold, in the order given: `name`, then those of `also` */
     public readonly array $names;
 
-    private readonly Hold $hold;
-
     /** @internal */
     public function __construct(
-        Cluster $cluster,
+        private readonly Hold $hold,
         public readonly string $name,
         /** The secret that proves that the lock is yours. */
         public readonly string $token,
         /** Send this number with every write, so that what you write to can refuse a lower one than it has seen. */
         public readonly int $fence,
-        float $ttl,
-        float $deadline,
-        private readonly Sharing $sharing = new Sharing(),
+        private readonly Sharing $sharing,
         /** With a schedule: when the period of this run began. */
-        public readonly ?DateTimeImmutable $period = null,
+        public readonly ?DateTimeImmutable $period,
     ) {
         $this->names = $sharing->names($name);
-        $report = $period === null ? null : new SuccessReport($cluster, $name, $fence);
-        $this->hold = new Hold($cluster, $name, $token, $ttl, $deadline, $report);
     }
 
     public function isHeld(): bool
@@ -77,6 +71,8 @@ class Lock
     /**
      * Frees the lock. A second call does nothing. For a scheduled job it records neither success nor failure.
      *
+     * If other objects of this process hold the lock with the same owner, it ends only this one. The last one frees it.
+     *
      * @throws NotHolderException   if the lock was lost before: your work may have overlapped with somebody else's
      * @throws UnavailableException if no node could answer; the lock is free when its TTL is over
      */
@@ -112,7 +108,8 @@ class Lock
     }
 
     /**
-     * Instead of a release: nobody gets the lock until so many seconds after you got it.
+     * Instead of a release: nobody gets the lock until so many seconds after you got it. Other objects that hold
+     * it with the same owner don't free it before then.
      *
      * If this throws, the work may be done again before. A shared lock, a semaphore or a scheduled job can't be kept:
      * that is an InvalidArgumentException, and the lock stays held.

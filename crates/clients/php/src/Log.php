@@ -30,11 +30,25 @@ final class Log
         $this->write('warning', $message);
     }
 
+    /** A warning that must be seen without a logger too. PHP's error log is stderr unless php.ini names another. */
+    public function alert(string $message): void
+    {
+        if ($this->logger === null && function_exists('error_log')) {
+            error_log(self::line($message));
+        }
+        $this->warning($message);
+    }
+
+    private static function line(string $message): string
+    {
+        return 'Lockstead: ' . Text::printable($message);
+    }
+
     private function write(string $level, string $message): void
     {
         $method = [$this->logger, $level];
         if (is_callable($method)) {
-            $method('Lockstead: ' . Text::printable($message), []);
+            $method(self::line($message), []);
         }
     }
 }

@@ -20,7 +20,8 @@ final class Terms
     private const LABEL_BYTES_MAX = 256;
 
     public readonly float $wait;
-    private readonly int $ttlMs;
+    public readonly Claim $claim;
+    public readonly int $ttlMs;
     private readonly int $delayMs;
     /** @var array<array-key, string> */
     private readonly array $labels;
@@ -30,7 +31,7 @@ final class Terms
     /** @param array<array-key, mixed> $labels */
     public function __construct(
         public readonly string $name,
-        private readonly Sharing $sharing,
+        public readonly Sharing $sharing,
         float $ttl,
         float $wait = 0,
         public readonly ?string $owner = null,
@@ -48,6 +49,7 @@ final class Terms
                 throw new InvalidArgumentException("schedule can't be combined with owner or unlessDone");
             }
         }
+        $this->claim = new Claim($owner, $name, $sharing);
         $this->scheduleFields = $timetable?->fields() ?? [];
         $this->wait = Seconds::limit('wait', $wait);
         $this->ttlMs = Seconds::toMilliseconds(Seconds::finite('ttl', $ttl));
@@ -58,7 +60,7 @@ final class Terms
         $this->labels = array_combine($keys, array_map(self::label(...), $keys, $labels));
     }
 
-    /** @return array<string, mixed> the fields that are the same in each request */
+    /** @return array<string, mixed> the fields of a request, without its id and its times */
     public function fields(): array
     {
         return $this->sharing->fields($this->name) + $this->scheduleFields + [

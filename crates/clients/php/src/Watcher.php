@@ -25,7 +25,11 @@ final class Watcher
 
     private readonly string $path;
     private readonly Troubles $troubles;
+    /** Null unless the caller wants to hear of outages. */
+    private readonly ?Outage $outage;
     private bool $hasOpened = false;
+    /** Whether the latest try has delivered a whole block. */
+    private bool $hasDelivered = false;
     private bool $hasWarned = false;
     private float $pause = self::PAUSE_SECONDS_MIN;
     /** @var array<string, true> the URLs whose latest answer says that they have no watch */
@@ -43,6 +47,7 @@ final class Watcher
         string $field,
         string $value,
         bool $renewals,
+        bool $outages,
         private ?string $after,
     ) {
         if (preg_match('//u', $value) !== 1) {
@@ -50,6 +55,7 @@ final class Watcher
         }
         $this->path = "/v1/locks/watch?$field=" . rawurlencode($value) . ($renewals ? '&renewals=true' : '');
         $this->troubles = new Troubles($cluster);
+        $this->outage = $outages ? new Outage(count($cluster->nodes->givenUrls()), $after ?? '') : null;
     }
 
     /**
@@ -70,11 +76,18 @@ final class Watcher
                 $stream = $this->follow($node, max(1.0, min($share, self::SILENCE_SECONDS_MAX)));
                 // `yield from` would repeat the keys.
                 foreach ($stream as $event) {
-                    yield $event;
+                    $reconnected = $this->outage?->afterBlock($event);
+                    if ($reconnected !== null) {
+                        yield $reconnected;
+                    }
+                    if ($event !== null) {
+                        yield $event;
+                    }
                 }
                 $trouble = $stream->getReturn();
-                if ($trouble !== null) {
-                    $this->note($node, $trouble, $until);
+                $disconnected = $trouble === null ? null : $this->note($node, $trouble, $until);
+                if ($disconnected !== null) {
+                    yield $disconnected;
                 }
             }
             usleep(max(0, (int) ($this->pause * random_int(500_000, 1_000_000))));
@@ -87,11 +100,13 @@ final class Watcher
      *
      * @param float $patience for how many seconds to wait for the response to begin
      *
-     * @return Generator<int, Event, mixed, Trouble|null> returns null if only the key was out of date
+     * @return Generator<int, Event|null, mixed, Trouble|null>
+     *     yields null for a block without an event; returns null if only the key was out of date
      */
     private function follow(Address $node, float $patience): Generator
     {
         unset($this->tooOld[$node->url]);
+        $this->hasDelivered = false;
         $path = $this->path . ($this->after === null ? '' : '&after=' . rawurlencode($this->after));
         $try = new Exchange($node, $path, null, null, $this->cluster->keys->first());
         $transport = $this->cluster->newTransport();
@@ -106,7 +121,10 @@ final class Watcher
             $reader = new EventReader($this->after);
             while ($try->hasStreamBytes()) {
                 [$bytes, $try->body] = [$try->body, ''];
-                yield from $reader->feed($bytes);
+                foreach ($reader->feed($bytes) as $event) {
+                    $this->hasDelivered = true;
+                    yield $event;
+                }
                 if ($reader->trouble !== null) {
                     break;
                 }
@@ -167,8 +185,12 @@ final class Watcher
         return new Trouble(Text::quoted($answer->string('message')));
     }
 
-    /** @throws LocksteadException if no stream has opened, and it is time to give up */
-    private function note(Address $node, Trouble $trouble, float $until): void
+    /**
+     * @return Event|null `disconnected`, if it is due
+     *
+     * @throws LocksteadException if no stream has opened, and it is time to give up
+     */
+    private function note(Address $node, Trouble $trouble, float $until): ?Event
     {
         $what = "{$node->url}: {$trouble->message}";
         $this->cluster->log->debug("a try of /v1/locks/watch failed at $what");
@@ -181,5 +203,6 @@ final class Watcher
             $this->hasWarned = true;
             $this->cluster->log->warning("a watch was interrupted and is tried again: $what");
         }
+        return $this->hasOpened && !$this->hasDelivered ? $this->outage?->afterFailure($node, $trouble) : null;
     }
 }

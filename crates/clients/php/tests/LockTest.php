@@ -5,6 +5,7 @@ declare(strict_types=1);
 namespace Lockstead\Tests;
 
 use DomainException;
+use Generator;
 use Lockstead\Client;
 use Lockstead\NotHolderException;
 use Lockstead\RefusedException;
@@ -121,9 +122,15 @@ final class LockTest extends TestCase
             {
                 return 'fake';
             }
+
+            public function watch(string $name, bool $renewals = false, ?string $after = null): Generator
+            {
+                yield 'fake';
+            }
         };
         self::assertSame('fake', $client->acquire($this->name));
         self::assertSame('fake', $client->using(limit: 4)->acquire($this->name));
+        self::assertSame('fake', $client->watching(outages: true)->watch($this->name)->current());
     }
 
     public function testNoDumpAndNoErrorShowsTheKey(): void

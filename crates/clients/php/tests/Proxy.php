@@ -4,12 +4,15 @@ declare(strict_types=1);
 
 namespace Lockstead\Tests;
 
+use Closure;
 use RuntimeException;
 
 /** A proxy in front of the first node of LOCKSTEAD_ENDPOINTS. It serves one request at a time, when a test says so. */
 final class Proxy
 {
     public readonly string $url;
+    /** @var (Closure(string): bool)|null says which requests neither reach the node nor get an answer */
+    public ?Closure $swallows = null;
     /** @var resource */
     private $server;
     /** @var list<resource> */
@@ -55,6 +58,10 @@ final class Proxy
         $length = [];
         $body = preg_match('/content-length: (\d+)/i', $head, $length) ? fread($client, (int) $length[1]) : '';
         $request = "$head\r\nconnection: close\r\n\r\n$body";
+        if ($this->swallows !== null && ($this->swallows)($request)) {
+            $this->unanswered[] = $client;
+            return;
+        }
         $node = stream_socket_client(str_replace('http:', 'tcp:', explode(',', getenv('LOCKSTEAD_ENDPOINTS'))[0]));
         fwrite($node, $request);
         $answer = str_replace('lockstead-leader', 'lockstead-hidden', stream_get_contents($node));

@@ -56,6 +56,27 @@ final class WatchTest extends TestCase
     }
 
     /** @dataProvider transports */
+    public function testAnOutageLastsFromATryInVainToTheNextWholeBlock(array $php): void
+    {
+        $code = 'foreach ($client->watching(outages: true)->watch($name) as $key => $event) {
+            echo "$key $event->type $event->id", strrchr($event->message ?? "", ":"), ";";
+            if ($key === 6) break;
+        }';
+        $said = $this->serve($php, $code, [
+            self::error(503, 'no_leader'),
+            self::bytewise(self::STATE),
+            self::bytewise(": alive\nid: 2\n\n"),
+            self::HEAD . "\r\n: cut off\n",
+            self::bytewise("event: end\ndata: {}\n\n"),
+            self::bytewise(": alive\nid: 3\n\n"),
+            self::error(503, 'no_leader'),
+            self::bytewise(self::change('held', 4) . self::change('ended', 5)),
+        ]);
+        $outages = '1 disconnected 1: it closed the connection;2 reconnected 1;3 disconnected 1: no_leader;';
+        self::assertSame("0 state 1;{$outages}4 reconnected 1;5 held 4;6 ended 5;", $said);
+    }
+
+    /** @dataProvider transports */
     public function testErrors(array $php): void
     {
         $code = 'foreach (["\xff", "x", "x", "x"] as $name) {

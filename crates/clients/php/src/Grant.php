@@ -1,0 +1,96 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Lockstead;
+
+/**
+ * A token and its guards in this process. Acquires with the same owner get the same token, so there may be several
+ * guards, and only the last one releases the lock.
+ *
+ * @internal
+ */
+final class Grant
+{
+    /** @var array<int, Hold> by object id; some may have expired, or be in the middle of their end */
+    public array $guards = [];
+    private float $keptUntil = -INF;
+    /** Whether the last guard has ended while an acquire that may bring this token was in flight. */
+    private bool $isReleasePutOff = false;
+
+    public function __construct(
+        private readonly Registry $registry,
+        public readonly Cluster $cluster,
+        public readonly Claim $claim,
+        public readonly string $token,
+    ) {
+    }
+
+    public function add(Hold $guard): void
+    {
+        $this->guards[spl_object_id($guard)] = $guard;
+    }
+
+    public function remove(Hold $guard): void
+    {
+        unset($this->guards[spl_object_id($guard)]);
+        $this->registry->prune($this);
+    }
+
+    /** Whether any guard still holds. */
+    public function isHeld(): bool
+    {
+        // A signal handler may add a guard and end another one during the loop.
+        do {
+            $guards = $this->guards;
+            foreach ($guards as $guard) {
+                if ($guard->validFor() > 0) {
+                    return true;
+                }
+            }
+        } while ($guards !== $this->guards);
+        return false;
+    }
+
+    /** Until then, no guard releases the lock. */
+    public function keepUntil(float $end): void
+    {
+        $this->keptUntil = max($this->keptUntil, $end);
+    }
+
+    /**
+     * Frees the lock, unless it is still needed. If an acquire in flight may need it, the release is put off.
+     *
+     * @throws LocksteadException
+     */
+    public function release(Cluster $cluster, string $name, float $until): void
+    {
+        (new Release($cluster, $name, $this->token, $this->prepareRelease(...)))->send($until);
+    }
+
+    /** Tries a release again that was put off. */
+    public function resumeRelease(float $until): void
+    {
+        try {
+            if ($this->isReleasePutOff) {
+                $this->release($this->cluster, $this->claim->names[0], $until);
+            }
+        } catch (LocksteadException) {
+            // The guard has ended, so there is nobody to tell. The TTL ends the lock.
+        }
+        $this->isReleasePutOff = $this->isReleasePutOff && $this->registry->isAcquiring($this);
+        $this->registry->prune($this);
+    }
+
+    private function prepareRelease(): bool
+    {
+        if ($this->isHeld() || $this->keptUntil - Cluster::now() >= KeepLimit::SECONDS_MIN) {
+            return false;
+        }
+        if ($this->registry->isAcquiring($this)) {
+            $this->isReleasePutOff = true;
+            return false;
+        }
+        return true;
+    }
+}

@@ -1,0 +1,56 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Lockstead;
+
+use Fiber;
+
+/**
+ * The warning for an acquire that waits for a lock which its own fiber holds. The main program counts as a fiber.
+ *
+ * @internal
+ */
+final class SelfWait
+{
+    private bool $isChecked = false;
+
+    public function __construct(private readonly Cluster $cluster, private readonly Terms $terms)
+    {
+    }
+
+    /** Call this before each try. It checks only once, as soon as the client knows its cluster. */
+    public function check(): void
+    {
+        if ($this->isChecked || $this->terms->wait <= 0 || $this->cluster->id === null) {
+            return;
+        }
+        $this->isChecked = true;
+        if (Registry::current()->isNested($this->cluster, $this->terms->claim)) {
+            return;
+        }
+        foreach ($this->terms->claim->names as $name) {
+            if ($this->isInOwnWay($name)) {
+                $who = Fiber::getCurrent() === null ? 'process' : 'fiber';
+                $this->cluster->log->alert(
+                    "the lock \"$name\" is already held by this $who, which now waits for itself; "
+                        . 'give both calls the same owner to nest them',
+                );
+                return;
+            }
+        }
+    }
+
+    private function isInOwnWay(string $name): bool
+    {
+        [$taken, $limit] = [0, $this->terms->claim->limit];
+        foreach (Registry::current()->grantsOf($name) as $grant) {
+            $own = array_filter($grant->guards, static fn (Hold $guard): bool => $guard->isHeldByThisFiber());
+            if ($own !== [] && $this->cluster->isSame($grant->cluster)) {
+                $taken += $grant->claim->permits;
+                $limit = min($limit, $grant->claim->limit);
+            }
+        }
+        return $taken > 0 && $taken + $this->terms->claim->permits > $limit;
+    }
+}
