@@ -1,0 +1,68 @@
+"""The examples that the documentation prints, found by their tags, so that a new one can't be forgotten."""
+
+import re
+import textwrap
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+# The tags of the blocks that are programs, and the extensions of their files.
+EXTENSIONS = {"go": "go", "js": "mjs", "php": "php", "python": "py", "ruby": "rb", "rust": "rs"}
+# These blocks are searched for commands that take a lock.
+SHELL_TAGS = {"console", "ini", "sh", "text"}
+# Any other tag is an error: it may be another spelling of a language.
+DATA_TAGS = {"dockerfile", "gemfile", "haproxy", "json", "lua", "nginx", "sql", "toml", "yaml"}
+# The other files in the clients' folders of examples are classes.
+SCRIPTS = {"*.py": "python", "*.[cm]js": "js", "*.rb": "ruby", "*.go": "go", "[a-z]*.php": "php"}
+
+BLOCK = re.compile(r"^( *)```(.*)\n((?s:.*?))^\1```$", re.MULTILINE)
+# A command may follow a prompt, the key of a systemd unit, or the five fields of a crontab.
+EXEC = re.compile(r"^ *(?:\$ |ExecStart=|(?:[\d*/,-]+ +){5})?((?:/\S*/)?lockstead exec (?:.*\\\n)*.*)", re.MULTILINE)
+
+
+@dataclass(frozen=True)
+class Example:
+    """A program, or a shell command if its language is `sh`."""
+
+    path: Path
+    line: int
+    language: str
+    code: str
+
+    def __str__(self) -> str:
+        return f"{self.path.relative_to(ROOT) if self.path.is_relative_to(ROOT) else self.path}:{self.line}"
+
+    @property
+    def is_script(self) -> bool:
+        return self.path.suffix != ".md"
+
+    @property
+    def bare_code(self) -> str:
+        """The code without its strings and comments."""
+        comment = "#" if self.language in ("python", "ruby", "sh") else "//"
+        return re.sub(rf"""\"[^"\n]*"|'[^'\n]*'|{comment}.*""", "", self.code)
+
+
+def all_examples() -> Iterator[Example]:
+    for pages in "README.md", "docs/**/*.md", "crates/clients/*/README.md":
+        for page in sorted(ROOT.glob(pages)):
+            yield from examples_of(page)
+    for pattern, language in SCRIPTS.items():
+        for script in sorted(ROOT.glob(f"crates/clients/*/examples/{pattern}")):
+            yield Example(script, 1, language, script.read_text())
+
+
+def examples_of(page: Path) -> Iterator[Example]:
+    text = page.read_text()
+    for block in BLOCK.finditer(text):
+        tag, code, line = block[2], textwrap.dedent(block[3]), text.count("\n", 0, block.start(3)) + 1
+        if tag in EXTENSIONS:
+            yield Example(page, line, tag, code)
+        elif tag == "sh" and "$(lockstead acquire " in code:
+            yield Example(page, line, "sh", code)
+        elif tag in SHELL_TAGS:
+            for command in EXEC.finditer(code):
+                yield Example(page, line + code.count("\n", 0, command.start()), "sh", command[1])
+        elif tag not in DATA_TAGS:
+            raise SystemExit(f"{page}:{line - 1}: the tag '{tag}' is unknown: use another, or add it to {__file__}")
