@@ -1,12 +1,12 @@
 """Each client, installed by each of its lines in the docs, runs the examples of its README."""
 
 import json
+import os
 import shutil
 import sys
 from functools import partial
 
 import examples
-from cluster import Cluster
 from support import GO_REPOSITORY, check, run, shell
 
 # Where the docs have the commands.
@@ -25,29 +25,32 @@ ALSO_NEEDED = {
 }
 
 
-def go(release, app, commands, readme, environment):
-    (app / "main.go").write_text(examples.program(readme, "go"))
+# Each of these installs a client, and returns the variables with which a program finds it.
+def go(release, app, commands, environment):
+    # `go mod tidy` only keeps what is imported.
+    (app / "imports.go").write_text('package main\n\nimport _ "lockstead"\n')
     (app / "gitconfig").write_text(
         f'[url "{release.repository.as_uri()}"]\ninsteadOf = https://{GO_REPOSITORY}\n'
         f"insteadOf = https://{GO_REPOSITORY.removesuffix('.git')}\n"
     )
     environment |= {"GIT_CONFIG_GLOBAL": f"{app}/gitconfig", "GOPRIVATE": "git.test", "GOPROXY": "off"}
     environment |= {"GOMODCACHE": f"{app}/.modules", "GOFLAGS": "-modcacherw", "GIT_ALLOW_PROTOCOL": "file:https"}
-    return shell(["go mod init app", *commands, "go run ."], app, **environment)
+    shell(["go mod init app", *commands], app, **environment)
+    return environment
 
 
-def node(release, app, commands, readme, environment):
+def node(release, app, commands, environment):
     (app / "package.json").write_text("{}")
-    (app / "app.mjs").write_text(examples.program(readme, "js"))
     environment |= {f"npm_config_{option}": "false" for option in ("audit", "fund", "update_notifier")}
-    return shell([*commands, "node app.mjs"], app, npm_config_cache=f"{app}/.cache", **environment)
+    shell(commands, app, npm_config_cache=f"{app}/.cache", **environment)
+    return {}
 
 
-def php(release, app, commands, readme, environment):
+def php(release, app, commands, environment):
     (app / "composer.json").write_text(json.dumps({"repositories": {"packagist.org": False}}))
-    (app / "app.php").write_text(examples.program(readme, "php"))
     environment |= {"COMPOSER_HOME": f"{app}/.composer", "COMPOSER_ALLOW_SUPERUSER": "1", "COMPOSER_NO_AUDIT": "1"}
-    return shell([*commands, "php app.php"], app, **environment)
+    shell(commands, app, **environment)
+    return {}
 
 
 def virtual_environment(app):
@@ -56,36 +59,36 @@ def virtual_environment(app):
     return {"PIP_PYTHON": f"{app}/env/bin/python", "PIP_DISABLE_PIP_VERSION_CHECK": "1", "PYTHONPATH": ""}
 
 
-def python(release, app, commands, readme, environment):
-    (app / "app.py").write_text(examples.program(readme, "python"))
-    return shell([*commands, "env/bin/python app.py"], app, **environment, **virtual_environment(app))
+def python(release, app, commands, environment):
+    shell(commands, app, **environment, **virtual_environment(app))
+    return {"PATH": f"{app}/env/bin:{os.environ['PATH']}", "PYTHONPATH": ""}
 
 
-def ruby(release, app, commands, readme, environment):
-    (app / "app.rb").write_text(examples.program(readme, "ruby"))
+def ruby(release, app, commands, environment):
     if not commands[0].startswith("gem '"):
-        return shell([*commands, "ruby app.rb"], app, GEM_HOME=f"{app}/gems", **environment)
+        shell(commands, app, GEM_HOME=f"{app}/gems", **environment)
+        return {"GEM_HOME": f"{app}/gems"}
     (app / "Gemfile").write_text(commands[0].replace("$REPOSITORY", environment["REPOSITORY"]))
     environment |= {"BUNDLE_PATH": f"{app}/gems", "BUNDLE_USER_HOME": f"{app}/.bundle"}
-    return shell(["bundle install", "bundle exec ruby app.rb"], app, **environment)
+    shell(["bundle install"], app, **environment)
+    return environment | {"RUBYOPT": "-rbundler/setup"}
 
 
-LANGUAGES = {"go": (go, "Go"), "node": (node, "Node.js"), "php": (php, "PHP"), "python": (python, "Python")}
-LANGUAGES["ruby"] = ruby, "Ruby"
+# The installer, the row in the tables of the docs, and the tag of the examples.
+LANGUAGES = {
+    "go": (go, "Go", "go"),
+    "node": (node, "Node.js", "js"),
+    "php": (php, "PHP", "php"),
+    "python": (python, "Python", "python"),
+    "ruby": (ruby, "Ruby", "ruby"),
+}
 
 
 def examples_run(language, source, release, app, commands=None):
-    """On a node of its own, because the examples keep their locks for hours."""
-    install_and_run, row = LANGUAGES[language]
+    install, row, tag = LANGUAGES[language]
     client = release.copy / "crates/clients" / language
-    cluster = Cluster(1, release.program, app.with_name(f"{app.name}-cluster"))
-    try:
-        environment = release.variables | {"LOCKSTEAD_ENDPOINTS": cluster.endpoints}
-        commands = commands or release.commands(*SOURCES[source], row)
-        said = install_and_run(release, app, commands, client / "README.md", environment)
-    finally:
-        cluster.end()
-    check(all(what in said for what in examples.DID), f"the examples print {examples.DID}", said)
+    environment = install(release, app, commands or release.commands(*SOURCES[source], row), release.variables)
+    examples.run(examples.of(client / "README.md", tag), release, app, environment=environment)
     for pattern in ALSO_NEEDED[language] if source == "release" else []:
         for file in list(client.glob(pattern)) or [client / pattern]:
             check(any(app.rglob(str(file.relative_to(client)))), f"the package has {file.relative_to(client)}")
@@ -97,11 +100,17 @@ def python_sdist(release, app):
 
 def rust(release, app, commands):
     shell(["cargo init --quiet --vcs none --name app"], app)
-    (app / "src/main.rs").write_text(examples.RUST)
     # For the versions that are tested, and compiled already.
     shutil.copy(release.copy / "Cargo.lock", app)
-    said = shell([*commands, "cargo run --quiet"], app, **release.variables, **release.cheap_cargo)
-    check("holds the lock" in said, "the program takes a lock", said)
+    environment = release.variables | release.cheap_cargo
+    shell(commands, app, **environment)
+    manifest = app / "Cargo.toml"
+    manifest.write_text(f'{manifest.read_text()}\n[[bin]]\nname = "example"\npath = "example.rs"\n')
+    build = ["cargo", "build", "--quiet", "--bin", "example"]
+    command = [f"{environment['CARGO_TARGET_DIR']}/debug/example"]
+    # Rust has no README of its own.
+    printed = examples.of(release.copy / "docs/clients.md", "rust")
+    examples.run(printed, release, app, build=build, command=command, environment=environment)
 
 
 def rust_by_docs(source, release, app):
