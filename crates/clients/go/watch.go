@@ -10,6 +10,8 @@ import (
 type WatchOptions struct {
 	// Renewals asks for [EventRenewed] too.
 	Renewals bool
+	// Outages asks for [EventDisconnected] and [EventReconnected] too.
+	Outages bool
 	// After is the ID of the last event that you have handled in an earlier watch of the same locks. The watch resumes
 	// after it if it can, and otherwise begins with [EventState].
 	After string
@@ -23,19 +25,25 @@ type EventType string
 // The types of events. Those that only a newer cluster knows are skipped.
 const (
 	EventState    EventType = "state"    // Event.Holds replaces all that you knew. It may come again at any time.
-	EventHeld     EventType = "held"     // The lock was granted.
+	EventHeld     EventType = "held"     // The lock was granted, or its owner has replaced the labels.
 	EventRenewed  EventType = "renewed"  // only with WatchOptions.Renewals
 	EventDone     EventType = "done"     // The work is done, and the hold only keeps others from the lock.
 	EventCooldown EventType = "cooldown" // The holder has lost the lock, which stays taken for a while.
 	EventEnded    EventType = "ended"    // The hold is gone.
+
+	// These two come only with WatchOptions.Outages. They have no holds, and the ID of the event before.
+	EventDisconnected EventType = "disconnected" // Every endpoint was tried in vain, so what you know may be out of date.
+	EventReconnected  EventType = "reconnected"  // A node answers again. What you have missed follows.
 )
 
-// Event is the state of the watched locks, or one change.
+// Event is the state of the watched locks, one change, or the start or end of an outage.
 type Event struct {
 	Type  EventType
 	ID    string // opaque, for WatchOptions.After
 	Holds []Hold // EventState: all holds, none if the locks are free
-	Hold  Hold   // the other types: the whole hold as it is now
+	Hold  Hold   // a change: the whole hold as it is now
+
+	Message string `json:",omitempty"` // EventDisconnected: what went wrong at each endpoint
 
 	_ extensible
 }
@@ -80,7 +88,7 @@ func (c *Client) watch(ctx context.Context, parameter, value string, options Wat
 		if options.Renewals {
 			query.Set("renewals", "true")
 		}
-		w := newWatcher(c, query, options.After)
+		w := newWatcher(c, query, options)
 		if err := w.run(ctx, func(event Event) bool { return yield(event, nil) }); err != nil {
 			yield(Event{}, err)
 		}

@@ -152,3 +152,30 @@ func TestAWatchSaysWhyItFails(t *testing.T) {
 		}
 	}
 }
+
+func TestAWatchReportsEachOutageOnceIfAsked(t *testing.T) {
+	down, held := refuses(503, "no_leader"), "event: held\ndata: {\"name\":\"a\",\"fence\":1}\nid: 3\n\n"
+	for outages, want := range map[bool][]string{
+		true:  {"state 1", "disconnected 1", "reconnected 1", "held 3 a", "disconnected 3", "reconnected 3"},
+		false: {"state 1", "held 3 a"},
+	} {
+		address, _ := script(t,
+			down, down, // No stream has been open yet.
+			streams(emptyState), down, streams(": alive\nid: 2\n\n"), // One endpoint still serves.
+			down, streams("event: held\n"), down, down, streams(held),
+			streams(), streams(), streams(": alive\n\n"), refuses(403, "forbidden"))
+		watch := connect(t, address+"/one,"+address+"/two").Watch(t.Context(), "a", lockstead.WatchOptions{Outages: outages})
+		events, err := untilError(func(yield func(lockstead.Event, error) bool) {
+			for event, err := range watch {
+				namesBoth := strings.Contains(event.Message, "/one: ") && strings.Contains(event.Message, "/two: ")
+				if namesBoth != (event.Type == lockstead.EventDisconnected) {
+					t.Errorf("%+v", event)
+				}
+				yield(event, err)
+			}
+		})
+		if !slices.Equal(events, want) {
+			t.Errorf("%q, %v", events, err)
+		}
+	}
+}

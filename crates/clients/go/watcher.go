@@ -26,16 +26,23 @@ type watcher struct {
 	query  url.Values
 	lastID string // of the last whole block
 
+	reportsOutages bool
+	isDisconnected bool // as the caller was told
+	lastEventID    string
+	triesInVain    int // since the last whole block. The endpoints take turns, so as many as there are means all.
+
 	budget    budget // for the first stream
 	hasOpened bool
 	hasWarned bool // of this outage
 	failures  int  // since the last stream that lasted
 	badKeys   []string
-	troubles  map[*node]*Error // the last of each endpoint, since a stream last opened
+	troubles  map[*node]*Error // the last of each endpoint, since the last whole block
 }
 
-func newWatcher(c *Client, query url.Values, after string) *watcher {
-	return &watcher{client: c, query: query, lastID: after, budget: c.budget(0), troubles: map[*node]*Error{}}
+func newWatcher(c *Client, query url.Values, options WatchOptions) *watcher {
+	w := &watcher{client: c, query: query, budget: c.budget(0), troubles: map[*node]*Error{}}
+	w.lastID, w.lastEventID, w.reportsOutages = options.After, options.After, options.Outages
+	return w
 }
 
 // run passes events to take. It returns nil once that returns false.
@@ -43,6 +50,9 @@ func (w *watcher) run(ctx context.Context, take func(Event) bool) error {
 	given := w.client.nodes.given
 	for i := rand.N(len(given)); ctx.Err() == nil; i = (i + 1) % len(given) { // A random start spreads the watchers.
 		s, trouble := w.open(ctx, given[i])
+		if w.hasOpened = w.hasOpened || s != nil; w.hasOpened {
+			w.triesInVain++ // A whole block takes this back.
+		}
 		if s != nil {
 			err := w.follow(ctx, s, take)
 			if err == nil {
@@ -57,6 +67,12 @@ func (w *watcher) run(ctx context.Context, take func(Event) bool) error {
 		}
 		if err := w.noteTrouble(given[i], trouble); err != nil {
 			return err
+		}
+		if w.reportsOutages && !w.isDisconnected && w.triesInVain >= len(given) {
+			w.isDisconnected = true
+			if !take(Event{Type: EventDisconnected, ID: w.lastEventID, Message: w.report()}) {
+				return nil
+			}
 		}
 		if w.failures++; w.failures%len(given) == 0 {
 			pause := min(pauseMin<<min(w.rounds()-1, 5), watchPauseMax)
@@ -99,8 +115,7 @@ func (w *watcher) rounds() int { return w.failures / len(w.client.nodes.given) }
 // follow passes on the events of a stream, and closes it. It returns why the stream has ended, or nil if take ended it.
 func (w *watcher) follow(ctx context.Context, s *stream, take func(Event) bool) error {
 	defer s.close()
-	w.hasOpened, w.badKeys = true, nil
-	clear(w.troubles)
+	w.badKeys = nil
 	opened := now()
 	defer func() {
 		if now()-opened >= watchPauseMax { // Pauses go on growing if nodes accept and close at once.
@@ -116,11 +131,18 @@ func (w *watcher) follow(ctx context.Context, s *stream, take func(Event) bool) 
 		if err != nil {
 			return err
 		}
-		w.lastID, w.hasWarned = cmp.Or(b.id, w.lastID), false
+		w.lastID, w.hasWarned, w.triesInVain = cmp.Or(b.id, w.lastID), false, 0
+		clear(w.troubles)
+		if w.isDisconnected {
+			w.isDisconnected = false
+			if !take(Event{Type: EventReconnected, ID: w.lastEventID}) {
+				return nil
+			}
+		}
 		if event == nil {
 			continue
 		}
-		if event.ID = w.lastID; !take(*event) {
+		if event.ID, w.lastEventID = w.lastID, w.lastID; !take(*event) {
 			return nil
 		}
 	}
