@@ -12,8 +12,8 @@ import (
 const (
 	batchOperationsMax = 256
 	batchBytesMax      = 60_000
-	// batchPause is how long an address gets no batches after one has failed. It may be an older node, or a proxy that
-	// breaks only batches.
+	// batchPause is how long an address gets no batches after one has failed as a single call might not have. It may be
+	// an older node, or a proxy that breaks only batches.
 	batchPause = 10 * time.Second
 )
 
@@ -24,6 +24,8 @@ type batch struct {
 	members    []member
 	operations []json.RawMessage // one for each member
 	bytes      int               // of the operations, with a comma each
+	heardFor   time.Duration     // how long it stays open even if no member needs it, to learn whether the node answers batches
+	hasFailed  bool              // as a whole; set by sendBatch
 }
 
 // member is an exchange in a batch. Its context ends when nobody needs its answer any more.
@@ -71,31 +73,42 @@ func (c *Client) sendBatch(b *batch, patience time.Duration, onSlow func()) {
 	defer cancel(nil)
 	var gone atomic.Int64
 	leave := func() {
-		if gone.Add(1) == int64(len(b.members)) {
+		if gone.Add(1) == int64(len(b.members))+1 {
 			cancel(errClosed)
 		}
 	}
 	for _, m := range b.members {
 		defer context.AfterFunc(m.ctx, leave)()
 	}
+	defer time.AfterFunc(b.heardFor, leave).Stop()
 	silence := time.AfterFunc(patience, func() {
 		b.node.note(func(h *health) { h.slowBatches++ })
 		onSlow()
 	})
 	whole := &exchange{request: b.request(), node: b.node, key: b.key, members: b.members}
 	c.send(ctx, whole)
+	b.hasFailed = whole.err != nil
 	wasSlow := !silence.Stop()
+	pauses := whole.err != nil && !whole.isNodeDown()
+	if whole.err != nil && ctx.Err() != nil {
+		pauses = wasSlow && whole.isConnected.Load()
+	}
 	b.node.note(func(h *health) {
 		if wasSlow {
 			h.slowBatches--
 		}
-		if whole.err != nil && (wasSlow || ctx.Err() == nil) {
+		if pauses {
 			h.batchFailedAt = now()
 		}
 	})
 	for i, m := range b.members {
 		m.takeShare(whole, i)
 	}
+}
+
+// isNodeDown says whether an exchange has failed as any other would have: by its connection, or by a node's own 503.
+func (x *exchange) isNodeDown() bool {
+	return x.isBroken || x.status == http.StatusServiceUnavailable && x.err != nil && x.err.Code != ""
 }
 
 func (b *batch) request() request {
@@ -117,12 +130,13 @@ func (m member) takeShare(whole *exchange, i int) {
 		m.isTurnedBack = true
 	case whole.err != nil:
 		failed := *whole.err
-		m.err, m.isStale = &failed, whole.isStale
+		m.err, m.isStale, m.isBroken = &failed, whole.isStale, whole.isBroken
 	default:
 		own := whole.answer.(batchAnswers).Answers[i]
 		if m.isTurnedBack = own.Status == http.StatusRequestEntityTooLarge; m.isTurnedBack {
 			return
 		}
+		m.status = own.Status
 		if m.answer, m.err = m.read(own.Status, own.Body); m.answer == nil && m.err == nil {
 			m.err = strangerError(own.Status, nil)
 		}

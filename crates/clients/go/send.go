@@ -57,6 +57,7 @@ type exchange struct {
 	sent         time.Duration // a moment before the request was sent
 	status       int           // of any HTTP response, or 0
 	isStale      bool          // a kept connection turned out to be closed
+	isBroken     bool          // the connection was refused or closed before a whole response had come
 	isAbandoned  bool          // its node stopped answering while it waited
 	isTurnedBack bool          // its batch says to send it alone
 	answer       answer
@@ -74,7 +75,7 @@ func (c *Client) send(ctx context.Context, x *exchange) {
 			err, x.isStale = context.Cause(ctx), false
 		}
 		x.err = connectionError(err)
-		x.err.unsure = x.isConnected.Load()
+		x.err.unsure, x.isBroken = x.isConnected.Load(), ctx.Err() == nil && !x.err.stranger
 		return
 	}
 	x.answer, x.err = c.judge(x, response, text)
