@@ -50,14 +50,28 @@ func (a acquisition) request() request {
 
 // acquire takes a lock, and also returns until when to count on it.
 func (c *Client) acquire(ctx context.Context, body acquisition, b budget) (grant, time.Duration, error) {
+	asked := body.claim()
+	if err := processRegistry.awaitReleases(ctx, c, asked, b); err != nil {
+		return grant{}, 0, err
+	}
 	body.Labels = withProgram(body.Labels)
+	warn := sync.OnceFunc(func() { c.warnIfWaitingForItself(ctx, asked) })
+	// Both checks come right before a request, because a new client doesn't know its cluster earlier.
+	onAcquire := func(next *acquisition) {
+		if next.Wait > 0 {
+			warn()
+		}
+		if processRegistry.isNested(c, asked) { // Any labels would replace those of the outer lock.
+			next.Labels = nil
+		}
+	}
 	for {
 		var id [16]byte
 		rand.Read(id[:]) // It never fails.
 		body.RequestID = hex.EncodeToString(id[:])
 		t := c.tries(body.request(), b)
 		// The grant of an owner is never freed by cleanUp, so only closing its own connection withdraws the request.
-		t.mayCombine = body.Owner == nil
+		t.mayCombine, t.onAcquire = body.Owner == nil, onAcquire
 		won, err := t.run(ctx)
 		if err == nil {
 			granted := won.answer.(grant)

@@ -41,6 +41,15 @@ func writeAnswers(w http.ResponseWriter, answers []string) {
 	io.WriteString(w, `{"answers":[`+strings.Join(answers, ",")+`]}`)
 }
 
+// answerAny responds as a node does that knows batches.
+func (c *cluster) answerAny(w http.ResponseWriter, r call) {
+	if r.Op == "batch" {
+		writeAnswers(w, c.decideAll(r))
+	} else {
+		c.answer(w, r)
+	}
+}
+
 // crowd is goroutines of one client that acquire a lock each, some of them in a batch that has no response yet.
 type crowd struct {
 	table   *cluster
@@ -198,17 +207,19 @@ func TestOnlyAcquiresWithoutAWaitOrAnOwnerShareABatch(t *testing.T) {
 
 const renewedTTL = 4 * time.Second
 
-// holdInStep takes locks at the same time, so that they are due together. respond gets their renewals.
-func holdInStep(t *testing.T, table *cluster, prefix string, respond func(http.ResponseWriter, call)) []*lockstead.Lock {
-	client := connect(t, serve(t, func(w http.ResponseWriter, r call) {
-		if r.Op == "renew" || r.Op == "batch" && r.members()[0].Op == "renew" {
-			respond(w, r)
-		} else if r.Op == "batch" {
-			writeAnswers(w, table.decideAll(r))
-		} else {
-			table.answer(w, r)
-		}
-	}).URL)
+// holdInStep takes locks at the same time, so that they are due together. Each respond is a node that gets their renewals.
+func holdInStep(t *testing.T, table *cluster, prefix string, respond ...func(http.ResponseWriter, call)) []*lockstead.Lock {
+	var endpoints []string
+	for _, respond := range respond {
+		endpoints = append(endpoints, serve(t, func(w http.ResponseWriter, r call) {
+			if r.Op == "renew" || r.Op == "batch" && r.members()[0].Op == "renew" {
+				respond(w, r)
+			} else {
+				table.answerAny(w, r)
+			}
+		}).URL)
+	}
+	client := connect(t, strings.Join(endpoints, ","))
 	take(t, client, "first", lockstead.Options{}).Release() // It learns the id of the cluster, so that no acquire has to.
 	locks := make([]*lockstead.Lock, 24)
 	var callers sync.WaitGroup
@@ -286,4 +297,63 @@ func TestSlowBatchOfRenewalsStillCounts(t *testing.T) {
 	if !lock.Held() {
 		t.Error("the lock was lost")
 	}
+}
+
+func noLeader(w http.ResponseWriter) {
+	w.Header().Set("Lockstead-Cluster", "ours")
+	http.Error(w, `{"error":{"code":"no_leader","message":"no"}}`, http.StatusServiceUnavailable)
+}
+
+func reset(http.ResponseWriter) { panic(http.ErrAbortHandler) }
+
+func TestRenewalsOfAFailedBatchGoInABatchAgain(t *testing.T) {
+	t.Parallel()
+	badGateway := func(w http.ResponseWriter) { w.WriteHeader(http.StatusBadGateway) }
+	for name, test := range map[string]struct {
+		fail     func(http.ResponseWriter)
+		failures int64 // of the first batches, at two nodes
+	}{
+		"a proxy's error at one node": {badGateway, 1},
+		"a 404 at one node":           {func(w http.ResponseWriter) { w.WriteHeader(http.StatusNotFound) }, 1},
+		"no leader at each node":      {noLeader, 3},
+		"a reset at each node":        {reset, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			table := newCluster()
+			var batches atomic.Int64
+			// Single renewals never succeed, so only a batch can save the locks.
+			node := func(w http.ResponseWriter, r call) {
+				if r.Op == "renew" {
+					noLeader(w)
+				} else if batches.Add(1) <= test.failures {
+					test.fail(w)
+				} else {
+					table.answerAny(w, r)
+				}
+			}
+			locks := holdInStep(t, table, "", node, node)
+			eventually(t, "a lock is renewed, or all are lost", func() bool {
+				return table.count("renew") > 0 || !slices.ContainsFunc(locks, (*lockstead.Lock).Held)
+			})
+			if table.count("renew") == 0 {
+				t.Errorf("no lock was renewed, after %d batches", batches.Load())
+			}
+		})
+	}
+}
+
+func TestRenewalsGoAloneInTheEndIfOnlyBatchesAreReset(t *testing.T) {
+	t.Parallel()
+	table := newCluster()
+	var batches atomic.Int64
+	locks := holdInStep(t, table, "", func(w http.ResponseWriter, r call) {
+		if r.Op == "batch" {
+			batches.Add(1)
+			reset(w)
+		}
+		table.answer(w, r)
+	})
+	eventually(t, "a batch is reset", func() bool { return batches.Load() > 0 })
+	eventually(t, "all are renewed", func() bool { return table.count("renew") >= len(locks) })
 }

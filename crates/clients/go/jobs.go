@@ -65,7 +65,7 @@ func (l *Lock) Done() error {
 	if !l.hold.isScheduled {
 		return argumentError("Done needs a lock that was taken with a Schedule: use Release")
 	}
-	return l.end(l.hold.releaseDone)
+	return l.release(l.hold.releaseDone)
 }
 
 // Fail releases a lock that was taken with a schedule, and records a failure. Another machine may then run the same
@@ -76,7 +76,7 @@ func (l *Lock) Fail() error {
 	if !l.hold.isScheduled {
 		return argumentError("Fail needs a lock that was taken with a Schedule: use Release")
 	}
-	return l.end(func(time.Duration) error {
+	return l.release(func(time.Duration) error {
 		_, err := l.hold.client.endGrant(context.Background(), l.hold.releaseWith("failed"))
 		return l.hold.explainLoss(err)
 	})

@@ -45,7 +45,8 @@ func (c *Client) checkKeep(ctx context.Context, name string, keep time.Duration,
 func (h *hold) keep(length, validFor time.Duration) error {
 	deadline := now() + validFor
 	keepFor := func(left time.Duration) error {
-		_, err := h.renewal(object{"ttl_ms": milliseconds(left), "done": true}, deadline-now()).call(context.Background())
+		body := object{"name": h.name, "token": h.token, "ttl_ms": milliseconds(left), "done": true}
+		_, err := h.whileHeld(renewRequest(body), deadline-now()).call(context.Background())
 		return err
 	}
 	err := keepFor(max(length-(now()-h.granted), keptMin))

@@ -18,13 +18,14 @@ type Options struct {
 	// UnlessDone is for work that is to be done once, and ends with [Lock.Keep]. As soon as somebody has done it, the wait
 	// is over and the error is [ErrHeld].
 	UnlessDone bool
-	// Owner lets a program that was restarted take its own lock again. Two programs with the same owner both get the lock.
+	// Owner lets a program that was restarted take its own lock again. Two programs with the same owner both get the lock,
+	// and so do two goroutines. In one process the lock is re-entrant: it is released with the last [Lock] that has it.
 	Owner string
 	// Delay is how long the lock stays taken after it has expired or was broken, so that what was begun can end: up to a
 	// minute. Release frees the lock at once.
 	Delay time.Duration
 	// Labels are texts that others see beside the lock, of up to 256 bytes each, 4 KiB in all. Unless you set them, host,
-	// pid and program are added.
+	// pid and program are added. With an Owner they replace those of the lock, unless a [Lock] of this process has it.
 	Labels map[string]string
 }
 
@@ -91,25 +92,38 @@ func (l Locker) Lock(ctx context.Context, name string, options Options) (*Lock, 
 }
 
 func (c *Client) lock(ctx context.Context, body acquisition, b budget) (*Lock, error) {
-	granted, deadline, err := c.acquire(ctx, body, b)
-	if err != nil {
-		return nil, err
+	inFlight := processRegistry.beginAcquire(c, body.claim())
+	defer processRegistry.endAcquire(inFlight)
+	for {
+		granted, deadline, err := c.acquire(ctx, body, b)
+		if err != nil {
+			return nil, err
+		}
+		h := c.newHold(ctx, body, granted)
+		if !processRegistry.add(inFlight, h, deadline) {
+			h.end(nil)
+			continue
+		}
+		l := &Lock{Name: body.Name, Fence: granted.Fence, Token: granted.Token, hold: h}
+		l.Period, l.NextPeriod = granted.Period, granted.NextPeriod
+		runtime.AddCleanup(l, warnIfHeld, h)
+		return l, nil
 	}
+}
+
+func (c *Client) newHold(ctx context.Context, body acquisition, granted grant) *hold {
 	h := &hold{client: c, name: body.Name, token: granted.Token, fence: granted.Fence, granted: now()}
 	h.also, h.isExclusive = body.Also, body.Mode == "" && body.Limit == 0
 	h.isScheduled = body.Schedule != ""
 	h.ttl = time.Duration(*granted.TTL) * time.Millisecond
-	h.ctx, h.end = context.WithCancelCause(ctx)
-	c.renewer.add(h, deadline)
-	l := &Lock{Name: body.Name, Fence: granted.Fence, Token: granted.Token, hold: h}
-	l.Period, l.NextPeriod = granted.Period, granted.NextPeriod
-	runtime.AddCleanup(l, warnIfHeld, h)
-	return l, nil
+	h.claim, h.outer = body.claim(), innermostHold(ctx)
+	h.ctx, h.end = context.WithCancelCause(context.WithValue(ctx, holdKey{}, h))
+	return h
 }
 
 // warnIfHeld runs when a Lock was garbage-collected. The renewals go on, since the program may count on them.
 func warnIfHeld(h *hold) {
-	if validFor, _ := h.client.renewer.state(h); validFor > 0 {
+	if h.isHeld() {
 		go h.client.logger.Warn("a Lock was garbage-collected while it was held: it is renewed until the program ends, "+
 			"so call Release", "lock", h.name, "fence", h.fence)
 	}
@@ -160,8 +174,15 @@ func (l *Lock) state() (time.Duration, LostReason) {
 // that of the next holder. After any other error the lock ends with its TTL. It does nothing after the first Release or
 // [Lock.Keep].
 //
+// With an owner, other Locks of this process may have the same token. Only the last of them frees the lock, and not while
+// one of them has kept it.
+//
 // For a scheduled job it records neither a success nor a failure: see [Lock.Done] and [Lock.Fail].
-func (l *Lock) Release() error { return l.Keep(0) }
+func (l *Lock) Release() error {
+	return l.release(func(time.Duration) error {
+		return l.hold.explainLoss(l.hold.client.release(context.Background(), l.hold.name, l.hold.token))
+	})
+}
 
 // Keep is for work that is to be done once in a certain time. Call it when the work has succeeded: nobody gets the lock
 // until length has passed since you got it. Keep does so even if the context has ended. [Client.RunOnce] is safer: it
@@ -181,25 +202,30 @@ func (l *Lock) Keep(length time.Duration) error {
 			return notWithScheduleError("keep")
 		}
 	}
-	return l.end(func(validFor time.Duration) error {
-		if length > 0 && length-(now()-h.granted) >= keptMin {
-			return h.explainLoss(h.keep(length, validFor))
+	if length <= 0 || l.ended.Load() || length-(now()-h.granted) < keptMin {
+		return l.Release()
+	}
+	return l.end(func() error {
+		validFor, err := processRegistry.keep(h, h.granted+min(length, Forever-h.granted))
+		if err != nil {
+			return err
 		}
-		return h.explainLoss(h.client.release(context.Background(), h.name, h.token))
+		return h.explainLoss(h.keep(length, validFor))
 	})
 }
 
-// end stops the renewals and sends the last request, unless the lock has ended already or was lost.
-func (l *Lock) end(send func(validFor time.Duration) error) error {
+// release stops the renewals, and calls send if the lock is to be freed now.
+func (l *Lock) release(send func(validFor time.Duration) error) error {
+	return l.end(func() error { return processRegistry.release(l.hold, send) })
+}
+
+// end calls how, unless the lock has ended already.
+func (l *Lock) end(how func() error) error {
 	defer runtime.KeepAlive(l) // It is not forgotten.
 	if l.ended.Swap(true) {
 		return nil
 	}
-	validFor, err := l.hold.client.renewer.remove(l.hold)
-	if err != nil {
-		return err
-	}
-	return send(validFor)
+	return how()
 }
 
 // explainLoss takes the error of the last request. If it means that the lock was lost, it records that and says why.

@@ -66,10 +66,12 @@ func KeyFile(path string) Option { return func(c *Client) { c.keys.file = path }
 
 // Logger gets retries at level Debug. At level Warn it gets failing renewals, lost locks, interrupted watches, schedules
 // that look wrong, and locks that were garbage-collected while held. It never gets a token or a key. By default nothing
-// is logged.
+// is logged, except that [slog.Default] gets the warning about a call that waits for its own lock.
 func Logger(logger *slog.Logger) Option {
-	return func(c *Client) { c.logger = cmp.Or(logger, slog.New(slog.DiscardHandler)) }
+	return func(c *Client) { c.logger = cmp.Or(logger, noLogger) }
 }
+
+var noLogger = slog.New(slog.DiscardHandler)
 
 // CA is the path of a PEM file with the certificates to trust, in place of those of the system. By default it is
 // LOCKSTEAD_CA of the environment.
@@ -134,8 +136,10 @@ func (c *Client) Renew(ctx context.Context, name, token string, ttl time.Duratio
 }
 
 // Release frees the lock. If ctx has ended, it still tries for about half a second, or longer on a slow link. So a
-// deferred Release works after a cancellation.
+// deferred Release works after a cancellation. Each [Lock] of this process that has the token is lost first.
 func (c *Client) Release(ctx context.Context, name, token string) error {
+	release := processRegistry.beginBareRelease(c, name, token)
+	defer processRegistry.endRelease(release)
 	releasing, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() {

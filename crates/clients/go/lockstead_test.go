@@ -22,7 +22,7 @@ type asked struct {
 // oneNode returns a client of a single node, and what this is asked. Its answers are those of the test; it is silent if the
 // status is 0.
 func oneNode(t *testing.T, answer func(r asked) (status int, text string)) (*Client, <-chan asked) {
-	requests := make(chan asked, 10)
+	requests := make(chan asked, 100)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/livez" {
 			fmt.Fprint(w, `{"status":"live"}`)
@@ -221,6 +221,35 @@ func TestHolderInWords(t *testing.T) {
 	} {
 		if got := holder.inWords(); got != want {
 			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestNothingStaysInTheRegistry(t *testing.T) {
+	client, _ := oneNode(t, func(asked) (int, string) {
+		return http.StatusOK, strings.Replace(granted(30_000), `"t"`, `"registered"`, 1)
+	})
+	size := func() int {
+		r := &processRegistry
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		return len(r.tenures["registered"]) + len(r.owned[t.Name()]) + len(r.acquires[t.Name()]) + len(r.releases[t.Name()])
+	}
+	for name, end := range map[string]func(*Lock){
+		"release":    func(l *Lock) { l.Release() },
+		"keep":       func(l *Lock) { l.Keep(time.Hour) },
+		"bare token": func(l *Lock) { client.Release(t.Context(), l.Name, l.Token) },
+		"loss":       func(l *Lock) { client.renewer.noteRefusal(l.hold, ErrNotHolder) },
+	} {
+		lock, err := client.Lock(t.Context(), t.Name(), Options{Owner: "me"})
+		if err != nil || size() == 0 {
+			t.Fatal(name, err)
+		}
+		end(lock)
+		for giveUp := time.Now().Add(30 * time.Second); size() > 0; time.Sleep(5 * time.Millisecond) {
+			if time.Now().After(giveUp) {
+				t.Fatal("something stays after: ", name)
+			}
 		}
 	}
 }

@@ -21,6 +21,8 @@ import (
 type call struct {
 	Op          string // the last part of the path
 	Name, Token string
+	Names       []string
+	Owner       string
 	TTL         int64  `json:"ttl_ms"`
 	RequestID   string `json:"request_id"`
 	Done        bool
@@ -31,7 +33,7 @@ type call struct {
 	ctx    context.Context
 }
 
-// cluster is a lock table without expiry. Nobody waits for a lock.
+// cluster is a lock table without expiry. Nobody waits for a lock, and of several names only the first counts.
 type cluster struct {
 	mu     sync.Mutex
 	fence  int
@@ -41,12 +43,17 @@ type cluster struct {
 
 type grant struct {
 	fence     int
+	serial    int64 // of its token
 	requestID string
+	owner     string
 	ttl       int64
 	done      bool
 }
 
-func (g *grant) token() string { return fmt.Sprintf("%032x", g.fence) }
+func (g *grant) token() string { return fmt.Sprintf("%032x", g.serial) }
+
+// lastSerial is shared by all mocks, because the client takes equal tokens in one process for the same lock.
+var lastSerial atomic.Int64
 
 const ttlMaxMS = 86_400_000
 
@@ -54,6 +61,9 @@ func (c *cluster) decide(r call) (status int, body string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.calls = append(c.calls, r)
+	if len(r.Names) > 0 {
+		r.Name = r.Names[0]
+	}
 	g := c.grants[r.Name]
 	switch {
 	case r.Op == "livez":
@@ -64,9 +74,9 @@ func (c *cluster) decide(r call) (status int, body string) {
 		return 400, `{"error":{"code":"invalid_ttl","message":"no","allowed":"an integer from 100 to 86400000, or 0"}}`
 	case r.Op == "acquire" && g == nil:
 		c.fence++
-		g = &grant{fence: c.fence, requestID: r.RequestID, ttl: 30_000}
+		g = &grant{fence: c.fence, serial: lastSerial.Add(1), requestID: r.RequestID, owner: r.Owner, ttl: 30_000}
 		c.grants[r.Name] = g
-	case r.Op == "acquire" && g.requestID != r.RequestID:
+	case r.Op == "acquire" && g.requestID != r.RequestID && (r.Owner == "" || r.Owner != g.owner):
 		return 409, `{"error":{"code":"held","message":"held","holders":[{"fence":1,"mode":"new","cooldown":{"why":"new"}}]}}`
 	case r.Op != "acquire" && (g == nil || g.token() != r.Token):
 		return 409, `{"error":{"code":"not_holder","message":"not held"}}`

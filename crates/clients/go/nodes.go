@@ -124,6 +124,17 @@ func (all *nodes) ranked() []*node {
 	return ranked
 }
 
+// forBatch returns the address for a batch of renewals. That is the best one that works and takes batches, or else the
+// best one that works, or else the one whose failure is the oldest.
+func (all *nodes) forBatch() *node {
+	ranked := all.ranked()
+	working := slices.DeleteFunc(slices.Clone(ranked), func(n *node) bool { return !n.seemsToWork() })
+	if i := slices.IndexFunc(working, (*node).takesBatches); i >= 0 {
+		return working[i]
+	}
+	return append(working, ranked[0])[0]
+}
+
 // cleanUpTime is how long a cancelled call may take to free its lock: enough for a few requests.
 func (all *nodes) cleanUpTime() time.Duration {
 	var roundTrip time.Duration
@@ -146,6 +157,14 @@ func (n *node) note(change func(*health)) {
 }
 
 func (n *node) isVerified() bool { return isWithin(n.history().verifiedAt, idleTimeMax) }
+
+// seemsToWork is false for a while after a failure, and for a hint that has not named our cluster.
+func (n *node) seemsToWork() bool {
+	if n.isHint {
+		return n.isVerified()
+	}
+	return !isWithin(n.history().failedAt, avoidedFor)
+}
 
 // answerTime is how long a request that doesn't wait usually takes here at most.
 func (n *node) answerTime() time.Duration {

@@ -36,6 +36,9 @@ type hold struct {
 	client      *Client
 	name, token string
 	also        []string // the further names
+	claim       claim
+	tenure      *tenure // set by the registry
+	outer       *hold   // the one in whose context it was taken, or nil
 	isExclusive bool
 	isScheduled bool
 	fence       uint64
@@ -45,14 +48,20 @@ type hold struct {
 	end         context.CancelCauseFunc // ends ctx
 
 	// The mutex of the renewer guards the rest.
-	deadline    time.Duration      // on the clock of now; 0 when the lock is over
-	stopRenewal context.CancelFunc // of the renewal in flight, or nil
-	leaveBatch  context.CancelFunc // of its latest batch, or nil
-	failedNode  *node              // where that batch has failed, if it has since the last success
-	trouble     string             // of its renewals since the last success
-	failedTurns int                // since the last success
-	lostReason  LostReason
-	lostError   *Error
+	deadline     time.Duration      // on the clock of now; 0 when the lock is over
+	stopRenewal  context.CancelFunc // of the renewal in flight, or nil
+	inBatches    context.Context    // of its batches since the last success, or nil
+	leaveBatches context.CancelFunc // ends inBatches
+	failedNode   *node              // where the latest of them has failed, or nil
+	trouble      string             // of its renewals since the last success
+	failedTurns  int                // since the last success
+	lostReason   LostReason
+	lostError    *Error
+}
+
+func (h *hold) isHeld() bool {
+	validFor, _ := h.client.renewer.state(h)
+	return validFor > 0
 }
 
 // patience is after how much silence another node is asked.
@@ -61,10 +70,12 @@ func (h *hold) patience() time.Duration { return max(min(time.Second, h.ttl/8), 
 // renewAt is when a quarter of the TTL is over. It needs the mutex of the renewer.
 func (h *hold) renewAt() time.Duration { return h.deadline - h.ttl/4*3 }
 
-// renewal returns the tries of one renewal, which go on for the given time.
-func (h *hold) renewal(body object, within time.Duration) *tries {
-	body["name"], body["token"] = h.name, h.token
-	return h.whileHeld(renewRequest(body), within)
+func (h *hold) renewal() request {
+	body := object{"name": h.name, "token": h.token}
+	if h.tenure.isKept.Load() { // The lock's own TTL is the length of the keep now, which would start again.
+		body["ttl_ms"] = milliseconds(h.ttl)
+	}
+	return renewRequest(body)
 }
 
 // whileHeld returns the tries of a holder's request, which go on for the given time whatever answers.
@@ -129,6 +140,15 @@ func (r *renewer) noteLoss(h *hold, reason LostReason, lost *Error) {
 	r.loseWith(h, reason, lost)
 }
 
+// noteBareRelease loses a hold whose token this process is about to release.
+func (r *renewer) noteBareRelease(h *hold) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.check(h) > 0 {
+		r.lose(h, LostNotHolder)
+	}
+}
+
 func (r *renewer) run() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -174,7 +194,7 @@ func (r *renewer) step() (wakeAt time.Duration, goesOn bool) {
 // renew renews one hold. After its turn the hold goes to the back of the queue, so that stuck renewals make room for
 // others. The next turn is longer, in case the link is only slow. failedNode, if any, is asked last.
 func (r *renewer) renew(ctx context.Context, h *hold, turn time.Duration, failedNode *node) {
-	t := h.renewal(object{}, turn)
+	t := h.whileHeld(h.renewal(), turn)
 	if failedNode != nil {
 		t.visit(failedNode).startedAt = t.start
 	}
@@ -233,8 +253,9 @@ func (h *hold) stopRequests() {
 	if h.stopRenewal != nil {
 		h.stopRenewal()
 	}
-	if h.leaveBatch != nil {
-		h.leaveBatch()
+	if h.inBatches != nil {
+		h.leaveBatches()
+		h.inBatches = nil
 	}
 }
 
@@ -266,6 +287,7 @@ func (r *renewer) lose(h *hold, reason LostReason) {
 func (r *renewer) loseWith(h *hold, reason LostReason, lost *Error) {
 	h.lostReason, h.lostError = reason, lost
 	r.drop(h, h.lostError)
+	go processRegistry.forget(h) // Its mutex can't be taken after ours.
 	// A handler may block, or call this client.
 	go r.client.logger.Warn("a lock was lost", "lock", h.name, "fence", h.fence, "reason", string(reason),
 		"error", h.lostError.Message)

@@ -3,17 +3,20 @@ package lockstead
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 )
 
-// renewalBatch is the first try of several renewals. Those that it doesn't decide in time go on alone.
+// renewalBatch is one try of several renewals. If it fails or is slow, they go to the next node in another batch. They go
+// alone only if no node that works takes batches, or if their own answer calls for it.
 type renewalBatch struct {
 	batch
-	holds     []*hold // one for each member
-	patience  time.Duration
-	hasFailed atomic.Bool // through the fault of its node
+	holds    []*hold // one for each member
+	patience time.Duration
+	dueAt    time.Duration // of the first hold
+	isBlamed atomic.Bool   // It has failed through the fault of its node.
 }
 
 // takeBatch takes the holds that may be renewed together with one that is due. It returns nil if that one goes alone.
@@ -23,11 +26,11 @@ func (r *renewer) takeBatch(due *hold) *renewalBatch {
 	if r.dueSoon.remove(due); !mayShare || r.dueSoon.earliest() > now() {
 		return nil
 	}
-	n := r.client.nodes.ranked()[0]
+	n := r.client.nodes.forBatch()
 	if !n.takesBatches() {
 		return nil
 	}
-	b := &renewalBatch{batch: batch{node: n, key: r.client.keys.get()}, patience: Forever}
+	b := &renewalBatch{batch: batch{node: n, key: r.client.keys.get(), heardFor: grace}, patience: Forever, dueAt: due.renewAt()}
 	b.addHold(due)
 	for r.dueSoon.earliest() <= now() {
 		h := r.dueSoon.take()
@@ -41,37 +44,55 @@ func (r *renewer) takeBatch(due *hold) *renewalBatch {
 }
 
 func (b *renewalBatch) addHold(h *hold) bool {
-	x := &exchange{request: renewRequest(object{"name": h.name, "token": h.token})}
-	ctx, leave := context.WithCancel(context.Background())
-	if !b.add(member{x, ctx}, x.operation()) {
-		leave()
+	x := &exchange{request: h.renewal()}
+	if h.inBatches == nil {
+		h.inBatches, h.leaveBatches = context.WithCancel(context.Background())
+	}
+	if !b.add(member{x, h.inBatches}, x.operation()) {
 		return false
 	}
-	h.leaveBatch, b.holds, b.patience = leave, append(b.holds, h), min(b.patience, h.patience())
+	b.holds, b.patience = append(b.holds, h), min(b.patience, h.patience())
 	return true
 }
 
-// renewTogether sends a batch. If that is slow, it makes room for the single renewals, but its answer still counts.
+// renewTogether sends a batch. If that is slow, it makes room for the next try, but its answer still counts.
 func (r *renewer) renewTogether(b *renewalBatch) {
 	started := now()
 	blame := func(h *hold, trouble string) {
 		b.node.avoid(started)
-		b.hasFailed.Store(true)
+		b.isBlamed.Store(true)
 		r.client.logger.Debug("a batch of renewals was not decided", "node", b.node.address, "trouble", trouble)
-		r.noteTrouble(h, b.node.address+": "+trouble, now()-started >= b.patience)
+		r.noteTrouble(h, b.node.address+": "+trouble, now()-min(started, b.dueAt) >= b.patience)
+		r.verifyHint()
 	}
-	handOver := sync.OnceFunc(func() { r.handOver(b) })
-	defer handOver()
+	var once sync.Once
 	r.client.sendBatch(&b.batch, b.patience, func() {
 		blame(b.holds[0], fmt.Sprintf("no answer within %v", b.patience.Round(time.Millisecond)))
-		handOver()
+		once.Do(func() { r.handOver(b, func(member, *hold) bool { return true }) })
 	})
 	r.settle(b)
 	for i, m := range b.members {
 		if m.ctx.Err() == nil && m.err != nil && m.err.Kind == ErrUnavailable && !m.isStale {
 			blame(b.holds[i], m.err.Message)
-			return
+			break
 		}
+	}
+	once.Do(func() { r.handOver(b, b.mayBatchAgain) })
+}
+
+// mayBatchAgain says whether another batch may decide what this one, which has ended, has not. It needs the mutex.
+func (b *renewalBatch) mayBatchAgain(m member, h *hold) bool {
+	if m.isBroken && m.isConnected.Load() { // A proxy may reset only batches, so the last tries go alone.
+		return h.deadline-now() > h.ttl/4
+	}
+	return b.hasFailed || m.isNodeDown()
+}
+
+// verifyHint greets the leader's own address if no other works. A batch may go there only after it has answered.
+func (r *renewer) verifyHint() {
+	ranked := r.client.nodes.ranked()
+	if last := ranked[len(ranked)-1]; last.isHint && !slices.ContainsFunc(ranked, (*node).seemsToWork) {
+		go r.client.isAlive(context.Background(), last, grace)
 	}
 }
 
@@ -91,8 +112,12 @@ func (r *renewer) settle(b *renewalBatch) {
 	}
 }
 
-// handOver makes the undecided holds of a batch due for a renewal of their own.
-func (r *renewer) handOver(b *renewalBatch) {
+// handOver makes the undecided holds of a batch due again.
+func (r *renewer) handOver(b *renewalBatch, mayBatch func(member, *hold) bool) {
+	var nextBatchAt time.Duration
+	if next := r.client.nodes.forBatch(); next.takesBatches() && !next.seemsToWork() { // All addresses have just failed.
+		nextBatchAt = next.history().failedAt + b.patience/2
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	defer r.signal()
@@ -101,8 +126,13 @@ func (r *renewer) handOver(b *renewalBatch) {
 		if b.members[i].ctx.Err() != nil {
 			continue
 		}
-		r.due.set(h, min(now(), h.renewAt()))
-		if b.hasFailed.Load() {
+		dueAt := min(now(), h.renewAt())
+		if mayBatch(b.members[i], h) {
+			dueAt = max(dueAt, nextBatchAt)
+			r.dueSoon.set(h, dueAt)
+		}
+		r.due.set(h, dueAt)
+		if b.isBlamed.Load() {
 			h.failedNode = b.node
 		}
 	}

@@ -46,16 +46,17 @@ type tries struct {
 	client *Client
 	request
 	budget
-	patience   time.Duration // after how much silence the next try starts, at first
-	hasLock    bool          // The caller holds a lock, so it goes on whatever answers.
-	mayCombine bool          // The next copy may go in a batch. Only the first one ever does.
-	onTrouble  func(string)  // if not nil, it gets the report after each try that fails or is slow
-	open       []*try        // oldest first
+	patience   time.Duration      // after how much silence the next try starts, at first
+	hasLock    bool               // The caller holds a lock, so it goes on whatever answers.
+	mayCombine bool               // The next copy may go in a batch. Only the first one ever does.
+	onTrouble  func(string)       // if not nil, it gets the report after each try that fails or is slow
+	onAcquire  func(*acquisition) // if not nil, it may change each copy of an acquire before that is sent
+	open       []*try             // oldest first
 	ended      chan *try
 	visits     map[*node]*visit
 	newest     *try          // nil before the first one
 	quietUntil time.Duration // no try starts before this
-	abandoned  int           // how many waiting requests were abandoned
+	abandoned  map[*node]int // how many waiting requests were abandoned at each
 	badKeys    []string
 	unsure     bool // a try that decided nothing may have taken effect all the same
 }
@@ -82,7 +83,9 @@ type visit struct {
 }
 
 func (c *Client) tries(r request, b budget) *tries {
-	return &tries{client: c, request: r, budget: b, patience: time.Second, ended: make(chan *try), visits: map[*node]*visit{}}
+	t := &tries{client: c, request: r, budget: b, patience: time.Second, ended: make(chan *try)}
+	t.visits, t.abandoned = map[*node]*visit{}, map[*node]int{}
+	return t
 }
 
 // call is run, and closes the tries that are left.
@@ -230,6 +233,9 @@ func (t *tries) begin(ctx context.Context, n *node, greets bool) *try {
 		waited := x.started - t.start
 		x.wait, x.hasMoreWait = min(max(t.wait-waited, 0), waitMax).Truncate(time.Millisecond), t.wait-waited > waitMax
 		body.Wait, body.Queued = x.wait.Milliseconds(), waited.Milliseconds()
+		if t.onAcquire != nil {
+			t.onAcquire(&body)
+		}
 		x.body = body
 	}
 	x.slowAt = x.started + v.patience
@@ -240,7 +246,7 @@ func (t *tries) begin(ctx context.Context, n *node, greets bool) *try {
 	t.open = append(t.open, x)
 	// The owner closes the try. An acquire may want its answer after the caller has left.
 	ctx, x.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	doublings, combines := min(t.abandoned, 3), t.mayCombine && !greets
+	doublings, combines := min(t.abandoned[n], 3), t.mayCombine && !greets
 	t.mayCombine = t.mayCombine && greets
 	go func() {
 		if x.wait > 0 {
@@ -273,7 +279,7 @@ func (t *tries) settle(ctx context.Context, x *try) bool {
 			v.readyAt, v.pause = now()+v.pause-rand.N(v.pause/2), min(2*v.pause, max(t.patience, pauseMin))
 		}
 		if x.isAbandoned {
-			t.abandoned++
+			t.abandoned[x.node]++
 		}
 	case x.err == nil && x.isGreeting():
 		for _, open := range t.open {

@@ -1,0 +1,296 @@
+package lockstead
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// registry knows the holds of all clients in this process, because holds with the same owner and terms share a token.
+//
+//  1. A token is not released while a hold of it lasts, an acquire in flight may get a hold of it, or it is kept.
+//  2. An acquire with an owner is not sent while a release of the token that it would get is in flight.
+//  3. A release by the bare token is never put off. The holds of that token are lost before it is sent.
+//
+// A hold whose Lock was garbage-collected still counts, since it is still renewed and its context may be in use.
+//
+// The mutex is taken before that of a renewer, never after it.
+type registry struct {
+	mu       sync.Mutex
+	tenures  index[*tenure]          // by token
+	owned    index[*tenure]          // those with an owner, by their first name
+	acquires index[*acquireInFlight] // by each of their names
+	releases index[*releaseInFlight] // by the name that they are sent with
+}
+
+var processRegistry registry
+
+// tenure is one token, with its holds.
+type tenure struct {
+	client    *Client
+	token     string
+	claim     claim
+	holds     []*hold
+	keptUntil time.Duration // on the clock of now
+	isKept    atomic.Bool   // whether keptUntil is set, for renewers
+	putOff    *hold         // the last hold, if it has ended and left the release to acquires in flight
+}
+
+// acquireInFlight is a call of Lock. Only those with an owner are listed.
+type acquireInFlight struct {
+	client *Client
+	claim  claim
+	freed  []string // tokens that were released as bare tokens meanwhile
+}
+
+// releaseInFlight is a release that has not returned yet.
+type releaseInFlight struct {
+	client *Client
+	name   string
+	claim  *claim // nil if the token has no hold, so that it may be any owner's
+	ended  chan struct{}
+}
+
+// index lists values under texts. The zero value is empty, and a text without values takes no memory.
+type index[V comparable] map[string][]V
+
+func (i *index[V]) add(key string, value V) {
+	if *i == nil {
+		*i = index[V]{}
+	}
+	(*i)[key] = append((*i)[key], value)
+}
+
+func (i index[V]) remove(key string, value V) {
+	if rest := without(i[key], value); len(rest) > 0 {
+		i[key] = rest
+	} else {
+		delete(i, key)
+	}
+}
+
+func without[V comparable](all []V, value V) []V {
+	return slices.DeleteFunc(all, func(other V) bool { return other == value })
+}
+
+// beginAcquire puts off the releases that could free the token of this acquire, until endAcquire.
+func (r *registry) beginAcquire(c *Client, asked claim) *acquireInFlight {
+	a := &acquireInFlight{client: c, claim: asked}
+	if asked.owner != "" {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		for _, name := range asked.names {
+			r.acquires.add(name, a)
+		}
+	}
+	return a
+}
+
+// endAcquire sends the releases that were put off only for this acquire. It waits a little for them, since the program may
+// exit right after an error.
+func (r *registry) endAcquire(a *acquireInFlight) {
+	if a.claim.owner == "" {
+		return
+	}
+	r.mu.Lock()
+	for _, name := range a.claim.names {
+		r.acquires.remove(name, a)
+	}
+	var sent []*releaseInFlight
+	for _, t := range slices.Clone(r.owned[a.claim.names[0]]) {
+		if release := r.tidy(t); release != nil {
+			sent = append(sent, release)
+		}
+	}
+	r.mu.Unlock()
+	for _, release := range sent {
+		a.client.await(release.ended)
+	}
+}
+
+// awaitReleases waits for the releases in flight whose token an acquire could get.
+func (r *registry) awaitReleases(ctx context.Context, c *Client, asked claim, b budget) error {
+	if asked.owner == "" {
+		return nil
+	}
+	r.mu.Lock()
+	var inFlight []*releaseInFlight
+	for _, name := range asked.names {
+		inFlight = append(inFlight, r.releases[name]...)
+	}
+	r.mu.Unlock()
+	for _, release := range inFlight {
+		if !c.mayShareClusterWith(release.client) || release.claim != nil && !release.claim.sharesTokenWith(asked) {
+			continue
+		}
+		select {
+		case <-release.ended:
+		case <-ctx.Done():
+			return fmt.Errorf("lockstead: %w (an earlier release of the lock is still in flight)", ctx.Err())
+		case <-time.After(b.end() - now()):
+			return &Error{Kind: ErrUnavailable, Message: "no node could decide: an earlier release of the lock is still in flight"}
+		}
+	}
+	return nil
+}
+
+// isNested says whether a hold of this process has the token that an acquire would get.
+func (r *registry) isNested(c *Client, asked claim) bool {
+	if asked.owner == "" {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.ContainsFunc(r.owned[asked.names[0]], func(t *tenure) bool {
+		return t.isWantedBy(c, asked) && t.isHeld()
+	})
+}
+
+// add counts a new hold, and starts its renewals. It returns false if the token was released while it was on its way.
+func (r *registry) add(a *acquireInFlight, h *hold, deadline time.Duration) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if slices.Contains(a.freed, h.token) {
+		a.freed = nil // The next try waits for that release. If the release fails, the token is good again.
+		return false
+	}
+	isShared := func(t *tenure) bool { return t.isWantedBy(h.client, h.claim) }
+	if i := slices.IndexFunc(r.tenures[h.token], isShared); i >= 0 {
+		h.tenure = r.tenures[h.token][i]
+	} else {
+		h.tenure = &tenure{client: h.client, token: h.token, claim: h.claim}
+		r.tenures.add(h.token, h.tenure)
+		if h.claim.owner != "" {
+			r.owned.add(h.claim.names[0], h.tenure)
+		}
+	}
+	h.tenure.holds, h.tenure.putOff = append(h.tenure.holds, h), nil
+	h.client.renewer.add(h, deadline)
+	return true
+}
+
+// release ends a hold. If that frees its token, it calls send with the time for which the hold was still valid.
+func (r *registry) release(h *hold, send func(validFor time.Duration) error) error {
+	r.mu.Lock()
+	validFor, err := r.remove(h)
+	t := h.tenure
+	isLast := err == nil && !t.isHeld()
+	if isLast && r.isAwaited(t) {
+		t.putOff = h
+	} else if isLast && now() >= t.keptUntil {
+		r.drop(t)
+		release := r.beginRelease(h.client, h.name, &h.claim)
+		r.mu.Unlock()
+		defer r.endRelease(release)
+		return send(validFor)
+	}
+	r.tidy(t)
+	r.mu.Unlock()
+	return err
+}
+
+// keep ends a hold, and stops the other holds of its token from releasing that before until. It returns the time for which
+// the hold was still valid.
+func (r *registry) keep(h *hold, until time.Duration) (time.Duration, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	validFor, err := r.remove(h)
+	if err == nil {
+		h.tenure.keptUntil = max(h.tenure.keptUntil, until)
+		h.tenure.isKept.Store(true)
+	}
+	r.tidy(h.tenure)
+	return validFor, err
+}
+
+// forget takes out a hold that was lost.
+func (r *registry) forget(h *hold) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	h.tenure.holds = without(h.tenure.holds, h)
+	r.tidy(h.tenure)
+}
+
+// beginBareRelease loses the holds of a token. The caller then sends the release, and calls endRelease.
+func (r *registry) beginBareRelease(c *Client, name, token string) *releaseInFlight {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, a := range r.acquires[name] {
+		a.freed = append(a.freed, token)
+	}
+	var known *claim
+	for _, t := range slices.Clone(r.tenures[token]) {
+		if c.mayShareClusterWith(t.client) && slices.Contains(t.claim.names, name) {
+			for _, h := range t.holds {
+				h.client.renewer.noteBareRelease(h)
+			}
+			r.drop(t)
+			known = &t.claim
+		}
+	}
+	return r.beginRelease(c, name, known)
+}
+
+func (r *registry) endRelease(release *releaseInFlight) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.releases.remove(release.name, release)
+	close(release.ended)
+}
+
+// The methods below need the mutex.
+
+func (r *registry) beginRelease(c *Client, name string, of *claim) *releaseInFlight {
+	release := &releaseInFlight{client: c, name: name, claim: of, ended: make(chan struct{})}
+	r.releases.add(name, release)
+	return release
+}
+
+// remove ends a hold, and returns for how long it was still valid. It fails if the hold was lost.
+func (r *registry) remove(h *hold) (time.Duration, error) {
+	h.tenure.holds = without(h.tenure.holds, h)
+	return h.client.renewer.remove(h)
+}
+
+// tidy drops a tenure that nothing needs any more. If its release was put off, it starts that, and returns it.
+func (r *registry) tidy(t *tenure) *releaseInFlight {
+	if len(t.holds) > 0 && t.putOff == nil || r.isAwaited(t) {
+		return nil
+	}
+	last := t.putOff
+	if r.drop(t); last == nil || now() < t.keptUntil {
+		return nil
+	}
+	release := r.beginRelease(last.client, last.name, &last.claim)
+	go func() {
+		defer r.endRelease(release)
+		err := last.client.release(context.Background(), last.name, last.token)
+		if err != nil && !errors.Is(err, ErrNotHolder) { // Its caller has returned, so only the logger can be told.
+			last.client.logger.Warn("a release failed, so the lock ends with its TTL", "lock", last.name, "error", err)
+		}
+	}()
+	return release
+}
+
+func (r *registry) drop(t *tenure) {
+	t.holds, t.putOff = nil, nil
+	r.tenures.remove(t.token, t)
+	r.owned.remove(t.claim.names[0], t)
+}
+
+// isAwaited says whether an acquire in flight may have been answered with this token.
+func (r *registry) isAwaited(t *tenure) bool {
+	return slices.ContainsFunc(r.acquires[t.claim.names[0]], func(a *acquireInFlight) bool {
+		return t.isWantedBy(a.client, a.claim)
+	})
+}
+
+func (t *tenure) isWantedBy(c *Client, asked claim) bool {
+	return t.claim.sharesTokenWith(asked) && c.mayShareClusterWith(t.client)
+}
+
+func (t *tenure) isHeld() bool { return slices.ContainsFunc(t.holds, (*hold).isHeld) }
