@@ -10,6 +10,7 @@ import (
 	"log"
 	"os"
 	"strconv"
+	"sync"
 	"time"
 
 	"lockstead"
@@ -20,9 +21,13 @@ type request struct {
 
 	TTL, Wait, Delay, Within, Work, Keep float64 // in seconds
 
-	Prefix   *string // An empty one can be watched.
-	After    any     // seconds in cancel, and an id in watch
-	Renewals bool
+	Prefix            *string // An empty one can be watched.
+	After             any     // seconds in cancel, and an id in watch
+	Renewals, Outages bool
+
+	Guard              string // the key of a lock in the driver, if that is not its name
+	Second, Background bool
+	Outer, Inner       *request
 
 	Labels       map[string]string
 	Fence        uint64
@@ -41,13 +46,14 @@ type request struct {
 type answer map[string]any
 
 type driver struct {
-	client *lockstead.Client
-	locks  map[string]*lockstead.Lock
-	crowds map[string][]*lockstead.Lock // by prefix
-	watch  *watch
+	client, second *lockstead.Client
+	locks          sync.Map                     // by request.guard
+	crowds         map[string][]*lockstead.Lock // by prefix
+	watch          watch
+	join           func() (answer, error) // waits for the last call in the background
 }
 
-func main() {
+func newClient() *lockstead.Client {
 	client, err := lockstead.New("")
 	if err != nil {
 		log.Panic(err)
@@ -59,7 +65,11 @@ func main() {
 		}
 		client.Timeout = seconds(number)
 	}
-	d := driver{client, map[string]*lockstead.Lock{}, map[string][]*lockstead.Lock{}, new(watch)}
+	return client
+}
+
+func main() {
+	d := &driver{client: newClient(), second: newClient(), crowds: map[string][]*lockstead.Lock{}}
 	in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
 	for {
 		var r request
@@ -78,8 +88,14 @@ func main() {
 	}
 }
 
-func (d driver) do(ctx context.Context, r request) (answer, error) {
-	if (r.Op == "acquire" || r.Op == "acquire_as") && r.hasTerms() {
+func (d *driver) do(ctx context.Context, r request) (answer, error) {
+	if r.Background {
+		r.Background = false
+		d.join = sync.OnceValues(func() (answer, error) { return d.do(ctx, r) })
+		go d.join()
+		return answer{}, nil
+	}
+	if (r.Op == "acquire" || r.Op == "acquire_as") && (r.hasTerms() || r.Labels != nil) {
 		granted, err := d.locker(r).Acquire(ctx, r.Name, r.options())
 		return answer{"token": granted.Token, "names": granted.Names}, err
 	}
@@ -97,20 +113,21 @@ func (d driver) do(ctx context.Context, r request) (answer, error) {
 	case "lock":
 		return d.lock(ctx, r)
 	case "held":
-		lock := d.locks[r.Name]
+		lock := d.guard(r)
 		return answer{"held": lock.Held(), "valid_for": lock.ValidFor().Seconds(), "reason": reason(lock)}, nil
 	case "lost":
 		select {
-		case <-d.locks[r.Name].Context().Done():
-			return answer{"lost": true, "reason": reason(d.locks[r.Name])}, nil
+		case <-d.guard(r).Context().Done():
+			return answer{"lost": true, "reason": reason(d.guard(r))}, nil
 		case <-time.After(seconds(r.Within)):
 			return answer{"lost": false, "reason": nil}, nil
 		}
 	case "unlock":
-		lock := d.locks[r.Name]
-		delete(d.locks, r.Name)
-		ends := map[string]func() error{"": lock.Release, "done": lock.Done, "failed": lock.Fail}
-		return answer{}, ends[r.Result]()
+		return answer{}, d.unlock(r)
+	case "join":
+		return d.join()
+	case "nest":
+		return answer{}, d.nest(ctx, r)
 	case "lock_many":
 		return answer{}, d.lockMany(ctx, r)
 	case "held_many":
@@ -170,30 +187,56 @@ func (r request) options() lockstead.Options {
 	}
 }
 
-func (d driver) locker(r request) lockstead.Locker {
-	return d.client.With(lockstead.Terms{
+func (d *driver) locker(r request) lockstead.Locker {
+	client := d.client
+	if r.Second {
+		client = d.second
+	}
+	return client.With(lockstead.Terms{
 		Shared: r.Shared, Limit: r.Limit, Permits: r.Permits, Also: r.Also,
 		Schedule: r.Schedule, Zone: r.Zone, At: r.At,
 	})
 }
 
+func (r request) guard() string { return cmp.Or(r.Guard, r.Name) }
+
 func (r request) prefix() string { return *cmp.Or(r.Prefix, new(string)) }
 
 func (r request) hasTerms() bool { return r.Shared || r.Limit != 0 || r.Permits != 0 || r.Also != nil }
 
-func (d driver) lock(ctx context.Context, r request) (answer, error) {
+func (d *driver) lock(ctx context.Context, r request) (answer, error) {
 	lock, err := d.locker(r).Lock(ctx, r.Name, r.options())
 	if err != nil {
 		return nil, err
 	}
-	d.locks[r.Name] = lock
+	d.locks.Store(r.guard(), lock)
 	return answer{
 		"token": lock.Token, "fence": lock.Fence, "names": lock.Names(), "valid_for": lock.ValidFor().Seconds(),
 		"period": instant(lock.Period),
 	}, nil
 }
 
-func (d driver) lockMany(ctx context.Context, r request) error {
+func (d *driver) guard(r request) *lockstead.Lock {
+	lock, _ := d.locks.Load(r.guard())
+	return lock.(*lockstead.Lock)
+}
+
+func (d *driver) unlock(r request) error {
+	lock := d.guard(r)
+	d.locks.Delete(r.guard())
+	if r.Keep > 0 {
+		return lock.Keep(seconds(r.Keep))
+	}
+	return map[string]func() error{"": lock.Release, "done": lock.Done, "failed": lock.Fail}[r.Result]()
+}
+
+func (d *driver) nest(ctx context.Context, r request) error {
+	return d.locker(*r.Outer).Run(ctx, r.Name, r.Outer.options(), func(ctx context.Context, _ *lockstead.Lock) error {
+		return d.locker(*r.Inner).Run(ctx, r.Name, r.Inner.options(), func(context.Context, *lockstead.Lock) error { return nil })
+	})
+}
+
+func (d *driver) lockMany(ctx context.Context, r request) error {
 	for i := range r.Count {
 		lock, err := d.locker(r).Lock(ctx, r.prefix()+strconv.Itoa(i), r.options())
 		if err != nil {
@@ -204,7 +247,7 @@ func (d driver) lockMany(ctx context.Context, r request) error {
 	return nil
 }
 
-func (d driver) heldMany(prefix string) (held int) {
+func (d *driver) heldMany(prefix string) (held int) {
 	for _, lock := range d.crowds[prefix] {
 		if lock.Held() {
 			held++
@@ -213,7 +256,7 @@ func (d driver) heldMany(prefix string) (held int) {
 	return held
 }
 
-func (d driver) unlockMany(prefix string) (err error) {
+func (d *driver) unlockMany(prefix string) (err error) {
 	for _, lock := range d.crowds[prefix] {
 		err = cmp.Or(err, lock.Release())
 	}
@@ -223,7 +266,7 @@ func (d driver) unlockMany(prefix string) (err error) {
 
 var errWorkFailed = errors.New("the work failed")
 
-func (d driver) with(ctx context.Context, r request) (answer, error) {
+func (d *driver) with(ctx context.Context, r request) (answer, error) {
 	var said answer
 	err := d.locker(r).RunOnce(ctx, r.Name, seconds(r.Keep), r.options(), func(ctx context.Context, lock *lockstead.Lock) error {
 		logWork(r.Name)

@@ -16,7 +16,7 @@ type watch struct {
 func (w *watch) open(ctx context.Context, client *lockstead.Client, r request) {
 	w.close()
 	after, _ := r.After.(string)
-	options := lockstead.WatchOptions{Renewals: r.Renewals, After: after}
+	options := lockstead.WatchOptions{Renewals: r.Renewals, Outages: r.Outages, After: after}
 	if r.Prefix != nil {
 		w.pull, w.stop = iter.Pull2(client.WatchPrefix(ctx, *r.Prefix, options))
 	} else {
@@ -26,10 +26,16 @@ func (w *watch) open(ctx context.Context, client *lockstead.Client, r request) {
 
 func (w *watch) next() (answer, error) {
 	event, err, _ := w.pull()
-	if event.Type != lockstead.EventState {
-		return answer{"type": event.Type, "id": event.ID, "hold": event.Hold}, err
+	said := answer{"type": event.Type, "id": event.ID}
+	switch event.Type {
+	case lockstead.EventState:
+		said["holds"] = event.Holds
+	case lockstead.EventDisconnected, lockstead.EventReconnected:
+		said["message"] = event.Message
+	default:
+		said["hold"] = event.Hold
 	}
-	return answer{"type": event.Type, "id": event.ID, "holds": event.Holds}, err
+	return said, err
 }
 
 func (w *watch) close() {
