@@ -54,17 +54,30 @@ class BatchTest < TestCase
     assert_empty @log.warnings + @log.debugs.grep(/batch/)
   end
 
-  def test_the_locks_of_a_silent_batch_go_to_the_next_node
-    other = FakeNode.new
-    other.intercept do |_, fields|
-      FakeNode.response(200, { name: fields[:name], ttl_ms: TTL * 1000, expires_in_ms: TTL * 1000 })
+  def test_the_locks_of_a_failed_batch_go_to_the_next_node_in_a_batch
+    [:silence, :close, FakeNode.response(502, '', ''), FakeNode.error(503, 'no_leader')].each do |failure|
+      other = FakeNode.new
+      other.intercept { |call, fields| @node.perform(call, fields) }
+      take(%w[a b], Lockstead::Client.new([@node.url, other.url])) { |call| failure if call == 'batch' }
+      renewed(*@locks)
+      assert_equal 'batch', other.calls.first
+    ensure
+      @locks.each(&:release)
+      other.close
     end
-    take(%w[a b], Lockstead::Client.new([@node.url, other.url])) { |call| :silence if call == 'batch' }
-    renewed(*@locks)
-    assert_equal [[], %w[a b]], [alone, alone(other)]
-  ensure
-    @locks&.each(&:release)
-    other.close
+  end
+
+  def test_a_lost_connection_or_an_election_does_not_pause_batches
+    election = -> { eventually('single calls have begun') { alone.any? } && nil }
+    [-> { :close }, -> { FakeNode.error(503, 'no_leader') }, election].each do |failure|
+      @node.requests.clear
+      take(%w[a b], Lockstead::Client.new(@node.url)) { |call| failure.call if call == 'batch' && alone.empty? }
+      eventually('a batch follows the single calls') { @node.calls.drop_while { _1 != 'renew' }.include?('batch') }
+      # A pause would last for ten rounds of renewals.
+      assert_operator @node.calls.count('renew'), :<, 12
+    ensure
+      @locks.each(&:release)
+    end
   end
 
   def test_the_late_answer_of_a_slow_batch_counts

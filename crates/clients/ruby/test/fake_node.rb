@@ -27,6 +27,9 @@ class FakeNode
 
   def calls = requests.map(&:first)
 
+  # The usual response to a call.
+  def perform(call, fields) = @mutex.synchronize { decide(call, fields) }
+
   def close
     @threads.each(&:kill)
     @server.close
@@ -49,7 +52,8 @@ class FakeNode
   end
 
   def serve(socket)
-    while (line = socket.gets)
+    # A TLS handshake does not begin with a letter.
+    while socket.read(1)&.match?(/[A-Z]/) && (line = socket.gets)
       response = respond(*read(line, socket))
       break socket.read if response == :silence
       break if response == :close
@@ -74,8 +78,7 @@ class FakeNode
 
   def respond(call, fields)
     @requests << [call, fields] unless call == 'livez'
-    perform = -> { @mutex.synchronize { decide(call, fields) } }
-    @interceptor.call(call, fields, perform) || perform.call
+    @interceptor.call(call, fields, -> { perform(call, fields) }) || perform(call, fields)
   end
 
   def decide(call, fields)

@@ -1,8 +1,11 @@
 # frozen_string_literal: true
 
 module Lockstead
-  # One request that renews several leases. It is only a first try: a lease that it leaves undecided goes on with a Call
-  # of its own. A slow batch stays open meanwhile, because it may still be the first to be answered.
+  # One request that renews several leases. It is one try at one node: a lease that it leaves undecided goes back to
+  # the queue. A slow batch stays open meanwhile, because it may still be the first to be answered.
+  #
+  # A failure that single calls might not have had pauses batches at that address. Silence is one, until the node
+  # answers after all: during an election every node is slow.
   #
   # Only the renewer's thread may use it.
   class Batch # :nodoc:
@@ -19,21 +22,24 @@ module Lockstead
       end
     end
 
-    def initialize(cluster, leases, bell, workers)
+    attr_reader :node
+
+    def initialize(cluster, node, leases, bell, workers)
       @cluster = cluster
+      @node = node
+      @leases = leases
       @bell = bell
       @workers = workers
-      @node = cluster.nodes.first
       @patience = leases.map(&:patience).min
       start(leases, fresh: false)
     end
 
     # Does what is due without blocking. Returns the news: an Answer for each lease that is decided, and nil for each
-    # that must go on alone. A lease gets nil only once. If the batch is slow, an Answer may still follow.
+    # that must be tried again. A lease gets nil only once. If the batch is slow, an Answer may still follow.
     def advance(now)
       return take(@try.outcome) if @try.outcome
 
-      close if now >= @try.started + Call::GRACE || @waiting.none? { |lease, _| lease.held? }
+      close if now >= @try.started + Call::GRACE || @leases.none?(&:held?)
       note_silence(now) if !@slow_since && now >= @try.started + @patience
       over? || @slow_since ? hand_back : {}
     end
@@ -41,7 +47,9 @@ module Lockstead
     # When +advance+ has something to do, unless the bell rings before.
     def wake_at = @try.started + (@slow_since ? Call::GRACE : @patience)
 
-    # Whether the batch as a whole has failed, or is slow.
+    def slow? = !@slow_since.nil?
+
+    # Whether the node has failed or is slow, so that the undecided leases may fare better in a batch to another one.
     def failed? = @failed
 
     def over? = @over
@@ -70,12 +78,21 @@ module Lockstead
       return send_again if outcome.is_a?(Trouble) && outcome.kind == :stale && !@slow_since
 
       @over = true
+      @node.resume_batches if slow?
       return decide(outcome) if outcome.is_a?(Answer) && !outcome.code
 
       @failed = true
+      @node.pause_batches unless node_down?(outcome)
       # An older node refuses a batch. If the refusal has another reason, the single calls meet it too.
       note(outcome.is_a?(Trouble) ? outcome.message : outcome.code) unless @try.response&.client_error?
       hand_back
+    end
+
+    # Whether the connection was refused or lost, or the node itself is unavailable.
+    def node_down?(outcome)
+      return @try.response.node_unavailable? if @try.response
+
+      outcome.is_a?(Trouble) && %i[disconnected stale].include?(outcome.kind)
     end
 
     # The connection was closed while it was idle.
@@ -111,13 +128,14 @@ module Lockstead
     # The idle connections of a silent node may be dead too, as after a firewall forgot them.
     def note_silence(now)
       @slow_since = now
-      @failed = true
+      @node.pause_batches
       @node.pool.close_older_than(@try.started)
       note("no answer within #{@patience.round(3)} s")
     end
 
-    # The single calls ask a node that has failed last.
+    # The next try asks a node that has failed last.
     def note(trouble)
+      @failed = true
       @node.failed
       @cluster.log.debug("a batch of renewals at #{@node.url}: #{trouble}") unless @noted
       @noted = true

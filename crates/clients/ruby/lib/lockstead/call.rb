@@ -37,7 +37,7 @@ module Lockstead
       @asked = []
       @troubles = {}
       @refused_keys = []
-      @probe_factor = 1
+      @probe_factors = Hash.new(1)
     end
 
     # Returns the Answer, or raises Unavailable. Returns nil if the bell is cancelled before there is an answer.
@@ -213,7 +213,7 @@ module Lockstead
 
       abandon(try)
       note_silence(try, trouble)
-      @probe_factor = [@probe_factor * 2, GRACE].min
+      @probe_factors[try.node] = [@probe_factors[try.node] * 2, GRACE].min
       @next_at = now
     end
 
@@ -295,7 +295,7 @@ module Lockstead
       @tries << @latest
       @asked << node
       @next_at = now + @patience
-      @watch = WaitWatch.new(@cluster, @latest, @bell, @probe_factor) if @latest.wait.positive?
+      @watch = WaitWatch.new(@cluster, @latest, @bell, @probe_factors[node]) if @latest.wait.positive?
     end
   end
   private_constant :Call

@@ -25,6 +25,9 @@ module Lockstead
 
     def given?(node) = endpoints.include?(node)
 
+    # Whether another client is known to talk to another cluster.
+    def other?(cluster) = !id.nil? && !cluster.id.nil? && id != cluster.id
+
     # Whether nothing shows that the response is from another cluster.
     def ours?(response) = response&.cluster_id.nil? || response.cluster_id == id
 
@@ -42,6 +45,9 @@ module Lockstead
       leader unless leader&.avoided?
     end
 
+    # The best node for a batch; nil if each has failed lately. Single calls then find one that works.
+    def batch_node = nodes.find { |node| !node.avoided? && node.takes_batches? }
+
     def proven_hint = @hint&.then { |hint| hint if hint.proven? }
 
     # Asks the hint for its cluster id, and rings the bell afterwards. No call waits for that.
@@ -49,7 +55,7 @@ module Lockstead
       @mutex.synchronize do
         next if @hint.nil? || @hint.proven?
 
-        age = @hint_check ? Lockstead.now - @hint_check.started : Float::INFINITY
+        age = @hint_check&.node == @hint ? Lockstead.now - @hint_check.started : Float::INFINITY
         next if age < (@hint_check&.open? ? Call::GRACE : HINT_CHECK_INTERVAL)
 
         @hint_check&.close

@@ -156,7 +156,7 @@ module Lockstead
     # Net::HTTP accepts a body that is shorter than its Content-Length.
     def check_length(response)
       length = response.content_length unless response.chunked?
-      raise Trouble, 'the response was cut off' if length && response.body.to_s.bytesize < length
+      raise Trouble.new('the response was cut off', :disconnected) if length && response.body.to_s.bytesize < length
     end
   end
   private_constant :Connection

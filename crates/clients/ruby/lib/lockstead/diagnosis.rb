@@ -8,10 +8,19 @@ module Lockstead
         advice = advice(error.message, node)
         return Trouble.new("#{advice} (#{error.message})", :misconfigured) if advice
 
-        Trouble.new(error.message, error.is_a?(Net::HTTPBadResponse) ? :stranger : :failed)
+        Trouble.new(error.message, kind_for(error))
       end
 
       private
+
+      # A TLS connection that is cut raises an error of OpenSSL.
+      def kind_for(error)
+        case error
+        when Net::HTTPBadResponse then :stranger
+        when SystemCallError, IOError, SocketError then :disconnected
+        else defined?(OpenSSL::SSL) && error.is_a?(OpenSSL::SSL::SSLError) ? :disconnected : :failed
+        end
+      end
 
       # What to check if whoever answers is no node; nil if the connection was only lost.
       def advice(message, node)
@@ -26,7 +35,7 @@ module Lockstead
 
       # Whether TLS is spoken at an address of http. Nothing is sent, so it doesn't matter who is there.
       def tls?(node)
-        return false if node.scheme == 'https' || node.round_trip
+        return false if node.scheme == 'https' || node.round_trip || !defined?(OpenSSL::SSL)
 
         options = { use_ssl: true, verify_mode: OpenSSL::SSL::VERIFY_NONE, open_timeout: Call::GRACE }
         Net::HTTP.start(node.hostname, node.port, nil, **options) { true }

@@ -7,6 +7,8 @@ module Lockstead
   class Node # :nodoc:
     # For how long a node that failed is not asked first, in seconds.
     AVOID = 5
+    # For how long it gets no batch after a failure that single calls might not have had, in seconds.
+    BATCH_PAUSE = 10
     # For how long a response proves that the address belongs to the cluster, in seconds.
     PROOF_LASTS = 30
 
@@ -21,7 +23,7 @@ module Lockstead
       @prefix = prefix
       @url = "#{scheme}://#{host}:#{port}#{prefix}"
       @pool = Pool.new
-      @failed_at = @answered_at = -Float::INFINITY
+      @failed_at = @answered_at = @batches_paused_at = -Float::INFINITY
     end
 
     # Notes a response from the right cluster.
@@ -34,6 +36,10 @@ module Lockstead
     def failed = @failed_at = Lockstead.now
 
     def avoided? = Lockstead.now - @failed_at < AVOID
+
+    def pause_batches = @batches_paused_at = Lockstead.now
+    def resume_batches = @batches_paused_at = -Float::INFINITY
+    def takes_batches? = Lockstead.now - @batches_paused_at >= BATCH_PAUSE
 
     def proven? = @failed_at < @answered_at && Lockstead.now - @answered_at < PROOF_LASTS
   end

@@ -24,6 +24,9 @@ module Lockstead
       insert(Entry.new(lease.due, lease, lease.due - lease.lead))
     end
 
+    # Adds a lease whose node has failed. Its renewal is tried again, and may be part of a batch.
+    def add_again(lease, due) = insert(Entry.new(due, lease, due))
+
     # Adds a lease whose renewal is tried again, with a call of its own.
     def add_alone(lease, due) = insert(Entry.new(due, lease, Float::INFINITY))
 

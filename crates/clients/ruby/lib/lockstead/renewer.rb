@@ -13,8 +13,6 @@ module Lockstead
     RENEWALS_MAX = 10
     # How many of those may be batches. The other places stay free for the locks of batches that hang.
     BATCHES_MAX = 5
-    # For how long no batch is sent after one has failed, in seconds: a proxy may break them all.
-    BATCH_PAUSE = 10
     # How many further tries there are beside slow ones. No node gets them all, because it may hang too.
     EXTRA_TRIES_MAX = 4
     # The shortest time between two warnings about failing renewals, in seconds.
@@ -26,7 +24,7 @@ module Lockstead
     def initialize(cluster)
       @cluster = cluster
       @mutex = Mutex.new
-      @warned_at = @batch_failed_at = -Float::INFINITY
+      @warned_at = -Float::INFINITY
       reset
     end
 
@@ -80,15 +78,16 @@ module Lockstead
     end
 
     def full? = @calls.size + @batches.size >= RENEWALS_MAX
+    def due?(now) = @mutex.synchronize { @queue.due?(now) }
 
     # Starts the renewals that are due, as many as there is room for.
     def start_due(now, workers)
-      until full?
-        may_batch = @batches.size < BATCHES_MAX && now - @batch_failed_at >= BATCH_PAUSE
-        leases = @mutex.synchronize { (may_batch && @queue.shift_batch(now)) || [@queue.shift] if @queue.due?(now) }
+      while !full? && due?(now)
+        node = (@cluster.batch_node if @batches.size < BATCHES_MAX)
+        leases = @mutex.synchronize { (node && @queue.shift_batch(now)) || [@queue.shift] if @queue.due?(now) }
         break unless leases
 
-        leases.one? ? start(leases.first, workers) : @batches << Batch.new(@cluster, leases, @bell, workers)
+        leases.one? ? start(leases.first, workers) : @batches << Batch.new(@cluster, node, leases, @bell, workers)
       end
     end
 
@@ -102,12 +101,15 @@ module Lockstead
       times.min
     end
 
-    # Renewals that get nowhere go to the back of the queue if others wait for their place.
+    # Renewals that get nowhere go to the back of the queue if others wait for their place. One slow batch per node
+    # stays open, because its answer would end the pause of batches there.
     def make_way(now)
-      return unless full? && @mutex.synchronize { @queue.due?(now) }
+      return unless full? && due?(now)
 
-      @batches.select(&:overtaken?).each { |batch| @batches.delete(batch).close }
-      @calls.select { |_, call| call.stalled?(now) }.each_key { |lease| requeue(lease, now) }
+      overtaken = @batches.select(&:overtaken?)
+      (overtaken - overtaken.uniq(&:node)).each { |batch| @batches.delete(batch).close }
+      stalled = @calls.select { |_, call| call.stalled?(now) }
+      stalled.each_key { |lease| requeue(lease) { @queue.add_again(lease, now) } }
     end
 
     def start(lease, workers)
@@ -132,13 +134,17 @@ module Lockstead
     end
 
     def advance_batch(batch, now)
-      # The leases of a slow batch are back in the queue, or have calls of their own.
-      slow = batch.failed?
+      # The leases of a slow batch are back in the queue, or in other calls and batches.
+      slow = batch.slow?
       news = batch.advance(now)
-      @batch_failed_at = now if batch.failed? && !slow
       @batches.delete(batch) if batch.over?
       @mutex.synchronize { @queue.delete_if { |lease| news[lease] } } if slow && news.any?
-      news.each { |lease, answer| answer && lease.held? ? settle(lease, answer) : requeue(lease, [lease.due, now].min) }
+      news.each do |lease, answer|
+        next settle(lease, answer) if answer && lease.held?
+
+        due = [lease.due, now].min
+        requeue(lease) { batch.failed? ? @queue.add_again(lease, due) : @queue.add_alone(lease, due) }
+      end
     end
 
     def room_at?(node)
@@ -150,7 +156,7 @@ module Lockstead
 
     def settle(lease, answer)
       @trouble = nil
-      @batches.each { |batch| @bell.ring if batch.forget(lease) }
+      @batches.each { |batch| batch.forget(lease) }
       case answer.code
       when nil then lease.prolong(answer)
       when 'not_holder', 'wrong_cluster' then lease.lose(answer.code)
@@ -164,13 +170,13 @@ module Lockstead
     def retry_later(lease, trouble)
       lease.trouble = trouble
       warn_of(trouble)
-      requeue(lease, [Lockstead.now + lease.patience, lease.deadline].min)
+      requeue(lease) { @queue.add_alone(lease, [Lockstead.now + lease.patience, lease.deadline].min) }
     end
 
-    # Ends the lease's call. If the lease is still held, it waits for its next renewal, or for +retry_at+.
-    def requeue(lease, retry_at = nil)
+    # Ends the lease's call. If the lease is still held, it waits for its next renewal, or the block queues it.
+    def requeue(lease)
       @calls.delete(lease)&.close
-      @mutex.synchronize { (retry_at ? @queue.add_alone(lease, retry_at) : @queue.add(lease)) if lease.held? }
+      @mutex.synchronize { (block_given? ? yield : @queue.add(lease)) if lease.held? }
       lease.report_loss
     end
 

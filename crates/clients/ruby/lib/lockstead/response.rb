@@ -29,6 +29,9 @@ module Lockstead
 
     def client_error? = (400..499).cover?(@status)
 
+    # Whether a node itself says that it can't serve anything at the moment.
+    def node_unavailable? = @status == 503 && !cluster_id.nil?
+
     private
 
     def judge(status, body, shape)

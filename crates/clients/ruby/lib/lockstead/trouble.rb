@@ -5,6 +5,7 @@ module Lockstead
   #
   # +:declined+:: a node said that it did nothing
   # +:clock_ahead+:: a node did nothing, because the caller's time is ahead of its own
+  # +:disconnected+:: the connection was refused or lost
   # +:stale+:: a reused connection was closed
   # +:stranger+:: something other than a node answered
   # +:misconfigured+:: the scheme is wrong, or the certificate is not trusted
