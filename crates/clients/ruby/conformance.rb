@@ -5,7 +5,7 @@
 require_relative 'lib/lockstead'
 require 'timeout'
 
-# One client, and the locks that it was asked to keep.
+# Two clients, and the locks that it was asked to keep.
 class Conformance
   # Ends the work without success.
   class Failed < StandardError; end
@@ -14,12 +14,14 @@ class Conformance
 
   def initialize
     timeout = ENV.fetch('LOCKSTEAD_TIMEOUT', nil)
-    @client = Lockstead::Client.new(**{ timeout: timeout&.to_f }.compact)
+    @client, @second = Array.new(2) { Lockstead::Client.new(**{ timeout: timeout&.to_f }.compact) }
     @locks = {}
     @many = {}
   end
 
   def answer(request)
+    return start(request.except(:background)) if request[:background]
+
     options = request.slice(*OPTIONS)
     options[:at] &&= Time.iso8601(options[:at])
     perform(request, request[:name], options)
@@ -33,19 +35,27 @@ class Conformance
 
   private
 
+  def start(request)
+    @background = Thread.new { answer(request) }
+    {}
+  end
+
   def perform(request, name, options)
+    guard = request.fetch(:guard, name)
     case request[:op]
     when 'acquire' then { token: @client.acquire(name, **options) }
     when 'acquire_as' then { token: @client.acquire_as(name, options.delete(:owner), **options) }
     when 'renew' then @client.renew(name, request[:token], **options) || {}
     when 'release' then @client.release(name, request[:token]) || {}
-    when 'lock' then keep(@client.lock(name, **options))
-    when 'held' then @locks.fetch(name).then { { held: _1.held?, valid_for: _1.valid_for, reason: _1.lost_reason } }
-    when 'lost' then @locks.fetch(name).then { { lost: _1.wait_until_lost(request[:within]), reason: _1.lost_reason } }
+    when 'lock' then keep(guard, (request[:second] ? @second : @client).lock(name, **options))
+    when 'held' then @locks.fetch(guard).then { { held: _1.held?, valid_for: _1.valid_for, reason: _1.lost_reason } }
+    when 'lost' then @locks.fetch(guard).then { { lost: _1.wait_until_lost(request[:within]), reason: _1.lost_reason } }
     when 'lock_many' then lock_many(request[:prefix], request[:count], options)
     when 'held_many' then { held: @many.fetch(request[:prefix]).count(&:held?) }
     when 'unlock_many' then @many.delete(request[:prefix]).each(&:release).then { {} }
-    when 'unlock' then @locks.delete(name).public_send(request[:result] || :release) || {}
+    when 'unlock' then unlock(@locks.delete(guard), request) || {}
+    when 'join' then @background.value
+    when 'nest' then @client.lock(name, **request[:outer]) { @client.lock(name, **request[:inner]) { {} } }
     when 'with' then @client.lock(name, **options) { |lock| work(lock, request) }
     when 'cancel' then cancel(name, options, request[:after])
     when 'get' then who(@client.get(name))
@@ -53,7 +63,7 @@ class Conformance
     when 'list' then @client.list(request[:prefix]).to_a.then { |locks| { names: locks.map { _1[:name] }, locks: } }
     when 'break' then break_lock(name, request)
     when 'watch' then watch(request)
-    when 'next' then @watch.resume(true).to_h.compact
+    when 'next' then @watch.resume(true).then { |event| { **event.to_h, message: event.message }.compact }
     when 'unwatch' then unwatch
     else raise ArgumentError, "unknown op in #{request}"
     end
@@ -61,7 +71,7 @@ class Conformance
 
   # The fiber waits in the block of the watch, until it is told to go on or to leave the block.
   def watch(request)
-    options = request.slice(:renewals, :after)
+    options = request.slice(:renewals, :outages, :after)
     name, prefix = request.values_at(:name, :prefix)
     events = prefix ? @client.watch_prefix(prefix, **options) : @client.watch(name, **options)
     @watch = Fiber.new { |wanted| events.each { |event| break unless Fiber.yield(event) } if wanted }
@@ -89,9 +99,13 @@ class Conformance
       failure_fence: record.dig(:last_failure, :fence) }
   end
 
-  def keep(lock)
-    @locks[lock.name] = lock
+  def keep(guard, lock)
+    @locks[guard] = lock
     { token: lock.token, valid_for: lock.valid_for, **grant(lock) }
+  end
+
+  def unlock(lock, request)
+    request[:keep] ? lock.keep(request[:keep]) : lock.public_send(request[:result] || :release)
   end
 
   def grant(lock) = { fence: lock.fence, names: lock.names, period: lock.period&.iso8601(3) }
@@ -111,7 +125,7 @@ class Conformance
   end
 
   def cancel(name, options, seconds)
-    keep(Timeout.timeout(seconds) { @client.lock(name, **options) })
+    keep(name, Timeout.timeout(seconds) { @client.lock(name, **options) })
   rescue Timeout::Error
     { cancelled: true }
   end

@@ -4,26 +4,10 @@ require_relative 'test_case'
 
 # Timeouts, signals and the end of the program.
 class InterruptionTest < TestCase
-  # Like an exception from a trap handler, it is not held back by Thread.handle_interrupt.
-  class Strike < Exception; end # rubocop:disable Lint/InheritException -- as SystemExit does
-
-  # Raises at the nth line or return of the library in this thread. Returns whether the block got that far.
-  def strike_at(step, &)
-    thread = Thread.current
-    trace = TracePoint.new(:line, :return, :c_return) do |point|
-      raise Strike if Thread.current == thread && point.path.start_with?(LIB) && (step -= 1).zero?
-    end
-    trace.enable(&)
-    false
-  rescue Strike
-    true
-  end
-
   def test_no_lock_is_left_behind_wherever_an_interruption_strikes
-    before = Thread.list
     last = (1..).find { |step| !strike_at(step) { @client.lock("x#{step}") { nil } } }
     assert_operator last, :>, 20
-    eventually('the client is idle') { (Thread.list - before).none? { |thread| thread.name == 'lockstead' } }
+    eventually('the client is idle') { idle? }
     assert_empty @node.locks
   end
 
@@ -63,13 +47,12 @@ class InterruptionTest < TestCase
   end
 
   def test_an_interrupted_acquire_leaves_the_lock_of_an_owner
-    before = Thread.list
     @node.intercept { |_, fields, perform| perform.call && :silence if fields[:wait_ms]&.positive? }
     thread = Thread.new { @client.lock('x', owner: 'me', wait: 60) }
     eventually('the lock is granted') { @node.locks.any? }
     token = Lockstead::Client.new(@node.url).acquire_as('x', 'me')
     thread.kill.join
-    eventually('the client is idle') { (Thread.list - before).none? { |other| other.name == 'lockstead' } }
+    eventually('the client is idle') { idle? }
     assert_equal token, @node.locks.dig('x', :token)
   end
 

@@ -40,6 +40,14 @@ class TermsTest < TestCase
     end
   end
 
+  def test_a_wait_for_several_locks_asks_again_for_its_place
+    @node.intercept { |call| FakeNode.error(409, 'held', holders: []) if call == 'acquire' && @node.calls.one? }
+    @client.lock('x', also: 'y', wait: 600) { nil }
+    first, second = @node.requests.map(&:last)
+    assert_equal [first[:request_id], 50_000], second.values_at(:request_id, :wait_ms)
+    assert_operator second[:queued_ms], :>, first[:queued_ms]
+  end
+
   def test_held_sums_up_many_holders_in_one_line
     error = held(name: "g\npu", holders: [holder('a', 900), holder('b', 800)], holder_count: 400, permits_taken: 800)
     assert_equal '"g?pu": the lock has 400 holders (800 of 800 permits taken); the oldest is "a" since noon',

@@ -16,7 +16,11 @@ class TestCase < Minitest::Test
     def warn(message) = warnings << message
   end
 
+  # Like an exception from a trap handler, it is not held back by Thread.handle_interrupt.
+  class Strike < Exception; end # rubocop:disable Lint/InheritException -- as SystemExit does
+
   def setup
+    @threads_before = Thread.list
     @node = FakeNode.new
     @log = Recorder.new([], [])
     @client = Lockstead::Client.new(@node.url, logger: @log)
@@ -33,6 +37,20 @@ class TestCase < Minitest::Test
       sleep 0.005
     end
     pass
+  end
+
+  def idle? = (Thread.list - @threads_before).none? { |thread| thread.name == 'lockstead' }
+
+  # Raises at the nth line or return of the library in this thread. Returns whether the block got that far.
+  def strike_at(step, &)
+    thread = Thread.current
+    trace = TracePoint.new(:line, :return, :c_return) do |point|
+      raise Strike if Thread.current == thread && point.path.start_with?(LIB) && (step -= 1).zero?
+    end
+    trace.enable(&)
+    false
+  rescue Strike
+    true
   end
 
   # Runs a program in which +client+ is a client of the node, and returns all that it printed.

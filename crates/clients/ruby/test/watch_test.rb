@@ -37,6 +37,18 @@ class WatchTest < TestCase
     assert_equal 1, @log.warnings.size
   end
 
+  def test_an_outage_is_reported_once_and_ends_with_the_first_whole_block
+    down = FakeNode.error(503, 'no_leader')
+    serve(down, closing(STATE), closing(change('held', 2)), closing('event: he'), down, closing(": alive\n\n"), down)
+    events = @client.watch('x', outages: true).first(5)
+    assert_equal [%w[state 1], %w[held 2], %w[disconnected 2], %w[reconnected 2], %w[disconnected 2]],
+                 (events.map { |event| [event.type, event.id] })
+    assert_equal [nil, nil, "#{@node.url}: it closed the connection", nil, "#{@node.url}: no_leader"],
+                 events.map(&:message)
+    assert((events.last in { type: 'disconnected', message: /no_leader/ }))
+    assert_equal %i[type id holds hold], events.last.to_h.keys
+  end
+
   def test_errors
     assert_raises(ArgumentError) { @client.watch(nil) }
     assert_raises(ArgumentError) { @client.watch_prefix('', renewals: 'yes') }

@@ -13,6 +13,8 @@ module Lockstead
     # What all acquisitions of a client share, such as the longest keep that the cluster has allowed.
     Shared = Struct.new(:cluster, :renewer, :keep_checked)
 
+    attr_reader :cluster, :terms
+
     def initialize(shared, terms, fields, wait: 0, keep: 0)
       @shared = shared
       @cluster = shared.cluster
@@ -20,6 +22,7 @@ module Lockstead
       @fields = { **terms.fields, **fields.compact }
       @wait = [wait, 0].max
       @keep = keep
+      @self_wait = SelfWait.new
       @bell = Bell.new
       @mutex = Mutex.new
       @pid = Process.pid
@@ -32,10 +35,8 @@ module Lockstead
     def lease
       Background.run do
         @mutex.synchronize do
-          next unless take
-
-          @lease = Lease.new(@cluster, @shared.renewer, @terms, @grant)
-          @shared.renewer.add(@lease)
+          take_lease
+          @shared.renewer.add(@lease) if @lease
           @lease
         end
       end
@@ -65,12 +66,20 @@ module Lockstead
       @cluster.log.debug("#{@terms.name.inspect} could not be given back, and ends with its TTL: #{e.message}")
     end
 
+    def take_lease
+      Registry.begin_acquire(self)
+      @lease = Lease.new(@cluster, @shared.renewer, @terms, @grant, @self_wait.task) if take
+    ensure
+      Registry.end_acquire(self, @lease)
+    end
+
     # Returns nil if it was abandoned.
     def take
       return if @bell.cancelled?
 
       start = Lockstead.now
       @give_up = start + @wait + @cluster.timeout
+      wait_for_release if @terms.owner
       check_keep
       ask_until_granted(start..(start + @wait))
     rescue Unavailable
@@ -78,6 +87,17 @@ module Lockstead
       raise
     ensure
       @cluster.log.flush
+    end
+
+    # The cluster would answer with the token that is about to be freed.
+    def wait_for_release
+      while !@bell.cancelled? && Registry.releasing?(self, @bell)
+        if Lockstead.now >= @give_up
+          raise Unavailable, "no node has answered the earlier release of #{@terms.name.inspect} in time"
+        end
+
+        @bell.wait_until(@give_up)
+      end
     end
 
     # A keep that is refused only after the work would let every machine do the work. The check changes nothing.
@@ -110,12 +130,23 @@ module Lockstead
     end
 
     def ask(queued)
-      call = Call.new(@cluster, Request.acquire(@fields, queued), @bell, give_up: @give_up)
+      call = Call.new(@cluster, Request.acquire(queued) { fields_for_try }, @bell, give_up: @give_up)
       answer = call.run
     ensure
       @unsure ||= call.unsure?
       strays = call.other_answers.reject { |other| other.code || other.body[:fence] == answer&.body&.[](:fence) }
       strays.each { |stray| release_later(stray) }
+    end
+
+    # This runs just before a try is sent, because only then does a new client know which cluster it talks to. A nested
+    # acquire has no labels: they would replace those of the outer one.
+    def fields_for_try
+      Thread.handle_interrupt(Background::DEFER) do
+        next @fields.except(:metadata) if @terms.owner && Registry.nested?(self)
+
+        @self_wait.check(@cluster, @terms) if @wait.positive?
+        @fields
+      end
     end
 
     def already_done(answer)
@@ -134,16 +165,15 @@ module Lockstead
       @fields = @fields.merge(request_id: SecureRandom.hex(16))
     end
 
-    # If no answer came, the same request finds the grant. A lease that no work has used is only dropped if it has
+    # If no answer came, the same request finds the grant. A lease that no work has used is only withdrawn if it has
     # an owner.
     def give_back
-      if @lease && (@ending || !@fields[:owner])
+      if @lease && (@ending || !@terms.owner)
         @lease.finish(@ending || 0)
       elsif @lease
-        @lease.lose('not_holder')
-        @shared.renewer.remove(@lease)
-      elsif (@grant || @unsure) && !@fields[:owner]
-        release(@grant || @cluster.call(Request.acquire(@fields)))
+        @lease.withdraw
+      elsif (@grant || @unsure) && !@terms.owner
+        release(@grant || @cluster.call(Request.find_grant(@fields)))
       end
     end
 
@@ -156,7 +186,7 @@ module Lockstead
     end
 
     def release(grant)
-      return if grant.code || grant.body[:renewed] || @fields[:owner]
+      return if grant.code || grant.body[:renewed] || @terms.owner
 
       @cluster.call(Request.release(grant.body[:name], grant.body[:token]))
     end

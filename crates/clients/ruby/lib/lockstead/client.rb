@@ -14,12 +14,13 @@ module Lockstead
     # LOCKSTEAD_KEY, or else LOCKSTEAD_KEY_FILE. +ca+ is a PEM file with the certificates to trust, in place of those of
     # the system.
     #
-    # A +logger+ gets retries as +debug+, and failing renewals and lost locks as +warn+.
+    # A +logger+ gets retries as +debug+, and failing renewals and lost locks as +warn+. Without one, only a caller
+    # that waits for itself or drops a held Lock gets a warning, on stderr.
     def initialize(endpoints = nil, timeout: 10, key: Credentials::FROM_ENVIRONMENT, key_file: nil,
                    ca: ENV.fetch('LOCKSTEAD_CA', nil), logger: nil)
       nodes = Endpoints.parse(endpoints)
       log = Log.new(logger)
-      # This may load OpenSSL, and a trap handler can't load anything.
+      # This may write to the log, and a trap handler can't lock its mutex.
       credentials = Background.run { Credentials.new(nodes.first.scheme, log, key:, key_file:, ca:) }
       @cluster = Cluster.new(nodes, credentials, Input.seconds_or_infinity(:timeout, timeout), log)
       @shared = Acquisition::Shared.new(@cluster, Renewer.new(@cluster), 0)
@@ -31,7 +32,8 @@ module Lockstead
     #
     # +ttl+:: how long the lock outlives its holder
     # +wait+:: how long to wait if somebody else has it, Float::INFINITY for ever; raises Held after that
-    # +owner+:: two programs with the same owner both get the lock
+    # +owner+:: programs and threads with the same owner all get the lock. In one process it is re-entrant: the last
+    #           block or Lock that ends releases it
     # +delay+:: if the lock is lost, it stays taken for so much longer, so that what was begun can end
     # +labels+:: texts that others see beside the lock, of up to 256 bytes each. +host+, +pid+ and +program+ are there
     #            unless you set them
@@ -51,12 +53,11 @@ module Lockstead
     # +at+:: the Time that selects the period, by default now
     def lock(name, ttl: 30, wait: 0, owner: nil, delay: 0, labels: {}, keep: 0,
              shared: false, limit: nil, permits: nil, also: [], schedule: nil, zone: nil, at: nil, &work)
-      terms = Terms.new(name, shared:, limit:, permits:, also:, schedule: Schedule.of(schedule, zone:, at:))
+      terms = Terms.new(name, shared:, limit:, permits:, also:, owner:, schedule: Schedule.of(schedule, zone:, at:))
       keep = Input.keep(keep)
       terms.check_keep(keep)
       terms.check_unscheduled(:keep) if keep.positive?
-      terms.check_unscheduled(:owner) unless owner.nil?
-      acquisition = prepare(terms, ttl:, wait:, owner:, labels:, keep:, delay_ms: Input.milliseconds(:delay, delay),
+      acquisition = prepare(terms, ttl:, wait:, labels:, keep:, delay_ms: Input.milliseconds(:delay, delay),
                                    unless_done: keep.positive?)
       return hand_over(acquisition) { Lock.watched(acquisition.lease) } unless work
 
@@ -72,7 +73,7 @@ module Lockstead
     # Renews the lock if this owner has it, takes it if it is free, and raises Held otherwise. Returns its token.
     # With other names, +shared+, +limit+ or +permits+ than before, the owner's own hold is in the way.
     def acquire_as(name, owner, ttl: 30, shared: false, limit: nil, permits: nil, also: [])
-      take_token(prepare(Terms.new(name, shared:, limit:, permits:, also:), ttl:, owner:))
+      take_token(prepare(Terms.new(name, shared:, limit:, permits:, also:, owner:), ttl:))
     end
 
     # Makes the lock last for +ttl+ from now on, by default its own. Raises NotHolder if it isn't yours any more.
@@ -82,11 +83,13 @@ module Lockstead
       nil
     end
 
-    # Releases the lock. Raises NotHolder if it wasn't yours any more.
+    # Releases the lock. Raises NotHolder if it wasn't yours any more. Each Lock with this token is lost.
     def release(name, token)
-      request = Request.release(Input.string(:name, name), Input.string(:token, token))
+      name = Input.string(:name, name)
+      token = Input.string(:token, token)
+      request = Request.release(name, token)
       # Nothing cancels this: a release goes on if its caller is interrupted.
-      Background.run { ask(request, Bell.new) }.value_unless_done
+      Background.run { Registry.release_token(@cluster, name, token) { ask(request, Bell.new) } }.value_unless_done
       nil
     end
 
@@ -120,14 +123,15 @@ module Lockstead
     # Raises Unavailable if no node serves it within the client's timeout. Once it has begun, it reconnects for ever.
     #
     # +renewals+:: also yield an event for each renewal
+    # +outages+:: also yield 'disconnected' when no node can be reached, and 'reconnected' when one is back
     # +after+:: the id of an event, to go on from there. If the node can't, the watch begins with a 'state' as usual
-    def watch(name, renewals: false, after: nil, &block)
-      Watch.new(@cluster, { name: Input.string(:name, name) }, renewals:, after:).each(&block)
+    def watch(name, renewals: false, outages: false, after: nil, &block)
+      Watch.new(@cluster, { name: Input.string(:name, name) }, renewals:, outages:, after:).each(&block)
     end
 
     # As #watch, for all locks whose names begin with +prefix+.
-    def watch_prefix(prefix = '', renewals: false, after: nil, &block)
-      Watch.new(@cluster, { prefix: Input.string(:prefix, prefix) }, renewals:, after:).each(&block)
+    def watch_prefix(prefix = '', renewals: false, outages: false, after: nil, &block)
+      Watch.new(@cluster, { prefix: Input.string(:prefix, prefix) }, renewals:, outages:, after:).each(&block)
     end
 
     # Takes the lock away from the holder with this fence, who can't renew it any more. Nobody else gets it while that
@@ -156,9 +160,8 @@ module Lockstead
       @cluster.log.flush
     end
 
-    def prepare(terms, ttl:, wait: 0, owner: nil, labels: {}, keep: 0, **fields)
-      fields = { ttl_ms: Input.milliseconds(:ttl, ttl), metadata: Input.labels(labels),
-                 owner: (Input.string(:owner, owner) unless owner.nil?), **fields }
+    def prepare(terms, ttl:, wait: 0, labels: {}, keep: 0, **fields)
+      fields = { ttl_ms: Input.milliseconds(:ttl, ttl), metadata: Input.labels(labels), **fields }
       Acquisition.new(@shared, terms, fields, wait: Input.seconds_or_infinity(:wait, wait), keep:)
     end
 

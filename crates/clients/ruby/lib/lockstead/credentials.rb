@@ -14,6 +14,8 @@ module Lockstead
     attr_reader :cert_store
 
     def initialize(scheme, log, key:, key_file:, ca:)
+      raise ArgumentError, 'https endpoints need a Ruby with OpenSSL' if scheme == 'https' && !defined?(OpenSSL::SSL)
+
       @file = Input.path(:key_file, key_file)
       from_environment = key.equal?(FROM_ENVIRONMENT)
       given = checked(from_environment ? ENV.fetch('LOCKSTEAD_KEY', nil) : key) unless @file

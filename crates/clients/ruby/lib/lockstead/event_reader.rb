@@ -18,7 +18,8 @@ module Lockstead
       @data = ''.b
     end
 
-    # Yields each Event that these bytes complete. Raises Trouble if the node ends the stream, or an event is malformed.
+    # Yields for each block that these bytes complete: its Event, or nil if it has none. Raises Trouble if the node ends
+    # the stream, or an event is malformed.
     def feed(bytes, &)
       bytes.b.each_line do |part|
         @line << part
@@ -48,7 +49,7 @@ module Lockstead
       @id = @block_id
       @type = nil
       @data = ''.b
-      yield event if event
+      yield event
     end
 
     # Returns nil for a comment, and for a type of a later release.

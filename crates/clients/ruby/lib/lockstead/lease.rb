@@ -17,14 +17,17 @@ module Lockstead
       'wrong_cluster' => 'a node of another cluster answered'
     }.freeze
 
-    attr_reader :terms, :name, :fence, :token, :period, :deadline
+    attr_reader :cluster, :terms, :name, :fence, :token, :period, :deadline
+    # The id of the thread or fiber that took the lock.
+    attr_reader :task
     # What last kept a renewal from succeeding, in words.
     attr_accessor :trouble
 
-    def initialize(cluster, renewer, terms, grant)
+    def initialize(cluster, renewer, terms, grant, task)
       @cluster = cluster
       @renewer = renewer
       @terms = terms
+      @task = task
       @name, @fence, @token = grant.value.values_at(:name, :fence, :token)
       @period = grant.time(:period)
       @ttl = [grant.ttl, KEPT_MIN].max
@@ -89,9 +92,24 @@ module Lockstead
 
     def lose(reason) = conclude(reason)
 
-    # Logs the loss, if there is one, and only once. Only for background threads.
+    # If the lease is lost, it leaves the Registry and the loss is logged, only once. Only for background threads.
     def report_loss
-      @cluster.log.loss("#{name.inspect} was lost: #{loss_in_words}") if lost_reason && @unreported.pop
+      return unless lost_reason && @unreported.pop
+
+      Registry.forget(self)
+      @cluster.log.loss("#{name.inspect} was lost: #{loss_in_words}")
+    end
+
+    # Stops the renewals of a lease that has ended. Only for background threads.
+    def retire
+      @renewer.remove(self)
+      report_loss
+    end
+
+    # Ends a lease that no work has used, without a release of its own. Only for background threads.
+    def withdraw
+      Registry.withdraw(self) if held? && conclude(Object.new)
+      retire
     end
 
     # As +finish+, for the caller's thread. A forked child leaves the lock to its parent.
@@ -102,15 +120,15 @@ module Lockstead
 
     # Ends the lock. +ending+ is the result of a scheduled run, +:done+ or +:failed+. Or it is a number: the lock is
     # kept as done until so many seconds after the grant, or released if that time is over. Only the first call does
-    # anything. Only for background threads.
+    # anything. The Registry says whether this lease sends the release. Only for background threads.
     def finish(ending)
       first = held? && conclude(Object.new)
       @renewer.remove(self)
       raise NotHolder, lost_message if lost?
       return unless first
-      return report_success if ending == :done
+      return Registry.release(self) { report_success } if ending == :done
 
-      answer = ending == :failed ? release(result: 'failed') : keep_or_release(ending)
+      answer = ending == :failed ? Registry.release(self) { release(result: 'failed') } : keep_or_release(ending)
       return answer&.value unless answer&.code == 'not_holder'
 
       @reason_at_finish = answer.code
@@ -127,6 +145,7 @@ module Lockstead
       message = "the lock #{name.inspect} was garbage-collected while held. It stays held until the program ends: " \
                 'release it, or keep a reference to it'
       Background.thread do
+        Registry.forget(self)
         @cluster.log.warn(message)
         Background.interruptible { warn "lockstead: warning: #{message}" }
       rescue IOError, SystemCallError
@@ -165,7 +184,9 @@ module Lockstead
 
     def keep_or_release(seconds)
       left = @granted + seconds - Lockstead.now
-      left < KEPT_MIN ? release : keep(left, seconds)
+      return Registry.release(self) { release } if left < KEPT_MIN
+
+      Registry.keep(self, @granted + seconds) { keep(left, seconds) }
     end
 
     # Returns nil if another try may have released the lock.

@@ -57,6 +57,8 @@ module Lockstead
     # Releases the lock. Raises NotHolder if it was lost before, and Unavailable if no node answers: then it ends with
     # its TTL. It does nothing if you call it again, or in a forked child: the lock is its parent's. If the call is
     # interrupted, the release goes on in the background. For a scheduled job it records neither success nor failure.
+    #
+    # While another Lock of this process has the same token, because it has the same owner, only this one ends.
     def release = @lease.close(0)
 
     # Releases a lock that has a +schedule+, and records that its period is done. It tries until the lock expires.

@@ -14,6 +14,11 @@ module Lockstead
     LOSSES_MAX = 5
     LOSSES_INTERVAL = 60
 
+    # The logger of a program that has none.
+    module Stderr
+      def self.warn(message) = Kernel.warn(message)
+    end
+
     def initialize(logger)
       unless logger.nil? || (logger.respond_to?(:debug) && logger.respond_to?(:warn))
         raise ArgumentError, "logger must have the methods debug and warn, which #{logger.class} lacks"
@@ -30,6 +35,9 @@ module Lockstead
 
     def debug(message) = add(:debug, message)
     def warn(message) = add(:warn, message)
+
+    # A warning about a mistake in the program. Without a logger it goes to stderr.
+    def alert(message) = add(:warn, message, @logger || Stderr)
 
     # A warning about a lost lock. An outage may cost a thousand locks at once, so most of those are only +debug+.
     def loss(message)
@@ -48,13 +56,13 @@ module Lockstead
 
     private
 
-    def add(level, message)
-      return unless @logger
+    def add(level, message, logger = @logger)
+      return unless logger
 
       @mutex.synchronize do
         @backlog.clear if @pid != Process.pid
         @pid = Process.pid
-        @backlog << [level, "lockstead: #{message}"] if @backlog.size < BACKLOG_MAX
+        @backlog << [logger, level, "lockstead: #{message}"] if @backlog.size < BACKLOG_MAX
         @writer = Background.thread { Background.interruptible { write_all } } unless @writer&.alive?
       end
     end
@@ -67,8 +75,8 @@ module Lockstead
 
     def next_entry = @mutex.synchronize { @backlog.shift || (@writer = nil) }
 
-    def write(level, message)
-      @logger.public_send(level, message)
+    def write(logger, level, message)
+      logger.public_send(level, message)
     rescue StandardError
       nil # A broken logger is no reason to fail a call.
     end

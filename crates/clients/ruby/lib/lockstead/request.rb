@@ -27,8 +27,10 @@ module Lockstead
     BROKEN = ->(body) { body in { fence: Integer, free_in_ms: Integer } }
 
     class << self
-      # +queued+ is the time from when the caller began to wait for the lock until it stops.
-      def acquire(fields, queued = nil) = new('/v1/locks/acquire', GRANTED, fields, queued)
+      # +queued+ is the time from when the caller began to wait for the lock until it stops. The block gives the
+      # fields anew for each try.
+      def acquire(queued, &fields) = new('/v1/locks/acquire', GRANTED, fields, queued)
+      def find_grant(fields) = new('/v1/locks/acquire', GRANTED, fields)
       def renew(name, token, **terms) = new('/v1/locks/renew', RENEWED, { name:, token:, **terms }.compact)
       def release(name, token, result: nil) = new('/v1/locks/release', NAMED, { name:, token:, result: }.compact)
       def break_lock(fields) = new('/v1/admin/locks/break', BROKEN, fields)
@@ -59,7 +61,7 @@ module Lockstead
       return @body ||= @fields && JSON.generate(@fields) unless @queued
 
       queued_ms = ((Lockstead.now - @queued.begin) * 1000).round
-      JSON.generate({ **@fields, queued_ms:, wait_ms: (wait * 1000).ceil })
+      JSON.generate({ **@fields.call, queued_ms:, wait_ms: (wait * 1000).ceil })
     end
 
     def to_s = path[/[^?]*/]

@@ -1,14 +1,16 @@
 # frozen_string_literal: true
 
 module Lockstead
-  # The locks of an acquire, how it shares them with others, and their schedule. The cluster checks the ranges.
+  # The locks of an acquire, how it shares them, its owner and its schedule. The cluster checks the ranges.
   class Terms # :nodoc:
     # All locks, in the order given.
     attr_reader :names
     # A Schedule, or nil.
     attr_reader :schedule
+    # A string, or nil.
+    attr_reader :owner
 
-    def initialize(name, shared:, limit:, permits:, also:, schedule: nil)
+    def initialize(name, shared:, limit:, permits:, also:, owner: nil, schedule: nil)
       @names = [Input.string(:name, name), *Array(also).map { Input.string('a name in also', _1) }].freeze
       @shared = Input.boolean(:shared, shared)
       @limit = Input.integer(:limit, limit) unless limit.nil?
@@ -16,7 +18,9 @@ module Lockstead
       raise ArgumentError, "shared can't be combined with limit or permits" if @shared && (@limit || @permits)
       raise ArgumentError, 'permits needs a limit' if @permits && !@limit
 
+      @owner = Input.string(:owner, owner) unless owner.nil?
       @schedule = schedule
+      check_unscheduled(:owner) if @owner
       check_unscheduled(:shared) if @shared
       check_unscheduled(:limit) if @limit
       check_unscheduled(:also) if names.size > 1
@@ -25,10 +29,30 @@ module Lockstead
     # The lock by which the hold is renewed and released.
     def name = names.first
 
+    # To the cluster, an exclusive lock is one permit of one, and a shared lock is one of any number.
+    def permits = @permits || 1
+    def limit = @shared ? Float::INFINITY : @limit || 1
+
     # The fields of the request. Unused ones are left out, because older nodes refuse them.
     def fields
       locks = names.size == 1 ? { name: } : { names: }
-      { **locks, mode: ('shared' if @shared), limit: @limit, permits: @permits, **schedule&.fields.to_h }.compact
+      mode = 'shared' if @shared
+      { **locks, mode:, limit: @limit, permits: @permits, owner:, **schedule&.fields.to_h }.compact
+    end
+
+    # Whether the cluster answers acquires on both terms with the same token.
+    def same_hold?(other)
+      !owner.nil? && owner == other.owner && permits == other.permits && limit == other.limit &&
+        names.sort == other.names.sort
+    end
+
+    # Whether a lock can be granted on these terms beside holds on the +others+. An owner never has two holds of a lock.
+    def fits_beside?(others)
+      return true if others.empty?
+      return false if owner && others.any? { |other| other.owner == owner }
+
+      all = [self, *others]
+      all.sum(&:permits) <= all.map(&:limit).min
     end
 
     # Work that is to be done once needs a lock that has only one holder.

@@ -4,9 +4,10 @@ module Lockstead
   # The caller's side of a watch. A background thread reads, so that an interruption of the caller, or an error of its
   # block, can never pass for a network error. That thread reads on only when the caller has dealt with the last event.
   class Watch # :nodoc:
-    def initialize(cluster, query, renewals:, after:)
+    def initialize(cluster, query, renewals:, outages:, after:)
       @cluster = cluster
       @query = Input.boolean(:renewals, renewals) ? { **query, renewals: true } : query
+      @outages = Input.boolean(:outages, outages)
       @after = (Input.string(:after, after) unless after.nil?)
     end
 
@@ -39,6 +40,8 @@ module Lockstead
     def read(news, demand)
       Background.interruptible do
         Watcher.new(@cluster, @query, @after).run do |event|
+          next if !@outages && Outage::TYPES.include?(event.type)
+
           news << event
           demand.pop
         end

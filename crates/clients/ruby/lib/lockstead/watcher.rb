@@ -24,13 +24,14 @@ module Lockstead
       @pause = PAUSE_MIN
       @troubles = {}
       @refused_keys = []
+      @outage = Outage.new(cluster.endpoints, after)
     end
 
     # Yields each Event, and ends only by an error. The order of the nodes is random, so that watchers spread.
     def run(&)
       nodes = @cluster.endpoints.shuffle
       loop do
-        nodes.each { |node| note(node, follow(node, &)) }
+        nodes.each { |node| note(node, follow(node, &), &) }
         sleep(@pause * rand(0.5..1.0))
         @pause = [@pause * 2, PAUSE_MAX].min
       end
@@ -76,7 +77,7 @@ module Lockstead
       @refused_keys.clear
       stable_at = Lockstead.now + STABLE
       reader = EventReader.new(@after)
-      connection.each_piece(head, SILENCE_MAX) { |bytes| reader.feed(bytes, &) }
+      connection.each_piece(head, SILENCE_MAX) { |bytes| reader.feed(bytes) { |event| @outage.delivered(event, &) } }
       Trouble.new('it closed the connection')
     ensure
       @after = reader.id if reader
@@ -100,7 +101,7 @@ module Lockstead
       Trouble.new(answer.body[:error][:message] || answer.code)
     end
 
-    def note(node, trouble)
+    def note(node, trouble, &)
       @cluster.log.debug("/v1/locks/watch at #{node.url}: #{trouble.message}")
       return if trouble.kind == :old_key
 
@@ -110,6 +111,7 @@ module Lockstead
       if @opened
         @cluster.log.warn("a watch was interrupted and is tried again: #{node.url}: #{trouble.message}") unless @warned
         @warned = true
+        @outage.ended(node, trouble, &)
       elsif Lockstead.now >= @give_up || everywhere?(:misconfigured)
         raise Unavailable, "no node could serve the request: #{Trouble.list(@troubles)}"
       end

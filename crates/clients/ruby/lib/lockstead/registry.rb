@@ -1,0 +1,161 @@
+# frozen_string_literal: true
+
+module Lockstead
+  # The leases of all clients of this process. Acquires with the same owner and terms get the same token, and no release
+  # may free the lock under another lease of that token.
+  #
+  # 1. A release is sent only when the last lease of its token has ended.
+  # 2. It is put off while an acquire for a lease is in flight that may have been answered with that token.
+  # 3. An acquire with an owner is not sent while such a release is in flight.
+  #
+  # Only background threads may use it. They hold back interrupts, so each entry that they make is also removed.
+  module Registry # :nodoc:
+    # A release in flight, and the bells of the acquires that wait for it. The +terms+ of a bare token may be nil.
+    Release = Struct.new(:cluster, :name, :terms, :bells) do
+      def affects?(acquisition)
+        return false if cluster.other?(acquisition.cluster)
+
+        terms ? terms.same_hold?(acquisition.terms) : acquisition.terms.names.include?(name)
+      end
+    end
+
+    @mutex = Mutex.new
+    @pid = nil
+
+    class << self
+      # Notes an acquire for a lease. +end_acquire+ must follow.
+      def begin_acquire(acquisition)
+        synchronize { @acquires[acquisition] = [] } if acquisition.terms.owner
+      end
+
+      # +lease+ is the result of the acquire, or nil. It is lost at once if its bare token was released meanwhile.
+      def end_acquire(acquisition, lease)
+        change do
+          is_freed = @acquires.delete(acquisition)&.include?(lease&.token)
+          if is_freed
+            lease.lose('not_holder')
+          elsif lease
+            (hold_of(lease) || add(Hold.new(lease))).join(lease)
+          end
+          holds_for(acquisition)
+        end
+      end
+
+      # Whether a release is in flight that may free the token which this acquire would get. Its end rings the bell.
+      def releasing?(acquisition, bell)
+        synchronize do
+          @releases.each_key.select { |release| release.affects?(acquisition) }.each { _1.bells |= [bell] }.any?
+        end
+      end
+
+      # Whether a lease holds the very lock that this acquire asks for.
+      def nested?(acquisition) = synchronize { holds_for(acquisition).any?(&:held?) }
+
+      # The holds of this lock that a task has taken, and still holds.
+      def held_by(task, cluster, name)
+        synchronize { holds(name).select { |hold| hold.held_by?(task) && !hold.cluster.other?(cluster) } }
+      end
+
+      # Yields to mark the lock as kept, and then removes the lease. No other lease releases the lock before +time+.
+      def keep(lease, time)
+        synchronize { hold_of(lease)&.keep_until(time) }
+        yield
+      ensure
+        withdraw(lease)
+      end
+
+      # Removes a lease that has ended. Yields if the release is to be sent now, and returns nil otherwise.
+      def release(lease)
+        release = synchronize do
+          hold = hold_of(lease)
+          settle(hold) if hold&.leave(lease)
+        end
+        yield if release
+      ensure
+        end_release(release) if release
+      end
+
+      # Removes a lease that wants no release. One is sent only if another lease has left it to this one.
+      def withdraw(lease) = change { [*hold_of(lease)].each { |hold| hold.withdraw(lease) } }
+
+      # Removes a lease that was lost or garbage-collected.
+      def forget(lease) = change { [*hold_of(lease)].each { |hold| hold.forget(lease) } }
+
+      # Ends the leases of a bare token as lost, and then yields to send its release.
+      def release_token(cluster, name, token)
+        release = Release.new(cluster, name, nil, [])
+        leases = synchronize do
+          hold = holds(name).find { |other| other.token == token && !other.cluster.other?(cluster) }
+          remove(hold) if hold
+          release.terms = hold&.terms
+          @releases[release] = true
+          @acquires.each { |acquisition, freed_tokens| freed_tokens << token if release.affects?(acquisition) }
+          hold ? hold.leases.each { |lease| lease.lose('not_holder') } : []
+        end
+        leases.each(&:retire)
+        yield
+      ensure
+        end_release(release)
+      end
+
+      private
+
+      # A forked child holds none of its parent's locks. Ruby itself unlocks the mutex there.
+      def synchronize
+        @mutex.synchronize do
+          reset if @pid != Process.pid
+          yield
+        end
+      end
+
+      def reset
+        @pid = Process.pid
+        # Each hold is listed under each of its names.
+        @holds = {}
+        # For each acquire, the bare tokens that were released while it was in flight.
+        @acquires = {}
+        @releases = {}.compare_by_identity
+      end
+
+      def holds(name) = @holds.fetch(name) { [] }
+      def hold_of(lease) = holds(lease.terms.name).find { |hold| hold.token == lease.token }
+      def holds_for(acquisition) = holds(acquisition.terms.name).select { |hold| hold.answers?(acquisition) }
+
+      def add(hold)
+        hold.terms.names.each { |name| (@holds[name] ||= []) << hold }
+        hold
+      end
+
+      def remove(hold)
+        hold.terms.names.each do |name|
+          @holds[name]&.delete(hold)
+          @holds.delete(name) if holds(name).empty?
+        end
+      end
+
+      # The block returns the holds that it has changed. Nobody waits for the releases that this makes due.
+      def change
+        synchronize { yield.to_h { |hold| [hold, settle(hold)] } }.compact.each do |hold, release|
+          Background.start do
+            hold.release
+          ensure
+            end_release(release)
+          end
+        end
+      end
+
+      # Removes a hold that nobody needs any more. Returns its Release, if one is to be sent.
+      def settle(hold)
+        return if hold.held? || @acquires.any? { |acquisition, _| hold.answers?(acquisition) }
+
+        remove(hold)
+        return unless hold.release_due?
+
+        Release.new(hold.cluster, hold.terms.name, hold.terms, []).tap { |release| @releases[release] = true }
+      end
+
+      def end_release(release) = synchronize { @releases.delete(release) && release.bells.each(&:ring) }
+    end
+  end
+  private_constant :Registry
+end

@@ -1,0 +1,28 @@
+# frozen_string_literal: true
+
+module Lockstead
+  # The warning for a caller that waits for a lock which it holds itself. It is made in the caller's thread.
+  class SelfWait # :nodoc:
+    # The id of the caller's thread or fiber. A reference would keep that alive, and with it a Lock that it returned.
+    attr_reader :task
+
+    # Without a scheduler a wait blocks all fibers of its thread, so they count as one.
+    def initialize
+      @kind, task = Fiber.current_scheduler ? ['fiber', Fiber.current] : ['thread', Thread.current]
+      @task = task.object_id
+      @unchecked = [true]
+    end
+
+    # Warns if the caller's own holds are in the way. Only the first call does anything. Only for background threads.
+    def check(cluster, terms)
+      return unless @unchecked.pop
+
+      name = terms.names.find { |one| !terms.fits_beside?(Registry.held_by(task, cluster, one).map(&:terms)) }
+      return unless name
+
+      cluster.log.alert("the lock #{name.inspect} is already held by this #{@kind}, which now waits for itself; " \
+                        'give both calls the same owner to nest them')
+    end
+  end
+  private_constant :SelfWait
+end
