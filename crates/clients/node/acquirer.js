@@ -1,16 +1,23 @@
 // Acquires, and the clean-up after one that may have left a lock behind.
 
-import { randomBytes } from "node:crypto";
-import os from "node:os";
-import { basename } from "node:path";
-import { setImmediate as nextTurn } from "node:timers/promises";
+"use strict";
 
-import { ACQUIRE, deadlineOf, namesOf, RELEASE } from "./answers.js";
-import { Call } from "./call.js";
-import { now } from "./clock.js";
-import { AlreadyDoneError, UnavailableError } from "./errors.js";
-import { warnIfMisscheduled } from "./jobs.js";
-import { KeepCheck, TTL_MIN } from "./keep.js";
+const { ACQUIRE, deadlineOf, namesOf, RELEASE } = require("./answers.js");
+const {
+  clearTimeout,
+  crypto,
+  nextTurn,
+  os,
+  path,
+  performance,
+  setTimeout,
+  util,
+} = require("./builtins.js");
+const { Call } = require("./call.js");
+const { now } = require("./clock.js");
+const { AlreadyDoneError, UnavailableError } = require("./errors.js");
+const { warnIfMisscheduled } = require("./jobs.js");
+const { KeepCheck, TTL_MIN } = require("./keep.js");
 
 /**
  * @typedef {import("./answers.js").Json} Json
@@ -22,7 +29,7 @@ const LABEL_BYTES_MAX = 256;
 // A failed acquire waits this long for its clean-up: the program may exit next.
 const CLEAN_UP_WAIT = 500;
 
-export class Acquirer {
+class Acquirer {
   #cluster;
   #keepCheck;
   /**
@@ -67,7 +74,10 @@ export class Acquirer {
     await this.#keepCheck.check(name, terms.keep, { started, wait, signal });
     for (;;) {
       await this.#awaitCleanUp(names, signal);
-      const body = { ...request, request_id: randomBytes(16).toString("hex") };
+      const body = {
+        ...request,
+        request_id: crypto.randomBytes(16).toString("hex"),
+      };
       const reply = await this.#ask(body, { started, wait, signal }).catch(
         (error) => {
           if (due && error instanceof AlreadyDoneError)
@@ -220,14 +230,17 @@ function mayCleanUp({ owner }) {
  */
 function withProgram(labels) {
   const { pid, argv, argv0 } = process;
-  const program = basename(argv[1] ?? argv0);
+  const program = path.basename(argv[1] ?? argv0);
   /** @type {Record<string, unknown>} */
   const all = { host: os.hostname(), pid, program, ...labels };
   for (const name in all) {
     const text = String(all[name]);
     // This encodes only whole characters.
     const room = new Uint8Array(LABEL_BYTES_MAX);
-    all[name] = text.slice(0, new TextEncoder().encodeInto(text, room).read);
+    const { read } = new util.TextEncoder().encodeInto(text, room);
+    all[name] = text.slice(0, read);
   }
   return all;
 }
+
+exports.Acquirer = Acquirer;

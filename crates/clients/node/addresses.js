@@ -1,8 +1,9 @@
 // The addresses of a cluster, their connections, and the order in which they
 // are asked. All calls of a client share this, so a hung node is found once.
 
-import http from "node:http";
-import https from "node:https";
+"use strict";
+
+const { http, https, performance } = require("./builtins.js");
 
 /** @typedef {import("node:tls").SecureContext} SecureContext */
 
@@ -12,7 +13,7 @@ const MEMORY = 5_000;
 const IDLE_MAX = 30_000;
 const IDLE_CONNECTIONS_MAX = 64;
 
-export class Address {
+class Address {
   /** The time that its last request took, not counting waits for a lock. */
   roundTrip = 0;
   /** @type {number | undefined} */
@@ -43,7 +44,7 @@ export class Address {
   /**
    * A pool of connections of its own. By default it keeps none open.
    *
-   * @param {http.AgentOptions} [options]
+   * @param {import("node:http").AgentOptions} [options]
    */
   newAgent(options) {
     return new (this.isSecure ? https : http).Agent({
@@ -80,7 +81,7 @@ export class Address {
   }
 }
 
-export class Addresses {
+class Addresses {
   /** The endpoints. The one that answered last comes first. */
   given;
   /**
@@ -167,3 +168,6 @@ export class Addresses {
     return this.given.filter((one) => one !== address);
   }
 }
+
+exports.Address = Address;
+exports.Addresses = Addresses;

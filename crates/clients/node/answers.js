@@ -1,7 +1,9 @@
 // The meaning of a response. Only Lockstead's own, whole answer decides a call.
 
-import { harmless } from "./log.js";
-import { isRecord } from "./options.js";
+"use strict";
+
+const { harmless } = require("./log.js");
+const { isRecord } = require("./options.js");
 
 /**
  * @typedef {import("./exchange.js").Response} Response
@@ -25,16 +27,16 @@ import { isRecord } from "./options.js";
  * @property {import("./addresses.js").Address} [address] where it came from
  */
 
-export const LIVEZ = "/livez";
-export const ACQUIRE = "/v1/locks/acquire";
-export const RENEW = "/v1/locks/renew";
-export const RELEASE = "/v1/locks/release";
-export const BATCH = "/v1/locks/batch";
-export const GET = "/v1/locks/get";
-export const LIST = "/v1/locks/list";
-export const WATCH = "/v1/locks/watch";
-export const GET_JOB = "/v1/jobs/get";
-export const BREAK = "/v1/admin/locks/break";
+const LIVEZ = "/livez";
+const ACQUIRE = "/v1/locks/acquire";
+const RENEW = "/v1/locks/renew";
+const RELEASE = "/v1/locks/release";
+const BATCH = "/v1/locks/batch";
+const GET = "/v1/locks/get";
+const LIST = "/v1/locks/list";
+const WATCH = "/v1/locks/watch";
+const GET_JOB = "/v1/jobs/get";
+const BREAK = "/v1/admin/locks/break";
 
 // With these codes a node says that it has changed nothing.
 const UNCHANGED = ["no_leader", "catching_up", "overloaded", "request_timeout"];
@@ -91,7 +93,7 @@ const IS_COMPLETE = {
  * @param {Json} body
  * @returns {string[]}
  */
-export function namesOf({ name, names }) {
+function namesOf({ name, names }) {
   return names ?? [name];
 }
 
@@ -101,7 +103,7 @@ export function namesOf({ name, names }) {
  * @param {Reply} reply a grant or a renewal
  * @returns {number}
  */
-export function deadlineOf({ answer, sent }) {
+function deadlineOf({ answer, sent }) {
   const { ttl_ms, expires_in_ms, waited_ms = 0 } = answer;
   const margin = Math.max(10, ttl_ms / 100 + waited_ms / 1_000);
   return sent + waited_ms + expires_in_ms - margin;
@@ -113,7 +115,7 @@ export function deadlineOf({ answer, sent }) {
  * @param {string} [name] the lock that the answer must be about
  * @returns {Verdict}
  */
-export function judge(outcome, path, name) {
+function judge(outcome, path, name) {
   if (!("status" in outcome)) return judgeFailure(outcome);
   const { status, headers } = outcome;
   const cluster = String(headers["lockstead-cluster"] ?? "") || undefined;
@@ -136,7 +138,7 @@ export function judge(outcome, path, name) {
  * @param {string | undefined} cluster the id in the response
  * @returns {Verdict}
  */
-export function judgePart(part, path, name, cluster) {
+function judgePart(part, path, name, cluster) {
   const { status, body } = part ?? {};
   if (!isInteger(status) || !isRecord(body)) {
     return { trouble: "an answer in a batch is malformed" };
@@ -203,7 +205,7 @@ function judgeFailure({ message, code = "", rawPacket }) {
  * @param {string} text
  * @returns {Json | undefined}
  */
-export function parse(text) {
+function parse(text) {
   try {
     const body = JSON.parse(text);
     return isRecord(body) ? body : undefined;
@@ -221,3 +223,19 @@ function errorOf(body) {
   if (!code || !isString(code) || !isString(message)) return undefined;
   return areRecords(holders) ? { ...body?.error, message } : undefined;
 }
+
+exports.ACQUIRE = ACQUIRE;
+exports.BATCH = BATCH;
+exports.BREAK = BREAK;
+exports.deadlineOf = deadlineOf;
+exports.GET = GET;
+exports.GET_JOB = GET_JOB;
+exports.judge = judge;
+exports.judgePart = judgePart;
+exports.LIST = LIST;
+exports.LIVEZ = LIVEZ;
+exports.namesOf = namesOf;
+exports.parse = parse;
+exports.RELEASE = RELEASE;
+exports.RENEW = RENEW;
+exports.WATCH = WATCH;

@@ -2,9 +2,11 @@
 // it leaves undecided goes on with a call of its own. All times are in
 // milliseconds.
 
-import { BATCH, deadlineOf, judgePart, RENEW } from "./answers.js";
-import { Call } from "./call.js";
-import { now } from "./clock.js";
+"use strict";
+
+const { BATCH, deadlineOf, judgePart, RENEW } = require("./answers.js");
+const { Call } = require("./call.js");
+const { now } = require("./clock.js");
 
 /**
  * @typedef {import("./addresses.js").Address} Address
@@ -19,7 +21,7 @@ import { now } from "./clock.js";
  * @property {() => void} onFailure the batch as a whole has failed, or is slow
  */
 
-export const OPERATIONS_MAX = 256;
+const OPERATIONS_MAX = 256;
 const BODY_BYTES_MAX = 60_000;
 
 /** @param {Lease} lease */
@@ -32,7 +34,7 @@ const bytesOf = (value) => Buffer.byteLength(JSON.stringify(value));
  *
  * @param {Lease[]} leases
  */
-export function fitting(leases) {
+function fitting(leases) {
   let bytes = bytesOf({ operations: [] });
   return leases.filter((lease, index) => {
     bytes += bytesOf(operation(lease)) + 1;
@@ -40,7 +42,7 @@ export function fitting(leases) {
   });
 }
 
-export class Batch {
+class Batch {
   /** Resolves when the request is over, and the listener has heard all. */
   ended;
   #cluster;
@@ -125,3 +127,7 @@ export class Batch {
     this.#listener.onUndecided([...this.#waiting]);
   }
 }
+
+exports.Batch = Batch;
+exports.fitting = fitting;
+exports.OPERATIONS_MAX = OPERATIONS_MAX;

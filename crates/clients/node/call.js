@@ -9,12 +9,20 @@
 // 3. A request that waits for a lock is the only open try.
 // 4. Until the call ends, a try is open or a pause is running.
 
-import { deadlineOf, judge, LIVEZ, namesOf } from "./answers.js";
-import { afterReading, afterTurns, now } from "./clock.js";
-import { refusal, UnavailableError } from "./errors.js";
-import { Exchange } from "./exchange.js";
-import { harmless } from "./log.js";
-import { watchPulse } from "./pulse.js";
+"use strict";
+
+const { deadlineOf, judge, LIVEZ, namesOf } = require("./answers.js");
+const {
+  clearTimeout,
+  performance,
+  setImmediate,
+  setTimeout,
+} = require("./builtins.js");
+const { afterReading, afterTurns, now } = require("./clock.js");
+const { refusal, UnavailableError } = require("./errors.js");
+const { Exchange } = require("./exchange.js");
+const { harmless } = require("./log.js");
+const { watchPulse } = require("./pulse.js");
 
 /**
  * @typedef {import("./addresses.js").Address} Address
@@ -52,15 +60,15 @@ import { watchPulse } from "./pulse.js";
  * @property {(() => void)[]} timers
  */
 
-export const PATIENCE = 1_000;
+const PATIENCE = 1_000;
 // A node answers within 5 s. Only a try that is older than this is given up.
-export const STALE = 6_000;
-export const PAUSE_MIN = 50;
+const STALE = 6_000;
+const PAUSE_MIN = 50;
 // Proxies close connections that are silent for a minute.
 const WAIT_MAX = 50_000;
 const EXTRA_TRIES_MAX = 2;
 
-export class Call {
+class Call {
   /** @type {Promise<Reply>} */
   reply;
   /** Whether a try that has not decided the call may have taken effect. */
@@ -529,3 +537,8 @@ export class Call {
     return this.#open.delete(attempt);
   }
 }
+
+exports.Call = Call;
+exports.PATIENCE = PATIENCE;
+exports.PAUSE_MIN = PAUSE_MIN;
+exports.STALE = STALE;

@@ -1,7 +1,16 @@
 // The clock of locks, and timers for an event loop that may be blocked. All
 // times are in milliseconds. No timer here keeps the program running.
 
-import os from "node:os";
+"use strict";
+
+const {
+  clearImmediate,
+  clearTimeout,
+  os,
+  performance,
+  setImmediate,
+  setTimeout,
+} = require("./builtins.js");
 
 // A request on a new TLS connection needs about five turns of the event loop.
 const TURNS_MIN = 8;
@@ -13,7 +22,7 @@ let offset = 0;
  * performance.now() stands still then, and os.uptime() does not. Elsewhere the
  * first goes on as well, and the second counts whole seconds.
  */
-export function now() {
+function now() {
   const uptime = process.platform === "linux" ? os.uptime() * 1_000 : 0;
   const running = performance.now();
   offset = Math.max(offset, uptime - running);
@@ -28,7 +37,7 @@ export function now() {
  * @param {() => void} action
  * @returns {() => void} cancels the timer
  */
-export function afterReading(delay, action) {
+function afterReading(delay, action) {
   /** @type {NodeJS.Immediate | undefined} */
   let immediate;
   const timer = setTimeout(() => (immediate = setImmediate(action)), delay);
@@ -47,7 +56,7 @@ export function afterReading(delay, action) {
  * @param {() => void} action
  * @returns {() => void} cancels the timer
  */
-export function afterTurns(delay, action) {
+function afterTurns(delay, action) {
   let turns = 0;
   const turn = () => {
     if (++turns === TURNS_MIN) action();
@@ -56,3 +65,7 @@ export function afterTurns(delay, action) {
   let cancel = afterReading(delay / TURNS_MIN, turn);
   return () => cancel();
 }
+
+exports.afterReading = afterReading;
+exports.afterTurns = afterTurns;
+exports.now = now;

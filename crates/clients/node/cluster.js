@@ -1,14 +1,14 @@
 // What the calls of one client share: the addresses, the key, and the id of
 // the cluster. All times are in milliseconds.
 
-import { readFileSync } from "node:fs";
-import { createSecureContext } from "node:tls";
+"use strict";
 
-import { Addresses } from "./addresses.js";
-import { judge, LIVEZ } from "./answers.js";
-import { Call } from "./call.js";
-import { afterTurns } from "./clock.js";
-import { Exchange } from "./exchange.js";
+const { Addresses } = require("./addresses.js");
+const { judge, LIVEZ } = require("./answers.js");
+const { fs, performance, tls } = require("./builtins.js");
+const { Call } = require("./call.js");
+const { afterTurns } = require("./clock.js");
+const { Exchange } = require("./exchange.js");
 
 /**
  * @typedef {import("./addresses.js").Address} Address
@@ -18,7 +18,7 @@ import { Exchange } from "./exchange.js";
 const HINT_CHECK_MAX = 6_000;
 const HINT_CHECK_PAUSE = 1_000;
 
-export class Cluster {
+class Cluster {
   /**
    * The id that the first node has answered with.
    *
@@ -164,5 +164,7 @@ function trusting(file) {
   // Nodes want P-256. Offering it first saves a round trip, which on a blocked
   // event loop would take the handshake beyond the 10 s that a node allows.
   const ecdhCurve = "P-256:X25519:P-384:P-521";
-  return createSecureContext({ ca: readFileSync(file), ecdhCurve });
+  return tls.createSecureContext({ ca: fs.readFileSync(file), ecdhCurve });
 }
+
+exports.Cluster = Cluster;

@@ -1,5 +1,7 @@
 // The syntax of the list of endpoints.
 
+"use strict";
+
 /** @typedef {import("./log.js").Log} Log */
 
 const DEFAULT = "http://127.0.0.1:7401";
@@ -11,7 +13,7 @@ const DEFAULT = "http://127.0.0.1:7401";
  * @param {Log} log
  * @returns {URL[]}
  */
-export function parseEndpoints(endpoints, log) {
+function parseEndpoints(endpoints, log) {
   endpoints ??= process.env.LOCKSTEAD_ENDPOINTS?.trim() || DEFAULT;
   const parts = [endpoints].flat();
   if (!parts.every((part) => typeof part === "string" || part instanceof URL)) {
@@ -53,3 +55,5 @@ function parse(item, shown) {
     `${shown} is not an address like http://10.0.0.1:7401 (file:// is only for \`lockstead exec\` and Rust)`,
   );
 }
+
+exports.parseEndpoints = parseEndpoints;

@@ -1,6 +1,8 @@
-import { completeLock, doneInWords, inWords } from "./holders.js";
+"use strict";
 
-export class LocksteadError extends Error {
+const { completeLock, doneInWords, inWords } = require("./holders.js");
+
+class LocksteadError extends Error {
   name = "LocksteadError";
 
   constructor(message, details) {
@@ -9,28 +11,28 @@ export class LocksteadError extends Error {
   }
 }
 
-export class HeldError extends LocksteadError {
+class HeldError extends LocksteadError {
   name = "HeldError";
 }
 
-export class AlreadyDoneError extends HeldError {
+class AlreadyDoneError extends HeldError {
   name = "AlreadyDoneError";
 }
 
-export class NotHolderError extends LocksteadError {
+class NotHolderError extends LocksteadError {
   name = "NotHolderError";
 }
 
-export class RefusedError extends LocksteadError {
+class RefusedError extends LocksteadError {
   name = "RefusedError";
 }
 
-export class UnavailableError extends LocksteadError {
+class UnavailableError extends LocksteadError {
   name = "UnavailableError";
 }
 
 /** Makes an error of the one that a node answered about the lock `asked`. */
-export function refusal(error, asked) {
+function refusal(error, asked) {
   const { code, message, holders = [], hold_off_ms = 0, allowed } = error;
   if (code === "not_holder") return new NotHolderError(message, { code });
   if (code === "already_done") return alreadyDone({ ...error, name: asked });
@@ -66,3 +68,11 @@ function alreadyDone(error) {
     otherSchedule: error.other_schedule,
   });
 }
+
+exports.AlreadyDoneError = AlreadyDoneError;
+exports.HeldError = HeldError;
+exports.LocksteadError = LocksteadError;
+exports.NotHolderError = NotHolderError;
+exports.refusal = refusal;
+exports.RefusedError = RefusedError;
+exports.UnavailableError = UnavailableError;

@@ -1,8 +1,10 @@
 // Server-sent events: from bytes to blocks, and from a block to an event.
 
-import { parse } from "./answers.js";
-import { harmless } from "./log.js";
-import { isRecord } from "./options.js";
+"use strict";
+
+const { parse } = require("./answers.js");
+const { harmless } = require("./log.js");
+const { isRecord } = require("./options.js");
 
 /**
  * @typedef {import("./answers.js").Json} Json
@@ -18,12 +20,12 @@ const LINE_BYTES_MAX = 128 * 1024 * 1024;
 const LINE_FEED = 0x0a;
 const CHANGES = ["held", "renewed", "done", "cooldown", "ended"];
 
-export class LineTooLongError extends Error {
+class LineTooLongError extends Error {
   message = "a line of the event stream is longer than 128 MiB";
 }
 
 /** The parser of one stream. It takes time linear in the length of a line. */
-export class Parser {
+class Parser {
   /** @type {Buffer[]} */
   #parts = [];
   #lineBytes = 0;
@@ -84,7 +86,7 @@ export class Parser {
  * @param {Block} block
  * @returns {{ event?: Json, trouble?: string }}
  */
-export function decode({ event: type = "", data = "" }) {
+function decode({ event: type = "", data = "" }) {
   if (type === "end") {
     const message = parse(data)?.error?.message;
     const said = typeof message === "string" ? `: ${harmless(message)}` : "";
@@ -117,3 +119,7 @@ function isHold(hold) {
 function completeHold(hold) {
   return { ...hold, why: hold.why ?? null };
 }
+
+exports.decode = decode;
+exports.LineTooLongError = LineTooLongError;
+exports.Parser = Parser;

@@ -1,22 +1,22 @@
 // One HTTP request and its response, with no time limit of its own.
 
-import http from "node:http";
-import https from "node:https";
+"use strict";
 
-import { now } from "./clock.js";
+const { http, https } = require("./builtins.js");
+const { now } = require("./clock.js");
 
 const BODY_BYTES_MAX = 32 * 1024 * 1024;
 
 /**
  * @typedef {object} Response a whole one
  * @property {number} status
- * @property {http.IncomingHttpHeaders} headers
+ * @property {import("node:http").IncomingHttpHeaders} headers
  * @property {string} text
  *
  * @typedef {Error & { code?: string, rawPacket?: Buffer }} Failure
  */
 
-export class Exchange {
+class Exchange {
   /** The time before the first byte could leave. */
   sent = now();
   /** Whether the other side has accepted the connection. */
@@ -84,7 +84,7 @@ export class Exchange {
   }
 
   /**
-   * @param {http.IncomingMessage} response
+   * @param {import("node:http").IncomingMessage} response
    * @param {(outcome: Response | Failure) => void} resolve
    */
   #read(response, resolve) {
@@ -107,3 +107,5 @@ export class Exchange {
     });
   }
 }
+
+exports.Exchange = Exchange;

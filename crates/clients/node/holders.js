@@ -1,5 +1,7 @@
 // The holders of a lock, as data and in words.
 
+"use strict";
+
 /** @typedef {import("./answers.js").Json} Json */
 
 /**
@@ -9,7 +11,7 @@
  * @param {Json} lock
  * @returns {Json}
  */
-export function completeLock(lock) {
+function completeLock(lock) {
   const { name, holders, waiters } = lock;
   /** @param {Json} party */
   const withTerms = (party) =>
@@ -31,7 +33,7 @@ export function completeLock(lock) {
  * @param {Json} lock
  * @param {string} otherwise what to say if it has no holders
  */
-export function inWords(lock, otherwise) {
+function inWords(lock, otherwise) {
   const [oldest] = lock.holders;
   let text = otherwise;
   if (oldest) text = lock.holder_count > 1 ? several(lock) : alone(oldest);
@@ -46,7 +48,7 @@ export function inWords(lock, otherwise) {
  *
  * @param {Json} refusal an `already_done`, with the name of the lock
  */
-export function doneInWords({ name, last_success: run, message }) {
+function doneInWords({ name, last_success: run, message }) {
   if (!run) return about(name, message);
   const host = run.host || "an unnamed host";
   return about(
@@ -102,3 +104,7 @@ function who({ metadata, owner }) {
   if (pid) text += ` (pid ${pid})`;
   return text;
 }
+
+exports.completeLock = completeLock;
+exports.doneInWords = doneInWords;
+exports.inWords = inWords;

@@ -1,18 +1,27 @@
 // Locks between programs on different machines, from a Lockstead cluster.
 
-import { types } from "node:util";
+"use strict";
 
-import { Acquirer } from "./acquirer.js";
-import { BREAK, GET, LIST, RELEASE, RENEW } from "./answers.js";
-import { Cluster } from "./cluster.js";
-import { parseEndpoints } from "./endpoints.js";
-import { completeLock } from "./holders.js";
-import { readJob } from "./jobs.js";
-import { Key } from "./key.js";
-import { Lease } from "./lease.js";
-import { Lock } from "./lock.js";
-import { Log } from "./log.js";
-import {
+const { Acquirer } = require("./acquirer.js");
+const { BREAK, GET, LIST, RELEASE, RENEW } = require("./answers.js");
+const { util } = require("./builtins.js");
+const { Cluster } = require("./cluster.js");
+const { parseEndpoints } = require("./endpoints.js");
+const {
+  AlreadyDoneError,
+  HeldError,
+  LocksteadError,
+  NotHolderError,
+  RefusedError,
+  UnavailableError,
+} = require("./errors.js");
+const { completeLock } = require("./holders.js");
+const { readJob } = require("./jobs.js");
+const { Key } = require("./key.js");
+const { Lease } = require("./lease.js");
+const { Lock } = require("./lock.js");
+const { Log } = require("./log.js");
+const {
   ACQUIRE_OPTIONS,
   checkFlag,
   checkInteger,
@@ -25,22 +34,13 @@ import {
   LOCK_OPTIONS,
   WATCH_OPTIONS,
   WORK_OPTIONS,
-} from "./options.js";
-import { Renewer } from "./renewer.js";
-import { Watcher } from "./watcher.js";
-
-export {
-  AlreadyDoneError,
-  HeldError,
-  LocksteadError,
-  NotHolderError,
-  RefusedError,
-  UnavailableError,
-} from "./errors.js";
+} = require("./options.js");
+const { Renewer } = require("./renewer.js");
+const { Watcher } = require("./watcher.js");
 
 const CLIENT_OPTIONS = ["timeout", "key", "keyFile", "ca", "logger"];
 
-export class Client {
+class Client {
   #log;
   #cluster;
   #acquirer;
@@ -69,7 +69,7 @@ export class Client {
     if (typeof work !== "function") {
       throw new TypeError("work, the last argument, must be a function");
     }
-    if (types.isGeneratorFunction(work)) {
+    if (util.types.isGeneratorFunction(work)) {
       throw new TypeError("work can't be a generator: it would run too late");
     }
     const terms = this.#terms(options, WORK_OPTIONS);
@@ -188,3 +188,15 @@ function proof(name, token) {
     token: checkString("token", token),
   };
 }
+
+// Node.js finds the names for `import` by reading this list, so it must stay
+// a plain list of names.
+module.exports = {
+  AlreadyDoneError,
+  Client,
+  HeldError,
+  LocksteadError,
+  NotHolderError,
+  RefusedError,
+  UnavailableError,
+};

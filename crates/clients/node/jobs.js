@@ -1,8 +1,10 @@
 // Scheduled jobs: their records, and the release that records a success.
 
-import { GET_JOB, RELEASE } from "./answers.js";
-import { Call } from "./call.js";
-import { harmless } from "./log.js";
+"use strict";
+
+const { GET_JOB, RELEASE } = require("./answers.js");
+const { Call } = require("./call.js");
+const { harmless } = require("./log.js");
 
 /**
  * @typedef {import("./cluster.js").Cluster} Cluster
@@ -18,7 +20,7 @@ const LATE_MAX = 5 * 60_000;
  * @param {string} name
  * @returns {Promise<Json | undefined>}
  */
-export async function readJob(cluster, name) {
+async function readJob(cluster, name) {
   const query = new URLSearchParams({ name });
   try {
     return (await cluster.call(GET_JOB, { query })).answer;
@@ -36,7 +38,7 @@ export async function readJob(cluster, name) {
  * @param {number} fence
  * @param {number} timeout for how long the lock is still valid
  */
-export async function releaseDone(cluster, lease, fence, timeout) {
+async function releaseDone(cluster, lease, fence, timeout) {
   const { proof, patience } = lease;
   const body = { ...proof, result: "done" };
   const options = { body, timeout, patience, persists: true };
@@ -66,7 +68,7 @@ export async function releaseDone(cluster, lease, fence, timeout) {
  * @param {import("./options.js").Due} due
  * @param {Json} error an AlreadyDoneError
  */
-export function warnIfMisscheduled(log, due, error) {
+function warnIfMisscheduled(log, due, error) {
   const { lockName, otherSchedule, lateBy } = error;
   const job = `the job ${JSON.stringify(lockName)} is already done`;
   const schedule = JSON.stringify(due.schedule);
@@ -81,3 +83,7 @@ export function warnIfMisscheduled(log, due, error) {
     );
   }
 }
+
+exports.readJob = readJob;
+exports.releaseDone = releaseDone;
+exports.warnIfMisscheduled = warnIfMisscheduled;

@@ -1,15 +1,17 @@
 // The limit that a cluster has for `keep`.
 
-import { RENEW } from "./answers.js";
-import { RefusedError, UnavailableError } from "./errors.js";
+"use strict";
+
+const { RENEW } = require("./answers.js");
+const { RefusedError, UnavailableError } = require("./errors.js");
 
 /** A lock can't be held for less. */
-export const TTL_MIN = 100;
+const TTL_MIN = 100;
 // No lock has this token, so a renewal with it changes nothing.
 const NO_TOKEN = "0".repeat(32);
 
 /** Finds a `keep` that is too long before the work, and not after it. */
-export class KeepCheck {
+class KeepCheck {
   #cluster;
   #longestPassed = TTL_MIN - 1;
 
@@ -47,7 +49,7 @@ export class KeepCheck {
  *
  * @param {unknown} allowed
  */
-export function longestTtl(allowed) {
+function longestTtl(allowed) {
   const [, longest] = /from \d+ to (\d+)/.exec(String(allowed)) ?? [];
   return longest ? Number(longest) : undefined;
 }
@@ -56,7 +58,7 @@ export function longestTtl(allowed) {
  * @param {number} keep
  * @param {unknown} allowed
  */
-export function keepRefused(keep, allowed) {
+function keepRefused(keep, allowed) {
   const longest = longestTtl(allowed);
   const message =
     `a keep of ${keep} ms is longer than the longest ttl of this cluster` +
@@ -64,3 +66,8 @@ export function keepRefused(keep, allowed) {
     ": use a shorter one, or start the nodes with a higher --ttl-max-ms";
   return new RefusedError(message, { code: "invalid_ttl" });
 }
+
+exports.KeepCheck = KeepCheck;
+exports.keepRefused = keepRefused;
+exports.longestTtl = longestTtl;
+exports.TTL_MIN = TTL_MIN;

@@ -1,12 +1,14 @@
 // The API key: where it comes from, and how it is changed.
 
-import { closeSync, openSync, readSync, statSync } from "node:fs";
+"use strict";
+
+const { fs } = require("./builtins.js");
 
 /** @typedef {import("./log.js").Log} Log */
 
 const FILE_BYTES_MAX = 1_024;
 
-export class Key {
+class Key {
   /** @type {string | undefined} */
   #secret;
   /** @type {string | URL | undefined} */
@@ -47,7 +49,7 @@ export class Key {
   other(refused) {
     try {
       // A pipe can be read only once.
-      if (this.#file && statSync(this.#file).isFile()) this.#use(this.#file);
+      if (this.#file && fs.statSync(this.#file).isFile()) this.#use(this.#file);
     } catch {
       // The file is being replaced. The caller reports the refusal.
     }
@@ -101,15 +103,23 @@ function readKey(file) {
  */
 function readStart(file, bytesMax) {
   const bytes = Buffer.alloc(bytesMax);
-  const descriptor = openSync(file, "r");
+  const descriptor = fs.openSync(file, "r");
   try {
     let length = 0;
     for (;;) {
-      const read = readSync(descriptor, bytes, length, bytesMax - length, null);
+      const read = fs.readSync(
+        descriptor,
+        bytes,
+        length,
+        bytesMax - length,
+        null,
+      );
       length += read;
       if (read === 0 || length === bytesMax) return bytes.subarray(0, length);
     }
   } finally {
-    closeSync(descriptor);
+    fs.closeSync(descriptor);
   }
 }
+
+exports.Key = Key;

@@ -1,9 +1,11 @@
 // The state of a lock that renews itself. The renewer holds this and not the
 // Lock, so that a Lock which the program has dropped can be noticed.
 
-import { deadlineOf } from "./answers.js";
-import { now } from "./clock.js";
-import { NotHolderError } from "./errors.js";
+"use strict";
+
+const { deadlineOf } = require("./answers.js");
+const { now } = require("./clock.js");
+const { NotHolderError } = require("./errors.js");
 
 /** @typedef {import("./index.js").LostReason} LostReason */
 
@@ -13,7 +15,7 @@ const IN_WORDS = {
   wrong_cluster: "another cluster answers now",
 };
 
-export class Lease {
+class Lease {
   hasEnded = false;
   /** @type {LostReason | null} */
   lostReason = null;
@@ -121,3 +123,5 @@ export class Lease {
     );
   }
 }
+
+exports.Lease = Lease;

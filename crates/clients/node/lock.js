@@ -1,13 +1,15 @@
-import { RELEASE, RENEW } from "./answers.js";
-import { now } from "./clock.js";
-import { NotHolderError, UnavailableError } from "./errors.js";
-import { releaseDone } from "./jobs.js";
-import { keepRefused, longestTtl, TTL_MIN } from "./keep.js";
-import { checkKeep, requireExclusive } from "./options.js";
+"use strict";
+
+const { RELEASE, RENEW } = require("./answers.js");
+const { now } = require("./clock.js");
+const { NotHolderError, UnavailableError } = require("./errors.js");
+const { releaseDone } = require("./jobs.js");
+const { keepRefused, longestTtl, TTL_MIN } = require("./keep.js");
+const { checkKeep, requireExclusive } = require("./options.js");
 
 const dropped = new FinalizationRegistry((lease) => lease.warnIfHeld());
 
-export class Lock {
+class Lock {
   #cluster;
   #lease;
   #share;
@@ -134,3 +136,5 @@ export class Lock {
     }
   }
 }
+
+exports.Lock = Lock;

@@ -1,5 +1,7 @@
 // Messages for people: the logger, and warnings about how the client is used.
 
+"use strict";
+
 const TEXT_LENGTH_MAX = 200;
 // A program that makes up option names must not fill the memory.
 const WARNINGS_MAX = 100;
@@ -10,7 +12,7 @@ const WARNINGS_MAX = 100;
 const warned = new Set();
 
 /** A logger that may be missing, and whose failures never reach a lock. */
-export class Log {
+class Log {
   #logger;
 
   /** @param {Logger | undefined | null} logger */
@@ -66,7 +68,7 @@ export class Log {
  *
  * @param {string} text
  */
-export function harmless(text) {
+function harmless(text) {
   const clean = text
     .slice(0, 2 * TEXT_LENGTH_MAX)
     .replace(/lsk_[\w-]+|[0-9a-f]{32,}/g, "…")
@@ -74,3 +76,6 @@ export function harmless(text) {
   const isCut = text.length > TEXT_LENGTH_MAX;
   return isCut ? `${clean.slice(0, TEXT_LENGTH_MAX)}…` : clean;
 }
+
+exports.harmless = harmless;
+exports.Log = Log;

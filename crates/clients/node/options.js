@@ -1,8 +1,9 @@
 // Checks of what the caller passes in. They run before anything is sent.
 
-import { inspect, types } from "node:util";
+"use strict";
 
-import { hostZone } from "./zone.js";
+const { util } = require("./builtins.js");
+const { hostZone } = require("./zone.js");
 
 /** @typedef {import("./log.js").Log} Log */
 
@@ -44,7 +45,7 @@ import { hostZone } from "./zone.js";
  * @property {AbortSignal | undefined} signal
  */
 
-export const ACQUIRE_OPTIONS = [
+const ACQUIRE_OPTIONS = [
   "ttl",
   "wait",
   "delay",
@@ -57,9 +58,9 @@ export const ACQUIRE_OPTIONS = [
   "permits",
   "also",
 ];
-export const LOCK_OPTIONS = [...ACQUIRE_OPTIONS, "schedule", "zone", "at"];
-export const WORK_OPTIONS = [...LOCK_OPTIONS, "keep"];
-export const WATCH_OPTIONS = ["renewals", "after", "signal"];
+const LOCK_OPTIONS = [...ACQUIRE_OPTIONS, "schedule", "zone", "at"];
+const WORK_OPTIONS = [...LOCK_OPTIONS, "keep"];
+const WATCH_OPTIONS = ["renewals", "after", "signal"];
 
 /**
  * Returns the options that are `known`, and warns of all others.
@@ -69,7 +70,7 @@ export const WATCH_OPTIONS = ["renewals", "after", "signal"];
  * @param {Log} log
  * @returns {Record<string, unknown>}
  */
-export function knownOptions(options, known, log) {
+function knownOptions(options, known, log) {
   options ??= {};
   if (!isRecord(options)) throw wrongType("options", "an object", options);
   for (const [name, value] of Object.entries(options)) {
@@ -84,7 +85,7 @@ export function knownOptions(options, known, log) {
  * @param {Record<string, unknown>} options
  * @returns {Terms}
  */
-export function checkTerms(options) {
+function checkTerms(options) {
   const { owner, delay, unlessDone } = options;
   const keep = notNegative("keep", checkKeep(options.keep)) ?? 0;
   const terms = {
@@ -108,7 +109,7 @@ export function checkTerms(options) {
  * @param {Record<string, unknown>} options
  * @returns {WatchTerms}
  */
-export function checkWatchTerms({ renewals, after, signal }) {
+function checkWatchTerms({ renewals, after, signal }) {
   return {
     renewals: checkFlag("renewals", renewals) ?? false,
     after: checkString("after", after ?? ""),
@@ -161,7 +162,7 @@ function checkZone(value) {
  * @param {unknown} value
  */
 function checkDate(name, value) {
-  if (!types.isDate(value)) throw wrongType(name, "a Date", value);
+  if (!util.types.isDate(value)) throw wrongType(name, "a Date", value);
   if (Number.isNaN(value.getTime()))
     throw outOfRange(name, "a valid Date", NaN);
   return value;
@@ -173,7 +174,7 @@ function checkDate(name, value) {
  * @param {string} name
  * @param {Pick<Terms, "shared" | "limit">} terms
  */
-export function requireExclusive(name, { shared, limit }) {
+function requireExclusive(name, { shared, limit }) {
   if (!shared && limit === undefined) return;
   const option = shared ? "shared" : "limit";
   throw new TypeError(
@@ -216,7 +217,7 @@ function checkAlso(value) {
 }
 
 /** @param {unknown} value */
-export function checkTtl(value) {
+function checkTtl(value) {
   const ttl = finite("ttl", value);
   return ttl && Math.max(0, ttl);
 }
@@ -226,7 +227,7 @@ export function checkTtl(value) {
  *
  * @param {unknown} value
  */
-export function checkKeep(value) {
+function checkKeep(value) {
   return finite("keep", fromSetting(value)) ?? 0;
 }
 
@@ -236,7 +237,7 @@ export function checkKeep(value) {
  * @param {string} name
  * @param {unknown} value
  */
-export function checkTimeLimit(name, value) {
+function checkTimeLimit(name, value) {
   const limit = milliseconds(name, fromSetting(value));
   return limit && Math.max(0, limit);
 }
@@ -248,7 +249,7 @@ export function checkTimeLimit(name, value) {
  * @param {any} value
  * @returns {string}
  */
-export function checkString(name, value) {
+function checkString(name, value) {
   const text = value?.toJSON?.() ?? value?.valueOf?.();
   if (typeof text === "string") return text;
   // The value may be a secret.
@@ -260,7 +261,7 @@ export function checkString(name, value) {
  * @param {string} name
  * @param {unknown} value
  */
-export function checkFlag(name, value) {
+function checkFlag(name, value) {
   if (value == null || typeof value === "boolean") return value ?? undefined;
   throw wrongType(name, "true or false", value);
 }
@@ -269,7 +270,7 @@ export function checkFlag(name, value) {
  * @param {string} name
  * @param {unknown} value
  */
-export function checkInteger(name, value) {
+function checkInteger(name, value) {
   const number = typeof value === "bigint" ? Number(value) : value;
   if (Number.isInteger(number)) return /** @type {number} */ (number);
   throw wrongType(name, "an integer", value);
@@ -278,7 +279,7 @@ export function checkInteger(name, value) {
 /** @param {unknown} value */
 function checkLabels(value) {
   if (!value) return undefined;
-  if (value instanceof Map) return Object.fromEntries(value);
+  if (util.types.isMap(value)) return Object.fromEntries(value);
   if (isRecord(value)) return value;
   throw wrongType("labels", "an object or a Map", value);
 }
@@ -316,7 +317,10 @@ function milliseconds(name, value) {
   if (value == null) return undefined;
   const isTemporal = value[Symbol.toStringTag] === "Temporal.Duration";
   const plain = isTemporal ? value.total("milliseconds") : value.valueOf?.();
-  if (!["number", "bigint"].includes(typeof plain) || value instanceof Date) {
+  if (
+    !["number", "bigint"].includes(typeof plain) ||
+    util.types.isDate(value)
+  ) {
     throw wrongType(name, "a number of milliseconds", value);
   }
   const length = Number(plain);
@@ -348,7 +352,7 @@ function notNegative(name, length) {
  * @param {unknown} value
  * @returns {value is Record<string, unknown>}
  */
-export function isRecord(value) {
+function isRecord(value) {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
@@ -358,7 +362,7 @@ export function isRecord(value) {
  * @param {unknown} value
  */
 function wrongType(name, wanted, value) {
-  const shown = inspect(value, { depth: -1, maxStringLength: 40 });
+  const shown = util.inspect(value, { depth: -1, maxStringLength: 40 });
   return new TypeError(`${name} must be ${wanted}, not ${shown}`);
 }
 
@@ -370,3 +374,19 @@ function wrongType(name, wanted, value) {
 function outOfRange(name, wanted, value) {
   return new RangeError(`${name} must be ${wanted}, not ${value}`);
 }
+
+exports.ACQUIRE_OPTIONS = ACQUIRE_OPTIONS;
+exports.checkFlag = checkFlag;
+exports.checkInteger = checkInteger;
+exports.checkKeep = checkKeep;
+exports.checkString = checkString;
+exports.checkTerms = checkTerms;
+exports.checkTimeLimit = checkTimeLimit;
+exports.checkTtl = checkTtl;
+exports.checkWatchTerms = checkWatchTerms;
+exports.isRecord = isRecord;
+exports.knownOptions = knownOptions;
+exports.LOCK_OPTIONS = LOCK_OPTIONS;
+exports.requireExclusive = requireExclusive;
+exports.WATCH_OPTIONS = WATCH_OPTIONS;
+exports.WORK_OPTIONS = WORK_OPTIONS;

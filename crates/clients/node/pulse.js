@@ -1,9 +1,12 @@
 // The check that a node is alive while a request waits there for a lock.
 // Without it, a node that hangs would use up the whole wait.
 
-import { LIVEZ } from "./answers.js";
-import { afterReading, afterTurns } from "./clock.js";
-import { Exchange } from "./exchange.js";
+"use strict";
+
+const { LIVEZ } = require("./answers.js");
+const { performance } = require("./builtins.js");
+const { afterReading, afterTurns } = require("./clock.js");
+const { Exchange } = require("./exchange.js");
 
 const INTERVAL = 1_000;
 const SILENCE_MIN = 1_000;
@@ -19,7 +22,7 @@ const SILENCE_MAX = 6_000;
  * @param {() => void} onSilence
  * @returns {() => void} stops the check
  */
-export function watchPulse(address, { headers, abandoned }, onSilence) {
+function watchPulse(address, { headers, abandoned }, onSilence) {
   /** @type {Exchange | undefined} */
   let exchange;
   let isStopped = false;
@@ -56,3 +59,5 @@ export function watchPulse(address, { headers, abandoned }, onSilence) {
     exchange?.close();
   };
 }
+
+exports.watchPulse = watchPulse;

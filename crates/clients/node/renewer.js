@@ -1,11 +1,14 @@
 // The renewals of all locks of one client, on one timer. Renewals that are due
 // together share a batch. All times are in milliseconds.
 
-import { deadlineOf, RENEW } from "./answers.js";
-import { Batch, fitting, OPERATIONS_MAX } from "./batch.js";
-import { Call } from "./call.js";
-import { now } from "./clock.js";
-import { Schedule } from "./schedule.js";
+"use strict";
+
+const { deadlineOf, RENEW } = require("./answers.js");
+const { Batch, fitting, OPERATIONS_MAX } = require("./batch.js");
+const { clearTimeout, performance, setTimeout } = require("./builtins.js");
+const { Call } = require("./call.js");
+const { now } = require("./clock.js");
+const { Schedule } = require("./schedule.js");
 
 /** @typedef {import("./lease.js").Lease} Lease */
 
@@ -24,7 +27,7 @@ const LEAD = 1 / 32;
 // No batch is sent for this long after one has failed: a proxy may break them all.
 const BATCH_PAUSE = 10_000;
 
-export class Renewer {
+class Renewer {
   #cluster;
   /** @type {Schedule<Lease>} */
   #renewals = new Schedule();
@@ -219,3 +222,5 @@ export class Renewer {
     this.#cluster.log.warn(`renewals are failing, and are retried: ${trouble}`);
   }
 }
+
+exports.Renewer = Renewer;

@@ -1,7 +1,9 @@
 // A queue of items, ordered by the time at which they are due.
 
+"use strict";
+
 /** @template Item */
-export class Schedule {
+class Schedule {
   /** @type {{ at: number, item: Item }[]} */
   #entries = [];
   /** @type {Map<Item, number>} */
@@ -67,3 +69,5 @@ export class Schedule {
     return low;
   }
 }
+
+exports.Schedule = Schedule;

@@ -1,11 +1,11 @@
 // One watch request and its response, on a connection of its own. All times
 // are in milliseconds.
 
-import http from "node:http";
-import https from "node:https";
+"use strict";
 
-import { judge, WATCH } from "./answers.js";
-import { afterTurns } from "./clock.js";
+const { judge, WATCH } = require("./answers.js");
+const { http, https } = require("./builtins.js");
+const { afterTurns } = require("./clock.js");
 
 /**
  * @typedef {import("./answers.js").Verdict} Verdict
@@ -13,12 +13,12 @@ import { afterTurns } from "./clock.js";
  */
 
 // A node sends a sign of life at least every 5 s.
-export const SILENCE_MAX = 15_000;
+const SILENCE_MAX = 15_000;
 const REFUSAL_BYTES_MAX = 64 * 1024;
 
-export class Stream {
+class Stream {
   #request;
-  /** @type {http.IncomingMessage | undefined} */
+  /** @type {import("node:http").IncomingMessage | undefined} */
   #response;
   /**
    * The first reason for which the connection has ended.
@@ -144,3 +144,6 @@ export class Stream {
     this.#wake();
   }
 }
+
+exports.SILENCE_MAX = SILENCE_MAX;
+exports.Stream = Stream;

@@ -2,12 +2,15 @@
 // last one stopped. It uses only the given endpoints, and leaves alone what
 // other calls know about them. All times are in milliseconds.
 
-import { WATCH } from "./answers.js";
-import { PATIENCE, PAUSE_MIN, STALE } from "./call.js";
-import { refusal, UnavailableError } from "./errors.js";
-import { decode, LineTooLongError, Parser } from "./events.js";
-import { harmless } from "./log.js";
-import { SILENCE_MAX, Stream } from "./stream.js";
+"use strict";
+
+const { WATCH } = require("./answers.js");
+const { clearTimeout, performance, setTimeout } = require("./builtins.js");
+const { PATIENCE, PAUSE_MIN, STALE } = require("./call.js");
+const { refusal, UnavailableError } = require("./errors.js");
+const { decode, LineTooLongError, Parser } = require("./events.js");
+const { harmless } = require("./log.js");
+const { SILENCE_MAX, Stream } = require("./stream.js");
 
 /**
  * @typedef {import("./addresses.js").Address} Address
@@ -18,7 +21,7 @@ import { SILENCE_MAX, Stream } from "./stream.js";
 // The longest pause between two rounds over the endpoints.
 const PAUSE_MAX = 1_000;
 
-export class Watcher {
+class Watcher {
   #cluster;
   #endpoints;
   #query;
@@ -212,3 +215,5 @@ export class Watcher {
 function unavailable(message) {
   return new UnavailableError(message, { code: "unavailable" });
 }
+
+exports.Watcher = Watcher;

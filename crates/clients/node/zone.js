@@ -1,13 +1,15 @@
 // The time zone that cron uses on this host.
 
-import { readFileSync, readlinkSync } from "node:fs";
+"use strict";
+
+const { fs } = require("./builtins.js");
 
 // IANA names, but not the paths and POSIX rules that TZ may also hold.
 const NAME = /^([A-Za-z_-]+|[A-Za-z]+(\/[\w+-]+)+|[CEMP]ST\d[CEMP]DT)$/;
 const FILE = /zoneinfo[^/]*\/(?:posix\/|right\/)?(.+)$/;
 
 /** Returns the IANA name, or `undefined` if it can't tell. */
-export function hostZone() {
+function hostZone() {
   const given = process.env.TZ?.replace(/^:/, "");
   if (given && given !== "/etc/localtime") {
     return FILE.exec(given)?.[1] ?? asName(given);
@@ -18,7 +20,7 @@ export function hostZone() {
 function fromLink() {
   if (process.platform === "win32") return undefined;
   try {
-    return FILE.exec(readlinkSync("/etc/localtime"))?.[1];
+    return FILE.exec(fs.readlinkSync("/etc/localtime"))?.[1];
   } catch (error) {
     const { code } = /** @type {NodeJS.ErrnoException} */ (error);
     return code === "ENOENT" ? "UTC" : undefined;
@@ -27,7 +29,7 @@ function fromLink() {
 
 function fromFile() {
   try {
-    return asName(readFileSync("/etc/timezone", "utf8").trim());
+    return asName(fs.readFileSync("/etc/timezone", "utf8").trim());
   } catch {
     return undefined;
   }
@@ -44,3 +46,5 @@ function fromRuntime() {
 function asName(text) {
   return text && NAME.test(text) ? text : undefined;
 }
+
+exports.hostZone = hostZone;

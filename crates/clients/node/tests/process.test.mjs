@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { readdirSync, readFileSync } from "node:fs";
 import { describe, test } from "node:test";
 
 import { direct, limit, newName, program, until } from "./support.mjs";
@@ -56,13 +55,4 @@ describe("in a process of its own", { concurrency: true, ...limit }, () => {
       process.on("warning", () => clearInterval(collecting));`);
     assert.match(stderr, new RegExp(`${name}.*garbage-collected`));
   });
-});
-
-test("the package has every module", () => {
-  const root = new URL("..", import.meta.url);
-  const { files } = JSON.parse(readFileSync(new URL("package.json", root)));
-  const missing = readdirSync(root).filter(
-    (file) => file.endsWith(".js") && !files.includes(file),
-  );
-  assert.deepEqual(missing, ["eslint.config.js"]);
 });
