@@ -9,6 +9,9 @@ const { http, https, performance } = require("./builtins.js");
 
 // For this long a failure counts against an address, and an answer for a hint.
 const MEMORY = 5_000;
+// An address gets no batch for this long after it has failed one in a way that
+// single calls may be spared: a proxy may break them all.
+const BATCH_PAUSE = 10_000;
 // Nodes close a connection after 75 s of silence, and proxies after a minute.
 const IDLE_MAX = 30_000;
 const IDLE_CONNECTIONS_MAX = 64;
@@ -20,6 +23,9 @@ class Address {
   failedAt;
   answeredAt = -Infinity;
   prefixDroppedAt = -Infinity;
+  batchFailedAt = -Infinity;
+  /** When it last failed the check that a hint needs before its use. */
+  checkFailedAt = -Infinity;
   #ca;
 
   /**
@@ -59,6 +65,10 @@ class Address {
 
   get hasJustFailed() {
     return performance.now() - (this.failedAt ?? -Infinity) < MEMORY;
+  }
+
+  get takesBatches() {
+    return performance.now() - this.batchFailedAt >= BATCH_PAUSE;
   }
 
   /** Whether our cluster has answered here lately, with no failure since. */
@@ -116,6 +126,16 @@ class Addresses {
       ...(this.hint?.isVerified ? [this.hint] : []),
       ...failed,
     ];
+  }
+
+  /**
+   * The best address for a batch. There is none if single calls do better,
+   * because only addresses that take no batches are known to work.
+   */
+  forBatch() {
+    const all = this.inOrder();
+    const good = all.filter((one) => !one.hasJustFailed);
+    return (good.length > 0 ? good : all).find((one) => one.takesBatches);
   }
 
   /**

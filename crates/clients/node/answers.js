@@ -15,6 +15,7 @@ const { isRecord } = require("./options.js");
  * @property {Json & { code: string, message: string }} [error] it is refused
  * @property {string} [trouble] nothing is decided, for this reason
  * @property {boolean} [isUnchanged] the trouble is known to have had no effect
+ * @property {boolean} [isDown] the connection has failed, or the node says 503
  * @property {boolean} [isStranger] what answers is no node, nor a proxy for one
  * @property {boolean} [isMisconfigured] the scheme or the certificate is wrong
  * @property {boolean} [isClockAhead] the node finds the caller's clock ahead
@@ -24,7 +25,6 @@ const { isRecord } = require("./options.js");
  * @typedef {object} Reply the answer that has decided a call
  * @property {Json} answer
  * @property {number} sent when the request that it answers was sent
- * @property {import("./addresses.js").Address} [address] where it came from
  */
 
 const LIVEZ = "/livez";
@@ -167,7 +167,8 @@ function judgeBody({ status, body, cluster, leader }, path, name) {
   }
   if (error && cluster) {
     const isUnchanged = UNCHANGED.includes(error.code);
-    return { trouble: harmless(error.message), isUnchanged, cluster, leader };
+    const trouble = harmless(error.message);
+    return { trouble, isUnchanged, isDown: status === 503, cluster, leader };
   }
   const said = error ? `: ${harmless(error.message)}` : "";
   return {
@@ -198,7 +199,7 @@ function judgeFailure({ message, code = "", rawPacket }) {
   if (/CERT|SIGNATURE/.test(code)) {
     return wrong("its certificate is not trusted: is LOCKSTEAD_CA right?");
   }
-  return { trouble: harmless(message || code) };
+  return { trouble: harmless(message || code), isDown: true };
 }
 
 /**

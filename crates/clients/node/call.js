@@ -33,6 +33,7 @@ const { watchPulse } = require("./pulse.js");
  * @typedef {object} CallOptions
  * @property {Json} [body] makes it a POST
  * @property {URLSearchParams} [query]
+ * @property {Address} [address] where its first try goes. Default: the best one
  * @property {number} [started] when its time began, by performance.now()
  * @property {number} [wait] its time before `timeout` begins
  * @property {boolean} [queues] it waits at a node for a lock, during `wait`
@@ -44,8 +45,9 @@ const { watchPulse } = require("./pulse.js");
  * @property {boolean} [background] it doesn't keep the program running
  * @property {AbortSignal} [signal]
  * @property {(trouble: string) => void} [onTrouble] all endpoints have had some
- * @property {(address: Address, started: number) => void} [onSlow] a try is
- *   silent for longer than `patience`
+ * @property {(verdict: Verdict) => void} [onFailure] a try has decided nothing
+ * @property {(attempt: Try) => void} [onSlow] a try is silent for longer than
+ *   `patience`
  * @property {(answer: Json) => void} [onStray] a try is answered after the end
  *
  * @typedef {object} Try
@@ -86,7 +88,8 @@ class Call {
   /** @type {Set<Address>} */
   #askedThisRound = new Set();
   #rounds = 0;
-  #abandonedWaits = 0;
+  /** @type {Map<Address, number>} */
+  #abandonedWaits = new Map();
   /** @type {Map<Address, number>} */
   #slowTries = new Map();
   /** @type {Map<Address, Verdict>} */
@@ -117,7 +120,7 @@ class Call {
       this.#resolve = resolve;
       this.#reject = reject;
       options.signal?.throwIfAborted();
-      const [best] = cluster.addresses.inOrder();
+      const best = options.address ?? cluster.addresses.inOrder()[0];
       this.#start(best);
       // All endpoints have just failed others, such as this renewal's batch.
       if (options.persists && best.hasJustFailed)
@@ -313,7 +316,7 @@ class Call {
       const what = exchange.isConnected ? "answer" : "connection";
       const trouble = `no ${what} within ${Math.round(delay)} ms`;
       this.#note(address, { trouble }, attempt.started);
-      this.#options.onSlow?.(address, attempt.started);
+      this.#options.onSlow?.(attempt);
       this.#advance("at once");
     };
     timers.push(afterReading(delay, onSlow));
@@ -325,16 +328,17 @@ class Call {
    */
   #watchWait(attempt, headers) {
     const { address, wait, timers } = attempt;
+    const abandoned = this.#abandonedWaits.get(address) ?? 0;
     /** @param {string} trouble */
     const abandon = (trouble) => {
       this.#close(attempt);
-      this.#abandonedWaits += 1;
+      this.#abandonedWaits.set(address, abandoned + 1);
       address.closeIdle();
       this.#note(address, { trouble });
       this.#advance("after a pause");
     };
     const limit = wait + STALE;
-    const pulse = { headers, abandoned: this.#abandonedWaits };
+    const pulse = { headers, abandoned };
     timers.push(
       afterTurns(limit, () => abandon(`no answer within ${limit} ms`)),
       watchPulse(address, pulse, () => abandon("it stopped answering")),
@@ -389,7 +393,7 @@ class Call {
       return this.#advance("after a pause");
     }
     this.#end();
-    this.#resolve({ ...reply, address });
+    this.#resolve(reply);
   }
 
   /**
@@ -472,6 +476,7 @@ class Call {
     if (address.isSecure && exchange.mayHaveArrived) {
       verdict.isMisconfigured = false;
     }
+    this.#options.onFailure?.(verdict);
     this.#note(address, verdict);
     if (this.#allEndpoints("isMisconfigured") && !this.#options.persists) {
       return this.#giveUp();

@@ -27,9 +27,8 @@ class Cluster {
   id;
   /** @type {Set<() => void>} */
   #hintWanted = new Set();
-  /** @type {Exchange | undefined} */
+  /** @type {{ hint: Address, exchange: Exchange } | undefined} */
   #hintCheck;
-  #hintCheckFailedAt = -Infinity;
 
   /**
    * @param {URL[]} urls
@@ -123,8 +122,10 @@ class Cluster {
     const { hint } = this.addresses;
     if (!hint || hint.isVerified) return;
     this.#hintWanted.add(wake);
-    const sinceFailure = performance.now() - this.#hintCheckFailedAt;
-    if (this.#hintCheck || sinceFailure < HINT_CHECK_PAUSE) return;
+    if (this.#hintCheck?.hint === hint) return;
+    if (performance.now() - hint.checkFailedAt < HINT_CHECK_PAUSE) return;
+    // The check of an earlier leader may hang.
+    this.#hintCheck?.exchange.close();
     this.#checkHint(hint);
   }
 
@@ -132,16 +133,17 @@ class Cluster {
   forgetHint(wake) {
     if (!this.#hintWanted.delete(wake) || this.#hintWanted.size > 0) return;
     // A socket that is still connecting would keep the program running.
-    this.#hintCheck?.close();
+    this.#hintCheck?.exchange.close();
     this.#hintCheck = undefined;
   }
 
   /** @param {Address} hint */
   async #checkHint(hint) {
-    const check = new Exchange(hint, LIVEZ, { background: true });
+    const exchange = new Exchange(hint, LIVEZ, { background: true });
+    const check = { hint, exchange };
     this.#hintCheck = check;
-    const cancel = afterTurns(HINT_CHECK_MAX, () => check.close());
-    const { answer, cluster } = judge(await check.outcome, LIVEZ);
+    const cancel = afterTurns(HINT_CHECK_MAX, () => exchange.close());
+    const { answer, cluster } = judge(await exchange.outcome, LIVEZ);
     cancel();
     if (this.#hintCheck !== check) return;
     this.#hintCheck = undefined;
@@ -149,7 +151,7 @@ class Cluster {
       this.addresses.answered(hint);
       for (const wake of [...this.#hintWanted]) wake();
     } else {
-      this.#hintCheckFailedAt = performance.now();
+      hint.checkFailedAt = performance.now();
       this.log.debug(`the leader can't be reached at ${hint.name}`);
     }
   }

@@ -18,7 +18,7 @@ const SILENCE_MAX = 6_000;
  * @param {import("./addresses.js").Address} address
  * @param {object} options
  * @param {Record<string, string>} options.headers
- * @param {number} options.abandoned how many waits this call has given up
+ * @param {number} options.abandoned how many waits this call has given up there
  * @param {() => void} onSilence
  * @returns {() => void} stops the check
  */

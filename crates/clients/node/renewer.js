@@ -24,15 +24,16 @@ const WARNING_INTERVAL = 30_000;
 // A renewal may be early by this part of its TTL to join a batch, so that locks
 // which were taken at different times get into step.
 const LEAD = 1 / 32;
-// No batch is sent for this long after one has failed: a proxy may break them all.
-const BATCH_PAUSE = 10_000;
+// A lease whose batch has failed joins another one only if this part of its TTL
+// is left. Single calls need the rest, in case every batch fails.
+const RESERVE = 1 / 3;
 
 class Renewer {
   #cluster;
   /** @type {Schedule<Lease>} */
   #renewals = new Schedule();
   /**
-   * Those of `#renewals` that are first tries, by when they may join a batch.
+   * Those of `#renewals` that may join a batch, by when they may.
    *
    * @type {Schedule<Lease>}
    */
@@ -43,7 +44,6 @@ class Renewer {
   #calls = new Map();
   /** @type {Set<Batch>} */
   #batches = new Set();
-  #batchFailedAt = -Infinity;
   /** @type {NodeJS.Timeout | undefined} */
   #timer;
   #wakesAt = Infinity;
@@ -110,10 +110,13 @@ class Renewer {
   /** @param {number} time */
   #renewWhatIsDue(time) {
     while (this.#nextTurn <= time) {
-      const mayBatch = time - this.#batchFailedAt >= BATCH_PAUSE;
-      const leases = mayBatch ? this.#joiners.peek(time, OPERATIONS_MAX) : [];
-      if (leases.length > 1) this.#renewTogether(fitting(leases));
-      else this.#renewAlone(this.#renewals.peek(time, 1)[0], time);
+      const address = this.#cluster.addresses.forBatch();
+      const leases = address ? this.#joiners.peek(time, OPERATIONS_MAX) : [];
+      if (address && leases.length > 1) {
+        this.#renewTogether(address, fitting(leases));
+      } else {
+        this.#renewAlone(this.#renewals.peek(time, 1)[0], time);
+      }
     }
     this.#sleep(time);
   }
@@ -130,25 +133,46 @@ class Renewer {
     this.#timer = setTimeout(() => this.#wake(), pause).unref();
   }
 
-  /** @param {Lease[]} leases */
-  async #renewTogether(leases) {
+  /**
+   * @param {import("./addresses.js").Address} address
+   * @param {Lease[]} leases
+   */
+  async #renewTogether(address, leases) {
     for (const lease of leases) this.#unschedule(lease);
-    const batch = new Batch(this.#cluster, leases, {
+    const batch = new Batch(this.#cluster, address, leases, {
       onRenewed: (lease, reply) => this.#takeRenewal(lease, reply),
       onNotHolder: (lease, message) => lease.lose("not_holder", message),
-      onUndecided: (undecided) => {
-        const time = now();
-        for (const lease of undecided) {
-          this.#renewals.set(lease, Math.min(lease.due, time));
-        }
-        this.#renewWhatIsDue(time);
-      },
-      onFailure: () => (this.#batchFailedAt = now()),
+      onUndecided: (undecided, odd) => this.#tryAgain(undecided, odd),
     });
     this.#batches.add(batch);
     await batch.ended;
     this.#batches.delete(batch);
     this.#useFreePlace();
+  }
+
+  /**
+   * Goes on with the leases that a batch has left undecided.
+   *
+   * @param {Lease[]} leases
+   * @param {Set<Lease>} odd those that need a single call
+   */
+  #tryAgain(leases, odd) {
+    const time = now();
+    const isOutage = this.#cluster.addresses.forBatch()?.hasJustFailed;
+    // In an outage one lease goes alone. Its call finds out which address works,
+    // also the leader's own, and reports the trouble.
+    const scout = isOutage && this.#calls.size === 0 ? leases[0] : undefined;
+    for (const lease of leases) {
+      const isUrgent = lease.deadline - time < lease.ttl * RESERVE;
+      const isAlone = isUrgent || lease === scout || odd.has(lease);
+      const isPaused = isOutage && !isAlone;
+      const at = isPaused
+        ? time + lease.patience / 4
+        : Math.min(lease.due, time);
+      this.#renewals.set(lease, at);
+      if (!isAlone) this.#joiners.set(lease, at);
+    }
+    this.#renewWhatIsDue(time);
   }
 
   /**

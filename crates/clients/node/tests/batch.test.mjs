@@ -95,7 +95,7 @@ describe("batches", { concurrency: true, ...limit }, () => {
     await release();
   });
 
-  test("the locks of a silent batch go to the next node", async (t) => {
+  test("a silent batch goes to the next node, and then as single calls", async (t) => {
     const silent = (request, forward) => (isBatch(request) ? never : forward());
     const other = await proxy(t, silent);
     const names = [newName(), newName()];
@@ -103,11 +103,39 @@ describe("batches", { concurrency: true, ...limit }, () => {
       others: [other.url],
     });
     await renewed();
-    const [first, next] = link.requests.some(isBatch)
-      ? [link, other]
-      : [other, link];
-    assert.ok(first.requests.some(isBatch));
-    assert.deepEqual(alone(next), new Set(names));
+    for (const one of [link, other]) {
+      assert.equal(one.requests.filter(isBatch).length, 1);
+    }
+    const singly = new Set([...alone(link), ...alone(other)]);
+    assert.deepEqual(singly, new Set(names));
+    await release();
+  });
+
+  test("a node without a leader goes on getting batches", async (t) => {
+    const body = '{"error":{"code":"no_leader"}}';
+    let batches = 0;
+    const { link, renewed, release } = await take(
+      t,
+      Array.from({ length: 8 }, newName),
+      async (request, forward) => {
+        const response = await forward();
+        if (isBatch(request)) batches += 1;
+        return batches > 3 ? response : { ...response, status: 503, body };
+      },
+    );
+    await renewed();
+    assert.ok(batches > 3 && alone(link).size > 0);
+    await release();
+  });
+
+  test("a proxy that cuts every batch off costs no lock", async (t) => {
+    const { renewed, release } = await take(
+      t,
+      Array.from({ length: 40 }, newName),
+      (request, forward) =>
+        isBatch(request) ? { body: "{", isCut: true } : forward(),
+    );
+    await renewed();
     await release();
   });
 
@@ -127,6 +155,26 @@ describe("batches", { concurrency: true, ...limit }, () => {
       },
     );
     await renewed();
+    await release();
+  });
+
+  test("a node that was only slow gets batches again", async (t) => {
+    const times = [];
+    let singles = 0;
+    const { release } = await take(
+      t,
+      [newName(), newName()],
+      async (request, forward) => {
+        if (isBatch(request)) times.push(performance.now());
+        const response = await forward();
+        if (isSingle(request)) singles += 1;
+        if (isBatch(request)) await until(() => singles >= 2);
+        return response;
+      },
+    );
+    await until(() => times.length >= 2);
+    // A pause would end 11 s after the first one. The next is due after 5 s.
+    assert.ok(times[1] - times[0] < 11_000);
     await release();
   });
 });
