@@ -2,7 +2,13 @@
 
 "use strict";
 
-const { ACQUIRE, deadlineOf, namesOf, RELEASE } = require("./answers.js");
+const {
+  ACQUIRE,
+  deadlineOf,
+  LIVEZ,
+  namesOf,
+  RELEASE,
+} = require("./answers.js");
 const {
   clearTimeout,
   crypto,
@@ -18,16 +24,22 @@ const { now } = require("./clock.js");
 const { AlreadyDoneError, UnavailableError } = require("./errors.js");
 const { warnIfMisscheduled } = require("./jobs.js");
 const { KeepCheck, TTL_MIN } = require("./keep.js");
+const { Flight, isNested, releasesOf } = require("./registry.js");
+const { claimsOfTask } = require("./task.js");
 
 /**
  * @typedef {import("./answers.js").Json} Json
  * @typedef {import("./answers.js").Reply} Reply
+ * @typedef {import("./claim.js").Claim} Claim
+ * @typedef {import("./lease.js").Lease} Lease
  * @typedef {import("./options.js").Terms} Terms
+ * @typedef {{ started: number, wait: number, signal?: AbortSignal }} Time
  */
 
 const LABEL_BYTES_MAX = 256;
 // A failed acquire waits this long for its clean-up: the program may exit next.
 const CLEAN_UP_WAIT = 500;
+const TIMER_MAX = 2 ** 31 - 1;
 
 class Acquirer {
   #cluster;
@@ -46,16 +58,84 @@ class Acquirer {
   }
 
   /**
-   * Resolves to a grant that is still valid.
+   * Resolves to a grant that is still valid, and to its lease if it is a guard's.
    *
-   * @param {string} name
+   * @param {Claim} claim
    * @param {Terms} terms
+   * @param {(granted: Reply) => Lease} [guard]
+   * @returns {Promise<{ answer: Json, lease?: Lease }>}
+   */
+  async acquire(claim, terms, guard) {
+    const { wait, signal } = terms;
+    const time = { started: performance.now(), wait, signal };
+    const own = wait > 0 ? claimsOfTask() : [];
+    // A new client must find out whether those locks are in its own cluster.
+    if (!this.#cluster.id && (isNested(claim) || claim.blockedBy(own))) {
+      await this.#cluster.call(LIVEZ, time);
+    }
+    this.#warnIfBlocked(claim, own);
+    for (;;) {
+      const like = claim.key ? releasesOf(claim) : [];
+      const earlier = like.find((release) => release.claim?.isLike(claim));
+      if (earlier) {
+        await this.#awaitRelease(earlier.ended, time);
+        continue;
+      }
+      // No await may come between the check above and the start of the flight,
+      // or between the check below and the guard.
+      const purpose = { isForGuard: guard !== undefined };
+      const flight = claim.key ? new Flight(claim, purpose) : undefined;
+      try {
+        const granted = await this.#obtain(claim, terms, time);
+        const { answer } = granted;
+        const freeing = flight?.releases.find(
+          (one) => one.token === answer.token,
+        );
+        if (!freeing) return { answer, lease: guard?.(granted) };
+        await this.#awaitRelease(freeing.ended, time);
+      } finally {
+        flight?.end();
+      }
+    }
+  }
+
+  /**
+   * @param {Claim} claim
+   * @param {Claim[]} own what the caller holds
+   */
+  #warnIfBlocked(claim, own) {
+    const name = claim.blockedBy(own);
+    if (name === undefined) return;
+    this.#cluster.log.alert(
+      `the lock ${JSON.stringify(name)} is already held by this task, which now waits for itself; give both calls the same owner to nest them`,
+    );
+  }
+
+  /**
+   * @param {Promise<unknown>} ended
+   * @param {Time} time
+   */
+  async #awaitRelease(ended, { started, wait, signal }) {
+    const left = started + wait + this.#cluster.timeout - performance.now();
+    const hasEnded = await endsWithin(ended, Math.min(left, TIMER_MAX), signal);
+    signal?.throwIfAborted();
+    if (hasEnded) return;
+    const message =
+      "no node could answer: this owner's last release of the lock is still unanswered";
+    throw new UnavailableError(message, { code: "unavailable" });
+  }
+
+  /**
+   * @param {Claim} claim
+   * @param {Terms} terms
+   * @param {Time} time
    * @returns {Promise<Reply>}
    */
-  async acquire(name, terms) {
-    const { wait, signal, owner, due } = terms;
-    const started = performance.now();
-    const names = [name, ...terms.also];
+  async #obtain(claim, terms, time) {
+    const { started, wait, signal } = time;
+    const { owner, due } = terms;
+    const { names } = claim;
+    const [name] = names;
     const request = {
       ...(names.length > 1 ? { names } : { name }),
       mode: terms.shared ? "shared" : undefined,
@@ -68,23 +148,22 @@ class Acquirer {
       schedule: due?.schedule,
       zone: due?.zone,
       at: due?.at,
-      metadata: withProgram(terms.labels),
+      // Labels would replace those of the outer guard.
+      metadata: isNested(claim) ? undefined : withProgram(terms.labels),
     };
     const cleansUp = mayCleanUp(request);
-    await this.#keepCheck.check(name, terms.keep, { started, wait, signal });
+    await this.#keepCheck.check(name, terms.keep, time);
     for (;;) {
       await this.#awaitCleanUp(names, signal);
       const body = {
         ...request,
         request_id: crypto.randomBytes(16).toString("hex"),
       };
-      const reply = await this.#ask(body, { started, wait, signal }).catch(
-        (error) => {
-          if (due && error instanceof AlreadyDoneError)
-            warnIfMisscheduled(this.#cluster.log, due, error);
-          throw error;
-        },
-      );
+      const reply = await this.#ask(body, time).catch((error) => {
+        if (due && error instanceof AlreadyDoneError)
+          warnIfMisscheduled(this.#cluster.log, due, error);
+        throw error;
+      });
       if (signal?.aborted) {
         if (cleansUp) this.#cleanUp(names, this.#release(reply.answer));
         await this.#awaitCleanUp(names);
@@ -102,7 +181,7 @@ class Acquirer {
 
   /**
    * @param {Json} body
-   * @param {{ started: number, wait: number, signal?: AbortSignal }} options
+   * @param {Time} options
    */
   async #ask(body, options) {
     /** @type {Json[]} */
@@ -194,23 +273,37 @@ class Acquirer {
   /**
    * @param {string[]} names
    * @param {AbortSignal} [signal]
-   * @returns {Promise<void> | undefined}
    */
   #awaitCleanUp(names, signal) {
     const cleanUps = names.flatMap((name) => this.#cleanUps.get(name) ?? []);
-    if (cleanUps.length === 0 || signal?.aborted) return undefined;
-    return new Promise((resolve) => {
-      const end = () => {
-        clearTimeout(timer);
-        signal?.removeEventListener("abort", end);
-        resolve();
-      };
-      // The timer also keeps the program running for a background clean-up.
-      const timer = setTimeout(end, CLEAN_UP_WAIT);
-      signal?.addEventListener("abort", end);
-      Promise.all(cleanUps).then(end);
-    });
+    if (cleanUps.length === 0) return undefined;
+    return endsWithin(Promise.all(cleanUps), CLEAN_UP_WAIT, signal);
   }
+}
+
+/**
+ * Waits for `work`, and says whether it has ended before the limit or an abort.
+ *
+ * @param {Promise<unknown>} work never rejects
+ * @param {number} limit
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<boolean>}
+ */
+function endsWithin(work, limit, signal) {
+  return new Promise((resolve) => {
+    if (signal?.aborted) return resolve(false);
+    const stop = () => end(false);
+    /** @param {boolean} hasEnded */
+    const end = (hasEnded) => {
+      clearTimeout(timer);
+      signal?.removeEventListener("abort", stop);
+      resolve(hasEnded);
+    };
+    // The timer also keeps the program running for work in the background.
+    const timer = setTimeout(stop, Math.max(0, limit));
+    signal?.addEventListener("abort", stop);
+    work.then(() => end(true));
+  });
 }
 
 /**

@@ -14,6 +14,7 @@ const { performance } = load?.("node:perf_hooks") ?? require("node:perf_hooks");
 const { clearImmediate, clearTimeout, setImmediate, setTimeout } = timers;
 
 module.exports = {
+  asyncHooks: load?.("node:async_hooks") ?? require("node:async_hooks"),
   crypto: load?.("node:crypto") ?? require("node:crypto"),
   fs: load?.("node:fs") ?? require("node:fs"),
   http: load?.("node:http") ?? require("node:http"),

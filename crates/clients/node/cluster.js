@@ -62,6 +62,15 @@ class Cluster {
     return new Call(this, path, options).reply;
   }
 
+  /**
+   * False only if the two are known to be different clusters.
+   *
+   * @param {Cluster} other
+   */
+  mayBe(other) {
+    return !this.id || !other.id || this.id === other.id;
+  }
+
   /** @param {string | undefined} key */
   headers(key) {
     /** @type {Record<string, string>} */

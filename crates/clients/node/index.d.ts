@@ -52,6 +52,7 @@ export class Client {
   /** Renews a lock, by its own TTL unless you give another one. */
   renew(name: string, token: string, options?: { ttl?: number }): Promise<void>;
 
+  /** Frees the lock at once. Each `Lock` of this process with that token is lost. */
   release(name: string, token: string): Promise<void>;
 
   /** Says who holds a lock and who waits for it; `undefined` if it is free. */
@@ -142,8 +143,8 @@ export interface Logger {
   /** Gets each try that has failed or is slow. */
   debug(message: string): unknown;
   /**
-   * Gets failing renewals, lost locks, interrupted watches, and schedules that
-   * look wrong.
+   * Gets failing renewals, lost locks, interrupted watches, schedules that look
+   * wrong, and tasks that wait for themselves.
    */
   warn(message: string): unknown;
 }
@@ -208,13 +209,18 @@ export interface LockOptions extends AcquireOptions {
    * sets it if you give it `keep`.
    */
   unlessDone?: boolean;
-  /** As in `acquireAs`. */
+  /**
+   * As in `acquireAs`. This makes the lock re-entrant: it is released with the
+   * last `Lock` of this process that has this owner and these `Terms`. Tasks that
+   * share an owner don't exclude each other.
+   */
   owner?: string;
   /** If the lock is lost, it stays taken for this much longer, up to a minute. */
   delay?: number;
   /**
    * Texts that others see beside the lock, of up to 256 bytes each. `host`,
-   * `pid` and `program` are there unless you set them.
+   * `pid` and `program` are there unless you set them. If the `owner` holds the
+   * lock already, they replace its labels, unless a `Lock` of this process has it.
    */
   labels?: Record<string, Label> | Map<string, Label>;
 }
@@ -261,7 +267,10 @@ export interface Lock extends AsyncDisposable {
   readonly signal: AbortSignal;
   /** Why the lock was lost; `null` while it is held, and after a good release. */
   readonly lostReason: LostReason | null;
-  /** Rejects with a `NotHolderError` if the lock was lost before. */
+  /**
+   * Rejects with a `NotHolderError` if the lock was lost before. If another `Lock`
+   * of its `owner` still holds, only this one ends.
+   */
   release(): Promise<void>;
   /**
    * Instead of a release: nobody gets the lock until `length` has passed since

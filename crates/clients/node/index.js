@@ -5,6 +5,7 @@
 const { Acquirer } = require("./acquirer.js");
 const { BREAK, GET, LIST, RELEASE, RENEW } = require("./answers.js");
 const { util } = require("./builtins.js");
+const { Claim } = require("./claim.js");
 const { Cluster } = require("./cluster.js");
 const { parseEndpoints } = require("./endpoints.js");
 const {
@@ -35,7 +36,9 @@ const {
   WATCH_OPTIONS,
   WORK_OPTIONS,
 } = require("./options.js");
+const { releaseToken } = require("./registry.js");
 const { Renewer } = require("./renewer.js");
+const { runHolding } = require("./task.js");
 const { Watcher } = require("./watcher.js");
 
 const CLIENT_OPTIONS = ["timeout", "key", "keyFile", "ca", "logger"];
@@ -74,10 +77,10 @@ class Client {
     }
     const terms = this.#terms(options, WORK_OPTIONS);
     const { keep, due } = terms;
-    const lock = await this.#lock(name, terms);
+    const { lock, lease } = await this.#lock(name, terms);
     let result;
     try {
-      result = await work(lock, lock.signal);
+      result = await runHolding(lease, () => work(lock, lock.signal));
     } catch (error) {
       await (due ? lock.fail() : lock.release()).catch(() => {});
       throw error;
@@ -88,12 +91,16 @@ class Client {
   }
 
   async lock(name, options) {
-    return this.#lock(name, this.#terms(options, LOCK_OPTIONS));
+    const { lock } = await this.#lock(name, this.#terms(options, LOCK_OPTIONS));
+    return lock;
   }
 
   async acquire(name, options) {
     const terms = this.#terms(options, ACQUIRE_OPTIONS);
-    const { answer } = await this.#take(name, terms);
+    const { answer } = await this.#acquirer.acquire(
+      this.#claim(name, terms),
+      terms,
+    );
     return answer.token;
   }
 
@@ -110,7 +117,9 @@ class Client {
   }
 
   async release(name, token) {
-    await this.#cluster.call(RELEASE, { body: proof(name, token), done: {} });
+    const body = proof(name, token);
+    const send = () => this.#cluster.call(RELEASE, { body, done: {} });
+    await releaseToken(this.#cluster, body, send);
   }
 
   async get(name) {
@@ -167,9 +176,10 @@ class Client {
   }
 
   async #lock(name, terms) {
-    const granted = await this.#take(name, terms);
-    const lease = new Lease(granted, this.#renewer, this.#log);
-    return new Lock(this.#cluster, lease, granted.answer, terms);
+    const claim = this.#claim(name, terms);
+    const guard = (granted) => new Lease(granted, claim, this.#renewer);
+    const { answer, lease } = await this.#acquirer.acquire(claim, terms, guard);
+    return { lock: new Lock(this.#cluster, lease, answer, terms), lease };
   }
 
   #watch(target, options) {
@@ -177,8 +187,8 @@ class Client {
     return new Watcher(this.#cluster, target, checkWatchTerms(known)).events();
   }
 
-  #take(name, terms) {
-    return this.#acquirer.acquire(checkString("name", name), terms);
+  #claim(name, terms) {
+    return new Claim(this.#cluster, checkString("name", name), terms);
   }
 }
 

@@ -6,6 +6,7 @@
 const { deadlineOf } = require("./answers.js");
 const { now } = require("./clock.js");
 const { NotHolderError } = require("./errors.js");
+const { Holding } = require("./registry.js");
 
 /** @typedef {import("./index.js").LostReason} LostReason */
 
@@ -17,6 +18,8 @@ const IN_WORDS = {
 
 class Lease {
   hasEnded = false;
+  /** Its Lock was garbage-collected, so it keeps no other guard from releasing. */
+  isDropped = false;
   /** @type {LostReason | null} */
   lostReason = null;
   /**
@@ -31,10 +34,10 @@ class Lease {
 
   /**
    * @param {import("./answers.js").Reply} granted
+   * @param {import("./claim.js").Claim} claim
    * @param {import("./renewer.js").Renewer} renewer
-   * @param {import("./log.js").Log} log
    */
-  constructor(granted, renewer, log) {
+  constructor(granted, claim, renewer) {
     const { name, token, ttl_ms } = granted.answer;
     /** @type {{ name: string, token: string }} */
     this.proof = { name, token };
@@ -42,7 +45,9 @@ class Lease {
     this.ttl = ttl_ms;
     this.deadline = deadlineOf(granted);
     this.#renewer = renewer;
-    this.#log = log;
+    this.#log = claim.cluster.log;
+    /** @type {Holding} */
+    this.holding = Holding.join(this, claim);
     renewer.watch(this);
   }
 
@@ -87,6 +92,7 @@ class Lease {
   end() {
     this.hasEnded = true;
     this.#renewer.forget(this);
+    this.holding.leave(this);
   }
 
   /**
@@ -114,8 +120,9 @@ class Lease {
     return new NotHolderError(message, { code: "not_holder" });
   }
 
-  /** Warns if the program has dropped its Lock without a release. */
-  warnIfHeld() {
+  /** The program has dropped its Lock without a release. */
+  drop() {
+    this.isDropped = true;
     if (this.hasEnded) return;
     const name = JSON.stringify(this.proof.name);
     this.#log.mistake(

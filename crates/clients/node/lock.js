@@ -7,7 +7,7 @@ const { releaseDone } = require("./jobs.js");
 const { keepRefused, longestTtl, TTL_MIN } = require("./keep.js");
 const { checkKeep, requireExclusive } = require("./options.js");
 
-const dropped = new FinalizationRegistry((lease) => lease.warnIfHeld());
+const dropped = new FinalizationRegistry((lease) => lease.drop());
 
 class Lock {
   #cluster;
@@ -102,9 +102,11 @@ class Lock {
       result: result && lost ? "failed" : result,
     };
     const options = { body, done: {}, background: lost };
+    const { holding } = this.#lease;
+    const send = () => this.#cluster.call(RELEASE, options);
     if (lost) {
       // The cluster may keep a lock for longer than its holder can count on it.
-      this.#cluster.call(RELEASE, options).catch(() => {});
+      holding.release(() => send().catch(() => {}));
       throw reason;
     }
     if (result === "done")
@@ -112,7 +114,7 @@ class Lock {
     const left = Math.round(keep - (now() - this.#since));
     try {
       if (left >= TTL_MIN) await this.#keep(keep, left, validFor);
-      else await this.#cluster.call(RELEASE, options);
+      else await holding.release(send);
     } catch (error) {
       if (!(error instanceof NotHolderError)) throw error;
       throw this.#lease.recordLoss("not_holder", error.message);
@@ -120,7 +122,8 @@ class Lock {
   }
 
   async #keep(keep, left, timeout) {
-    const { proof, patience } = this.#lease;
+    const { proof, patience, holding } = this.#lease;
+    holding.keepUntil(now() + left);
     const options = { timeout, patience, persists: true };
     const markDone = (ttl) => {
       const body = { ...proof, ttl_ms: ttl, done: true };

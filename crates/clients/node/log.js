@@ -37,6 +37,16 @@ class Log {
   }
 
   /**
+   * Warns each time: the logger, or without one the process.
+   *
+   * @param {string} message
+   */
+  alert(message) {
+    if (this.#logger) this.warn(message);
+    else process.emitWarning(message, "LocksteadWarning");
+  }
+
+  /**
    * Reports a likely mistake in the program, once, also without a logger.
    *
    * @param {string} message

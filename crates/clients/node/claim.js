@@ -1,0 +1,58 @@
+// What an acquire asks for, in a form that can be compared with others.
+
+"use strict";
+
+class Claim {
+  /**
+   * @param {import("./cluster.js").Cluster} cluster
+   * @param {string} name
+   * @param {import("./options.js").Terms} terms
+   */
+  constructor(cluster, name, { owner, also, shared, limit, permits }) {
+    this.cluster = cluster;
+    this.owner = owner;
+    this.names = [name, ...also];
+    // As in a node, an exclusive lock is one permit of one.
+    this.permits = permits ?? 1;
+    this.limit = shared ? Infinity : (limit ?? 1);
+    /** The owner and the terms. Empty if there is no owner. */
+    this.key = "";
+    if (owner === undefined) return;
+    const names = [...this.names].sort();
+    this.key = JSON.stringify([owner, names, this.permits, this.limit]);
+  }
+
+  /**
+   * Whether a node may answer both with one token.
+   *
+   * @param {Claim} other
+   */
+  isLike({ key, cluster }) {
+    return key !== "" && key === this.key && this.cluster.mayBe(cluster);
+  }
+
+  /**
+   * The first of its locks that it can't get while these claims are granted.
+   *
+   * @param {Claim[]} granted one for each token
+   */
+  blockedBy(granted) {
+    if (granted.some((other) => this.isLike(other))) return undefined;
+    return this.names.find((name) => {
+      const others = granted.filter(
+        ({ names, cluster }) =>
+          names.includes(name) && this.cluster.mayBe(cluster),
+      );
+      if (others.length === 0) return false;
+      // An owner never has two holds of one lock.
+      if (this.key && others.some(({ owner }) => owner === this.owner)) {
+        return true;
+      }
+      const all = [this, ...others];
+      const taken = all.reduce((sum, { permits }) => sum + permits, 0);
+      return all.some(({ limit }) => taken > limit);
+    });
+  }
+}
+
+exports.Claim = Claim;
