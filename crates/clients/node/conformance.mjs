@@ -16,9 +16,11 @@ import {
 
 const timeout = ms(process.env.LOCKSTEAD_TIMEOUT);
 const client = new Client(undefined, { timeout });
+const secondClient = new Client(undefined, { timeout });
 const locks = new Map();
 const crowds = new Map();
 let watch;
+let started;
 const workLog = process.env.LOCKSTEAD_WORK_LOG;
 
 const operations = {
@@ -27,8 +29,8 @@ const operations = {
     const token = await client.acquire(name, options);
     return { token, names: [name, ...(options.also ?? [])] };
   },
-  async acquire_as({ name, owner, ttl, ...rest }) {
-    const options = { ttl: ms(ttl), ...terms(rest) };
+  async acquire_as({ name, owner, ttl, labels, ...rest }) {
+    const options = { ttl: ms(ttl), labels, ...terms(rest) };
     const token = await client.acquireAs(name, owner, options);
     return { token, names: [name, ...(options.also ?? [])] };
   },
@@ -38,29 +40,37 @@ const operations = {
   async release({ name, token }) {
     await client.release(name, token);
   },
-  async lock({ name, ttl, wait, delay, owner, labels, signal, ...rest }) {
-    const times = { ttl: ms(ttl), wait: ms(wait), delay: ms(delay) };
-    const options = { ...times, owner, labels, signal, ...terms(rest) };
-    const lock = await client.lock(name, options);
-    locks.set(name, lock);
+  async lock({ name, guard = name, second, ...rest }) {
+    const lock = await (second ? secondClient : client).lock(
+      name,
+      lockOptions(rest),
+    );
+    locks.set(guard, lock);
     const { token, fence, names, period, validFor } = lock;
     return { token, fence, names, period, valid_for: validFor / 1_000 };
   },
-  held({ name }) {
-    const { held, validFor, lostReason } = locks.get(name);
+  held({ name, guard = name }) {
+    const { held, validFor, lostReason } = locks.get(guard);
     return { held, valid_for: validFor / 1_000, reason: lostReason };
   },
-  async lost({ name, within }) {
-    const { signal } = locks.get(name);
+  async lost({ name, guard = name, within }) {
+    const { signal } = locks.get(guard);
     await sleep(ms(within), null, { signal }).catch(() => {});
-    return { lost: signal.aborted, reason: locks.get(name).lostReason };
+    return { lost: signal.aborted, reason: locks.get(guard).lostReason };
   },
-  async unlock({ name, result }) {
-    const lock = locks.get(name);
-    locks.delete(name);
-    if (result === "done") await lock.done();
+  async unlock({ name, guard = name, result, keep }) {
+    const lock = locks.get(guard);
+    locks.delete(guard);
+    if (keep !== undefined) await lock.keep(ms(keep));
+    else if (result === "done") await lock.done();
     else if (result === "failed") await lock.fail();
     else await lock.release();
+  },
+  join: () => started,
+  async nest({ name, outer = {}, inner = {} }) {
+    await client.withLock(name, lockOptions(outer), () =>
+      client.withLock(name, lockOptions(inner), () => {}),
+    );
   },
   async lock_many({ prefix, count, ttl, ...rest }) {
     const options = { ttl: ms(ttl), ...terms(rest) };
@@ -122,13 +132,14 @@ const operations = {
     for await (const lock of client.list(prefix)) listed.push(lock);
     return { names: listed.map((lock) => lock.name), locks: listed };
   },
-  async watch({ name, prefix, renewals, after }) {
+  async watch({ name, prefix, renewals, outages, after }) {
     await operations.unwatch();
+    const options = { renewals, outages, after };
     try {
       watch =
         prefix === undefined
-          ? client.watch(name, { renewals, after })
-          : client.watchPrefix(prefix, { renewals, after });
+          ? client.watch(name, options)
+          : client.watchPrefix(prefix, options);
     } catch (error) {
       if (!(error instanceof TypeError)) throw error;
       return { error: "refused", message: error.message };
@@ -148,12 +159,18 @@ const operations = {
 };
 
 for await (const line of createInterface({ input: process.stdin })) {
-  const { op, ...request } = JSON.parse(line);
-  let answer;
+  const { op, background, ...request } = JSON.parse(line);
+  const answer = perform(op, request);
+  if (background) started = answer;
+  console.log(JSON.stringify(background ? {} : await answer));
+}
+await operations.unwatch();
+
+async function perform(op, request) {
   try {
-    answer = (await operations[op](request)) ?? {};
+    return (await operations[op](request)) ?? {};
   } catch (error) {
-    answer = { error: kind(error), message: error.message };
+    const answer = { error: kind(error), message: error.message };
     if (error instanceof HeldError) {
       answer.name = error.lockName;
       answer.fences = fences(error.holders);
@@ -162,10 +179,9 @@ for await (const line of createInterface({ input: process.stdin })) {
       answer.holder_period = error.holderPeriod;
       answer.success_fence = error.lastSuccess?.fence;
     }
+    return answer;
   }
-  console.log(JSON.stringify(answer));
 }
-await operations.unwatch();
 
 function kind(error) {
   if (error instanceof HeldError) return "held";
@@ -173,6 +189,11 @@ function kind(error) {
   if (error instanceof RefusedError) return "refused";
   if (error instanceof UnavailableError) return "unavailable";
   throw error;
+}
+
+function lockOptions({ ttl, wait, delay, owner, labels, signal, ...rest }) {
+  const times = { ttl: ms(ttl), wait: ms(wait), delay: ms(delay) };
+  return { ...times, owner, labels, signal, ...terms(rest) };
 }
 
 function terms({ shared, limit, permits, also, schedule, zone, at }) {

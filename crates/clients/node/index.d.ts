@@ -64,6 +64,11 @@ export class Client {
   /** The locks that are held and whose names begin with `prefix`. */
   list(prefix?: string): AsyncGenerator<HeldLock, void, undefined>;
 
+  /** With `outages`, a watch also says when it reaches no node, and is back. */
+  watch(
+    name: string,
+    options: WatchOptions & { outages: boolean | undefined },
+  ): AsyncGenerator<WatchEvent | OutageEvent, void, undefined>;
   /**
    * The state of a lock, and then each change. A watch informs and may lag: only
    * holding the lock, or a fence, protects anything.
@@ -80,6 +85,11 @@ export class Client {
     options?: WatchOptions,
   ): AsyncGenerator<WatchEvent, void, undefined>;
 
+  /** `outages` is as in `watch`. */
+  watchPrefix(
+    prefix: string,
+    options: WatchOptions & { outages: boolean | undefined },
+  ): AsyncGenerator<WatchEvent | OutageEvent, void, undefined>;
   /**
    * `watch` for all locks whose names begin with `prefix`, which may be empty. If
    * they have more than 10,000 holds, you get a `RefusedError`.
@@ -413,7 +423,7 @@ export interface StateEvent {
 
 export interface ChangeEvent {
   /**
-   * - `held`: the lock was granted
+   * - `held`: the lock was granted, or its owner has replaced the labels
    * - `renewed`: only with the option `renewals`
    * - `done`: the work is done, and the hold only keeps others from the lock
    * - `cooldown`: the holder has lost the lock, which stays taken for a while
@@ -424,6 +434,20 @@ export interface ChangeEvent {
   id: string;
   /** The whole hold as it is now. */
   hold: Hold;
+}
+
+/** Only a watch with the option `outages` has these. */
+export interface OutageEvent {
+  /**
+   * - `disconnected`: every endpoint has been tried in vain since the stream
+   *   ended, so what you know may be out of date. The watch goes on trying
+   * - `reconnected`: a node answers again. What you have missed follows
+   */
+  type: "disconnected" | "reconnected";
+  /** That of the last event, for the option `after`. */
+  id: string;
+  /** For `disconnected`: what was seen at each endpoint. */
+  message?: string;
 }
 
 /**

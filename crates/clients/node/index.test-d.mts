@@ -119,6 +119,13 @@ for await (const event of client.watchPrefix("jobs/", resumed)) {
 }
 // @ts-expect-error: only a state has holds
 for await (const event of client.watch("a")) console.log(event.holds);
+for await (const event of client.watchPrefix("a", { outages: true })) {
+  if (event.type === "disconnected") console.log(event.id, event.message);
+}
+for await (const event of client.watch("a", resumed)) {
+  // @ts-expect-error: only a watch that asks for outages gets them
+  if (event.type === "disconnected") break;
+}
 
 // Mocks that were written for release 0.2. They must compile unchanged.
 const oldLock: Lock = {
@@ -150,9 +157,12 @@ const oldState: LockState = {
   ],
   waiters: [{ owner: null, waiting_ms: 0, metadata: {} }],
 };
-const oldClient: Pick<Client, "lock" | "get"> = {
+const oldClient: Pick<Client, "lock" | "get" | "watch"> = {
   lock: async (name) => ({ ...oldLock, name }),
   get: async (name) => ({ ...oldState, name }),
+  async *watch(): ReturnType<Client["watch"]> {
+    yield { type: "state", id: "1", holds: [] };
+  },
 };
 await oldClient.lock("a");
 

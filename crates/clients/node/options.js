@@ -41,6 +41,7 @@ const { hostZone } = require("./zone.js");
  *
  * @typedef {object} WatchTerms
  * @property {boolean} renewals
+ * @property {boolean} outages
  * @property {string} after empty if there is nothing to resume
  * @property {AbortSignal | undefined} signal
  */
@@ -60,7 +61,7 @@ const ACQUIRE_OPTIONS = [
 ];
 const LOCK_OPTIONS = [...ACQUIRE_OPTIONS, "schedule", "zone", "at"];
 const WORK_OPTIONS = [...LOCK_OPTIONS, "keep"];
-const WATCH_OPTIONS = ["renewals", "after", "signal"];
+const WATCH_OPTIONS = ["renewals", "outages", "after", "signal"];
 
 /**
  * Returns the options that are `known`, and warns of all others.
@@ -109,9 +110,10 @@ function checkTerms(options) {
  * @param {Record<string, unknown>} options
  * @returns {WatchTerms}
  */
-function checkWatchTerms({ renewals, after, signal }) {
+function checkWatchTerms({ renewals, outages, after, signal }) {
   return {
     renewals: checkFlag("renewals", renewals) ?? false,
+    outages: checkFlag("outages", outages) ?? false,
     after: checkString("after", after ?? ""),
     signal: checkSignal(signal),
   };

@@ -28,6 +28,17 @@ class Watcher {
   #signal;
   /** The id of the last whole block. */
   #lastId;
+  #lastEventId;
+  #reportsOutages;
+  #isDisconnected = false;
+  /**
+   * What each endpoint has done that was tried since the last whole block.
+   *
+   * @type {Map<Address, string>}
+   */
+  #triedInVain = new Map();
+  /** Whether the current try has delivered a block. */
+  #hasDelivered = false;
   /** When the first stream must have opened. */
   #deadline = 0;
   #hasWarned = false;
@@ -50,12 +61,13 @@ class Watcher {
    * @param {{ name: string } | { prefix: string }} target
    * @param {import("./options.js").WatchTerms} terms
    */
-  constructor(cluster, target, { renewals, after, signal }) {
+  constructor(cluster, target, { renewals, outages, after, signal }) {
     this.#cluster = cluster;
     this.#endpoints = [...cluster.addresses.given];
     this.#query = new URLSearchParams(target);
     if (renewals) this.#query.set("renewals", "true");
-    this.#lastId = after;
+    this.#lastId = this.#lastEventId = after;
+    this.#reportsOutages = outages;
     this.#signal = signal;
   }
 
@@ -69,9 +81,11 @@ class Watcher {
       // A random start spreads the watchers.
       for (let turn = Math.floor(Math.random() * length); ; turn++) {
         const address = this.#endpoints[turn % length];
+        this.#hasDelivered = false;
         const verdict = yield* this.#ask(address);
         this.#signal?.throwIfAborted();
         this.#note(address, verdict);
+        yield* this.#reportOutage();
         if (++this.#failures % length === 0) await this.#pause();
       }
     } finally {
@@ -126,9 +140,12 @@ class Watcher {
           this.#signal?.throwIfAborted();
           const { event, trouble } = decode(block);
           if (trouble) return { trouble };
+          yield* this.#reportLife();
           this.#lastId = block.id || this.#lastId;
           this.#hasWarned = false;
-          if (event) yield { ...event, id: this.#lastId };
+          if (!event) continue;
+          this.#lastEventId = this.#lastId;
+          yield { ...event, id: this.#lastId };
         }
       }
       return stream.verdict;
@@ -136,6 +153,26 @@ class Watcher {
       // Pauses go on growing if nodes accept and close at once.
       if (performance.now() - opened >= PAUSE_MAX) this.#failures = 0;
     }
+  }
+
+  /** Yields `disconnected` if an outage begins. */
+  *#reportOutage() {
+    if (!this.#reportsOutages || this.#isDisconnected) return;
+    if (this.#triedInVain.size < this.#endpoints.length) return;
+    this.#isDisconnected = true;
+    const message = [...this.#triedInVain.values()].join("; ");
+    yield { type: "disconnected", id: this.#lastEventId, message };
+    this.#signal?.throwIfAborted();
+  }
+
+  /** Records a whole block, and yields `reconnected` if that ends an outage. */
+  *#reportLife() {
+    this.#hasDelivered = true;
+    this.#triedInVain.clear();
+    if (!this.#isDisconnected) return;
+    this.#isDisconnected = false;
+    yield { type: "reconnected", id: this.#lastEventId };
+    this.#signal?.throwIfAborted();
   }
 
   /**
@@ -151,6 +188,9 @@ class Watcher {
     const trouble = `${address.name}: ${said}`;
     const { log } = this.#cluster;
     this.#troubles.set(address, { ...verdict, trouble });
+    if (this.#hasOpened && !this.#hasDelivered) {
+      this.#triedInVain.set(address, trouble);
+    }
     log.debug(`${WATCH} is not open: ${trouble}`);
     if (this.#allEndpoints("error")) throw this.#tooOld();
     if (this.#hasOpened) {

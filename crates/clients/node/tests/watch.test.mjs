@@ -88,6 +88,37 @@ test("a watch resumes after the last whole block", limit, async (t) => {
   assert.equal(logger.warn.mock.callCount(), 1);
 });
 
+test("a watch reports each outage once, if asked", limit, async (t) => {
+  const responses = [
+    refuses(503, "no_leader"),
+    streams(STATE, ": alive\nid: 2\n\n"),
+    // A plain move.
+    streams(": alive\n\n"),
+    streams("event: state\n"),
+    refuses(503, "no_leader"),
+    streams(STATE.replace("id: 1", "id: 3")),
+    refuses(503, "no_leader"),
+    streams(": alive\n\n"),
+    refuses(403, "forbidden"),
+  ];
+  const watch = async (options) => {
+    const { url } = await script(t, ...responses);
+    return (await untilError(new Client(url).watch("a", options))).events;
+  };
+  const inWords = (events) => events.map(({ type, id }) => `${type} ${id}`);
+  const events = await watch({ outages: true });
+  assert.deepEqual(inWords(events), [
+    "state 1",
+    "disconnected 1",
+    "reconnected 1",
+    "state 3",
+    "disconnected 3",
+    "reconnected 3",
+  ]);
+  assert.match(events[4].message, /^http:.*: no$/);
+  assert.deepEqual(inWords(await watch()), ["state 1", "state 3"]);
+});
+
 test("a watch closes its connection when it is stopped", limit, async (t) => {
   let closed;
   const { url } = await script(t, (response) => {
@@ -139,5 +170,6 @@ test("a watch checks its arguments at once", async (t) => {
   assert.throws(() => client.watchPrefix(), /prefix must be a string/);
   assert.throws(() => client.watch("a", { after: 1 }), /after must be/);
   assert.throws(() => client.watch("a", { renewals: 1 }), /renewals must be/);
+  assert.throws(() => client.watch("a", { outages: 1 }), /outages must be/);
   assert.throws(() => client.watch("a", { signal: 1 }), /signal must be/);
 });
