@@ -25,7 +25,7 @@ const OPERATIONS_MAX = 256;
 const BODY_BYTES_MAX = 60_000;
 
 /** @param {Lease} lease */
-const operation = (lease) => ({ renew: lease.proof });
+const operation = (lease) => ({ renew: lease.renewal });
 /** @param {object} value */
 const bytesOf = (value) => Buffer.byteLength(JSON.stringify(value));
 

@@ -8,9 +8,10 @@ class Claim {
    * @param {string} name
    * @param {import("./options.js").Terms} terms
    */
-  constructor(cluster, name, { owner, also, shared, limit, permits }) {
+  constructor(cluster, name, { owner, also, shared, limit, permits, ttl }) {
     this.cluster = cluster;
     this.owner = owner;
+    this.ttl = ttl;
     this.names = [name, ...also];
     // As in a node, an exclusive lock is one permit of one.
     this.permits = permits ?? 1;

@@ -10,6 +10,7 @@ const { Holding } = require("./registry.js");
 
 /** @typedef {import("./index.js").LostReason} LostReason */
 
+const TTL_DEFAULT = 30_000;
 const IN_WORDS = {
   expired: "it has expired, because no node has renewed it in time",
   not_holder: "it was broken, or released by somebody else",
@@ -29,6 +30,9 @@ class Lease {
    */
   trouble;
   #lost = new AbortController();
+  /** That of the hold, as a node has last stated it. */
+  #ttl;
+  #ownTtl;
   #renewer;
   #log;
 
@@ -41,8 +45,8 @@ class Lease {
     const { name, token, ttl_ms } = granted.answer;
     /** @type {{ name: string, token: string }} */
     this.proof = { name, token };
-    /** @type {number} */
-    this.ttl = ttl_ms;
+    this.#ttl = ttl_ms;
+    this.#ownTtl = Math.min(ttl_ms, claim.ttl ?? TTL_DEFAULT);
     this.deadline = deadlineOf(granted);
     this.#renewer = renewer;
     this.#log = claim.cluster.log;
@@ -53,6 +57,22 @@ class Lease {
 
   get signal() {
     return this.#lost.signal;
+  }
+
+  /**
+   * Once another guard has kept the lock, the hold's TTL is the time to keep. A
+   * renewal by that much would start this time again.
+   *
+   * @returns {number}
+   */
+  get ttl() {
+    return this.holding.wasKept ? this.#ownTtl : this.#ttl;
+  }
+
+  /** The body of its renewal. */
+  get renewal() {
+    if (!this.holding.wasKept) return this.proof;
+    return { ...this.proof, ttl_ms: this.#ownTtl };
   }
 
   get validFor() {
@@ -83,7 +103,7 @@ class Lease {
     this.checkDeadline();
     if (this.hasEnded) return;
     this.deadline = deadline;
-    this.ttl = ttl;
+    this.#ttl = ttl;
     this.trouble = undefined;
     this.#renewer.watch(this);
   }

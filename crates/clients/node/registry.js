@@ -101,6 +101,10 @@ class Holding {
     return [...this.#leases].some((one) => !one.isDropped && one.validFor > 0);
   }
 
+  get wasKept() {
+    return this.#keptUntil > -Infinity;
+  }
+
   /** @param {Lease} lease one that has ended */
   leave(lease) {
     this.#leases.delete(lease);

@@ -183,7 +183,7 @@ class Renewer {
     this.#unschedule(lease);
     if (lease.hasEnded) return;
     const call = new Call(this.#cluster, RENEW, {
-      body: lease.proof,
+      body: lease.renewal,
       timeout: lease.deadline - time,
       patience: lease.patience,
       persists: true,

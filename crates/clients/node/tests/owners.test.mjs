@@ -82,6 +82,19 @@ describe("guards with one owner", { concurrency: true, ...limit }, () => {
     assert.ok(await isFree(name));
   });
 
+  test("a guard renews its lock beyond the time to keep", async (t) => {
+    const [name, link] = [newName(), await proxy(t)];
+    const terms = { ...mine, ttl: 8_000 };
+    const outer = await new Client(link.url, patient).lock(name, terms);
+    await (await direct.lock(name, terms)).keep(14_000);
+    const kept = performance.now();
+    await until(() => performance.now() > kept + 14_000);
+    assert.ok(outer.held && outer.validFor <= 8_000);
+    // A renewal that extends nothing must not be due again at once.
+    assert.ok(link.requests.length < 30);
+    await outer.release();
+  });
+
   test("no guard gets a token that was released meanwhile", async (t) => {
     const name = newName();
     const { client, decided, open } = await delayed(t);
