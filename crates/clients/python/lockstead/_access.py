@@ -7,8 +7,8 @@ import ssl
 from collections.abc import Container
 from typing import Union
 
+from . import _log
 from ._inputs import path, string
-from ._steps import log
 
 Path = Union[str, "os.PathLike[str]"]
 
@@ -35,7 +35,7 @@ class Access:
             if self.key or key_file:
                 raise ValueError("a key is only sent over https: use https endpoints, or no key (see LOCKSTEAD_KEY)")
             if self._file:
-                log.warning("LOCKSTEAD_KEY_FILE is ignored: a key is only sent over https")
+                _log.warning("LOCKSTEAD_KEY_FILE is ignored: a key is only sent over https")
                 self._file = ""
             return
 

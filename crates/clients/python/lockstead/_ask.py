@@ -10,16 +10,17 @@ from __future__ import annotations
 
 import math
 import random
+from collections import Counter
 from typing import NamedTuple
 
-from . import _answers
+from . import _answers, _log
 from ._address import Address
-from ._answers import ACQUIRE, LIVEZ, UNMISTAKABLE, Answer
+from ._answers import ACQUIRE, LIVEZ, RENEW, UNMISTAKABLE, Answer
 from ._cluster import Cluster
 from ._exchange import Exchange, Fault, Trouble
 from ._http import Response, encode
 from ._inputs import Json, ms
-from ._steps import Steps, Wait, log, now
+from ._steps import Steps, Wait, now
 from .errors import Refused, Unavailable
 
 # The longest wait of one request: proxies close connections that are silent for a minute.
@@ -98,7 +99,7 @@ class Ask:
         self._troubles: dict[Address, Trouble] = {}
         self._refused_keys: set[str] = set()
         self._refused_clock: set[Address] = set()
-        self._waits_abandoned = 0
+        self._waits_abandoned: Counter[Address] = Counter()
         self._wrong_cluster: Refused | None = None
         # A try is to start even if the time is over: the first one, or one that only continues another.
         self._is_try_owed = True
@@ -183,6 +184,8 @@ class Ask:
             if cluster.access.replace_key(self._refused_keys):
                 return self._failed(one, Trouble(Fault.STALE, "the key was refused", changed_nothing=True))
         cluster.has_served(one.address)
+        if self._path == RENEW:
+            cluster.served_alone[one.address] = now()
         if not one.wait and (answer.status == 200 or answer.code in UNMISTAKABLE):
             cluster.round_trips[one.address] = now() - one.exchange.started
         if answer.code == "held" and one.wait >= WAIT_MAX:  # The wait goes on in the next request.
@@ -205,7 +208,7 @@ class Ask:
     def _failed(self, one: _Try, trouble: Trouble) -> Answer | None:
         """Notes a try that has decided nothing, and lets the next one start."""
         address = one.address
-        log.debug("%s: trying again after %s: %s", self._path.partition("?")[0], address, trouble.message)
+        _log.debug("%s: trying again after %s: %s", self._path.partition("?")[0], address, trouble.message)
         self.is_unsure = self.is_unsure or (one.exchange.is_sent and not trouble.changed_nothing)
         self._troubles[address] = trouble
         self._next_start = -math.inf
@@ -228,7 +231,7 @@ class Ask:
         if now() < slow_at:
             return slow_at
         one.is_slow = True
-        log.debug("%s: %s is slow", self._path.partition("?")[0], one.address)
+        _log.debug("%s: %s is slow", self._path.partition("?")[0], one.address)
         self._cluster.has_slowed(one.address, self._slow)
         return math.inf
 
@@ -248,11 +251,11 @@ class Ask:
                 one.probe, wake = None, -math.inf
             else:
                 patience = max(SLOW, 3 * self._cluster.round_trips.get(one.address, 0.0))
-                patience = min(patience * 2 ** min(self._waits_abandoned, 3), ANSWER_MAX)
+                patience = min(patience * 2 ** min(self._waits_abandoned[one.address], 3), ANSWER_MAX)
                 wake = end = min(end, -math.inf if outcome else one.probe.moved + patience)
         if now() < end:
             return min(end, wake)
-        self._waits_abandoned += 1
+        self._waits_abandoned[one.address] += 1
         self._cluster.pool.close_older(one.address, 0.0)
         self._abandon(one)
         return math.inf
@@ -327,8 +330,11 @@ class Ask:
         exchange = Exchange(
             cluster.pool, address, lambda: encode(address, self._path, body, cluster.id, key), may_reuse=not is_suspect
         )
+        # Further copies come ever more slowly, but silent nodes don't delay the first try at another.
         delay = min(self._slow * 2 ** len(self._tries), ANSWER_MAX)
-        self._next_start = self._not_before[address] = started + delay
+        is_last = self._last_start.keys() | {address} >= set(cluster.addresses())
+        self._not_before[address] = started + delay
+        self._next_start = started + (delay if is_last else self._slow)
         self._last_start[address], self._is_try_owed = started, False
         self._tries.append(_Try(exchange, key, wait))
         exchange.advance()

@@ -8,7 +8,7 @@ from collections.abc import Coroutine, Generator
 from typing import Any, final
 
 from . import _loop, _steps
-from ._calls import Calls, Claim
+from ._calls import Calls
 from ._guard import Guard
 from ._hold import Ending
 from ._inputs import Duration, Terms
@@ -17,7 +17,7 @@ from .errors import Error
 
 
 async def take(calls: Calls, terms: Terms, *, is_for_block: bool) -> AsyncLock:
-    claim = Claim(terms)
+    claim = calls.claim(terms, blocks=False, is_for_guard=True)
     try:
         hold = await _loop.run(calls.acquire(claim))
         lock = AsyncLock(calls, hold, terms.keep, is_for_block=is_for_block)
@@ -29,7 +29,7 @@ async def take(calls: Calls, terms: Terms, *, is_for_block: bool) -> AsyncLock:
 
 
 async def take_token(calls: Calls, terms: Terms) -> str:
-    claim = Claim(terms)
+    claim = calls.claim(terms, blocks=False, is_for_guard=False)
     try:
         return (await _loop.run(calls.acquire(claim))).token
     except BaseException as error:

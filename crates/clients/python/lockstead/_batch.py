@@ -1,42 +1,48 @@
-"""Renewals of several locks in one request. A batch is one try at one node, and only ever a first try."""
+"""Renewals of several locks in one request. A batch is one try at one node."""
 
 from __future__ import annotations
 
 import json
 import math
 
-from . import _answers
+from . import _answers, _log
+from ._address import Address
 from ._answers import BATCH, RENEW, Answer
 from ._ask import LOOKUP_POLL, Reply
 from ._cluster import Cluster
 from ._exchange import Exchange, Fault, Trouble
 from ._hold import Hold
 from ._http import Response, encode
-from ._steps import Steps, Wait, log, now
+from ._steps import Steps, Wait, now
 
 OPERATIONS_MAX = 256
 OPERATIONS_BYTES_MAX = 60_000 - len('{"operations": []}')
-# After a batch has failed as a whole, its address gets only single calls for so long.
+# After a failure that single calls might not have, an address gets no batch for so long.
 PAUSE = 10.0
 
 
-def may_send(cluster: Cluster) -> bool:
-    return now() >= cluster.no_batches_until.get(cluster.addresses()[0], -math.inf)
+def next_address(cluster: Cluster) -> Address | None:
+    """Where to send a batch. None if single calls are the better choice: the addresses that work take no batches."""
+    addresses = cluster.addresses()
+    working = [address for address in addresses if not cluster.is_failing(address)]
+    return next((one for one in working or addresses if now() >= cluster.no_batches_until.get(one, -math.inf)), None)
 
 
 def size_of(hold: Hold) -> int:
     """The bytes that a renewal adds to a batch, with escapes and the separator."""
-    return len(json.dumps({"renew": hold.proof})) + 2
+    return len(json.dumps({"renew": hold.renewal})) + 2
 
 
 class Batch:
     """A batch under way. Each of its holds has a `trouble` until a renewal succeeds. `close` withdraws the request."""
 
-    def __init__(self, cluster: Cluster, holds: list[Hold]) -> None:
+    def __init__(self, cluster: Cluster, address: Address, holds: list[Hold]) -> None:
         self._cluster, self._holds = cluster, holds
         self._slow = min(hold.slow for hold in holds)
-        address, key = cluster.addresses()[0], cluster.access.key
-        body = {"operations": [{"renew": hold.proof} for hold in holds]}
+        self._is_slow = False
+        self._served_alone = cluster.served_alone.get(address, -math.inf)
+        key = cluster.access.key
+        body = {"operations": [{"renew": hold.renewal} for hold in holds]}
         self._exchange = Exchange(
             cluster.pool, address, lambda: encode(address, BATCH, body, cluster.id, key), may_reuse=True
         )
@@ -48,7 +54,8 @@ class Batch:
         exchange = self._exchange
         if (yield from self._run_until(exchange.started + self._slow)):
             return False
-        log.debug("%s: %s is slow", BATCH, exchange.address)
+        self._is_slow = True
+        self._pause("it is slow")
         self._cluster.has_slowed(exchange.address, self._slow)
         return True
 
@@ -77,30 +84,58 @@ class Batch:
 
     def _judge(self, outcome: Response | Trouble) -> None:
         cluster, address = self._cluster, self._exchange.address
+        if self._is_slow:  # It was not silent after all, so the outcome decides.
+            cluster.no_batches_until.pop(address, None)
         if isinstance(outcome, Trouble):
-            if outcome.fault is not Fault.STALE:
+            if self._exchange.has_received:
                 cluster.has_failed(address)
-            return self._pause(outcome.message)
-        answers = _answers.read_batch(RENEW, [hold.proof for hold in self._holds], outcome)
-        if answers is None or outcome.cluster != cluster.id:
+                self._pause(outcome.message)
+            elif outcome.fault is Fault.STALE:
+                cluster.pool.close_older(address, 0.0)  # The next batch must not try them one by one.
+                self._pause_if_only_batches_fail()
+            else:
+                self._node_failed()
+            return
+        is_ours = outcome.cluster == cluster.id
+        if is_ours and outcome.status >= 500 and isinstance(_answers.read(BATCH, None, outcome, key=""), Answer):
+            return self._node_failed()
+        answers = _answers.read_batch(RENEW, [hold.renewal for hold in self._holds], outcome)
+        if answers is None or not is_ours:
             # An older node or a proxy may refuse only batches. The single calls will meet any real refusal.
             if not 400 <= outcome.status < 500:
                 cluster.has_failed(address)
             return self._pause(f"HTTP {outcome.status}, but no answers of this cluster")
 
         cluster.learn_leader(outcome.leader)
-        deciding = {hold: one for hold, one in zip(self._holds, answers) if isinstance(one, Answer) and one.decides}
-        if len(deciding) == len(answers):
+        if all(isinstance(answer, Answer) and answer.decides for answer in answers):
             cluster.has_served(address)
+            cluster.batches_fail_since.pop(address, None)
         else:
-            cluster.has_failed(address)
-        # Any other refusal is left to a single call, which may have a newer key.
-        for hold, answer in deciding.items():
-            if answer.status == 200:
+            self._node_failed()
+        for hold, answer in zip(self._holds, answers):
+            if isinstance(answer, Answer) and answer.status == 200:
                 hold.extend(Reply(self._exchange.started, answer))
-            elif answer.code == "not_holder" and hold.is_active:  # Its own release may have overtaken the batch.
-                hold.lose("not_holder")
+            elif isinstance(answer, Answer) and answer.code == "not_holder":
+                if hold.is_active:  # Its own release may have overtaken the batch.
+                    hold.lose("not_holder")
+            elif isinstance(answer, Trouble) or answer.decides:
+                hold.goes_alone = True  # A single call may have a newer key.
+
+    def _node_failed(self) -> None:
+        """The node is down or has no leader, which by itself says nothing against batches."""
+        self._cluster.has_failed(self._exchange.address)
+        if self._exchange.is_sent:
+            self._pause_if_only_batches_fail()
+
+    def _pause_if_only_batches_fail(self) -> None:
+        """A proxy may close the connections of batches alone. Then a single call works between two that fail."""
+        cluster, address = self._cluster, self._exchange.address
+        since = cluster.batches_fail_since.get(address, -math.inf)
+        if now() > since + PAUSE:
+            cluster.batches_fail_since[address] = now()
+        elif since < self._served_alone:
+            self._pause("only single calls work")
 
     def _pause(self, reason: str) -> None:
-        log.debug("%s: only single calls to %s for now: %s", BATCH, self._exchange.address, reason)
+        _log.debug("%s: no batches to %s for now: %s", BATCH, self._exchange.address, reason)
         self._cluster.no_batches_until[self._exchange.address] = now() + PAUSE

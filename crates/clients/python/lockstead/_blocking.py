@@ -17,12 +17,14 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, final
 
-from . import _inputs
-from ._calls import Calls, Claim
+from . import _green, _inputs
+from ._bell import Bell
+from ._calls import Calls
 from ._guard import Guard, release_orphan
 from ._hold import Ending
 from ._inputs import Duration, Terms
-from ._steps import NAP_MAX, now, run
+from ._registry import Claim
+from ._steps import NAP_MAX, Wait, now, pause, run
 from .errors import Error
 
 
@@ -38,7 +40,7 @@ def take(calls: Calls, claim: Claim, *, is_for_block: bool) -> Lock:
 
 
 def take_token(calls: Calls, terms: Terms) -> str:
-    claim = Claim(terms)
+    claim = calls.claim(terms, blocks=True, is_for_guard=False)
     try:
         return run(calls.acquire(claim)).token
     except BaseException:
@@ -74,23 +76,17 @@ class Lock(Guard):
     def wait_until_lost(self, timeout: Duration | None = math.inf) -> bool:
         """Waits until the lock is lost or released, at most `timeout` seconds. Returns whether it is lost."""
         end = math.inf if timeout is None else now() + _inputs.seconds("timeout", timeout)
-        ended = threading.Lock()  # An `Event` would deadlock if a signal handler released the lock.
-        ended.acquire()
-
-        def notify() -> None:
-            with suppress(RuntimeError):
-                ended.release()
-
-        self._hold.watchers.add(notify)
-        try:
-            while self.held and now() < end:
-                ended.acquire(timeout=max(0.0, min(self.valid_for, end - now(), NAP_MAX)))
-        finally:
-            self._hold.watchers.discard(notify)
+        if _green.library():
+            self._wait_in_greenlet(end)
+        else:
+            self._wait_in_thread(end)
         return self.lost_reason is not None
 
     def release(self) -> None:
-        """Releases the lock. Raises `NotHolder` if it was lost before. Calling it again does nothing."""
+        """Releases the lock, unless another guard of this process shares it through its `owner`.
+
+        Raises `NotHolder` if it was lost before. Calling it again does nothing.
+        """
         self._finish(Ending())
 
     def done(self) -> None:
@@ -111,6 +107,36 @@ class Lock(Guard):
         answered, `Refused` if the cluster grants no lock for so long. It is then kept for as long as the cluster allows.
         """
         self._finish(self._keeping(seconds))
+
+    def _wait_in_thread(self, end: float) -> None:
+        ended = threading.Lock()  # An `Event` would deadlock if a signal handler released the lock.
+        ended.acquire()
+
+        def notify() -> None:
+            with suppress(RuntimeError):
+                ended.release()
+
+        self._hold.watchers.add(notify)
+        try:
+            while self.held and now() < end:
+                ended.acquire(timeout=max(0.0, min(self.valid_for, end - now(), NAP_MAX)))
+        finally:
+            self._hold.watchers.discard(notify)
+
+    def _wait_in_greenlet(self, end: float) -> None:
+        """The renewer is a real thread, which must not release a greenlet's mutex."""
+        sockets = []
+        bell = None
+        with suppress(OSError):  # Without a free descriptor, a loss is still seen after a nap.
+            bell = Bell()
+            sockets.append(bell.interest)
+            self._hold.watchers.add(bell.ring)
+        try:
+            while self.held and now() < end:
+                pause(Wait(min(end, self._hold.deadline), sockets))
+        finally:
+            if bell:
+                self._hold.watchers.discard(bell.ring)
 
     def _finish(self, ending: Ending) -> None:
         if not self._is_to_be_ended():

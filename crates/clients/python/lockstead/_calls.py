@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import functools
+import math
 import os
 import re
 import secrets
@@ -12,40 +14,32 @@ from contextlib import suppress
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from . import _inputs
+from . import _inputs, _log, _registry
 from ._access import Access, Path
 from ._address import read_endpoints
 from ._answers import ACQUIRE, BREAK, GET, JOB, LIST, LIVEZ, RELEASE, RENEW, Answer, as_error
-from ._ask import Ask, Budget, Reply
+from ._ask import ANSWER_MAX, Ask, Budget, Reply
 from ._cluster import Cluster
 from ._follower import Follower
-from ._hold import Ending, Hold, deadline_of
+from ._hold import KEPT_MIN, Ending, Hold, deadline_of
 from ._inputs import Duration, Json, Terms, ms
 from ._loop import LoopRenewer
+from ._registry import Claim, Debt, Release
 from ._renewer_thread import RenewerThread
-from ._steps import Steps, Wait, log, now
+from ._steps import Steps, Wait, now
+from ._taker import Taker
 from .errors import Error, Refused, Unavailable
 
 TIMEOUT = 10.0
 # How long an interrupted call waits for its cleaning up, before it leaves that to the background.
 CLEAN_UP_MAX = 1.0
 CLEAN_UP_POLL = 0.002
-# A lock can't be held for less.
-KEPT_MIN = 0.1
+# How often an acquire looks whether its owner's release is over.
+RELEASE_POLL = 0.005
 # A job that starts later than this in its period was probably started by another schedule.
 LATE_MS = 5 * 60_000
 # No lock is ever held with this token.
 NO_TOKEN = "0" * 32
-
-
-class Claim:
-    """An acquire under way, and what would have to be undone if it ended now."""
-
-    def __init__(self, terms: Terms) -> None:
-        self.terms = terms
-        # The request, for as long as a copy of it may have been granted.
-        self.request: Json | None = None
-        self.hold: Hold | None = None
 
 
 class _Background:
@@ -92,6 +86,10 @@ class Calls:
             loops[loop] = LoopRenewer(self._cluster, loop)
         loops[loop].renew(hold)
 
+    def claim(self, terms: Terms, *, blocks: bool, is_for_guard: bool) -> Claim:
+        """Call this in the thread or task that takes the lock. `blocks` says that it won't use asyncio."""
+        return Claim(terms, self._cluster, Taker(blocks=blocks), is_for_guard=is_for_guard)
+
     def acquire(self, claim: Claim) -> Steps[Hold]:
         """Takes a lock. If this raises or is interrupted, run `undo`."""
         terms = claim.terms
@@ -99,8 +97,13 @@ class Calls:
         budget = Budget.of(self._timeout, terms.wait)
         yield from self._learn_cluster(budget)
         yield from self._check_keep(terms, budget)
+        _warn_if_waiting_for_itself(claim)
+        _registry.begin(claim)
         while True:
+            yield from _wait_for_release(claim, budget)
             claim.request = {**request, "request_id": secrets.token_hex(16)}
+            if _registry.is_nested(claim):  # Any labels would replace those of the outer guard.
+                del claim.request["metadata"]
             ask = Ask(self._cluster, ACQUIRE, claim.request, budget)
             try:
                 reply = yield from ask.run()
@@ -116,8 +119,9 @@ class Calls:
                 if other.status == 200 and other.body["fence"] != reply.answer.body["fence"]:
                     yield from self._release_grant(terms, other)
             if deadline_of(reply) > now():
-                claim.hold = Hold(terms.names, reply, is_scheduled=terms.schedule is not None)
-                return claim.hold
+                if hold := self._accept(claim, reply):
+                    return hold
+                continue
             yield from self._release_grant(terms, reply.answer)
             if now() > budget.end:
                 claim.request = None
@@ -127,6 +131,8 @@ class Calls:
         """Releases what an acquire has got, or may have got, although it didn't return."""
         if claim.hold:
             claim.hold.give_up()
+        for release in _registry.withdraw(claim, unused=claim.hold):
+            yield from self.clean_up(functools.partial(_send_late, release))
         request, claim.request = claim.request, None
         if request is None or not _may_undo(claim.terms):
             return
@@ -145,9 +151,7 @@ class Calls:
 
         def steps() -> Steps[None]:
             try:
-                yield from chore()
-            except Error as error:
-                log.debug("cleaning up after an interrupted call has failed: %s", error)
+                yield from _quietly(chore())
             finally:
                 done.append(True)
 
@@ -165,30 +169,35 @@ class Calls:
             yield Wait(now() + CLEAN_UP_POLL)
 
     def end(self, hold: Hold, ending: Ending) -> Steps[None]:
-        """Releases a lock, or keeps it from everyone until `keep` seconds after its grant."""
+        """Ends a guard: releases its lock, or keeps it from everyone until `keep` seconds after its grant."""
         keep, result = ending
-        release = {"name": hold.name, "token": hold.token, **({"result": result} if result else {})}
+        request = {**_proof(hold.name, hold.token), **({"result": result} if result else {})}
         if result == "done":
-            return (yield from self._record_success(hold, release))
+            return (yield from self._record_success(hold, request))
         left = hold.granted + keep - now()
-        if left < KEPT_MIN:
-            answer = yield from self._remove(RELEASE, release)
-        else:
-            answer = yield from self._mark_done(hold, ms(left))
-        if answer.code == "invalid_ttl":
-            # The other hosts must not do the work at once, so the lock is kept for as long as it can be.
-            allowed = re.search(r"\d+ to (\d{1,18})", f"{answer.body.get('allowed')} {answer.body['message']}")
-            kept_ms = min(int(allowed[1]), ms(left)) if allowed else ms(hold.ttl)
-            is_kept = (yield from self._mark_done(hold, kept_ms)).status == 200
-            raise _keep_refused(keep, answer, f" The lock is kept for {kept_ms / 1000:g} s instead." if is_kept else "")
-        _body(answer)
+        is_kept = left >= KEPT_MIN
+        release = None
+        if hold.terms.owner is not None:
+            kept_until = hold.granted + keep if is_kept else -math.inf
+            release = _registry.leave(Debt(hold, self._release_max, self._release_for_all, kept_until))
+        if release:
+            yield from self._release_for_all(release)
+        elif is_kept:
+            yield from self._keep(hold, keep, left)
+        elif hold.terms.owner is None:
+            _body((yield from self._remove(RELEASE, request)))
 
     def renew(self, name: str, token: str, ttl: Duration | None) -> Steps[None]:
         request = {**_proof(name, token), "ttl_ms": None if ttl is None else _inputs.ttl_ms(ttl)}
         _body((yield from self._ask(RENEW, request)))
 
     def release(self, name: str, token: str) -> Steps[None]:
-        _body((yield from self._remove(RELEASE, _proof(name, token))))
+        request, release = _proof(name, token), Release(self._cluster, self._release_max)
+        try:
+            _registry.free(name, token, release)
+            _body((yield from self._remove(RELEASE, request)))
+        finally:
+            _registry.finish_freeing(name, release)
 
     def get(self, name: str) -> Steps[Json | None]:
         answer = yield from self._ask(f"{GET}?{_query(name=name)}")
@@ -202,13 +211,14 @@ class Calls:
         """One page of the locks that are held."""
         return _body((yield from self._ask(f"{LIST}?{_query(prefix=prefix, after=after, limit=1000)}")))
 
-    def watch(self, field: str, watched: str, renewals: bool, after: str | None) -> Follower:
+    def watch(self, field: str, watched: str, renewals: bool, outages: bool, after: str | None) -> Follower:
         """`field` is "name" or "prefix"."""
         fields = {field: _inputs.string(field, watched)}
         if _inputs.boolean("renewals", renewals):
             fields["renewals"] = "true"
         last_id = "" if after is None else _inputs.string("after", after)
-        return Follower(self._cluster, self._timeout, _query(**fields), last_id)
+        outages = _inputs.boolean("outages", outages)
+        return Follower(self._cluster, self._timeout, _query(**fields), last_id, reports_outages=outages)
 
     def break_lock(self, name: str, fence: int, reason: str, holder_is_dead: bool) -> Steps[Json]:
         request = {
@@ -222,6 +232,47 @@ class Calls:
     @property
     def _time_to_clean_up(self) -> float:
         return min(max(self._timeout, CLEAN_UP_MAX), 60.0)
+
+    @property
+    def _release_max(self) -> float:
+        """The longest that a release can be in flight."""
+        return self._timeout + ANSWER_MAX
+
+    def _accept(self, claim: Claim, grant: Reply) -> Hold | None:
+        """The hold of a grant, or None if this process has released its token meanwhile."""
+        claim.hold = hold = Hold(claim.terms, self._cluster, claim.taker, grant)
+        if claim.is_for_guard:
+            _registry.add(hold)
+        if hold.token in claim.freed:
+            hold.give_up()
+            _registry.forget(hold)
+            return None
+        # These are of other tokens, so the caller need not wait for them.
+        for release in _registry.withdraw(claim):
+            self._background.thread.add(_quietly(_send_late(release)))
+        return hold
+
+    def _release_for_all(self, release: Release) -> Steps[None]:
+        """Releases a token that all its guards have left. If this is interrupted, acquires wait for the repeat."""
+        assert release.hold
+        release.until, release.send_late = now() + self._release_max, None
+        try:
+            answer = yield from self._remove(RELEASE, _proof(release.hold.name, release.hold.token))
+        except Error:
+            _registry.finish(release)
+            raise
+        _registry.finish(release)
+        _body(answer)
+
+    def _keep(self, hold: Hold, keep: float, left: float) -> Steps[None]:
+        answer = yield from self._mark_done(hold, ms(left))
+        if answer.code == "invalid_ttl":
+            # The other hosts must not do the work at once, so the lock is kept for as long as it can be.
+            allowed = re.search(r"\d+ to (\d{1,18})", f"{answer.body.get('allowed')} {answer.body['message']}")
+            kept_ms = min(int(allowed[1]), ms(left)) if allowed else ms(hold.ttl)
+            is_kept = (yield from self._mark_done(hold, kept_ms)).status == 200
+            raise _keep_refused(keep, answer, f" The lock is kept for {kept_ms / 1000:g} s instead." if is_kept else "")
+        _body(answer)
 
     def _learn_cluster(self, budget: Budget) -> Steps[None]:
         """The first request must not take a lock in a wrong cluster. This tells which one is ours."""
@@ -285,6 +336,40 @@ class Calls:
         return answer
 
 
+def _quietly(chore: Steps[None]) -> Steps[None]:
+    try:
+        yield from chore
+    except Error as error:
+        _log.debug("cleaning up after a call has failed: %s", error)
+
+
+def _send_late(release: Release) -> Steps[None]:
+    """Sends a release that was put off, through the client of its guard, unless that is being done already."""
+    if send := release.send_late:
+        yield from send(release)
+
+
+def _wait_for_release(claim: Claim, budget: Budget) -> Steps[None]:
+    """Otherwise an owner could get a token that is about to be freed."""
+    claim.freed.clear()
+    while _registry.must_wait(claim):
+        if now() > budget.end:
+            raise Unavailable(f"no node has answered the release of {claim.terms.names[0]!r}, which has to come first")
+        yield Wait(now() + RELEASE_POLL)
+
+
+def _warn_if_waiting_for_itself(claim: Claim) -> None:
+    terms = claim.terms
+    for name in terms.names if terms.wait else ():
+        holds = [hold for hold in _registry.holds(name, claim.cluster) if claim.taker.holds_up(hold.taker)]
+        if not terms.fits_beside({hold.token: hold.terms for hold in holds}.values()):
+            _log.warn_aloud(
+                f'the lock "{name}" is already held by this {claim.taker.kind}, which now waits for itself; '
+                "give both calls the same owner to nest them"
+            )
+            return
+
+
 def _may_undo(terms: Terms) -> bool:
     """A grant with an owner is never released unasked: another program with that owner may be counting on it."""
     return terms.owner is None
@@ -297,14 +382,14 @@ def _warn_of_other_schedule(terms: Terms, refusal: Answer) -> None:
     name, expression = terms.names[0], terms.schedule.expression
     other, late_ms = refusal.body.get("other_schedule"), refusal.body.get("late_ms")
     if other:
-        log.warning(
+        _log.warning(
             "the job %r last ran with the schedule %r, not %r: use the same on all hosts", name, other, expression
         )
     if terms.schedule.at is None and isinstance(late_ms, int) and late_ms > LATE_MS:
         message = (
             "the job %r was started %d min into a period that is done: check that %r is the schedule that starts it"
         )
-        log.warning(message, name, late_ms // 60_000, expression)
+        _log.warning(message, name, late_ms // 60_000, expression)
 
 
 def _body(answer: Answer) -> Json:

@@ -28,6 +28,9 @@ class Cluster:
         self.verified: Address | None = None
         self.round_trips: dict[Address, float] = {}
         self.no_batches_until: dict[Address, float] = {}
+        # Since when every batch has failed at an address, and when a single renewal was last served there.
+        self.batches_fail_since: dict[Address, float] = {}
+        self.served_alone: dict[Address, float] = {}
         self._leader: Address | None = None
         self._leader_header: str | None = None
         self._failed: dict[Address, float] = {}
@@ -42,18 +45,24 @@ class Cluster:
         pid = os.getpid()
         return self._pools.get(pid) or self._pools.setdefault(pid, Pool(self.access.tls))
 
+    def may_be(self, other: Cluster) -> bool:
+        """False only if the two are known to be different clusters."""
+        return self.id is None or other.id is None or self.id == other.id
+
     def addresses(self) -> list[Address]:
         """Where a request may go, the best first. Of those that failed, the best is the one that failed first."""
-        recently = now() - FAILURE_COUNTS_FOR
 
         def rank(address: Address) -> tuple[int, float]:
             failed = self._failed.get(address, -math.inf)
-            if failed > recently:
+            if self.is_failing(address):
                 return 3, failed
             return 0 if address == self._leader else 1 if address in self.endpoints else 2, failed
 
         verified = self.verified
         return sorted(self.endpoints if verified is None else [*self.endpoints, verified], key=rank)
+
+    def is_failing(self, address: Address) -> bool:
+        return now() < self._failed.get(address, -math.inf) + FAILURE_COUNTS_FOR
 
     def has_failed(self, address: Address) -> None:
         """The address has not answered, or is slow."""

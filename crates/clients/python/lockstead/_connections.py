@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import _socket
 import os
 import socket
 import ssl
@@ -11,6 +12,7 @@ from collections.abc import Generator
 from contextlib import suppress
 from typing import Any, Optional
 
+from . import _green
 from ._address import Address
 from ._interrupts import is_from_handler, start_thread
 from ._steps import Interest, T, now, ready
@@ -20,16 +22,21 @@ Progress = Generator[Optional[Interest], None, T]
 
 IDLE_MAX = 30.0
 IDLE_PER_ADDRESS_MAX = 64
-WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
+READ_BYTES_MAX = 1 << 16
 
 
 class Connection:
-    """A socket of the process that opened it."""
+    """A socket of the process that opened it.
+
+    gevent and eventlet replace the sockets of `socket` and `ssl` with ones that belong to one thread. So this uses the
+    socket of `_socket`, and does TLS in memory.
+    """
 
     def __init__(self, family: int) -> None:
-        self.socket = socket.socket(family, socket.SOCK_STREAM)
+        self.socket = _socket.socket(family, socket.SOCK_STREAM)
         self.idle_since = 0.0
         self._pid = os.getpid()
+        self._tls: _Tls | None = None
         _open.add(self)
 
     def connect(self, target: Any) -> Progress[None]:
@@ -43,30 +50,29 @@ class Connection:
         if code := self.socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
             raise OSError(code, os.strerror(code))
 
-    def start_tls(self, tls: ssl.SSLContext, host: str) -> Progress[None]:
-        self.socket = tls.wrap_socket(self.socket, server_hostname=host, do_handshake_on_connect=False)
-        while True:
-            try:
-                return self.socket.do_handshake()
-            except WOULD_BLOCK as blocked:
-                writes = isinstance(blocked, ssl.SSLWantWriteError)
-            yield Interest(self.socket.fileno(), writes)
+    def start_tls(self, context: ssl.SSLContext, host: str) -> Progress[None]:
+        self._tls = tls = _Tls(context, host)
+        while not tls.shake_hands():
+            yield from self._send_raw(tls.outgoing.read())
+            while (data := self._receive_raw()) is None:
+                yield Interest(self.socket.fileno(), writes=False)
+            if not data:
+                raise ConnectionError("the connection was closed during the TLS handshake")
+            tls.incoming.write(data)
+        yield from self._send_raw(tls.outgoing.read())
 
     def send(self, data: bytes) -> Progress[None]:
-        while data:
-            try:
-                data = data[self.socket.send(data) :]
-                continue
-            except WOULD_BLOCK as blocked:
-                writes = not isinstance(blocked, ssl.SSLWantReadError)
-            yield Interest(self.socket.fileno(), writes)
+        return self._send_raw(self._tls.encrypt(data) if self._tls else data)
 
     def receive(self) -> bytes | None:
         """The next bytes: none if the other end has closed, and None if there are none yet."""
-        try:
-            return self.socket.recv(1 << 16)
-        except WOULD_BLOCK:
-            return None
+        if self._tls is None:
+            return self._receive_raw()
+        while (plain := self._tls.decrypt()) is None:
+            if not (data := self._receive_raw()):
+                return data
+            self._tls.incoming.write(data)
+        return plain
 
     def close(self) -> None:
         """The node sees this even if a child has a copy of the socket. But a child leaves its parent's one open."""
@@ -80,11 +86,53 @@ class Connection:
         """Ends the connection but keeps its descriptor, which another thread may be waiting for."""
         try:
             if self._pid == os.getpid():
-                # The method of `SSLSocket` would also drop the TLS state that the other thread is using.
-                socket.socket.shutdown(self.socket, socket.SHUT_RDWR)
+                self.socket.shutdown(socket.SHUT_RDWR)
         except OSError as error:
             if is_from_handler(error):
                 raise
+
+    def _send_raw(self, data: bytes) -> Progress[None]:
+        while data:
+            with suppress(BlockingIOError):
+                data = data[self.socket.send(data) :]
+            if data:
+                yield Interest(self.socket.fileno(), writes=True)
+
+    def _receive_raw(self) -> bytes | None:
+        try:
+            return self.socket.recv(READ_BYTES_MAX)
+        except BlockingIOError:
+            return None
+
+
+class _Tls:
+    """The TLS state of a connection. What the socket receives goes into `incoming`, and `outgoing` is to be sent."""
+
+    def __init__(self, context: ssl.SSLContext, host: str) -> None:
+        self.incoming, self.outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._state = context.wrap_bio(self.incoming, self.outgoing, server_hostname=host)
+
+    def shake_hands(self) -> bool:
+        """Returns whether the handshake is complete."""
+        try:
+            self._state.do_handshake()
+        except ssl.SSLWantReadError:
+            return False
+        return True
+
+    def encrypt(self, data: bytes) -> bytes:
+        while data:
+            data = data[self._state.write(data) :]
+        return self.outgoing.read()
+
+    def decrypt(self) -> bytes | None:
+        """As `Connection.receive`."""
+        try:
+            return self._state.read(READ_BYTES_MAX)
+        except ssl.SSLWantReadError:
+            return None
+        except ssl.SSLZeroReturnError:
+            return b""
 
 
 class Pool:
@@ -184,7 +232,8 @@ class _Lookup:
 
 
 def _look_up(address: Address, flags: int = 0) -> list[tuple[int, Any]]:
-    found = socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM, flags=flags)
+    getaddrinfo = _green.original(socket, "getaddrinfo")
+    found = getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM, flags=flags)
     return [(family, target) for family, _, _, _, target in found]
 
 

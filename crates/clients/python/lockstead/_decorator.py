@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Any, TypeVar, cast
 
 from . import _awaiting, _blocking
-from ._calls import Calls, Claim
+from ._calls import Calls
 from ._inputs import Terms, wrong_type
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -32,7 +32,7 @@ def _decorate(function: F, calls: Calls, terms: Terms) -> F:
 
     @functools.wraps(function)
     def locked(*args: Any, **kwargs: Any) -> Any:
-        with _blocking.take(calls, Claim(terms), is_for_block=True):
+        with _blocking.take(calls, calls.claim(terms, blocks=True, is_for_guard=True), is_for_block=True):
             result = function(*args, **kwargs)
             if inspect.iscoroutine(result):
                 result.close()

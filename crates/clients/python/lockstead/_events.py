@@ -18,7 +18,8 @@ class WatchEvent:
     """One event of a watch. Pass its `id` as `after` to go on from here.
 
     If `type` is "state", `holds` replaces all that you knew. Otherwise `hold` is the one that has changed, and `type` is
-    "held", "renewed", "done", "cooldown" or "ended".
+    "held", "renewed", "done", "cooldown" or "ended". With `outages` there are also "disconnected" and "reconnected",
+    which have no holds and the `id` of the event before. `message` says why a watch is disconnected, and is else empty.
 
     A hold is a holder as in `Client.get`, plus the `name` of the lock and `why` it has ended, or else None. Its `name`
     and `fence` identify it.
@@ -28,6 +29,15 @@ class WatchEvent:
     id: str
     holds: list[Json] = field(default_factory=list)
     hold: Json | None = None
+    # This is no field, so that `astuple` and `asdict` give only the four above.
+    message = ""
+
+
+@dataclass(frozen=True)
+class Disconnected(WatchEvent):
+    """The only event that has a message."""
+
+    message: str = ""
 
 
 @dataclass

@@ -51,6 +51,10 @@ class Exchange:
         self._reader = Reader()
         self._progress = self._run(pool, request, may_reuse)
 
+    @property
+    def has_received(self) -> bool:
+        return bool(self._reader.received)
+
     def advance(self) -> None:
         """Does all that can be done without blocking."""
         if self.outcome is not None:
@@ -63,8 +67,9 @@ class Exchange:
         except (OSError, HTTPException, ValueError) as error:
             if is_from_handler(error):  # Handlers like to raise TimeoutError, which is an OSError.
                 raise
-            has_received = bool(self._reader.received)
-            self.outcome = trouble_of(error, is_sent=self.is_sent, has_received=has_received, is_reused=self._is_reused)
+            self.outcome = trouble_of(
+                error, is_sent=self.is_sent, has_received=self.has_received, is_reused=self._is_reused
+            )
         if (self.interest, self.is_sent) != before:
             self.moved = now()
 

@@ -11,21 +11,22 @@ from __future__ import annotations
 import itertools
 import math
 import random
+from collections import Counter
 from collections.abc import Generator
 from http.client import HTTPException
 from typing import Union
 from urllib.parse import quote
 
-from . import _answers
+from . import _answers, _log
 from ._address import Address
 from ._answers import WATCH
 from ._ask import PAUSE_MIN, SLOW
 from ._cluster import Cluster
-from ._events import BlockReader, WatchEvent
+from ._events import BlockReader, Disconnected, WatchEvent
 from ._exchange import Fault, Trouble
 from ._http import Response, encode
 from ._interrupts import is_from_handler
-from ._steps import T, Wait, log, now
+from ._steps import T, Wait, now
 from ._stream import SILENCE_MAX, Stream
 from .errors import Refused, Unavailable
 
@@ -40,13 +41,21 @@ TOO_OLD = Trouble(Fault.PASSING, "it is too old for watch")
 class Follower:
     """Follows the locks that `query` names, from one node to the next."""
 
-    def __init__(self, cluster: Cluster, timeout: float, query: str, after: str) -> None:
+    def __init__(self, cluster: Cluster, timeout: float, query: str, after: str, *, reports_outages: bool) -> None:
         self._cluster, self._timeout, self._query = cluster, timeout, query
         self._after = quote(after, safe="")
+        self._last_event_id = after
+        self._reports_outages = reports_outages
         self._stream = Stream()
         self._has_opened = False
-        # These four describe the current outage.
-        self._failures = 0
+        # Whether the current try has given a whole block.
+        self._has_delivered = False
+        # The rest describes the current outage.
+        self._failures: Counter[Address] = Counter()
+        self._not_before: dict[Address, float] = {}
+        # The endpoints that were tried since the last whole block, and have given none.
+        self._in_vain: dict[Address, Trouble] = {}
+        self._is_disconnected = False
         self._has_warned = False
         self._troubles: dict[Address, Trouble] = {}
         self._refused_keys: set[str] = set()
@@ -56,24 +65,30 @@ class Follower:
         endpoints, end = self._cluster.endpoints, now() + self._timeout
         first = random.randrange(len(endpoints))
         for address in itertools.cycle(endpoints[first:] + endpoints[:first]):
-            # A silent node is left soon. Each round through the endpoints is more patient.
-            patience = min(self._doubled(SLOW), SILENCE_MAX, math.inf if self._has_opened else max(SLOW, end - now()))
-            trouble = yield from self._try(address, patience)
+            while now() < self._not_before.get(address, -math.inf):
+                yield Wait(self._not_before[address])
+            # A silent node is left soon. Each further try there is more patient.
+            patience = min(self._doubled(SLOW, address), SILENCE_MAX)
+            self._has_delivered = False
+            trouble = yield from self._try(
+                address, patience if self._has_opened else min(patience, max(SLOW, end - now()))
+            )
             yield Wait(-math.inf)  # If `interrupt` has ended the stream, the watch is closed here, without a warning.
             if trouble.fault is Fault.STALE:
                 continue
-            resume_at = now() + min(self._doubled(PAUSE_MIN), SLOW) * random.uniform(0.5, 1.0)
             self._failed(address, trouble)
             self._give_up_if_hopeless(end)
-            while now() < resume_at:
-                yield Wait(resume_at)
+            is_outage = len(self._in_vain) == len(endpoints)
+            if is_outage and self._reports_outages and not self._is_disconnected:
+                self._is_disconnected = True
+                yield Disconnected("disconnected", self._last_event_id, message=_in_words(self._in_vain))
 
     def interrupt(self) -> None:
         self._stream.interrupt()
 
-    def _doubled(self, seconds: float) -> float:
-        """Twice as long for each round that has failed."""
-        return seconds * (1 << min(self._failures // len(self._cluster.endpoints), 8))
+    def _doubled(self, seconds: float, address: Address) -> float:
+        """Twice as long for each try that has failed at this address."""
+        return seconds * (1 << min(self._failures[address], 8))
 
     def _try(self, address: Address, patience: float) -> Following[Trouble]:
         """Yields the events of one stream, and returns why there are no more."""
@@ -102,12 +117,19 @@ class Follower:
             while True:
                 for block in blocks.add((yield from stream.read())):
                     event = block.event()
+                    self._has_delivered = True
+                    self._in_vain.clear()
+                    if self._is_disconnected:
+                        self._is_disconnected = False
+                        yield WatchEvent("reconnected", self._last_event_id)
                     self._after = quote(block.id, safe="") or self._after
                     if event:
+                        self._last_event_id = event.id
                         yield event
         finally:
             if now() >= steady_at:
-                self._failures, self._has_warned = 0, False
+                self._failures.clear()
+                self._has_warned = False
 
     def _judge(self, response: Response, key: str) -> Trouble:
         """Raises if a node's refusal decides."""
@@ -125,15 +147,18 @@ class Follower:
         raise _answers.as_error(answer)
 
     def _failed(self, address: Address, trouble: Trouble) -> None:
-        self._failures += 1
+        self._not_before[address] = now() + min(self._doubled(PAUSE_MIN, address), SLOW) * random.uniform(0.5, 1.0)
+        self._failures[address] += 1
+        if self._has_opened and not self._has_delivered:
+            self._in_vain[address] = trouble
         self._troubles[address] = trouble
         if self._has_opened and not self._has_warned:
             self._has_warned = True
-            log.warning(
+            _log.warning(
                 "the watch of %s is interrupted, and will resume: %s: %s", self._query, address, trouble.message
             )
         else:
-            log.debug("%s: trying again after %s: %s", WATCH, address, trouble.message)
+            _log.debug("%s: trying again after %s: %s", WATCH, address, trouble.message)
 
     def _give_up_if_hopeless(self, end: float) -> None:
         troubles = [self._troubles.get(address) for address in self._cluster.endpoints]
@@ -141,5 +166,8 @@ class Follower:
             raise Refused("the nodes are too old for watch: upgrade them", "not_found")
         is_misconfigured = all(trouble and trouble.fault is Fault.MISCONFIGURED for trouble in troubles)
         if not self._has_opened and (is_misconfigured or now() >= end):
-            said = "; ".join(f"{address}: {trouble.message}" for address, trouble in self._troubles.items())
-            raise Unavailable(f"no node could serve the request: {said}")
+            raise Unavailable(f"no node could serve the request: {_in_words(self._troubles)}")
+
+
+def _in_words(troubles: dict[Address, Trouble]) -> str:
+    return "; ".join(f"{address}: {trouble.message}" for address, trouble in troubles.items())

@@ -11,11 +11,11 @@ from contextlib import contextmanager
 from datetime import datetime
 from typing import Literal
 
-from . import _inputs
+from . import _inputs, _log, _registry
 from ._calls import Calls
 from ._hold import Ending, Hold, LostReason
 from ._interrupts import is_success
-from ._steps import Steps, log, run
+from ._steps import Steps, run
 from .errors import Error, NotHolder, Unavailable
 
 
@@ -24,7 +24,7 @@ class Guard:
 
     def __init__(self, calls: Calls, hold: Hold, keep: float, *, is_for_block: bool) -> None:
         self.name: str = hold.name
-        self.names: list[str] = list(hold.names)
+        self.names: list[str] = list(hold.terms.names)
         self.token: str = hold.token
         self.fence: int = hold.fence
         self.period: datetime | None = hold.period
@@ -99,7 +99,7 @@ class Guard:
             if succeeded and (ending.keep or not isinstance(trouble, Unavailable)):
                 raise
             if isinstance(trouble, Unavailable):
-                log.warning("the lock %r was not released, and will expire: %s", self.name, trouble)
+                _log.warning("the lock %r was not released, and will expire: %s", self.name, trouble)
 
 
 def release_orphan(calls: Calls, hold: Hold, _reference: object) -> None:
@@ -111,6 +111,7 @@ def release_orphan(calls: Calls, hold: Hold, _reference: object) -> None:
 
 def _warn_of_orphan(_calls: Calls, hold: Hold, _reference: object) -> None:
     if not sys.is_finalizing() and hold.valid_for():
+        _registry.forget(hold)
         message = f"the lock {hold.name!r} was garbage-collected without a release, and is still being renewed"
-        log.warning("%s", message)
+        _log.warning("%s", message)
         warnings.warn(message, ResourceWarning, stacklevel=2)

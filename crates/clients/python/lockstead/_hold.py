@@ -6,11 +6,17 @@ import os
 from collections.abc import Callable
 from typing import Literal, NamedTuple
 
+from . import _log
 from ._answers import time_of
 from ._ask import SLOW, Reply
-from ._inputs import Json
-from ._steps import log, now
+from ._cluster import Cluster
+from ._inputs import Json, Terms, ms
+from ._steps import now
+from ._taker import Taker
 from .errors import NotHolder
+
+# A lock can't be held for less.
+KEPT_MIN = 0.1
 
 LostReason = Literal["expired", "not_holder", "wrong_cluster"]
 
@@ -33,22 +39,26 @@ class Ending(NamedTuple):
 class Hold:
     """A grant. The guard that the caller has, and the renewer, both refer to it."""
 
-    def __init__(self, names: tuple[str, ...], reply: Reply, *, is_scheduled: bool) -> None:
+    def __init__(self, terms: Terms, cluster: Cluster, taker: Taker, reply: Reply) -> None:
         grant = reply.answer.body
         self.name: str = grant["name"]
-        self.names = names
+        self.terms, self.cluster, self.taker = terms, cluster, taker
         self.token: str = grant["token"]
         self.fence: int = grant["fence"]
         self.ttl: float = grant["ttl_ms"] / 1000
         # After this a renewal counts as slow.
         self.slow = min(SLOW, self.ttl / 8)
-        self.is_scheduled = is_scheduled
+        self.is_scheduled = terms.schedule is not None
+        # Another guard of this token has kept the lock.
+        self.is_kept = False
         self.period = time_of(grant.get("period"))
         self.granted = now()
         self.deadline = deadline_of(reply)
         self.lost_reason: LostReason | None = None
         # Says what is wrong with the renewals, while something is.
         self.trouble: Callable[[], str] | None = None
+        # A batch has brought an answer that only a single call can deal with.
+        self.goes_alone = False
         # Each is called once, in any thread, when the lock is lost or given up.
         self.watchers: set[Callable[[], object]] = set()
         # Weak references with callbacks. They last as long as the lock is held.
@@ -70,8 +80,9 @@ class Hold:
         return Ending(result="failed" if self.is_scheduled else None)
 
     @property
-    def proof(self) -> Json:
-        return {"name": self.name, "token": self.token}
+    def renewal(self) -> Json:
+        """The request. Without a TTL, that of a kept lock would start the time to keep all over again."""
+        return {"name": self.name, "token": self.token, **({"ttl_ms": ms(self.ttl)} if self.is_kept else {})}
 
     def valid_for(self) -> float:
         left = self.deadline - now()
@@ -81,13 +92,13 @@ class Hold:
 
     def extend(self, renewal: Reply) -> None:
         self.deadline = max(self.deadline, deadline_of(renewal))
-        self.trouble = None
+        self.trouble, self.goes_alone = None, False
 
     def lose(self, reason: LostReason) -> None:
         if self.lost_reason is None:
             self.lost_reason = reason
             self._ended()
-            log.warning("%s", self._loss())
+            _log.warning("%s", self._loss())
 
     def give_up(self) -> None:
         """Ends the renewals."""

@@ -11,7 +11,7 @@ import os
 import socket
 import sys
 import uuid
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from datetime import datetime, timedelta, timezone
 from typing import Any, NamedTuple, SupportsFloat, Union
 
@@ -31,6 +31,15 @@ class Share(NamedTuple):
     shared: bool = False
     limit: int | None = None
     permits: int | None = None
+
+    @property
+    def taken(self) -> int:
+        return self.permits or 1
+
+    @property
+    def bound(self) -> float:
+        """The most permits that all holders may take together."""
+        return math.inf if self.shared else self.limit or 1
 
     def fields(self) -> Json:
         """Only those that are used: an older node refuses the fields that it doesn't know."""
@@ -62,6 +71,18 @@ class Terms(NamedTuple):
     labels: dict[str, str]
     keep: float
     schedule: Schedule | None
+
+    def nests_in(self, other: Terms) -> bool:
+        """Whether both have one owner and ask for the same, so that the cluster gives them one token."""
+        mine, theirs = ((one.owner, set(one.names), one.share.taken, one.share.bound) for one in (self, other))
+        return self.owner is not None and mine == theirs
+
+    def fits_beside(self, holds: Collection[Terms]) -> bool:
+        """Whether a lock that has only these holds would be granted. An owner can't hold it on two different terms."""
+        if same_owner := [hold for hold in holds if hold.owner is not None and hold.owner == self.owner]:
+            return any(map(self.nests_in, same_owner))
+        shares = [self.share, *(hold.share for hold in holds)]
+        return not holds or sum(share.taken for share in shares) <= min(share.bound for share in shares)
 
     def request(self) -> Json:
         """The body of the request. The labels say which program has the lock, unless the caller's own say that."""

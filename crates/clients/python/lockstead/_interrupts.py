@@ -17,6 +17,8 @@ import traceback
 from collections.abc import Callable
 from types import CodeType, FrameType
 
+from . import _green
+
 HANDLE_RUN = asyncio.Handle._run.__code__
 # The instructions with which `with` and `async with` begin, in the versions of Python.
 WITH = {"SETUP_WITH", "BEFORE_WITH", "BEFORE_ASYNC_WITH", "LOAD_SPECIAL"}
@@ -58,23 +60,32 @@ def is_called_by_with() -> bool:
 
 
 def start_thread(name: str, work: Callable[[], None]) -> None:
-    """Starts a daemon thread, or raises `RuntimeError`.
+    """Starts a real daemon thread, or raises `RuntimeError`.
 
     An exception in the middle of `Thread.start` breaks the new thread. So a bare thread calls it, where no handler runs.
     """
+
+    def run() -> None:
+        _green.enter_background()
+        work()
+
+    start_bare = _green.original(_thread, "start_new_thread")
+    if start_bare is not _thread.start_new_thread:  # A patched `Thread` would be a greenlet.
+        start_bare(run, ())
+        return
     started = threading.Lock()
     started.acquire()
 
     def start() -> None:
         try:
-            threading.Thread(target=work, name=name, daemon=True).start()
+            threading.Thread(target=run, name=name, daemon=True).start()
         except RuntimeError:
             started.release()
-            work()
+            run()
         else:
             started.release()
 
-    _thread.start_new_thread(start, ())
+    start_bare(start, ())
     started.acquire(timeout=1.0)
 
 

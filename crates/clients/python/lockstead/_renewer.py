@@ -1,7 +1,7 @@
 """The renewals of many locks: a queue in the order in which they are due, and a bounded number under way.
 
-Renewals that are due together get their first try in a batch. A lock that it leaves undecided goes back into the queue
-with a `trouble`, and is then renewed alone.
+Renewals that are due together go in a batch. A lock that it leaves undecided goes back into the queue with a `trouble`,
+and into a batch for the next node.
 """
 
 from __future__ import annotations
@@ -13,12 +13,13 @@ from collections import deque
 from collections.abc import Container, Sequence
 from contextlib import closing
 
-from . import _batch
+from . import _batch, _log
+from ._address import Address
 from ._answers import RENEW, as_error
 from ._ask import ANSWER_MAX, SLOW, Ask, Budget
 from ._cluster import Cluster
 from ._hold import Hold
-from ._steps import Steps, Wait, log, now
+from ._steps import Steps, Wait, now
 from .errors import Error, NotHolder, Refused, Unavailable
 
 # Renewals and batches under way. Slow ones count only for the second limit, so that they don't hold up the others.
@@ -28,6 +29,8 @@ UNDER_WAY_MAX = 64
 EARLY_MAX = 0.05
 # A renewal joins a batch up to this share of its TTL early, so that locks get into step.
 JOINS_EARLY = 1 / 32
+# The pause between batches while all addresses fail, as a share of the time after which a renewal is slow.
+RETRY_PAUSE = 1 / 4
 WARNING_PAUSE = 10.0
 
 
@@ -70,9 +73,9 @@ class Renewer:
         self._make_room()
         renewals = [job for job in self._jobs if job.renews]
         room = min(PROMPT_MAX - sum(job.slow_at > moment for job in renewals), UNDER_WAY_MAX - len(renewals))
-        while room > 0 and (holds := self._take_due()):
-            self._jobs.append(_Job(self._renew(holds[0]) if len(holds) == 1 else self._renew_together(holds), holds))
-            self._advance(self._jobs[-1])
+        while room > 0 and (due := self._take_due()):
+            self._jobs.append(due)
+            self._advance(due)
             room -= 1
 
         self._cluster.pool.close_old()
@@ -112,22 +115,26 @@ class Renewer:
                 self._holds.discard(hold)
         return None
 
-    def _take_due(self) -> list[Hold]:
-        """The locks for the next request, if one is due."""
+    def _take_due(self) -> _Job | None:
+        """The next request, if one is due."""
         first = self._first()
         if first is None or first[0] > now() + min(EARLY_MAX, first[1].ttl / 100):
-            return []
-        holds = [heapq.heappop(self._queue)[2]]
-        if holds[0].trouble or not _batch.may_send(self._cluster):
-            return holds
+            return None
+        holds, address = [heapq.heappop(self._queue)[2]], _batch.next_address(self._cluster)
+        if address is None or holds[0].goes_alone or self._needs_scout(address):
+            return _Job(self._renew(holds[0]), holds)
         size = _batch.size_of(holds[0])
         while len(holds) < _batch.OPERATIONS_MAX and (first := self._first()):
             at, hold = first
             size += _batch.size_of(hold)
-            if hold.trouble or at > now() + hold.ttl * JOINS_EARLY or size > _batch.OPERATIONS_BYTES_MAX:
+            if hold.goes_alone or at > now() + hold.ttl * JOINS_EARLY or size > _batch.OPERATIONS_BYTES_MAX:
                 break
             holds.append(heapq.heappop(self._queue)[2])
-        return holds
+        return _Job(self._renew(holds[0]) if len(holds) == 1 else self._renew_together(address, holds), holds)
+
+    def _needs_scout(self, address: Address) -> bool:
+        """While all addresses fail, one lock goes alone. It finds a node that works, or that only batches fail."""
+        return self._cluster.is_failing(address) and not any(job.hold for job in self._jobs)
 
     def _make_room(self) -> None:
         """If all places are taken and a lock waits, the renewals that have been stuck for long go to the back."""
@@ -144,8 +151,8 @@ class Renewer:
             job.wait = next(job.steps)
         except StopIteration:
             self._stop(job)
-        except Exception:  # noqa: BLE001 - the other locks must go on being renewed
-            log.exception("a call in the background has failed")
+        except Exception as error:  # noqa: BLE001 - the other locks must go on being renewed
+            _log.failure("a call in the background has failed", error)
             self._stop(job)
 
     def _stop(self, job: _Job) -> None:
@@ -158,7 +165,7 @@ class Renewer:
 
     def _renew(self, hold: Hold) -> Steps[None]:
         budget = Budget.of(hold.deadline - now())
-        ask = Ask(self._cluster, RENEW, hold.proof, budget, ttl=hold.ttl)
+        ask = Ask(self._cluster, RENEW, hold.renewal, budget, ttl=hold.ttl)
         hold.trouble = ask.troubles
         try:
             reply = yield from ask.run()
@@ -170,13 +177,17 @@ class Renewer:
             return self._refused(hold, as_error(reply.answer))
         hold.extend(reply)
 
-    def _renew_together(self, holds: list[Hold]) -> Steps[None]:
-        with closing(_batch.Batch(self._cluster, holds)) as batch:
+    def _renew_together(self, address: Address, holds: list[Hold]) -> Steps[None]:
+        with closing(_batch.Batch(self._cluster, address, holds)) as batch:
             try:
                 is_open = yield from batch.run_until_slow()
             finally:
-                for hold in holds:  # An undecided lock gets its old place back.
-                    self._schedule(hold, pause=-math.inf if hold.trouble else _rest(hold))
+                # An undecided lock gets its old place back, unless every address has just failed.
+                following = _batch.next_address(self._cluster)
+                is_hopeless = following is not None and self._cluster.is_failing(following)
+                for hold in holds:
+                    retry = hold.slow * RETRY_PAUSE if is_hopeless and not hold.goes_alone else -math.inf
+                    self._schedule(hold, pause=retry if hold.trouble else _rest(hold))
             if is_open:
                 self._warn(holds[0])
                 yield from batch.run_late()
@@ -197,7 +208,7 @@ class Renewer:
         """One warning stands for all locks and tries."""
         if hold.trouble and now() >= self._warned + WARNING_PAUSE:
             self._warned = now()
-            log.warning("renewals are slow or failing, such as that of %r: %s", hold.name, hold.trouble())
+            _log.warning("renewals are slow or failing, such as that of %r: %s", hold.name, hold.trouble())
 
     def _wait(self, *, has_room: bool) -> Wait:
         moment = now()

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-import socket
-import threading
+import _thread
 from contextlib import suppress
 
+from . import _green, _log
+from ._bell import Bell
 from ._cluster import Cluster
 from ._hold import Hold
 from ._interrupts import start_thread
 from ._renewer import Renewer
-from ._steps import Interest, Steps, ready
+from ._steps import Steps, ready
 
 
 class RenewerThread:
@@ -19,13 +20,13 @@ class RenewerThread:
     def __init__(self, cluster: Cluster) -> None:
         self._renewer = Renewer(cluster)
         # Held by the thread. Nobody ever waits for it.
-        self._running = threading.Lock()
-        self._bell: _Bell | None = None
-        self._ident: int | None = None
+        self._running = _green.original(_thread, "allocate_lock")()
+        self._bell: Bell | None = None
+        self._mark: object = None
 
     @property
     def is_current(self) -> bool:
-        return self._ident == threading.get_ident()
+        return self._mark is _green.thread_mark()
 
     def renew(self, hold: Hold) -> None:
         """Renews a lock until it is lost or given up."""
@@ -36,7 +37,7 @@ class RenewerThread:
         """Raises `RuntimeError` if no thread can be started."""
         self._tell(work)
         if not self._running.locked():
-            start_thread("lockstead-renewer", self._run)
+            start_thread("lockstead-renewer", _log.relayed(self._run))
 
     def _tell(self, work: Hold | Steps[None]) -> None:
         self._renewer.inbox.append(work)
@@ -47,10 +48,10 @@ class RenewerThread:
         # The inbox is read again after each release: `add` starts no thread if it comes just before that.
         while self._renewer.inbox and self._running.acquire(blocking=False):
             try:
-                self._ident = threading.get_ident()
+                self._mark = _green.thread_mark()
                 self._work()
             finally:
-                self._ident = None
+                self._mark = None
                 self._running.release()
 
     def _work(self) -> None:
@@ -58,7 +59,7 @@ class RenewerThread:
         while True:
             if self._bell is None:
                 with suppress(OSError):  # Without a free descriptor the inbox is still read after each nap.
-                    self._bell = _Bell()
+                    self._bell = Bell()
             wait = self._renewer.step(found)
             if wait is None:
                 return
@@ -66,27 +67,3 @@ class RenewerThread:
             found = ready([*wait.sockets, bell.interest] if bell else wait.sockets, wait.nap)
             if bell and bell.interest.descriptor in found:
                 bell.clear()
-
-
-class _Bell:
-    """Wakes a thread that waits for sockets. It lasts as long as its client, because any thread may ring it."""
-
-    _ends: tuple[socket.socket, ...] = ()
-
-    def __init__(self) -> None:
-        self._ends = socket.socketpair()
-        for end in self._ends:
-            end.setblocking(False)
-        self.interest = Interest(self._ends[0].fileno(), writes=False)
-
-    def ring(self) -> None:
-        with suppress(BlockingIOError):
-            self._ends[1].send(b"\0")
-
-    def clear(self) -> None:
-        with suppress(BlockingIOError):
-            self._ends[0].recv(4096)
-
-    def __del__(self) -> None:
-        for end in self._ends:
-            end.close()

@@ -9,7 +9,6 @@ mutex to wait for: threads share only what one operation on a dict, a set or a d
 
 from __future__ import annotations
 
-import logging
 import math
 import select
 import sys
@@ -17,11 +16,10 @@ import time
 from collections.abc import Generator, Sequence
 from typing import NamedTuple, TypeVar, cast
 
+from . import _green
+
 # The longest sleep: timers stand still while the machine is suspended, and TTLs don't.
 NAP_MAX = 1.0
-
-log = logging.getLogger("lockstead")
-log.addHandler(logging.NullHandler())
 
 
 class Interest(NamedTuple):
@@ -56,28 +54,37 @@ def now() -> float:
 
 
 def run(call: Steps[T]) -> T:
-    """Runs a call to its end in this thread."""
+    """Runs a call to its end in this thread or greenlet."""
     try:
         while True:
             wait = next(call)
-            ready(wait.sockets, wait.nap)
+            pause(wait)
     except StopIteration as end:
         return cast(T, end.value)
     finally:
         call.close()
 
 
+def pause(wait: Wait) -> None:
+    """Blocks this thread for one nap, or under gevent and eventlet only this greenlet."""
+    if library := _green.library():
+        _green.wait(library, wait.sockets, wait.nap)
+    else:
+        ready(wait.sockets, wait.nap)
+
+
 def ready(sockets: Sequence[Interest], timeout: float = 0.0) -> set[int]:
-    """The descriptors that are ready, or become so within `timeout` seconds."""
+    """The descriptors that are ready, or become so within `timeout` seconds. It never switches to another greenlet."""
     if not sockets:
         if timeout:
-            time.sleep(timeout)
+            _green.original(time, "sleep")(timeout)
         return set()
-    if hasattr(select, "poll"):  # `select` fails for descriptors above 1023.
-        poll = select.poll()
+    if hasattr(select, "POLLIN"):  # `select` fails for descriptors above 1023.
+        poll = _green.original(select, "poll")()
         for descriptor, writes in sockets:
             poll.register(descriptor, select.POLLOUT if writes else select.POLLIN)
         return {descriptor for descriptor, _ in poll.poll(math.ceil(timeout * 1000))}
     reading = [descriptor for descriptor, writes in sockets if not writes]
     writing = [descriptor for descriptor, writes in sockets if writes]
-    return {descriptor for found in select.select(reading, writing, writing, timeout) for descriptor in found}
+    found = _green.original(select, "select")(reading, writing, writing, timeout)
+    return {descriptor for descriptors in found for descriptor in descriptors}

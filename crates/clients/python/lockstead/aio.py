@@ -164,13 +164,17 @@ class AsyncClient:
                 yield lock
             after = page["next"]
 
-    def watch(self, name: str, *, renewals: bool = False, after: str | None = None) -> AsyncWatch:
+    def watch(
+        self, name: str, *, renewals: bool = False, outages: bool = False, after: str | None = None
+    ) -> AsyncWatch:
         """As `Client.watch`, for `async with` and `async for`."""
-        return AsyncWatch(self._calls.watch("name", name, renewals, after))
+        return AsyncWatch(self._calls.watch("name", name, renewals, outages, after))
 
-    def watch_prefix(self, prefix: str, *, renewals: bool = False, after: str | None = None) -> AsyncWatch:
+    def watch_prefix(
+        self, prefix: str, *, renewals: bool = False, outages: bool = False, after: str | None = None
+    ) -> AsyncWatch:
         """As `Client.watch_prefix`."""
-        return AsyncWatch(self._calls.watch("prefix", prefix, renewals, after))
+        return AsyncWatch(self._calls.watch("prefix", prefix, renewals, outages, after))
 
     async def break_lock(self, name: str, fence: int, reason: str, *, holder_is_dead: bool = False) -> Json:
         """As `Client.break_lock`."""

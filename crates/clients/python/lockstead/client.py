@@ -7,7 +7,7 @@ from datetime import datetime
 
 from ._access import Path
 from ._blocking import Lock, take, take_token
-from ._calls import TIMEOUT, Calls, Claim
+from ._calls import TIMEOUT, Calls
 from ._decorator import F, decorator
 from ._inputs import Duration, Json, Labels, Names, terms
 from ._interrupts import is_called_by_with
@@ -62,8 +62,11 @@ class Client:
 
         If somebody else still has it after `wait` seconds (`math.inf`: for ever), this raises `Held`. If the program
         dies, the lock becomes free after `ttl` seconds. It then stays taken for `delay` more, so that what was begun
-        can end. An `owner` who has the lock already gets it again. Everyone can see the `labels`, of up to 256 bytes each:
-        `host`, `pid` and `program` are there unless you set them.
+        can end. Everyone can see the `labels`, of up to 256 bytes each: `host`, `pid` and `program` are there unless
+        you set them.
+
+        An `owner` who has the lock already gets it again, and this process releases it with its last guard. Threads that
+        share an owner don't exclude each other.
 
         `keep` is for work that is to be done once in so many seconds: see `Lock.keep`. It takes the place of the
         release at the end of the `with` block, unless that raises. As soon as somebody else has done the work, the wait
@@ -94,7 +97,7 @@ class Client:
             zone=zone,
             at=at,
         )
-        claim = Claim(wanted)
+        claim = self._calls.claim(wanted, blocks=True, is_for_guard=True)
         try:
             return take(self._calls, claim, is_for_block=is_called_by_with())
         except BaseException:  # A signal handler may also raise just after `take` has returned.
@@ -182,7 +185,7 @@ class Client:
         run(self._calls.renew(name, token, ttl))
 
     def release(self, name: str, token: str) -> None:
-        """Releases a lock. The next waiter gets it."""
+        """Releases a lock at once. The guards of this process that have the token are lost."""
         run(self._calls.release(name, token))
 
     def get(self, name: str) -> Json | None:
@@ -201,7 +204,7 @@ class Client:
             yield from page["locks"]
             after = page["next"]
 
-    def watch(self, name: str, *, renewals: bool = False, after: str | None = None) -> Watch:
+    def watch(self, name: str, *, renewals: bool = False, outages: bool = False, after: str | None = None) -> Watch:
         """Follows a lock: first its state, then each change. A watch may lag, so it protects nothing.
 
         With `renewals`, each renewal is an event too. With the `id` of an event as `after`, the watch goes on from
@@ -209,13 +212,16 @@ class Client:
 
         It connects when you ask for the first event, and raises `Unavailable` if no node serves it within the client's
         `timeout`. After that it reconnects for ever, and loses or repeats no event, unless a new state replaces them.
-        A node's refusal raises `Refused` at any time.
+        A node's refusal raises `Refused` at any time. With `outages`, an event "disconnected" says that every endpoint
+        was tried in vain, and "reconnected" that this is over.
         """
-        return Watch(self._calls.watch("name", name, renewals, after))
+        return Watch(self._calls.watch("name", name, renewals, outages, after))
 
-    def watch_prefix(self, prefix: str, *, renewals: bool = False, after: str | None = None) -> Watch:
+    def watch_prefix(
+        self, prefix: str, *, renewals: bool = False, outages: bool = False, after: str | None = None
+    ) -> Watch:
         """As `watch`, for all locks whose names begin with `prefix`, which may be empty."""
-        return Watch(self._calls.watch("prefix", prefix, renewals, after))
+        return Watch(self._calls.watch("prefix", prefix, renewals, outages, after))
 
     def break_lock(self, name: str, fence: int, reason: str, *, holder_is_dead: bool = False) -> Json:
         """Takes the lock away from the holder with this fence.

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 import secrets
+import ssl
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -25,11 +26,11 @@ def client() -> lockstead.Client:
 
 
 @pytest.fixture
-def new_proxy() -> Iterator[Callable[[], Proxy]]:
+def new_proxy() -> Iterator[Callable[..., Proxy]]:
     proxies: list[Proxy] = []
 
-    def start() -> Proxy:
-        proxies.append(Proxy())
+    def start(tls: ssl.SSLContext | None = None) -> Proxy:
+        proxies.append(Proxy(tls))
         return proxies[-1]
 
     yield start

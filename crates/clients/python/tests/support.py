@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import ssl
 import subprocess
 import sys
 import textwrap
@@ -28,9 +29,9 @@ def eventually(condition: Callable[[], object]) -> None:
         time.sleep(0.01)
 
 
-def program(code: str, name: str) -> subprocess.Popen[str]:
-    """Starts a program that has a `client` and the `name` of a lock."""
-    head = f"import asyncio, functools, os, signal, sys, time, lockstead\nname = {name!r}\n"
+def program(code: str, name: str, first: str = "") -> subprocess.Popen[str]:
+    """Starts a program that has a `client` and the `name` of a lock. `first` comes before its imports."""
+    head = f"{first}\nimport asyncio, functools, os, signal, sys, time, lockstead\nname = {name!r}\n"
     head += f"client = lockstead.Client(timeout={PATIENCE})\n"
     return subprocess.Popen(
         [sys.executable, "-uBc", head + textwrap.dedent(code)],
@@ -42,8 +43,8 @@ def program(code: str, name: str) -> subprocess.Popen[str]:
     )
 
 
-def output(code: str, name: str) -> str:
-    return program(code, name).communicate(timeout=5 * PATIENCE)[0].strip()
+def output(code: str, name: str, first: str = "") -> str:
+    return program(code, name, first).communicate(timeout=5 * PATIENCE)[0].strip()
 
 
 def response(status: int, body: bytes, **headers: object) -> bytes:
@@ -86,9 +87,12 @@ class Proxy(ThreadingHTTPServer):
 
         do_POST = do_GET
 
-    def __init__(self) -> None:
+    def __init__(self, tls: ssl.SSLContext | None = None) -> None:
         super().__init__(("127.0.0.1", 0), self.Handler)
         self.url = f"http://127.0.0.1:{self.server_port}"
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)
+            self.url = f"https://localhost:{self.server_port}"
         self.asked: list[Asked] = []
         self.answer: Callable[[Asked], bytes] = lambda asked: forward(asked).whole()
         self.closed = threading.Event()

@@ -55,14 +55,16 @@ class Program:
         # A new lock wakes the renewer, which would nap for a second.
         self.result(self.result(self.client.lock("bell", ttl=TTL)).release())
 
-    def until(self, condition):
+    def until(self, condition, pace=0):
+        """`pace` is how far the clock moves between two looks."""
         end = time.monotonic() + PATIENCE
         while not condition():
             assert time.monotonic() < end, "the condition never came true"
+            self.skipped += pace
             self.result(asyncio.sleep(0.01))
 
-    def until_renewed(self):
-        self.until(lambda: all(lock.valid_for > 0.9 * TTL or not lock.held for lock in self.locks))
+    def until_renewed(self, pace=0):
+        self.until(lambda: all(lock.valid_for > 0.9 * TTL or not lock.held for lock in self.locks), pace)
 
 
 @pytest.fixture
@@ -107,7 +109,7 @@ def test_a_batch_has_at_most_256_renewals(program, proxy):
 @threads_only
 def test_each_answer_decides_only_its_own_lock(program, proxy):
     bad = [
-        refusal(503, "no_leader"),
+        refusal(401, "unauthenticated"),
         refusal(413, "too_large"),
         refusal(403, "forbidden"),
         {"status": 200, "body": {"name": "another", **RENEWED}},
@@ -129,9 +131,9 @@ def test_each_answer_decides_only_its_own_lock(program, proxy):
         said(refusal(404, "not_found")["body"], 404),
         said({"answers": [refusal(409, "not_holder")] * 3}),
         said({"answers": [refusal(409, "not_holder")] * 2}, cluster="theirs"),
-        b"",
+        b"no HTTP",
     ],
-    ids=["older node", "too many answers", "another cluster", "cut off"],
+    ids=["older node", "too many answers", "another cluster", "garbage"],
 )
 def test_single_calls_follow_a_failed_batch_without_a_warning(program, proxy, failure, caplog):
     play_node(proxy, lambda _: failure)
@@ -156,7 +158,40 @@ def test_another_node_renews_the_locks_of_a_silent_batch(program, proxy, new_pro
     # Without a new lock, whose answer would make the silent node the first choice again.
     program.skipped += 1
     program.until_renewed()
-    assert {body["name"] for body in other.bodies("renew")} == {"0", "1"}
+    assert (batch_sizes(other), other.bodies("renew")) == ([2], [])
+
+
+NODE_FAILURES = {
+    "closed": lambda _: b"",
+    "503": lambda _: said(refusal(503, "no_leader")["body"], 503),
+    "503 for each": lambda answers: said({"answers": [refusal(503, "no_leader")] * len(answers)}),
+}
+
+
+@threads_only
+@pytest.mark.parametrize("failure", NODE_FAILURES)
+def test_the_renewals_of_a_failed_batch_go_to_the_next_node_in_a_batch(program, new_proxy, failure):
+    nodes = [new_proxy() for _ in range(3)]
+    for node in nodes:
+        play_node(node)
+    program.connect(*nodes)
+    program.take(4)
+    for down in nodes:
+        for node in nodes:
+            play_node(node, *([NODE_FAILURES[failure]] if node is down else []))
+        program.skipped += TTL / 4
+        program.until_renewed()
+    assert all(node.bodies("batch") for node in nodes[:2])
+    assert [node.bodies("renew") for node in nodes] == [[], [], []]
+
+
+@threads_only
+def test_single_calls_take_over_if_only_batches_have_their_connections_closed(program, proxy):
+    play_node(proxy, lambda _: b"")
+    program.take(40)
+    program.skip(TTL / 4)
+    program.until_renewed(pace=0.005)
+    assert len(batch_sizes(proxy)) < 20  # Without a pause, one lock would go alone beside each batch.
 
 
 @threads_only

@@ -92,6 +92,16 @@ def test_an_outage_outlasts_the_timeout_and_is_logged_once(proxy, take, caplog):
     assert [record.levelno for record in caplog.records] == [logging.WARNING]
 
 
+def test_an_outage_is_reported_once_and_a_stream_without_a_block_does_not_end_it(proxy, kind, take):
+    empty = stream(ENDED[:-1], closing=1)
+    play(proxy, stream(STATE, closing=1), empty, refusal(503, "no_leader"), empty, stream(f": alive\n\n{ENDED}"))
+    watch = kind(proxy.url).watch("a", outages=True)
+    events = [take(watch) for _ in range(4)]
+    expected = [("state", "1"), ("disconnected", "1"), ("reconnected", "1"), ("ended", "9")]
+    assert [(event.type, event.id) for event in events] == expected
+    assert [event.message for event in events] == ["", f"{proxy.url}: the connection was closed", "", ""]
+
+
 def test_a_silent_stream_is_left(proxy, take, monkeypatch):
     monkeypatch.setattr(_stream, "SILENCE_MAX", 0.2)
     play(proxy, stream(STATE), stream(ENDED))
@@ -113,7 +123,7 @@ def test_a_line_has_a_limit(proxy, take, monkeypatch):
         take(lockstead.Client(proxy.url).watch("a"))
 
 
-@pytest.mark.parametrize("wrong", [{"name": None}, {"renewals": "no"}, {"after": 7}])
+@pytest.mark.parametrize("wrong", [{"name": None}, {"renewals": "no"}, {"outages": 1}, {"after": 7}])
 def test_a_wrong_argument_raises_at_once(kind, wrong):
     with pytest.raises(TypeError, match=next(iter(wrong))):
         kind().watch(**{"name": "a", **wrong})

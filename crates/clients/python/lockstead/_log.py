@@ -1,0 +1,90 @@
+"""The logger `lockstead`.
+
+Under gevent and eventlet, the locks and sockets of log handlers belong to greenlets. A real thread that used them could
+hang, so it leaves its messages to a greenlet.
+"""
+
+from __future__ import annotations
+
+import _thread
+import atexit
+import functools
+import logging
+import os
+import sys
+import weakref
+from collections import deque
+from collections.abc import Callable
+
+from . import _green
+
+RELAY_POLL = 0.1
+UNSENT_MAX = 1000
+
+_logger = logging.getLogger("lockstead")
+_silent = logging.NullHandler()
+_logger.addHandler(_silent)
+
+_local = _green.original(_thread, "_local")()
+# Each message has the process that wrote it, so that a forked child doesn't repeat it.
+_unsent: deque[tuple[int, Callable[[], None]]] = deque(maxlen=UNSENT_MAX)
+
+
+def debug(message: str, *arguments: object) -> None:
+    _write(logging.DEBUG, message, arguments)
+
+
+def warning(message: str, *arguments: object) -> None:
+    _write(logging.WARNING, message, arguments)
+
+
+def failure(message: str, error: BaseException) -> None:
+    _write(logging.ERROR, message, (), error)
+
+
+def warn_aloud(message: str) -> None:
+    """A warning that goes to stderr if the program has not set up logging."""
+    _write(logging.WARNING, "%s", (message,))
+    handlers = [*_logger.handlers, *(logging.root.handlers if _logger.propagate else ())]
+    if handlers == [_silent] and _logger.isEnabledFor(logging.WARNING) and logging.lastResort:
+        logging.lastResort.handle(logging.makeLogRecord({"msg": f"lockstead: {message}"}))
+
+
+def relayed(work: Callable[[], None]) -> Callable[[], None]:
+    """Prepares work for a new thread. Under gevent or eventlet, a greenlet logs for it until the work is over."""
+    library = _green.library()
+    if library is None:
+        return work
+
+    def run() -> None:
+        _local.is_relayed = True
+        work()
+
+    # The reference ends with the thread, or at once if none can be started.
+    pid, running = os.getpid(), weakref.ref(run)
+
+    def relay() -> None:
+        while running() and os.getpid() == pid:  # Unlike the thread, a greenlet survives a fork.
+            _green.wait(library, (), RELAY_POLL)
+            _flush()
+
+    sys.modules[library].spawn(relay)
+    return run
+
+
+def _write(level: int, message: str, arguments: tuple[object, ...], error: BaseException | None = None) -> None:
+    if not hasattr(_local, "is_relayed"):
+        _logger.log(level, message, *arguments, exc_info=error, stacklevel=3)
+    elif level >= _logger.getEffectiveLevel():  # `isEnabledFor` takes a lock.
+        _unsent.append((os.getpid(), functools.partial(_logger.log, level, message, *arguments, exc_info=error)))
+
+
+@atexit.register
+def _flush() -> None:
+    while True:
+        try:
+            pid, write = _unsent.popleft()
+        except IndexError:
+            return
+        if pid == os.getpid():
+            write()

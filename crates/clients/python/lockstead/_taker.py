@@ -1,0 +1,34 @@
+"""The thread, greenlet or task that takes a lock, so that it can be warned if it waits for itself."""
+
+from __future__ import annotations
+
+import asyncio
+import weakref
+from collections.abc import Callable
+
+from . import _green
+
+
+class Taker:
+    """The caller at this moment. It keeps no task or greenlet alive, because those refer to their guards."""
+
+    def __init__(self, *, blocks: bool) -> None:
+        self._blocks = blocks
+        self._thread = _green.thread_mark()
+        self._greenlet = _weakly(_green.spawned_greenlet())
+        loop = asyncio._get_running_loop()
+        self._task = _weakly(loop and asyncio.current_task(loop))
+
+    @property
+    def kind(self) -> str:
+        return "task" if not self._blocks else "thread" if self._greenlet is None else "greenlet"
+
+    def holds_up(self, holder: Taker) -> bool:
+        """Whether `holder` stands still while this caller waits. A blocking call stops all tasks of its thread."""
+        if not self._blocks and holder._task is not None:
+            return holder._task == self._task
+        return holder._thread is self._thread and holder._greenlet == self._greenlet
+
+
+def _weakly(target: object) -> Callable[[], object] | None:
+    return None if target is None else weakref.ref(target)
