@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 import inspect
 import json
 import os
@@ -80,6 +81,14 @@ async def lock_unless_cancelled(client: Any, name: str, wait: float, after: floa
     return taken[0] if taken else None
 
 
+async def nest(client: Any, name: str, outer: dict[str, Any], inner: dict[str, Any]) -> dict[str, Any]:
+    if isinstance(client, lockstead.AsyncClient):
+        async with client.lock(name, **outer), client.lock(name, **inner):
+            return {}
+    with client.lock(name, **outer), client.lock(name, **inner):
+        return {}
+
+
 async def perform_on_many(
     client: Any, locks: dict[str, Any], op: str, prefix: str, count: int = 0, **options: Any
 ) -> dict[str, Any]:
@@ -97,7 +106,8 @@ async def perform_on_many(
 async def perform_on_watch(client: Any, watches: list[Any], op: str, **options: Any) -> dict[str, Any]:
     is_async = isinstance(client, lockstead.AsyncClient)
     if op == "next":
-        return dict(vars(await watches[-1].__anext__() if is_async else next(watches[-1])))
+        event = await watches[-1].__anext__() if is_async else next(watches[-1])
+        return {**vars(event), "message": event.message}
     if op == "watch":
         watches.append(client.watch(**options) if "name" in options else client.watch_prefix(**options))
     else:  # The watch stays in the list, so that it is not the garbage collector that closes it.
@@ -108,9 +118,13 @@ async def perform_on_watch(client: Any, watches: list[Any], op: str, **options: 
 async def perform(client: Any, locks: dict[str, Any], op: str, name: str = "", **options: Any) -> dict[str, Any]:
     if "at" in options:
         options["at"] = datetime.fromisoformat(options["at"].replace("Z", "+00:00"))
+    guard = options.pop("guard", name)
+    if op == "nest":
+        return await nest(client, name, **options)
     if op in ("lock_many", "held_many", "unlock_many"):
         return await perform_on_many(client, locks, op, **options)
     if op in ("acquire", "acquire_as"):
+        options.pop("labels", None)  # These calls take none.
         return {"token": await result(getattr(client, op)(name, **options))}
     if op in ("renew", "release"):
         await result(getattr(client, op)(name, **options))
@@ -120,7 +134,7 @@ async def perform(client: Any, locks: dict[str, Any], op: str, name: str = "", *
         lock = await result(taking)
         if lock is None:
             return {"cancelled": True}
-        locks[name] = lock
+        locks[guard] = lock
         return {
             "token": lock.token,
             "fence": lock.fence,
@@ -129,11 +143,14 @@ async def perform(client: Any, locks: dict[str, Any], op: str, name: str = "", *
             "period": lock.period,
         }
     if op == "held":
-        return {"held": locks[name].held, "valid_for": locks[name].valid_for, "reason": locks[name].lost_reason}
+        return {"held": locks[guard].held, "valid_for": locks[guard].valid_for, "reason": locks[guard].lost_reason}
     if op == "lost":
-        return {"lost": await is_lost(locks[name], options["within"]), "reason": locks[name].lost_reason}
+        return {"lost": await is_lost(locks[guard], options["within"]), "reason": locks[guard].lost_reason}
     if op == "unlock":
-        await result(getattr(locks.pop(name), options.get("result", "release"))())
+        lock = locks.pop(guard)
+        await result(
+            lock.keep(options["keep"]) if "keep" in options else getattr(lock, options.get("result", "release"))()
+        )
         return {}
     if op == "with":
         work, fails = options.pop("work"), options.pop("fails", False)
@@ -165,26 +182,44 @@ async def perform(client: Any, locks: dict[str, Any], op: str, name: str = "", *
     raise ValueError(f"unknown op {op!r}")
 
 
+async def answer_to(request: dict[str, Any], client: Any, locks: dict[str, Any], watches: list[Any]) -> dict[str, Any]:
+    try:
+        if request["op"] in ("watch", "next", "unwatch"):
+            return await perform_on_watch(client, watches, **request)
+        return await perform(client, locks, **request)
+    except (lockstead.Error, ValueError) as error:
+        answer: dict[str, Any] = {"error": KINDS[type(error)], "message": str(error)}
+        if isinstance(error, lockstead.Held):
+            answer["fences"] = [holder["fence"] for holder in error.holders]
+            answer["name"] = error.name
+            answer.update(period=error.period, holder_period=error.holder_period)
+        if isinstance(error, lockstead.AlreadyDone):
+            answer.update(already_done=True, success_fence=error.last_success["fence"])
+        return answer
+
+
 async def main() -> None:
-    kind = lockstead.AsyncClient if "--async" in sys.argv else lockstead.Client
-    client = kind(timeout=float(os.environ.get("LOCKSTEAD_TIMEOUT", "10")))
+    is_async = "--async" in sys.argv
+    kind = lockstead.AsyncClient if is_async else lockstead.Client
+    timeout = float(os.environ.get("LOCKSTEAD_TIMEOUT", "10"))
+    first = kind(timeout=timeout)
+    # It is made only when needed, because a key file may be a pipe.
+    second = functools.cache(lambda: kind(timeout=timeout))
     locks: dict[str, Any] = {}
     watches: list[Any] = []
+    started: list[asyncio.Future[dict[str, Any]]] = []
+    loop = asyncio.get_running_loop()
     while line := await asyncio.to_thread(sys.stdin.readline):
         request = json.loads(line)
-        try:
-            if request["op"] in ("watch", "next", "unwatch"):
-                answer = await perform_on_watch(client, watches, **request)
-            else:
-                answer = await perform(client, locks, **request)
-        except (lockstead.Error, ValueError) as error:
-            answer = {"error": KINDS[type(error)], "message": str(error)}
-            if isinstance(error, lockstead.Held):
-                answer["fences"] = [holder["fence"] for holder in error.holders]
-                answer["name"] = error.name
-                answer.update(period=error.period, holder_period=error.holder_period)
-            if isinstance(error, lockstead.AlreadyDone):
-                answer.update(already_done=True, success_fence=error.last_success["fence"])
+        client = second() if request.pop("second", False) else first
+        if request["op"] == "join":
+            answer = await started.pop()
+        elif request.pop("background", False):
+            call = answer_to(request, client, locks, watches)
+            started.append(loop.create_task(call) if is_async else loop.run_in_executor(None, asyncio.run, call))
+            answer = {}
+        else:
+            answer = await answer_to(request, client, locks, watches)
         print(json.dumps(answer, default=datetime.isoformat), flush=True)
 
 
