@@ -7,7 +7,7 @@ replicas: 3
 image:
   # Push the image to your own registry, and name it here.
   repository: localhost/lockstead
-  # Default: the chart's appVersion. To pin a digest, write 0.2.0@sha256:...
+  # Default: the chart's appVersion. To pin a digest, write 0.3.0@sha256:...
   tag: ""
   pullPolicy: IfNotPresent
   # Names of Secrets.

@@ -48,14 +48,14 @@ fn finish_names_a_member_that_is_down_and_succeeds_once_it_is_back() {
     cluster.node(down).start();
     cluster.wait_until_ready();
     check(&cluster, asked, &["upgrade", "status"], 0, "Run `lockstead upgrade finish`");
-    check(&cluster, asked, &["upgrade", "finish"], 0, "at level 2");
-    check(&cluster, leader, &["upgrade", "status", "--json"], 0, r#""level":2"#);
-    assert_eq!(marks(&cluster), [2, 2, 2]);
+    check(&cluster, asked, &["upgrade", "finish"], 0, "at level 3");
+    check(&cluster, leader, &["upgrade", "status", "--json"], 0, r#""level":3"#);
+    assert_eq!(marks(&cluster), [3, 3, 3]);
     cluster.node(down).kill();
-    check(&cluster, leader, &["upgrade", "finish"], 0, "already at level 2");
+    check(&cluster, leader, &["upgrade", "finish"], 0, "already at level 3");
     let file = home.path().join("second.backup");
     check(&cluster, leader, &["backup", "save", file.to_str().unwrap()], 0, "");
-    assert_eq!(Backup::decode(&std::fs::read(file).unwrap()).unwrap().residue.level.0, 2);
+    assert_eq!(Backup::decode(&std::fs::read(file).unwrap()).unwrap().residue.level.0, 3);
 }
 
 #[test]
@@ -66,15 +66,15 @@ fn a_leader_killed_while_it_finishes_loses_no_lock() {
     let api = cluster.api(asked);
     let held = take(&api, "L", secs(600));
     let finishing = client(move || api.call("POST", "/v1/admin/upgrade/finish", Some(b"{}"), Duration::ZERO));
-    eventually("a directory is marked", secs(20), || marks(&cluster).contains(&2.into()).then_some(()));
+    eventually("a directory is marked", secs(20), || marks(&cluster).contains(&3.into()).then_some(()));
     cluster.kill_and_restart(leader);
     let _any_outcome = done(finishing);
     cluster.wait_until_ready();
-    check(&cluster, asked, &["upgrade", "finish"], 0, "at level 2");
+    check(&cluster, asked, &["upgrade", "finish"], 0, "at level 3");
     cluster.kill_all();
     cluster.start_all();
     cluster.wait_until_ready();
-    check(&cluster, leader, &["upgrade", "status"], 0, "is at level 2");
+    check(&cluster, leader, &["upgrade", "status"], 0, "is at level 3");
     insist(&cluster.apis(), secs(15), |api| api.renew("L", &held.token, 1_000)).must_be_ok();
 }
 
@@ -86,7 +86,7 @@ fn a_directory_of_a_newer_level_is_refused_and_stays_whole() {
     node.kill();
     let file = node.dir.join("node/identity.json");
     let ours = std::fs::read_to_string(&file).unwrap();
-    let newer = ours.replace(r#""version": 2"#, r#""version": 3"#);
+    let newer = ours.replace(r#""version": 3"#, r#""version": 4"#);
     std::fs::write(&file, &newer).unwrap();
     node.start();
     assert_eq!(node.wait_for_exit(secs(20)).code(), Some(2));

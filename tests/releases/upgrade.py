@@ -14,12 +14,13 @@ from nodes import PATIENCE, Certificates, Node, eventually, free_port, require
 
 # Slow elections for slow debug builds, and a log so short that snapshots are taken all the time.
 OPTIONS = ["--election-ms=1500", "--snapshot-entries=50", "--snapshot-bytes=4096", "--tail-bytes-max=4096"]
-# Acquires that the last release doesn't know.
-NEW_TERMS = [
+# Holds that the old version grants, and that must outlast the upgrade.
+TERMS = [
     {"name": "terms/shared", "mode": "shared"},
     {"name": "terms/shared", "mode": "shared"},
     {"name": "terms/semaphore", "limit": 4, "permits": 2},
     {"names": ["terms/one", "terms/two"]},
+    {"name": "terms/job", "schedule": "0 3 * * *"},
 ]
 
 
@@ -39,6 +40,7 @@ class Upgrade:
             node.ok("/readyz")
         with Load(self.nodes, self.old) as load:
             load.check()
+            fences = self.take_on_terms()
             self.restart(load, [first, second], self.new)
             level = self.level()
             self.finish_is_refused(third, level)
@@ -46,15 +48,14 @@ class Upgrade:
             self.restart(load, self.nodes, self.old)
             self.restart(load, self.nodes, self.new)
             require(self.level() == level, "the level rose without `upgrade finish`")
-            self.new_terms_are_refused()
             first.output(self.new, "upgrade", "finish", f"--timeout={PATIENCE}s")
             eventually("the level rises", lambda: self.level() > level, PATIENCE)
-            fences = self.take_on_new_terms()
             self.old_binary_is_refused()
             self.each_leads(load)
             self.old_command_line_shows(fences)
             first.output(self.old, "status")
-            first.output(self.old, "backup", "save", first.folder / "backup")
+            backup = json.loads(first.output(self.old, "backup", "save", first.folder / "backup", "--json"))
+            require(backup["jobs"] == 1, f"the backup lacks the job's record: {backup}")
             load.until_job_renews()
             for grant in load.kept:
                 load.renew(grant)
@@ -93,18 +94,12 @@ class Upgrade:
             leader.lead()
             ran = self.nodes[0].run(self.new, "upgrade", "finish")
             require(ran.returncode != 0 and f"node {old_node.id}" in ran.stderr, f"finish with an old member: {ran}")
-            self.new_terms_are_refused()
         require(self.level() == level, "a refused `upgrade finish` changed the level")
 
-    def new_terms_are_refused(self):
-        for body in NEW_TERMS:
-            status, answer = self.nodes[0].insist("/v1/locks/acquire", body)
-            require(status == 409 and answer["error"]["code"] == "needs_upgrade", f"{body} too early: {answer}")
-
-    def take_on_new_terms(self):
+    def take_on_terms(self):
         """Returns the fences of each lock's holders."""
         fences = {}
-        for body in NEW_TERMS:
+        for body in TERMS:
             lasting = body | {"ttl_ms": TTL_MS, "request_id": secrets.token_hex(16)}
             grant = self.nodes[0].ok("/v1/locks/acquire", lasting)
             for name in grant.get("names", [grant["name"]]):

@@ -9,7 +9,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 /// The version that a node announces to its peers. Older nodes accept any string there, but no new field.
-pub const ANNOUNCED_VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "+level.2");
+pub const ANNOUNCED_VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "+level.3");
 
 /// A set of formats. Another node may name a level that this build does not know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -20,8 +20,10 @@ impl Level {
     pub const ONE: Self = Self(1);
     /// The formats of version 0.2.0.
     pub const TWO: Self = Self(2);
+    /// The formats of version 0.3.0.
+    pub const THREE: Self = Self(3);
     /// The highest level that this build reads and writes.
-    pub const NEWEST: Self = Self::TWO;
+    pub const NEWEST: Self = Self::THREE;
 
     /// The highest level of a node that announces this version. Without a suffix it is 1.
     #[must_use]

@@ -320,7 +320,7 @@ impl Batch {
         };
         let decode_record = match Level::of_encoded(header) {
             Level::ONE => v0::decode_record,
-            Level::TWO => encoding::decode_first,
+            Level::TWO | Level::THREE => encoding::decode_first,
             Level(unknown) => return Err(BatchError::Version(unknown)),
         };
         let mut records = Vec::new();

@@ -124,13 +124,12 @@ impl Backup {
         })
     }
 
-    /// The same backup for a reader that knows levels up to `level_max`. One with job records keeps its level: level 1
-    /// would lose them.
+    /// The same backup for a reader that knows levels up to `level_max`. One with job records stays at level 2 at least:
+    /// level 1 would lose them.
     #[must_use]
     pub fn readable_at(mut self, level_max: Level) -> Self {
-        if self.residue.jobs.count() == 0 {
-            self.residue.level = self.residue.level.min(level_max);
-        }
+        let needed = if self.residue.jobs.count() == 0 { Level::ONE } else { Level::TWO };
+        self.residue.level = self.residue.level.min(level_max.max(needed));
         self
     }
 
@@ -263,12 +262,12 @@ mod tests {
     #[test]
     fn a_backup_of_a_newer_version_says_so_whatever_else_it_holds() {
         let mut bytes = backup().encode();
-        bytes[8] = 3;
+        bytes[8] = 4;
         for length in [9, 20, bytes.len()] {
-            assert_eq!(Backup::decode(&bytes[..length]), Err(BackupError::Version(3)), "{length} bytes");
+            assert_eq!(Backup::decode(&bytes[..length]), Err(BackupError::Version(4)), "{length} bytes");
         }
-        let said = BackupError::Version(3).to_string();
-        assert!(said.contains("version 3") && said.contains("knows version 2 at most: a newer version"), "{said}");
+        let said = BackupError::Version(4).to_string();
+        assert!(said.contains("version 4") && said.contains("knows version 3 at most: a newer version"), "{said}");
     }
 
     #[test]

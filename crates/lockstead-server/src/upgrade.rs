@@ -21,10 +21,10 @@ use crate::state::Shared;
 /// The calls of this file.
 pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
     let about = "Show the level of the cluster, and the version that each member runs now. It needs no leader.";
-    let member = json!({"id": 1, "version": "0.2.0+level.2", "level_max": 2});
+    let member = json!({"id": 1, "version": "0.3.0+level.3", "level_max": 3});
     calls
         .add(Need::ReadCluster, Method::GET, UPGRADE_PATH, about, get(status::<N>))
-        .answers::<UpgradeAnswer>(&json!({"level": 1, "level_max": 2, "members": [member]}))
+        .answers::<UpgradeAnswer>(&json!({"level": 2, "level_max": 3, "members": [member]}))
         .fails_with(&[]);
     let about = "Raise the cluster to the newest level. This can't be undone; repeating it is harmless. If a member is \
                  down or too old, the error is `node_unreachable` and its message names the member.";

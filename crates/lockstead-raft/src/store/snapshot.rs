@@ -62,7 +62,7 @@ impl Contents {
                     .map(|(built_at, old)| (built_at, old.into()))
                     .map_err(|_| why)
             })?,
-            Level::TWO => {
+            Level::TWO | Level::THREE => {
                 let ((built_at, residue), jobs) = Jobs::decode_behind(rest)?;
                 (built_at, Residue { jobs, ..residue })
             }

@@ -1,4 +1,4 @@
-//! The switch from level 1 to level 2, step by step.
+//! The switch from level 1 to the newest level, step by step.
 
 use std::time::Duration;
 
@@ -70,16 +70,19 @@ async fn the_next_leader_finishes_however_many_nodes_were_marked() {
         let leader = cluster.leader().await;
         let others = cluster.others(leader);
         for id in [leader].iter().chain(&others).take(marked) {
-            cluster.node(*id).mark(Level::TWO).await.unwrap();
+            cluster.node(*id).mark(Level::NEWEST).await.unwrap();
         }
         cluster.stop(leader).await;
         let next = cluster.leader_of(&others).await;
         cluster.grant(next, acquire("meanwhile").op()).await;
         assert_eq!(cluster.node(next).level(), Level::ONE);
         cluster.start_again(leader).await;
-        assert_eq!(levels(&cluster, leader), (Level::ONE, Level::TWO));
+        assert_eq!(levels(&cluster, leader), (Level::ONE, Level::NEWEST));
         finish(&cluster, leader).await;
-        until("all are at level 2", || (1..=3).all(|id| levels(&cluster, id) == (Level::TWO, Level::TWO))).await;
+        until("all are at the newest level", || {
+            (1..=3).all(|id| levels(&cluster, id) == (Level::NEWEST, Level::NEWEST))
+        })
+        .await;
         let renewed = cluster.submit(leader, renew("L", grant.token, 600_000)).await.unwrap();
         assert!(matches!(renewed.outcome, Outcome::Renewed(_)), "{renewed:?}");
     }
@@ -99,9 +102,9 @@ async fn a_snapshot_labelled_before_the_switch_keeps_the_level_and_the_older_hol
     until("node 3 has installed it", || (1..before).contains(&label(&cluster, 3))).await;
     cluster.restart(1).await;
     for id in 1..=3 {
-        until("it is at level 2 and knows the hold", || {
+        until("it is at the newest level and knows the hold", || {
             let held = cluster.node(id).read_stale(&lock("L")).ok().flatten();
-            levels(&cluster, id) == (Level::TWO, Level::TWO)
+            levels(&cluster, id) == (Level::NEWEST, Level::NEWEST)
                 && held.is_some_and(|held| held.holders[0].fence == grant.fence)
         })
         .await;

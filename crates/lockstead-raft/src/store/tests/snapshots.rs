@@ -421,7 +421,7 @@ fn a_snapshot_travels_in_these_bytes() {
     assert_eq!(contents.encode(), golden);
     let first_release = Contents::decode(&golden[..golden.len() - 2]).unwrap();
     assert_eq!(first_release, Contents { built_at: 9, residue: Residue { founders: 0, ..contents.residue.clone() } });
-    let newer = Contents::decode(&[&[3], &golden[1..]].concat()).unwrap_err();
+    let newer = Contents::decode(&[&[4], &golden[1..]].concat()).unwrap_err();
     assert!(newer.to_string().contains("a newer version"), "{newer}");
     assert_eq!(Contents::decode(&golden), Ok(contents));
     assert!(Contents::decode(&[&golden[..], &[0]].concat()).is_err());
