@@ -23,7 +23,7 @@ pub struct AcquireRequest {
     #[schemars(length(min = 1, max = 1_024))]
     pub name: Option<String>,
     /// 2 to 64 different locks, in any order, at most 20 KiB together. You get all of them or none, with one token and
-    /// one fence. `wait_ms` is then at most 60,000, and `queued_ms` does not count.
+    /// one fence. `wait_ms` is then at most 60,000.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 2, max = NAMES_MAX), inner(length(min = 1, max = 1_024)))]
     pub names: Option<Vec<String>>,
@@ -49,7 +49,7 @@ pub struct AcquireRequest {
     #[schemars(range(max = WAIT_MS_MAX))]
     pub wait_ms: Option<u64>,
     /// Renew the lock if this owner holds it, take it if it is free, refuse otherwise. 1 to 256 bytes. Two programs
-    /// with the same owner both get the lock.
+    /// with the same owner both get the lock. Such a renewal replaces the labels, if it has `metadata`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 256))]
     pub owner: Option<String>,

@@ -89,7 +89,8 @@ impl WatchedHold {
     #[must_use]
     pub fn event_of(change: Change) -> &'static str {
         match change {
-            Change::Held => "held",
+            // Released clients skip kinds that they don't know, and get `renewed` only if they ask.
+            Change::Held | Change::Relabelled => "held",
             Change::Renewed => "renewed",
             Change::Done => "done",
             Change::Cooldown => "cooldown",

@@ -55,6 +55,8 @@ pub enum Change {
     Cooldown,
     /// It is gone.
     Ended(Ending),
+    /// Its owner has asked for it again, with other labels.
+    Relabelled,
 }
 
 /// The reason why a hold ended.
@@ -110,6 +112,9 @@ impl Event {
             (Some(_), Some(Cooldown::Expired)) => (Change::Cooldown, Some(Ending::Expired)),
             (Some(_), Some(Cooldown::Broken(_))) => (Change::Cooldown, Some(Ending::Broken)),
             (Some(before), None) if hold.done && !before.done => (Change::Done, Some(Ending::Done)),
+            (Some(before), None) if hold.owner.is_some() && hold.metadata != before.metadata => {
+                (Change::Relabelled, None)
+            }
             (Some(_), None) => (Change::Renewed, None),
         };
         Self::new(position, change, hold, ending.filter(|_| before.is_some_and(is_in_use)))

@@ -107,8 +107,7 @@ pub struct Acquire {
     pub ttl: Ttl,
     /// How long to wait for it, in milliseconds from the arrival at this node; 0 is a try.
     pub wait_ms: u64,
-    /// How long this request has already waited elsewhere, in milliseconds. Honoured only with a `request_id`, and only
-    /// for a single lock.
+    /// How long this request has already waited elsewhere, in milliseconds. Honoured only with a `request_id`.
     pub queued_ms: u64,
     /// With an owner: renew if mine, take if free, refuse otherwise.
     pub owner: Option<OwnerName>,

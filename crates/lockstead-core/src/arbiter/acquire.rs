@@ -3,8 +3,8 @@
 use super::Undo;
 use super::decide::Deciding;
 use super::queue::{Handle, Place, Waiter};
-use crate::name::{KeyName, OwnerName};
-use crate::record::Hold;
+use crate::name::{KeyName, Metadata, OwnerName};
+use crate::record::{Hold, Record};
 use crate::request::{Acquire, Grant, Outcome, Request};
 use crate::table::Clue;
 use crate::units::{Fence, Ttl};
@@ -28,7 +28,8 @@ impl Deciding<'_> {
             self.answer(request.number, self.waited_ms(request), done);
         } else if let Some(hold) = self.own_hold(acquire, key) {
             // The longer delay wins.
-            let asked = (acquire.ttl, hold.delay_ms.max(acquire.delay_ms), false);
+            let delay_ms = hold.delay_ms.max(acquire.delay_ms);
+            let asked = Hold { ttl: acquire.ttl, delay_ms, ..self.relabelled(&hold, &acquire.metadata) };
             self.prolong(request, &hold, asked, key, |grant| Outcome::Granted(Grant { renewed: true, ..grant }));
         } else if self.is_held_off() || self.in_the_way(acquire, place, key).is_some() {
             self.wait_or_refuse(place, request, acquire, key);
@@ -72,9 +73,11 @@ impl Deciding<'_> {
         let mut handles = before.handles.clone();
         handles.push(Handle::of(request, acquire));
         let (now_at, by) = (place.min(Place::of(request)), request.by.clone());
+        // Its turn may have come while its place was kept.
+        let may_fit_now = now_at < place || before.kept_until.is_some();
         self.remember(Undo::Waiter { now_at: Some(now_at), before: Some(before) });
-        self.arbiter.queues.insert(Waiter { place: now_at, by, acquire: acquire.clone(), handles });
-        if now_at < place {
+        self.arbiter.queues.insert(Waiter { place: now_at, by, acquire: acquire.clone(), handles, kept_until: None });
+        if may_fit_now {
             self.put_off_whole(acquire.terms());
         }
     }
@@ -86,9 +89,10 @@ impl Deciding<'_> {
             self.answer(request.number, self.waited_ms(request), held);
             return;
         }
-        let by = request.by.clone();
-        self.arbiter.queues.insert(Waiter { place, by, acquire: acquire.clone(), handles: vec![handle] });
+        let (by, handles) = (request.by.clone(), vec![handle]);
+        self.arbiter.queues.insert(Waiter { place, by, acquire: acquire.clone(), handles, kept_until: None });
         self.remember(Undo::Waiter { now_at: Some(place), before: None });
+        self.start_unused_times(acquire.terms());
         if self.is_held_off() {
             self.put_off_whole(acquire.terms());
         }
@@ -122,8 +126,17 @@ impl Deciding<'_> {
         (hold.terms() == acquire.terms()).then(|| hold.clone())
     }
 
+    /// The hold with the labels of its owner's new request. It keeps its own if the request has none, or if the cluster has
+    /// no room for longer ones: that must not cost the owner its lock.
+    fn relabelled(&self, hold: &Hold, labels: &Metadata) -> Hold {
+        let relabelled = Hold { metadata: labels.clone(), ..hold.clone() };
+        let more_bytes = Record::restated_bytes(&relabelled).saturating_sub(Record::restated_bytes(hold));
+        let has_room = more_bytes == 0 || self.view.live_bytes() + more_bytes <= self.arbiter.limits.bytes_max;
+        if has_room && labels.len_bytes().is_some() { relabelled } else { hold.clone() }
+    }
+
     /// Grants to a request that fits, and to every waiter of the same owner and terms with it: for them it is renewed at
-    /// once, so the longest TTL and the longest delay count.
+    /// once, so the longest TTL, the longest delay and the latest labels count.
     ///
     /// # Errors
     /// The refusal, if a limit or its job record forbids the hold. Nobody was answered.
@@ -138,7 +151,9 @@ impl Deciding<'_> {
         let asked = || others.iter().filter_map(|place| self.arbiter.queues.at(*place)).map(|waiter| &waiter.acquire);
         let ttl = asked().map(|other| other.ttl).fold(acquire.ttl, Ttl::max);
         let delay_ms = asked().map(|other| other.delay_ms).fold(acquire.delay_ms, u64::max);
-        let hold = Hold { delay_ms, key: key.cloned(), ..self.new_hold(acquire, ttl) };
+        let labels = asked().map(|other| &other.metadata).filter(|labels| labels.len_bytes().is_some()).last();
+        let metadata = labels.unwrap_or(&acquire.metadata).clone();
+        let hold = Hold { delay_ms, metadata, key: key.cloned(), ..self.new_hold(acquire, ttl) };
         self.check_limits(&hold)?;
         if let Some(due) = &acquire.due {
             self.put_job(self.started_job(due, &hold)?);

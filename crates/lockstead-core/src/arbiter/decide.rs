@@ -13,7 +13,7 @@ use crate::request::{
 };
 use crate::table::{Clue, Table, TokenBytes};
 use crate::terms::Terms;
-use crate::units::{Fence, LeaseTime, Token, Ttl};
+use crate::units::{Fence, LeaseTime, Token};
 
 /// How many expired holds of one lock are looked up at a time.
 const EXPIRED_AT_ONCE: usize = 256;
@@ -72,8 +72,12 @@ impl<'a> Deciding<'a> {
         }
     }
 
-    /// Waiters whose request is over leave silently.
+    /// Waiters leave silently if their request is over, or their next one has not come.
     pub(super) fn end_overdue(&mut self) {
+        while let Some(lapsed) = self.arbiter.queues.pop_lapsed(self.now.local) {
+            self.put_off(lapsed.acquire.terms(), lapsed.acquire.owner.as_ref());
+            self.undo.push(Undo::Waiter { now_at: None, before: Some(lapsed) });
+        }
         for number in self.arbiter.queues.due(self.now.local) {
             if self.is_overdue(number) {
                 self.end_handle(number);
@@ -85,12 +89,18 @@ impl<'a> Deciding<'a> {
     /// Waiters whose wait is over are refused, unless what was in their way has just expired.
     pub(super) fn end_waits(&mut self) {
         for number in self.arbiter.queues.due(self.now.local) {
-            if !self.has_room() || self.looked_at > LOOKED_AT_MAX {
-                self.arbiter.cut = true;
+            if !self.may_look_further() {
                 return;
             }
             self.end_wait(number);
         }
+    }
+
+    /// Whether the drain takes on more work on its queues. If not, the next drain follows at once.
+    pub(super) fn may_look_further(&mut self) -> bool {
+        let may = self.has_room() && self.looked_at <= LOOKED_AT_MAX;
+        self.arbiter.cut |= !may;
+        may
     }
 
     /// Decides the pending requests in order of arrival until the batch is full. If holds have expired, a quarter of the
@@ -277,7 +287,7 @@ impl<'a> Deciding<'a> {
         };
         let Some(hold) = self.allowed(request, Verb::Acquire, found) else { return };
         let done = renew.done && hold.mode == Mode::Exclusive;
-        let asked = (renew.ttl.unwrap_or(hold.ttl), hold.delay_ms, done);
+        let asked = Hold { ttl: renew.ttl.unwrap_or(hold.ttl), done: hold.done || done, ..hold.clone() };
         self.prolong(request, &hold, asked, key, |Grant { fence, ttl, left_ms, .. }| {
             Outcome::Renewed(Renewal { fence, ttl, left_ms })
         });
@@ -403,28 +413,28 @@ impl<'a> Deciding<'a> {
         self.batch.push(&Record::Drop { lock: hold.lock.clone(), fence: hold.fence, reason });
         self.view.remove(hold);
         self.put_off(hold.terms(), hold.owner.as_ref());
+        self.restart_unused_times(hold.terms());
         if self.arbiter.claims.remove(&hold.fence) {
             self.undo.push(Undo::Unclaimed(hold.fence));
         }
     }
 
-    /// Lets a hold go on for a TTL from now, with this delay, and answers with what is left of it. One that lasts longer
+    /// Lets a hold go on as `asked`, for that TTL from now, and answers with what is left of it. One that lasts longer
     /// already keeps its TTL: the request may be a late copy of one that was overtaken. Its fence is claimed: another
     /// answer carries it.
     pub(super) fn prolong(
         &mut self,
         request: &Request,
         hold: &Hold,
-        (ttl, delay_ms, done): (Ttl, u64, bool),
+        asked: Hold,
         key: Option<&KeyName>,
         outcome: impl Fn(Grant) -> Outcome,
     ) {
         self.claim(hold.fence);
         let waited_ms = self.waited_ms(request);
-        let deadline = self.now.lease_latest.plus_ms(ttl.as_ms());
-        let (ttl, deadline) = if deadline > hold.deadline { (ttl, deadline) } else { (hold.ttl, hold.deadline) };
-        let (key, done) = (hold.key.as_ref().or(key).cloned(), hold.done || done);
-        let prolonged = Hold { key, ttl, deadline, delay_ms, done, ..hold.clone() };
+        let deadline = self.now.lease_latest.plus_ms(asked.ttl.as_ms());
+        let (ttl, deadline) = if deadline > hold.deadline { (asked.ttl, deadline) } else { (hold.ttl, hold.deadline) };
+        let prolonged = Hold { key: hold.key.as_ref().or(key).cloned(), ttl, deadline, ..asked };
         let said = outcome(self.grant_of(&prolonged));
         if prolonged == *hold {
             self.answer(request.number, waited_ms, said);

@@ -8,7 +8,8 @@
 //! Invariants:
 //! 1. A request lies in exactly one place: among the pending, in one waiter, or in a drain.
 //! 2. A request is granted as soon as it fits, on each of its locks, beside every hold and every earlier waiter. Earlier
-//!    is by (since, number). So nobody is served later because of somebody who came later.
+//!    is by (since, number). So nobody is served later because of somebody who came later. [`pass`] has the one
+//!    exception.
 //! 3. A drain that was taken back leaves no trace: deciding again gives what deciding once gives. Requests cancelled
 //!    meanwhile stay cancelled.
 //! 4. A fence is claimed if an answer other than its first grant carried it; a claimed fence is never given back.
@@ -21,6 +22,7 @@
 mod acquire;
 mod decide;
 mod jobs;
+mod pass;
 mod queue;
 mod refuse;
 mod restate;
@@ -39,6 +41,7 @@ use crate::terms::Load;
 use crate::units::{Fence, LeaseTime, LocalTime, Token, WallTime};
 
 use decide::Deciding;
+use pass::{Pass, Passes};
 use queue::{Place, Queues, Waiter};
 pub use queue::{WaitedFor, Waits};
 
@@ -128,6 +131,8 @@ enum Undo {
     Unclaimed(Fence),
     /// A lock's queue became due or was served. This is what had been freed of it before.
     PutOff(LockKey, Option<Load>),
+    /// It changed who may pass on a lock, or when. This was the state before.
+    Pass(LockKey, Option<Pass>),
 }
 
 /// The arbiter of one term.
@@ -138,6 +143,7 @@ pub struct Arbiter {
     pending: BTreeMap<Place, Request>,
     pending_places: HashMap<RequestNumber, Place>,
     queues: Queues,
+    passes: Passes,
     claims: HashSet<Fence>,
     /// Locks whose queues are due to be served, with what was freed of each since it was served last. Some stay after a
     /// drain if nothing is granted yet, or its batch was full.
@@ -160,6 +166,7 @@ impl Arbiter {
             pending: BTreeMap::new(),
             pending_places: HashMap::new(),
             queues: Queues::default(),
+            passes: Passes::default(),
             claims: HashSet::new(),
             put_off: BTreeMap::new(),
             left: Vec::new(),
@@ -213,6 +220,9 @@ impl Arbiter {
         self.cut = false;
         for (lock, freed) in std::mem::take(&mut self.left) {
             self.note_freed(&lock, freed);
+            if !self.queues.has_waiters(&lock) {
+                self.passes.set(&lock, None);
+            }
         }
         let mut deciding = Deciding::new(self, table, now, token);
         if let Some(restating) = restating {
@@ -223,6 +233,7 @@ impl Arbiter {
         deciding.end_waits();
         deciding.decide_pending();
         deciding.sweep();
+        deciding.let_pass();
         deciding.finish(tick_due)
     }
 
@@ -262,7 +273,7 @@ impl Arbiter {
         self.queues.waits(shown_max, now)
     }
 
-    /// When the earliest waiter's wait or request ends, on the node's own clock.
+    /// When the earliest waiter's wait, request or kept place ends, on the node's own clock.
     #[must_use]
     pub fn next_wait_end(&self) -> Option<LocalTime> {
         self.queues.next_due()
@@ -328,6 +339,9 @@ impl Arbiter {
             }
             Undo::PutOff(lock, Some(freed)) => {
                 self.put_off.insert(lock, freed);
+            }
+            Undo::Pass(lock, before) => {
+                self.passes.set(&lock, before);
             }
         }
     }

@@ -1,7 +1,8 @@
 //! Who waits for which lock, in the order in which they will be served.
 //!
 //! Invariants:
-//! 1. A request waits in at most one waiter; a waiter has at least one handle; a lock without waiters is not kept.
+//! 1. A request waits in at most one waiter; a waiter has at least one handle, unless its place is kept for its next
+//!    request; a lock without waiters is not kept.
 //! 2. Every handle stands once in `places` and once in `ends`.
 //! 3. A waiter is stored once, and its place stands in the queue of each of its locks.
 
@@ -16,6 +17,11 @@ use crate::name::{LockKey, OwnerName, RequestId};
 use crate::request::{Acquire, Op, Request, RequestNumber};
 use crate::terms::{Load, Share};
 use crate::units::LocalTime;
+
+/// Clients cut a long wait into requests of 50 s. One that has waited for about as long is probably followed by another.
+const CONTINUED_WAIT_MS_MIN: u64 = 45_000;
+/// How long the place of such a request is kept for the next one, so that nobody passes between the two.
+const PLACE_KEPT_MS: u64 = 2_000;
 
 /// A request's place in every order: first come, first served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,6 +50,8 @@ pub(super) struct Waiter {
     /// What that asked.
     pub(super) acquire: Acquire,
     pub(super) handles: Vec<Handle>,
+    /// Set between two requests of one wait. The waiter then counts as usual, but gets nothing, and leaves at this time.
+    pub(super) kept_until: Option<LocalTime>,
 }
 
 /// The waiters of one lock.
@@ -86,6 +94,7 @@ pub(super) struct Queues {
     locks: HashMap<LockKey, Queue>,
     places: HashMap<RequestNumber, Place>,
     ends: BTreeSet<(LocalTime, RequestNumber)>,
+    kept: BTreeSet<(LocalTime, Place)>,
 }
 
 impl Place {
@@ -94,8 +103,7 @@ impl Place {
 
     pub(super) fn of(request: &Request) -> Self {
         let queued_ms = match &request.op {
-            // A waiter for several locks may keep free ones from others, so it can't keep its place for long.
-            Op::Acquire(acquire) if acquire.request_id.is_some() && !acquire.terms().has_several() => acquire.queued_ms,
+            Op::Acquire(acquire) if acquire.request_id.is_some() => acquire.queued_ms,
             _ => 0,
         };
         Self { since_ms: signed(request.arrived.0).saturating_sub(signed(queued_ms)), number: request.number }
@@ -133,6 +141,13 @@ impl Waiter {
         (!handles.is_empty()).then(|| Self { handles, ..self.clone() })
     }
 
+    /// What stays of a waiter whose last request has waited in vain, if another one is likely to follow.
+    pub(super) fn kept_from(&self, now: LocalTime) -> Option<Self> {
+        let is_continued = self.acquire.request_id.is_some() && self.acquire.wait_ms >= CONTINUED_WAIT_MS_MIN;
+        let kept_until = Some(now.plus_ms(PLACE_KEPT_MS));
+        (is_continued && self.handles.len() == 1).then(|| Self { handles: Vec::new(), kept_until, ..self.clone() })
+    }
+
     pub(super) fn handle(&self, number: RequestNumber) -> Option<&Handle> {
         self.handles.iter().find(|handle| handle.number == number)
     }
@@ -166,6 +181,7 @@ impl Queues {
             self.places.insert(handle.number, waiter.place);
             self.ends.insert((handle.due(), handle.number));
         }
+        self.kept.extend(waiter.kept_until.map(|until| (until, waiter.place)));
         for lock in waiter.acquire.terms().locks() {
             self.locks.entry(lock.clone()).or_default().insert(&waiter);
         }
@@ -186,6 +202,9 @@ impl Queues {
         for handle in &waiter.handles {
             self.places.remove(&handle.number);
             self.ends.remove(&(handle.due(), handle.number));
+        }
+        if let Some(until) = waiter.kept_until {
+            self.kept.remove(&(until, place));
         }
         Some(waiter)
     }
@@ -237,6 +256,10 @@ impl Queues {
         queue.flat_map(move |queue| queue.waiters.range(range)).map(|(place, share)| (*place, *share))
     }
 
+    pub(super) fn last_place(&self, lock: &LockKey) -> Option<Place> {
+        self.locks.get(lock)?.waiters.last_key_value().map(|(place, _)| *place)
+    }
+
     /// How many places a lock's queue has.
     pub(super) fn len(&self, lock: &LockKey) -> u64 {
         self.locks.get(lock).map_or(0, |queue| queue.waiters.len() as u64)
@@ -251,8 +274,14 @@ impl Queues {
         self.ends.iter().take_while(|(due, _)| *due <= now).map(|(_, number)| *number).collect()
     }
 
+    /// Takes out a waiter whose next request has not come in time.
+    pub(super) fn pop_lapsed(&mut self, now: LocalTime) -> Option<Waiter> {
+        let (_, place) = self.kept.first().filter(|(until, _)| *until <= now)?;
+        self.remove(*place)
+    }
+
     pub(super) fn next_due(&self) -> Option<LocalTime> {
-        self.ends.first().map(|(due, _)| *due)
+        self.ends.first().map(|(due, _)| *due).into_iter().chain(self.kept.first().map(|(until, _)| *until)).min()
     }
 
     /// How many requests wait.

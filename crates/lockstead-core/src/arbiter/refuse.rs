@@ -1,5 +1,6 @@
 //! Refusals of an acquire, and what they and `get` show of a lock.
 
+use super::Undo;
 use super::decide::Deciding;
 use super::queue::{Place, Waiter};
 use crate::jobs;
@@ -25,11 +26,22 @@ impl Deciding<'_> {
     pub(super) fn refuse_waiting(&mut self, number: RequestNumber) {
         let Some(waiter) = self.arbiter.queues.of_request(number).cloned() else { return };
         let Some(handle) = waiter.handle(number) else { return };
-        self.end_handle(number);
-        let outcome = match self.judge_acquire(&waiter.by, waiter.acquire.terms()) {
+        let judged = self.judge_acquire(&waiter.by, waiter.acquire.terms());
+        // The waiter leaves while it is refused, so that the refusal doesn't count it.
+        let kept = waiter.kept_from(self.now.local).filter(|_| judged.is_ok());
+        if kept.is_some() {
+            self.arbiter.queues.remove(waiter.place);
+        } else {
+            self.end_handle(number);
+        }
+        let outcome = match judged {
             Ok(key) => self.held(&waiter.by, &waiter.acquire, waiter.place, key.as_ref()),
             Err(denied) => denied,
         };
+        if let Some(kept) = kept {
+            self.arbiter.queues.insert(kept);
+            self.remember(Undo::Waiter { now_at: Some(waiter.place), before: Some(waiter.clone()) });
+        }
         self.answer(number, self.now.local.ms_since(handle.arrived), outcome);
     }
 

@@ -46,7 +46,7 @@ impl Deciding<'_> {
     }
 
     /// The first waiter of a lock that does not fit. Nobody behind it does.
-    fn first_misfit(&self, lock: &LockKey) -> Place {
+    pub(super) fn first_misfit(&self, lock: &LockKey) -> Place {
         let mut load = self.view.of(lock).load();
         let misfit = self.arbiter.queues.shares(lock, None).find(|(_, share)| {
             load = load.with(*share);
@@ -90,6 +90,9 @@ impl Deciding<'_> {
         if before.is_some() || self.arbiter.put_off.contains_key(lock) {
             self.remember(Undo::PutOff(lock.clone(), before));
         }
+        if !self.arbiter.queues.has_waiters(lock) {
+            self.set_pass(lock, None);
+        }
     }
 
     /// Serves the queues that are due; whether the batch had room. What is left is the first thing that the next drain
@@ -126,7 +129,7 @@ impl Deciding<'_> {
                 !load.with(freed).fits()
             });
             let Some((place, _)) = next.filter(|(place, _)| *place < until && load.fits()) else { return true };
-            let Some(Waiter { by, acquire, .. }) = self.arbiter.queues.at(place) else { return true };
+            let Some(Waiter { acquire, .. }) = self.arbiter.queues.at(place) else { return true };
             let terms = acquire.terms();
             passed = Some(place);
             self.looked_at += terms.places();
@@ -136,22 +139,33 @@ impl Deciding<'_> {
             if terms.locks().any(is_behind_misfit) {
                 continue;
             }
-            let judged = self.judge_acquire(by, terms);
-            if judged
-                .as_ref()
-                .is_ok_and(|key| terms.locks().any(|lock| self.has_own_rival(lock, acquire, place, key.as_ref())))
-            {
-                continue;
-            }
-            if !self.has_room() {
+            if !self.grant_to_waiter(place) {
                 return false;
             }
-            let Some(waiter) = self.arbiter.queues.remove(place) else { return true };
-            match judged.and_then(|key| self.grant(&waiter.acquire, &waiter.handles, key.as_ref())) {
-                Ok(()) => self.remember(Undo::Waiter { now_at: None, before: Some(waiter) }),
-                Err(refusal) => self.turn_away(waiter, &refusal),
-            }
         }
+    }
+
+    /// Grants to a waiter that has room on all its locks, unless it is between two requests or waits for its own owner.
+    /// Returns whether the batch had room.
+    pub(super) fn grant_to_waiter(&mut self, place: Place) -> bool {
+        let Some(Waiter { by, acquire, kept_until: None, .. }) = self.arbiter.queues.at(place) else { return true };
+        let terms = acquire.terms();
+        let judged = self.judge_acquire(by, terms);
+        if judged
+            .as_ref()
+            .is_ok_and(|key| terms.locks().any(|lock| self.has_own_rival(lock, acquire, place, key.as_ref())))
+        {
+            return true;
+        }
+        if !self.has_room() {
+            return false;
+        }
+        let Some(waiter) = self.arbiter.queues.remove(place) else { return true };
+        match judged.and_then(|key| self.grant(&waiter.acquire, &waiter.handles, key.as_ref())) {
+            Ok(()) => self.remember(Undo::Waiter { now_at: None, before: Some(waiter) }),
+            Err(refusal) => self.turn_away(waiter, &refusal),
+        }
+        true
     }
 
     /// Ends the wait of one who does not get its locks any more. It has left the queue.

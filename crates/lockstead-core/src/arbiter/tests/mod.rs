@@ -8,6 +8,7 @@ mod script_cooldown;
 mod script_holds;
 mod script_jobs;
 mod script_keys;
+mod script_long_waits;
 mod script_restate;
 mod script_swap;
 mod script_take_back;

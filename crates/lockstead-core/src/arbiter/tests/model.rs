@@ -111,8 +111,7 @@ fn respects_all_limits(shares: &[Share]) -> bool {
 
 impl Model {
     fn place(&self, number: u64, asked: &Acquire) -> (i64, u64) {
-        let queued_ms = if asked.terms().has_several() { 0 } else { asked.queued_ms };
-        (i64::try_from(self.now).unwrap() - i64::try_from(queued_ms).unwrap(), number)
+        (i64::try_from(self.now).unwrap() - i64::try_from(asked.queued_ms).unwrap(), number)
     }
 
     fn fits(&self, Queued { place, asked, .. }: &Queued) -> bool {

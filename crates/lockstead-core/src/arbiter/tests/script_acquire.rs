@@ -345,3 +345,33 @@ fn waiters_of_one_owner_are_all_answered_when_one_of_them_gets_the_lock() {
          > 6 GaveBack",
     );
 }
+
+#[test]
+fn an_owner_replaces_its_labels_if_it_sends_any_and_they_fit() {
+    let long = "x".repeat(300);
+    check(&format!(
+        "limits held_bytes=300
+         1 acquire A L label=old
+         2 acquire A L label=new
+         3 acquire A L
+         4 acquire A L label={long}
+         5 get L
+         go
+         > log L#1 until 1000, L#1 until 1000
+         > 1 granted #1 ttl=1000 left=1000 *
+         > 2 granted #1 ttl=1000 left=1000 renewed *
+         > 3 granted #1 ttl=1000 left=1000 renewed
+         > 4 granted #1 ttl=1000 left=1000 renewed
+         > 5 got [#1 A left=1000 new] waiting []
+         6 acquire B L wait=5000 label=dead
+         7 acquire B L wait=5000 label=restarted
+         8 release L #1
+         9 get L
+         go
+         > log L#1 Released, L#2 until 1000
+         > 8 Released *
+         > 6 granted #2 ttl=1000 left=1000 *
+         > 7 granted #2 ttl=1000 left=1000 renewed *
+         > 9 got [#2 B left=1000 restarted] waiting []"
+    ));
+}

@@ -1,0 +1,206 @@
+//! Waits that outlast one request, and the passing of waiters for several locks.
+
+use proptest::prelude::*;
+use proptest::sample::select;
+use proptest::test_runner::RngSeed;
+
+use super::*;
+
+#[test]
+fn a_wait_for_several_locks_keeps_its_place_from_one_request_to_the_next() {
+    check(
+        "level 2
+         1 acquire - K ttl=90000
+         2 acquire - K+L wait=50000 rid=R
+         3 acquire - K wait=90000
+         go
+         > log K#1 until 90000
+         > 1 granted #1 ttl=90000 left=90000 fresh *
+         time 50000
+         go
+         > 2 K held by [#1 - left=40000] queue=1 waited=50000
+         4 release K #1
+         5 acquire - L
+         go
+         > log K#1 Released
+         > 4 Released *
+         > 5 held by [] queue=1
+         time 50200
+         6 acquire - L+K wait=50000 rid=R queued=50100
+         go
+         > log K+L#2 until 51200
+         > 6 granted #2 ttl=1000 left=1000 fresh *",
+    );
+}
+
+#[test]
+fn a_place_is_kept_for_two_seconds_and_only_after_a_long_request() {
+    check(
+        "level 2
+         1 acquire - L shared ttl=90000
+         2 acquire - L wait=50000 rid=R
+         3 acquire - L shared wait=90000 ttl=9000
+         4 acquire - L wait=44000 rid=S
+         go
+         > log L#1 until 90000
+         > 1 granted #1 ttl=90000 left=90000 fresh *
+         time 50000
+         go
+         > 4 held by [#1 - left=40000] queue=2 waited=50000
+         > 2 held by [#1 - left=40000] queue=1 waited=50000
+         state
+         > waiting=1 pending=false wait_end=Some(52000) live=1
+         time 52000
+         go
+         > log L#2 until 61000
+         > 3 granted #2 ttl=9000 left=9000 fresh waited=52000 *
+         state
+         > waiting=0 pending=false wait_end=None live=2",
+    );
+}
+
+#[test]
+fn those_who_wait_for_a_lock_that_was_unused_for_a_minute_pass_in_their_order() {
+    check(
+        "level 2
+         1 acquire - K ttl=900000
+         2 acquire - K+L wait=900000
+         go
+         > log K#1 until 900000
+         > 1 granted #1 ttl=900000 left=900000 fresh *
+         time 30000
+         3 acquire - K+L wait=900000
+         4 acquire - L wait=900000
+         5 acquire - L+M wait=900000
+         go
+         time 59999
+         go
+         time 60000
+         go
+         > log L#2 until 61000
+         > 4 granted #2 ttl=1000 left=1000 fresh waited=30000 *
+         6 acquire - L wait=900000 ttl=5000
+         7 release L #2
+         go
+         > log L#2 Released, L+M#3 until 61000
+         > 7 Released *
+         > 5 granted #3 ttl=1000 left=1000 fresh waited=30000 *
+         time 61000
+         go
+         > log L#3 Expired
+         time 120999
+         go
+         time 121000
+         go
+         > log L#4 until 126000
+         > 6 granted #4 ttl=5000 left=5000 fresh waited=61000 *",
+    );
+}
+
+#[test]
+fn a_waiter_that_was_passed_is_served_first_as_soon_as_it_fits() {
+    check(
+        "level 2
+         1 acquire - K ttl=900000
+         2 acquire - K+L wait=900000
+         3 acquire - L wait=900000
+         4 acquire - L wait=900000
+         5 acquire - K wait=900000
+         go
+         > log K#1 until 900000
+         > 1 granted #1 ttl=900000 left=900000 fresh *
+         time 60000
+         go
+         > log L#2 until 61000
+         > 3 granted #2 ttl=1000 left=1000 fresh waited=60000 *
+         6 release K #1
+         go
+         > log K#1 Released
+         > 6 Released *
+         7 release L #2
+         go
+         > log L#2 Released, K+L#3 until 61000
+         > 7 Released *
+         > 2 granted #3 ttl=1000 left=1000 fresh waited=60000 *",
+    );
+}
+
+#[test]
+fn nobody_passes_on_a_lock_that_is_held_even_if_there_is_room() {
+    check(
+        "level 2
+         1 acquire - K shared ttl=900000
+         2 acquire - K+L wait=900000
+         3 acquire - K shared wait=900000
+         go
+         > log K#1 until 900000
+         > 1 granted #1 ttl=900000 left=900000 fresh *
+         time 60000
+         go
+         time 120000
+         go",
+    );
+}
+
+fn line() -> impl Strategy<Value = String> {
+    let locks = select(&["K", "L", "M", "K+L", "L+M", "M+K", "K+L+M"][..]);
+    let share = select(&["", "", "shared", "of=2", "of=3 permits=2"][..]);
+    let who = select(&["-", "-", "-", "A"][..]);
+    let wait = select(&["wait=50000 rid=R", "wait=50000 rid=S queued=50000", "wait=9000000", "wait=9000000"][..]);
+    let ttl = select(&[1_000, 30_000, 70_000, 9_000_000][..]);
+    (who, locks, share, wait, ttl).prop_map(|(who, locks, share, wait, ttl)| {
+        format!("acquire {who} {locks} {share} {wait} ttl={ttl} ends=90000000")
+    })
+}
+
+/// Plays requests with pauses in seconds, then lets 40 minutes go by. Returns all that was printed.
+fn play(steps: &[(String, u64)], batch_full_bytes: usize, is_refused: bool) -> Vec<String> {
+    let (mut script, mut printed) = (at_level_2(), Vec::new());
+    script.arbiter.limits.batch_full_bytes = batch_full_bytes;
+    let mut go_on = |script: &mut Script, seconds: u64| {
+        script.now_ms += seconds * 1_000;
+        for round in 0.. {
+            assert!(round < 1_000, "the arbiter makes no progress");
+            if is_refused {
+                script.run("decide");
+                script.run("refuse");
+            }
+            printed.extend(script.run("go"));
+            for lock in ["K", "L", "M"].map(lock_key) {
+                let shares = || script.table.holds(&lock).into_iter().map(|hold| hold.terms().share);
+                let permits: u32 = shares().map(Share::permits).sum();
+                assert!(shares().filter_map(Share::limit).all(|limit| permits <= limit), "{lock:?} is overfull");
+            }
+            if !script.arbiter.has_pending() {
+                break;
+            }
+        }
+    };
+    for (number, (line, seconds)) in (1..).zip(steps) {
+        script.run(&format!("{number} {line}"));
+        go_on(&mut script, 0);
+        go_on(&mut script, *seconds);
+    }
+    (0..40).for_each(|_| go_on(&mut script, 61));
+    for lock in ["K", "L", "M"].map(lock_key) {
+        let is_unused = |lock: &LockKey| script.table.holds(lock).is_empty();
+        let is_stuck =
+            |waiter: &&Waiter| waiter.acquire.owner.is_none() && waiter.acquire.terms().locks().all(is_unused);
+        assert!(script.arbiter.queues.in_order(&lock).find(is_stuck).is_none(), "a waiter for unused locks is stuck");
+    }
+    printed
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        cases: 300, failure_persistence: None, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default()
+    })]
+
+    #[test]
+    fn passing_respects_all_limits_ends_every_deadlock_on_unused_locks_and_can_be_taken_back(
+        batch_full_bytes in prop_oneof![Just(32_768_usize), 1_usize..200],
+        steps in prop::collection::vec((line(), select(&[0, 0, 1, 10, 50, 61][..])), 1..12),
+    ) {
+        prop_assert_eq!(play(&steps, batch_full_bytes, false), play(&steps, batch_full_bytes, true));
+    }
+}
