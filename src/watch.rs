@@ -28,6 +28,9 @@ pub(crate) struct WatchArgs {
     /// Show renewals too.
     #[arg(long)]
     renewals: bool,
+    /// Also print `disconnected` when no node can be reached, and `reconnected` when one answers again.
+    #[arg(long)]
+    outages: bool,
     /// Go on after the event with this id, which --json shows.
     #[arg(long, value_name = "ID")]
     after: Option<String>,
@@ -60,6 +63,9 @@ pub(crate) fn run(args: &WatchArgs) -> Result<Exit, Failure> {
         if args.renewals {
             watch = watch.renewals();
         }
+        if args.outages {
+            watch = watch.outages();
+        }
         if let Some(id) = &args.after {
             watch = watch.after(id);
         }
@@ -85,8 +91,11 @@ fn as_json(event: &WatchEvent) -> String {
 /// One line for each hold, which begins with the time at which it came.
 fn description(event: &WatchEvent, now: SystemTime) -> String {
     let start = format!("{} {:8}", humantime::format_rfc3339_seconds(now), event.kind.as_str());
-    if event.holds.is_empty() {
-        return format!("{start} nothing is held");
+    match event.kind {
+        EventKind::Disconnected => return format!("{start} {}", plain(&event.message)),
+        EventKind::Reconnected => return start,
+        _ if event.holds.is_empty() => return format!("{start} nothing is held"),
+        _ => {}
     }
     let lines: Vec<_> = event.holds.iter().map(|hold| format!("{start} {}", hold_line(event.kind, hold))).collect();
     lines.join("\n")

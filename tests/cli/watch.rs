@@ -52,3 +52,18 @@ fn a_watch_needs_a_name_or_a_prefix_and_a_node() {
     run(&[], &["watch", "L", "--prefix", "L", nobody]).must_exit(2);
     assert!(run(&[], &["watch", "L", "--timeout=200ms", nobody]).must_exit(69).stderr.contains("127.0.0.1:1"));
 }
+
+#[test]
+fn a_watch_says_when_it_reaches_no_node_and_when_it_is_back() {
+    let mut cluster = Cluster::start(1);
+    let mut follower = Follower::at(&cluster.apis(), &["L", "--outages"]);
+    let state = follower.next();
+    cluster.node(1).kill();
+    let outage = follower.next();
+    assert_eq!([&outage["event"], &outage["id"]], [&"disconnected".into(), &state["id"]]);
+    assert!(outage["data"]["message"].as_str().unwrap().contains("127.0.0.1"), "{outage}");
+    cluster.node(1).start();
+    assert_eq!(follower.next()["event"], "reconnected");
+    run(&cluster.apis(), &["acquire", "L"]).must_exit(0);
+    assert!((0..2).any(|_| follower.next()["event"] == "held"));
+}

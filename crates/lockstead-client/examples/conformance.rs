@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 /// What is to be done, and all that can be said about it. Times are in seconds.
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a field of the protocol")]
 struct Request {
@@ -52,7 +52,15 @@ struct Request {
     reason: String,
     holder_is_dead: bool,
     count: usize,
+    outages: bool,
+    guard: Option<String>,
+    second: bool,
+    background: bool,
+    outer: Option<Box<Request>>,
+    inner: Option<Box<Request>>,
 }
+
+type Guards = HashMap<String, Guard>;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
@@ -62,11 +70,25 @@ async fn main() -> Result<(), Box<dyn Error>> {
     if let Ok(seconds) = env::var("LOCKSTEAD_TIMEOUT") {
         config.timeout = Duration::from_secs_f64(seconds.parse()?);
     }
-    let (client, mut guards, mut watch) = (Client::new(endpoints, config), HashMap::new(), None);
+    tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_writer(io::stderr).init();
+    let clients = [(); 2].map(|()| Client::new(endpoints.clone(), config.clone()));
+    let (mut guards, mut watch, mut started) = (Guards::new(), None, None);
     // This blocks no thread but the main one: others renew the guards' locks.
     for line in io::stdin().lines() {
         let request: Request = serde_json::from_str(&line?)?;
+        let client = clients[usize::from(request.second)].clone();
         let answer = match request.op.as_str() {
+            _ if request.background => {
+                let key = key_of(&request);
+                let mut own: Guards = guards.remove_entry(&key).into_iter().collect();
+                started = Some(tokio::spawn(async move { (carry_out(&client, &mut own, request).await, own) }));
+                Ok(json!({}))
+            }
+            "join" => {
+                let (answer, own) = started.take().ok_or("no call was started")?.await?;
+                guards.extend(own);
+                answer
+            }
             "watch" | "next" | "unwatch" => follow(&client, &mut watch, request).await,
             _ => carry_out(&client, &mut guards, request).await,
         };
@@ -75,35 +97,42 @@ async fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-async fn carry_out(client: &Client, guards: &mut HashMap<String, Guard>, request: Request) -> Result<Value, Failure> {
-    let lock = lock_of(client, &request);
+async fn carry_out(client: &Client, guards: &mut Guards, request: Request) -> Result<Value, Failure> {
+    let (lock, key) = (lock_of(client, &request), key_of(&request));
     Ok(match request.op.as_str() {
         "acquire" => token_of(&acquire(client, &request).await?, &lock),
         "acquire_as" => token_of(&lock.acquire_as(request.owner).await?, &lock),
         "renew" => lock.renew(request.token).await.map(|_| json!({}))?,
         "release" => lock.release(request.token).await.map(|()| json!({}))?,
-        "lock" => keep(guards, request.name, lock.acquire_explained().await?),
+        "lock" => keep(guards, key, lock.acquire_explained().await?),
         "held" => {
-            let guard = &guards[&request.name];
+            let guard = &guards[&key];
             json!({"held": guard.is_held(), "valid_for": valid_for(guard), "reason": reason(guard)})
         }
         "lost" => {
-            let lost = timeout(Duration::from_secs_f64(request.within), guards[&request.name].lost()).await;
-            json!({"lost": lost.is_ok(), "reason": reason(&guards[&request.name])})
+            let lost = timeout(Duration::from_secs_f64(request.within), guards[&key].lost()).await;
+            json!({"lost": lost.is_ok(), "reason": reason(&guards[&key])})
         }
         "unlock" => {
-            let guard = guards.remove(&request.name).expect("a guard is released once");
+            let guard = guards.remove(&key).expect("a guard is released once");
             match request.result.as_deref() {
                 Some("done") => guard.done().await?,
                 Some(_) => guard.failed().await?,
+                None if request.keep > 0.0 => guard.keep(Duration::from_secs_f64(request.keep)).await?,
                 None => guard.release().await?,
             }
             json!({})
         }
         "lock_many" | "held_many" | "unlock_many" => many(client, guards, request).await?,
+        "nest" => {
+            let [outer, inner] = [request.outer, request.inner].map(|options| {
+                lock_of(client, &Request { name: request.name.clone(), ..*options.unwrap_or_default() })
+            });
+            outer.run(|_| inner.run(|_| async { json!({}) })).await??
+        }
         "job" => job(client, &request.name).await?,
         "with" if request.schedule.is_some() => run_job(&lock, &request).await?,
-        "with" if request.fails || request.keep > 0.0 => work_and_keep(&lock, &request).await?,
+        "with" if request.fails => work_and_fail(&lock, &request).await?,
         "with" => {
             let work = Duration::from_secs_f64(request.work);
             let fence = lock.run(|fence| async move {
@@ -142,31 +171,27 @@ async fn follow(client: &Client, open: &mut Option<Watch>, request: Request) -> 
     if let Some(watch) = open.as_mut().filter(|_| request.op == "next") {
         let event = watch.next().await?;
         let hold = event.holds.first().filter(|_| event.kind != EventKind::State);
-        return Ok(json!({"type": event.kind.as_str(), "id": event.id, "holds": event.holds, "hold": hold}));
+        return Ok(
+            json!({"type": event.kind.as_str(), "id": event.id, "holds": event.holds, "hold": hold, "message": event.message}),
+        );
     }
     *open = (request.op == "watch").then(|| {
         let watch = request.prefix.map_or_else(|| client.watch(&request.name), |prefix| client.watch_prefix(&prefix));
         let watch = if request.renewals { watch.renewals() } else { watch };
+        let watch = if request.outages { watch.outages() } else { watch };
         request.after.as_str().into_iter().fold(watch, Watch::after)
     });
     Ok(json!({}))
 }
 
-/// What `Lock::run` doesn't do: keeps the lock if the work succeeds, and releases it otherwise.
-async fn work_and_keep(lock: &Lock, request: &Request) -> Result<Value, Failure> {
+/// `Lock::run` can't tell that work has failed.
+async fn work_and_fail(lock: &Lock, request: &Request) -> Result<Value, Failure> {
     let guard = lock.acquire_explained().await?;
-    let fence = guard.fence();
     log_work(&request.name);
     if timeout(Duration::from_secs_f64(request.work), guard.lost()).await.is_ok() {
         return Err(RunError::Lost.into());
     }
-    if request.fails {
-        return Ok(guard.release().await.map(|()| json!({"failed": true}))?);
-    }
-    Ok(guard
-        .keep(Duration::from_secs_f64(request.keep))
-        .await
-        .map(|()| json!({"fence": fence, "names": lock.names()}))?)
+    Ok(guard.release().await.map(|()| json!({"failed": true}))?)
 }
 
 async fn run_job(lock: &Lock, request: &Request) -> Result<Value, Failure> {
@@ -213,7 +238,7 @@ fn log_work(name: &str) {
 }
 
 /// Takes, counts or releases the guards whose names begin with a prefix.
-async fn many(client: &Client, guards: &mut HashMap<String, Guard>, mut request: Request) -> Result<Value, Failure> {
+async fn many(client: &Client, guards: &mut Guards, mut request: Request) -> Result<Value, Failure> {
     let prefix = request.prefix.clone().unwrap_or_default();
     match request.op.as_str() {
         "lock_many" => {
@@ -234,6 +259,10 @@ async fn many(client: &Client, guards: &mut HashMap<String, Guard>, mut request:
     Ok(json!({}))
 }
 
+fn key_of(request: &Request) -> String {
+    request.guard.as_ref().unwrap_or(&request.name).clone()
+}
+
 fn reason(guard: &Guard) -> Option<&'static str> {
     guard.lost_reason().map(|reason| reason.as_str())
 }
@@ -246,6 +275,9 @@ fn lock_of(client: &Client, request: &Request) -> Lock {
     }
     if request.keep > 0.0 {
         lock = lock.will_keep(Duration::from_secs_f64(request.keep));
+    }
+    if !request.owner.is_empty() && request.op != "acquire_as" {
+        lock = lock.request_id(format!("the request id of {}", request.owner));
     }
     if request.shared {
         lock = lock.shared();
@@ -273,7 +305,7 @@ fn token_of(granted: &Granted, lock: &Lock) -> Value {
     json!({"token": granted.token().as_str(), "names": lock.names()})
 }
 
-fn keep(guards: &mut HashMap<String, Guard>, name: String, guard: Guard) -> Value {
+fn keep(guards: &mut Guards, name: String, guard: Guard) -> Value {
     let mut taken = json!({"fence": guard.fence(), "valid_for": valid_for(&guard), "names": guard.names()});
     if let Some(period) = guard.period() {
         taken["period"] = json!(time_text(period));

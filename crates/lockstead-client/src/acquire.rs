@@ -27,6 +27,7 @@ use crate::endpoint::Endpoint;
 use crate::error::CallError;
 use crate::lease::Lease;
 use crate::outcome::{AcquireOutcome, Granted, Held, Reply};
+use crate::process::Repeatable;
 use crate::random;
 use crate::request::{Acquire, Wait};
 use crate::share::{Kind, LateAnswers, Share};
@@ -135,10 +136,12 @@ impl Client {
         Ok(None)
     }
 
-    /// Releases a grant that nobody will use.
-    async fn give_back(&self, grant: &AcquireAnswer) {
-        if let Err(error) = self.release(&grant.name, grant.token).await {
-            tracing::debug!("an unused grant of {:?} expires by itself: {error}", grant.name);
+    /// Releases a grant that its call will not use, unless a guard has it from the same request id.
+    async fn give_back(&self, grant: &AcquireAnswer, repeatable: Option<Repeatable>) {
+        let token = grant.token.into();
+        let claimed = repeatable.map(|request| request.begin_use().claim_release(self, &token));
+        if !matches!(claimed, Some(None)) {
+            self.release_unused(&grant.name, token).await;
         }
     }
 }
@@ -161,8 +164,9 @@ impl<'a> Pending<'a> {
     #[inline(never)]
     fn send(&self) -> BoxFuture<'_, Result<Reply<AcquireOutcome>, CallError>> {
         Box::pin(async move {
-            if self.can_be_repeated() {
+            if let Some(repeatable) = self.repeatable() {
                 self.client.shared.withdrawals.until_over(self.lowest_name()).await;
+                repeatable.until_released().await;
             }
             let reply = self.send_in_turns().await;
             match &reply {
@@ -248,9 +252,9 @@ impl<'a> Pending<'a> {
     fn release_others(&self, decided: &Decided, granted: &Granted) {
         let grants = decided.others.iter().filter_map(|said| serde_json::from_slice::<AcquireAnswer>(&said.body).ok());
         for grant in grants.filter(|grant| grant.fence != granted.answer.fence && self.request.owner.is_none()) {
-            let (client, running) = (self.client.clone(), self.announce_withdrawal());
+            let (client, running, repeatable) = (self.client.clone(), self.announce_withdrawal(), self.repeatable());
             self.runtime.spawn(async move {
-                client.give_back(&grant).await;
+                client.give_back(&grant, repeatable).await;
                 drop(running);
             });
         }
@@ -270,7 +274,7 @@ impl<'a> Pending<'a> {
                     && let Ok(grant) = serde_json::from_slice::<AcquireAnswer>(&said.body)
                     && Some(grant.fence) != own
                 {
-                    client.give_back(&grant).await;
+                    client.give_back(&grant, None).await;
                 }
             };
             join_all(late.into_iter().map(release)).await;
@@ -289,14 +293,14 @@ impl<'a> Pending<'a> {
         Some(self.runtime.spawn(async move {
             let found = Pending::new(&client, &request, &terms, &request_id, Unseen::IsKept).send_in_turns().await;
             if let Ok(Reply { outcome: AcquireOutcome::Granted(granted), .. }) = found {
-                client.give_back(&granted.answer).await;
+                client.give_back(&granted.answer, Repeatable::of(&request, &terms)).await;
             }
             drop(running);
         }))
     }
 
     fn announce_withdrawal(&self) -> Option<watch::Receiver<()>> {
-        self.can_be_repeated().then(|| self.client.shared.withdrawals.begin(self.lowest_name()))
+        self.request.request_id.is_some().then(|| self.client.shared.withdrawals.begin(self.lowest_name()))
     }
 
     /// The same for all requests that can get the same grant, in whichever order they name their locks.
@@ -304,9 +308,9 @@ impl<'a> Pending<'a> {
         self.terms.names(self.request).min().unwrap_or(&self.request.name)
     }
 
-    /// Whether another call can get a grant that is being released.
-    fn can_be_repeated(&self) -> bool {
-        self.request.request_id.is_some()
+    /// Set if another call can get the same grant.
+    fn repeatable(&self) -> Option<Repeatable> {
+        Repeatable::of(self.request, self.terms)
     }
 }
 

@@ -190,7 +190,14 @@ impl Carrier {
         {
             return batch.tell_each(said, answer);
         }
-        self.router.batch_failed(endpoint);
+        // A node that is down, or has no leader, would have failed single calls too.
+        let is_down = match &response {
+            Ok(said) => said.status == StatusCode::SERVICE_UNAVAILABLE && said.cluster.is_some(),
+            Err(silence) => matches!(silence, Silence::NotSent(_)),
+        };
+        if !is_down {
+            self.router.batch_failed(endpoint);
+        }
         batch.tell_all(&match response {
             // As from an older node. If the refusal is meant for every call, each will get it.
             Ok(said) if said.status.is_client_error() => Share::GoAlone,

@@ -122,6 +122,12 @@ impl Watch {
         Self { watch: self.watch.renewals(), ..self }
     }
 
+    /// Reports when the watch reaches no node, and when it does again: [`crate::Watch::outages`].
+    #[must_use]
+    pub fn outages(self) -> Self {
+        Self { watch: self.watch.outages(), ..self }
+    }
+
     /// Begins after the event with this id: [`crate::Watch::after`].
     #[must_use]
     pub fn after(self, id: impl Into<String>) -> Self {

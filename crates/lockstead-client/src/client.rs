@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -27,6 +27,7 @@ use crate::files::directory_of;
 use crate::hold::Turns;
 use crate::lease::Lease;
 use crate::outcome::{GetOutcome, ReleaseOutcome, RenewOutcome, Renewed, Reply};
+use crate::process;
 use crate::request::{Claim, Freshness, Renew, whole_ms};
 use crate::route::Router;
 use crate::share::Kind;
@@ -80,6 +81,8 @@ pub(crate) struct Shared {
     pub(crate) withdrawals: Withdrawals,
     /// The longest keep that the cluster has allowed.
     pub(crate) longest_keep_ms: AtomicU64,
+    /// Whether a task was warned that it waits for itself.
+    pub(crate) has_warned_of_own_wait: AtomicBool,
 }
 
 impl Client {
@@ -114,12 +117,30 @@ impl Client {
         self.router.endpoints()
     }
 
-    /// Ends a hold. If another try may have done so, "not holder" counts as released.
+    /// Whether a lock of this client is the lock of that name of the other, as far as they know.
+    pub(crate) fn has_the_locks_of(&self, other: &Self) -> bool {
+        match self.router.cluster().zip(other.router.cluster()) {
+            Some((own, others)) => own == others,
+            None => self.directory == other.directory && self.endpoints() == other.endpoints(),
+        }
+    }
+
+    /// Ends a hold. If another try may have done so, "not holder" counts as released. Guards of this process that have the
+    /// token are lost.
     ///
     /// # Errors
     /// [`CallError`].
     pub async fn release(&self, name: &str, token: impl Into<Secret>) -> Result<Reply<ReleaseOutcome>, CallError> {
-        self.release_with(name, token.into(), None).await
+        let token = token.into();
+        process::lose_guards(name, &token);
+        self.release_with(name, token, None).await
+    }
+
+    /// Releases a grant that nobody will use.
+    pub(crate) async fn release_unused(&self, name: &str, token: Secret) {
+        if let Err(error) = self.release_with(name, token, None).await {
+            tracing::debug!("an unused grant of {name:?} expires by itself: {error}");
+        }
     }
 
     /// A future is compiled in each crate that polls it. Boxed, the frequent calls are compiled and optimised here.

@@ -8,11 +8,11 @@ use lockstead_flock::FileLock;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
-use crate::client::Client;
 use crate::error::{CallError, ReleaseError};
-use crate::hold::{End, Hold, Loss, LostReason, until_over};
+use crate::hold::{End, Hold, LostReason, until_over};
 use crate::lease::Lease;
 use crate::outcome::Granted;
+use crate::process::{Asking, Member, Membership, Repeatable};
 use crate::run_job::Unconfirmed;
 use crate::terms::AcquireTerms;
 
@@ -26,12 +26,12 @@ use crate::terms::AcquireTerms;
 #[derive(Debug)]
 pub struct Guard {
     fence: u64,
-    names: Vec<String>,
+    /// It comes before `end`, so that a guard that is dropped no longer counts when its lock is released.
+    membership: Membership,
     period: Option<SystemTime>,
     /// Why the lock can't be kept after its work, if it is not exclusive or has a schedule.
     keep_refusal: Option<Box<CallError>>,
     lease: watch::Receiver<Lease>,
-    loss: Arc<Loss>,
     /// If this is dropped, the lock is released.
     end: oneshot::Sender<End>,
     /// Renews the lock, then releases or keeps it.
@@ -41,28 +41,30 @@ pub struct Guard {
 impl Guard {
     /// Starts to renew what was granted.
     pub(crate) fn of_grant(
-        client: Client,
+        asking: Asking,
         granted: &Granted,
-        names: Vec<String>,
         terms: &AcquireTerms,
         period: Option<SystemTime>,
     ) -> Self {
         let (end, given_up) = oneshot::channel();
-        let hold = Hold::new(client, granted);
+        let (hold, shared) =
+            (Hold::new(asking.client.clone(), granted), asking.repeatable.as_ref().map(Repeatable::begin_use));
         let (lease, loss) = (hold.lease.subscribe(), Arc::clone(&hold.loss));
-        let keeper = tokio::spawn(hold.renew_until(given_up));
+        let membership =
+            Member { asking, token: Some(granted.answer.token.into()), lease: hold.lease.clone(), loss }.join();
+        let keeper = tokio::spawn(hold.renew_until(given_up, shared));
         let keep_refusal = terms.check_keep().err().map(Box::new);
-        Self { fence: granted.answer.fence.0, names, period, keep_refusal, lease, loss, end, keeper }
+        Self { fence: granted.answer.fence.0, membership, period, keep_refusal, lease, end, keeper }
     }
 
     /// Holds a lock in a file. The kernel does it, so there is nothing to renew.
-    pub(crate) fn of_file(lock: FileLock, names: Vec<String>) -> Self {
+    pub(crate) fn of_file(asking: Asking, lock: FileLock) -> Self {
         let fence = lock.fence();
         let (never_lost, lease) = watch::channel(Lease::endless());
+        let membership = Member { asking, token: None, lease: never_lost, loss: Arc::default() }.join();
         let (end, given_up) = oneshot::channel();
         let keeper = tokio::spawn(async move {
             let end = given_up.await;
-            drop(never_lost);
             let released = lock.release().map_err(|error| ReleaseError::from(CallError::File(error.to_string())));
             match end {
                 Ok(End::Keep(_)) => {
@@ -71,7 +73,7 @@ impl Guard {
                 Ok(End::Release(_)) | Err(_) => released,
             }
         });
-        Self { fence, names, period: None, keep_refusal: None, lease, loss: Arc::default(), end, keeper }
+        Self { fence, membership, period: None, keep_refusal: None, lease, end, keeper }
     }
 
     /// The number to send with every write to what the lock protects. It rises with each grant, and stays through
@@ -84,7 +86,7 @@ impl Guard {
     /// The locks that it holds, in the order given: one, and those of [`crate::Lock::also`].
     #[must_use]
     pub fn names(&self) -> &[String] {
-        &self.names
+        &self.membership.member.asking.names
     }
 
     /// The start of the period that this run is for, if the lock has a [`crate::Lock::schedule`].
@@ -102,7 +104,7 @@ impl Guard {
     /// Why the lock is lost; `None` while it is held.
     #[must_use]
     pub fn lost_reason(&self) -> Option<LostReason> {
-        (!self.is_held()).then(|| self.loss.reason().clone())
+        (!self.is_held()).then(|| self.membership.member.loss.reason().clone())
     }
 
     /// How long to count on the lock if no further renewal succeeds.
@@ -166,7 +168,8 @@ impl Guard {
 
     /// Begins at once. The future only brings the outcome.
     fn end(self, end: End) -> impl Future<Output = Result<(), ReleaseError>> {
-        let Self { end: sender, keeper, .. } = self;
+        let Self { membership, end: sender, keeper, .. } = self;
+        drop(membership);
         let _ended_with_the_runtime = sender.send(end);
         async { keeper.await.unwrap_or_else(|_| Err(CallError::shut_down().into())) }
     }

@@ -16,6 +16,7 @@ use crate::error::{CallError, ReleaseError};
 use crate::keep::{KEEP_MIN, keep};
 use crate::lease::Lease;
 use crate::outcome::{Granted, ReleaseOutcome, RenewOutcome};
+use crate::process::Counted;
 use crate::request::{Claim, Renew};
 use crate::route::Router;
 use crate::tries::SILENCE;
@@ -112,6 +113,12 @@ impl Loss {
         let last_trouble = || self.router.as_ref().and_then(|router| router.trouble());
         self.reason.get_or_init(|| LostReason::Expired { last_trouble: last_trouble() })
     }
+
+    /// Ends a lease before its time.
+    pub(crate) fn end(&self, reason: LostReason, lease: &watch::Sender<Lease>) {
+        self.reason.get_or_init(|| reason);
+        lease.send_modify(Lease::end);
+    }
 }
 
 impl Default for Turns {
@@ -156,10 +163,16 @@ impl Hold {
         }
     }
 
-    /// Renews until the guard is gone, then keeps the lock or releases it: nothing is sent after that.
-    pub(crate) async fn renew_until(self, given_up: oneshot::Receiver<End>) -> Result<(), ReleaseError> {
+    /// Renews until the guard is gone, then keeps the lock or releases it: nothing is sent after that. `shared` is set if
+    /// other guards may have the same token.
+    pub(crate) async fn renew_until(
+        self,
+        given_up: oneshot::Receiver<End>,
+        shared: Option<Counted>,
+    ) -> Result<(), ReleaseError> {
         let renewing = async {
-            self.renew_while_held().await;
+            // Another guard may keep the lock. Its TTL is then the length of that, which no renewal must start again.
+            self.renew_while_held(shared.is_some().then_some(self.ttl)).await;
             tracing::warn!("the lock {:?} is lost: {}", self.name, self.loss.reason());
             pending::<()>().await;
         };
@@ -167,6 +180,23 @@ impl Hold {
             biased;
             end = given_up => end.unwrap_or(End::Release(None)),
             () = renewing => End::Release(None),
+        };
+        let end =
+            if matches!(end, End::Keep(length) if self.left_of(length) < KEEP_MIN) { End::Release(None) } else { end };
+        let _releasing = match (shared, end) {
+            (Some(shared), End::Keep(length)) => {
+                shared.keep(&self.token, self.left_of(length));
+                Some(shared)
+            }
+            (Some(shared), _) => match shared.claim_release(&self.client, &self.token) {
+                None if self.lease.borrow().valid_for().is_zero() => return Err(ReleaseError::NotHolder),
+                None if matches!(end, End::Release(Some(JobResult::Done))) => {
+                    return Err(CallError::wrong("another guard with this request id still runs the job").into());
+                }
+                None => return Ok(()),
+                releasing => releasing,
+            },
+            (None, _) => None,
         };
         let _turn = self.client.shared.turns.of_an_end(self.silence()).await;
         match end {
@@ -176,12 +206,13 @@ impl Hold {
         }
     }
 
+    /// What is left of a time that counts from the grant.
+    fn left_of(&self, length: Duration) -> Duration {
+        length.saturating_sub(Moment::now().since(self.granted))
+    }
+
     async fn keep_for(&self, length: Duration) -> Result<(), ReleaseError> {
-        let left = length.saturating_sub(Moment::now().since(self.granted));
-        if left < KEEP_MIN {
-            return self.release(None).await;
-        }
-        match keep(length, left, |ttl| self.renew_as_done(ttl)).await? {
+        match keep(length, self.left_of(length).max(KEEP_MIN), |ttl| self.renew_as_done(ttl)).await? {
             RenewOutcome::Renewed(_) => Ok(()),
             RenewOutcome::NotHolder => Err(ReleaseError::NotHolder),
         }
@@ -241,8 +272,8 @@ impl Hold {
     }
 
     /// Renews at a quarter of the TTL, then asks again every second (or eighth of the TTL) until a node answers.
-    async fn renew_while_held(&self) {
-        let request = self.renewal();
+    async fn renew_while_held(&self, ttl: Option<Duration>) {
+        let request = Renew { ttl, ..self.renewal() };
         let mut lease = self.lease.subscribe();
         loop {
             let known = *lease.borrow_and_update();
@@ -259,8 +290,8 @@ impl Hold {
             match renewal {
                 Ok(RenewOutcome::Renewed(renewed)) => self.prolong(renewed.lease),
                 // Another cluster at the same address is this one, restored: its old locks are over.
-                Err(CallError::OtherCluster { .. }) => return self.end(LostReason::WrongCluster),
-                Ok(RenewOutcome::NotHolder) => return self.end(LostReason::NotHolder),
+                Err(CallError::OtherCluster { .. }) => return self.loss.end(LostReason::WrongCluster, &self.lease),
+                Ok(RenewOutcome::NotHolder) => return self.loss.end(LostReason::NotHolder, &self.lease),
                 Err(error) => {
                     if let CallError::BadRequest(_) = error {
                         self.client.router.set_trouble(error.to_string());
@@ -284,11 +315,6 @@ impl Hold {
             }
             goes_on
         });
-    }
-
-    fn end(&self, reason: LostReason) {
-        self.loss.reason.get_or_init(|| reason);
-        self.lease.send_modify(Lease::end);
     }
 }
 

@@ -104,6 +104,7 @@ mod members;
 mod not_acquired;
 mod operate;
 mod outcome;
+mod process;
 mod random;
 mod request;
 mod route;

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::future::{Future, pending};
 use std::pin::pin;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 use std::{env, process};
 
+use futures::future::OptionFuture;
 use lockstead_api::Secret;
 use rustix::system::uname;
 use tokio::sync::oneshot;
@@ -18,6 +20,7 @@ use crate::files;
 use crate::guard::Guard;
 use crate::not_acquired::NotAcquired;
 use crate::outcome::{Granted, ReleaseOutcome, RenewOutcome, Renewed};
+use crate::process::{Asking, Repeatable, Taker, is_in_its_own_way};
 use crate::request::{Acquire, Claim, Renew, Wait};
 use crate::schedule::parse_time;
 use crate::terms::AcquireTerms;
@@ -107,7 +110,7 @@ impl Lock {
     }
 
     /// Takes this lock too, on the same terms: all or none, with one token and one fence. Up to 64 locks in all, in any
-    /// order. Such a wait starts again at the end of the queues every 50 s.
+    /// order.
     #[must_use]
     pub fn also(mut self, name: impl Into<String>) -> Self {
         self.terms.also.push(name.into());
@@ -130,8 +133,8 @@ impl Lock {
         self
     }
 
-    /// As [`Lock::unless_done`], for work that will end with [`Guard::keep`] for `length`. If the cluster does not keep
-    /// locks for so long, [`Lock::acquire`] is refused, before any work has begun.
+    /// As [`Lock::unless_done`], for work that keeps its lock for `length`: [`Lock::run`] does that, and a guard has
+    /// [`Guard::keep`]. If the cluster does not keep locks for so long, the acquire is refused, before any work has begun.
     #[must_use]
     pub fn will_keep(self, length: Duration) -> Self {
         Self { keep: Some(length), ..self.unless_done() }
@@ -171,7 +174,7 @@ impl Lock {
     }
 
     /// An acquire repeated with the same id gets the same lock, token and fence again: 16 to 128 bytes, a secret. Random
-    /// by default.
+    /// by default. Guards of one process that share an id don't exclude each other, and the last of them releases the lock.
     #[must_use]
     pub fn request_id(mut self, request_id: impl Into<String>) -> Self {
         self.request.request_id = Some(request_id.into());
@@ -203,9 +206,9 @@ impl Lock {
             return self.acquire_explained_unless(pending()).await?.ok_or_else(|| CallError::shut_down().into());
         }
         let (mut caller, answer) = oneshot::channel();
-        let lock = self.clone();
+        let (lock, taker) = (self.clone(), Taker::current());
         tokio::spawn(async move {
-            let acquired = lock.acquire_explained_unless(caller.closed()).await;
+            let acquired = lock.acquire_for(taker, caller.closed()).await;
             // If nobody takes the guard, it is dropped and so released.
             let _nobody = caller.send(acquired);
         });
@@ -229,19 +232,41 @@ impl Lock {
         &self,
         given_up: impl Future<Output = ()>,
     ) -> Result<Option<Guard>, NotAcquired> {
+        self.acquire_for(Taker::current(), given_up).await
+    }
+
+    async fn acquire_for(
+        &self,
+        taker: Taker,
+        given_up: impl Future<Output = ()>,
+    ) -> Result<Option<Guard>, NotAcquired> {
+        let repeatable = Repeatable::of(&self.request, &self.terms);
+        let asking =
+            Asking { client: self.client.clone(), names: self.names(), share: self.terms.share(), taker, repeatable };
+        self.warn_if_it_waits_for_itself(&asking);
         if let Some(directory) = &self.client.directory {
             let locked = files::acquire(directory, &self.request, &self.terms);
             return tokio::select! {
                 biased;
-                locked = locked => Ok(Some(Guard::of_file(locked?, self.names()))),
+                locked = locked => Ok(Some(Guard::of_file(asking, locked?))),
                 () = given_up => Ok(None),
             };
         }
         let mut given_up = pin!(given_up);
-        let request = tokio::select! {
+        let prepared = async {
+            let request = self.checked(self.request.clone()).await?;
+            let in_flight = OptionFuture::from(asking.repeatable.as_ref().map(Repeatable::begin_acquire)).await;
+            Ok::<_, CallError>((request, in_flight))
+        };
+        let (request, mut in_flight) = tokio::select! {
             biased;
-            request = self.checked(self.request.clone()) => request?,
+            prepared = prepared => prepared?,
             () = &mut given_up => return Ok(None),
+        };
+        // The withdrawal of this acquire must not be put off for its sake.
+        let given_up = async {
+            given_up.await;
+            drop(in_flight.take());
         };
         let terms = AcquireTerms { schedule: self.terms.schedule.settled()?, ..self.terms.clone() };
         let reply = self.client.acquire_or_withdraw(&request, &terms, Unseen::IsReleased, given_up).await?;
@@ -253,16 +278,32 @@ impl Lock {
         })?;
         let said = self.is_scheduled().then(|| serde_json::from_slice::<lockstead_api::Granted>(&reply.body).ok());
         let period = said.flatten().and_then(|said| parse_time(said.period.as_deref()));
-        Ok(Some(Guard::of_grant(self.client.clone(), granted, self.names(), &terms, period)))
+        Ok(Some(Guard::of_grant(asking, granted, &terms, period)))
+    }
+
+    /// A client warns only once, because a task that hands its guards to other tasks does nothing wrong.
+    fn warn_if_it_waits_for_itself(&self, asking: &Asking) {
+        let has_warned = &self.client.shared.has_warned_of_own_wait;
+        if self.request.wait.length() != Some(Duration::ZERO)
+            && !has_warned.load(Ordering::Relaxed)
+            && let Some(name) = asking.names.iter().find(|name| is_in_its_own_way(asking, name))
+        {
+            has_warned.store(true, Ordering::Relaxed);
+            tracing::warn!(
+                "this task has taken the lock {name:?} already, so it waits for itself unless it has passed that guard on"
+            );
+        }
     }
 
     /// Takes the lock, runs `work` with its fence, and releases it. If the lock is lost, `work` is dropped at its next
     /// `.await`. Code that blocks is not stopped: look at [`Guard::is_held`] there.
     ///
-    /// This can't tell whether `work` has succeeded, so a [`Lock::schedule`] needs [`Lock::run_job`].
+    /// This can't tell whether `work` has succeeded, so a [`Lock::schedule`] needs [`Lock::run_job`]. With
+    /// [`Lock::will_keep`], the lock is kept once `work` has returned, even if its value is an `Err`. To let another host
+    /// try again after an error, use a guard.
     ///
     /// # Errors
-    /// [`RunError`].
+    /// [`RunError`]. A lock that can't be kept counts as lost: the work may run again.
     pub async fn run<T, F: Future<Output = T>>(&self, work: impl FnOnce(u64) -> F) -> Result<T, RunError> {
         if self.is_scheduled() {
             let wrong = CallError::wrong("run can't tell a success from a failure: with a schedule, use run_job");
@@ -275,6 +316,10 @@ impl Lock {
             done = work(guard.fence()) => done,
         };
         let was_held = guard.is_held();
+        if let Some(length) = self.keep.filter(|_| was_held) {
+            let warn = |error: &ReleaseError| tracing::warn!("the lock {:?} can't be kept: {error}", self.request.name);
+            return guard.keep(length).await.inspect_err(warn).map(|()| done).map_err(|_| RunError::Lost);
+        }
         // If it is not answered, the TTL ends the lock.
         let _ended_in_any_case = guard.release().await;
         if was_held { Ok(done) } else { Err(RunError::Lost) }

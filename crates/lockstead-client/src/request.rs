@@ -14,8 +14,7 @@ pub enum Wait {
     /// Not at all.
     #[default]
     No,
-    /// This long. Longer than 50 s becomes several requests, which keep their place unless they are for
-    /// several locks.
+    /// This long. Longer than 50 s becomes several requests, which keep their place.
     UpTo(Duration),
     /// Until it is there, over any trouble.
     Forever,

@@ -3,6 +3,7 @@
 use std::iter::once;
 
 use lockstead_api::{AcquireRequest, ErrorCode, LockMode};
+use lockstead_core::Share;
 
 use crate::error::{CallError, Refusal};
 use crate::request::Acquire;
@@ -30,6 +31,12 @@ impl AcquireTerms {
     /// All locks of a request, in the order given.
     pub(crate) fn names<'a>(&'a self, request: &'a Acquire) -> impl Iterator<Item = &'a String> {
         once(&request.name).chain(&self.also)
+    }
+
+    /// What a request takes of each of its locks. Terms that the cluster will refuse count as exclusive.
+    pub(crate) fn share(&self) -> Share {
+        let semaphore = self.limit.and_then(|limit| Share::semaphore(self.permits.unwrap_or(1), limit));
+        if self.shared { Share::SHARED } else { semaphore.unwrap_or(Share::EXCLUSIVE) }
     }
 
     /// Refuses options that don't go together. The cluster checks the ranges.

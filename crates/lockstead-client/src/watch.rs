@@ -8,6 +8,7 @@ use hyper::body::Incoming;
 use lockstead_api::{
     ErrorCode, HISTORY_PATH, LockHistory, REQUEST_GRACE_MS, WATCH_BEAT_MS, WATCH_PATH, WatchState, WatchedHold,
 };
+use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::backoff::Backoff;
@@ -58,6 +59,17 @@ pub struct Watch {
     /// The position of the next endpoint to try, modulo their number.
     turn: usize,
     backoff: Backoff,
+    outages: Outages,
+    /// How many tries have brought nothing since the last block.
+    tries_in_vain: usize,
+}
+
+/// Whether the program wants to hear of outages, and what it was told last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Outages {
+    NotWanted,
+    Connected,
+    Disconnected,
 }
 
 #[derive(Debug)]
@@ -66,6 +78,9 @@ struct Stream {
     unread: Bytes,
     reader: Reader,
     opened: Instant,
+    has_delivered: bool,
+    /// An event that has to wait behind [`EventKind::Reconnected`], with the id of its block.
+    held_back: Option<(Option<String>, Option<WatchEvent>)>,
 }
 
 /// An event of a [`Watch`].
@@ -76,10 +91,12 @@ pub struct WatchEvent {
     pub kind: EventKind,
     /// Give this to [`Watch::after`] to go on from here.
     pub id: String,
-    /// For [`EventKind::State`], all holds. Else the one that has changed. Name and fence identify a hold.
+    /// For [`EventKind::State`], all holds. Else the one that has changed, if any. Name and fence identify a hold.
     pub holds: Vec<WatchedHold>,
     /// The event's JSON, as it came.
     pub data: Bytes,
+    /// For [`EventKind::Disconnected`], what went wrong at the endpoints. Else it is empty.
+    pub message: String,
 }
 
 /// The kind of an event.
@@ -88,7 +105,7 @@ pub struct WatchEvent {
 pub enum EventKind {
     /// These are all holds: forget what you knew. It comes first, and again whenever events were missed.
     State,
-    /// The lock was granted.
+    /// The lock was granted, or its owner has replaced the labels.
     Held,
     /// The hold lasts longer. Only with [`Watch::renewals`].
     Renewed,
@@ -98,9 +115,14 @@ pub enum EventKind {
     Cooldown,
     /// The hold is gone.
     Ended,
+    /// Every endpoint was tried in vain, so what you know may be out of date. Only with [`Watch::outages`].
+    Disconnected,
+    /// A node answers again. What was missed comes next. Only with [`Watch::outages`].
+    Reconnected,
 }
 
 impl EventKind {
+    /// The kinds that nodes send.
     const ALL: [Self; 6] = [Self::State, Self::Held, Self::Renewed, Self::Done, Self::Cooldown, Self::Ended];
 
     /// Its name in the stream.
@@ -113,6 +135,8 @@ impl EventKind {
             Self::Done => "done",
             Self::Cooldown => "cooldown",
             Self::Ended => "ended",
+            Self::Disconnected => "disconnected",
+            Self::Reconnected => "reconnected",
         }
     }
 }
@@ -150,6 +174,8 @@ impl Watch {
             // Watchers spread over the nodes.
             turn: random::byte().into(),
             backoff: Backoff::new(),
+            outages: Outages::NotWanted,
+            tries_in_vain: 0,
         }
     }
 
@@ -161,6 +187,13 @@ impl Watch {
             self.path.push_str(FIELD);
         }
         self
+    }
+
+    /// Reports when the watch reaches no node any more, and when it does again: [`EventKind::Disconnected`] and
+    /// [`EventKind::Reconnected`].
+    #[must_use]
+    pub fn outages(self) -> Self {
+        Self { outages: Outages::Connected, ..self }
     }
 
     /// Begins after the event with this id. If the node no longer knows what came since, the first event is a state.
@@ -176,13 +209,26 @@ impl Watch {
     /// Once one has opened, the watch tries the endpoints for ever.
     pub async fn next(&mut self) -> Result<WatchEvent, CallError> {
         loop {
+            if self.has_outage_to_report() {
+                self.outages = Outages::Disconnected;
+                return Ok(self.notice(EventKind::Disconnected, self.client.router.trouble().unwrap_or_default()));
+            }
             let Some(stream) = &mut self.stream else {
-                self.stream = Some(self.open().await?);
+                self.stream = self.open().await?;
                 self.has_opened = true;
                 continue;
             };
-            match stream.next_block().await.and_then(|block| Ok((block.id.clone(), event_of(block)?))) {
+            let block = match stream.held_back.take() {
+                Some(block) => Ok(block),
+                None => stream.next_block().await.and_then(|block| Ok((block.id.clone(), event_of(block)?))),
+            };
+            match block {
+                Ok(block) if self.outages == Outages::Disconnected => {
+                    (stream.held_back, self.outages, self.tries_in_vain) = (Some(block), Outages::Connected, 0);
+                    return Ok(self.notice(EventKind::Reconnected, String::new()));
+                }
                 Ok((id, event)) => {
+                    (stream.has_delivered, self.tries_in_vain) = (true, 0);
                     self.last_id = id.or(self.last_id.take());
                     if let Some(event) = event {
                         return Ok(event);
@@ -190,6 +236,8 @@ impl Watch {
                 }
                 Err(Break::Ended(why)) => {
                     tracing::debug!("a watch moves to another node: {why}");
+                    self.tries_in_vain += usize::from(!stream.has_delivered);
+                    self.client.router.set_trouble(why);
                     if stream.opened.elapsed() >= STEADY_AFTER {
                         self.backoff = Backoff::new();
                     }
@@ -204,12 +252,23 @@ impl Watch {
         }
     }
 
+    fn has_outage_to_report(&self) -> bool {
+        self.outages == Outages::Connected && self.has_opened && self.tries_in_vain >= self.client.endpoints().len()
+    }
+
+    /// An event that comes from this client, and not from a node.
+    fn notice(&self, kind: EventKind, message: String) -> WatchEvent {
+        let data = if message.is_empty() { json!({}) } else { json!({"message": message}) };
+        let id = self.last_id.clone().unwrap_or_default();
+        WatchEvent { kind, id, holds: Vec::new(), data: data.to_string().into(), message }
+    }
+
     fn endpoint(&self) -> &Endpoint {
         &self.client.endpoints()[self.turn % self.client.endpoints().len()]
     }
 
-    /// Tries one endpoint after the other.
-    async fn open(&mut self) -> Result<Stream, CallError> {
+    /// Tries one endpoint after the other. `None` if there is an outage to report first.
+    async fn open(&mut self) -> Result<Option<Stream>, CallError> {
         let (begun, time_max, nodes) = (Instant::now(), self.client.config.timeout, self.client.endpoints().len());
         let after = self.last_id.as_deref().map(|id| format!("&after={}", percent_encoded(id))).unwrap_or_default();
         let call = Call { check: |_| false, ..Call::get_any(format!("{}{after}", self.path)) };
@@ -220,7 +279,7 @@ impl Watch {
         while nodes > 0 && (self.has_opened || begun.elapsed() <= time_max) {
             self.turn += 1;
             let trouble = match self.try_at(self.endpoint(), &call, opening_max).await {
-                Ok(Ok(stream)) => return Ok(stream),
+                Ok(Ok(stream)) => return Ok(Some(stream)),
                 Ok(Err(trouble)) => {
                     too_old = 0;
                     trouble
@@ -238,6 +297,10 @@ impl Watch {
             troubles.note(&self.client.router, self.endpoint(), trouble);
             if !self.has_opened && troubles.show_wrong_endpoints(&self.client.router, time_max) {
                 break;
+            }
+            self.tries_in_vain += usize::from(self.has_opened);
+            if self.has_outage_to_report() {
+                return Ok(None);
             }
             troubles.say_so_if_they_last(&self.client.router);
             sleep(self.backoff.next_pause()).await;
@@ -260,7 +323,8 @@ impl Watch {
             Err(odd @ (Silence::NotHttp | Silence::Odd(_))) => return Ok(Err(Trouble::Odd(odd.to_string()))),
         };
         if let Some(body) = sending.into_stream() {
-            return Ok(Ok(Stream { body, unread: Bytes::new(), reader: Reader::default(), opened: Instant::now() }));
+            let (unread, reader, opened) = (Bytes::new(), Reader::default(), Instant::now());
+            return Ok(Ok(Stream { body, unread, reader, opened, has_delivered: false, held_back: None }));
         }
         trouble_in(&said, call, None).map(Err).ok_or_else(|| refusal(endpoint, &said))
     }
@@ -304,5 +368,5 @@ fn event_of(Block { event, data, id }: Block) -> Result<Option<WatchEvent>, Brea
         _ => serde_json::from_slice(&data).map(|hold| vec![hold]),
     };
     let holds = holds.map_err(|error| Break::Garbage(format!("the event {event}: {error}")))?;
-    Ok(Some(WatchEvent { kind, id: id.unwrap_or_default(), holds, data: data.into() }))
+    Ok(Some(WatchEvent { kind, id: id.unwrap_or_default(), holds, data: data.into(), message: String::new() }))
 }

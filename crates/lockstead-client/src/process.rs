@@ -1,0 +1,275 @@
+//! The guards of this process, over all its clients.
+//!
+//! Guards with one request id have one token, so only the last of them may release it.
+//!
+//! Invariants:
+//! 1. A token is not released while another guard holds it, or while an acquire that may bring it is in flight.
+//! 2. No acquire with a request id begins while a release for that id is in flight.
+
+use std::collections::HashMap;
+use std::fmt;
+use std::pin::pin;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::thread::{self, ThreadId};
+use std::time::Duration;
+
+use lockstead_api::Secret;
+use lockstead_core::Share;
+use tokio::sync::{Notify, watch};
+use tokio::task;
+
+use crate::client::Client;
+use crate::clock::Moment;
+use crate::hold::{Loss, LostReason};
+use crate::lease::Lease;
+use crate::request::Acquire;
+use crate::terms::AcquireTerms;
+
+static REGISTRY: LazyLock<Mutex<Registry>> = LazyLock::new(Mutex::default);
+/// Rings when a call in flight has ended.
+static CALL_ENDED: Notify = Notify::const_new();
+
+#[derive(Default)]
+struct Registry {
+    /// The guards under each of their names, by their numbers.
+    guards: HashMap<String, HashMap<u64, Arc<Member>>>,
+    /// Only for request ids that are in use.
+    calls: HashMap<Repeatable, Calls>,
+}
+
+/// A request that gets the same token each time: the lowest of its names, and the caller's request id.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(crate) struct Repeatable {
+    name: String,
+    request_id: String,
+}
+
+#[derive(Default)]
+struct Calls {
+    acquires: usize,
+    releases: usize,
+    /// Guards, and releases that are put off.
+    users: usize,
+    /// A token that a guard has kept, since when, and for how long.
+    kept: Option<(Secret, Moment, Duration)>,
+}
+
+/// The task that takes a lock, or its thread if it is in no task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Taker {
+    Task(task::Id),
+    Thread(ThreadId),
+}
+
+/// An acquire for a guard.
+#[derive(Debug)]
+pub(crate) struct Asking {
+    pub(crate) client: Client,
+    pub(crate) names: Vec<String>,
+    pub(crate) share: Share,
+    pub(crate) taker: Taker,
+    pub(crate) repeatable: Option<Repeatable>,
+}
+
+/// A guard, as the registry knows it.
+#[derive(Debug)]
+pub(crate) struct Member {
+    pub(crate) asking: Asking,
+    /// `None` for a lock in a file.
+    pub(crate) token: Option<Secret>,
+    pub(crate) lease: watch::Sender<Lease>,
+    pub(crate) loss: Arc<Loss>,
+}
+
+/// Keeps a guard in the registry until it is dropped.
+#[derive(Debug)]
+pub(crate) struct Membership {
+    number: u64,
+    pub(crate) member: Arc<Member>,
+}
+
+/// Counts a use of a request id until it is dropped.
+pub(crate) struct Counted {
+    request: Repeatable,
+    count: fn(&mut Calls) -> &mut usize,
+}
+
+/// Whether a token may be released now.
+enum Release {
+    /// Yes. Acquires wait until this is dropped.
+    Now(Counted),
+    /// Not before the acquires in flight have ended.
+    Later,
+    /// No: another guard holds it, or has kept it.
+    NotAtAll,
+}
+
+fn registry() -> MutexGuard<'static, Registry> {
+    REGISTRY.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Waits until `attempt` gives something. It is made again whenever a call has ended.
+async fn until<T>(attempt: impl Fn(&mut Registry) -> Option<T>) -> T {
+    loop {
+        let mut ended = pin!(CALL_ENDED.notified());
+        ended.as_mut().enable();
+        let found = attempt(&mut registry());
+        if let Some(found) = found {
+            return found;
+        }
+        ended.await;
+    }
+}
+
+/// Ends the guards of a token that is about to be released without them.
+pub(crate) fn lose_guards(name: &str, token: &Secret) {
+    for guard in registry().holding(name).filter(|guard| guard.token.as_ref() == Some(token)) {
+        guard.loss.end(LostReason::NotHolder, &guard.lease);
+    }
+}
+
+/// Whether the guards that a task has made leave its next acquire no room on a lock.
+pub(crate) fn is_in_its_own_way(asker: &Asking, name: &str) -> bool {
+    let registry = registry();
+    let is_own = |guard: &&Asking| guard.taker == asker.taker && guard.client.has_the_locks_of(&asker.client);
+    let is_repeated = |guard: &&Asking| guard.repeatable.is_some() && guard.repeatable == asker.repeatable;
+    let own: Vec<_> = registry.holding(name).map(|guard| &guard.asking).filter(is_own).collect();
+    let shares = || own.iter().map(|guard| guard.share).chain([asker.share]);
+    let permits: u64 = shares().map(|share| u64::from(share.permits())).sum();
+    !own.iter().any(is_repeated) && shares().filter_map(Share::limit).any(|limit| permits > limit.into())
+}
+
+impl Registry {
+    fn holding(&self, name: &str) -> impl Iterator<Item = &Member> {
+        let guards = self.guards.get(name).into_iter().flat_map(HashMap::values);
+        guards.map(AsRef::as_ref).filter(|guard| !guard.lease.borrow().valid_for().is_zero())
+    }
+
+    fn count(&mut self, request: &Repeatable, count: fn(&mut Calls) -> &mut usize) -> Counted {
+        *count(self.calls.entry(request.clone()).or_default()) += 1;
+        Counted { request: request.clone(), count }
+    }
+
+    fn release(&mut self, request: &Repeatable, token: &Secret) -> Release {
+        let calls = self.calls.get(request);
+        let kept = calls.and_then(|calls| calls.kept.as_ref());
+        if kept.is_some_and(|(kept, since, length)| kept == token && Moment::now().since(*since) < *length)
+            || self.holding(&request.name).any(|guard| guard.token.as_ref() == Some(token))
+        {
+            Release::NotAtAll
+        } else if calls.is_some_and(|calls| calls.acquires > 0) {
+            Release::Later
+        } else {
+            Release::Now(self.count(request, |calls| &mut calls.releases))
+        }
+    }
+
+    fn is_releasing(&self, request: &Repeatable) -> bool {
+        self.calls.get(request).is_some_and(|calls| calls.releases > 0)
+    }
+}
+
+/// The request id is a secret.
+impl fmt::Debug for Repeatable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Repeatable").field("name", &self.name).finish_non_exhaustive()
+    }
+}
+
+impl Repeatable {
+    /// `None` unless the caller has chosen the request id.
+    pub(crate) fn of(request: &Acquire, terms: &AcquireTerms) -> Option<Self> {
+        Some(Self { request_id: request.request_id.clone()?, name: terms.names(request).min()?.clone() })
+    }
+
+    /// Waits for the releases in flight.
+    pub(crate) async fn until_released(&self) {
+        until(|registry| (!registry.is_releasing(self)).then_some(())).await;
+    }
+
+    /// Waits for the releases in flight, and counts an acquire for a guard.
+    pub(crate) async fn begin_acquire(&self) -> Counted {
+        until(|registry| (!registry.is_releasing(self)).then(|| registry.count(self, |calls| &mut calls.acquires)))
+            .await
+    }
+
+    /// Counts a guard, or a release that may be put off.
+    pub(crate) fn begin_use(&self) -> Counted {
+        registry().count(self, |calls| &mut calls.users)
+    }
+}
+
+impl Counted {
+    /// Gives the caller the right to release a token of this request, until the result is dropped. Without that right the
+    /// token is another guard's, or is released in the background once the acquires in flight have not brought it.
+    pub(crate) fn claim_release(self, client: &Client, token: &Secret) -> Option<Counted> {
+        let release = registry().release(&self.request, token);
+        match release {
+            Release::Now(releasing) => return Some(releasing),
+            Release::NotAtAll => {}
+            Release::Later => drop(tokio::spawn(self.release_later(client.clone(), token.clone()))),
+        }
+        None
+    }
+
+    async fn release_later(self, client: Client, token: Secret) {
+        let is_decided = |release: &Release| !matches!(release, Release::Later);
+        let release = until(|registry| Some(registry.release(&self.request, &token)).filter(is_decided)).await;
+        if let Release::Now(_releasing) = release {
+            client.release_unused(&self.request.name, token).await;
+        }
+    }
+
+    /// Notes that the other guards of a token must not release it for this long.
+    pub(crate) fn keep(&self, token: &Secret, length: Duration) {
+        if let Some(calls) = registry().calls.get_mut(&self.request) {
+            calls.kept = Some((token.clone(), Moment::now(), length));
+        }
+    }
+}
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        let mut registry = registry();
+        if let Some(calls) = registry.calls.get_mut(&self.request) {
+            *(self.count)(calls) -= 1;
+            if calls.acquires + calls.releases + calls.users == 0 {
+                registry.calls.remove(&self.request);
+            }
+        }
+        drop(registry);
+        CALL_ENDED.notify_waiters();
+    }
+}
+
+impl Taker {
+    pub(crate) fn current() -> Self {
+        task::try_id().map_or_else(|| Self::Thread(thread::current().id()), Self::Task)
+    }
+}
+
+impl Member {
+    pub(crate) fn join(self) -> Membership {
+        static NUMBERS: AtomicU64 = AtomicU64::new(0);
+        let (number, member, mut registry) = (NUMBERS.fetch_add(1, Ordering::Relaxed), Arc::new(self), registry());
+        for name in &member.asking.names {
+            registry.guards.entry(name.clone()).or_default().insert(number, Arc::clone(&member));
+        }
+        Membership { number, member }
+    }
+}
+
+impl Drop for Membership {
+    fn drop(&mut self) {
+        let mut registry = registry();
+        for name in &self.member.asking.names {
+            if let Some(guards) = registry.guards.get_mut(name) {
+                guards.remove(&self.number);
+                if guards.is_empty() {
+                    registry.guards.remove(name);
+                }
+            }
+        }
+    }
+}
