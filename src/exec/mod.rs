@@ -30,12 +30,13 @@ mod supervisor;
 mod terminal;
 mod times;
 
+use std::env;
 use std::time::Duration;
 
 use crate::calls::{client, on_this_thread};
-use crate::exit::{Exit, Failure};
+use crate::exit::{Exit, Failure, say};
 use crate::place::Place;
-use crate::text::length;
+use crate::text::{length, quoted};
 use args::ExecArgs;
 use children::Children;
 use schedule::Schedule;
@@ -51,6 +52,7 @@ const KEEP_MIN: Duration = Duration::from_millis(100);
 
 /// Runs a command while holding a lock.
 pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
+    warn_if_the_name_is_missing(args);
     let times = Times::of(args)?;
     args.terms.check(&args.name)?;
     if args.keep.is_some_and(|keep| keep < KEEP_MIN) {
@@ -70,4 +72,16 @@ pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
         }
     }
     on_this_thread(async { Supervisor::new(args, times, &Children::watch()?)?.run(schedule).await })
+}
+
+/// If `$LOCK` is empty, `exec $LOCK -- sh job.sh` takes a lock named `sh`. Only a name with a leading dash needs to stand
+/// behind `--`.
+fn warn_if_the_name_is_missing(args: &ExecArgs) {
+    let behind_dashes = env::args_os().skip_while(|word| word != "--").skip(1).count();
+    if behind_dashes > args.command.len() && !args.name.starts_with('-') {
+        let (name, command) = (quoted(&args.name), quoted(&args.command[0].to_string_lossy()));
+        say(&format!(
+            "no lock name stands before `--`, so the lock is {name} and the command is {command}. Is a variable empty?"
+        ));
+    }
 }

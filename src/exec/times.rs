@@ -9,6 +9,9 @@ use crate::text::length;
 /// What a node takes for a TTL of zero.
 const TTL_DEFAULT: Duration = Duration::from_secs(30);
 const GRACE_MAX: Duration = Duration::from_secs(5);
+/// On an overloaded machine, half a second can pass between the time for a SIGKILL and the end of the process. The reserve
+/// is a twelfth of the TTL up to this length, and a fiftieth of longer TTLs.
+const RESERVE_FOR_LOAD: Duration = Duration::from_secs(1);
 
 /// How long before the end of its lease a command is stopped.
 #[derive(Clone, Copy)]
@@ -31,7 +34,8 @@ impl Times {
                 "--grace can be at most {grace_max} with --ttl {ttl}, a sixth of it: lower --grace or raise --ttl"
             )));
         }
-        Ok(Self { ttl, grace, reserve: (ttl / 50).max(Duration::from_millis(10)) })
+        let reserve = (ttl / 12).min(RESERVE_FOR_LOAD).max(ttl / 50).max(Duration::from_millis(10));
+        Ok(Self { ttl, grace, reserve })
     }
 }
 

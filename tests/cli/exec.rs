@@ -65,6 +65,17 @@ impl Running {
         eventually("the command is gone", within, || (!self.is_alive()).then(now))
     }
 
+    /// Waits until the command's group is gone, and returns a moment at which it surely still ran, if it was seen to. A
+    /// test that is kept from looking makes this earlier, and never later.
+    fn last_seen_alive(&self, within: Duration) -> Option<Instant> {
+        let mut last = None;
+        eventually("the command is gone", within, || {
+            let before = now();
+            self.is_alive().then(|| last = Some(before)).is_none().then_some(())
+        });
+        last
+    }
+
     /// The exit code and what was written to stderr.
     fn end(mut self) -> (Option<i32>, String) {
         let mut stderr = String::new();
@@ -88,6 +99,10 @@ fn stat(process: Pid) -> Option<String> {
 
 /// Whether anything of a process group runs.
 fn group_runs(group: Pid) -> bool {
+    // Many tests that read all of /proc again and again would take the CPU from what they watch.
+    if stat(group).is_some() {
+        return true;
+    }
     let names = fs::read_dir("/proc").unwrap().filter_map(|entry| entry.ok()?.file_name().into_string().ok());
     let processes = names.filter_map(|name| Pid::from_raw(name.parse().ok()?));
     // After the name: state, parent, group.
@@ -96,10 +111,9 @@ fn group_runs(group: Pid) -> bool {
     test_kill_process_group(group).is_ok() && processes.filter_map(stat).any(in_group)
 }
 
-/// Waits for a lock beside its holder: not before which moment it was granted.
+/// Waits for a lock beside its holder, and returns the moment from which the next holder could work.
 fn next_grant(api: Api, name: &str) -> Instant {
-    let answer = api.acquire(&json!({"name": name, "wait_ms": 60_000})).unwrap().must_be_ok();
-    answer.sent + ms(answer.number("waited_ms"))
+    api.acquire(&json!({"name": name, "wait_ms": 60_000})).unwrap().must_be_ok().received
 }
 
 #[test]
@@ -127,6 +141,18 @@ fn a_command_has_the_lock_while_it_runs_and_its_end_counts() {
     assert!(run(&apis, &nested).must_exit(2).stderr.contains("would wait for itself"));
     run(&apis, &["exec", "L", "--ttl", "6s", "--grace", "2s", "--", "true"]).must_exit(2);
     run(&apis, &["exec", "L", "--ttl", "1ms", "--", "true"]).must_exit(2);
+}
+
+#[test]
+fn a_lock_name_that_an_empty_variable_has_left_out_gets_a_warning() {
+    let cluster = Cluster::start(1);
+    let said = |words: &[&str]| run(&cluster.apis(), &[&["exec"], words].concat()).must_exit(0).stderr;
+    let warning = said(&["--quiet", "--wait", "1s", "--", "sh", "true"]);
+    assert!(warning.contains(r#"the lock is "sh" and the command is "true""#), "{warning}");
+    assert_eq!(warning.lines().count(), 1, "{warning}");
+    for words in [&["L", "--", "true"][..], &["L", "true", "--", "a", "b"], &["--", "-L", "true"], &["L", "true"]] {
+        assert_eq!(said(words), "", "{words:?}");
+    }
 }
 
 #[test]
@@ -253,14 +279,15 @@ fn a_signal_at_the_grant_leaves_neither_command_nor_lock() {
     }
 }
 
-/// Each is at another point between two renewals when the cluster is out of reach.
+/// Each is at another point between two renewals when the cluster is out of reach. Half of them need SIGKILL.
 #[test]
 fn a_command_that_is_cut_off_is_dead_before_anybody_else_has_the_lock() {
     let cluster = Setup::of(3).through_proxies().start();
     let apis = cluster.apis();
     let started = (0..scaled(10, 50)).map(|number| {
-        let name = format!("L{number}");
-        let running = Running::start(&apis, &[&name, "--ttl", "6s"]);
+        let (name, trap) = (format!("L{number}"), if number % 2 == 0 { "" } else { "trap '' TERM;" });
+        let script = format!("{trap} sleep 600 & echo $$; exec sleep 600");
+        let running = Running::start_script(&apis, &[&name, "--ttl", "6s"], &script);
         let node = cluster.nodes().next().unwrap().api();
         (running, client(move || next_grant(node, &name)))
     });
@@ -269,12 +296,12 @@ fn a_command_that_is_cut_off_is_dead_before_anybody_else_has_the_lock() {
     cluster.client_links().for_each(|link| link.set(Mode::Stall));
     let ends = started.into_iter().map(|(running, next)| {
         client(move || {
-            let gone = running.until_gone(secs(20));
-            (gone, done(next), running.end())
+            let alive = running.last_seen_alive(secs(20));
+            (alive, done(next), running.end())
         })
     });
-    for (gone, granted, (code, stderr)) in all(ends.collect()) {
-        assert!(gone <= granted, "it outlived its lock by {:?}", gone - granted);
+    for (alive, granted, (code, stderr)) in all(ends.collect()) {
+        assert_eq!(alive.and_then(|alive| alive.checked_duration_since(granted)), None, "it outlived its lock");
         assert!(code == Some(76) && stderr.contains("was lost"), "{code:?} {stderr}");
     }
 }
@@ -289,12 +316,12 @@ fn without_the_process_that_renews_the_command_ends_in_time() {
         let next = client(move || next_grant(api, &name));
         kill_process(running.holder(), signal).unwrap();
         client(move || {
-            let gone = running.until_gone(secs(20));
-            (gone, done(next), running.end().0)
+            let alive = running.last_seen_alive(secs(20));
+            (alive, done(next), running.end().0)
         })
     });
-    for (gone, granted, code) in all(ends.into()) {
-        assert!(gone <= granted, "it outlived its lock by {:?}", gone - granted);
+    for (alive, granted, code) in all(ends.into()) {
+        assert_eq!(alive.and_then(|alive| alive.checked_duration_since(granted)), None, "it outlived its lock");
         assert_eq!(code, Some(76));
     }
 }
