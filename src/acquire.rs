@@ -31,7 +31,7 @@ pub(crate) struct AcquireArgs {
     /// If the lock expires or is broken, keep it taken for this much longer, up to 1m. A release frees it at once.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_delay, default_value = "0")]
     pub(crate) delay: Duration,
-    /// If this owner holds the lock already on the same terms, renew it and get the same token. Don't use this as a
+    /// If this owner holds the lock already on the same terms, renew it, replace its labels and get the same token. Don't use this as a
     /// label: two jobs with the same owner both get the lock.
     #[arg(long)]
     pub(crate) owner: Option<String>,

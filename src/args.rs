@@ -123,7 +123,7 @@ Examples:
     },
     /// Take a lock and print its token.
     #[command(after_help = "Examples:
-  LOCKSTEAD_TOKEN=$(lockstead acquire jobs/nightly --ttl 5m --wait 10s)
+  LOCKSTEAD_TOKEN=$(lockstead acquire jobs/nightly --ttl 5m --wait 10s) || exit
   export LOCKSTEAD_TOKEN
   lockstead acquire jobs/nightly --owner worker-7 --wait forever --print json
   lockstead acquire -- --a-name-that-begins-with-dashes")]
@@ -242,8 +242,8 @@ Examples:
     #[command(
         subcommand,
         after_help = "Examples:
-  lockstead key new web --allow 'acquire:web/*' --cert certs/admin.pem
-  lockstead key revoke web --cert certs/admin.pem"
+  lockstead key new web --allow 'acquire:web/*' --ca certs/ca.pem --cert certs/admin.pem
+  lockstead key revoke web --ca certs/ca.pem --cert certs/admin.pem"
     )]
     Key(KeyCommand),
     /// Save or inspect a backup. It contains no locks, but the highest fence, the members, hashes of the keys, and
@@ -251,7 +251,7 @@ Examples:
     #[command(
         subcommand,
         after_help = "Examples:
-  lockstead backup save /var/backups/locks
+  lockstead backup save /var/backups/locks --force
   lockstead backup inspect /var/backups/locks
 To restore it, see the options of `lockstead serve`."
     )]
@@ -274,7 +274,7 @@ Examples:
     /// Print what a shell needs to complete commands and options.
     #[command(after_help = "Examples:
   source <(lockstead completion bash)
-  lockstead completion fish > ~/.config/fish/completions/lockstead.fish")]
+  mkdir -p ~/.config/fish/completions && lockstead completion fish > ~/.config/fish/completions/lockstead.fish")]
     Completion(CompletionArgs),
     /// Write manual pages into a directory.
     Man(ManArgs),
