@@ -31,6 +31,7 @@ module Lockstead
       @name, @fence, @token = grant.value.values_at(:name, :fence, :token)
       @period = grant.time(:period)
       @ttl = [grant.ttl, KEPT_MIN].max
+      @granted_ttl_ms = grant.value[:ttl_ms]
       @granted = Lockstead.now
       @deadline = grant.deadline
       @pid = Process.pid
@@ -76,7 +77,8 @@ module Lockstead
     def lead = @ttl / 32
 
     # The request is the same for every renewal, so its JSON is generated only once.
-    def renew_request = @renew_request ||= Request.renew(name, token)
+    # Another lease of its owner may keep the lock. The hold's TTL is then that length, which must not start again.
+    def renew_request = @renew_request ||= Request.renew(name, token, ttl_ms: (@granted_ttl_ms if terms.owner))
 
     # After how many seconds without an answer another node is asked.
     def patience = [@ttl / 8, 1].min
