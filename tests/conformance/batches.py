@@ -92,6 +92,44 @@ def batches_that_fail_lose_no_lock_and_are_not_tried_again_and_again(t):
             raise Unexpected(f"with {what}: {error}") from None
 
 
+def batches_go_on_after(t, spoil, is_healed):
+    """The first batch meets `spoil` at one of two endpoints. With `is_healed`, the other endpoint fails afterwards."""
+    links, prefix, count, failed = [t.link(), t.link()], f"{t.lock()}/", 30, []
+
+    def rule(link, request):
+        if request.path == BATCH and not failed:
+            failed.append((link, time.monotonic()))
+            return spoil(link)
+        is_down = failed and (link is failed[0][0]) != is_healed
+        return spoil(link) if is_down else link.forward(request)
+
+    for link in links:
+        link.rule = partial(rule, link)
+    client = t.client(",".join(link.url for link in links))
+    expect(client("lock_many", prefix=prefix, count=count, ttl=TTL))
+    taken = time.monotonic()
+    make_all_due(client)
+    first, failed_at = eventually("a batch", failed.copy)[0]
+    working = next(link for link in links if (link is first) == is_healed)
+    # Renewals are due every 3 s, and a pause of batches lasts 10 s.
+    eventually("another batch", lambda: len(working.asked(BATCH)) > is_healed, failed_at + 9.5 - time.monotonic())
+    outlast_the_ttl(t, client, prefix, count, taken)
+
+
+@case
+@needs_a_lasting_client
+@needs_background_renewals
+def batches_go_on_at_one_address_after_they_have_failed_at_another(t):
+    batches_go_on_after(t, lambda _: html(502), is_healed=False)
+
+
+@case
+@needs_a_lasting_client
+@needs_background_renewals
+def batches_go_on_at_a_node_that_was_only_without_a_leader(t):
+    batches_go_on_after(t, lambda link: link.error(503, code="no_leader", message="no leader"), is_healed=True)
+
+
 @case
 @needs_a_lasting_client
 @needs_background_renewals

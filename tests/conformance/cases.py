@@ -34,28 +34,6 @@ def trusting(t, key=None, allow="acquire:*"):
 
 # The longest comes first, so that the others go on beside it.
 @case
-def a_wait_longer_than_a_proxy_lets_a_request_be_silent_keeps_its_place(t):
-    client, lock = t.client(), t.lock()
-    held = t.cluster.hold(lock)
-    client.begin("lock", name=lock, wait=200)
-    t.cluster.until_place_is_safe(lock, 1)
-    Waiter(t.cluster, lock)
-    # `waiting_ms` counts from before the first request. A release between two requests would go to the other waiter.
-    has_asked_again_at = time.monotonic() + 52
-
-    def leads_after_50_s():
-        queue = t.cluster.get(lock)["queue"] if time.monotonic() > has_asked_again_at else []
-        return len(queue) == 2 and queue[0]["waiting_ms"] > 51_000
-
-    eventually("the client is the first in the queue after 51 s", leads_after_50_s, within=90)
-    t.cluster.release(held)
-    taken = client.answer()
-    expect(taken, fence=above(held["fence"]))
-    expect(t.cluster.get(lock), fences=[taken["fence"]])
-    t.cluster.until_waiting(lock, 1)
-
-
-@case
 def each_acquire_gets_a_token_of_its_own_and_a_higher_fence(t):
     client, lock = t.client(), t.lock()
     first = client("acquire", name=lock)

@@ -171,9 +171,9 @@ class Cluster:
             time.sleep(0.05)
         raise Unexpected(f"expected an answer from the cluster to {path}; none came for a minute")
 
-    def hold(self, name, ttl_ms=600_000):
+    def hold(self, name, ttl_ms=600_000, **terms):
         """Takes a lock past all clients, as soon as it is free."""
-        body = {"name": name, "ttl_ms": ttl_ms, "request_id": secrets.token_hex(16)}
+        body = {"name": name, "ttl_ms": ttl_ms, "request_id": secrets.token_hex(16), **terms}
 
         def granted():
             answer = self.ask("/v1/locks/acquire", body)
@@ -218,9 +218,10 @@ class Cluster:
 class Waiter(threading.Thread):
     """Waits for a lock, past all clients. It keeps its place when its node dies. With `releases` it passes the lock on."""
 
-    def __init__(self, cluster, name, releases=False):
+    def __init__(self, cluster, name, releases=False, **terms):
         super().__init__(daemon=True)
         self.cluster, self.name, self.releases, self.granted = cluster, name, releases, None
+        self.terms = terms
         self.start()
 
     def run(self):
@@ -228,6 +229,7 @@ class Waiter(threading.Thread):
         while not self.granted:
             queued_ms = int((time.monotonic() - begun) * 1_000)
             body = {"name": self.name, "wait_ms": 300_000, "request_id": request_id, "queued_ms": queued_ms}
+            body |= self.terms
             try:
                 status, answer = random.choice(self.cluster.nodes).ask("/v1/locks/acquire", body, timeout=300)
             except (OSError, http.client.HTTPException):

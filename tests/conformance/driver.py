@@ -141,5 +141,8 @@ class Driver:
     def last_words(self):
         """What it said to people before it ended."""
         self.process.wait()
-        self.errors.seek(0)
-        return self.errors.read().decode(errors="replace").strip()
+        return self.said()
+
+    def said(self):
+        """Its stderr so far."""
+        return os.pread(self.errors.fileno(), 1 << 20, 0).decode(errors="replace").strip()

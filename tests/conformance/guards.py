@@ -3,9 +3,11 @@
 
     tests/conformance/guards.py                                  all languages that renew in the background
     tests/conformance/guards.py ruby --count 100 --seconds 20    a short run of one
+    tests/conformance/guards.py --round-trip 0.2 --restart       on slow links, and through a rolling restart
 
 This is a benchmark, not a test: run it on an idle machine, with a release build. Each language gets three new nodes.
-The time counts from when all locks are held, and the leader is killed after a third of it.
+The time counts from when all locks are held, and the leader is killed after a third of it. The exit code is 1 if a
+lock is lost.
 """
 
 import argparse
@@ -18,9 +20,12 @@ from pathlib import Path
 from cluster import Cluster
 from driver import LANGUAGES, PROGRAM, Driver, command_of
 from expect import Unexpected, expect
+from link import SlowLink
 
 RENEWING = [language for language in LANGUAGES if not language.startswith("php")]
 PREFIX = "guards/"
+# Longer than the 2.5 s between the renewals of a lock with the default TTL, so that the client meets each stop.
+DOWN_SECONDS = 3
 
 
 def main():
@@ -29,6 +34,8 @@ def main():
     parser.add_argument("--count", type=int, default=1_000, metavar="N", help="guards [default: %(default)s]")
     parser.add_argument("--ttl", type=float, default=10, metavar="N", help="in seconds [default: %(default)s]")
     parser.add_argument("--seconds", type=float, default=60, metavar="N", help="how long [default: %(default)s]")
+    parser.add_argument("--round-trip", type=float, default=0, metavar="N", help="from client to nodes, in seconds")
+    parser.add_argument("--restart", action="store_true", help="after the kill, restart each node in turn")
     parser.add_argument("--bin", type=Path, default=PROGRAM, help="the program [default: %(default)s]")
     args = parser.parse_args()
     if unknown := set(args.languages) - set(RENEWING):
@@ -40,6 +47,7 @@ def main():
             try:
                 lost, share, threads = run(language, args, Path(folder))
                 print(f"{language}: {lost} locks lost, {share:.1%} of a core, at most {threads} threads", flush=True)
+                has_failed |= lost > 0
             except Unexpected as error:
                 print(f"{language}: {error}", flush=True)
                 has_failed = True
@@ -50,13 +58,21 @@ def run(language, args, folder):
     binary = args.bin.absolute()
     command = command_of(language, binary, folder)
     cluster = Cluster(3, binary, folder / "nodes")
-    driver = Driver(command, cluster.endpoints)
+    # The leader comes first, so that the kill hits the node that the client uses.
+    leader = cluster.leader()
+    nodes = sorted(cluster.nodes, key=lambda node: node is not leader)
+    links = [SlowLink(node) for node in nodes if args.round_trip]
+    driver = Driver(command, ",".join(end.url for end in links or nodes))
     try:
         driver.begin("lock_many", prefix=PREFIX, count=args.count, ttl=args.ttl)
         expect(driver.answer(within=600))
+        for link in links:
+            link.round_trip = args.round_trip
         return measure(driver, cluster, args)
     finally:
         driver.kill()
+        for link in links:
+            link.close()
         cluster.end()
 
 
@@ -65,6 +81,14 @@ def measure(driver, cluster, args):
     begun, cpu_before = time.monotonic(), cpu_seconds(driver)
     threads = watch_threads(driver, until=begun + args.seconds / 3)
     cluster.leader().kill()
+    if args.restart:
+        threads = max(threads, watch_threads(driver, until=time.monotonic() + args.ttl))
+        cluster.heal()
+        for node in cluster.nodes:
+            node.terminate()
+            threads = max(threads, watch_threads(driver, until=time.monotonic() + DOWN_SECONDS))
+            cluster.heal()
+        threads = max(threads, watch_threads(driver, until=time.monotonic() + args.ttl))
     threads = max(threads, watch_threads(driver, until=begun + args.seconds))
     share = (cpu_seconds(driver) - cpu_before) / (time.monotonic() - begun)
     # A lock is lost if its guard or the cluster says so.

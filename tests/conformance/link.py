@@ -5,6 +5,7 @@ import re
 import socket
 import threading
 import time
+from collections import deque
 from contextlib import suppress
 from http.client import HTTPException, HTTPResponse
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -72,6 +73,36 @@ class Tunnel(Listener):
                     if not (data := end.recv(1 << 16)):
                         return
                     (node if end is client else client).sendall(data)
+
+
+class SlowLink(Listener):
+    """A TCP proxy that adds `round_trip` seconds to each exchange, and as much to each new connection.
+
+    It hides the leader's own address, so that clients keep coming this way.
+    """
+
+    def __init__(self, node):
+        self.round_trip = 0
+        super().__init__(node, LOOPBACK)
+
+    def pass_on(self, client):
+        time.sleep(self.round_trip)
+        with socket.create_connection(self.node) as node:
+            on_the_way = deque()
+            for end in client, node:
+                end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            open_ends = {client: node, node: client}
+            while True:
+                for end in readable(*open_ends, within=on_the_way[0][0] - time.monotonic() if on_the_way else None):
+                    data = end.recv(1 << 16).replace(b"lockstead-leader:", b"x-hidden-address:")
+                    on_the_way.append((time.monotonic() + self.round_trip / 2, open_ends[end], data))
+                    if not data:
+                        del open_ends[end]
+                while on_the_way and on_the_way[0][0] <= time.monotonic():
+                    _, end, data = on_the_way.popleft()
+                    if not data:
+                        return
+                    end.sendall(data)
 
 
 class Link(Listener):

@@ -30,12 +30,15 @@ from registry import CASES, LeftOut
 from setting import Setting, Shared
 
 # The modules with the cases that share one cluster. Those with the longest cases come first.
-TOPICS = "many_locks", "batches", "cases", "slow", "answers", "hints", "losses", "terms", "jobs", "watch", "inputs"
+TOPICS = (
+    *("long_waits", "many_locks", "batches", "cases", "slow", "answers", "hints", "losses", "terms", "owners", "jobs"),
+    *("watch", "inputs"),
+)
 CLIENTS = *LANGUAGES, "cli"
 # The locks that the cases about lists find.
 CROWD = 1_100
 # A lock that is released while no node leads goes to whoever asks the next leader first.
-ABOUT_ORDER = "in_the_order_of_arrival", "keeps_its_place", "in_turn"
+ABOUT_ORDER = "in_the_order_of_arrival", "keeps_its_place", "in_turn", "after_a_minute"
 # More at once would only make each other late.
 CASES_AT_ONCE, CASES_AT_ONCE_PER_CLIENT, DISTURBED_AT_ONCE = 40, 10, 3
 # A hundred waiters for each client are about as many connections as the usual limit of 1024.

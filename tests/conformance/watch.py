@@ -1,9 +1,10 @@
 """Cases about watches. A driver has at most one watch, and reads from it only during `next`.
 
-    watch      opens a watch of "name", or of "prefix" (may be empty); optional "renewals": true and "after": an id.
-               Answers {}. It may connect at once or at the first `next`, so either may answer with the error.
+    watch      opens a watch of "name", or of "prefix" (may be empty); optional "renewals": true, "outages": true and
+               "after": an id. Answers {}. It may connect at once or at the first `next`, so either may give the error.
     next       waits for the next event, and answers with "type" and "id", and
                    for "state"  "holds": a list of holds
+                   for "disconnected" and "reconnected": nothing more
                    otherwise    "hold": one hold
                A hold is {"name", "fence", "why"}; "why" is null or absent unless the type is "ended".
     unwatch    stops the watch in the usual way of the language, and answers {}. The driver goes on running.
@@ -11,6 +12,7 @@
 Errors are as for the other ops. A wrong argument is "refused". The end of the input ends the driver, also with a watch open.
 """
 
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from cases import trusting
@@ -140,6 +142,79 @@ def watch_goes_on_at_another_endpoint_after_a_cut_and_loses_and_repeats_nothing(
     # With this header, a watch would not outlast a restore.
     pinned = any("lockstead-cluster" in request.headers for link in links for request in link.asked(WATCH))
     expect({"cuts_left": len(left), "names_the_cluster": pinned}, cuts_left=0, names_the_cluster=False)
+
+
+def cut_off(t, links):
+    """Ends the streams, and lets no new one open until each endpoint was asked twice."""
+    for link in links:
+        link.requests.clear()
+        link.rule = lambda _, link=link: link.error(503, code="no_leader", message="no leader answered in time")
+    for link in links:
+        link.drop_connections()
+    eventually("each endpoint is asked twice", lambda: all(len(link.asked(WATCH)) >= 2 for link in links), within=60)
+    granted = t.cluster.hold(f"{t.lock()}/{len(links[0].clients)}")
+    for link in links:
+        link.rule = link.forward_stream
+    return granted
+
+
+def watch_through_links(t, **options):
+    links = [t.link(), t.link()]
+    for link in links:
+        link.rule = link.forward_stream
+    client = t.client(",".join(link.url for link in links))
+    expect(client("watch", prefix=t.lock(), **options))
+    expect_state(client)
+    return client, links
+
+
+@case
+@needs_a_driver
+def watch_reports_each_outage_and_its_end_if_asked(t):
+    client, links = watch_through_links(t, outages=True)
+    for _ in range(2):
+        client.begin("next")
+        with ThreadPoolExecutor(1) as pool:
+            # Some clients read only during `next`, so the outage has to go on beside it.
+            cutting = pool.submit(cut_off, t, links)
+            expect(client.answer(within=40), type="disconnected", id=ID)
+            expect(next_event(client), type="reconnected", id=ID)
+            expect_event(client, "held", cutting.result())
+
+
+@case
+@needs_a_driver
+def watch_reports_no_outage_unless_asked(t):
+    client, links = watch_through_links(t)
+    client.begin("next")
+    granted = cut_off(t, links)
+    expect(client.answer(within=40), type="held", hold=hold_of(granted))
+
+
+@case
+@needs_a_driver
+def watch_reports_no_outage_while_one_endpoint_serves(t):
+    client, links = watch_through_links(t, outages=True)
+    in_use = next(link for link in links if not all(request.is_answered for request in link.asked(WATCH)))
+    in_use.close()
+    granted = t.cluster.hold(t.lock())
+    event = next_event(client)
+    if not t.kills:
+        expect(event, type="held", hold=hold_of(granted))
+
+
+@case
+@needs_a_driver
+def watch_gives_a_hold_again_when_its_owner_replaces_the_labels(t):
+    client, body = t.client(), {"name": t.lock(), "owner": "me", "ttl_ms": 600_000}
+    granted = t.cluster.ask("/v1/locks/acquire", body | {"metadata": {"address": "10.0.0.7"}})
+    expect(client("watch", name=t.lock()))
+    expect_state(client, granted)
+    t.cluster.ask("/v1/locks/acquire", body | {"metadata": {"address": "10.0.0.7"}})
+    t.cluster.ask("/v1/locks/acquire", body | {"metadata": {"address": "10.0.0.9"}})
+    t.cluster.release(granted)
+    expect_event(client, "held", granted)
+    expect_event(client, "ended", granted, "released")
 
 
 @case
