@@ -151,7 +151,7 @@ impl Deciding<'_> {
         let asked = || others.iter().filter_map(|place| self.arbiter.queues.at(*place)).map(|waiter| &waiter.acquire);
         let ttl = asked().map(|other| other.ttl).fold(acquire.ttl, Ttl::max);
         let delay_ms = asked().map(|other| other.delay_ms).fold(acquire.delay_ms, u64::max);
-        let labels = asked().map(|other| &other.metadata).filter(|labels| labels.len_bytes().is_some()).last();
+        let labels = asked().map(|other| &other.metadata).rfind(|labels| labels.len_bytes().is_some());
         let metadata = labels.unwrap_or(&acquire.metadata).clone();
         let hold = Hold { delay_ms, metadata, key: key.cloned(), ..self.new_hold(acquire, ttl) };
         self.check_limits(&hold)?;

@@ -167,7 +167,7 @@ fn play(steps: &[(String, u64)], batch_full_bytes: usize, is_refused: bool) -> V
             }
             printed.extend(script.run("go"));
             for lock in ["K", "L", "M"].map(lock_key) {
-                let shares = || script.table.holds(&lock).into_iter().map(|hold| hold.terms().share);
+                let shares = || script.table.holds(&lock).iter().map(|hold| hold.terms().share);
                 let permits: u32 = shares().map(Share::permits).sum();
                 assert!(shares().filter_map(Share::limit).all(|limit| permits <= limit), "{lock:?} is overfull");
             }
