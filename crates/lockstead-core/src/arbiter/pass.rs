@@ -92,62 +92,75 @@ impl Deciding<'_> {
     /// Grants to the waiters that may pass now. It needs no timer: behind a waiter there is a hold, so the leader ticks.
     pub(super) fn let_pass(&mut self) {
         // Whoever fits by the queue rule comes first.
-        while self.serve_put_off()
-            && let Some((lock, pass)) = self.arbiter.passes.first_due(self.now.local)
-            && self.may_look_further()
+        while self.serve_put_off() && self.arbiter.passes.first_due(self.now.local).is_some() && self.may_look_further()
         {
-            let is_unused = self.view.of(&lock).any().is_none() && !self.is_held_off();
-            let mut next = Pass { due: pass.opens, ..pass };
-            if pass.opens <= self.now.local {
-                let upto = if is_unused { self.arbiter.queues.last_place(&lock) } else { pass.upto };
-                next = Pass::opening_after(self.now.local, upto);
-            }
-            self.set_pass(&lock, self.arbiter.queues.has_waiters(&lock).then_some(next));
-            if let Some(upto) = next.upto.filter(|_| is_unused)
-                && !self.pass_on(&lock, upto)
-            {
-                return self.set_pass(&lock, Some(Pass { due: self.now.local, ..next }));
+            let due = self.take_due();
+            let waiters = due.iter().flat_map(|lock| {
+                let upto = self.open_upto(lock);
+                let places = self.arbiter.queues.shares(lock, None).map(|(place, _)| place);
+                places.take_while(move |place| Some(*place) <= upto)
+            });
+            if !self.pass_in_order(waiters.collect()) {
+                for lock in &due {
+                    let pass = self.arbiter.passes.locks.get(lock);
+                    self.set_pass(lock, pass.map(|pass| Pass { due: self.now.local, ..*pass }));
+                }
+                return;
             }
         }
     }
 
-    /// Grants an unused lock to its waiters up to a place, past those that wait for other locks. Returns whether the batch
-    /// had room.
-    fn pass_on(&mut self, lock: &LockKey, upto: Place) -> bool {
-        let (mut misfits, mut passed) = (HashMap::<LockKey, Place>::new(), None);
-        loop {
-            let next = self.arbiter.queues.shares(lock, passed).next();
-            let Some((place, share)) = next.filter(|(place, _)| *place <= upto) else { return true };
-            if !self.view.of(lock).load().with(share).fits() {
-                return true;
-            }
-            let Some(Waiter { acquire, kept_until, .. }) = self.arbiter.queues.at(place) else { return true };
-            let terms = acquire.terms();
-            passed = Some(place);
-            self.looked_at += terms.places();
-            let is_in_the_way = |other: &LockKey| {
-                let misfit = || self.first_misfit(other);
-                other != lock
-                    && !self.may_pass(other, place)
-                    && *misfits.entry(other.clone()).or_insert_with(misfit) <= place
+    /// The locks whose queues are to be searched now. Those that have stood unused for long enough open to their waiters.
+    fn take_due(&mut self) -> Vec<LockKey> {
+        let mut due = Vec::new();
+        while let Some((lock, pass)) = self.arbiter.passes.first_due(self.now.local) {
+            let last = self.arbiter.queues.last_place(&lock);
+            let next = if pass.opens <= self.now.local {
+                Pass::opening_after(self.now.local, if self.is_unused(&lock) { last } else { pass.upto })
+            } else {
+                Pass { due: pass.opens, ..pass }
             };
-            if terms.locks().any(is_in_the_way) {
-                continue;
+            self.set_pass(&lock, last.and(Some(next)));
+            due.push(lock);
+        }
+        due
+    }
+
+    fn is_unused(&self, lock: &LockKey) -> bool {
+        self.view.of(lock).any().is_none() && !self.is_held_off()
+    }
+
+    /// The last waiter that may pass on a lock now.
+    fn open_upto(&self, lock: &LockKey) -> Option<Place> {
+        self.arbiter.passes.locks.get(lock)?.upto.filter(|_| self.is_unused(lock))
+    }
+
+    /// Grants to each of these waiters that, on each of its locks, may pass or fits by the queue rule. Returns whether the
+    /// batch had room.
+    fn pass_in_order(&mut self, waiters: BTreeSet<Place>) -> bool {
+        // A lock stays open beside those who have just passed, until a waiter doesn't fit. Nobody may pass that one.
+        let mut open: HashMap<LockKey, Option<Place>> = HashMap::new();
+        // A grant does not move these for the waiters behind it.
+        let mut misfits: HashMap<LockKey, Place> = HashMap::new();
+        for place in waiters {
+            let Some(Waiter { acquire, kept_until, .. }) = self.arbiter.queues.at(place) else { continue };
+            let (terms, mut fits) = (acquire.terms(), true);
+            self.looked_at += terms.places();
+            for lock in terms.locks() {
+                let upto = open.entry(lock.clone()).or_insert_with(|| self.open_upto(lock));
+                if *upto < Some(place) {
+                    fits &= place < *misfits.entry(lock.clone()).or_insert_with(|| self.first_misfit(lock));
+                } else if !self.view.of(lock).load().with(terms.share).fits() {
+                    (*upto, fits) = (None, false);
+                }
             }
-            if kept_until.is_some() {
-                // It is next, and gets the lock when it has asked again.
-                return true;
-            }
-            // A grant out of turn changes who fits on these locks.
-            misfits.retain(|other, _| terms.locks().all(|taken| taken != other));
-            if !self.grant_to_waiter(place) {
+            if fits && kept_until.is_some() {
+                // It is next, once it has asked again.
+                open.extend(terms.locks().map(|lock| (lock.clone(), None)));
+            } else if fits && !self.grant_to_waiter(place, Place::FIRST) {
                 return false;
             }
         }
-    }
-
-    fn may_pass(&self, lock: &LockKey, place: Place) -> bool {
-        let upto = self.arbiter.passes.locks.get(lock).and_then(|pass| pass.upto);
-        upto >= Some(place) && self.view.of(lock).any().is_none()
+        true
     }
 }

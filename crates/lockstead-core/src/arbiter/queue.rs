@@ -98,7 +98,7 @@ pub(super) struct Queues {
 }
 
 impl Place {
-    const FIRST: Self = Self { since_ms: i64::MIN, number: RequestNumber(0) };
+    pub(super) const FIRST: Self = Self { since_ms: i64::MIN, number: RequestNumber(0) };
     pub(super) const LAST: Self = Self { since_ms: i64::MAX, number: RequestNumber(u64::MAX) };
 
     pub(super) fn of(request: &Request) -> Self {

@@ -139,21 +139,21 @@ impl Deciding<'_> {
             if terms.locks().any(is_behind_misfit) {
                 continue;
             }
-            if !self.grant_to_waiter(place) {
+            if !self.grant_to_waiter(place, place) {
                 return false;
             }
         }
     }
 
-    /// Grants to a waiter that has room on all its locks, unless it is between two requests or waits for its own owner.
-    /// Returns whether the batch had room.
-    pub(super) fn grant_to_waiter(&mut self, place: Place) -> bool {
+    /// Grants to a waiter that has room on all its locks, unless it is between two requests or waits for its own owner:
+    /// for a hold, or for a waiter before `turn`. Returns whether the batch had room.
+    pub(super) fn grant_to_waiter(&mut self, place: Place, turn: Place) -> bool {
         let Some(Waiter { by, acquire, kept_until: None, .. }) = self.arbiter.queues.at(place) else { return true };
         let terms = acquire.terms();
         let judged = self.judge_acquire(by, terms);
         if judged
             .as_ref()
-            .is_ok_and(|key| terms.locks().any(|lock| self.has_own_rival(lock, acquire, place, key.as_ref())))
+            .is_ok_and(|key| terms.locks().any(|lock| self.has_own_rival(lock, acquire, turn, key.as_ref())))
         {
             return true;
         }

@@ -126,15 +126,59 @@ fn a_waiter_that_was_passed_is_served_first_as_soon_as_it_fits() {
 }
 
 #[test]
-fn nobody_passes_on_a_lock_that_is_held_even_if_there_is_room() {
+fn an_owner_passes_its_own_wait_for_several_locks() {
     check(
         "level 2
-         1 acquire - K shared ttl=900000
-         2 acquire - K+L wait=900000
-         3 acquire - K shared wait=900000
+         1 acquire A K ttl=900000
+         2 acquire A K+L wait=900000
+         3 acquire A L wait=900000
          go
          > log K#1 until 900000
          > 1 granted #1 ttl=900000 left=900000 fresh *
+         time 60000
+         go
+         > log L#2 until 61000
+         > 3 granted #2 ttl=1000 left=1000 fresh waited=60000 *",
+    );
+}
+
+#[test]
+fn those_who_pass_on_several_locks_keep_their_order_and_readers_pass_together() {
+    check(
+        "level 2
+         1 acquire - K ttl=900000
+         2 acquire - K+L+M wait=900000
+         3 acquire - L+M shared wait=900000
+         4 acquire - L+M shared wait=900000
+         5 acquire - M wait=900000
+         6 acquire - L+M shared wait=900000
+         go
+         > log K#1 until 900000
+         > 1 granted #1 ttl=900000 left=900000 fresh *
+         time 60000
+         go
+         > log L+M#2 until 61000, L+M#3 until 61000
+         > 3 granted #2 ttl=1000 left=1000 fresh waited=60000 *
+         > 4 granted #3 ttl=1000 left=1000 fresh waited=60000 *
+         time 61000
+         go
+         > log L#2 Expired, L#3 Expired, M#4 until 62000
+         > 5 granted #4 ttl=1000 left=1000 fresh waited=61000 *",
+    );
+}
+
+#[test]
+fn nobody_passes_on_a_lock_that_is_held_even_if_there_is_room() {
+    check(
+        "level 2
+         1 acquire - K of=2 ttl=900000
+         2 acquire - L ttl=900000
+         3 acquire - K+L of=2 wait=900000
+         4 acquire - K of=2 wait=900000
+         go
+         > log K#1 until 900000, L#2 until 900000
+         > 1 granted #1 ttl=900000 left=900000 fresh *
+         > 2 granted #2 ttl=900000 left=900000 fresh *
          time 60000
          go
          time 120000
@@ -184,8 +228,7 @@ fn play(steps: &[(String, u64)], batch_full_bytes: usize, is_refused: bool) -> V
     (0..40).for_each(|_| go_on(&mut script, 61));
     for lock in ["K", "L", "M"].map(lock_key) {
         let is_unused = |lock: &LockKey| script.table.holds(lock).is_empty();
-        let is_stuck =
-            |waiter: &&Waiter| waiter.acquire.owner.is_none() && waiter.acquire.terms().locks().all(is_unused);
+        let is_stuck = |waiter: &&Waiter| waiter.acquire.terms().locks().all(is_unused);
         assert!(script.arbiter.queues.in_order(&lock).find(is_stuck).is_none(), "a waiter for unused locks is stuck");
     }
     printed
