@@ -49,6 +49,18 @@ def hold_back_grants(link, then=lambda response: response):
     return is_decided, may_answer
 
 
+def note_the_next_grant(link):
+    """Returns the list that gets it. Not every client shows the token of a guard."""
+    grants = []
+
+    def note(_, response):
+        grants.append(json.loads(response.body))
+        return response
+
+    link.spoil_answer_to(ACQUIRE, note)
+    return grants
+
+
 def labels_of(t, lock):
     return t.cluster.get(lock)["holders"][0]["metadata"]
 
@@ -154,19 +166,32 @@ def an_owner_that_waits_on_other_terms_gets_the_lock_that_it_releases(t):
 @case
 @needs_guards_with_an_owner
 def an_owner_that_releases_the_bare_token_frees_the_lock_and_loses_its_guards(t):
-    link, lock, tokens = t.link(), t.lock(), []
-
-    def note_token(_, response):
-        tokens.append(json.loads(response.body)["token"])
-        return response
-
-    link.spoil_answer_to(ACQUIRE, note_token)
+    link, lock = t.link(), t.lock()
+    grants = note_the_next_grant(link)
     client = t.client(link.url)
     nest(client, lock)
-    expect(client("release", name=lock, token=tokens[0]))
+    expect(client("release", name=lock, token=grants[0]["token"]))
     expect(t.cluster.get(lock), fences=[])
     for guard in "outer", "inner":
         expect(client("held", name=lock, guard=guard), held=False, reason="not_holder")
+
+
+@case
+@needs_guards_with_an_owner
+@needs_two_calls_at_once
+def an_owner_does_not_count_on_a_grant_whose_bare_token_it_has_released_meanwhile(t):
+    link, lock = t.link(), t.lock()
+    grants = note_the_next_grant(link)
+    client = t.client(link.url, timeout=60)
+    expect(client("lock", name=lock, guard="first", **MINE), fence=FENCE)
+    is_decided, may_answer = hold_back_grants(link)
+    expect(client("lock", name=lock, background=True, **MINE))
+    eventually("the second acquire is decided", is_decided.is_set)
+    expect(client("release", name=lock, token=grants[0]["token"]))
+    may_answer.set()
+    # It may ask again, or give a guard that is lost.
+    if client("join")["fence"] == grants[0]["fence"]:
+        expect(client("held", name=lock), held=False)
 
 
 @case

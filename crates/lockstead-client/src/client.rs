@@ -27,7 +27,7 @@ use crate::files::directory_of;
 use crate::hold::Turns;
 use crate::lease::Lease;
 use crate::outcome::{GetOutcome, ReleaseOutcome, RenewOutcome, Renewed, Reply};
-use crate::process;
+use crate::process::Freeing;
 use crate::request::{Claim, Freshness, Renew, whole_ms};
 use crate::route::Router;
 use crate::share::Kind;
@@ -132,7 +132,7 @@ impl Client {
     /// [`CallError`].
     pub async fn release(&self, name: &str, token: impl Into<Secret>) -> Result<Reply<ReleaseOutcome>, CallError> {
         let token = token.into();
-        process::lose_guards(name, &token);
+        let _freeing = Freeing::begin(name, token.clone());
         self.release_with(name, token, None).await
     }
 

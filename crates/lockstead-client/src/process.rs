@@ -4,7 +4,8 @@
 //!
 //! Invariants:
 //! 1. A token is not released while another guard holds it, or while an acquire that may bring it is in flight.
-//! 2. No acquire with a request id begins while a release for that id is in flight.
+//! 2. No acquire with a request id begins while a guard's release for that id is in flight.
+//! 3. A release by the bare token is never put off. Every guard of that token is lost, also one whose grant crosses it.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -36,12 +37,14 @@ struct Registry {
     guards: HashMap<String, HashMap<u64, Arc<Member>>>,
     /// Only for request ids that are in use.
     calls: HashMap<Repeatable, Calls>,
+    /// The bare tokens whose releases are in flight, each with the number of these.
+    freeing: HashMap<String, usize>,
 }
 
-/// A request that gets the same token each time: the lowest of its names, and the caller's request id.
+/// A request that gets the same token each time: its names in order, and the caller's request id.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Repeatable {
-    name: String,
+    names: Vec<String>,
     request_id: String,
 }
 
@@ -53,6 +56,8 @@ struct Calls {
     users: usize,
     /// A token that a guard has kept, since when, and for how long.
     kept: Option<(Secret, Moment, Duration)>,
+    /// The bare tokens of these locks that were released while the acquires were in flight.
+    freed: Vec<Secret>,
 }
 
 /// The task that takes a lock, or its thread if it is in no task.
@@ -89,6 +94,12 @@ pub(crate) struct Membership {
     pub(crate) member: Arc<Member>,
 }
 
+/// Counts a release by the bare token as in flight until it is dropped.
+pub(crate) struct Freeing<'a> {
+    name: &'a str,
+    token: Secret,
+}
+
 /// Counts a use of a request id until it is dropped.
 pub(crate) struct Counted {
     request: Repeatable,
@@ -122,13 +133,6 @@ async fn until<T>(attempt: impl Fn(&mut Registry) -> Option<T>) -> T {
     }
 }
 
-/// Ends the guards of a token that is about to be released without them.
-pub(crate) fn lose_guards(name: &str, token: &Secret) {
-    for guard in registry().holding(name).filter(|guard| guard.token.as_ref() == Some(token)) {
-        guard.loss.end(LostReason::NotHolder, &guard.lease);
-    }
-}
-
 /// Whether the guards that a task has made leave its next acquire no room on a lock.
 pub(crate) fn is_in_its_own_way(asker: &Asking, name: &str) -> bool {
     let registry = registry();
@@ -155,7 +159,7 @@ impl Registry {
         let calls = self.calls.get(request);
         let kept = calls.and_then(|calls| calls.kept.as_ref());
         if kept.is_some_and(|(kept, since, length)| kept == token && Moment::now().since(*since) < *length)
-            || self.holding(&request.name).any(|guard| guard.token.as_ref() == Some(token))
+            || self.holding(&request.names[0]).any(|guard| guard.token.as_ref() == Some(token))
         {
             Release::NotAtAll
         } else if calls.is_some_and(|calls| calls.acquires > 0) {
@@ -163,6 +167,11 @@ impl Registry {
         } else {
             Release::Now(self.count(request, |calls| &mut calls.releases))
         }
+    }
+
+    fn is_freed(&self, request: &Repeatable, token: &Secret) -> bool {
+        self.freeing.contains_key(token.as_str())
+            || self.calls.get(request).is_some_and(|calls| calls.freed.contains(token))
     }
 
     fn is_releasing(&self, request: &Repeatable) -> bool {
@@ -173,14 +182,17 @@ impl Registry {
 /// The request id is a secret.
 impl fmt::Debug for Repeatable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Repeatable").field("name", &self.name).finish_non_exhaustive()
+        f.debug_struct("Repeatable").field("names", &self.names).finish_non_exhaustive()
     }
 }
 
 impl Repeatable {
     /// `None` unless the caller has chosen the request id.
     pub(crate) fn of(request: &Acquire, terms: &AcquireTerms) -> Option<Self> {
-        Some(Self { request_id: request.request_id.clone()?, name: terms.names(request).min()?.clone() })
+        let request_id = request.request_id.clone()?;
+        let mut names: Vec<_> = terms.names(request).cloned().collect();
+        names.sort();
+        Some(Self { names, request_id })
     }
 
     /// Waits for the releases in flight.
@@ -217,7 +229,7 @@ impl Counted {
         let is_decided = |release: &Release| !matches!(release, Release::Later);
         let release = until(|registry| Some(registry.release(&self.request, &token)).filter(is_decided)).await;
         if let Release::Now(_releasing) = release {
-            client.release_unused(&self.request.name, token).await;
+            client.release_unused(&self.request.names[0], token).await;
         }
     }
 
@@ -234,12 +246,41 @@ impl Drop for Counted {
         let mut registry = registry();
         if let Some(calls) = registry.calls.get_mut(&self.request) {
             *(self.count)(calls) -= 1;
+            if calls.acquires == 0 {
+                calls.freed.clear();
+            }
             if calls.acquires + calls.releases + calls.users == 0 {
                 registry.calls.remove(&self.request);
             }
         }
         drop(registry);
         CALL_ENDED.notify_waiters();
+    }
+}
+
+impl<'a> Freeing<'a> {
+    /// Ends the guards of a token that is about to be released without them.
+    pub(crate) fn begin(name: &'a str, token: Secret) -> Self {
+        let mut registry = registry();
+        for guard in registry.holding(name).filter(|guard| guard.token.as_ref() == Some(&token)) {
+            guard.loss.end(LostReason::NotHolder, &guard.lease);
+        }
+        *registry.freeing.entry(token.as_str().to_owned()).or_default() += 1;
+        Self { name, token }
+    }
+}
+
+impl Drop for Freeing<'_> {
+    fn drop(&mut self) {
+        let mut registry = registry();
+        if let Some(releases @ 2..) = registry.freeing.remove(self.token.as_str()) {
+            registry.freeing.insert(self.token.as_str().to_owned(), releases - 1);
+        }
+        for (request, calls) in &mut registry.calls {
+            if calls.acquires > 0 && request.names.iter().any(|name| name == self.name) {
+                calls.freed.push(self.token.clone());
+            }
+        }
     }
 }
 
@@ -253,6 +294,11 @@ impl Member {
     pub(crate) fn join(self) -> Membership {
         static NUMBERS: AtomicU64 = AtomicU64::new(0);
         let (number, member, mut registry) = (NUMBERS.fetch_add(1, Ordering::Relaxed), Arc::new(self), registry());
+        if let Some((request, token)) = member.asking.repeatable.as_ref().zip(member.token.as_ref())
+            && registry.is_freed(request, token)
+        {
+            member.loss.end(LostReason::NotHolder, &member.lease);
+        }
         for name in &member.asking.names {
             registry.guards.entry(name.clone()).or_default().insert(number, Arc::clone(&member));
         }
