@@ -76,7 +76,7 @@ func (c *Client) warnIfWaitingForItself(ctx context.Context, asked claim) {
 			logger = slog.Default()
 		}
 		logger.Warn(fmt.Sprintf("the lock %q is already held by this context, which now waits for itself; "+
-			"give both calls the same owner to nest them", name))
+			"give both calls the same owner and terms to nest them", name))
 		return
 	}
 }

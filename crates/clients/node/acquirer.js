@@ -107,7 +107,7 @@ class Acquirer {
     const name = claim.blockedBy(own);
     if (name === undefined) return;
     this.#cluster.log.alert(
-      `the lock ${JSON.stringify(name)} is already held by this task, which now waits for itself; give both calls the same owner to nest them`,
+      `the lock ${JSON.stringify(name)} is already held by this task, which now waits for itself; give both calls the same owner and terms to nest them`,
     );
   }
 

@@ -182,7 +182,7 @@ describe("waiting for a lock", { concurrency: true, ...limit }, () => {
         await wait(client, further, { also: [name] });
       }),
     );
-    const text = `lockstead: the lock "${name}" is already held by this task, which now waits for itself; give both calls the same owner to nest them`;
+    const text = `lockstead: the lock "${name}" is already held by this task, which now waits for itself; give both calls the same owner and terms to nest them`;
     assert.deepEqual(warnings, [text, text]);
   });
 

@@ -34,7 +34,7 @@ final class SelfWait
                 $who = Fiber::getCurrent() === null ? 'process' : 'fiber';
                 $this->cluster->log->alert(
                     "the lock \"$name\" is already held by this $who, which now waits for itself; "
-                        . 'give both calls the same owner to nest them',
+                        . 'give both calls the same owner and terms to nest them',
                 );
                 return;
             }

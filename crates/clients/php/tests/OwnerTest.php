@@ -161,7 +161,7 @@ final class OwnerTest extends TestCase
         (new Fiber($wait))->start();
         $holder->resume();
         $warning = "Lockstead: the lock \"$this->name\" is already held by this fiber, which now waits for itself; "
-            . 'give both calls the same owner to nest them';
+            . 'give both calls the same owner and terms to nest them';
         self::assertSame(['refused', 'refused', $warning, 'refused'], $logger->warnings);
     }
 

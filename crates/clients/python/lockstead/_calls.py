@@ -365,7 +365,7 @@ def _warn_if_waiting_for_itself(claim: Claim) -> None:
         if not terms.fits_beside({hold.token: hold.terms for hold in holds}.values()):
             _log.warn_aloud(
                 f'the lock "{name}" is already held by this {claim.taker.kind}, which now waits for itself; '
-                "give both calls the same owner to nest them"
+                "give both calls the same owner and terms to nest them"
             )
             return
 

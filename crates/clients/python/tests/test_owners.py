@@ -191,7 +191,7 @@ def test_only_the_thread_or_task_that_holds_a_lock_is_warned(client, name, caplo
         pool.submit(wait).result()
         wait()
     asyncio.run(main())
-    advice = "which now waits for itself; give both calls the same owner to nest them"
+    advice = "which now waits for itself; give both calls the same owner and terms to nest them"
     expected = [f'the lock "{name}" is already held by this {kind}, {advice}' for kind in ("thread", "task")]
     assert [message for message in caplog.messages if name in message] == expected
 

@@ -21,7 +21,7 @@ module Lockstead
       return unless name
 
       cluster.log.alert("the lock #{name.inspect} is already held by this #{@kind}, which now waits for itself; " \
-                        'give both calls the same owner to nest them')
+                        'give both calls the same owner and terms to nest them')
     end
   end
   private_constant :SelfWait
