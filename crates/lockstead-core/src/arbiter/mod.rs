@@ -8,7 +8,7 @@
 //! Invariants:
 //! 1. A request lies in exactly one place: among the pending, in one waiter, or in a drain.
 //! 2. A request is granted as soon as it fits, on each of its locks, beside every hold and every earlier waiter. Earlier
-//!    is by (since, number). So nobody is served later because of somebody who came later. [`pass`] has the one
+//!    is by (since, number). So nobody is served later because of somebody who came later. `pass.rs` has the one
 //!    exception.
 //! 3. A drain that was taken back leaves no trace: deciding again gives what deciding once gives. Requests cancelled
 //!    meanwhile stay cancelled.
