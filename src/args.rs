@@ -242,8 +242,9 @@ Examples:
     #[command(
         subcommand,
         after_help = "Examples:
-  lockstead key new web --allow 'acquire:web/*' --ca certs/ca.pem --cert certs/admin.pem
-  lockstead key revoke web --ca certs/ca.pem --cert certs/admin.pem"
+  export LOCKSTEAD_CA=certs/ca.pem
+  lockstead key new web --allow 'acquire:web/*' --cert certs/admin.pem
+  lockstead key revoke web --cert certs/admin.pem"
     )]
     Key(KeyCommand),
     /// Save or inspect a backup. It contains no locks, but the highest fence, the members, hashes of the keys, and
@@ -274,7 +275,8 @@ Examples:
     /// Print what a shell needs to complete commands and options.
     #[command(after_help = "Examples:
   source <(lockstead completion bash)
-  mkdir -p ~/.config/fish/completions && lockstead completion fish > ~/.config/fish/completions/lockstead.fish")]
+  mkdir -p ~/.config/fish/completions
+  lockstead completion fish > ~/.config/fish/completions/lockstead.fish")]
     Completion(CompletionArgs),
     /// Write manual pages into a directory.
     Man(ManArgs),
