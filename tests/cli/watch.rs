@@ -56,14 +56,15 @@ fn a_watch_needs_a_name_or_a_prefix_and_a_node() {
 #[test]
 fn a_watch_says_when_it_reaches_no_node_and_when_it_is_back() {
     let mut cluster = Cluster::start(1);
-    let mut follower = Follower::at(&cluster.apis(), &["L", "--outages"]);
-    let state = follower.next();
+    let mut watching = lockstead(&cluster.apis(), &["watch", "L", "--outages"]).stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(watching.stdout.take().unwrap()).lines().map(Result::unwrap);
+    assert!(lines.next().unwrap().ends_with("nothing is held"));
     cluster.node(1).kill();
-    let outage = follower.next();
-    assert_eq!([&outage["event"], &outage["id"]], [&"disconnected".into(), &state["id"]]);
-    assert!(outage["data"]["message"].as_str().unwrap().contains("127.0.0.1"), "{outage}");
+    let outage = lines.next().unwrap();
+    assert!(outage.contains("Z disconnected ") && outage.contains("127.0.0.1"), "{outage}");
     cluster.node(1).start();
-    assert_eq!(follower.next()["event"], "reconnected");
+    assert!(lines.next().unwrap().ends_with("Z reconnected"));
     run(&cluster.apis(), &["acquire", "L"]).must_exit(0);
-    assert!((0..2).any(|_| follower.next()["event"] == "held"));
+    assert!(lines.take(2).any(|line| line.contains("held by ")));
+    watching.wait().unwrap();
 }
