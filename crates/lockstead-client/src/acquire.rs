@@ -328,7 +328,7 @@ impl Withdrawals {
         running.entry(name.to_owned()).or_default().subscribe()
     }
 
-    async fn until_over(&self, name: &str) {
+    pub(crate) async fn until_over(&self, name: &str) {
         let running = self.0.lock().unwrap_or_else(PoisonError::into_inner).get(name).cloned();
         if let Some(withdrawals) = running {
             withdrawals.closed().await;

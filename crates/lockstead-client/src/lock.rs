@@ -255,7 +255,8 @@ impl Lock {
         let mut given_up = pin!(given_up);
         let prepared = async {
             let request = self.checked(self.request.clone()).await?;
-            let in_flight = OptionFuture::from(asking.repeatable.as_ref().map(Repeatable::begin_acquire)).await;
+            let begun = asking.repeatable.as_ref().map(|repeatable| repeatable.begin_acquire(&self.client));
+            let in_flight = OptionFuture::from(begun).await;
             Ok::<_, CallError>((request, in_flight))
         };
         let (request, mut in_flight) = tokio::select! {

@@ -157,9 +157,11 @@ impl Registry {
 
     fn release(&mut self, request: &Repeatable, token: &Secret) -> Release {
         let calls = self.calls.get(request);
+        let shares_it =
+            |guard: &Member| guard.asking.repeatable.as_ref() == Some(request) && guard.token.as_ref() == Some(token);
         let kept = calls.and_then(|calls| calls.kept.as_ref());
         if kept.is_some_and(|(kept, since, length)| kept == token && Moment::now().since(*since) < *length)
-            || self.holding(&request.names[0]).any(|guard| guard.token.as_ref() == Some(token))
+            || self.holding(&request.names[0]).any(shares_it)
         {
             Release::NotAtAll
         } else if calls.is_some_and(|calls| calls.acquires > 0) {
@@ -200,8 +202,9 @@ impl Repeatable {
         until(|registry| (!registry.is_releasing(self)).then_some(())).await;
     }
 
-    /// Waits for the releases in flight, and counts an acquire for a guard.
-    pub(crate) async fn begin_acquire(&self) -> Counted {
+    /// Waits for the client's withdrawals and for the releases in flight, and counts an acquire for a guard.
+    pub(crate) async fn begin_acquire(&self, client: &Client) -> Counted {
+        client.shared.withdrawals.until_over(&self.names[0]).await;
         until(|registry| (!registry.is_releasing(self)).then(|| registry.count(self, |calls| &mut calls.acquires)))
             .await
     }
@@ -262,7 +265,9 @@ impl<'a> Freeing<'a> {
     /// Ends the guards of a token that is about to be released without them.
     pub(crate) fn begin(name: &'a str, token: Secret) -> Self {
         let mut registry = registry();
-        for guard in registry.holding(name).filter(|guard| guard.token.as_ref() == Some(&token)) {
+        // Only a request id lets the caller learn the token of a guard.
+        let known = registry.holding(name).filter(|guard| guard.asking.repeatable.is_some());
+        for guard in known.filter(|guard| guard.token.as_ref() == Some(&token)) {
             guard.loss.end(LostReason::NotHolder, &guard.lease);
         }
         *registry.freeing.entry(token.as_str().to_owned()).or_default() += 1;
