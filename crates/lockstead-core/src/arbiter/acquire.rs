@@ -9,6 +9,16 @@ use crate::request::{Acquire, Grant, Outcome, Request};
 use crate::table::Clue;
 use crate::units::{Fence, Ttl};
 
+/// Whether an owner's acquire comes from the holder's own process, and says nothing new. Clients before 0.3.0 send their
+/// host and pid in a nested acquire too, which must not remove the other labels of the outer one.
+fn is_nested(sent: &Metadata, held: &Metadata) -> bool {
+    if sent == held {
+        return true;
+    }
+    let (sent, held) = (sent.labels(), held.labels());
+    sent.iter().any(|(key, _)| *key == "pid") && sent.iter().all(|label| held.binary_search(label).is_ok())
+}
+
 impl Deciding<'_> {
     /// In this order: a queued request that this one repeats; waiters before it; a hold that it repeats; work or a period that is
     /// done; a hold of its owner; locks on which it fits; a place in the queue.
@@ -132,7 +142,11 @@ impl Deciding<'_> {
         let relabelled = Hold { metadata: labels.clone(), ..hold.clone() };
         let more_bytes = Record::restated_bytes(&relabelled).saturating_sub(Record::restated_bytes(hold));
         let has_room = more_bytes == 0 || self.view.live_bytes() + more_bytes <= self.arbiter.limits.bytes_max;
-        if has_room && labels.len_bytes().is_some() { relabelled } else { hold.clone() }
+        if has_room && labels.len_bytes().is_some() && !is_nested(labels, &hold.metadata) {
+            relabelled
+        } else {
+            hold.clone()
+        }
     }
 
     /// Grants to a request that fits, and to every waiter of the same owner and terms with it: for them it is renewed at
