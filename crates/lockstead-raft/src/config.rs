@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use lockstead_core::NodeId;
 
-use crate::timing::Timing;
+use crate::consensus::timing::Timing;
 use crate::tls::Tls;
 
 /// How a node takes part after joining.

@@ -16,7 +16,7 @@ use rustix::process::geteuid;
 use super::stored::{Stored, read, write};
 use super::{FILE, HOME_PREFIX, LOG_DIR, OWN_DIR, SNAPSHOT_DIR, lock};
 use crate::error::OpenError;
-use crate::files::{create_whole, make_private_dir, paths_with_extension, sync_dir};
+use crate::host::local_files::{create_whole, make_private_dir, paths_with_extension, sync_dir};
 
 /// The outer `identity.json` after the migration. Without it, the first release would see an empty directory.
 const TOMBSTONE: &[u8] = b"{\"version\": 2, \"moved_to\": \"node\"}\n";

@@ -20,7 +20,7 @@ use lockstead_flock::{AcquireError, AcquireOptions, FileLock, Owner, acquire};
 
 use self::stored::{JoinState, Stored, read, write};
 use crate::OpenError;
-use crate::files::{check_private, make_private_dir, sync_dir};
+use crate::host::local_files::{check_private, make_private_dir, sync_dir};
 
 /// The node's own directory in the data directory, which may be a volume that belongs to somebody else.
 const OWN_DIR: &str = "node";

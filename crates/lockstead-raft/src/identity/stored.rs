@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{FILE, HOME_PREFIX, LOG_DIR, SNAPSHOT_DIR, is_used};
 use crate::error::{OpenError, newer as newer_version};
-use crate::files::create_whole;
+use crate::host::local_files::create_whole;
 
 const VERSION_MAX: u32 = Level::NEWEST.0 as u32;
 

@@ -4,7 +4,6 @@ pub(crate) mod linger;
 pub(crate) mod queue;
 pub(crate) mod restating;
 pub(crate) mod task;
-pub(crate) mod term;
 mod verdict;
 
 use std::sync::Arc;
@@ -12,11 +11,11 @@ use std::sync::Arc;
 use lockstead_core::HoldOff;
 use tokio::sync::{mpsc, watch};
 
+use crate::consensus::term::{Term, TermEnd};
 use crate::error::StopReason;
 use crate::identity::Identity;
 use crate::leader::queue::{Inbox, LeaderQueue};
 use crate::leader::task::LeaderTask;
-use crate::leader::term::{Term, TermEnd};
 use crate::replica::Replica;
 
 /// The most requests that wait for the task; beyond it their senders wait.

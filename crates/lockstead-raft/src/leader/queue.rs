@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use lockstead_core::{Caller, GiveBack, LocalTime, LockKey, Op, Outcome, RequestNumber, Waits};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::bug::Bug;
+use crate::bugs::Bug;
 use crate::host::ClockPair;
 
 const QUEUED: u8 = 0;

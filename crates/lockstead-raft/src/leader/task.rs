@@ -26,10 +26,10 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::linger::Linger;
 use super::verdict::{Verdict, verdict};
-use crate::bug::{self, Bug};
+use crate::bugs::{self, Bug};
+use crate::consensus::term::{Term, TermEnd, quorum};
 use crate::host::{ClockPair, Tokens};
 use crate::leader::queue::{AnswerSender, Decision, Delivery, Inbox, Note, QueuedRequest};
-use crate::leader::term::{Term, TermEnd, quorum};
 use crate::replica::Replica;
 use crate::types::{BatchBytes, TypeConfig};
 
@@ -269,7 +269,7 @@ impl LeaderTask {
         }
         let QueuedRequest { number, arrived, ends, mut by, mut op, sender } = request;
         let is_known = |by: &Caller| self.replica.machine.with(|state| state.table.keys().of_caller(by).is_some());
-        bug::on_arrival(&mut by, &mut op, is_known);
+        bugs::on_arrival(&mut by, &mut op, is_known);
         self.senders.insert(number, (sender, op.acquired_lock().cloned()));
         self.arbiter.submit(Request { number, arrived, ends, by, op });
     }
@@ -335,7 +335,7 @@ impl LeaderTask {
             let drain = self.decide_once();
             if Bug::WithdrawnProposed.is_on() {
                 // Long enough for a request to be withdrawn in between now and then.
-                std::thread::sleep(bug::PROPOSE_LAG);
+                std::thread::sleep(bugs::PROPOSE_LAG);
             }
             let withdrawn = self.mark_logged(&drain);
             if withdrawn.is_empty() || Bug::WithdrawnProposed.is_on() {
@@ -403,7 +403,7 @@ impl LeaderTask {
         let write = self.replica.raft.write(BatchBytes(batch.into()));
         write.with_leader(self.term.committed()).responder(responder).await?;
         let answer = if Bug::BatchGivenUp.is_on() {
-            let Ok(answer) = self.hold(timeout(bug::BATCH_PATIENCE, answer)).await? else {
+            let Ok(answer) = self.hold(timeout(bugs::BATCH_PATIENCE, answer)).await? else {
                 return Ok(Proposal::Refused);
             };
             answer

@@ -13,10 +13,10 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::plan::Plan;
 use super::quorum::{Voters, answering, are_quorums, coming_voters, voters_in_force, warning_about};
+use crate::consensus::raft::{member, membership_id};
+use crate::consensus::term::{Term, TermLost};
 use crate::leader::queue::Note;
-use crate::leader::term::{Term, TermLost};
 use crate::peer::PeerAnswer;
-use crate::raft::{member, membership_id};
 use crate::replica::Replica;
 use crate::types::{Member, TypeConfig};
 

@@ -9,10 +9,10 @@ use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, timeout};
 
 use super::quorum::{Voters, answering, coming_voters};
+use crate::consensus::raft::member;
 use crate::peer::{Fitness, PeerAnswer, PeerCall};
-use crate::raft::member;
 use crate::replica::Replica;
-use crate::route::seen;
+use crate::requests::route::seen;
 use crate::types::LogId;
 
 /// How long a successor may take to lead: an election, and the way there.

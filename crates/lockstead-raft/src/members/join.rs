@@ -12,12 +12,12 @@ use tokio::time::{Instant, sleep, timeout};
 use super::change::CHANGE_TIME_MAX;
 use super::plan::Plan;
 use crate::config::JoinAs;
+use crate::consensus::raft::member;
 use crate::error::{JoinError, StopReason};
 use crate::identity::{Identity, SetClusterError};
 use crate::peer::{DialError, PeerAnswer, PeerCall, RefusedWhy};
-use crate::raft::member;
 use crate::replica::Replica;
-use crate::route::Leader;
+use crate::requests::route::Leader;
 use crate::store::Machine;
 use crate::types::Member;
 

@@ -5,8 +5,8 @@ use lockstead_core::NodeId;
 use tokio::time::{Instant, sleep};
 
 use super::change::{LOOK_AGAIN, Step, refuse};
+use crate::consensus::raft::member;
 use crate::peer::Found;
-use crate::raft::member;
 use crate::replica::Replica;
 use crate::types::Member;
 

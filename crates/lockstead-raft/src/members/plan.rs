@@ -9,7 +9,7 @@ use openraft::async_runtime::WatchReceiver as _;
 
 use super::change::{Step, refuse};
 use super::quorum::Voters;
-use crate::raft::member;
+use crate::consensus::raft::member;
 use crate::replica::Replica;
 use crate::types::Member;
 

@@ -15,9 +15,9 @@ use lockstead_core::NodeId;
 use tokio::time::Instant;
 
 use super::change::{Step, refuse};
-use crate::contact::members;
+use crate::consensus::contact::members;
+use crate::consensus::term::Term;
 use crate::host::millis;
-use crate::leader::term::Term;
 use crate::replica::Replica;
 
 const SILENCE_MIN: Duration = Duration::from_secs(30);

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use crate::host::millis;
 use crate::peer::{LinkError, PeerAnswer, PeerCall};
 use crate::replica::Replica;
-use crate::route::Leader;
+use crate::requests::route::Leader;
 
 /// How much longer than its `wait_ms` a request may take.
 const GRACE: Duration = Duration::from_secs(5);

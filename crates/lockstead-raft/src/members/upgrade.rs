@@ -21,8 +21,8 @@ use openraft::impls::ProgressResponder;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::change::{LOOK_AGAIN, Step, refuse};
+use crate::consensus::term::Term;
 use crate::error::StopReason;
-use crate::leader::term::Term;
 use crate::peer::{LinkError, PeerAnswer, PeerCall};
 use crate::replica::Replica;
 use crate::types::{BatchBytes, Member, TypeConfig};

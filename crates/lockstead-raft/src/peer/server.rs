@@ -27,7 +27,7 @@ use super::frame::Connection;
 use super::hello::{Hello, HelloAnswer, Purpose, answer_hello};
 use super::starts::{PeerProcess, SeenStarts};
 use super::wire::{RaftAnswer, RaftCall};
-use crate::pulse::{Beat, Pulse};
+use crate::consensus::leader_contact::{Beat, Pulse};
 use crate::store::{check_entries, check_snapshot};
 use crate::tls::Tls;
 use crate::types::{Snapshot, SnapshotData, TypeConfig, Vote};

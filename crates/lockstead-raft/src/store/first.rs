@@ -15,7 +15,7 @@ use openraft::storage::RaftLogReader as _;
 use super::snapshot::{Contents, SnapshotFiles};
 use super::{Machine, StateMachine};
 use crate::OpenError;
-use crate::files::sync_dir;
+use crate::host::local_files::sync_dir;
 use crate::types::{LogId, Member, Membership, Snapshot, SnapshotMeta, StoredMembership};
 
 /// The first snapshot of a lineage that one node founds.

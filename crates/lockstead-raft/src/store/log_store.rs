@@ -12,17 +12,17 @@ use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::StoreMetrics;
-use super::backlog::Backlog;
 use super::change::Witness;
-use super::disk::{Disk, SledDisk};
-use super::filler::Filler;
-use super::journal::{Journal, Layout, Medium, Segments};
-use super::recovery::{Recovered, recover};
+use super::disk::backlog::Backlog;
+use super::disk::filler::Filler;
+use super::disk::journal::{Journal, Layout, Medium, Segments};
+use super::disk::recovery::{Recovered, recover};
+use super::disk::sled_file::{Disk, SledDisk};
+use super::disk::trees::Trees;
+use super::disk::writer::{Done, OnFault, Op, Queued, Shared, WriteGroup, Writer};
 use super::tail::Tail;
-use super::trees::Trees;
-use super::writer::{Done, OnFault, Op, Queued, Shared, WriteGroup, Writer};
 use crate::OpenError;
-use crate::bug::{self, Bug};
+use crate::bugs::{self, Bug};
 use crate::types::{Entry, LogId, TypeConfig, Vote};
 
 /// Bytes that one call of replication reads, at most (but one entry at least).
@@ -257,7 +257,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
         let bytes = entries.iter().map(|entry| u64::from(super::codec::entry_bytes(entry))).sum();
-        let callback = if Bug::AckBeforeSync.is_on() { bug::acknowledge(callback) } else { callback };
+        let callback = if Bug::AckBeforeSync.is_on() { bugs::acknowledge(callback) } else { callback };
         self.submit(bytes, |tail| Ok(Op::Append { number: tail.append(&entries)?, entries, done: callback })).await
     }
 

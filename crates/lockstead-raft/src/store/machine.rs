@@ -20,7 +20,7 @@ use openraft::{EntryPayload, OptionalSend};
 
 use super::LogStore;
 use super::snapshot::{Contents, SnapshotFiles, StoredSnapshot};
-use crate::bug::{self, Bug};
+use crate::bugs::{self, Bug};
 use crate::error::OpenError;
 use crate::feed::Feed;
 use crate::identity::ClusterCell;
@@ -271,14 +271,14 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             // Only the node that proposed an entry has somebody to answer; the faults are those of the others.
             let foreign = responder.is_none();
             if foreign && Bug::LeadsTooEarly.is_on() {
-                tokio::time::sleep(bug::until_applying(tokio::time::Instant::now())).await;
+                tokio::time::sleep(bugs::until_applying(tokio::time::Instant::now())).await;
             }
             if foreign && (Bug::RequestIdForgotten.is_on() || Bug::RevocationForgotten.is_on()) {
-                entry = bug::forgetful(entry);
+                entry = bugs::forgetful(entry);
             }
             let applied = self.lock().apply(entry)?;
             if foreign && Bug::FollowerExpires.is_on() {
-                bug::end_by_own_clock(&mut self.lock().table, tokio::time::Instant::now());
+                bugs::end_by_own_clock(&mut self.lock().table, tokio::time::Instant::now());
             }
             if let Some(responder) = responder {
                 responder.send(applied);

@@ -1,8 +1,8 @@
 //! What a node keeps on disk: the log in sled with a journal in front of it, snapshots in files.
 //!
 //! Invariants:
-//! 1. Nothing is reported durable before the journal's sync has returned ([`writer`]); sled follows behind
-//!    ([`filler`]).
+//! 1. Nothing is reported durable before the journal's sync has returned ([`disk::writer`]); sled follows behind
+//!    ([`disk::filler`]).
 //! 2. A failed write, insert, flush or sync is final: it is reported once, and no sync follows it.
 //! 3. On disk the log is contiguous from `last_purged + 1`, or from 0 if nothing was purged.
 //! 4. A snapshot holds no lock, token or owner, only the residue ([`snapshot`]).
@@ -16,26 +16,20 @@ use lockstead_core::WallTime;
 use lockstead_core::record::BATCH_HEADER_BYTES;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
+use crate::consensus::timing::Recent;
 use crate::host::millis;
-use crate::timing::Recent;
 
-mod backlog;
 mod change;
 mod codec;
 mod disk;
-mod filler;
 mod first;
-mod journal;
 mod log_store;
 mod machine;
-mod recovery;
 mod seal;
 mod snapshot;
 mod tail;
 #[cfg(test)]
 mod tests;
-mod trees;
-mod writer;
 
 pub(crate) use first::{first_snapshot, write_first_snapshot};
 pub(crate) use log_store::LogStore;

@@ -17,7 +17,7 @@ use super::change::shown;
 use super::seal::{Seal, Why};
 use crate::OpenError;
 use crate::error::newer;
-use crate::files::{create_whole, paths_with_extension, remove_unfinished};
+use crate::host::local_files::{create_whole, paths_with_extension, remove_unfinished};
 use crate::identity::ClusterCell;
 use crate::types::{LogId, SnapshotData, SnapshotMeta};
 

@@ -6,7 +6,7 @@ use openraft::storage::RaftLogStorage;
 
 use super::{append, batch, blank, blanks, ends, log_id, open, try_open};
 use crate::OpenError;
-use crate::store::recovery::open_sled;
+use crate::store::disk::recovery::open_sled;
 use crate::types::Vote;
 
 async fn filled(dir: &Path) {

@@ -18,9 +18,9 @@ use prometheus_client::registry::Registry;
 use super::{SMALL, append, blank, blanks, log_id, no_fault, open, read};
 use crate::store::{
     LogStore, StoreMetrics,
-    disk::{Disk, SledDisk},
-    journal::{Medium, PAGE, Segments},
-    writer::OnFault,
+    disk::journal::{Medium, PAGE, Segments},
+    disk::sled_file::{Disk, SledDisk},
+    disk::writer::OnFault,
 };
 use crate::types::{Entry, TypeConfig, Vote};
 

@@ -12,9 +12,9 @@ use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt};
 use super::{SMALL, append, batch, blank, blanks, ends, log_id, open, open_with, read};
 use crate::store::{
     LogStore, StoreMetrics,
-    disk::Disk,
-    journal::{Layout, Medium, PAGE, Segments},
-    recovery::open_sled,
+    disk::journal::{Layout, Medium, PAGE, Segments},
+    disk::recovery::open_sled,
+    disk::sled_file::Disk,
 };
 use crate::types::{Entry, Vote};
 

@@ -11,8 +11,8 @@ use super::{SMALL, append, batch, blanks, open, read, try_open};
 use crate::OpenError;
 use crate::store::{
     LogStore, StoreMetrics,
-    disk::Disk,
-    journal::{Medium, PAGE},
+    disk::journal::{Medium, PAGE},
+    disk::sled_file::Disk,
 };
 
 /// What the first segment holds after [`lagging`] or [`closed`], up to here.

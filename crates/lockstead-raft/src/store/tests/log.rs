@@ -6,9 +6,9 @@ use super::{append, batch, blank, blanks, ends, log_id, open, open_with, read};
 use crate::store::{
     change::{Checkpoint, Witness},
     codec::{encode_entry, encode_fact},
+    disk::journal::Layout,
+    disk::recovery::open_sled,
     disk_bytes,
-    journal::Layout,
-    recovery::open_sled,
     tail::Tail,
 };
 use crate::types::Vote;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use openraft::EntryPayload;
 use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt};
 
-use super::journal::Layout;
-use super::writer::OnFault;
+use super::disk::journal::Layout;
+use super::disk::writer::OnFault;
 use super::{LogStore, StoreMetrics};
 use crate::OpenError;
 use crate::types::{BatchBytes, Entry, LogId};

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::{batch, blank, blanks, log_id};
-use crate::store::{change::Change, codec::encode_entry, recovery::open_sled, tail::Tail, trees::Trees};
+use crate::store::{change::Change, codec::encode_entry, disk::recovery::open_sled, disk::trees::Trees, tail::Tail};
 use crate::types::{Entry, LogId};
 
 /// So large that 280 entries fill a tree.

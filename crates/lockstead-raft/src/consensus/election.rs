@@ -1,0 +1,126 @@
+//! Heartbeats and elections at our own pace.
+//!
+//! openraft uses each of its intervals as a timeout too, so short ones fail on slow links and disks. They are set long
+//! ([`Timing`]), and this task sends heartbeats and starts elections sooner. openraft's own timer serves only a sole voter.
+//!
+//! Invariants:
+//! 1. Only the moment of an election changes. Every campaign begins with a pre-vote, and openraft checks votes and logs.
+//! 2. A follower may end its leader's lease early. So no read may rest on that lease, only on `ReadIndex`.
+
+use std::time::Duration;
+
+use lockstead_core::NodeId;
+use openraft::Instant as _;
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::errors::Fatal;
+use openraft::raft::TransferLeaderRequest;
+use tokio::time::{Instant, sleep};
+
+use crate::consensus::contact::Contacts;
+use crate::consensus::leader_contact::Pulse;
+use crate::consensus::may_vote::MayVote;
+use crate::consensus::raft::Raft;
+use crate::consensus::timing::{Recent, Timing};
+use crate::peer::Dialer;
+use crate::types::{TypeConfig, Vote};
+
+/// No node has this id.
+const NOBODY: NodeId = 0;
+/// How often a node without a leader looks whether its turn has come.
+const LOOK_AGAIN: Duration = Duration::from_millis(10);
+const EXPLAIN_AFTER: Duration = Duration::from_secs(4);
+const EXPLAIN_AGAIN: Duration = Duration::from_mins(1);
+
+pub(crate) struct Elections {
+    pub(crate) raft: Raft,
+    pub(crate) timing: Timing,
+    pub(crate) pulse: Pulse,
+    pub(crate) may_vote: MayVote,
+    pub(crate) contacts: Contacts,
+    pub(crate) dialer: Dialer,
+    pub(crate) sync_time: Recent,
+}
+
+impl Elections {
+    /// Runs until it is dropped, or openraft has stopped.
+    pub(crate) async fn run(self) -> Result<(), Fatal<TypeConfig>> {
+        loop {
+            self.pulse.allow_silence(self.timing.silence(self.round_trip()));
+            if self.leads() {
+                self.raft.trigger().heartbeat().await?;
+                // A leader that is replaced gives its successor the usual time to call.
+                let _own_pulse = self.pulse.beat();
+                sleep(self.timing.heartbeat()).await;
+            } else if self.pulse.time_left().is_zero() {
+                self.find_leader().await?;
+            } else {
+                sleep(self.pulse.time_left().min(self.timing.heartbeat())).await;
+            }
+        }
+    }
+
+    /// Campaigns in turn with the other voters, until this node leads or hears a leader.
+    async fn find_leader(&self) -> Result<(), Fatal<TypeConfig>> {
+        let (mut known, mut campaign_at, mut explain_at) = (None, Instant::now(), Instant::now() + EXPLAIN_AFTER);
+        while !self.leads() && self.pulse.time_left().is_zero() {
+            // The metrics show a vote only once it is synced.
+            let (vote, cast) =
+                self.raft.with_raft_state(|state| (*state.vote_ref(), state.vote_last_modified())).await?;
+            let turn = self.timing.turn(self.round_trip(), self.sync_time.usual());
+            let (place, voters) = self.place_in_line(&vote);
+            if known.replace(vote) != Some(vote) {
+                // A transfer to another node does nothing here but end the lease of this vote.
+                let _vote_has_changed =
+                    self.raft.handle_transfer_leader(TransferLeaderRequest::new(vote, NOBODY, None)).await?;
+                // An election that is under way gets its time.
+                let age = cast.filter(|_| !vote.committed).map_or(Duration::MAX, |cast| cast.elapsed());
+                let first = self.timing.vote().saturating_sub(age) + self.timing.first_turn(self.round_trip());
+                campaign_at = Instant::now() + first + turn * place;
+            } else if Instant::now() >= campaign_at && self.may_vote.votes() && self.pulse.time_left().is_zero() {
+                self.raft.trigger().elect(true).await?;
+                campaign_at = Instant::now() + turn * voters.max(2);
+            }
+            if Instant::now() >= explain_at && voters > 0 {
+                tracing::warn!("no leader is elected (term {}): {}", vote.leader_id.term, self.reason());
+                explain_at = Instant::now() + EXPLAIN_AGAIN;
+            }
+            sleep(LOOK_AGAIN).await;
+        }
+        Ok(())
+    }
+
+    fn leads(&self) -> bool {
+        self.raft.server_metrics().borrow_watched().state.is_leader()
+    }
+
+    /// This node's place among the voters, from 0, and their number. They go by id, and the last leader goes last.
+    fn place_in_line(&self, vote: &Vote) -> (u32, u32) {
+        let order = |id: NodeId| (vote.committed && id == vote.leader_id.voted_for, id);
+        let own = order(*self.raft.node_id());
+        self.raft.voter_ids().fold((0, 0), |(place, all), id| (place + u32::from(order(id) < own), all + 1))
+    }
+
+    /// The usual round trip to the slowest voter that answers. The last round trips of a lost one were often slow.
+    fn round_trip(&self) -> Duration {
+        let answering = self.raft.voter_ids().filter(|id| !self.contacts.is_lost(*id));
+        answering.map(|id| self.dialer.round_trip(id).usual()).max().unwrap_or_default()
+    }
+
+    fn reason(&self) -> String {
+        let voters = self.raft.voter_ids().count();
+        let lost: Vec<_> = self.raft.voter_ids().filter(|id| self.contacts.is_lost(*id)).collect();
+        let (round_trip, sync) = (self.round_trip(), self.sync_time.usual());
+        let measured = format!("round trip {} ms, sync {} ms", round_trip.as_millis(), sync.as_millis());
+        if 2 * lost.len() >= voters {
+            format!("there is no quorum, because nodes {lost:?} of {voters} voters don't answer")
+        } else if let Some(doubt) = self.may_vote.doubt() {
+            format!("this node may not vote: {doubt}")
+        } else if round_trip + sync * 2 > self.timing.vote() * 2 / 3 {
+            format!("the network or the disk is too slow ({measured}). Raise --election-ms on all nodes")
+        } else {
+            format!(
+                "a quorum answers ({measured}) but does not vote. It may follow a leader that can't reach this node"
+            )
+        }
+    }
+}

@@ -1,0 +1,3 @@
+//! The status of a node.
+
+pub(crate) mod status;

@@ -1,0 +1,271 @@
+//! Status: how a node sees its cluster, and whether it is ready.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, SystemTime};
+
+use lockstead_api::{ClusterAnswer, MemberBody, MemberRole, TailBody};
+use lockstead_core::{Caller, Get, LockKey, LockName, NodeId, Op};
+use openraft::Instant as _;
+use openraft::async_runtime::WatchReceiver as _;
+use tokio::time::{Instant, sleep};
+
+use crate::consensus::contact::silent;
+use crate::consensus::raft::membership_id;
+use crate::consensus::term::quorum;
+use crate::error::NotReady;
+use crate::host::millis;
+use crate::metrics::WaitMetrics;
+use crate::replica::Replica;
+use crate::store::Machine;
+use crate::types::{LogId, Member, RaftMetrics};
+
+/// How soon to ask for a read again that was not decided.
+const READ_AGAIN: Duration = Duration::from_millis(50);
+/// See [`Replica::is_cut_off`].
+const CUT_OFF_AFTER: Duration = Duration::from_mins(1);
+
+/// Who leads, as this node knows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LeaderView {
+    /// Its id.
+    pub node_id: NodeId,
+    /// Where clients reach it, `host:port`.
+    pub api: String,
+}
+
+impl Replica {
+    /// This node's view of the cluster. Never blocks.
+    #[must_use]
+    pub fn view(&self) -> ClusterAnswer {
+        let metrics = self.raft.metrics().borrow_watched().clone();
+        let (time, no_grant_before, founders, live_records, cooldowns, snapshot) = self.machine.with(|state| {
+            let table = &state.table;
+            let (time, no_grant_before, founders) = (table.time(), table.no_grant_before(), table.founders());
+            (time, no_grant_before, founders, table.places(), table.cooldowns(), state.snapshot_view())
+        });
+        let waits = Some(&self.node.metrics.waits).filter(|_| metrics.state.is_leader());
+        let (tail_entries, tail_bytes) = self.log.tail_stats();
+        let leader = metrics.current_leader.filter(|leader| self.is_followed(*leader));
+        let members = members(&metrics, leader, self);
+        // Whom a follower does not reach, its leader may. So the leader's word counts, if there is one.
+        let missed = leader.and_then(|leader| self.missed_by(leader)).unwrap_or_else(|| silent(&members));
+        let failures_tolerated = failures_tolerated(metrics.membership_config.get_joint_config(), &missed);
+        ClusterAnswer {
+            // A founder that was interrupted has an id, and no cluster yet.
+            cluster_id: self.cluster_id().filter(|_| self.knows_members()).map(|id| id.to_string()),
+            node_id: self.id(),
+            founder: Some(self.founder.load(Ordering::SeqCst)).filter(|founder| *founder != 0 && !self.knows_members()),
+            peer: self.node.config.advertise_peer.clone(),
+            leader,
+            term: metrics.current_term,
+            last_log: metrics.last_log_index.unwrap_or(0),
+            committed: metrics.local_committed.as_ref().map_or(0, LogId::index),
+            applied: metrics.last_applied.as_ref().map_or(0, LogId::index),
+            lease_ms: time.0,
+            failures_tolerated,
+            snapshot,
+            tail: TailBody { entries: tail_entries, bytes: tail_bytes },
+            live_records,
+            cooldowns: u64::try_from(cooldowns).unwrap_or(u64::MAX),
+            waiting: waits.map(WaitMetrics::requests),
+            longest_wait_ms: waits.and_then(|waits| waits.longest_wait_ms(self.local_clock.now())),
+            hold_off_ms: no_grant_before.ms_since(time),
+            founders,
+            disk_bytes: u64::try_from(self.node.metrics.compaction.disk_bytes.get()).unwrap_or(0),
+            membership: membership_id(&metrics.membership_config),
+            members,
+        }
+    }
+
+    /// Voter, caught up, knows a leader.
+    ///
+    /// # Errors
+    /// [`NotReady`] with the first reason that applies.
+    pub fn readiness(&self) -> Result<(), NotReady> {
+        if let Some(tls) = &self.node.config.tls {
+            tls.readiness(SystemTime::now())?;
+        }
+        if self.cluster_id().is_none() || !self.knows_members() {
+            return Err(NotReady::NotJoined);
+        }
+        if !self.is_voter() {
+            return Err(NotReady::NotVoter);
+        }
+        if let Some(doubt) = self.node.may_vote.doubt() {
+            return Err(NotReady::Doubted(doubt));
+        }
+        if !self.machine.with(Machine::is_complete) {
+            return Err(NotReady::CatchingUp);
+        }
+        // The pause between two reads, and the time for both.
+        let age_max = self.node.config.election() * 2 + self.node.config.timing().contact() * 2;
+        let is_decided = self.decided_last.borrow().is_some_and(|sent| sent.elapsed() <= age_max);
+        match self.leader() {
+            // Only a leader knows whether enough of them vote by now.
+            Some(_) if self.is_being_founded() => return Err(NotReady::Founding),
+            Some(_) if is_decided => {}
+            _ => return Err(NotReady::NoLeader),
+        }
+        if self.node.may_vote.votes() { Ok(()) } else { Err(NotReady::Unproven) }
+    }
+
+    /// Whether this node has reached no leader for a minute, or none since it started.
+    #[must_use]
+    pub fn is_cut_off(&self) -> bool {
+        self.decided_last.borrow().is_none_or(|sent| sent.elapsed() > CUT_OFF_AFTER)
+    }
+
+    /// Keeps finding out whether requests that come to this node are decided, until it is dropped.
+    ///
+    /// A follower may hear a leader that no quorum follows, and one that it cannot reach itself. So each node asks for a
+    /// read now and then, on the way that its clients' requests take. A leader that takes requests need not: its quorum
+    /// answers tell.
+    pub(crate) async fn keep_asking_for_a_read(&self) {
+        let name = LockName::parse("is anybody there").expect("a name of 16 bytes");
+        let read = Op::Get(Get { lock: LockKey::in_default(&name) });
+        let every = self.node.config.election() * 2;
+        loop {
+            let sent = Instant::now();
+            let leads = self.queue.borrow().is_some();
+            let is_decided = if leads {
+                self.is_followed(self.id())
+            } else {
+                self.submit(Caller::Trusted, read.clone(), self.node.config.timing().contact()).await.is_ok()
+            };
+            if is_decided {
+                self.decided_last.send_replace(Some(sent));
+                sleep(every).await;
+            } else {
+                sleep(READ_AGAIN).await;
+            }
+        }
+    }
+
+    /// A leader that no quorum answers is none, and so is one that calls no more: a node that is cut off goes on
+    /// believing in itself, or in the one that it heard last.
+    fn is_followed(&self, leader: NodeId) -> bool {
+        let age_max = self.node.config.timing().contact();
+        if leader != self.id() {
+            return self.node.may_vote.hears_leader(age_max);
+        }
+        let (quorum_age, sole_voter) = quorum(&self.raft);
+        sole_voter || quorum_age.is_some_and(|age| age <= age_max)
+    }
+
+    /// Who leads, as far as this node has heard of it lately.
+    #[must_use]
+    pub fn leader(&self) -> Option<LeaderView> {
+        let known = {
+            let metrics = self.raft.server_metrics();
+            let metrics = metrics.borrow_watched();
+            let node_id = metrics.current_leader?;
+            let api = metrics.membership_config.membership().get_node(&node_id)?.api.clone();
+            LeaderView { node_id, api }
+        };
+        self.is_followed(known.node_id).then_some(known)
+    }
+}
+
+/// How many of those not known to be silent may fail so that each of these sets of voters still has a majority.
+fn failures_tolerated(sets: &[BTreeSet<NodeId>], silent: &BTreeSet<NodeId>) -> u64 {
+    let spare = |voters: &BTreeSet<NodeId>| voters.difference(silent).count().saturating_sub(voters.len() / 2 + 1);
+    sets.iter().map(spare).min().and_then(|spare| u64::try_from(spare).ok()).unwrap_or(0)
+}
+
+fn members(metrics: &RaftMetrics, leader: Option<NodeId>, replica: &Replica) -> Vec<MemberBody> {
+    let (reachable_within_ms, contacts) = (millis(replica.node.config.timing().contact()), replica.node.contacts.get());
+    let membership = metrics.membership_config.membership();
+    let voters: Vec<NodeId> = membership.voter_ids().collect();
+    let (leads, last_log) = (metrics.state.is_leader(), metrics.last_log_index.unwrap_or(0));
+    // Only a leader knows these of the others.
+    let heard = metrics.heartbeat.as_ref().filter(|_| leads);
+    let replicated = metrics.replication.as_ref().filter(|_| leads);
+    let view = |(id, member): (&NodeId, &Member)| {
+        let role = match leader {
+            Some(leader) if leader == *id => MemberRole::Leader,
+            _ if voters.contains(id) => MemberRole::Follower,
+            _ => MemberRole::Learner,
+        };
+        let itself = *id == metrics.id;
+        let heard = heard.and_then(|heard| heard.get(id)?.as_ref());
+        let last_contact_ms = if itself { Some(0) } else { heard.map(|at| millis(at.elapsed())) };
+        let replicated = replicated.and_then(|replicated| replicated.get(id));
+        let matched = replicated.map(|log_id| log_id.as_ref().map_or(0, LogId::index));
+        let matched = if itself && leads { Some(last_log) } else { matched };
+        let heard_lately = last_contact_ms.is_some_and(|age_ms| age_ms <= reachable_within_ms);
+        // What a leader has not heard yet, or a node that does not lead.
+        let known = contacts.get(id);
+        // A leader without a quorum pauses its heartbeats, but its probes go on.
+        let answers_probes = known.is_some_and(|contact| !contact.is_lost() && contact.age_ms() <= reachable_within_ms);
+        let heard_lately = heard_lately || (leader.is_none() && answers_probes);
+        MemberBody {
+            id: *id,
+            role,
+            api: member.api.clone(),
+            peer: member.peer.clone(),
+            incarnation: member.incarnation.to_string(),
+            version: member.version.clone(),
+            starts: member.starts,
+            reachable: (itself || leads).then_some(heard_lately).or(known.map(|contact| !contact.is_lost())),
+            last_contact_ms: last_contact_ms.or(known.map(|contact| contact.age_ms())),
+            matched,
+            lag: matched.map(|matched| last_log.saturating_sub(matched)),
+        }
+    };
+    membership.nodes().map(view).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(sets: &[&[NodeId]], silent: &[NodeId], expected: u64) {
+        let member = |(id, reachable)| MemberBody {
+            id,
+            role: MemberRole::Follower,
+            api: String::new(),
+            peer: String::new(),
+            incarnation: String::new(),
+            version: String::new(),
+            starts: 1,
+            reachable,
+            last_contact_ms: None,
+            matched: None,
+            lag: None,
+        };
+        let known = silent.iter().map(|id| (*id, Some(false))).chain([(90, Some(true)), (91, None)]);
+        let members: Vec<_> = known.map(member).collect();
+        let sets: Vec<BTreeSet<_>> = sets.iter().map(|set| set.iter().copied().collect()).collect();
+        assert_eq!(failures_tolerated(&sets, &super::silent(&members)), expected, "{sets:?} without {silent:?}");
+    }
+
+    #[test]
+    fn as_many_may_fail_as_answer_beyond_a_majority() {
+        check(&[], &[], 0);
+        check(&[&[1]], &[], 0);
+        check(&[&[1, 2]], &[], 0);
+        check(&[&[1, 2, 3]], &[], 1);
+        check(&[&[1, 2, 3, 4]], &[], 1);
+        check(&[&[1, 2, 3, 4, 5]], &[], 2);
+    }
+
+    #[test]
+    fn a_voter_that_is_silent_has_failed_already_and_a_silent_learner_counts_for_nothing() {
+        check(&[&[1, 2, 3]], &[3], 0);
+        check(&[&[1, 2, 3, 4, 5]], &[3], 1);
+        check(&[&[1, 2, 3, 4, 5]], &[3, 4], 0);
+        check(&[&[1, 2, 3]], &[9], 1);
+    }
+
+    #[test]
+    fn without_a_majority_nothing_is_left_to_fail() {
+        check(&[&[1, 2, 3]], &[2, 3], 0);
+    }
+
+    #[test]
+    fn while_the_voters_change_both_majorities_have_to_stand() {
+        check(&[&[1, 2, 3, 4, 5], &[1, 2, 3]], &[], 1);
+        check(&[&[1, 2, 3], &[1, 2, 3, 4, 5]], &[3], 0);
+    }
+}

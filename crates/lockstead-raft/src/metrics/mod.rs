@@ -1,0 +1,159 @@
+//! What a node counts. No label ever holds a name, a token or an owner.
+
+mod compaction;
+
+use std::time::Duration;
+
+use lockstead_core::{Answer, Denied, LocalTime, Outcome};
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use prometheus_client::registry::{Registry, Unit};
+
+use crate::metrics::compaction::CompactionMetrics;
+use crate::store::StoreMetrics;
+
+/// Their series begin at 0, because Prometheus's `increase()` can't see a counter's first value.
+const REFUSAL_CODES: [&str; 6] =
+    ["held", "limit_exceeded", "request_id_reused", "not_holder", "unauthenticated", "forbidden"];
+
+/// What a node counts of its terms as leader and of its log. Clones count together.
+#[derive(Clone, Debug)]
+pub(crate) struct ReplicaMetrics {
+    grants: Counter,
+    refusals: Family<[(&'static str, &'static str); 1], Counter>,
+    wait_seconds: Histogram,
+    pub(crate) waits: WaitMetrics,
+    locks_max: Gauge,
+    bytes_max: Gauge,
+    pub(crate) expiries: Counter,
+    pub(crate) give_backs: Counter,
+    pub(crate) terms_led: Counter,
+    pub(crate) leader_changes: Counter,
+    pub(crate) commit_seconds: Histogram,
+    pub(crate) batch_records: Histogram,
+    pub(crate) store: StoreMetrics,
+    pub(crate) compaction: CompactionMetrics,
+}
+
+/// Who waits for locks on this leader.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct WaitMetrics {
+    requests: Gauge,
+    /// Since when the oldest of them has waited, on the node's own clock.
+    oldest_since_ms: Gauge,
+}
+
+impl WaitMetrics {
+    pub(crate) fn set(&self, requests: usize, longest_wait_ms: Option<u64>, now: LocalTime) {
+        self.requests.set(i64::try_from(requests).unwrap_or(i64::MAX));
+        self.oldest_since_ms.set(signed(now.0).saturating_sub(signed(longest_wait_ms.unwrap_or(0))));
+    }
+
+    /// How many requests wait.
+    pub(crate) fn requests(&self) -> u64 {
+        u64::try_from(self.requests.get()).unwrap_or(0)
+    }
+
+    /// How long the oldest of them has waited, in milliseconds; `None` if nobody waits.
+    pub(crate) fn longest_wait_ms(&self, now: LocalTime) -> Option<u64> {
+        let waited_ms = signed(now.0).saturating_sub(self.oldest_since_ms.get());
+        (self.requests() > 0).then(|| u64::try_from(waited_ms).unwrap_or(0))
+    }
+}
+
+fn signed(ms: u64) -> i64 {
+    i64::try_from(ms).unwrap_or(i64::MAX)
+}
+
+impl ReplicaMetrics {
+    pub(crate) fn new(locks_max: u64, bytes_max: u64) -> Self {
+        let [locks_max, bytes_max] = [locks_max, bytes_max].map(|most| {
+            let gauge = Gauge::default();
+            gauge.set(i64::try_from(most).unwrap_or(i64::MAX));
+            gauge
+        });
+        let refusals = Family::<_, Counter>::default();
+        for code in REFUSAL_CODES {
+            refusals.get_or_create(&[("code", code)]).inc_by(0);
+        }
+        Self {
+            grants: Counter::default(),
+            refusals,
+            wait_seconds: Histogram::new(exponential_buckets(0.001, 4.0, 10)),
+            waits: WaitMetrics::default(),
+            locks_max,
+            bytes_max,
+            expiries: Counter::default(),
+            give_backs: Counter::default(),
+            terms_led: Counter::default(),
+            leader_changes: Counter::default(),
+            commit_seconds: Histogram::new(exponential_buckets(0.000_1, 2.0, 16)),
+            batch_records: Histogram::new(exponential_buckets(1.0, 2.0, 12)),
+            store: StoreMetrics::new(),
+            compaction: CompactionMetrics::default(),
+        }
+    }
+
+    /// Counts an answer that this node decided as leader.
+    pub(crate) fn count(&self, answer: &Answer) {
+        let code = match &answer.outcome {
+            Outcome::Granted(_) => {
+                self.grants.inc();
+                self.wait_seconds.observe(Duration::from_millis(answer.waited_ms).as_secs_f64());
+                return;
+            }
+            Outcome::GaveBack => {
+                self.give_backs.inc();
+                return;
+            }
+            Outcome::Held(_) => "held",
+            Outcome::LimitExceeded { .. } => "limit_exceeded",
+            Outcome::RequestIdReused => "request_id_reused",
+            Outcome::NotHolder => "not_holder",
+            Outcome::Denied(Denied::UnknownKey) => "unauthenticated",
+            Outcome::Denied(Denied::Lacks(_)) | Outcome::DeniedFurther { .. } | Outcome::OtherKey => "forbidden",
+            Outcome::Released
+            | Outcome::Renewed(_)
+            | Outcome::Got(_)
+            | Outcome::NotHeld
+            | Outcome::Broken(_)
+            | Outcome::BrokenSeveral(..)
+            | Outcome::GotPart(..)
+            | Outcome::NeedsUpgrade
+            | Outcome::JobChanged
+            | Outcome::JobRefused(_)
+            | Outcome::Swapped
+            | Outcome::Seen(_)
+            | Outcome::KeyChanged
+            | Outcome::KeyRefused(_) => return,
+        };
+        debug_assert!(REFUSAL_CODES.contains(&code));
+        self.refusals.get_or_create(&[("code", code)]).inc();
+    }
+
+    pub(crate) fn register(&self, registry: &mut Registry) {
+        registry.register("grants", "Locks granted, renewed and repeated grants included", self.grants.clone());
+        registry.register("refusals", "Requests refused, by code", self.refusals.clone());
+        let text = "Time from the arrival of an acquire at the leader until its grant was decided";
+        registry.register_with_unit("wait", text, Unit::Seconds, self.wait_seconds.clone());
+        registry.register("waiting", "Requests that wait for a lock on this leader", self.waits.requests.clone());
+        let text = "The most locks that this node as leader lets be held at once";
+        registry.register("locks_max", text, self.locks_max.clone());
+        let text = "The most bytes that this node as leader lets held locks take";
+        registry.register("bytes_max", text, self.bytes_max.clone());
+        registry.register("expiries", "Locks that expired, except kept and broken ones", self.expiries.clone());
+        registry.register("give_backs", "Give-backs decided", self.give_backs.clone());
+        registry.register("terms_led", "Terms in which this node led", self.terms_led.clone());
+        registry.register("offices", "The old name of terms_led", self.terms_led.clone());
+        registry.register("leader_changes", "Changes of leader seen by this node", self.leader_changes.clone());
+        let text = "Time from proposing a batch until it was applied";
+        registry.register_with_unit("commit", text, Unit::Seconds, self.commit_seconds.clone());
+        registry.register("batch_records", "Records per batch", self.batch_records.clone());
+        let text = "Time of one write and sync of the log's journal";
+        registry.register_with_unit("log_sync", text, Unit::Seconds, self.store.sync_seconds.clone());
+        registry.register("log_group_size", "Writes made durable by one sync", self.store.group_size.clone());
+        self.compaction.register(registry);
+    }
+}

@@ -1,0 +1,115 @@
+//! What peers may ask of this node.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use lockstead_api::{MemberChange, MemberError, MemberRequest};
+use lockstead_core::{ClusterId, GiveBack, Incarnation, Level, NodeId};
+use openraft::async_runtime::WatchReceiver as _;
+
+use crate::consensus::raft::member;
+use crate::peer::{Advertised, Fitness, NodeCard, PeerAnswer, PeerCall, PeerService};
+use crate::replica::Replica;
+use crate::store::Machine;
+use crate::types::Member;
+
+/// How long the leader may wait for a node that it was asked to take in.
+const TAKE_IN_WAIT_MS: u64 = 1_000;
+
+impl PeerService for Arc<Replica> {
+    fn card(&self) -> NodeCard {
+        self.node.card
+    }
+
+    fn advertised(&self) -> Advertised {
+        self.node.advertised()
+    }
+
+    fn cluster(&self) -> Option<ClusterId> {
+        self.cluster_id()
+    }
+
+    fn adopt_cluster(&self, cluster: ClusterId) -> Result<(), String> {
+        self.node.identity.set_cluster(cluster).map_err(|why| why.to_string())
+    }
+
+    fn marked(&self) -> Level {
+        self.node.identity.marked()
+    }
+
+    async fn mark(&self, level: Level) -> Result<(), String> {
+        Replica::mark(self, level).await
+    }
+
+    fn member(&self, node_id: NodeId) -> Option<Member> {
+        member(&self.raft, node_id)
+    }
+
+    fn is_retired(&self, node_id: NodeId) -> bool {
+        self.machine.with(|state| state.table.is_retired(node_id))
+    }
+
+    fn called_by_unknown(&self, node_id: NodeId) {
+        let in_force = self.raft.server_metrics().borrow_watched().membership_config.clone();
+        // While a removal is under way, its node is neither a member nor retired yet.
+        let is_stranger = self.machine.with(|state| {
+            state.membership.log_id() == in_force.log_id()
+                && state.membership.get_node(&node_id).is_none()
+                && !state.table.is_retired(node_id)
+        });
+        if is_stranger && in_force.voter_ids().eq([self.id()]) {
+            self.node.may_vote.stop_as_outgrown(node_id);
+        }
+    }
+
+    fn called_as_member(&self, cluster: ClusterId, incarnation: Incarnation) {
+        self.node.may_vote.remember_membership(cluster, incarnation);
+    }
+
+    async fn answers_as(&self, node_id: NodeId, process: u64) -> bool {
+        let Some(member) = member(&self.raft, node_id) else { return false };
+        self.node.dialer.process_of(node_id, &member).await == Some(process)
+    }
+
+    async fn answer(&self, call: PeerCall, time_left: Duration) -> PeerAnswer {
+        Replica::answer(self, call, time_left).await
+    }
+
+    fn give_back(&self, give_back: GiveBack) {
+        Replica::give_back(self, give_back);
+    }
+
+    async fn take_in(&self, id: NodeId, Advertised { peer, api }: Advertised) -> PeerAnswer {
+        let change = MemberChange::Add { id, peer, api };
+        let request = MemberRequest { change, if_match: None, wait_ms: TAKE_IN_WAIT_MS, force: None };
+        match self.change_members(request).await {
+            Ok(reply) => PeerAnswer::Changed(reply),
+            Err(MemberError::Refused(why)) => PeerAnswer::Refused(why),
+            Err(MemberError::NoLeader) => PeerAnswer::NotLeader,
+            Err(MemberError::OutcomeUnknown) => PeerAnswer::OutcomeUnknown,
+        }
+    }
+}
+
+impl Replica {
+    /// Answers a call, whether it comes from a peer or from this very node.
+    pub(crate) async fn answer(&self, call: PeerCall, time_left: Duration) -> PeerAnswer {
+        match call {
+            PeerCall::Lock(by, op) | PeerCall::Lock2(by, op) => self.decide_for_peer(by, op, time_left).await,
+            PeerCall::Change(request) => self.change(request, time_left).await,
+            PeerCall::Record { node_id, member } => self.record(node_id, &member).await,
+            PeerCall::Restate => self.restate(time_left).await,
+            PeerCall::ReadPoint => self.committed_here().await,
+            PeerCall::Waits { shown_max } => self.waits_here(shown_max).await,
+            PeerCall::Raise(level) => self.raise(level, time_left).await,
+            PeerCall::Mark(level) => {
+                self.mark(level).await.map_or(PeerAnswer::OutcomeUnknown, |()| PeerAnswer::AtLevel)
+            }
+            PeerCall::Vitals => PeerAnswer::Vitals(self.own_vitals()),
+            PeerCall::Fitness => PeerAnswer::Fitness(Fitness {
+                complete: self.machine.with(Machine::is_complete),
+                votes: self.node.may_vote.votes(),
+            }),
+        }
+    }
+}

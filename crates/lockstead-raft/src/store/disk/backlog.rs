@@ -1,0 +1,177 @@
+//! Between the thread that writes the journal and the one that fills sled: what is in the journal and not yet in sled.
+//!
+//! Its length is bounded by the journal, which is not used again before sled has it.
+
+use std::collections::VecDeque;
+use std::fs::File;
+use std::io;
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use crate::store::change::Change;
+use crate::store::tail::AppendNumber;
+
+/// Sled gets what it lacks this long after the first of it, at the latest if it keeps up.
+const PERIOD: Duration = Duration::from_millis(300);
+/// And earlier if nothing more came for this time.
+const QUIET: Duration = Duration::from_millis(30);
+
+/// What the journal holds up to a group, and sled has to get.
+#[derive(Default)]
+pub(in crate::store) struct SledBatch {
+    /// The group.
+    pub(in crate::store) sequence: u64,
+    pub(in crate::store) changes: Vec<Change>,
+    /// About how many bytes that is.
+    pub(in crate::store) bytes: usize,
+    /// With it, everything up to this append is in sled.
+    pub(in crate::store) append: Option<AppendNumber>,
+}
+
+impl SledBatch {
+    fn add(&mut self, later: Self) {
+        self.sequence = later.sequence;
+        self.changes.extend(later.changes);
+        self.bytes += later.bytes;
+        self.append = later.append.or(self.append);
+    }
+}
+
+/// What the filler does next.
+pub(in crate::store) enum Next {
+    SledBatch(SledBatch),
+    /// The journal waits for room.
+    Hurry,
+    /// Nothing came for so long.
+    Quiet,
+    /// Nothing will come any more.
+    Ended,
+}
+
+pub(in crate::store) struct Backlog {
+    /// So much is worth a sync of sled.
+    batch_bytes: usize,
+    state: Mutex<State>,
+    for_filler: Condvar,
+    for_writer: Condvar,
+}
+
+#[derive(Default)]
+struct State {
+    queue: VecDeque<SledBatch>,
+    queued_bytes: usize,
+    filled: u64,
+    /// Segments made since the writer last looked.
+    spares: Vec<File>,
+    is_room_wanted: bool,
+    has_ended: bool,
+    has_failed: bool,
+}
+
+impl State {
+    fn take(&mut self, batch_bytes: usize) -> Option<SledBatch> {
+        let mut batch = self.queue.pop_front()?;
+        while batch.bytes < batch_bytes
+            && let Some(later) = self.queue.pop_front()
+        {
+            batch.add(later);
+        }
+        self.queued_bytes -= batch.bytes;
+        Some(batch)
+    }
+}
+
+impl Backlog {
+    /// Sled has everything up to the group `filled`, and gets about `batch_bytes` at a time.
+    pub(in crate::store) fn new(filled: u64, batch_bytes: usize) -> Self {
+        let state = Mutex::new(State { filled, ..State::default() });
+        Self { batch_bytes, state, for_filler: Condvar::new(), for_writer: Condvar::new() }
+    }
+
+    /// The filler is woken for the first batch and for a full one, not for each.
+    pub(in crate::store) fn push(&self, batch: SledBatch) {
+        let mut state = self.lock();
+        state.queued_bytes += batch.bytes;
+        state.queue.push_back(batch);
+        if state.queue.len() == 1 || state.queued_bytes >= self.batch_bytes {
+            self.for_filler.notify_one();
+        }
+    }
+
+    /// The last group that sled has synced.
+    pub(in crate::store) fn filled(&self) -> u64 {
+        self.lock().filled
+    }
+
+    /// Segments made since the last call.
+    pub(in crate::store) fn take_spares(&self) -> Vec<File> {
+        std::mem::take(&mut self.lock().spares)
+    }
+
+    /// Waits until sled has more than up to the group `filled`, or there is another segment. Fails if sled never will.
+    pub(in crate::store) fn wait_for_room(&self, filled: u64) -> io::Result<()> {
+        let mut state = self.lock();
+        while state.filled == filled && state.spares.is_empty() {
+            if state.has_failed {
+                return Err(io::Error::other("sled could not be filled"));
+            }
+            state.is_room_wanted = true;
+            self.for_filler.notify_one();
+            state = self.for_writer.wait(state).unwrap_or_else(PoisonError::into_inner);
+        }
+        state.is_room_wanted = false;
+        Ok(())
+    }
+
+    /// Nothing will be pushed any more.
+    pub(in crate::store) fn end(&self) {
+        self.lock().has_ended = true;
+        self.for_filler.notify_one();
+    }
+
+    /// Nothing will be filled any more.
+    pub(in crate::store) fn fail(&self) {
+        self.lock().has_failed = true;
+        self.for_writer.notify_one();
+    }
+
+    /// Waits for something to do, `patience` at most. What sled lacks is collected for a while.
+    #[expect(clippy::disallowed_methods, reason = "a thread that paces its own system calls")]
+    pub(in crate::store) fn next(&self, patience: Duration) -> Next {
+        let wait = |state, time_max, idle: &dyn Fn(&mut State) -> bool| {
+            self.for_filler.wait_timeout_while(state, time_max, idle).unwrap_or_else(PoisonError::into_inner).0
+        };
+        let is_calm = |state: &State| !state.is_room_wanted && !state.has_ended;
+        let mut state = wait(self.lock(), patience, &|state| state.queue.is_empty() && is_calm(state));
+        let (end, mut seen) = (Instant::now() + PERIOD, 0);
+        while state.queue.len() > seen && Instant::now() < end {
+            seen = state.queue.len();
+            state = wait(state, QUIET, &|state| state.queued_bytes < self.batch_bytes && is_calm(state));
+        }
+        match state.take(self.batch_bytes) {
+            Some(batch) => Next::SledBatch(batch),
+            None if state.has_ended => Next::Ended,
+            None if state.is_room_wanted => Next::Hurry,
+            None => Next::Quiet,
+        }
+    }
+
+    /// Sled has synced everything up to this group.
+    pub(in crate::store) fn set_filled(&self, filled: u64) {
+        self.lock().filled = filled;
+        self.for_writer.notify_one();
+    }
+
+    pub(in crate::store) fn add_spare(&self, segment: File) {
+        self.lock().spares.push(segment);
+        self.for_writer.notify_one();
+    }
+
+    pub(in crate::store) fn is_room_wanted(&self) -> bool {
+        self.lock().is_room_wanted
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

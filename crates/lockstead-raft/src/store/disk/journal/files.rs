@@ -1,0 +1,93 @@
+//! The files of a journal.
+
+use std::fs::{File, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use super::Layout;
+use crate::bugs::Bug;
+use crate::host::local_files::{create_whole, paths_with_extension, remove_unfinished, sync_dir};
+
+/// Writes to segments, which are numbered from 0. An error is final.
+pub(in crate::store) trait Medium: Send {
+    /// Takes the next segment.
+    fn add(&mut self, segment: File);
+
+    /// Writes to a segment, within its size.
+    fn write(&mut self, slot: usize, at: usize, bytes: &[u8]) -> io::Result<()>;
+
+    /// Makes what was written to a segment durable.
+    fn sync(&mut self, slot: usize) -> io::Result<()>;
+}
+
+/// Segments as files.
+pub(in crate::store) struct Segments(Vec<File>);
+
+impl Segments {
+    pub(in crate::store) fn new(segments: Vec<File>) -> Self {
+        Self(segments)
+    }
+}
+
+impl Medium for Segments {
+    fn add(&mut self, segment: File) {
+        self.0.push(segment);
+    }
+
+    fn write(&mut self, slot: usize, at: usize, bytes: &[u8]) -> io::Result<()> {
+        self.0[slot].write_all_at(bytes, at as u64)
+    }
+
+    fn sync(&mut self, slot: usize) -> io::Result<()> {
+        if Bug::NoSync.is_on() {
+            return Ok(());
+        }
+        self.0[slot].sync_data()
+    }
+}
+
+/// Where the segments of a journal lie.
+#[derive(Clone, Debug)]
+pub(in crate::store) struct SegmentFiles {
+    pub(super) dir: PathBuf,
+    pub(super) layout: Layout,
+}
+
+impl SegmentFiles {
+    /// Makes the directory if it is missing, and removes what a crash left of a segment in the making.
+    pub(in crate::store) fn prepare(dir: &Path, layout: Layout) -> io::Result<Self> {
+        if !dir.is_dir() {
+            std::fs::create_dir(dir)?;
+            if let Some(parent) = dir.parent() {
+                sync_dir(parent)?;
+            }
+        }
+        remove_unfinished(dir, "new")?;
+        Ok(Self { dir: dir.to_owned(), layout })
+    }
+
+    pub(in crate::store) fn layout(&self) -> Layout {
+        self.layout
+    }
+
+    pub(super) fn path(&self, slot: usize) -> PathBuf {
+        self.dir.join(format!("{}.seg", slot + 1))
+    }
+
+    /// How many segments there are, judged by the highest number.
+    pub(super) fn count(&self) -> io::Result<usize> {
+        let segments = paths_with_extension(&self.dir, "seg")?;
+        Ok(segments.iter().filter_map(|path| path.file_stem()?.to_str()?.parse().ok()).max().unwrap_or(0))
+    }
+
+    /// A segment that is there.
+    pub(super) fn open(&self, slot: usize) -> io::Result<File> {
+        OpenOptions::new().read(true).write(true).open(self.path(slot))
+    }
+
+    /// Makes a segment full of zeros, durably; a crash leaves all of it or nothing under its name.
+    pub(in crate::store) fn create(&self, slot: usize) -> io::Result<File> {
+        create_whole(&self.path(slot), "new", |file| file.write_all(&vec![0; self.layout.segment_bytes]))
+    }
+}

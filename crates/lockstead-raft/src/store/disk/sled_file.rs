@@ -1,0 +1,49 @@
+//! The durable edge of sled: what makes inserted values survive a power cut.
+
+use std::fs::File;
+use std::io;
+use std::path::Path;
+
+use crate::bugs::Bug;
+
+/// Makes everything inserted so far durable: [`Disk::flush`], then [`Disk::sync`]. An error of either is final.
+pub(in crate::store) trait Disk: Send {
+    /// Hands everything inserted so far to the system.
+    fn flush(&mut self) -> io::Result<()>;
+
+    /// Has the system write it to the device. sled's own flush ends in `sync_file_range`, which is no sync.
+    fn sync(&mut self) -> io::Result<()>;
+}
+
+/// sled's database and a descriptor of our own on its file.
+pub(in crate::store) struct SledDisk {
+    db: sled::Db,
+    file: File,
+}
+
+impl SledDisk {
+    pub(in crate::store) fn open(db: sled::Db, file: &Path) -> io::Result<Self> {
+        Ok(Self { db, file: File::open(file)? })
+    }
+}
+
+impl Disk for SledDisk {
+    fn flush(&mut self) -> io::Result<()> {
+        self.db.flush().map(|_| ()).map_err(io_error)
+    }
+
+    fn sync(&mut self) -> io::Result<()> {
+        if Bug::NoSync.is_on() {
+            return Ok(());
+        }
+        self.file.sync_data()
+    }
+}
+
+/// sled's error as the system's where it is one.
+pub(in crate::store) fn io_error(error: sled::Error) -> io::Error {
+    match error {
+        sled::Error::Io(error) => error,
+        other => io::Error::other(other),
+    }
+}

@@ -1,0 +1,199 @@
+//! The members' wall clocks and sync times, and whom the leader misses. Every node polls every other member for them.
+//!
+//! A wall clock that was read runs on by this node's elapsed time. So it still counts while its member is down, and a step
+//! of this node's own wall clock is outvoted at once.
+
+mod cluster_time;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::pending;
+use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard};
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use lockstead_api::{ClusterAnswer, MemberBody, MemberVitals};
+use lockstead_core::{NodeId, WallTime};
+use tokio::time::sleep;
+
+use crate::consensus::contact::{members, silent};
+use crate::host::{ClockPair, millis, wall_time};
+use crate::peer::{CallLinks, PeerAnswer, PeerCall, Vitals, lock};
+use crate::replica::Replica;
+use crate::types::Member;
+use crate::vitals::cluster_time::Clocks;
+
+/// The pause between two rounds.
+const POLL_AGAIN: Duration = Duration::from_millis(300);
+
+/// The last vitals of each other member.
+pub(crate) struct VitalsPoll {
+    /// Links of its own: behind forwarded requests, a clock's reading would be late.
+    links: CallLinks,
+    readings: Mutex<BTreeMap<NodeId, Reading>>,
+    /// All members were asked while a quorum was up. Waiting for more clocks is pointless from then on.
+    has_asked_all: AtomicBool,
+    /// Makes this node's wall clock wrong.
+    #[cfg(test)]
+    pub(crate) clock_error_ms: std::sync::atomic::AtomicI64,
+}
+
+struct Reading {
+    vitals: Vitals,
+    /// Halfway between question and answer, on `CLOCK_BOOTTIME`.
+    taken_us: u64,
+}
+
+impl Reading {
+    fn age(&self) -> Duration {
+        Duration::from_micros(ClockPair::now().boottime_us.saturating_sub(self.taken_us))
+    }
+
+    /// What a clock shows now that showed `then` in this reading.
+    fn advance(&self, then: WallTime) -> WallTime {
+        WallTime(then.0.saturating_add(millis(self.age())))
+    }
+}
+
+impl VitalsPoll {
+    pub(crate) fn new(links: CallLinks) -> Self {
+        Self {
+            links,
+            readings: Mutex::default(),
+            has_asked_all: AtomicBool::new(false),
+            #[cfg(test)]
+            clock_error_ms: 0.into(),
+        }
+    }
+}
+
+impl Replica {
+    /// The median of the voters' wall clocks, by which API keys expire. Never blocks.
+    #[must_use]
+    pub fn cluster_time(&self) -> WallTime {
+        self.clocks().time()
+    }
+
+    /// Reads the other members' clocks if this node has just started, and knows too few for [`Self::cluster_time`].
+    pub async fn learn_cluster_time(&self) {
+        let is_known = || self.clocks().are_enough(self.raft.voter_ids().count());
+        if self.node.vitals.has_asked_all.load(Ordering::SeqCst) || is_known() {
+            return;
+        }
+        let (_, others) = members(&self.raft);
+        let mut polls: FuturesUnordered<_> = others.iter().map(|(id, member)| self.poll(*id, member)).collect();
+        while polls.next().await.is_some() && !is_known() {}
+    }
+
+    /// What this node has measured lately of the members in its `view`. Never blocks.
+    #[must_use]
+    pub fn vitals(&self, view: &ClusterAnswer) -> Vec<MemberVitals> {
+        let (clocks, contacts) = (self.clocks(), self.node.contacts.get());
+        let missed = self.missed_here(view).or_else(|| self.missed_by(view.leader?));
+        let of_member = |&MemberBody { id, .. }| {
+            let mut shown = MemberVitals::new(id);
+            shown.answers_leader = missed.as_ref().map(|missed| !missed.contains(&id));
+            if id == self.id() {
+                (shown.round_trip_us, shown.sync_us) = (Some(0), self.sync_us());
+                shown.clock_skew_ms = clocks.own.0.checked_signed_diff(clocks.median().0);
+                return shown;
+            }
+            let answers = contacts.get(&id).is_some_and(|contact| !contact.is_lost());
+            shown.round_trip_us = measured_us(self.node.dialer.round_trip(id).usual()).filter(|_| answers);
+            if let Some(reading) = self.readings().get(&id) {
+                shown.sync_us = reading.vitals.sync_us.filter(|_| answers && self.is_fresh(reading));
+                // The clock of a member that is down still counts, so it is still shown.
+                shown.clock_skew_ms = reading.advance(reading.vitals.wall).0.checked_signed_diff(clocks.median().0);
+            }
+            shown
+        };
+        view.members.iter().map(of_member).collect()
+    }
+
+    /// The members that don't answer another node, if it has said so lately as the leader.
+    pub(crate) fn missed_by(&self, leader: NodeId) -> Option<BTreeSet<NodeId>> {
+        self.readings().get(&leader).filter(|reading| self.is_fresh(reading))?.vitals.missed.clone()
+    }
+
+    /// The answer to [`PeerCall::Vitals`].
+    pub(crate) fn own_vitals(&self) -> Vitals {
+        let (missed, clocks) = (self.missed_here(&self.view()), self.clocks());
+        Vitals { wall: clocks.own, median: clocks.to_report(), sync_us: self.sync_us(), missed }
+    }
+
+    /// Polls all members again and again, until it is dropped. Each has its own pace, so a silent one delays no other.
+    pub(crate) async fn keep_polling_vitals(&self) {
+        let (mut polls, mut busy, mut asked) = (FuturesUnordered::new(), BTreeSet::new(), BTreeSet::new());
+        loop {
+            let (has_quorum, (_, others)) = (self.leader().is_some(), members(&self.raft));
+            self.readings().retain(|id, _| others.iter().any(|(other, _)| other == id));
+            let has_asked_all = !others.is_empty() && others.iter().all(|(id, _)| asked.contains(id));
+            self.node.vitals.has_asked_all.fetch_or(has_asked_all, Ordering::SeqCst);
+            for (id, member) in others.into_iter().filter(|(id, _)| busy.insert(*id)) {
+                polls.push(async move {
+                    self.poll(id, &member).await;
+                    (id, has_quorum)
+                });
+            }
+            let mut pause = pin!(sleep(POLL_AGAIN));
+            loop {
+                tokio::select! {
+                    () = &mut pause => break,
+                    Some((id, counts)) = polls.next() => {
+                        busy.remove(&id);
+                        asked.extend(counts.then_some(id));
+                    }
+                }
+            }
+        }
+    }
+
+    /// The link sends nothing to a member of level 1.
+    async fn poll(&self, id: NodeId, member: &Member) {
+        let (time_max, sent_us) = (self.node.config.timing().answer(), ClockPair::now().boottime_us);
+        let answer = self.node.vitals.links.ask(id, member, PeerCall::Vitals, time_max, pending()).await;
+        let took_us = ClockPair::now().boottime_us.saturating_sub(sent_us);
+        // If this process was paused, the answer can be of any age.
+        if let Ok(PeerAnswer::Vitals(vitals)) = answer
+            && Duration::from_micros(took_us) <= time_max
+        {
+            self.readings().insert(id, Reading { vitals, taken_us: sent_us + took_us / 2 });
+        }
+    }
+
+    fn clocks(&self) -> Clocks {
+        let (voters, readings) = (self.raft.voter_ids(), self.readings());
+        let own = wall_time();
+        #[cfg(test)]
+        let own = WallTime(own.0.saturating_add_signed(self.node.vitals.clock_error_ms.load(Ordering::SeqCst)));
+        let read = |id| readings.get(&id).map(|reading| reading.advance(reading.vitals.wall));
+        let voters = voters.filter_map(|id| if id == self.id() { Some(own) } else { read(id) }).collect();
+        let reports = readings.values().filter_map(|reading| Some((reading, reading.vitals.median?)));
+        let newest = reports.max_by_key(|(reading, _)| reading.taken_us);
+        Clocks::new(own, voters, newest.map(|(reading, median)| reading.advance(median)))
+    }
+
+    fn missed_here(&self, view: &ClusterAnswer) -> Option<BTreeSet<NodeId>> {
+        (view.leader == Some(self.id())).then(|| silent(&view.members))
+    }
+
+    /// One poll may be lost on a busy machine, so a reading may be older than one timeout.
+    fn is_fresh(&self, reading: &Reading) -> bool {
+        reading.age() <= self.node.config.timing().contact() * 2
+    }
+
+    fn sync_us(&self) -> Option<u64> {
+        measured_us(self.node.metrics.store.sync_time.usual())
+    }
+
+    fn readings(&self) -> MutexGuard<'_, BTreeMap<NodeId, Reading>> {
+        lock(&self.node.vitals.readings)
+    }
+}
+
+/// Zero stands for no measurement.
+fn measured_us(usual: Duration) -> Option<u64> {
+    u64::try_from(usual.as_micros()).ok().filter(|_| !usual.is_zero())
+}
