@@ -8,7 +8,7 @@ pub use lockstead_api::{
 use lockstead_core::{HolderView, LockKey, LockView};
 
 use crate::error::SubmitError;
-use crate::lifecycle::found::RestoreError;
+use crate::lifecycle::RestoreError;
 use crate::replica::Replica;
 
 /// Why [`Replica::bootstrap`] failed.

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use lockstead_core::NodeId;
 
-use crate::consensus::timing::Timing;
 use crate::tls::Tls;
 
 /// How a node takes part after joining.
@@ -65,10 +64,6 @@ pub struct ReplicaConfig {
 }
 
 impl ReplicaConfig {
-    pub(crate) fn timing(&self) -> Timing {
-        Timing { election: self.election() }
-    }
-
     /// The election timeout.
     pub(crate) fn election(&self) -> Duration {
         Duration::from_millis(self.election_ms)

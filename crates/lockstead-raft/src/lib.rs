@@ -18,6 +18,7 @@ mod metrics;
 #[cfg(test)]
 #[path = "../../../tests/harness/mutations.rs"]
 mod mutations;
+mod node;
 mod peer;
 mod replica;
 mod requests;
@@ -36,16 +37,14 @@ pub use compat::{
 pub use config::{JoinAs, ReplicaConfig};
 pub use error::{JoinError, NotReady, OpenError, StopReason, SubmitError};
 pub use feed::{Cursor, Feed, Seen};
-pub use health::status::LeaderView;
 pub use host::wall_time;
 pub use identity::has_node;
-pub use leader::queue::Reply;
-pub use lifecycle::backup::{Backup, BackupError, BackupMember};
-pub use lifecycle::found::RestoreError;
-pub use lifecycle::lineage::{Begun, LineageError, NewLineage};
-pub use lifecycle::recover::{RecoverError, Recovered, recover};
+pub use lifecycle::{
+    Backup, BackupError, BackupMember, Begun, LineageError, NewLineage, RecoverError, Recovered, RestoreError, recover,
+};
+pub use node::LeaderView;
 pub use replica::Replica;
-pub use requests::undelivered::Undelivered;
-pub use snapshots::on_request::SnapshotError;
+pub use requests::{Reply, Undelivered};
+pub use snapshots::SnapshotError;
 pub use tls::{ADMIN_NAME, CertificateInfo, Expiry, NODE_NAME, Role, Tls, TlsError, certificates_in, expiry_of};
 pub use types::Member;

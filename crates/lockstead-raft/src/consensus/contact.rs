@@ -13,11 +13,9 @@ use lockstead_core::units::in_words;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, sleep};
 
-use crate::consensus::raft::Raft;
-use crate::error::StopReason;
+use super::raft::Raft;
 use crate::host::millis;
 use crate::peer::Dialer;
-use crate::replica::Replica;
 use crate::types::Member;
 
 /// How long to wait between two rounds of questions.
@@ -98,35 +96,6 @@ pub(crate) fn members(raft: &Raft) -> (Vec<BTreeSet<NodeId>>, Vec<(NodeId, Membe
 /// The members that are known not to answer.
 pub(crate) fn silent(members: &[MemberBody]) -> BTreeSet<NodeId> {
     members.iter().filter(|member| member.reachable == Some(false)).map(|member| member.id).collect()
-}
-
-impl Replica {
-    /// Logs and counts changes of leader, and ends the node when openraft has stopped by itself.
-    pub(crate) async fn watch_raft(&self) {
-        let mut metrics = self.raft.metrics();
-        let mut leader = None;
-        loop {
-            let (now_leading, running) = {
-                let metrics = metrics.borrow_watched();
-                (metrics.current_leader.map(|id| (id, metrics.current_term)), metrics.running_state.clone())
-            };
-            if let Err(why) = running {
-                let storage = self.machine.fault().map(|fault| StopReason::Storage(fault.to_owned()));
-                return self.stop(storage.unwrap_or_else(|| StopReason::Fatal(format!("openraft stopped: {why}"))));
-            }
-            // The first snapshot of a cluster comes in the name of node 0.
-            if let Some((id, term)) = now_leading.filter(|(id, _)| *id != 0 && now_leading != leader) {
-                if id != self.id() {
-                    tracing::info!("node {id} is the leader now (term {term})");
-                }
-                leader = now_leading;
-                self.node.metrics.leader_changes.inc();
-            }
-            if metrics.changed().await.is_err() {
-                return;
-            }
-        }
-    }
 }
 
 /// What the log has said so far: each loss and each return is one line.

@@ -16,11 +16,12 @@ use openraft::errors::Fatal;
 use openraft::raft::TransferLeaderRequest;
 use tokio::time::{Instant, sleep};
 
-use crate::consensus::contact::Contacts;
-use crate::consensus::leader_contact::Pulse;
-use crate::consensus::may_vote::MayVote;
-use crate::consensus::raft::Raft;
-use crate::consensus::timing::{Recent, Timing};
+use super::contact::Contacts;
+use super::leader_contact::LeaderContact;
+use super::may_vote::MayVote;
+use super::raft::Raft;
+use super::timing::Timing;
+use crate::metrics::Recent;
 use crate::peer::Dialer;
 use crate::types::{TypeConfig, Vote};
 
@@ -34,7 +35,7 @@ const EXPLAIN_AGAIN: Duration = Duration::from_mins(1);
 pub(crate) struct Elections {
     pub(crate) raft: Raft,
     pub(crate) timing: Timing,
-    pub(crate) pulse: Pulse,
+    pub(crate) leader_contact: LeaderContact,
     pub(crate) may_vote: MayVote,
     pub(crate) contacts: Contacts,
     pub(crate) dialer: Dialer,
@@ -45,16 +46,16 @@ impl Elections {
     /// Runs until it is dropped, or openraft has stopped.
     pub(crate) async fn run(self) -> Result<(), Fatal<TypeConfig>> {
         loop {
-            self.pulse.allow_silence(self.timing.silence(self.round_trip()));
+            self.leader_contact.allow_silence(self.timing.silence(self.round_trip()));
             if self.leads() {
                 self.raft.trigger().heartbeat().await?;
                 // A leader that is replaced gives its successor the usual time to call.
-                let _own_pulse = self.pulse.beat();
+                let _own_call = self.leader_contact.begin_call();
                 sleep(self.timing.heartbeat()).await;
-            } else if self.pulse.time_left().is_zero() {
+            } else if self.leader_contact.time_left().is_zero() {
                 self.find_leader().await?;
             } else {
-                sleep(self.pulse.time_left().min(self.timing.heartbeat())).await;
+                sleep(self.leader_contact.time_left().min(self.timing.heartbeat())).await;
             }
         }
     }
@@ -62,7 +63,7 @@ impl Elections {
     /// Campaigns in turn with the other voters, until this node leads or hears a leader.
     async fn find_leader(&self) -> Result<(), Fatal<TypeConfig>> {
         let (mut known, mut campaign_at, mut explain_at) = (None, Instant::now(), Instant::now() + EXPLAIN_AFTER);
-        while !self.leads() && self.pulse.time_left().is_zero() {
+        while !self.leads() && self.leader_contact.time_left().is_zero() {
             // The metrics show a vote only once it is synced.
             let (vote, cast) =
                 self.raft.with_raft_state(|state| (*state.vote_ref(), state.vote_last_modified())).await?;
@@ -76,7 +77,10 @@ impl Elections {
                 let age = cast.filter(|_| !vote.committed).map_or(Duration::MAX, |cast| cast.elapsed());
                 let first = self.timing.vote().saturating_sub(age) + self.timing.first_turn(self.round_trip());
                 campaign_at = Instant::now() + first + turn * place;
-            } else if Instant::now() >= campaign_at && self.may_vote.votes() && self.pulse.time_left().is_zero() {
+            } else if Instant::now() >= campaign_at
+                && self.may_vote.votes()
+                && self.leader_contact.time_left().is_zero()
+            {
                 self.raft.trigger().elect(true).await?;
                 campaign_at = Instant::now() + turn * voters.max(2);
             }

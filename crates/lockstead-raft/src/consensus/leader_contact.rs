@@ -1,43 +1,48 @@
-//! The leader's pulse, as a follower hears it.
+//! A follower's contact with its leader, which decides when an election begins.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Clones share it.
+/// Clones share their state.
 #[derive(Clone)]
-pub(crate) struct Pulse(Arc<Mutex<State>>);
+pub(crate) struct LeaderContact(Arc<Mutex<State>>);
 
 struct State {
-    /// When this node last answered a leader, or else started.
+    /// The moment at which this node last answered a leader, or else started.
     answered: Instant,
-    /// Calls of a leader that wait for this node. The leader sends no more meanwhile, so that time is no silence.
-    owed: usize,
+    /// The number of the leader's calls that wait for this node. The leader sends no more meanwhile, so that time does
+    /// not count as silence.
+    open_calls: usize,
     silence_max: Duration,
 }
 
-/// A call of the leader, until it is answered.
-pub(crate) struct Beat<'a>(&'a Pulse);
+/// A call of the leader. Dropping it notes that it was answered.
+pub(super) struct LeaderCall<'a>(&'a LeaderContact);
 
-impl Pulse {
+impl LeaderContact {
     pub(crate) fn new() -> Self {
-        Self(Arc::new(Mutex::new(State { answered: Instant::now(), owed: 0, silence_max: Duration::ZERO })))
+        Self(Arc::new(Mutex::new(State { answered: Instant::now(), open_calls: 0, silence_max: Duration::ZERO })))
     }
 
-    pub(crate) fn beat(&self) -> Beat<'_> {
-        self.state().owed += 1;
-        Beat(self)
+    pub(super) fn begin_call(&self) -> LeaderCall<'_> {
+        self.state().open_calls += 1;
+        LeaderCall(self)
     }
 
-    pub(crate) fn allow_silence(&self, silence_max: Duration) {
+    pub(super) fn allow_silence(&self, silence_max: Duration) {
         self.state().silence_max = silence_max;
     }
 
-    /// How much longer the leader may stay silent; zero once it counts as gone.
-    pub(crate) fn time_left(&self) -> Duration {
+    /// The time for which the leader may still stay silent. It is zero once the leader counts as gone.
+    pub(super) fn time_left(&self) -> Duration {
         let state = self.state();
-        if state.owed > 0 { state.silence_max } else { state.silence_max.saturating_sub(state.answered.elapsed()) }
+        if state.open_calls > 0 {
+            state.silence_max
+        } else {
+            state.silence_max.saturating_sub(state.answered.elapsed())
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -45,9 +50,9 @@ impl Pulse {
     }
 }
 
-impl Drop for Beat<'_> {
+impl Drop for LeaderCall<'_> {
     fn drop(&mut self) {
         let mut state = self.0.state();
-        (state.answered, state.owed) = (Instant::now(), state.owed - 1);
+        (state.answered, state.open_calls) = (Instant::now(), state.open_calls - 1);
     }
 }

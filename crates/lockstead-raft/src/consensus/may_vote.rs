@@ -21,8 +21,8 @@ use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
 
-use crate::consensus::complaints::Complaints;
-use crate::consensus::raft::{Raft, member};
+use super::complaints::Complaints;
+use super::raft::{Raft, member};
 use crate::error::{StopReason, stop};
 use crate::peer::{Dialer, PeerVerdict, RefusedWhy};
 use crate::store::StateMachine;

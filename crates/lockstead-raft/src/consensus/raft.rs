@@ -1,10 +1,17 @@
 //! openraft on our log and table, and what its newest membership says.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use lockstead_api::MembershipId;
 use lockstead_core::NodeId;
 use openraft::async_runtime::WatchReceiver as _;
+use openraft::{Config, Instant as _, SnapshotPolicy};
 
-use crate::store::StateMachine;
+use super::timing::Timing;
+use crate::host::millis;
+use crate::peer::PeerNetworkFactory;
+use crate::store::{LogStore, StateMachine};
 use crate::types::{Member, StoredMembership, TypeConfig};
 
 pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
@@ -22,4 +29,68 @@ pub(crate) fn member(raft: &Raft, node_id: NodeId) -> Option<Member> {
 pub(crate) fn membership_id(membership: &StoredMembership) -> Option<MembershipId> {
     let log_id = membership.log_id().as_ref()?;
     Some(MembershipId { term: log_id.committed_leader_id().term, index: log_id.index() })
+}
+
+/// The time since a quorum last acknowledged this leader, and whether this node alone is a quorum.
+pub(crate) fn last_quorum_ack(raft: &Raft) -> (Option<Duration>, bool) {
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let age = metrics.last_quorum_acked.map(|acked| acked.elapsed());
+    let sole = metrics.membership_config.membership().voter_ids().eq([*raft.node_id()]);
+    drop(metrics);
+    (age, sole)
+}
+
+/// Starts openraft, and returns once its metrics show the stored membership.
+pub(crate) async fn start_raft(
+    node_id: NodeId,
+    timing: Timing,
+    network: PeerNetworkFactory,
+    log: LogStore,
+    machine: StateMachine,
+) -> Result<Raft, String> {
+    let raft_config = raft_config(timing).validate().map_err(|why| why.to_string())?;
+    let raft = Raft::new(node_id, Arc::new(raft_config), network, log, machine).await;
+    let raft = raft.map_err(|why| why.to_string())?;
+    show_membership(&raft).await.map_err(|why| why.to_string())?;
+    Ok(raft)
+}
+
+/// Until openraft's task has run once, its metrics show a node that knows nothing: a restarted member would take itself
+/// for an empty node.
+async fn show_membership(raft: &Raft) -> Result<(), openraft::error::Fatal<TypeConfig>> {
+    let is_member = |state: &openraft::RaftState<TypeConfig>| has_members(state.membership_state.effective());
+    if !raft.with_raft_state(is_member).await? {
+        return Ok(());
+    }
+    let mut metrics = raft.server_metrics();
+    while !has_members(&metrics.borrow_watched().membership_config) {
+        if metrics.changed().await.is_err() {
+            return Err(openraft::error::Fatal::Stopped);
+        }
+    }
+    Ok(())
+}
+
+fn raft_config(timing: Timing) -> Config {
+    Config {
+        cluster_name: "lockstead".to_owned(),
+        // These are openraft's timeouts too. `Elections` sets the pace.
+        heartbeat_interval: millis(timing.heartbeat_answer()),
+        election_timeout_min: millis(timing.vote()),
+        election_timeout_max: millis(timing.lease()),
+        // A leader without a quorum pauses its heartbeats, or the followers that it still reaches would elect nobody.
+        quorum_loss_probe_interval: Some(2 * millis(timing.lease())),
+        // Our own trigger decides when a snapshot pays.
+        snapshot_policy: SnapshotPolicy::Never,
+        // And our own purges: what openraft keeps on its own it counts in entries, of any size.
+        max_in_snapshot_log_to_keep: u64::MAX,
+        max_payload_entries: 64,
+        enable_pre_vote: Some(true),
+        // Not before a peer has accepted this start: see `may_vote`.
+        enable_elect: false,
+        // Whoever leads, leads in a new term, so that its clock can start from the table (ADR 1).
+        enable_leader_restore: Some(false),
+        ..Config::default()
+    }
 }

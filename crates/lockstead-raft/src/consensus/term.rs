@@ -1,15 +1,13 @@
 //! One term in which this node leads, as openraft tells it.
 
 use std::future::Future;
-use std::time::Duration;
 
 use lockstead_core::NodeId;
-use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::error::Fatal;
 use openraft::vote::RaftLeaderId as _;
 
-use crate::consensus::raft::Raft;
+use super::raft::Raft;
 use crate::types::{CommittedLeaderId, ServerMetricsWatch, TypeConfig};
 
 /// The term is over for this node.
@@ -103,16 +101,6 @@ impl Term {
             () = self.lost() => Err(TermLost),
         }
     }
-}
-
-/// The age of the newest quorum answer to this leader, and whether this node alone is a quorum.
-pub(crate) fn quorum(raft: &Raft) -> (Option<Duration>, bool) {
-    let metrics = raft.metrics();
-    let metrics = metrics.borrow_watched();
-    let age = metrics.last_quorum_acked.map(|acked| acked.elapsed());
-    let sole = metrics.membership_config.membership().voter_ids().eq([*raft.node_id()]);
-    drop(metrics);
-    (age, sole)
 }
 
 fn leading(watch: &ServerMetricsWatch, node_id: NodeId) -> Option<(u64, CommittedLeaderId)> {

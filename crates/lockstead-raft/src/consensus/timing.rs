@@ -1,16 +1,12 @@
-//! The timeouts between nodes, and the measurements that stretch them.
+//! The timeouts between nodes.
 //!
 //! Noticing a dead leader should be quick, and waiting for an answer should be patient. `--election-ms` sets the first.
 //! The second has floors that cover round trips of 200 ms and syncs of 300 ms, and grows only with a long `--election-ms`.
 
-use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 /// A heartbeat may wait for a round trip and two syncs, and a quorum's answer counts from when it was asked for.
 const LEASE_MIN: Duration = Duration::from_millis(1_500);
-/// How many measurements [`Recent`] keeps.
-const SAMPLES: usize = 5;
 
 /// The timeouts that follow from `--election-ms`.
 #[derive(Clone, Copy, Debug)]
@@ -62,24 +58,5 @@ impl Timing {
     /// The time between the campaigns of two followers: enough for the first one's vote request to reach the second.
     pub(crate) fn turn(self, round_trip: Duration, sync: Duration) -> Duration {
         self.election / 6 + round_trip * 2 + sync
-    }
-}
-
-/// The last few measurements of a duration. Clones share them.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Recent(Arc<Mutex<VecDeque<Duration>>>);
-
-impl Recent {
-    pub(crate) fn add(&self, sample: Duration) {
-        let mut samples = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        samples.truncate(SAMPLES - 1);
-        samples.push_front(sample);
-    }
-
-    /// Their median, which one stall does not move. Zero before the first.
-    pub(crate) fn usual(&self) -> Duration {
-        let mut samples = Vec::from(self.0.lock().unwrap_or_else(PoisonError::into_inner).clone());
-        samples.sort_unstable();
-        samples.get(samples.len() / 2).copied().unwrap_or_default()
     }
 }

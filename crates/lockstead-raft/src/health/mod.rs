@@ -1,3 +1,65 @@
-//! The status of a node.
+//! A node's reports about itself: its status, its readiness, and changes of the leader.
 
-pub(crate) mod status;
+mod readiness;
+mod status;
+
+use std::sync::Arc;
+
+use openraft::async_runtime::WatchReceiver as _;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::error::StopReason;
+use crate::leader::LocalLeader;
+use crate::node::Node;
+use crate::requests::Requests;
+use crate::vitals::VitalsPoll;
+
+pub(crate) struct Health {
+    node: Arc<Node>,
+    vitals: Arc<VitalsPoll>,
+    leader: Arc<LocalLeader>,
+    requests: Arc<Requests>,
+    /// The moment at which the last successful probe began.
+    last_success: watch::Sender<Option<Instant>>,
+}
+
+impl Health {
+    pub(crate) fn new(
+        node: Arc<Node>,
+        vitals: Arc<VitalsPoll>,
+        leader: Arc<LocalLeader>,
+        requests: Arc<Requests>,
+    ) -> Self {
+        Self { node, vitals, leader, requests, last_success: watch::Sender::new(None) }
+    }
+
+    /// Logs and counts changes of leader, and ends the node when openraft has stopped by itself.
+    pub(crate) async fn watch_raft(self: Arc<Self>) {
+        let mut metrics = self.node.raft.metrics();
+        let mut leader = None;
+        loop {
+            let (now_leading, running) = {
+                let metrics = metrics.borrow_watched();
+                (metrics.current_leader.map(|id| (id, metrics.current_term)), metrics.running_state.clone())
+            };
+            if let Err(why) = running {
+                let storage = self.node.machine.fault().map(|fault| StopReason::Storage(fault.to_owned()));
+                return self
+                    .node
+                    .stop(storage.unwrap_or_else(|| StopReason::Fatal(format!("openraft stopped: {why}"))));
+            }
+            // The first snapshot of a cluster comes in the name of node 0.
+            if let Some((id, term)) = now_leading.filter(|(id, _)| *id != 0 && now_leading != leader) {
+                if id != self.node.id() {
+                    tracing::info!("node {id} is the leader now (term {term})");
+                }
+                leader = now_leading;
+                self.node.metrics.leader_changes.inc();
+            }
+            if metrics.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+}

@@ -1,61 +1,40 @@
-//! Status: how a node sees its cluster, and whether it is ready.
+//! Status: the cluster as this node sees it.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::Ordering;
-use std::time::{Duration, SystemTime};
 
 use lockstead_api::{ClusterAnswer, MemberBody, MemberRole, TailBody};
-use lockstead_core::{Caller, Get, LockKey, LockName, NodeId, Op};
+use lockstead_core::NodeId;
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
-use tokio::time::{Instant, sleep};
 
-use crate::consensus::contact::silent;
-use crate::consensus::raft::membership_id;
-use crate::consensus::term::quorum;
-use crate::error::NotReady;
+use super::Health;
+use crate::consensus::{membership_id, silent};
 use crate::host::millis;
 use crate::metrics::WaitMetrics;
-use crate::replica::Replica;
-use crate::store::Machine;
+use crate::node::Node;
 use crate::types::{LogId, Member, RaftMetrics};
 
-/// How soon to ask for a read again that was not decided.
-const READ_AGAIN: Duration = Duration::from_millis(50);
-/// See [`Replica::is_cut_off`].
-const CUT_OFF_AFTER: Duration = Duration::from_mins(1);
-
-/// Who leads, as this node knows.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LeaderView {
-    /// Its id.
-    pub node_id: NodeId,
-    /// Where clients reach it, `host:port`.
-    pub api: String,
-}
-
-impl Replica {
-    /// This node's view of the cluster. Never blocks.
-    #[must_use]
-    pub fn view(&self) -> ClusterAnswer {
-        let metrics = self.raft.metrics().borrow_watched().clone();
-        let (time, no_grant_before, founders, live_records, cooldowns, snapshot) = self.machine.with(|state| {
+impl Health {
+    /// This node's view of the cluster. An empty node passes the `founder` that it names.
+    pub(crate) fn view(&self, founder: Option<NodeId>) -> ClusterAnswer {
+        let metrics = self.node.raft.metrics().borrow_watched().clone();
+        let (time, no_grant_before, founders, live_records, cooldowns, snapshot) = self.node.machine.with(|state| {
             let table = &state.table;
             let (time, no_grant_before, founders) = (table.time(), table.no_grant_before(), table.founders());
             (time, no_grant_before, founders, table.places(), table.cooldowns(), state.snapshot_view())
         });
         let waits = Some(&self.node.metrics.waits).filter(|_| metrics.state.is_leader());
-        let (tail_entries, tail_bytes) = self.log.tail_stats();
-        let leader = metrics.current_leader.filter(|leader| self.is_followed(*leader));
-        let members = members(&metrics, leader, self);
+        let (tail_entries, tail_bytes) = self.node.log.tail_stats();
+        let leader = metrics.current_leader.filter(|leader| self.node.is_active(*leader));
+        let members = members(&metrics, leader, &self.node);
         // Whom a follower does not reach, its leader may. So the leader's word counts, if there is one.
-        let missed = leader.and_then(|leader| self.missed_by(leader)).unwrap_or_else(|| silent(&members));
+        let missed = leader.and_then(|leader| self.vitals.missed_by(leader)).unwrap_or_else(|| silent(&members));
         let failures_tolerated = failures_tolerated(metrics.membership_config.get_joint_config(), &missed);
         ClusterAnswer {
             // A founder that was interrupted has an id, and no cluster yet.
-            cluster_id: self.cluster_id().filter(|_| self.knows_members()).map(|id| id.to_string()),
-            node_id: self.id(),
-            founder: Some(self.founder.load(Ordering::SeqCst)).filter(|founder| *founder != 0 && !self.knows_members()),
+            cluster_id: self.node.cluster_id().filter(|_| self.node.knows_members()).map(|id| id.to_string()),
+            node_id: self.node.id(),
+            founder,
             peer: self.node.config.advertise_peer.clone(),
             leader,
             term: metrics.current_term,
@@ -69,101 +48,13 @@ impl Replica {
             live_records,
             cooldowns: u64::try_from(cooldowns).unwrap_or(u64::MAX),
             waiting: waits.map(WaitMetrics::requests),
-            longest_wait_ms: waits.and_then(|waits| waits.longest_wait_ms(self.local_clock.now())),
+            longest_wait_ms: waits.and_then(|waits| waits.longest_wait_ms(self.node.local_clock.now())),
             hold_off_ms: no_grant_before.ms_since(time),
             founders,
             disk_bytes: u64::try_from(self.node.metrics.compaction.disk_bytes.get()).unwrap_or(0),
             membership: membership_id(&metrics.membership_config),
             members,
         }
-    }
-
-    /// Voter, caught up, knows a leader.
-    ///
-    /// # Errors
-    /// [`NotReady`] with the first reason that applies.
-    pub fn readiness(&self) -> Result<(), NotReady> {
-        if let Some(tls) = &self.node.config.tls {
-            tls.readiness(SystemTime::now())?;
-        }
-        if self.cluster_id().is_none() || !self.knows_members() {
-            return Err(NotReady::NotJoined);
-        }
-        if !self.is_voter() {
-            return Err(NotReady::NotVoter);
-        }
-        if let Some(doubt) = self.node.may_vote.doubt() {
-            return Err(NotReady::Doubted(doubt));
-        }
-        if !self.machine.with(Machine::is_complete) {
-            return Err(NotReady::CatchingUp);
-        }
-        // The pause between two reads, and the time for both.
-        let age_max = self.node.config.election() * 2 + self.node.config.timing().contact() * 2;
-        let is_decided = self.decided_last.borrow().is_some_and(|sent| sent.elapsed() <= age_max);
-        match self.leader() {
-            // Only a leader knows whether enough of them vote by now.
-            Some(_) if self.is_being_founded() => return Err(NotReady::Founding),
-            Some(_) if is_decided => {}
-            _ => return Err(NotReady::NoLeader),
-        }
-        if self.node.may_vote.votes() { Ok(()) } else { Err(NotReady::Unproven) }
-    }
-
-    /// Whether this node has reached no leader for a minute, or none since it started.
-    #[must_use]
-    pub fn is_cut_off(&self) -> bool {
-        self.decided_last.borrow().is_none_or(|sent| sent.elapsed() > CUT_OFF_AFTER)
-    }
-
-    /// Keeps finding out whether requests that come to this node are decided, until it is dropped.
-    ///
-    /// A follower may hear a leader that no quorum follows, and one that it cannot reach itself. So each node asks for a
-    /// read now and then, on the way that its clients' requests take. A leader that takes requests need not: its quorum
-    /// answers tell.
-    pub(crate) async fn keep_asking_for_a_read(&self) {
-        let name = LockName::parse("is anybody there").expect("a name of 16 bytes");
-        let read = Op::Get(Get { lock: LockKey::in_default(&name) });
-        let every = self.node.config.election() * 2;
-        loop {
-            let sent = Instant::now();
-            let leads = self.queue.borrow().is_some();
-            let is_decided = if leads {
-                self.is_followed(self.id())
-            } else {
-                self.submit(Caller::Trusted, read.clone(), self.node.config.timing().contact()).await.is_ok()
-            };
-            if is_decided {
-                self.decided_last.send_replace(Some(sent));
-                sleep(every).await;
-            } else {
-                sleep(READ_AGAIN).await;
-            }
-        }
-    }
-
-    /// A leader that no quorum answers is none, and so is one that calls no more: a node that is cut off goes on
-    /// believing in itself, or in the one that it heard last.
-    fn is_followed(&self, leader: NodeId) -> bool {
-        let age_max = self.node.config.timing().contact();
-        if leader != self.id() {
-            return self.node.may_vote.hears_leader(age_max);
-        }
-        let (quorum_age, sole_voter) = quorum(&self.raft);
-        sole_voter || quorum_age.is_some_and(|age| age <= age_max)
-    }
-
-    /// Who leads, as far as this node has heard of it lately.
-    #[must_use]
-    pub fn leader(&self) -> Option<LeaderView> {
-        let known = {
-            let metrics = self.raft.server_metrics();
-            let metrics = metrics.borrow_watched();
-            let node_id = metrics.current_leader?;
-            let api = metrics.membership_config.membership().get_node(&node_id)?.api.clone();
-            LeaderView { node_id, api }
-        };
-        self.is_followed(known.node_id).then_some(known)
     }
 }
 
@@ -173,8 +64,8 @@ fn failures_tolerated(sets: &[BTreeSet<NodeId>], silent: &BTreeSet<NodeId>) -> u
     sets.iter().map(spare).min().and_then(|spare| u64::try_from(spare).ok()).unwrap_or(0)
 }
 
-fn members(metrics: &RaftMetrics, leader: Option<NodeId>, replica: &Replica) -> Vec<MemberBody> {
-    let (reachable_within_ms, contacts) = (millis(replica.node.config.timing().contact()), replica.node.contacts.get());
+fn members(metrics: &RaftMetrics, leader: Option<NodeId>, node: &Node) -> Vec<MemberBody> {
+    let (reachable_within_ms, contacts) = (millis(node.timing.contact()), node.contacts.get());
     let membership = metrics.membership_config.membership();
     let voters: Vec<NodeId> = membership.voter_ids().collect();
     let (leads, last_log) = (metrics.state.is_leader(), metrics.last_log_index.unwrap_or(0));

@@ -20,22 +20,19 @@ const QUEUED: u8 = 0;
 const LOGGED: u8 = 1;
 const WITHDRAWN: u8 = 2;
 
-/// What a request got.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reply {
-    /// The outcome; the `left_ms` of a grant or a renewal is what is left now, already lowered by the time since the
-    /// decision; that of other holds is what was left at the decision.
-    pub outcome: Outcome,
-    /// How long the request lay with the nodes that carried it before the decision, in milliseconds.
-    pub waited_ms: u64,
-}
-
 /// Where requests go while this node leads.
 #[derive(Clone, Debug)]
 pub(crate) struct LeaderQueue {
     pub(crate) term: u64,
     pub(crate) requests: mpsc::Sender<QueuedRequest>,
     pub(crate) notes: mpsc::UnboundedSender<Note>,
+}
+
+impl LeaderQueue {
+    /// Sends a note to the task. It is lost if the term has just ended, and no note matters beyond its term.
+    pub(crate) fn tell(&self, note: Note) {
+        let _ = self.notes.send(note);
+    }
 }
 
 /// A request on its way to the leader's task.

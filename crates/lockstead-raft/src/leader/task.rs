@@ -11,7 +11,6 @@
 
 use std::collections::HashMap;
 use std::future::Future;
-use std::sync::Arc;
 use std::time::Duration;
 
 use lockstead_core::lease_clock::ClockReading;
@@ -24,14 +23,17 @@ use openraft::impls::ProgressResponder;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use super::Leading;
 use super::linger::Linger;
+use super::queue::{AnswerSender, Decision, Delivery, Inbox, Note, QueuedRequest};
+use super::restating::RestatingRule;
 use super::verdict::{Verdict, verdict};
 use crate::bugs::{self, Bug};
-use crate::consensus::term::{Term, TermEnd, quorum};
+use crate::consensus::{Term, TermEnd, last_quorum_ack};
 use crate::host::{ClockPair, Tokens};
-use crate::leader::queue::{AnswerSender, Decision, Delivery, Inbox, Note, QueuedRequest};
-use crate::replica::Replica;
+use crate::node::Node;
 use crate::types::{BatchBytes, TypeConfig};
+use crate::vitals::VitalsPoll;
 
 /// How long to wait before another quorum round is asked for after one that failed.
 const QUORUM_RETRY: Duration = Duration::from_millis(20);
@@ -44,8 +46,10 @@ const LEASE_GAP_MIN: Duration = Duration::from_millis(300);
 const LET_OTHERS_SEND_MAX: Duration = Duration::from_micros(500);
 
 /// The task of one term.
-pub(crate) struct LeaderTask {
-    replica: Arc<Replica>,
+pub(crate) struct LeaderTask<'a> {
+    node: &'a Node,
+    vitals: &'a VitalsPoll,
+    restating: &'a RestatingRule,
     /// The most lease time earned between two quorum answers.
     gap_max: Duration,
     tick: Duration,
@@ -72,12 +76,13 @@ enum Proposal {
     Refused,
 }
 
-impl LeaderTask {
+impl<'a> LeaderTask<'a> {
     /// Begins to decide in `term`: every earlier entry is applied here and a quorum answered in this very term before the
     /// clock's origin is read.
-    pub(crate) async fn open(replica: Arc<Replica>, mut term: Term, inbox: Inbox) -> Result<Self, TermEnd> {
+    pub(crate) async fn open(leading: &'a Leading, mut term: Term, inbox: Inbox) -> Result<Self, TermEnd> {
+        let node = &leading.node;
         while !Bug::LeadsTooEarly.is_on() {
-            let round = replica.raft.ensure_linearizable(ReadPolicy::ReadIndex);
+            let round = node.raft.ensure_linearizable(ReadPolicy::ReadIndex);
             match term.while_leading(round).await? {
                 Ok(read) if **read.committed_leader_id() == term.number() => break,
                 Ok(_) => return Err(TermEnd::TermLost),
@@ -85,23 +90,24 @@ impl LeaderTask {
             }
             term.while_leading(sleep(QUORUM_RETRY)).await?;
         }
-        term.while_leading(replica.until_founded()).await?;
+        term.while_leading(node.until_founded()).await?;
         // API keys are checked only with TLS.
-        if replica.has_tls() {
-            term.while_leading(replica.learn_cluster_time()).await?;
+        if node.config.tls.is_some() {
+            term.while_leading(leading.vitals.learn_cluster_time()).await?;
         }
         term.check()?;
-        Ok(Self::start(replica, term, inbox))
+        Ok(Self::start(leading, term, inbox))
     }
 
-    fn start(replica: Arc<Replica>, term: Term, inbox: Inbox) -> Self {
+    fn start(leading: &'a Leading, term: Term, inbox: Inbox) -> Self {
+        let Leading { node, vitals, restating } = leading;
         let clocks = ClockPair::now();
-        let base = replica.machine.with(|state| {
+        let base = node.machine.with(|state| {
             assert!(state.is_complete(), "a leader that applied all committed entries has passed built_at");
             state.table.time()
         });
         let base = if Bug::LeaseRestarts.is_on() { LeaseTime(0) } else { base };
-        let config = &replica.node.config;
+        let config = &node.config;
         let limits = Limits {
             locks_max: config.locks_max,
             bytes_max: config.bytes_max,
@@ -110,11 +116,13 @@ impl LeaderTask {
         };
         let (gap_max, tick) = (config.election().max(LEASE_GAP_MIN), Duration::from_millis(config.tick_ms));
         let gap_max_us = u64::try_from(gap_max.as_micros()).unwrap_or(u64::MAX);
-        replica.node.metrics.terms_led.inc();
+        node.metrics.terms_led.inc();
         Self {
             arbiter: Arbiter::new(term.number(), limits),
             clock: LeaseClock::start(base, 0, gap_max_us),
-            replica,
+            node,
+            vitals,
+            restating,
             gap_max,
             tick,
             term,
@@ -148,7 +156,7 @@ impl LeaderTask {
         match drain.batch.take() {
             Some(batch) => {
                 let records = u32::try_from(batch.records()).unwrap_or(u32::MAX);
-                self.replica.node.metrics.batch_records.observe(f64::from(records));
+                self.node.metrics.batch_records.observe(f64::from(records));
                 match self.propose(batch.into_bytes()).await {
                     Ok(Proposal::Applied) => self.deliver(drain),
                     Ok(Proposal::Refused) => self.begin_again(drain).await?,
@@ -165,8 +173,8 @@ impl LeaderTask {
                 self.deliver(drain);
             }
         }
-        let now = self.replica.local_clock.now();
-        self.replica.node.metrics.waits.set(self.arbiter.waiting(), self.arbiter.longest_wait_ms(now), now);
+        let now = self.node.local_clock.now();
+        self.node.metrics.waits.set(self.arbiter.waiting(), self.arbiter.longest_wait_ms(now), now);
         Ok(())
     }
 
@@ -190,7 +198,7 @@ impl LeaderTask {
     }
 
     fn has_to_restate(&self) -> bool {
-        self.replica.machine.with(|state| self.replica.restating.due(state)).is_some()
+        self.node.machine.with(|state| self.restating.due(state)).is_some()
     }
 
     fn take_requests(&mut self) {
@@ -268,7 +276,7 @@ impl LeaderTask {
             return;
         }
         let QueuedRequest { number, arrived, ends, mut by, mut op, sender } = request;
-        let is_known = |by: &Caller| self.replica.machine.with(|state| state.table.keys().of_caller(by).is_some());
+        let is_known = |by: &Caller| self.node.machine.with(|state| state.table.keys().of_caller(by).is_some());
         bugs::on_arrival(&mut by, &mut op, is_known);
         self.senders.insert(number, (sender, op.acquired_lock().cloned()));
         self.arbiter.submit(Request { number, arrived, ends, by, op });
@@ -288,7 +296,7 @@ impl LeaderTask {
             Note::EndHoldOff => self.end_hold_off(),
             Note::ShowWaits { shown_max, to } => {
                 // Who asked may have left.
-                let _ = to.send(self.arbiter.waits(shown_max, self.replica.local_clock.now()));
+                let _ = to.send(self.arbiter.waits(shown_max, self.node.local_clock.now()));
             }
         }
     }
@@ -297,7 +305,7 @@ impl LeaderTask {
     /// put off. Nobody holds anything in a hold-off, so nothing ends early.
     fn end_hold_off(&mut self) {
         let end =
-            self.replica.machine.with(|state| state.table.hold_off_end().filter(|_| state.table.live_records() == 0));
+            self.node.machine.with(|state| state.table.hold_off_end().filter(|_| state.table.live_records() == 0));
         if let Some(end) = end {
             tracing::warn!("an operator ended the hold-off after the restore: locks are granted from now on");
             self.clock.skip_to(end);
@@ -308,7 +316,7 @@ impl LeaderTask {
         if Bug::DeadWaiterGranted.is_on() {
             return;
         }
-        let now = self.replica.local_clock.now();
+        let now = self.node.local_clock.now();
         // Numbers from the top down cannot meet those of requests, which count from 1 up.
         self.notes_numbered += 1;
         let number = RequestNumber(u64::MAX - self.notes_numbered);
@@ -320,9 +328,9 @@ impl LeaderTask {
     fn next_wake(&mut self) -> Instant {
         let now = Instant::now();
         let far = now + Duration::from_hours(1);
-        let wait_end = self.arbiter.next_wait_end().map(|end| self.replica.local_clock.instant(end));
+        let wait_end = self.arbiter.next_wait_end().map(|end| self.node.local_clock.instant(end));
         let lease_now = self.read_lease_time();
-        let (end, ticking) = self.replica.machine.with(|state| (state.table.next_end(), state.table.needs_ticks()));
+        let (end, ticking) = self.node.machine.with(|state| (state.table.next_end(), state.table.needs_ticks()));
         let expiry = end.map(|end| now + Duration::from_millis(end.ms_since(lease_now)));
         let tick = ticking.then(|| self.last_batch + self.tick);
         [wait_end, expiry, tick].into_iter().flatten().min().unwrap_or(far)
@@ -353,11 +361,11 @@ impl LeaderTask {
     fn decide_once(&mut self) -> Drain {
         let lease = self.read_lease_time();
         let lease_latest = self.clock.latest(self.elapsed_us).max(lease);
-        let now = Now { lease, lease_latest, local: self.replica.local_clock.now(), wall: self.replica.cluster_time() };
+        let now = Now { lease, lease_latest, local: self.node.local_clock.now(), wall: self.vitals.cluster_time() };
         self.decided_at = self.clocks;
-        let Self { replica, arbiter, last_batch, tick, tokens, .. } = self;
-        replica.machine.with(|state| {
-            let restating = replica.restating.due(state);
+        let Self { node, restating, arbiter, last_batch, tick, tokens, .. } = self;
+        node.machine.with(|state| {
+            let restating = restating.due(state);
             arbiter.decide(&state.table, now, last_batch.elapsed() >= *tick, restating, &mut || tokens.take())
         })
     }
@@ -385,12 +393,12 @@ impl LeaderTask {
         let clocks = ClockPair::now();
         self.elapsed_us += clocks.us_since_at_least(self.clocks);
         self.clocks = clocks;
-        let (quorum_age, sole_voter) = quorum(&self.replica.raft);
+        let (quorum_age, sole_voter) = last_quorum_ack(&self.node.raft);
         let quorum_age_us = quorum_age.map(|age| u64::try_from(age.as_micros()).unwrap_or(u64::MAX));
         let issued = self.clock.issue(ClockReading { elapsed_us: self.elapsed_us, quorum_age_us, sole_voter });
         if Bug::LeaseRestarts.is_on() || Bug::LeadsTooEarly.is_on() {
             // Either clock starts behind the table, whose time never falls.
-            return self.replica.machine.with(|state| state.table.time()).max(issued);
+            return self.node.machine.with(|state| state.table.time()).max(issued);
         }
         issued
     }
@@ -400,7 +408,7 @@ impl LeaderTask {
     async fn propose(&mut self, batch: Vec<u8>) -> Result<Proposal, TermEnd> {
         let started = Instant::now();
         let (responder, answer) = ProgressResponder::<TypeConfig, _>::complete_only();
-        let write = self.replica.raft.write(BatchBytes(batch.into()));
+        let write = self.node.raft.write(BatchBytes(batch.into()));
         write.with_leader(self.term.committed()).responder(responder).await?;
         let answer = if Bug::BatchGivenUp.is_on() {
             let Ok(answer) = self.hold(timeout(bugs::BATCH_PATIENCE, answer)).await? else {
@@ -410,7 +418,7 @@ impl LeaderTask {
         } else {
             self.hold(answer).await?
         };
-        self.replica.node.metrics.commit_seconds.observe(started.elapsed().as_secs_f64());
+        self.node.metrics.commit_seconds.observe(started.elapsed().as_secs_f64());
         let Ok(answer) = answer else {
             return Err(TermEnd::Fatal("openraft dropped a batch without an answer".to_owned()));
         };
@@ -438,9 +446,9 @@ impl LeaderTask {
 
     /// Returns once a quorum has answered in this term to a round asked for after this call.
     async fn quorum_round(&mut self) -> Result<(), TermEnd> {
-        let replica = Arc::clone(&self.replica);
+        let node = self.node;
         loop {
-            match self.hold(replica.raft.get_read_linearizer(ReadPolicy::ReadIndex)).await? {
+            match self.hold(node.raft.get_read_linearizer(ReadPolicy::ReadIndex)).await? {
                 Ok(round) if **round.read_log_id().committed_leader_id() == self.term.number() => return Ok(()),
                 Ok(_) => return Err(TermEnd::TermLost),
                 Err(why) => tracing::debug!(term = self.term.number(), %why, "no quorum round"),
@@ -470,10 +478,10 @@ impl LeaderTask {
     fn deliver(&mut self, drain: Drain) {
         let decided_at = self.decided_at;
         self.linger.answered(drain.answers.len(), self.inbox.requests.len());
-        self.replica.node.metrics.expiries.inc_by(drain.expired);
-        self.replica.node.metrics.compaction.restated.inc_by(drain.restated);
+        self.node.metrics.expiries.inc_by(drain.expired);
+        self.node.metrics.compaction.restated.inc_by(drain.restated);
         for answer in drain.answers {
-            self.replica.node.metrics.count(&answer);
+            self.node.metrics.count(&answer);
             let Some((sender, lock)) = self.senders.remove(&answer.number) else {
                 continue;
             };
@@ -507,6 +515,6 @@ impl LeaderTask {
         for (_, (sender, _)) in self.senders.drain() {
             sender.close();
         }
-        self.replica.node.metrics.waits.set(0, None, LocalTime(0));
+        self.node.metrics.waits.set(0, None, LocalTime(0));
     }
 }

@@ -12,7 +12,7 @@ use lockstead_core::{ClusterId, Jobs, Level, NodeId, Residue, WallTime, encoding
 use serde::{Deserialize, Serialize};
 
 use crate::error::SubmitError;
-use crate::replica::Replica;
+use crate::node::Node;
 use crate::types::{Member, StoredMembership};
 
 const MAGIC: [u8; 8] = *b"LOCKSTED";
@@ -138,23 +138,16 @@ impl Backup {
     pub fn checksum(&self) -> u32 {
         crc(&self.encode())
     }
-}
 
-impl Replica {
-    /// What this node has to give to a backup now: no hold is in it.
-    ///
-    /// # Errors
-    /// [`SubmitError::CatchingUp`].
-    pub fn back_up(&self) -> Result<Backup, SubmitError> {
-        let cluster_id = self.node.identity.cluster_id().ok_or(SubmitError::CatchingUp)?;
-        // A restore refuses a clock that is behind this time, so one clock that is ahead must not set it.
-        let taken_at = self.cluster_time();
-        let machine = self.machine.lock();
+    /// Takes a backup of this node's table. It contains no hold.
+    pub(crate) fn take(node: &Node, taken_at: WallTime) -> Result<Self, SubmitError> {
+        let cluster_id = node.cluster_id().ok_or(SubmitError::CatchingUp)?;
+        let machine = node.machine.lock();
         if !machine.is_complete() {
             return Err(SubmitError::CatchingUp);
         }
-        let label = self.machine.label_now(&machine).ok_or(SubmitError::CatchingUp)?;
-        Ok(Backup {
+        let label = node.machine.label_now(&machine).ok_or(SubmitError::CatchingUp)?;
+        Ok(Self {
             cluster_id,
             taken_at,
             index: label.index(),

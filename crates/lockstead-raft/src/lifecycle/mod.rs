@@ -1,6 +1,12 @@
-//! The beginning of a cluster: from nothing, from a backup, or from one survivor.
+//! The beginning of a lineage: from nothing, from a backup, or from one survivor.
 
-pub(crate) mod backup;
-pub(crate) mod found;
-pub(crate) mod lineage;
-pub(crate) mod recover;
+mod backup;
+mod found;
+mod lineage;
+mod recover;
+
+pub use backup::{Backup, BackupError, BackupMember};
+pub(crate) use found::Founder;
+pub use found::RestoreError;
+pub use lineage::{Begun, LineageError, NewLineage};
+pub use recover::{RecoverError, Recovered, recover};

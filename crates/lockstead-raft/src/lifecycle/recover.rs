@@ -14,12 +14,13 @@ use std::path::{Path, PathBuf};
 
 use lockstead_core::{ClusterId, NodeId, WallTime};
 
+use super::lineage::{Begun, LineageError, NewLineage};
 use crate::OpenError;
 use crate::host::{random, wall_time};
 use crate::identity::{Identity, SetClusterError};
-use crate::lifecycle::lineage::{Begun, LineageError, NewLineage};
-use crate::replica::start::open_log;
-use crate::store::{StateMachine, StoreMetrics, first_snapshot, newest_writing, write_first_snapshot};
+use crate::metrics::StoreMetrics;
+use crate::node::open_log;
+use crate::store::{StateMachine, first_snapshot, newest_writing, write_first_snapshot};
 use crate::types::Member;
 
 /// Why a node was not recovered. Nothing was changed.

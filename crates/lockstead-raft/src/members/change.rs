@@ -1,6 +1,5 @@
 //! The leader's part: whether a change may be made, and making it.
 
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,13 +10,11 @@ use openraft::async_runtime::WatchReceiver as _;
 use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
+use super::Members;
 use super::plan::Plan;
 use super::quorum::{Voters, answering, are_quorums, coming_voters, voters_in_force, warning_about};
-use crate::consensus::raft::{member, membership_id};
-use crate::consensus::term::{Term, TermLost};
-use crate::leader::queue::Note;
+use crate::consensus::{Term, TermLost, member, membership_id};
 use crate::peer::PeerAnswer;
-use crate::replica::Replica;
 use crate::types::{Member, TypeConfig};
 
 /// How long a change that no operator asks for is waited for; it goes on however long it takes.
@@ -37,7 +34,7 @@ pub(super) fn refuse<T>(refusal: MemberRefusal) -> Step<T> {
     Err(PeerAnswer::Refused(refusal))
 }
 
-impl Replica {
+impl Members {
     /// Decides and makes a change, if this node leads.
     pub(crate) async fn change(&self, request: MemberRequest, time_left: Duration) -> PeerAnswer {
         let ends = Instant::now() + time_left;
@@ -48,7 +45,7 @@ impl Replica {
     /// leader knows and on who answers it, and one that was deposed meanwhile may be wrong.
     async fn try_change(&self, request: &MemberRequest, ends: Instant) -> Step<MemberAnswer> {
         self.check_force(request)?;
-        let mut term = Term::current(&self.raft).ok_or(PeerAnswer::NotLeader)?;
+        let mut term = Term::current(&self.node.raft).ok_or(PeerAnswer::NotLeader)?;
         self.check_leadership(ends).await?;
         let decided = self.decide(request, &mut term, ends).await;
         let is_view = match &decided {
@@ -69,7 +66,7 @@ impl Replica {
             MemberChange::Lead { to } => return self.lead(request, *to, ends).await,
             MemberChange::EndHoldOff => return self.end_hold_off(request, term, ends).await,
             MemberChange::Add { id, peer, api } => {
-                if member(&self.raft, *id).is_none() {
+                if member(&self.node.raft, *id).is_none() {
                     self.check_match(request)?;
                     // A removal would change the membership that the caller expects.
                     if self.node.config.replaces_lost && request.if_match.is_none() {
@@ -97,20 +94,53 @@ impl Replica {
         Ok(self.reply(changed, to_go))
     }
 
+    /// A request to lead: success is seen by the node that was asked, once the target leads.
+    async fn lead(&self, request: &MemberRequest, to: Option<NodeId>, ends: Instant) -> Step<MemberAnswer> {
+        if to == Some(self.node.id()) {
+            return Ok(self.reply(false, None));
+        }
+        self.check_match(request)?;
+        Err(self.hand_over_to(to, ends).await)
+    }
+
+    /// Has the leader's task end the hold-off, and waits until the log says that it is over.
+    async fn end_hold_off(&self, request: &MemberRequest, term: &mut Term, ends: Instant) -> Step<MemberAnswer> {
+        let is_over = || self.node.machine.with(|state| state.table.hold_off_end().is_none());
+        let (over, held) =
+            self.node.machine.with(|state| (state.table.hold_off_end().is_none(), state.table.live_records()));
+        match (over, held) {
+            (true, _) => return Ok(self.reply(false, None)),
+            (false, 0) => self.check_match(request)?,
+            (false, _) => return refuse(MemberRefusal::LocksHeld),
+        }
+        let ended = async {
+            self.leader.end_hold_off().await?;
+            while !is_over() {
+                sleep(LOOK_AGAIN).await;
+            }
+            Some(())
+        };
+        match timeout_at(ends, term.while_leading(ended)).await {
+            Ok(Ok(Some(()))) => Ok(self.reply(true, None)),
+            // It may be in the log all the same.
+            Ok(Ok(None) | Err(TermLost)) | Err(_) => Err(PeerAnswer::OutcomeUnknown),
+        }
+    }
+
     pub(super) fn reply(&self, changed: bool, to_go: Option<ToGo>) -> MemberAnswer {
-        let warning = warning_about(self.raft.voter_ids().count());
-        MemberAnswer { membership: self.membership_id(), changed, leader: self.id(), to_go, warning }
+        let warning = warning_about(self.node.raft.voter_ids().count());
+        MemberAnswer { membership: self.membership_id(), changed, leader: self.node.id(), to_go, warning }
     }
 
     pub(super) fn membership_id(&self) -> MembershipId {
-        let metrics = self.raft.server_metrics();
+        let metrics = self.node.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         membership_id(&metrics.membership_config).unwrap_or(MembershipId { term: 0, index: 0 })
     }
 
     /// How long a question to others may take.
     pub(super) fn answer_time_max(&self) -> Duration {
-        self.node.config.timing().answer()
+        self.node.timing.answer()
     }
 
     // ---- whether it may be made
@@ -125,11 +155,11 @@ impl Replica {
     /// Everything committed is applied here, and a quorum takes this node for the leader: only then are the ids that
     /// were ever used known.
     pub(super) async fn check_leadership(&self, ends: Instant) -> Step<()> {
-        let time_max = self.node.config.timing().contact().min(ends.saturating_duration_since(Instant::now()));
-        let is_led_here = || self.leader_id() == Some(self.id());
+        let time_max = self.node.timing.contact().min(ends.saturating_duration_since(Instant::now()));
+        let is_led_here = || self.node.leader_id() == Some(self.node.id());
         let led = async {
             // A leader that has just been stopped for a while has still to hear who leads.
-            while self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await.is_err() {
+            while self.node.raft.ensure_linearizable(ReadPolicy::ReadIndex).await.is_err() {
                 if !is_led_here() {
                     return false;
                 }
@@ -154,16 +184,16 @@ impl Replica {
 
     /// The node may have been removed while this call waited for it.
     fn check_member(&self, id: NodeId) -> Step<()> {
-        member(&self.raft, id).map(drop).ok_or(PeerAnswer::Refused(MemberRefusal::UnknownNode(id)))
+        member(&self.node.raft, id).map(drop).ok_or(PeerAnswer::Refused(MemberRefusal::UnknownNode(id)))
     }
 
     async fn check_caught_up(&self, id: NodeId, request: &MemberRequest, ends: Instant) -> Step<()> {
         self.check_member(id)?;
-        if coming_voters(&self.raft).contains(&id) {
+        if coming_voters(&self.node.raft).contains(&id) {
             return Ok(());
         }
         self.check_match(request)?;
-        let goal = self.raft.metrics().borrow_watched().last_log_index.unwrap_or(0);
+        let goal = self.node.raft.metrics().borrow_watched().last_log_index.unwrap_or(0);
         let ends = ends.max(Instant::now() + self.answer_time_max() / 2);
         while !self.is_heard(id).await {
             self.wait_for_learner(id, ends, "does not answer").await?;
@@ -185,7 +215,7 @@ impl Replica {
     }
 
     async fn is_heard(&self, id: NodeId) -> bool {
-        answering(&self.raft, self.answer_time_max() / 2, |answering| answering.contains(&id)).await.contains(&id)
+        answering(&self.node.raft, self.answer_time_max() / 2, |answering| answering.contains(&id)).await.contains(&id)
     }
 
     async fn is_whole(&self, id: NodeId) -> bool {
@@ -207,7 +237,7 @@ impl Replica {
     ///
     /// What a former leader left half done is finished before: nobody plans from a membership that goes away.
     pub(super) async fn in_turn_with(&self, ends: Instant, plan: impl FnOnce() -> Step<Option<Plan>>) -> Step<bool> {
-        let turn = timeout(TURN_TIME_MAX, Arc::clone(&self.changing).lock_owned()).await;
+        let turn = timeout(TURN_TIME_MAX, Arc::clone(&self.turn).lock_owned()).await;
         let Ok(turn) = turn else { return refuse(MemberRefusal::ChangeInProgress) };
         let turn = match self.rest_of_a_change() {
             Some(rest) => {
@@ -226,7 +256,7 @@ impl Replica {
 
     /// Makes a change in its turn, and gives the turn back.
     async fn make(&self, plan: Plan, turn: Turn, ends: Instant) -> Step<Turn> {
-        let me = self.id();
+        let me = self.node.id();
         if !plan.voters.contains(&me) || (plan.away == Some(me) && !plan.forced) {
             // Its successor goes on from here.
             drop(turn);
@@ -241,7 +271,7 @@ impl Replica {
         tracing::info!("updating the list of members: {}", plan.description());
         let before = self.membership_id();
         // A change that is begun is gone through with, whoever waits for it: it may take two steps.
-        let raft = self.raft.clone();
+        let raft = self.node.raft.clone();
         let made = self.node.tasks.spawn(async move {
             let made = raft.change_membership(plan.change, plan.retain).await;
             made.map(|_| turn)
@@ -256,7 +286,7 @@ impl Replica {
 
     /// Both the voters of now and those of then have to reach a majority of theirs.
     async fn check_quorum(&self, plan: &Plan) -> Step<()> {
-        let mut sets = voters_in_force(&self.raft);
+        let mut sets = voters_in_force(&self.node.raft);
         if sets.len() == 1 && sets[0] == plan.voters && plan.away.is_none() {
             return Ok(());
         }
@@ -267,7 +297,7 @@ impl Replica {
             there
         };
         let enough = |answering: &Voters| are_quorums(&sets, &there(answering));
-        let answering = answering(&self.raft, self.answer_time_max(), enough).await;
+        let answering = answering(&self.node.raft, self.answer_time_max(), enough).await;
         if enough(&answering) {
             return Ok(());
         }
@@ -292,11 +322,11 @@ impl Replica {
     }
 
     pub(super) fn to_go(&self, id: NodeId) -> Option<ToGo> {
-        let last = self.raft.metrics().borrow_watched().last_log_index.unwrap_or(0);
+        let last = self.node.raft.metrics().borrow_watched().last_log_index.unwrap_or(0);
         let entries = last.saturating_sub(self.matched(id).unwrap_or(0));
-        let (tail_entries, tail_bytes) = self.log.tail_stats();
+        let (tail_entries, tail_bytes) = self.node.log.tail_stats();
         let bytes = entries.saturating_mul(tail_bytes.checked_div(tail_entries).unwrap_or(0));
-        member(&self.raft, id).map(|_| ToGo { entries, bytes })
+        member(&self.node.raft, id).map(|_| ToGo { entries, bytes })
     }
 }
 
@@ -322,46 +352,4 @@ fn not_made(why: &RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> PeerAn
         RaftError::APIError(ClientWriteError::PreconditionFailed(_) | ClientWriteError::LogEntryDiscarded(_))
         | RaftError::Fatal(_) => PeerAnswer::OutcomeUnknown,
     }
-}
-
-impl Replica {
-    /// A request to lead: success is seen by the node that was asked, once the target leads.
-    async fn lead(&self, request: &MemberRequest, to: Option<NodeId>, ends: Instant) -> Step<MemberAnswer> {
-        if to == Some(self.id()) {
-            return Ok(self.reply(false, None));
-        }
-        self.check_match(request)?;
-        Err(self.hand_over_to(to, ends).await)
-    }
-
-    /// Has the leader's task end the hold-off, and waits until the log says that it is over.
-    async fn end_hold_off(&self, request: &MemberRequest, term: &mut Term, ends: Instant) -> Step<MemberAnswer> {
-        let is_over = || self.machine.with(|state| state.table.hold_off_end().is_none());
-        let (over, held) =
-            self.machine.with(|state| (state.table.hold_off_end().is_none(), state.table.live_records()));
-        match (over, held) {
-            (true, _) => return Ok(self.reply(false, None)),
-            (false, 0) => self.check_match(request)?,
-            (false, _) => return refuse(MemberRefusal::LocksHeld),
-        }
-        let ended = async {
-            let queue = self.own_queue().await?;
-            // No receiver: the term has just ended.
-            let _ = queue.notes.send(Note::EndHoldOff);
-            while !is_over() {
-                sleep(LOOK_AGAIN).await;
-            }
-            Some(())
-        };
-        match timeout_at(ends, term.while_leading(ended)).await {
-            Ok(Ok(Some(()))) => Ok(self.reply(true, None)),
-            // It may be in the log all the same.
-            Ok(Ok(None) | Err(TermLost)) | Err(_) => Err(PeerAnswer::OutcomeUnknown),
-        }
-    }
-}
-
-#[expect(dead_code, reason = "keeps the future of a change Send, checked at compile time")]
-fn change_is_send(replica: &Replica, request: MemberRequest) -> impl Future<Output = PeerAnswer> + Send {
-    replica.change(request, Duration::ZERO)
 }

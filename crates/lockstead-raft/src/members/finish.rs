@@ -6,38 +6,38 @@ use std::time::Duration;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, sleep};
 
+use super::Members;
 use super::change::CHANGE_TIME_MAX;
 use super::plan::Plan;
 use super::quorum::voters_in_force;
-use crate::replica::Replica;
 
 /// How long to wait before a joint membership is looked at once more.
 const FINISH_AGAIN: Duration = Duration::from_millis(500);
 
-/// Makes a joint membership a plain one whenever this node leads and no change of its own is under way.
-///
-/// Whoever was to be removed stays a learner: the request is repeated by whoever made it, and removes it then.
-pub(crate) async fn finish_joint_changes(replica: Arc<Replica>) {
-    let mut metrics = replica.raft.server_metrics();
-    loop {
-        let left_behind = {
-            let metrics = metrics.borrow_watched();
-            metrics.state.is_leader() && metrics.membership_config.get_joint_config().len() > 1
-        };
-        if left_behind && replica.changing.try_lock().is_ok() {
-            replica.finish_alone().await;
-        }
-        tokio::select! {
-            changed = metrics.changed() => if changed.is_err() { return },
-            () = sleep(FINISH_AGAIN), if left_behind => {}
+impl Members {
+    /// Makes a joint membership a plain one whenever this node leads and no change of its own is under way.
+    ///
+    /// Whoever was to be removed stays a learner: the request is repeated by whoever made it, and removes it then.
+    pub(crate) async fn finish_joint_changes(self: Arc<Self>) {
+        let mut metrics = self.node.raft.server_metrics();
+        loop {
+            let left_behind = {
+                let metrics = metrics.borrow_watched();
+                metrics.state.is_leader() && metrics.membership_config.get_joint_config().len() > 1
+            };
+            if left_behind && self.turn.try_lock().is_ok() {
+                self.finish_alone().await;
+            }
+            tokio::select! {
+                changed = metrics.changed() => if changed.is_err() { return },
+                () = sleep(FINISH_AGAIN), if left_behind => {}
+            }
         }
     }
-}
 
-impl Replica {
     /// The rest of a change that a former leader has begun, if it left one behind.
     pub(super) fn rest_of_a_change(&self) -> Option<Plan> {
-        match &voters_in_force(&self.raft)[..] {
+        match &voters_in_force(&self.node.raft)[..] {
             [_, .., coming] => Some(Plan::finishing(coming.clone())),
             _ => None,
         }

@@ -8,19 +8,31 @@ use lockstead_core::NodeId;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, timeout};
 
+use super::Members;
 use super::quorum::{Voters, answering, coming_voters};
-use crate::consensus::raft::member;
+use crate::consensus::member;
 use crate::peer::{Fitness, PeerAnswer, PeerCall};
-use crate::replica::Replica;
-use crate::requests::route::seen;
 use crate::types::LogId;
 
 /// How long a successor may take to lead: an election, and the way there.
 const SUCCESSION_TIME_MAX: Duration = Duration::from_secs(3);
 
-impl Replica {
+impl Members {
+    /// Hands leadership over because this node stops, if it leads and another voter can. Takes `time_max` at most.
+    pub(crate) async fn step_down(&self, time_max: Duration) {
+        if self.node.leader_id() != Some(self.node.id()) || self.node.raft.voter_ids().nth(1).is_none() {
+            return;
+        }
+        let why = match timeout(time_max, self.hand_over_to(None, Instant::now() + time_max)).await {
+            Ok(PeerAnswer::HandedOver) => return,
+            Ok(PeerAnswer::Refused(MemberRefusal::WouldLoseQuorum(why))) => why,
+            _ => "it took too long".to_owned(),
+        };
+        tracing::info!("stopping without handing over leadership: {why}");
+    }
+
     /// Hands leadership to `to`, or to the best voter; [`PeerAnswer::HandedOver`] once another leads.
-    pub(crate) async fn hand_over_to(&self, to: Option<NodeId>, ends: Instant) -> PeerAnswer {
+    pub(super) async fn hand_over_to(&self, to: Option<NodeId>, ends: Instant) -> PeerAnswer {
         let found = match to {
             Some(to) => self.check_successor(to).await.map(|()| to),
             None => self.best_successor().await,
@@ -33,13 +45,13 @@ impl Replica {
 
     /// The best successor: of the other voters that answer and are ready to lead, the one with the most log.
     pub(super) async fn best_successor(&self) -> Result<NodeId, MemberRefusal> {
-        let me = self.id();
-        let voters = coming_voters(&self.raft);
+        let me = self.node.id();
+        let voters = coming_voters(&self.node.raft);
         let wanted = |id: &NodeId| *id != me && voters.contains(id);
         let expected = voters.iter().filter(|id| wanted(id)).count();
         let all = |answering: &Voters| answering.iter().filter(|id| wanted(id)).count() == expected;
         let mut candidates: Vec<_> =
-            answering(&self.raft, self.answer_time_max(), all).await.into_iter().filter(wanted).collect();
+            answering(&self.node.raft, self.answer_time_max(), all).await.into_iter().filter(wanted).collect();
         candidates.sort_by_key(|id| self.matched(*id));
         while let Some(candidate) = candidates.pop() {
             if self.can_lead(candidate).await {
@@ -52,13 +64,13 @@ impl Replica {
 
     async fn check_successor(&self, to: NodeId) -> Result<(), MemberRefusal> {
         let refused = |text: String| Err(MemberRefusal::NotCaughtUp { text, to_go: self.to_go(to) });
-        if member(&self.raft, to).is_none() {
+        if member(&self.node.raft, to).is_none() {
             return Err(MemberRefusal::UnknownNode(to));
         }
-        if !self.raft.voter_ids().any(|id| id == to) {
+        if !self.node.raft.voter_ids().any(|id| id == to) {
             return refused(format!("node {to} is a learner: it cannot lead"));
         }
-        let answers = answering(&self.raft, self.answer_time_max(), |answering| answering.contains(&to)).await;
+        let answers = answering(&self.node.raft, self.answer_time_max(), |answering| answering.contains(&to)).await;
         if !answers.contains(&to) || !self.can_lead(to).await {
             return refused(format!("node {to} does not answer, or is not ready to lead"));
         }
@@ -72,7 +84,7 @@ impl Replica {
 
     /// Whether another node could lead, as it says itself.
     pub(super) async fn fitness_of(&self, node_id: NodeId) -> Option<Fitness> {
-        let member = member(&self.raft, node_id)?;
+        let member = member(&self.node.raft, node_id)?;
         match self.node.links.ask(node_id, &member, PeerCall::Fitness, self.answer_time_max(), pending()).await {
             Ok(PeerAnswer::Fitness(fitness)) => Some(fitness),
             other => {
@@ -87,11 +99,11 @@ impl Replica {
             return PeerAnswer::NoQuorum;
         }
         tracing::info!("handing leadership to node {successor}");
-        if self.raft.trigger().transfer_leader(successor).await.is_err() {
+        if self.node.raft.trigger().transfer_leader(successor).await.is_err() {
             // openraft has stopped.
             return PeerAnswer::NoQuorum;
         }
-        let succeeded = seen(&self.raft, |leader| leader != self.id());
+        let succeeded = self.node.until_another_leads();
         match timeout(SUCCESSION_TIME_MAX, succeeded).await {
             Ok(()) => PeerAnswer::HandedOver,
             // The successor may still be about to lead.
@@ -101,7 +113,7 @@ impl Replica {
 
     /// The last log index known to be on a node, as this leader knows.
     pub(super) fn matched(&self, node_id: NodeId) -> Option<u64> {
-        let metrics = self.raft.metrics();
+        let metrics = self.node.raft.metrics();
         let metrics = metrics.borrow_watched();
         metrics.replication.as_ref()?.get(&node_id)?.as_ref().map(LogId::index)
     }

@@ -2,6 +2,7 @@
 //!
 //! It asks for the same changes as an operator would: to be added, and once it has caught up, to be promoted.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use lockstead_api::{MemberChange, MemberError, MemberRefusal, MemberRequest};
@@ -9,15 +10,15 @@ use lockstead_core::NodeId;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::Members;
 use super::change::CHANGE_TIME_MAX;
 use super::plan::Plan;
 use crate::config::JoinAs;
-use crate::consensus::raft::member;
+use crate::consensus::member;
 use crate::error::{JoinError, StopReason};
 use crate::identity::{Identity, SetClusterError};
+use crate::node::Leader;
 use crate::peer::{DialError, PeerAnswer, PeerCall, RefusedWhy};
-use crate::replica::Replica;
-use crate::requests::route::Leader;
 use crate::store::Machine;
 use crate::types::Member;
 
@@ -32,30 +33,34 @@ const TELL_AGAIN_AFTER: Duration = Duration::from_millis(500);
 /// With so many voters, an operator decides whether there is to be one more.
 const VOTERS_MAX: usize = 7;
 
-impl Replica {
-    /// Asks the members at `peers` (peer addresses) once to take this node in, and waits until it has caught up and,
-    /// as a voter, is promoted. Repeating it is harmless: what the log says of an earlier try counts.
-    ///
-    /// # Errors
-    /// [`JoinError::NotYet`]: try again after a while; [`JoinError::Refused`]: never.
-    pub async fn join(&self, peers: &[String], join_as: JoinAs) -> Result<(), JoinError> {
+impl Members {
+    /// Makes one attempt to be added and, as a voter, to be promoted.
+    pub(crate) async fn join(&self, peers: &[String], join_as: JoinAs) -> Result<(), JoinError> {
         if self.has_joined() {
             return Ok(());
         }
         let refused = |why: SetClusterError| JoinError::Refused(why.to_string());
-        self.node.keep(move |identity| identity.set_joining(join_as == JoinAs::Voter)).await.map_err(refused)?;
-        if !self.knows_members() {
+        self.node
+            .write_identity(move |identity| identity.set_joining(join_as == JoinAs::Voter))
+            .await
+            .map_err(refused)?;
+        if !self.node.knows_members() {
             self.be_added(peers).await?;
-            self.wait_until("be a learner", || self.knows_members()).await?;
+            self.wait_until("be a learner", || self.node.knows_members()).await?;
         }
         if join_as == JoinAs::Voter {
             self.become_voter().await?;
-            self.node.keep(|identity| identity.set_joining(false)).await.map_err(refused)?;
+            self.node.write_identity(|identity| identity.set_joining(false)).await.map_err(refused)?;
         }
-        if let Some(cluster_id) = self.cluster_id() {
+        if let Some(cluster_id) = self.node.cluster_id() {
             tracing::info!("joined cluster {cluster_id}");
         }
         Ok(())
+    }
+
+    /// Whether this node need not join any more. Its vote has to be committed: an uncommitted one may be taken back.
+    fn has_joined(&self) -> bool {
+        self.node.knows_members() && (!self.node.identity.is_joining() || self.node.is_committed_voter())
     }
 
     /// Asks one member after another.
@@ -86,25 +91,25 @@ impl Replica {
 
     /// A node that was a member ends as a removed one; an empty node under a used id is refused.
     fn refused_at_hello(&self, why: RefusedWhy, text: String) -> JoinError {
-        if why == RefusedWhy::Removed && self.knows_members() {
-            self.stop(StopReason::Removed(text.clone()));
+        if why == RefusedWhy::Removed && self.node.knows_members() {
+            self.node.stop(StopReason::Removed(text.clone()));
         }
         JoinError::Refused(text)
     }
 
     async fn become_voter(&self) -> Result<(), JoinError> {
-        self.wait_until("catch up", || self.machine.with(Machine::is_complete)).await?;
+        self.wait_until("catch up", || self.node.machine.with(Machine::is_complete)).await?;
         if let Some(why) = self.why_no_vote_yet().await {
             return Err(JoinError::NotYet(why));
         }
         let request = MemberRequest {
-            change: MemberChange::Promote { id: self.id() },
+            change: MemberChange::Promote { id: self.node.id() },
             if_match: None,
             wait_ms: CATCH_UP_WAIT_MS,
             force: None,
         };
         match self.change_members(request).await {
-            Ok(_) => self.wait_until("vote", || self.is_voter()).await,
+            Ok(_) => self.wait_until("vote", || self.node.is_voter()).await,
             Err(MemberError::Refused(why)) => Err(refused(why)),
             Err(why) => Err(JoinError::NotYet(why.to_string())),
         }
@@ -113,13 +118,13 @@ impl Replica {
     /// One voter more while another is silent would make the cluster tolerate fewer failures, not more.
     async fn why_no_vote_yet(&self) -> Option<String> {
         let voters: Vec<(NodeId, Member)> = {
-            let metrics = self.raft.server_metrics();
+            let metrics = self.node.raft.server_metrics();
             let metrics = metrics.borrow_watched();
             let membership = metrics.membership_config.membership();
-            let others = membership.voter_ids().filter(|id| *id != self.id());
+            let others = membership.voter_ids().filter(|id| *id != self.node.id());
             others.filter_map(|id| Some((id, membership.get_node(&id)?.clone()))).collect()
         };
-        let me = self.id();
+        let me = self.node.id();
         if voters.len() >= VOTERS_MAX {
             return Some(format!("{VOTERS_MAX} nodes vote already: lockstead member promote {me} makes it one more"));
         }
@@ -134,7 +139,7 @@ impl Replica {
     }
 
     async fn wait_until(&self, what: &str, reached: impl Fn() -> bool) -> Result<(), JoinError> {
-        let mut metrics = self.raft.metrics();
+        let mut metrics = self.node.raft.metrics();
         let waiting = async {
             while !reached() {
                 if metrics.changed().await.is_err() {
@@ -150,9 +155,9 @@ impl Replica {
 
     /// What its log says of this node, its identity says from then on: once it holds a membership, an empty log is
     /// damage; once this node votes, as was committed, it has joined.
-    pub(crate) async fn note_membership(&self) {
-        let mut metrics = self.raft.metrics();
-        while !self.knows_members() {
+    pub(crate) async fn note_membership(self: Arc<Self>) {
+        let mut metrics = self.node.raft.metrics();
+        while !self.node.knows_members() {
             if metrics.changed().await.is_err() {
                 return;
             }
@@ -167,21 +172,23 @@ impl Replica {
     }
 
     async fn note(&self, write: impl FnOnce(&Identity) -> Result<(), SetClusterError> + Send + 'static) {
-        if let Err(why) = self.node.keep(write).await {
-            self.stop(StopReason::Storage(why.to_string()));
+        if let Err(why) = self.node.write_identity(write).await {
+            self.node.stop(StopReason::Storage(why.to_string()));
         }
     }
 
     /// Tells the leader of this start until the membership records it: nodes that start later need it, too.
-    pub(crate) async fn announce_start(&self) {
-        let mut metrics = self.raft.server_metrics();
+    pub(crate) async fn announce_start(self: Arc<Self>) {
+        let mut metrics = self.node.raft.server_metrics();
         loop {
-            match member(&self.raft, self.id()) {
+            match member(&self.node.raft, self.node.id()) {
                 Some(known) if self.is_recorded_in(&known) => return,
                 Some(_) if self.node.may_vote.votes() => {
                     if let Some(leader) = Leader::known(&metrics) {
-                        let call = PeerCall::Record { node_id: self.id(), member: self.node.as_member() };
-                        let told = self.ask(&leader, call, Instant::now() + CALL_TIME_MAX).await;
+                        let (node_id, own) = (self.node.id(), self.node.as_member());
+                        let (call, ends) =
+                            (PeerCall::Record { node_id, member: own.clone() }, Instant::now() + CALL_TIME_MAX);
+                        let told = self.node.ask(&leader, call, ends, |_| self.record(node_id, &own)).await;
                         tracing::debug!(?told, "told the leader of this start");
                     }
                 }
@@ -206,9 +213,9 @@ impl Replica {
     }
 
     fn plan_record(&self, node_id: NodeId, said: &Member) -> Option<Plan> {
-        let known = member(&self.raft, node_id).filter(|known| known.incarnation == said.incarnation)?;
+        let known = member(&self.node.raft, node_id).filter(|known| known.incarnation == said.incarnation)?;
         let newest = Member { peer: known.peer.clone(), api: known.api.clone(), ..said.clone() };
-        let voters = self.raft.voter_ids().collect();
+        let voters = self.node.raft.voter_ids().collect();
         (newest.starts >= known.starts && newest != known).then(|| Plan::recording(node_id, newest, voters))
     }
 }

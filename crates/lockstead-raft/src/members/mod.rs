@@ -28,4 +28,24 @@ mod replace;
 mod request;
 mod upgrade;
 
-pub(crate) use finish::finish_joint_changes;
+use std::sync::Arc;
+
+use tokio::sync::Mutex;
+
+use crate::leader::LocalLeader;
+use crate::node::Node;
+use crate::requests::Requests;
+
+pub(crate) struct Members {
+    node: Arc<Node>,
+    leader: Arc<LocalLeader>,
+    requests: Arc<Requests>,
+    /// Held during a change, because openraft takes one change of the membership at a time.
+    turn: Arc<Mutex<()>>,
+}
+
+impl Members {
+    pub(crate) fn new(node: Arc<Node>, leader: Arc<LocalLeader>, requests: Arc<Requests>) -> Self {
+        Self { node, leader, requests, turn: Arc::default() }
+    }
+}

@@ -4,16 +4,16 @@ use lockstead_api::{AddressKind, MemberRefusal};
 use lockstead_core::NodeId;
 use tokio::time::{Instant, sleep};
 
+use super::Members;
 use super::change::{LOOK_AGAIN, Step, refuse};
-use crate::consensus::raft::member;
+use crate::consensus::member;
 use crate::peer::Found;
-use crate::replica::Replica;
 use crate::types::Member;
 
-impl Replica {
+impl Members {
     /// Who is to be taken in, as it says itself; `None` if it is a member already.
     pub(super) async fn newcomer(&self, id: NodeId, peer: &str, api: &str, ends: Instant) -> Step<Option<Member>> {
-        if let Some(known) = member(&self.raft, id) {
+        if let Some(known) = member(&self.node.raft, id) {
             return self.check_directory(id, &known).await.map(|()| None);
         }
         self.check_not_retired(id)?;
@@ -31,7 +31,7 @@ impl Replica {
 
     /// Refuses to move a member to an address where another node runs. Nobody has to run there yet.
     pub(super) async fn check_place(&self, id: NodeId, peer: &str) -> Step<()> {
-        let Some(known) = member(&self.raft, id).filter(|known| known.peer != peer) else { return Ok(()) };
+        let Some(known) = member(&self.node.raft, id).filter(|known| known.peer != peer) else { return Ok(()) };
         match self.node.dialer.look_at(peer).await {
             Ok(Found { card, .. }) if (card.node_id, card.incarnation) != (id, known.incarnation) => {
                 let text = format!("node {} with directory {} runs at {peer}", card.node_id, card.incarnation);

@@ -7,10 +7,10 @@ use lockstead_core::NodeId;
 use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver as _;
 
+use super::Members;
 use super::change::{Step, refuse};
 use super::quorum::Voters;
-use crate::consensus::raft::member;
-use crate::replica::Replica;
+use crate::consensus::member;
 use crate::types::Member;
 
 /// What openraft is asked for.
@@ -59,10 +59,10 @@ impl Plan {
     }
 }
 
-impl Replica {
+impl Members {
     /// What has to be done; `None` if it is so already.
     pub(super) fn plan(&self, request: &MemberRequest, newcomer: Option<Member>) -> Step<Option<Plan>> {
-        let voters: Voters = self.raft.voter_ids().collect();
+        let voters: Voters = self.node.raft.voter_ids().collect();
         match &request.change {
             MemberChange::Add { id, peer, api } => self.plan_add(*id, (peer, api), newcomer, voters),
             MemberChange::Move { id, peer, api } => self.plan_move(*id, (peer, api), voters),
@@ -87,7 +87,7 @@ impl Replica {
     ) -> Step<Option<Plan>> {
         self.check_not_retired(id)?;
         self.check_addresses(id, addresses)?;
-        match (member(&self.raft, id), newcomer) {
+        match (member(&self.node.raft, id), newcomer) {
             (Some(known), _) if (&known.peer, &known.api) == addresses => Ok(None),
             (Some(known), _) => {
                 let text = format!("node {id} is a member at {} and {} (peers)", known.api, known.peer);
@@ -105,7 +105,7 @@ impl Replica {
 
     /// The node may have been removed while this call waited for it.
     pub(super) fn check_not_retired(&self, id: NodeId) -> Step<()> {
-        if self.machine.with(|state| state.table.is_retired(id)) {
+        if self.node.machine.with(|state| state.table.is_retired(id)) {
             let text = format!("node {id} was removed from this cluster, and its id is never used again");
             return refuse(MemberRefusal::NodeIdReused(text));
         }
@@ -113,7 +113,7 @@ impl Replica {
     }
 
     fn plan_move(&self, id: NodeId, addresses: (&String, &String), voters: Voters) -> Step<Option<Plan>> {
-        let Some(known) = member(&self.raft, id) else { return refuse(MemberRefusal::UnknownNode(id)) };
+        let Some(known) = member(&self.node.raft, id) else { return refuse(MemberRefusal::UnknownNode(id)) };
         if (&known.peer, &known.api) == addresses {
             return Ok(None);
         }
@@ -126,8 +126,8 @@ impl Replica {
 
     fn plan_leave(&self, change: &MemberChange, id: NodeId, mut voters: Voters) -> Step<Option<Plan>> {
         let removed = matches!(change, MemberChange::Remove { .. });
-        if member(&self.raft, id).is_none() {
-            let was_member = removed && self.machine.with(|state| state.table.is_retired(id));
+        if member(&self.node.raft, id).is_none() {
+            let was_member = removed && self.node.machine.with(|state| state.table.is_retired(id));
             return if was_member { Ok(None) } else { refuse(MemberRefusal::UnknownNode(id)) };
         }
         let voted = voters.remove(&id);
@@ -163,7 +163,7 @@ impl Replica {
 
     /// Another member that is reached at one of these addresses.
     fn who_is_at(&self, id: NodeId, peer: &str, api: &str) -> Option<NodeId> {
-        let metrics = self.raft.server_metrics();
+        let metrics = self.node.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         let mut members = metrics.membership_config.membership().nodes();
         let is_there = |known: &Member| [peer, api].iter().any(|asked| known.peer == **asked || known.api == **asked);

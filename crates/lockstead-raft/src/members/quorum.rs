@@ -8,7 +8,7 @@ use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, timeout};
 
-use crate::consensus::raft::Raft;
+use crate::consensus::Raft;
 
 /// Voters of which more than half have to answer.
 pub(super) type Voters = BTreeSet<NodeId>;

@@ -14,15 +14,14 @@ use lockstead_api::{MemberChange, MemberRefusal, MemberRequest};
 use lockstead_core::NodeId;
 use tokio::time::Instant;
 
+use super::Members;
 use super::change::{Step, refuse};
-use crate::consensus::contact::members;
-use crate::consensus::term::Term;
+use crate::consensus::{Term, members};
 use crate::host::millis;
-use crate::replica::Replica;
 
 const SILENCE_MIN: Duration = Duration::from_secs(30);
 
-impl Replica {
+impl Members {
     /// Removes the member that has both addresses of the newcomer `id`, if there is one and it is lost.
     pub(super) async fn make_room(
         &self,
@@ -32,7 +31,7 @@ impl Replica {
         term: &mut Term,
         ends: Instant,
     ) -> Step<()> {
-        let (_, others) = members(&self.raft);
+        let (_, others) = members(&self.node.raft);
         let Some(&(lost, _)) = others.iter().find(|(_, known)| known.peer == peer && known.api == api) else {
             return Ok(());
         };

@@ -6,10 +6,10 @@ use lockstead_api::{MemberAnswer, MemberChange, MemberError, MemberRefusal, Memb
 use lockstead_core::NodeId;
 use tokio::time::{Instant, sleep};
 
+use super::Members;
 use crate::host::millis;
+use crate::node::Leader;
 use crate::peer::{LinkError, PeerAnswer, PeerCall};
-use crate::replica::Replica;
-use crate::requests::route::Leader;
 
 /// How much longer than its `wait_ms` a request may take.
 const GRACE: Duration = Duration::from_secs(5);
@@ -89,23 +89,19 @@ impl Tried {
     }
 }
 
-impl Replica {
-    /// Has the leader, wherever it is, change the membership or who leads; takes `wait_ms` and 5 s at most.
-    ///
-    /// Repeating a request is harmless: what has taken effect is answered with success and changes nothing. Dropping
-    /// the future does not undo a change that was begun.
-    ///
-    /// # Errors
-    /// [`MemberError`].
-    pub async fn change_members(&self, request: MemberRequest) -> Result<MemberAnswer, MemberError> {
+impl Members {
+    /// Carries a request to the leader, and retries it with each new leader until its outcome is known.
+    pub(crate) async fn change_members(&self, request: MemberRequest) -> Result<MemberAnswer, MemberError> {
         let mut tried = Tried::new(request);
-        let mut leaders = self.leaders(tried.ends);
+        let mut leaders = self.node.leaders(tried.ends);
         while let Some(leader) = leaders.next().await {
             let started_with = *tried.first_leader.get_or_insert(leader.id);
             if leader.id != started_with && matches!(tried.request.change, MemberChange::Lead { to: None }) {
                 return self.moved_on(&leader, tried.ends).await;
             }
-            match self.ask(&leader, PeerCall::Change(tried.rest()), tried.ends).await {
+            let request = tried.rest();
+            let call = PeerCall::Change(request.clone());
+            match self.node.ask(&leader, call, tried.ends, |time_left| self.change(request, time_left)).await {
                 Ok(answer) => match tried.answered(answer, leader.term) {
                     Some(Ok(reply)) => return self.once_seen(reply, &tried).await,
                     Some(Err(why)) => return Err(why),
@@ -135,7 +131,7 @@ impl Replica {
 
     /// Waits until this node tells others that this one leads: a new leader does not before a majority has answered it.
     async fn until_shown(&self, leader: NodeId, ends: Instant) -> Result<(), MemberError> {
-        while self.leader().is_none_or(|shown| shown.node_id != leader) {
+        while self.node.active_leader().is_none_or(|shown| shown.node_id != leader) {
             if Instant::now() >= ends {
                 return Err(MemberError::OutcomeUnknown);
             }

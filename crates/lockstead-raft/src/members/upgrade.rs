@@ -20,11 +20,10 @@ use openraft::async_runtime::WatchReceiver as _;
 use openraft::impls::ProgressResponder;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::Members;
 use super::change::{LOOK_AGAIN, Step, refuse};
-use crate::consensus::term::Term;
-use crate::error::StopReason;
+use crate::consensus::Term;
 use crate::peer::{LinkError, PeerAnswer, PeerCall};
-use crate::replica::Replica;
 use crate::types::{BatchBytes, Member, TypeConfig};
 
 /// How long finishing may take: as long as any request that does not wait.
@@ -34,29 +33,24 @@ const MARK_TIME_MAX: Duration = Duration::from_secs(3);
 /// How long a member may take to say its version, and the leader to confirm the level.
 const ASK_TIME_MAX: Duration = Duration::from_secs(2);
 
-impl Replica {
-    /// The level of the cluster, and the version that each member runs now. Without a leader, the level is the last one
-    /// that this node knows. Takes 2 s at most.
-    pub async fn upgrade_status(&self) -> UpgradeAnswer {
-        let (level, members) = tokio::join!(self.read(Table::level, ASK_TIME_MAX), self.versions());
-        UpgradeAnswer::new(level.unwrap_or_else(|_| self.level()), members)
+impl Members {
+    /// Reads the level of the cluster, and asks each member for its version.
+    pub(crate) async fn upgrade_status(&self) -> UpgradeAnswer {
+        let (level, members) = tokio::join!(self.requests.read(Table::level, ASK_TIME_MAX), self.versions());
+        UpgradeAnswer::new(level.unwrap_or_else(|_| self.node.level()), members)
     }
 
-    /// Has the leader raise the cluster to the highest level of this build. Repeating it is harmless. A call that is
-    /// dropped, or fails midway, may leave some members marked and the level unchanged.
-    ///
-    /// # Errors
-    /// [`MemberError`]; a refusal names the members that are down or too old.
-    pub async fn finish_upgrade(&self) -> Result<FinishUpgradeAnswer, MemberError> {
-        let (before, goal, ends) = (self.level(), Level::NEWEST, Instant::now() + FINISH_TIME_MAX);
+    /// Asks the leader to raise the cluster to the highest level of this build.
+    pub(crate) async fn finish_upgrade(&self) -> Result<FinishUpgradeAnswer, MemberError> {
+        let (before, goal, ends) = (self.node.level(), Level::NEWEST, Instant::now() + FINISH_TIME_MAX);
         if before == goal {
             return Ok(FinishUpgradeAnswer::new(before, goal));
         }
         // The leader checks this too, but it may be too old to be asked, or there may be none.
         self.check_versions(goal).await?;
-        let (mut leaders, mut failure) = (self.leaders(ends), MemberError::NoLeader);
+        let (mut leaders, mut failure) = (self.node.leaders(ends), MemberError::NoLeader);
         while let Some(leader) = leaders.next().await {
-            match self.ask(&leader, PeerCall::Raise(goal), ends).await {
+            match self.node.ask(&leader, PeerCall::Raise(goal), ends, |time_left| self.raise(goal, time_left)).await {
                 Ok(PeerAnswer::AtLevel) => return Ok(FinishUpgradeAnswer::new(before, goal)),
                 Ok(PeerAnswer::Refused(why)) => return Err(why.into()),
                 Ok(PeerAnswer::NotLeader | PeerAnswer::NoQuorum) | Err(LinkError::NotSent) => {}
@@ -64,24 +58,6 @@ impl Replica {
             }
         }
         Err(failure)
-    }
-
-    /// The level of the cluster, as far as this node has applied the log.
-    pub(crate) fn level(&self) -> Level {
-        self.machine.with(|state| state.table.level())
-    }
-
-    /// Shuts builds below `level` out of this node's directory and connections. The node stops if the disk fails.
-    pub(crate) async fn mark(&self, level: Level) -> Result<(), String> {
-        if level <= self.node.identity.marked() {
-            return Ok(());
-        }
-        if !level.is_known() {
-            return Err(format!("version {ANNOUNCED_VERSION} does not know level {level}"));
-        }
-        self.node.dialer.require(level);
-        let written = self.node.keep(move |identity| identity.mark(level)).await;
-        written.map_err(|why| why.to_string()).inspect_err(|why| self.stop(StopReason::Storage(why.clone())))
     }
 
     /// Raises the cluster to `goal`, if this node leads.
@@ -101,12 +77,12 @@ impl Replica {
     }
 
     async fn try_raise(&self, goal: Level, ends: Instant) -> Step<()> {
-        let mut term = Term::current(&self.raft).ok_or(PeerAnswer::NotLeader)?;
-        let Ok(_turn) = timeout_at(ends, self.changing.lock()).await else {
+        let mut term = Term::current(&self.node.raft).ok_or(PeerAnswer::NotLeader)?;
+        let Ok(_turn) = timeout_at(ends, self.turn.lock()).await else {
             return refuse(MemberRefusal::ChangeInProgress);
         };
         self.check_leadership(ends).await?;
-        if self.level() >= goal {
+        if self.node.level() >= goal {
             return Ok(());
         }
         term.while_leading(self.check_versions(goal)).await?.or_else(refuse)?;
@@ -114,11 +90,11 @@ impl Replica {
         // This batch has no records and moves no clock, so it may pass the arbiter's batch in flight.
         let batch = BatchEncoder::at_level(goal, term.number(), LeaseTime(0)).into_bytes();
         let (responder, applied) = ProgressResponder::<TypeConfig, _>::complete_only();
-        let write = self.raft.write(BatchBytes(batch.into())).with_leader(term.committed()).responder(responder);
+        let write = self.node.raft.write(BatchBytes(batch.into())).with_leader(term.committed()).responder(responder);
         write.await.map_err(|_| PeerAnswer::OutcomeUnknown)?;
         // However the wait ends, the table tells whether the batch was applied.
         let _ended = timeout_at(ends, term.while_leading(applied)).await;
-        if self.level() < goal {
+        if self.node.level() < goal {
             return Err(PeerAnswer::OutcomeUnknown);
         }
         tracing::info!("the upgrade is finished: the cluster is at level {goal}");
@@ -134,8 +110,8 @@ impl Replica {
     }
 
     async fn mark_all(&self, goal: Level) -> Step<()> {
-        self.mark(goal).await.map_err(|_| PeerAnswer::OutcomeUnknown)?;
-        let others = self.all_members().into_iter().filter(|(id, _)| *id != self.id());
+        self.node.mark(goal).await.map_err(|_| PeerAnswer::OutcomeUnknown)?;
+        let others = self.all_members().into_iter().filter(|(id, _)| *id != self.node.id());
         join_all(others.map(|(id, member)| self.mark_member(id, member, goal))).await.into_iter().collect()
     }
 
@@ -157,7 +133,7 @@ impl Replica {
 
     async fn versions(&self) -> Vec<UpgradeMember> {
         let asking = self.all_members().into_iter().map(|(id, member)| async move {
-            let version = if id == self.id() {
+            let version = if id == self.node.id() {
                 Some(ANNOUNCED_VERSION.to_owned())
             } else {
                 self.node.dialer.version_of(id, &member, ASK_TIME_MAX).await
@@ -168,7 +144,7 @@ impl Replica {
     }
 
     fn all_members(&self) -> Vec<(NodeId, Member)> {
-        let metrics = self.raft.server_metrics();
+        let metrics = self.node.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         metrics.membership_config.membership().nodes().map(|(id, member)| (*id, member.clone())).collect()
     }

@@ -1,6 +1,7 @@
 //! What a node counts. No label ever holds a name, a token or an owner.
 
 mod compaction;
+mod recent;
 
 use std::time::Duration;
 
@@ -11,8 +12,8 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
 
-use crate::metrics::compaction::CompactionMetrics;
-use crate::store::StoreMetrics;
+use self::compaction::CompactionMetrics;
+pub(crate) use self::recent::Recent;
 
 /// Their series begin at 0, because Prometheus's `increase()` can't see a counter's first value.
 const REFUSAL_CODES: [&str; 6] =
@@ -155,5 +156,26 @@ impl ReplicaMetrics {
         registry.register_with_unit("log_sync", text, Unit::Seconds, self.store.sync_seconds.clone());
         registry.register("log_group_size", "Writes made durable by one sync", self.store.group_size.clone());
         self.compaction.register(registry);
+    }
+}
+
+/// What a node counts of its log. Clones count together.
+#[derive(Clone, Debug)]
+pub(crate) struct StoreMetrics {
+    /// How long one write and sync of the journal took, in seconds; their count is the number of groups.
+    pub(crate) sync_seconds: Histogram,
+    /// The last of those times.
+    pub(crate) sync_time: Recent,
+    /// How many appends, votes, truncations and purges one sync made durable.
+    pub(crate) group_size: Histogram,
+}
+
+impl StoreMetrics {
+    pub(crate) fn new() -> Self {
+        Self {
+            sync_seconds: Histogram::new(exponential_buckets(0.000_05, 2.0, 16)),
+            sync_time: Recent::default(),
+            group_size: Histogram::new(exponential_buckets(1.0, 2.0, 12)),
+        }
     }
 }

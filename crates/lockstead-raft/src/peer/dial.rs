@@ -16,7 +16,7 @@ use super::hello::{
     Advertised, Hello, HelloAnswer, NodeCard, PROTOCOL, Purpose, RefusedWhy, VERSION, Welcome, check_level,
 };
 use super::starts::{PeerProcess, SeenStarts, lock};
-use crate::consensus::timing::Recent;
+use crate::metrics::Recent;
 use crate::tls::Tls;
 use crate::types::Member;
 

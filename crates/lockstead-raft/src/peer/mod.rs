@@ -37,7 +37,7 @@ pub(crate) use dial::{DialError, Dialer, Found, PeerVerdict};
 pub(crate) use hello::{Advertised, NodeCard, RefusedWhy};
 pub(crate) use link::CallLinks;
 pub(crate) use network::PeerNetworkFactory;
-pub(crate) use server::{PeerServer, RaftHandle};
+pub(crate) use server::{PeerServer, RaftPort};
 pub(crate) use starts::{Position, lock};
 
 pub(crate) use call_client::LinkError;

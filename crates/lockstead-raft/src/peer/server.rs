@@ -7,13 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lockstead_core::{Level, NodeId};
-use openraft::async_runtime::WatchReceiver as _;
+use openraft::EntryPayload;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
     VoteRequest, VoteResponse,
 };
-use openraft::storage::RaftStateMachine;
-use openraft::{EntryPayload, Raft};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
@@ -27,10 +25,9 @@ use super::frame::Connection;
 use super::hello::{Hello, HelloAnswer, Purpose, answer_hello};
 use super::starts::{PeerProcess, SeenStarts};
 use super::wire::{RaftAnswer, RaftCall};
-use crate::consensus::leader_contact::{Beat, Pulse};
 use crate::store::{check_entries, check_snapshot};
 use crate::tls::Tls;
-use crate::types::{Snapshot, SnapshotData, TypeConfig, Vote};
+use crate::types::{Snapshot, TypeConfig, Vote};
 
 /// A Raft connection on which nothing came for so long is closed: its dialer may be gone without a sign, and dials anew
 /// when it needs to.
@@ -82,75 +79,6 @@ pub(crate) trait RaftPort: Clone + Send + Sync + 'static {
         &self,
         rpc: TransferLeaderRequest<TypeConfig>,
     ) -> impl Future<Output = Result<TransferLeaderResponse<TypeConfig>, String>> + Send;
-}
-
-/// The [`RaftPort`] of a running Raft node.
-pub(crate) struct RaftHandle<SM: RaftStateMachine<TypeConfig, SnapshotData = SnapshotData>> {
-    /// The node.
-    pub(crate) raft: Raft<TypeConfig, SM>,
-    /// See [`RaftPort::may_vote`].
-    pub(crate) may_vote: Arc<dyn Fn() -> bool + Send + Sync>,
-    /// Told each time that a leader has called that this node follows.
-    pub(crate) heard: Arc<dyn Fn() + Send + Sync>,
-    pub(crate) pulse: Pulse,
-}
-
-impl<SM: RaftStateMachine<TypeConfig, SnapshotData = SnapshotData>> Clone for RaftHandle<SM> {
-    fn clone(&self) -> Self {
-        Self {
-            raft: self.raft.clone(),
-            may_vote: Arc::clone(&self.may_vote),
-            heard: Arc::clone(&self.heard),
-            pulse: self.pulse.clone(),
-        }
-    }
-}
-
-impl<SM: RaftStateMachine<TypeConfig, SnapshotData = SnapshotData>> RaftHandle<SM> {
-    /// Notes a call of the leader. One of an earlier term is no leader.
-    fn hear(&self, vote: &Vote) -> Option<Beat<'_>> {
-        let is_leader = *vote >= self.raft.server_metrics().borrow_watched().vote;
-        is_leader.then(|| {
-            (self.heard)();
-            self.pulse.beat()
-        })
-    }
-}
-
-impl<SM: RaftStateMachine<TypeConfig, SnapshotData = SnapshotData>> RaftPort for RaftHandle<SM> {
-    fn may_vote(&self) -> bool {
-        (self.may_vote)()
-    }
-
-    async fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> Result<AppendEntriesResponse<TypeConfig>, String> {
-        let _until_answered = self.hear(&rpc.vote);
-        self.raft.append_entries(rpc).await.map_err(|error| error.to_string())
-    }
-
-    async fn vote(&self, rpc: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
-        self.raft.vote(rpc).await.map_err(|error| error.to_string())
-    }
-
-    async fn pre_vote(&self, rpc: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
-        // openraft's own check is off for the rest of a term once this node has missed its leader.
-        let state = self.raft.server_metrics().borrow_watched().state;
-        if !state.is_leader() && !self.pulse.time_left().is_zero() {
-            return Err("this node still hears its leader".to_owned());
-        }
-        self.raft.pre_vote(rpc).await.map_err(|error| error.to_string())
-    }
-
-    async fn install_snapshot(&self, vote: Vote, snapshot: Snapshot) -> Result<SnapshotResponse<TypeConfig>, String> {
-        let _until_answered = self.hear(&vote);
-        self.raft.install_full_snapshot(vote, snapshot).await.map_err(|error| error.to_string())
-    }
-
-    async fn transfer_leader(
-        &self,
-        rpc: TransferLeaderRequest<TypeConfig>,
-    ) -> Result<TransferLeaderResponse<TypeConfig>, String> {
-        self.raft.handle_transfer_leader(rpc).await.map_err(|error| error.to_string())
-    }
 }
 
 /// Serves the peer port of a node.

@@ -1,4 +1,4 @@
-//! What peers may ask of this node.
+//! The node behind the peer port. `answer` passes each [`PeerCall`] to the room that it belongs to.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,9 +7,9 @@ use lockstead_api::{MemberChange, MemberError, MemberRequest};
 use lockstead_core::{ClusterId, GiveBack, Incarnation, Level, NodeId};
 use openraft::async_runtime::WatchReceiver as _;
 
-use crate::consensus::raft::member;
-use crate::peer::{Advertised, Fitness, NodeCard, PeerAnswer, PeerCall, PeerService};
-use crate::replica::Replica;
+use super::Replica;
+use crate::consensus::member;
+use crate::peer::{Advertised, Fitness, NodeCard, PeerAnswer, PeerCall, PeerService, Vitals};
 use crate::store::Machine;
 use crate::types::Member;
 
@@ -38,21 +38,21 @@ impl PeerService for Arc<Replica> {
     }
 
     async fn mark(&self, level: Level) -> Result<(), String> {
-        Replica::mark(self, level).await
+        self.node.mark(level).await
     }
 
     fn member(&self, node_id: NodeId) -> Option<Member> {
-        member(&self.raft, node_id)
+        member(&self.node.raft, node_id)
     }
 
     fn is_retired(&self, node_id: NodeId) -> bool {
-        self.machine.with(|state| state.table.is_retired(node_id))
+        self.node.machine.with(|state| state.table.is_retired(node_id))
     }
 
     fn called_by_unknown(&self, node_id: NodeId) {
-        let in_force = self.raft.server_metrics().borrow_watched().membership_config.clone();
+        let in_force = self.node.raft.server_metrics().borrow_watched().membership_config.clone();
         // While a removal is under way, its node is neither a member nor retired yet.
-        let is_stranger = self.machine.with(|state| {
+        let is_stranger = self.node.machine.with(|state| {
             state.membership.log_id() == in_force.log_id()
                 && state.membership.get_node(&node_id).is_none()
                 && !state.table.is_retired(node_id)
@@ -67,16 +67,32 @@ impl PeerService for Arc<Replica> {
     }
 
     async fn answers_as(&self, node_id: NodeId, process: u64) -> bool {
-        let Some(member) = member(&self.raft, node_id) else { return false };
+        let Some(member) = member(&self.node.raft, node_id) else { return false };
         self.node.dialer.process_of(node_id, &member).await == Some(process)
     }
 
     async fn answer(&self, call: PeerCall, time_left: Duration) -> PeerAnswer {
-        Replica::answer(self, call, time_left).await
+        match call {
+            PeerCall::Lock(by, op) | PeerCall::Lock2(by, op) => self.requests.decide_for_peer(by, op, time_left).await,
+            PeerCall::Change(request) => self.members.change(request, time_left).await,
+            PeerCall::Record { node_id, member } => self.members.record(node_id, &member).await,
+            PeerCall::Restate => self.leader.restate(time_left).await,
+            PeerCall::ReadPoint => self.leader.read_point().await,
+            PeerCall::Waits { shown_max } => self.leader.waits(shown_max).await,
+            PeerCall::Raise(level) => self.members.raise(level, time_left).await,
+            PeerCall::Mark(level) => {
+                self.node.mark(level).await.map_or(PeerAnswer::OutcomeUnknown, |()| PeerAnswer::AtLevel)
+            }
+            PeerCall::Vitals => PeerAnswer::Vitals(self.own_vitals()),
+            PeerCall::Fitness => PeerAnswer::Fitness(Fitness {
+                complete: self.node.machine.with(Machine::is_complete),
+                votes: self.node.may_vote.votes(),
+            }),
+        }
     }
 
     fn give_back(&self, give_back: GiveBack) {
-        Replica::give_back(self, give_back);
+        self.leader.give_back(give_back);
     }
 
     async fn take_in(&self, id: NodeId, Advertised { peer, api }: Advertised) -> PeerAnswer {
@@ -92,24 +108,7 @@ impl PeerService for Arc<Replica> {
 }
 
 impl Replica {
-    /// Answers a call, whether it comes from a peer or from this very node.
-    pub(crate) async fn answer(&self, call: PeerCall, time_left: Duration) -> PeerAnswer {
-        match call {
-            PeerCall::Lock(by, op) | PeerCall::Lock2(by, op) => self.decide_for_peer(by, op, time_left).await,
-            PeerCall::Change(request) => self.change(request, time_left).await,
-            PeerCall::Record { node_id, member } => self.record(node_id, &member).await,
-            PeerCall::Restate => self.restate(time_left).await,
-            PeerCall::ReadPoint => self.committed_here().await,
-            PeerCall::Waits { shown_max } => self.waits_here(shown_max).await,
-            PeerCall::Raise(level) => self.raise(level, time_left).await,
-            PeerCall::Mark(level) => {
-                self.mark(level).await.map_or(PeerAnswer::OutcomeUnknown, |()| PeerAnswer::AtLevel)
-            }
-            PeerCall::Vitals => PeerAnswer::Vitals(self.own_vitals()),
-            PeerCall::Fitness => PeerAnswer::Fitness(Fitness {
-                complete: self.machine.with(Machine::is_complete),
-                votes: self.node.may_vote.votes(),
-            }),
-        }
+    pub(crate) fn own_vitals(&self) -> Vitals {
+        self.vitals.own(&self.view())
     }
 }

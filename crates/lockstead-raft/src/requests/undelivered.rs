@@ -1,44 +1,41 @@
-//! A reply that waits for the other replies of its batch.
+//! A reply that is held back until the other replies of its HTTP batch are ready.
 //!
-//! Invariant: a fresh grant is either delivered with time left, or given back.
+//! Invariant: a new grant is either delivered with time left, or given back.
 
 use std::time::Duration;
 
 use futures::TryFutureExt as _;
 use lockstead_core::{Caller, GiveBack, Op};
 
+use super::Requests;
+use super::reply::Reply;
 use crate::error::SubmitError;
 use crate::host::ClockPair;
-use crate::leader::queue::Reply;
-use crate::replica::Replica;
-use crate::requests::route::{Leader, aged};
+use crate::node::Leader;
 
 /// A reply that its client has not been sent yet. Dropping it gives its grant back.
 pub struct Undelivered<'a> {
     reply: Reply,
     received: ClockPair,
-    unread: Unread<'a>,
+    grant: PendingGrant<'a>,
 }
 
-/// A fresh grant, and the other node that made it, if it was another.
-struct Unread<'a>(Option<(&'a Replica, Option<Box<Leader>>, GiveBack)>);
+/// A new grant, which is given back on drop. The leader is `None` if this node made the grant.
+struct PendingGrant<'a>(Option<(&'a Requests, Option<Box<Leader>>, GiveBack)>);
 
-impl Replica {
-    /// As [`Replica::submit`], for a caller that does not pass the reply on at once.
-    ///
-    /// # Errors
-    /// [`SubmitError`].
-    pub fn submit_undelivered(
+impl Requests {
+    /// Submits a request whose reply will not be passed on at once.
+    pub(crate) fn submit_undelivered(
         &self,
         by: Caller,
         op: Op,
         time_left: Duration,
     ) -> impl Future<Output = Result<Undelivered<'_>, SubmitError>> {
         let lock = op.acquired_lock().cloned();
-        self.carry(by, op, time_left).map_ok(move |(reply, other_node)| {
+        self.route(by, op, time_left).map_ok(move |(reply, remote_leader)| {
             let give_back = lock.and_then(|lock| reply.outcome.give_back(&lock));
-            let unread = Unread(give_back.map(|give_back| (self, other_node, give_back)));
-            Undelivered { reply, received: ClockPair::now(), unread }
+            let grant = PendingGrant(give_back.map(|give_back| (self, remote_leader, give_back)));
+            Undelivered { reply, received: ClockPair::now(), grant }
         })
     }
 }
@@ -56,24 +53,24 @@ impl Undelivered<'_> {
     /// [`SubmitError::OutcomeUnknown`] if nothing is left of the hold.
     pub fn deliver(mut self) -> Result<Reply, SubmitError> {
         let passed_ms = ClockPair::now().ms_since_at_most(self.received);
-        let reply = aged(self.reply, |left_ms| left_ms.saturating_sub(passed_ms))?;
-        self.unread.0 = None;
+        let reply = self.reply.aged(|left_ms| left_ms.saturating_sub(passed_ms))?;
+        self.grant.0 = None;
         Ok(reply)
     }
 }
 
-/// A reply of a node that gives nothing back.
+/// A reply whose grant is never given back.
 impl From<Reply> for Undelivered<'_> {
     fn from(reply: Reply) -> Self {
-        Self { reply, received: ClockPair::now(), unread: Unread(None) }
+        Self { reply, received: ClockPair::now(), grant: PendingGrant(None) }
     }
 }
 
-impl Drop for Unread<'_> {
+impl Drop for PendingGrant<'_> {
     fn drop(&mut self) {
         match self.0.take() {
-            Some((replica, Some(leader), grant)) => replica.node.links.give_back_to(leader.id, &leader.member, grant),
-            Some((replica, None, grant)) => replica.give_back(grant),
+            Some((requests, Some(leader), grant)) => requests.node.links.give_back_to(leader.id, &leader.member, grant),
+            Some((requests, None, grant)) => requests.leader.give_back(grant),
             None => {}
         }
     }

@@ -7,7 +7,7 @@
 //!
 //! What makes labels rise is the leader: it restates old records once the tail is too long (`leader::restating`).
 
-use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use lockstead_core::NodeId;
@@ -16,9 +16,9 @@ use openraft::async_runtime::WatchReceiver as _;
 use openraft::error::Fatal;
 use tokio::time::{Instant, sleep};
 
-use crate::consensus::raft::Raft;
-use crate::metrics::ReplicaMetrics;
-use crate::store::{LogStore, Machine, StateMachine, disk_bytes};
+use super::Snapshots;
+use crate::node::Node;
+use crate::store::{Machine, disk_bytes};
 use crate::types::{LogId, RaftMetrics, TypeConfig};
 
 /// How often a node looks whether a snapshot pays.
@@ -30,32 +30,9 @@ const DISK_EVERY: Duration = Duration::from_secs(5);
 /// The most entries that are kept before a label, so that a node that was away for a moment needs no snapshot.
 const KEPT_ENTRIES_MAX: u64 = 1_000;
 
-/// When a snapshot pays: at the first of these since the last one, if its label would rise.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct CompactionLimits {
-    /// So many entries could be purged.
-    pub(crate) entries: u64,
-    /// So many bytes of entries could be purged; also the most that is kept for followers that lag.
-    pub(crate) bytes: u64,
-    /// Anything could be purged, and so long has passed.
-    pub(crate) age: Duration,
-}
-
-/// What a node's compaction stands on.
-pub(crate) struct Compaction {
-    pub(crate) raft: Raft,
-    pub(crate) log: LogStore,
-    pub(crate) machine: StateMachine,
-    pub(crate) limits: CompactionLimits,
-    /// A follower that answered so lately is within reach.
-    pub(crate) reach: Duration,
-    pub(crate) data_dir: PathBuf,
-    pub(crate) metrics: ReplicaMetrics,
-}
-
-impl Compaction {
+impl Snapshots {
     /// Runs until it is dropped, or openraft has stopped.
-    pub(crate) async fn run(self) {
+    pub(crate) async fn keep_compacting(self: Arc<Self>) {
         tokio::select! {
             ended = self.rounds() => tracing::debug!(?ended, "compaction ended with openraft"),
             () = self.watch_disk() => {}
@@ -65,18 +42,18 @@ impl Compaction {
     async fn rounds(&self) -> Result<(), Fatal<TypeConfig>> {
         let (mut last_made, mut counted) = (Instant::now(), (0, 0));
         loop {
-            let made = self.machine.with(Machine::snapshots_made);
+            let made = self.node.machine.with(Machine::snapshots_made);
             if made != counted {
                 last_made = Instant::now();
-                self.metrics.compaction.count(counted, made);
+                self.node.metrics.compaction.count(counted, made);
                 counted = made;
             }
             self.show_figures(last_made);
-            let (next, newest) = self.machine.with(|state| (state.label(), state.snapshot_view()));
+            let (next, newest) = self.node.machine.with(|state| (state.label(), state.snapshot_view()));
             let newest = newest.map(|snapshot| snapshot.index);
             let pays = self.pays(next, newest, last_made.elapsed());
             if pays {
-                self.raft.trigger().snapshot().await?;
+                self.node.raft.trigger().snapshot().await?;
             }
             self.purge(newest).await?;
             sleep(if pays { WHILE_BUILDING } else { ROUND }).await;
@@ -87,31 +64,44 @@ impl Compaction {
     fn pays(&self, next: Option<u64>, newest: Option<u64>, age: Duration) -> bool {
         let Some(next) = next.filter(|next| newest.is_none_or(|newest| *next > newest)) else { return false };
         let entries = next - newest.unwrap_or(0);
-        let bytes_behind_newest = newest.map_or_else(|| self.log.tail_stats().1, |at| self.log.bytes_after(at));
-        let bytes = bytes_behind_newest.saturating_sub(self.log.bytes_after(next));
-        entries >= self.limits.entries || bytes >= self.limits.bytes || age >= self.limits.age
+        let bytes_behind_newest =
+            newest.map_or_else(|| self.node.log.tail_stats().1, |at| self.node.log.bytes_after(at));
+        let bytes = bytes_behind_newest.saturating_sub(self.node.log.bytes_after(next));
+        let config = &self.node.config;
+        entries >= config.snapshot_entries
+            || bytes >= config.snapshot_bytes
+            || age >= Duration::from_millis(config.snapshot_age_ms)
     }
 
     async fn purge(&self, newest: Option<u64>) -> Result<(), Fatal<TypeConfig>> {
         let Some(newest) = newest else { return Ok(()) };
-        let kept = newest.saturating_sub(self.limits.entries.min(KEPT_ENTRIES_MAX));
-        let upto = purge_end(&self.log, &self.raft, newest, kept, self.limits.bytes, self.reach);
-        if self.log.purged().is_none_or(|purged| purged.index() < upto) && upto > 0 {
-            self.raft.trigger().purge_log(upto).await?;
+        let kept = newest.saturating_sub(self.node.config.snapshot_entries.min(KEPT_ENTRIES_MAX));
+        let upto = self.purge_end(newest, kept);
+        if self.node.log.purged().is_none_or(|purged| purged.index() < upto) && upto > 0 {
+            self.node.raft.trigger().purge_log(upto).await?;
         }
         Ok(())
     }
 
+    /// The index up to which the log may be purged behind a snapshot with this index. That is `wanted`, but a leader
+    /// keeps up to `snapshot_bytes` more for followers that answer. A follower that lags further gets the snapshot.
+    pub(super) fn purge_end(&self, label: u64, wanted: u64) -> u64 {
+        let Node { raft, log, config, timing, .. } = &*self.node;
+        let needed = needed_from(&raft.metrics().borrow_watched(), *raft.node_id(), timing.answer());
+        let floor = log.index_before_last(log.bytes_after(label).saturating_add(config.snapshot_bytes)).unwrap_or(0);
+        end_of(label, wanted, needed, floor)
+    }
+
     fn show_figures(&self, last_made: Instant) {
-        let (entries, bytes) = self.log.tail_stats();
+        let (entries, bytes) = self.node.log.tail_stats();
         let (live, live_bytes, snapshot) =
-            self.machine.with(|state| (state.table.places(), state.table.live_bytes(), state.snapshot_view()));
-        let figures = &self.metrics.compaction;
+            self.node.machine.with(|state| (state.table.places(), state.table.live_bytes(), state.snapshot_view()));
+        let figures = &self.node.metrics.compaction;
         figures.tail_entries.set(gauge(entries));
         figures.tail_bytes.set(gauge(bytes));
         figures.live_records.set(gauge(live));
         figures.live_bytes.set(gauge(live_bytes));
-        figures.purged_index.set(self.log.purged().map_or(0, |purged| gauge(purged.index())));
+        figures.purged_index.set(self.node.log.purged().map_or(0, |purged| gauge(purged.index())));
         figures.snapshot_age_seconds.set(last_made.elapsed().as_secs_f64());
         if let Some(snapshot) = snapshot {
             figures.snapshot_index.set(gauge(snapshot.index));
@@ -122,10 +112,10 @@ impl Compaction {
 
     async fn watch_disk(&self) {
         loop {
-            let data_dir = self.data_dir.clone();
+            let data_dir = self.node.config.data_dir.clone();
             match tokio::task::spawn_blocking(move || disk_bytes(&data_dir)).await {
                 Ok(Ok(bytes)) => {
-                    self.metrics.compaction.disk_bytes.set(gauge(bytes));
+                    self.node.metrics.compaction.disk_bytes.set(gauge(bytes));
                 }
                 Ok(Err(error)) => tracing::warn!(%error, "the data directory cannot be measured"),
                 Err(error) => tracing::warn!(%error, "the data directory was not measured"),
@@ -133,15 +123,6 @@ impl Compaction {
             sleep(DISK_EVERY).await;
         }
     }
-}
-
-/// How far the log goes behind a snapshot labelled `label`: up to `wanted`, but on a leader not past what followers
-/// within reach still need, as long as that is not more than `bytes_max`. What a follower lacks beyond it is sent to it
-/// as the snapshot and the tail.
-pub(crate) fn purge_end(log: &LogStore, raft: &Raft, label: u64, wanted: u64, bytes_max: u64, reach: Duration) -> u64 {
-    let needed = needed_from(&raft.metrics().borrow_watched(), *raft.node_id(), reach);
-    let floor = log.index_before_last(log.bytes_after(label).saturating_add(bytes_max)).unwrap_or(0);
-    end_of(label, wanted, needed, floor)
 }
 
 /// Not past the label, not below the floor, and between the two not past what is needed.

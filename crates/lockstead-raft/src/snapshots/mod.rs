@@ -1,4 +1,21 @@
-//! The decision when to take a snapshot and purge the log.
+//! The decision when to take a snapshot and purge the log. `store` writes the snapshot itself.
 
-pub(crate) mod compaction;
-pub(crate) mod on_request;
+mod compaction;
+mod on_request;
+
+use std::sync::Arc;
+
+pub use self::on_request::SnapshotError;
+use crate::leader::LocalLeader;
+use crate::node::Node;
+
+pub(crate) struct Snapshots {
+    node: Arc<Node>,
+    leader: Arc<LocalLeader>,
+}
+
+impl Snapshots {
+    pub(crate) fn new(node: Arc<Node>, leader: Arc<LocalLeader>) -> Self {
+        Self { node, leader }
+    }
+}

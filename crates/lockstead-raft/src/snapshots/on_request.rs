@@ -5,13 +5,10 @@
 use std::time::Duration;
 
 use lockstead_api::SnapshotAnswer;
-use openraft::async_runtime::WatchReceiver as _;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::leader::queue::Note;
+use super::Snapshots;
 use crate::peer::{LinkError, PeerAnswer, PeerCall, Restated};
-use crate::replica::Replica;
-use crate::snapshots::compaction::purge_end;
 use crate::store::Machine;
 
 /// How long to wait before something is looked at once more.
@@ -33,34 +30,30 @@ pub enum SnapshotError {
     NotInTime,
 }
 
-impl Replica {
-    /// Has the leader log every live record once more, takes a snapshot here and purges the log behind it, in
-    /// `time_max` at most. Repeating it is harmless; dropping the future leaves what was begun going on.
-    ///
-    /// # Errors
-    /// [`SnapshotError`].
-    pub async fn snapshot(&self, time_max: Duration) -> Result<SnapshotAnswer, SnapshotError> {
+impl Snapshots {
+    /// Has the leader restate every live record, then takes a snapshot here and purges the log behind it.
+    pub(crate) async fn snapshot(&self, time_max: Duration) -> Result<SnapshotAnswer, SnapshotError> {
         let ends = Instant::now() + time_max;
-        if !self.machine.with(Machine::is_complete) {
+        if !self.node.machine.with(Machine::is_complete) {
             return Err(SnapshotError::CatchingUp);
         }
         let Restated { upto, applied } = self.restated(ends).await?;
         let label = timeout_at(ends, self.built(upto, applied)).await.map_err(|_| SnapshotError::NotInTime)??;
         self.purge_to(label, ends).await;
-        let snapshot = self.machine.with(Machine::snapshot_view).ok_or(SnapshotError::NotInTime)?;
+        let snapshot = self.node.machine.with(Machine::snapshot_view).ok_or(SnapshotError::NotInTime)?;
         Ok(SnapshotAnswer {
             index: snapshot.index,
             built_at: snapshot.built_at,
-            purged_to: self.log.purged().map_or(0, |purged| purged.index()),
+            purged_to: self.node.log.purged().map_or(0, |purged| purged.index()),
             bytes: snapshot.bytes,
         })
     }
 
     /// Has the leader restate, wherever it is.
     async fn restated(&self, ends: Instant) -> Result<Restated, SnapshotError> {
-        let (mut leaders, mut begun) = (self.leaders(ends), false);
+        let (mut leaders, mut begun) = (self.node.leaders(ends), false);
         while let Some(leader) = leaders.next().await {
-            match self.ask(&leader, PeerCall::Restate, ends).await {
+            match self.node.ask(&leader, PeerCall::Restate, ends, |time_left| self.leader.restate(time_left)).await {
                 Ok(PeerAnswer::Restated(restated)) => return Ok(restated),
                 Ok(PeerAnswer::OutcomeUnknown) | Err(LinkError::Lost) => begun = true,
                 Ok(_) | Err(LinkError::NotSent) => {}
@@ -72,24 +65,23 @@ impl Replica {
     /// Waits until `applied` is, and takes a snapshot whose label is `upto` or above; gives that label.
     async fn built(&self, upto: u64, applied: u64) -> Result<u64, SnapshotError> {
         loop {
-            let (reached, newest) = self.machine.with(|state| (state.applied_index(), state.snapshot_view()));
+            let (reached, newest) = self.node.machine.with(|state| (state.applied_index(), state.snapshot_view()));
             if let Some(snapshot) = newest.filter(|snapshot| snapshot.index >= upto) {
                 return Ok(snapshot.index);
             }
             if reached >= applied {
                 // One that is being built already may be of an earlier moment: then the next look asks again.
-                self.raft.trigger().snapshot().await.map_err(|_| SnapshotError::NotInTime)?;
+                self.node.raft.trigger().snapshot().await.map_err(|_| SnapshotError::NotInTime)?;
             }
             sleep(AGAIN_AFTER).await;
         }
     }
 
     async fn purge_to(&self, label: u64, ends: Instant) {
-        let config = &self.node.config;
-        let upto = purge_end(&self.log, &self.raft, label, label, config.snapshot_bytes, config.timing().answer());
+        let upto = self.purge_end(label, label);
         let purged = async {
-            while self.log.purged().is_none_or(|purged| purged.index() < upto) {
-                if self.raft.trigger().purge_log(upto).await.is_err() {
+            while self.node.log.purged().is_none_or(|purged| purged.index() < upto) {
+                if self.node.raft.trigger().purge_log(upto).await.is_err() {
                     return;
                 }
                 sleep(AGAIN_AFTER).await;
@@ -97,34 +89,5 @@ impl Replica {
         };
         // What is not purged by then is purged by the compaction's own rounds.
         let _ = timeout_at(ends.min(Instant::now() + PURGE_TIME_MAX), purged).await;
-    }
-
-    /// Restates every live record, if this node leads.
-    pub(crate) async fn restate(&self, time_left: Duration) -> PeerAnswer {
-        match timeout(time_left, self.restate_here()).await {
-            Ok(restated) => restated.map_or(PeerAnswer::NotLeader, PeerAnswer::Restated),
-            // It goes on.
-            Err(_) => PeerAnswer::OutcomeUnknown,
-        }
-    }
-
-    async fn restate_here(&self) -> Option<Restated> {
-        let queue = self.own_queue().await?;
-        let upto = self.machine.with(|state| self.restating.ask(state));
-        // No receiver: the term has just ended, and the next leader looks at its first step.
-        let _ = queue.notes.send(Note::Restate);
-        let mut metrics = self.raft.metrics();
-        loop {
-            let (oldest, applied) = self.machine.with(|state| (state.table.oldest_statement(), state.applied_index()));
-            if oldest.is_none_or(|oldest| oldest > upto) {
-                return Some(Restated { upto, applied });
-            }
-            if self.queue.borrow().as_ref().is_none_or(|open| open.term != queue.term) {
-                return None;
-            }
-            if let Ok(Err(_)) = timeout(AGAIN_AFTER, metrics.changed()).await {
-                return None;
-            }
-        }
     }
 }

@@ -14,10 +14,9 @@ use std::time::UNIX_EPOCH;
 
 use lockstead_core::WallTime;
 use lockstead_core::record::BATCH_HEADER_BYTES;
-use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
-use crate::consensus::timing::Recent;
 use crate::host::millis;
+use crate::metrics::StoreMetrics;
 
 mod change;
 mod codec;
@@ -31,33 +30,13 @@ mod tail;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use disk::writer::OnFault;
 pub(crate) use first::{first_snapshot, write_first_snapshot};
 pub(crate) use log_store::LogStore;
 pub(crate) use machine::{Machine, StateMachine, check_entries, check_snapshot};
 
 /// What an entry of ours takes in the log beside its records, in bytes.
 pub(crate) const ENTRY_EXTRA_BYTES: u64 = (codec::HEAD_BYTES + BATCH_HEADER_BYTES) as u64;
-
-/// What a node counts of its log. Clones count together.
-#[derive(Clone, Debug)]
-pub(crate) struct StoreMetrics {
-    /// How long one write and sync of the journal took, in seconds; their count is the number of groups.
-    pub(crate) sync_seconds: Histogram,
-    /// The last of those times.
-    pub(crate) sync_time: Recent,
-    /// How many appends, votes, truncations and purges one sync made durable.
-    pub(crate) group_size: Histogram,
-}
-
-impl StoreMetrics {
-    pub(crate) fn new() -> Self {
-        Self {
-            sync_seconds: Histogram::new(exponential_buckets(0.000_05, 2.0, 16)),
-            sync_time: Recent::default(),
-            group_size: Histogram::new(exponential_buckets(1.0, 2.0, 12)),
-        }
-    }
-}
 
 /// When a file, or any of the files below a directory, was last written, by the wall clock of this machine then. What
 /// is missing was never written.

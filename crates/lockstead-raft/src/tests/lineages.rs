@@ -16,7 +16,7 @@ fn held_off_for(length_ms: u64) -> NewLineage {
 }
 
 fn residue(cluster: &Cluster, node_id: u64) -> Residue {
-    cluster.node(node_id).machine.with(|state| state.table.residue())
+    cluster.node(node_id).node.machine.with(|state| state.table.residue())
 }
 
 /// What a cluster of one gives after it has granted two locks, one of them released.

@@ -51,7 +51,7 @@ async fn must_hold(cluster: &Cluster, through: NodeId, held: &Held) {
 }
 
 fn state<R>(cluster: &Cluster, node_id: NodeId, read: impl FnOnce(&Machine) -> R) -> R {
-    cluster.node(node_id).machine.with(read)
+    cluster.node(node_id).node.machine.with(read)
 }
 
 /// Waits until these nodes have applied the same log, and compares their tables.
@@ -85,14 +85,14 @@ async fn old_records_are_restated_so_that_the_log_stays_short_and_all_is_still_h
     let bound = SHORT.tail_bytes_max.max(2 * live) + SHORT.snapshot_bytes + kept_before_label;
     for _ in 0..20 {
         cycle(&cluster, 1, 20).await;
-        until(&format!("the log has {bound} bytes at most"), || node.log.tail_stats().1 <= bound).await;
+        until(&format!("the log has {bound} bytes at most"), || node.node.log.tail_stats().1 <= bound).await;
     }
-    let written = node.log.bytes_written();
+    let written = node.node.log.bytes_written();
     assert!(written > 3 * bound, "only {written} bytes were written");
-    assert!(node.log.purged().is_some_and(|purged| purged.index() > 300));
+    assert!(node.node.log.purged().is_some_and(|purged| purged.index() > 300));
     assert!(restated(&cluster, 1) >= 30, "all of them were restated");
     assert!(restated(&cluster, 1) * live / 30 <= written / 2 + live, "at most every second byte is a restated one");
-    assert!(node.machine.with(Machine::snapshots_made).0 > 2, "a few snapshots");
+    assert!(node.node.machine.with(Machine::snapshots_made).0 > 2, "a few snapshots");
     must_hold(&cluster, 1, &held).await;
 }
 
@@ -148,14 +148,14 @@ async fn a_node_below_built_at_serves_nothing_until_it_has_the_tail() {
     cycle(&cluster, leader, 50).await;
     let taken = cluster.node(leader).snapshot(Duration::from_secs(20)).await.unwrap();
     assert!(taken.built_at > taken.index, "holds lie behind its label: {taken:?}");
-    let raft = &cluster.node(leader).raft;
+    let raft = &cluster.node(leader).node.raft;
     let snapshot = raft.get_snapshot().await.unwrap().unwrap();
     let vote = raft.with_raft_state(|state| *state.vote_ref()).await.unwrap();
 
     // The snapshot arrives, and the tail does not.
     let node = cluster.node(lagging);
     let before = state(&cluster, lagging, Machine::snapshots_made).1;
-    node.raft.install_full_snapshot(vote, snapshot).await.unwrap();
+    node.node.raft.install_full_snapshot(vote, snapshot).await.unwrap();
     until("it is installed", || state(&cluster, lagging, Machine::snapshots_made).1 > before).await;
     assert_eq!(node.readiness(), Err(NotReady::CatchingUp));
     assert_eq!(node.read_now(|_| ()).unwrap_err(), SubmitError::CatchingUp);
@@ -255,7 +255,9 @@ async fn cycle_through_changes(cluster: &Cluster, through: NodeId, round: u64, c
 
 async fn must_purge(cluster: &Cluster, nodes: &[NodeId], past: u64) {
     for node in nodes {
-        until("the log is purged", || cluster.node(*node).log.purged().is_some_and(|purged| purged.index() > past))
-            .await;
+        until("the log is purged", || {
+            cluster.node(*node).node.log.purged().is_some_and(|purged| purged.index() > past)
+        })
+        .await;
     }
 }

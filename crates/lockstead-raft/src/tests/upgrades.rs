@@ -25,7 +25,7 @@ async fn at_level_one(voters: u64) -> (Cluster, Grant) {
 
 /// The level of a node's table, and the mark of its directory.
 fn levels(cluster: &Cluster, id: NodeId) -> (Level, Level) {
-    (cluster.node(id).level(), cluster.node(id).node.identity.marked())
+    (cluster.node(id).node.level(), cluster.node(id).node.identity.marked())
 }
 
 /// Repeats the call while there is no leader, as a client does.
@@ -70,12 +70,12 @@ async fn the_next_leader_finishes_however_many_nodes_were_marked() {
         let leader = cluster.leader().await;
         let others = cluster.others(leader);
         for id in [leader].iter().chain(&others).take(marked) {
-            cluster.node(*id).mark(Level::NEWEST).await.unwrap();
+            cluster.node(*id).node.mark(Level::NEWEST).await.unwrap();
         }
         cluster.stop(leader).await;
         let next = cluster.leader_of(&others).await;
         cluster.grant(next, acquire("meanwhile").op()).await;
-        assert_eq!(cluster.node(next).level(), Level::ONE);
+        assert_eq!(cluster.node(next).node.level(), Level::ONE);
         cluster.start_again(leader).await;
         assert_eq!(levels(&cluster, leader), (Level::ONE, Level::NEWEST));
         finish(&cluster, leader).await;
@@ -91,11 +91,11 @@ async fn the_next_leader_finishes_however_many_nodes_were_marked() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_snapshot_labelled_before_the_switch_keeps_the_level_and_the_older_holds() {
     let (mut cluster, grant) = at_level_one(1).await;
-    let before = cluster.node(1).machine.lock().applied_index();
+    let before = cluster.node(1).node.machine.lock().applied_index();
     finish(&cluster, 1).await;
     // Node 2 gets the switch as a batch, node 3 in a snapshot.
     cluster.join(2, JoinAs::Learner).await.unwrap();
-    cluster.node(1).raft.trigger().snapshot().await.unwrap();
+    cluster.node(1).node.raft.trigger().snapshot().await.unwrap();
     let label = |cluster: &Cluster, id| cluster.node(id).view().snapshot.map_or(0, |snapshot| snapshot.index);
     until("the snapshot is built", || label(&cluster, 1) > 0).await;
     cluster.join(3, JoinAs::Learner).await.unwrap();

@@ -17,7 +17,7 @@ fn shown(node: &Replica, id: NodeId) -> MemberVitals {
 }
 
 fn set_clock(node: &Replica, error_ms: i64) {
-    node.node.vitals.clock_error_ms.store(error_ms, Ordering::SeqCst);
+    node.vitals.clock_error_ms.store(error_ms, Ordering::SeqCst);
 }
 
 async fn works(node: &Replica, key: KeyHash) -> bool {

@@ -8,7 +8,7 @@ const CLOCKS_MIN: usize = 3;
 const TOLERANCE_MS: u64 = 1_000;
 
 /// The wall clocks that a node knows, all at one moment.
-pub(crate) struct Clocks {
+pub(crate) struct WallClocks {
     pub(crate) own: WallTime,
     /// Those of the voters, in rising order.
     voters: Vec<WallTime>,
@@ -16,7 +16,7 @@ pub(crate) struct Clocks {
     reported: Option<WallTime>,
 }
 
-impl Clocks {
+impl WallClocks {
     pub(crate) fn new(own: WallTime, mut voters: Vec<WallTime>, reported: Option<WallTime>) -> Self {
         voters.sort_unstable();
         Self { own, voters, reported }
@@ -54,9 +54,9 @@ mod tests {
 
     const RIGHT: u64 = 100_000;
 
-    fn clocks(own: u64, others: &[u64], reported: Option<u64>) -> Clocks {
+    fn clocks(own: u64, others: &[u64], reported: Option<u64>) -> WallClocks {
         let voters = others.iter().copied().chain([own]).map(WallTime).collect();
-        Clocks::new(WallTime(own), voters, reported.map(WallTime))
+        WallClocks::new(WallTime(own), voters, reported.map(WallTime))
     }
 
     #[test]
@@ -77,7 +77,7 @@ mod tests {
     #[test]
     fn a_node_keeps_its_own_clock_if_that_is_close_or_nothing_outvotes_it() {
         assert_eq!(clocks(RIGHT + 1_000, &[RIGHT, RIGHT], None).time().0, RIGHT + 1_000);
-        assert_eq!(Clocks::new(WallTime(7), Vec::new(), None).time().0, 7);
+        assert_eq!(WallClocks::new(WallTime(7), Vec::new(), None).time().0, 7);
         let two = clocks(7, &[RIGHT], None);
         assert_eq!((two.time().0, two.are_enough(2), two.are_enough(3)), (7, true, false));
         assert_eq!(clocks(7, &[RIGHT], Some(RIGHT)).to_report(), None);

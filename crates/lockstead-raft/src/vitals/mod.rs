@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -18,18 +18,19 @@ use lockstead_api::{ClusterAnswer, MemberBody, MemberVitals};
 use lockstead_core::{NodeId, WallTime};
 use tokio::time::sleep;
 
-use crate::consensus::contact::{members, silent};
+use self::cluster_time::WallClocks;
+use crate::consensus::{members, silent};
 use crate::host::{ClockPair, millis, wall_time};
+use crate::node::Node;
 use crate::peer::{CallLinks, PeerAnswer, PeerCall, Vitals, lock};
-use crate::replica::Replica;
 use crate::types::Member;
-use crate::vitals::cluster_time::Clocks;
 
 /// The pause between two rounds.
 const POLL_AGAIN: Duration = Duration::from_millis(300);
 
 /// The last vitals of each other member.
 pub(crate) struct VitalsPoll {
+    node: Arc<Node>,
     /// Links of its own: behind forwarded requests, a clock's reading would be late.
     links: CallLinks,
     readings: Mutex<BTreeMap<NodeId, Reading>>,
@@ -58,8 +59,9 @@ impl Reading {
 }
 
 impl VitalsPoll {
-    pub(crate) fn new(links: CallLinks) -> Self {
+    pub(crate) fn new(node: Arc<Node>, links: CallLinks) -> Self {
         Self {
+            node,
             links,
             readings: Mutex::default(),
             has_asked_all: AtomicBool::new(false),
@@ -67,35 +69,31 @@ impl VitalsPoll {
             clock_error_ms: 0.into(),
         }
     }
-}
 
-impl Replica {
-    /// The median of the voters' wall clocks, by which API keys expire. Never blocks.
-    #[must_use]
-    pub fn cluster_time(&self) -> WallTime {
+    /// The median of the voters' wall clocks.
+    pub(crate) fn cluster_time(&self) -> WallTime {
         self.clocks().time()
     }
 
-    /// Reads the other members' clocks if this node has just started, and knows too few for [`Self::cluster_time`].
-    pub async fn learn_cluster_time(&self) {
-        let is_known = || self.clocks().are_enough(self.raft.voter_ids().count());
-        if self.node.vitals.has_asked_all.load(Ordering::SeqCst) || is_known() {
+    /// Reads the other members' clocks, if this node has just started and knows too few of them.
+    pub(crate) async fn learn_cluster_time(&self) {
+        let is_known = || self.clocks().are_enough(self.node.raft.voter_ids().count());
+        if self.has_asked_all.load(Ordering::SeqCst) || is_known() {
             return;
         }
-        let (_, others) = members(&self.raft);
+        let (_, others) = members(&self.node.raft);
         let mut polls: FuturesUnordered<_> = others.iter().map(|(id, member)| self.poll(*id, member)).collect();
         while polls.next().await.is_some() && !is_known() {}
     }
 
-    /// What this node has measured lately of the members in its `view`. Never blocks.
-    #[must_use]
-    pub fn vitals(&self, view: &ClusterAnswer) -> Vec<MemberVitals> {
+    /// The latest measurements of the members in `view`.
+    pub(crate) fn of_members(&self, view: &ClusterAnswer) -> Vec<MemberVitals> {
         let (clocks, contacts) = (self.clocks(), self.node.contacts.get());
         let missed = self.missed_here(view).or_else(|| self.missed_by(view.leader?));
         let of_member = |&MemberBody { id, .. }| {
             let mut shown = MemberVitals::new(id);
             shown.answers_leader = missed.as_ref().map(|missed| !missed.contains(&id));
-            if id == self.id() {
+            if id == self.node.id() {
                 (shown.round_trip_us, shown.sync_us) = (Some(0), self.sync_us());
                 shown.clock_skew_ms = clocks.own.0.checked_signed_diff(clocks.median().0);
                 return shown;
@@ -118,19 +116,19 @@ impl Replica {
     }
 
     /// The answer to [`PeerCall::Vitals`].
-    pub(crate) fn own_vitals(&self) -> Vitals {
-        let (missed, clocks) = (self.missed_here(&self.view()), self.clocks());
+    pub(crate) fn own(&self, view: &ClusterAnswer) -> Vitals {
+        let (missed, clocks) = (self.missed_here(view), self.clocks());
         Vitals { wall: clocks.own, median: clocks.to_report(), sync_us: self.sync_us(), missed }
     }
 
     /// Polls all members again and again, until it is dropped. Each has its own pace, so a silent one delays no other.
-    pub(crate) async fn keep_polling_vitals(&self) {
+    pub(crate) async fn keep_polling(&self) {
         let (mut polls, mut busy, mut asked) = (FuturesUnordered::new(), BTreeSet::new(), BTreeSet::new());
         loop {
-            let (has_quorum, (_, others)) = (self.leader().is_some(), members(&self.raft));
+            let (has_quorum, (_, others)) = (self.node.active_leader().is_some(), members(&self.node.raft));
             self.readings().retain(|id, _| others.iter().any(|(other, _)| other == id));
             let has_asked_all = !others.is_empty() && others.iter().all(|(id, _)| asked.contains(id));
-            self.node.vitals.has_asked_all.fetch_or(has_asked_all, Ordering::SeqCst);
+            self.has_asked_all.fetch_or(has_asked_all, Ordering::SeqCst);
             for (id, member) in others.into_iter().filter(|(id, _)| busy.insert(*id)) {
                 polls.push(async move {
                     self.poll(id, &member).await;
@@ -152,8 +150,8 @@ impl Replica {
 
     /// The link sends nothing to a member of level 1.
     async fn poll(&self, id: NodeId, member: &Member) {
-        let (time_max, sent_us) = (self.node.config.timing().answer(), ClockPair::now().boottime_us);
-        let answer = self.node.vitals.links.ask(id, member, PeerCall::Vitals, time_max, pending()).await;
+        let (time_max, sent_us) = (self.node.timing.answer(), ClockPair::now().boottime_us);
+        let answer = self.links.ask(id, member, PeerCall::Vitals, time_max, pending()).await;
         let took_us = ClockPair::now().boottime_us.saturating_sub(sent_us);
         // If this process was paused, the answer can be of any age.
         if let Ok(PeerAnswer::Vitals(vitals)) = answer
@@ -163,25 +161,25 @@ impl Replica {
         }
     }
 
-    fn clocks(&self) -> Clocks {
-        let (voters, readings) = (self.raft.voter_ids(), self.readings());
+    fn clocks(&self) -> WallClocks {
+        let (voters, readings) = (self.node.raft.voter_ids(), self.readings());
         let own = wall_time();
         #[cfg(test)]
-        let own = WallTime(own.0.saturating_add_signed(self.node.vitals.clock_error_ms.load(Ordering::SeqCst)));
+        let own = WallTime(own.0.saturating_add_signed(self.clock_error_ms.load(Ordering::SeqCst)));
         let read = |id| readings.get(&id).map(|reading| reading.advance(reading.vitals.wall));
-        let voters = voters.filter_map(|id| if id == self.id() { Some(own) } else { read(id) }).collect();
+        let voters = voters.filter_map(|id| if id == self.node.id() { Some(own) } else { read(id) }).collect();
         let reports = readings.values().filter_map(|reading| Some((reading, reading.vitals.median?)));
         let newest = reports.max_by_key(|(reading, _)| reading.taken_us);
-        Clocks::new(own, voters, newest.map(|(reading, median)| reading.advance(median)))
+        WallClocks::new(own, voters, newest.map(|(reading, median)| reading.advance(median)))
     }
 
     fn missed_here(&self, view: &ClusterAnswer) -> Option<BTreeSet<NodeId>> {
-        (view.leader == Some(self.id())).then(|| silent(&view.members))
+        (view.leader == Some(self.node.id())).then(|| silent(&view.members))
     }
 
     /// One poll may be lost on a busy machine, so a reading may be older than one timeout.
     fn is_fresh(&self, reading: &Reading) -> bool {
-        reading.age() <= self.node.config.timing().contact() * 2
+        reading.age() <= self.node.timing.contact() * 2
     }
 
     fn sync_us(&self) -> Option<u64> {
@@ -189,7 +187,7 @@ impl Replica {
     }
 
     fn readings(&self) -> MutexGuard<'_, BTreeMap<NodeId, Reading>> {
-        lock(&self.node.vitals.readings)
+        lock(&self.readings)
     }
 }
 

@@ -1,0 +1,72 @@
+//! Raft's calls from other nodes, on their way from the peer port to openraft.
+
+use lockstead_core::Incarnation;
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
+};
+
+use super::leader_contact::{LeaderCall, LeaderContact};
+use super::may_vote::MayVote;
+use super::raft::{Raft, member};
+use crate::peer::RaftPort;
+use crate::types::{Snapshot, TypeConfig, Vote};
+
+/// The [`RaftPort`] of a running node.
+#[derive(Clone)]
+pub(crate) struct RaftHandle {
+    pub(crate) raft: Raft,
+    pub(crate) incarnation: Incarnation,
+    pub(crate) may_vote: MayVote,
+    pub(crate) leader_contact: LeaderContact,
+}
+
+impl RaftHandle {
+    /// Notes that the leader has called. A call from an earlier term does not count.
+    fn hear(&self, vote: &Vote) -> Option<LeaderCall<'_>> {
+        let is_leader = *vote >= self.raft.server_metrics().borrow_watched().vote;
+        is_leader.then(|| {
+            self.may_vote.heard_leader();
+            self.leader_contact.begin_call()
+        })
+    }
+}
+
+impl RaftPort for RaftHandle {
+    fn may_vote(&self) -> bool {
+        let is_member =
+            || member(&self.raft, *self.raft.node_id()).is_some_and(|me| me.incarnation == self.incarnation);
+        self.may_vote.votes() && is_member()
+    }
+
+    async fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> Result<AppendEntriesResponse<TypeConfig>, String> {
+        let _until_answered = self.hear(&rpc.vote);
+        self.raft.append_entries(rpc).await.map_err(|error| error.to_string())
+    }
+
+    async fn vote(&self, rpc: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
+        self.raft.vote(rpc).await.map_err(|error| error.to_string())
+    }
+
+    async fn pre_vote(&self, rpc: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
+        // openraft's own check is off for the rest of a term once this node has missed its leader.
+        let state = self.raft.server_metrics().borrow_watched().state;
+        if !state.is_leader() && !self.leader_contact.time_left().is_zero() {
+            return Err("this node still hears its leader".to_owned());
+        }
+        self.raft.pre_vote(rpc).await.map_err(|error| error.to_string())
+    }
+
+    async fn install_snapshot(&self, vote: Vote, snapshot: Snapshot) -> Result<SnapshotResponse<TypeConfig>, String> {
+        let _until_answered = self.hear(&vote);
+        self.raft.install_full_snapshot(vote, snapshot).await.map_err(|error| error.to_string())
+    }
+
+    async fn transfer_leader(
+        &self,
+        rpc: TransferLeaderRequest<TypeConfig>,
+    ) -> Result<TransferLeaderResponse<TypeConfig>, String> {
+        self.raft.handle_transfer_leader(rpc).await.map_err(|error| error.to_string())
+    }
+}

@@ -1,0 +1,196 @@
+//! This node as the leader, for the other rooms. Each method finds out whether the node leads, and says so if not.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use lockstead_core::{Caller, GiveBack, LocalTime, Op, RequestNumber};
+use openraft::ReadPolicy;
+use openraft::async_runtime::WatchReceiver as _;
+use tokio::sync::{oneshot, watch};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
+
+use super::queue::{AnswerReceiver, Decision, Delivery, LeaderQueue, Note, QueuedRequest, pair};
+use super::restating::RestatingRule;
+use crate::error::SubmitError;
+use crate::node::Node;
+use crate::peer::{PeerAnswer, Restated};
+
+/// The time for which a node that shuts down still waits for the outcomes of requests in flight.
+pub(crate) const DRAIN_GRACE: Duration = Duration::from_secs(1);
+/// The longest pause between two checks whether restating is done.
+const RESTATE_CHECK: Duration = Duration::from_millis(20);
+
+/// The reason why one attempt brought no decision.
+pub(crate) enum Undecided {
+    /// The node does not lead, and the request had no effect. Another node may be asked.
+    NotLeader,
+    /// The request ends with this error.
+    Failed(SubmitError),
+}
+
+impl From<SubmitError> for Undecided {
+    fn from(why: SubmitError) -> Self {
+        Self::Failed(why)
+    }
+}
+
+pub(crate) struct LocalLeader {
+    node: Arc<Node>,
+    /// The queue of the leader task, while one takes requests.
+    queue: watch::Receiver<Option<LeaderQueue>>,
+    restating: RestatingRule,
+    last_number: AtomicU64,
+}
+
+impl LocalLeader {
+    pub(crate) fn new(node: Arc<Node>, queue: watch::Receiver<Option<LeaderQueue>>, restating: RestatingRule) -> Self {
+        Self { node, queue, restating, last_number: AtomicU64::new(0) }
+    }
+
+    /// Whether the leader task takes requests now.
+    pub(crate) fn is_open(&self) -> bool {
+        self.queue.borrow().is_some()
+    }
+
+    /// Has the leader task decide a request by `ends`. Dropping the future withdraws the request.
+    pub(crate) async fn decide(
+        &self,
+        by: Caller,
+        op: Op,
+        arrived: LocalTime,
+        ends: Instant,
+    ) -> Result<Decision, Undecided> {
+        let open = self.queue.borrow().clone().filter(|_| !self.node.draining.is_cancelled());
+        let queue = match open {
+            Some(open) => open,
+            None => Box::pin(self.wait_for_queue_until(ends)).await?,
+        };
+        // The slot is reserved first, so that a request which never gets one sends no note about its withdrawal.
+        let slot = match queue.requests.try_reserve() {
+            Ok(slot) => Ok(Ok(slot)),
+            Err(_) => Box::pin(timeout_at(ends, queue.requests.reserve())).await,
+        };
+        let slot = slot.map_err(|_| SubmitError::NoLeader)?.map_err(|_| Undecided::NotLeader)?;
+        let number = RequestNumber(self.last_number.fetch_add(1, Ordering::Relaxed) + 1);
+        let (sender, mut receiver) = pair(number, op.acquired_lock().cloned(), queue.notes.clone());
+        slot.send(QueuedRequest { number, arrived, ends: self.node.local_clock.local(ends), by, op, sender });
+        let delivery = tokio::select! {
+            biased;
+            delivery = receiver.answer() => delivery,
+            () = sleep_until(ends) => return Err(give_up(&receiver).into()),
+            () = self.node.draining.cancelled() => Box::pin(finish_or_withdraw(&mut receiver)).await?,
+        };
+        match delivery {
+            Delivery::Decided(decision) => Ok(decision),
+            Delivery::NotLeader => Err(Undecided::NotLeader),
+            Delivery::Unknown => Err(SubmitError::OutcomeUnknown.into()),
+        }
+    }
+
+    /// Gives back a grant that reached nobody. That is safe only within the term of the grant.
+    pub(crate) fn give_back(&self, give_back: GiveBack) {
+        if let Some(queue) = self.queue.borrow().as_ref().filter(|queue| queue.term == give_back.term) {
+            queue.tell(Note::GiveBack(give_back));
+        }
+    }
+
+    /// Answers `PeerCall::ReadPoint`.
+    pub(crate) async fn read_point(&self) -> PeerAnswer {
+        match self.node.raft.get_read_linearizer(ReadPolicy::ReadIndex).await {
+            Ok(read) => PeerAnswer::ReadPoint { index: read.read_log_id().index() },
+            Err(_) => PeerAnswer::NotLeader,
+        }
+    }
+
+    /// Answers `PeerCall::Waits`.
+    pub(crate) async fn waits(&self, shown_max: usize) -> PeerAnswer {
+        let Some(queue) = self.wait_for_queue().await else { return PeerAnswer::NotLeader };
+        let (waits_in, waits) = oneshot::channel();
+        queue.tell(Note::ShowWaits { shown_max, to: waits_in });
+        let Ok(waits) = waits.await else { return PeerAnswer::NotLeader };
+        // A quorum has to confirm the term, because a later leader would have other waiters.
+        match self.node.raft.get_read_linearizer(ReadPolicy::ReadIndex).await {
+            Ok(read) if **read.read_log_id().committed_leader_id() == queue.term => PeerAnswer::Waits(waits),
+            _ => PeerAnswer::NotLeader,
+        }
+    }
+
+    /// Asks the leader task to end the hold-off after a restore. Returns `None` if this node does not lead.
+    pub(crate) async fn end_hold_off(&self) -> Option<()> {
+        self.wait_for_queue().await.map(|queue| queue.tell(Note::EndHoldOff))
+    }
+
+    /// Answers `PeerCall::Restate`. If the time runs out, the leader task still goes on restating.
+    pub(crate) async fn restate(&self, time_left: Duration) -> PeerAnswer {
+        match timeout(time_left, self.restate_all()).await {
+            Ok(restated) => restated.map_or(PeerAnswer::NotLeader, PeerAnswer::Restated),
+            Err(_) => PeerAnswer::OutcomeUnknown,
+        }
+    }
+
+    async fn restate_all(&self) -> Option<Restated> {
+        let (queue, machine) = (self.wait_for_queue().await?, &self.node.machine);
+        let upto = machine.with(|state| self.restating.ask(state));
+        queue.tell(Note::Restate);
+        let mut metrics = self.node.raft.metrics();
+        loop {
+            let (oldest, applied) = machine.with(|state| (state.table.oldest_statement(), state.applied_index()));
+            if oldest.is_none_or(|oldest| oldest > upto) {
+                return Some(Restated { upto, applied });
+            }
+            if self.queue.borrow().as_ref().is_none_or(|open| open.term != queue.term) {
+                return None;
+            }
+            if let Ok(Err(_)) = timeout(RESTATE_CHECK, metrics.changed()).await {
+                return None;
+            }
+        }
+    }
+
+    /// Waits until the task of a newly elected leader takes requests. Returns `None` once this node does not lead.
+    async fn wait_for_queue(&self) -> Option<LeaderQueue> {
+        let mut queue = self.queue.clone();
+        let mut metrics = self.node.raft.server_metrics();
+        loop {
+            if let Some(open) = queue.borrow_and_update().clone() {
+                return Some(open);
+            }
+            if metrics.borrow_watched().current_leader != Some(self.node.id()) {
+                return None;
+            }
+            let is_running = tokio::select! {
+                changed = queue.changed() => changed.is_ok(),
+                changed = metrics.changed() => changed.is_ok(),
+            };
+            if !is_running {
+                return None;
+            }
+        }
+    }
+
+    async fn wait_for_queue_until(&self, ends: Instant) -> Result<LeaderQueue, Undecided> {
+        tokio::select! {
+            biased;
+            () = self.node.draining.cancelled() => Err(SubmitError::NoLeader.into()),
+            queue = timeout_at(ends, self.wait_for_queue()) => match queue {
+                Ok(queue) => queue.ok_or(Undecided::NotLeader),
+                Err(_) if self.node.is_being_founded() => Err(SubmitError::Founding.into()),
+                Err(_) => Err(SubmitError::NoLeader.into()),
+            },
+        }
+    }
+}
+
+/// Withdraws a request whose time is over. If it was proposed already, it may still take effect.
+fn give_up(receiver: &AnswerReceiver) -> SubmitError {
+    if receiver.withdraw() { SubmitError::NoLeader } else { SubmitError::OutcomeUnknown }
+}
+
+/// Ends a request because this node shuts down. One that was proposed already gets a little time for its outcome.
+async fn finish_or_withdraw(receiver: &mut AnswerReceiver) -> Result<Delivery, SubmitError> {
+    if receiver.withdraw() {
+        return Err(SubmitError::NoLeader);
+    }
+    timeout(DRAIN_GRACE, receiver.answer()).await.map_err(|_| SubmitError::OutcomeUnknown)
+}

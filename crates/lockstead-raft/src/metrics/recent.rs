@@ -1,0 +1,27 @@
+//! Recent measurements of round trips and syncs, which stretch the timeouts of elections.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+/// The number of measurements that [`Recent`] keeps.
+const SAMPLES: usize = 5;
+
+/// The last few measurements of a duration. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Recent(Arc<Mutex<VecDeque<Duration>>>);
+
+impl Recent {
+    pub(crate) fn add(&self, sample: Duration) {
+        let mut samples = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        samples.truncate(SAMPLES - 1);
+        samples.push_front(sample);
+    }
+
+    /// Their median, which one stall does not move. Zero before the first.
+    pub(crate) fn usual(&self) -> Duration {
+        let mut samples = Vec::from(self.0.lock().unwrap_or_else(PoisonError::into_inner).clone());
+        samples.sort_unstable();
+        samples.get(samples.len() / 2).copied().unwrap_or_default()
+    }
+}

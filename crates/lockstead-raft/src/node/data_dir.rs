@@ -1,0 +1,41 @@
+//! The contents of a data directory, opened.
+
+use std::path::Path;
+
+use lockstead_core::NodeId;
+
+use crate::error::OpenError;
+use crate::identity::Identity;
+use crate::metrics::StoreMetrics;
+use crate::store::{LogStore, OnFault, StateMachine};
+
+pub(crate) struct DataDir {
+    pub(crate) identity: Identity,
+    pub(crate) log: LogStore,
+    pub(crate) machine: StateMachine,
+}
+
+impl DataDir {
+    /// Takes the directory for this process, and counts a start. Blocks.
+    pub(crate) fn open(
+        path: &Path,
+        node_id: Option<NodeId>,
+        metrics: StoreMetrics,
+        on_fault: OnFault,
+    ) -> Result<Self, OpenError> {
+        let identity = Identity::open(path, node_id)?;
+        let log = open_log(&identity, metrics, on_fault)?;
+        let machine = StateMachine::open(&identity.snapshot_dir(), log.clone(), identity.cluster_cell())?;
+        Ok(Self { identity, log, machine })
+    }
+}
+
+/// Opens the log of a node. A member's log can't be empty: without its votes and entries, the node would break Raft.
+pub(crate) fn open_log(identity: &Identity, metrics: StoreMetrics, on_fault: OnFault) -> Result<LogStore, OpenError> {
+    let log = LogStore::open(&identity.log_dir(), metrics, on_fault)?;
+    if identity.has_log() && log.is_blank() {
+        let why = "it is empty, but this node has voted and acknowledged entries: its content was removed or lost";
+        return Err(OpenError::Damaged { file: identity.log_dir(), why: why.to_owned() });
+    }
+    Ok(log)
+}
