@@ -1,5 +1,7 @@
 //! Items that exist only for programs written against an earlier release.
 
+use std::sync::Arc;
+
 pub use lockstead_api::{
     AddressKind, ClusterAnswer as ClusterView, MemberAnswer as MemberReply, MemberBody as MemberView, MemberChange,
     MemberError, MemberRefusal, MemberRequest, MembershipId, SnapshotAnswer as SnapshotTaken,
@@ -8,8 +10,11 @@ pub use lockstead_api::{
 use lockstead_core::{HolderView, LockKey, LockView};
 
 use crate::error::SubmitError;
+use crate::feed::Feed;
+use crate::host::SystemClock;
 use crate::lifecycle::RestoreError;
 use crate::replica::Replica;
+use crate::requests::{Reply, Undelivered};
 
 /// Why [`Replica::bootstrap`] failed.
 #[derive(Debug, thiserror::Error)]
@@ -19,6 +24,20 @@ pub struct BootstrapError(pub String);
 impl From<BootstrapError> for RestoreError {
     fn from(error: BootstrapError) -> Self {
         Self::Bootstrap(error.0)
+    }
+}
+
+/// An empty feed that belongs to no replica.
+impl Default for Feed {
+    fn default() -> Self {
+        Self::new(Arc::new(SystemClock))
+    }
+}
+
+/// A reply that belongs to no replica, so that its grant is never given back.
+impl From<Reply> for Undelivered<'_> {
+    fn from(reply: Reply) -> Self {
+        Self::new(reply, &SystemClock)
     }
 }
 

@@ -9,6 +9,8 @@
 mod bells;
 mod past;
 
+use std::sync::Arc;
+
 use lockstead_core::events::{Change, Event, Position, Ring, Watched};
 use lockstead_core::history::History;
 use lockstead_core::{Hold, LeaseTime, LockKey};
@@ -16,11 +18,12 @@ use lockstead_core::{Hold, LeaseTime, LockKey};
 use bells::{Bell, Bells};
 use past::Past;
 
+use crate::host::Clock;
+
 /// One read looks at no more events than this, because the table's lock is held meanwhile.
 const LOOKED_AT_MAX: usize = 4_096;
 
 /// The latest events of a node, and its history.
-#[derive(Default)]
 pub struct Feed {
     ring: Ring,
     /// The last entry whose events are in the ring.
@@ -84,6 +87,10 @@ impl Cursor {
 }
 
 impl Feed {
+    pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
+        Self { ring: Ring::default(), applied: 0, bells: Default::default(), past: Past::new(clock) }
+    }
+
     /// Places a cursor at the table's present state.
     pub fn place_now(&self, cursor: &mut Cursor) {
         (cursor.next, cursor.after, cursor.bell) = (Some(self.ring.next_number()), self.position(), None);

@@ -1,15 +1,17 @@
 //! The record of past holds: the history in memory, and the log lines of `--log-locks`.
 
+use std::sync::Arc;
+
 use lockstead_api::rfc3339;
 use lockstead_core::events::{Change, Event};
 use lockstead_core::history::{History, PastHold};
 use lockstead_core::{BreakReason, Hold, KeyName, LeaseTime, LockKey, OwnerName, WallTime};
 use tracing::{info, warn};
 
-use crate::host::wall_time;
+use crate::host::Clock;
 
-#[derive(Default)]
 pub(super) struct Past {
+    clock: Arc<dyn Clock>,
     history: History,
     logged_prefixes: Vec<String>,
     is_recording: bool,
@@ -18,18 +20,22 @@ pub(super) struct Past {
 }
 
 impl Past {
+    pub(super) fn new(clock: Arc<dyn Clock>) -> Self {
+        Self { clock, history: History::default(), logged_prefixes: Vec::new(), is_recording: false, last_grant: None }
+    }
+
     pub(super) fn history(&self) -> &History {
         &self.history
     }
 
     pub(super) fn begin(&mut self, history_bytes: u64, logged_prefixes: Vec<String>) {
         self.history = History::new(usize::try_from(history_bytes).unwrap_or(usize::MAX));
-        self.history.missed_until(wall_time());
+        self.history.missed_until(self.clock.wall());
         (self.logged_prefixes, self.is_recording) = (logged_prefixes, true);
     }
 
     pub(super) fn skip(&mut self) {
-        self.history.missed_until(wall_time());
+        self.history.missed_until(self.clock.wall());
     }
 
     pub(super) fn warn_of_gap(&self) {
@@ -55,7 +61,8 @@ impl Past {
     /// The log has wall times only for grants, so an end is counted from the latest one. This node's own clock would be
     /// wrong whenever it catches up. Lease time stands still without a leader, so the result may be early, but never late.
     fn wall_time_of(&self, time: LeaseTime) -> WallTime {
-        self.last_grant.map_or_else(wall_time, |(lease, wall)| WallTime(wall.0.saturating_add(time.ms_since(lease))))
+        self.last_grant
+            .map_or_else(|| self.clock.wall(), |(lease, wall)| WallTime(wall.0.saturating_add(time.ms_since(lease))))
     }
 
     /// Logs a grant or an end. Both formats of the log escape strings, so users' text can't forge a line.

@@ -1,7 +1,7 @@
 //! Readiness: whether requests that come to this node get decided.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, UNIX_EPOCH};
 
 use lockstead_core::{Caller, Get, LockKey, LockName, Op};
 use tokio::time::{Instant, sleep};
@@ -19,7 +19,7 @@ impl Health {
     /// Returns the first reason why this node should get no requests.
     pub(crate) fn readiness(&self) -> Result<(), NotReady> {
         if let Some(tls) = &self.node.config.tls {
-            tls.readiness(SystemTime::now())?;
+            tls.readiness(UNIX_EPOCH + Duration::from_millis(self.node.host.clock.wall().0))?;
         }
         if self.node.cluster_id().is_none() || !self.node.knows_members() {
             return Err(NotReady::NotJoined);

@@ -1,24 +1,90 @@
-//! Files and directories that nobody else on the machine can read, take or plant: the log and whatever is made of it hold
-//! the tokens of live locks.
+//! The real file system. The log holds the tokens of live locks, so no other user may read, replace or plant a node's
+//! files.
 
 use std::fs::{DirBuilder, File, Permissions};
-use std::io;
+use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
+use lockstead_core::{NodeId, WallTime};
+use lockstead_flock::{AcquireError, AcquireOptions, Owner, acquire};
 use rustix::process::geteuid;
 
+use super::clock::millis;
+use super::files::{DirLock, Files};
 use crate::OpenError;
 
 /// What others may do, among the bits of a mode.
 const OTHERS: u32 = 0o077;
+const LOCK_FILE: &str = "lock";
 
-/// Makes a directory for this user only in `parent`, which is made if missing. `parent` may belong to somebody else, as a
-/// mounted volume does. Syncs all names. Blocks.
-///
-/// # Errors
-/// [`OpenError::Unsafe`] if it is a link or belongs to another user; [`OpenError::Io`].
-pub(crate) fn make_private_dir(parent: &Path, name: &str) -> Result<PathBuf, OpenError> {
+#[derive(Debug)]
+pub(crate) struct LocalFiles;
+
+impl Files for LocalFiles {
+    fn run_blocking(&self, work: Box<dyn FnOnce() + Send>) {
+        tokio::task::spawn_blocking(work);
+    }
+
+    fn make_private_dir(&self, parent: &Path, name: &str) -> Result<PathBuf, OpenError> {
+        make_private_dir(parent, name)
+    }
+
+    fn lock(&self, data_dir: &Path, node_id: NodeId) -> Result<DirLock, OpenError> {
+        let path = data_dir.join(LOCK_FILE);
+        let owner = Owner { id: format!("node {node_id}"), kind: "lockstead".into(), ..Owner::default() };
+        let lock =
+            acquire(&path, AcquireOptions { owner, ..AcquireOptions::default() }).map_err(|error| match error {
+                AcquireError::LockHeld { holder, .. } => {
+                    OpenError::InUse { path: data_dir.to_owned(), holder: holder.to_string() }
+                }
+                AcquireError::PermissionDenied { path, source } | AcquireError::Io { path, source } => {
+                    OpenError::Io { path, source }
+                }
+                other => OpenError::Io { path, source: io::Error::other(other) },
+            })?;
+        if let Some(warning) = lock.warning() {
+            tracing::warn!("the data directory may be opened by another machine at the same time: {warning}");
+        }
+        Ok(Box::new(lock))
+    }
+
+    fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
+        std::fs::create_dir_all(dir)
+    }
+
+    fn is_dir(&self, path: &Path) -> bool {
+        path.is_dir()
+    }
+
+    fn list(&self, dir: &Path) -> io::Result<Vec<PathBuf>> {
+        std::fs::read_dir(dir)?.map(|item| item.map(|item| item.path())).collect()
+    }
+
+    fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        std::fs::read(path)
+    }
+
+    fn write_whole(&self, path: &Path, unfinished: &str, bytes: &[u8]) -> io::Result<()> {
+        create_whole(path, unfinished, |file| file.write_all(bytes)).map(drop)
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        std::fs::rename(from, to)
+    }
+
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        std::fs::remove_file(path)
+    }
+
+    fn disk_bytes(&self, dir: &Path) -> io::Result<u64> {
+        disk_bytes(dir)
+    }
+}
+
+/// `parent` may belong to another user, as a mounted volume does. All new names are synced.
+fn make_private_dir(parent: &Path, name: &str) -> Result<PathBuf, OpenError> {
     std::fs::create_dir_all(parent).map_err(OpenError::at(parent))?;
     let dir = parent.join(name);
     match DirBuilder::new().mode(0o700).create(&dir) {
@@ -35,7 +101,7 @@ pub(crate) fn make_private_dir(parent: &Path, name: &str) -> Result<PathBuf, Ope
 /// Sees to it that a directory that is there is for this user only.
 ///
 /// # Errors
-/// As [`make_private_dir`].
+/// [`OpenError::Unsafe`] if it is a link or belongs to another user; [`OpenError::Io`].
 pub(crate) fn check_private(dir: &Path) -> Result<(), OpenError> {
     let found = std::fs::symlink_metadata(dir).map_err(OpenError::at(dir))?;
     let (me, shown) = (geteuid().as_raw(), dir.display());
@@ -83,21 +149,49 @@ pub(crate) fn create_whole(
     Ok(file)
 }
 
-/// Removes what a crash left of [`create_whole`] in a directory.
-pub(crate) fn remove_unfinished(dir: &Path, unfinished: &str) -> io::Result<()> {
-    paths_with_extension(dir, unfinished)?.into_iter().try_for_each(std::fs::remove_file)
-}
-
-/// The files in a directory that have this extension.
-pub(crate) fn paths_with_extension(dir: &Path, extension: &str) -> io::Result<Vec<PathBuf>> {
-    let mut paths = std::fs::read_dir(dir)?.map(|item| item.map(|item| item.path())).collect::<io::Result<Vec<_>>>()?;
-    paths.retain(|path| path.extension().is_some_and(|found| found == extension));
-    Ok(paths)
-}
-
 /// Makes the names in a directory durable. Blocks.
 pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
+}
+
+/// When a file, or any of the files below a directory, was last written, by the wall clock of this machine then. What
+/// is missing was never written.
+///
+/// # Errors
+/// The system refuses to say.
+pub(crate) fn newest_writing(path: &Path) -> io::Result<WallTime> {
+    let metadata = match std::fs::metadata(path) {
+        Ok(metadata) => metadata,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(WallTime::default()),
+        Err(error) => return Err(error),
+    };
+    if !metadata.is_dir() {
+        let since_epoch = metadata.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default();
+        return Ok(WallTime(millis(since_epoch)));
+    }
+    let mut newest = WallTime::default();
+    for item in std::fs::read_dir(path)? {
+        newest = newest.max(newest_writing(&item?.path())?);
+    }
+    Ok(newest)
+}
+
+/// What the files below `dir` occupy on disk, in bytes. Files that vanish meanwhile count as nothing.
+///
+/// # Errors
+/// The directory cannot be read.
+pub(crate) fn disk_bytes(dir: &Path) -> io::Result<u64> {
+    let mut bytes = 0;
+    for item in std::fs::read_dir(dir)? {
+        let item = item?;
+        bytes += match item.metadata() {
+            Ok(metadata) if metadata.is_dir() => disk_bytes(&item.path())?,
+            Ok(metadata) => metadata.blocks() * 512,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
+            Err(error) => return Err(error),
+        };
+    }
+    Ok(bytes)
 }
 
 #[cfg(test)]

@@ -1,149 +1,62 @@
-//! What a node takes from the machine that it runs on: clocks and randomness.
+//! The host: everything that a replica takes from its machine.
+//!
+//! A replica reads clocks, draws random numbers, opens sockets and touches files only through its [`Host`]. So a test can
+//! run several replicas in one thread, on a host of its own. Timers and tasks are tokio's, which a test can control too.
+//! `tests/policy` keeps direct calls out of the other rooms.
 
+mod clock;
+mod entropy;
+mod files;
 pub(crate) mod local_files;
+mod network;
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::io;
+use std::sync::Arc;
 
-use lockstead_core::{LocalTime, Token, WallTime};
-use rustix::time::{ClockId, Timespec, clock_gettime};
-use tokio::time::Instant;
+use tokio::sync::{Semaphore, oneshot};
 
-/// One reading of a machine's two elapsed clocks, in microseconds from origins of their own.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ClockPair {
-    /// `CLOCK_BOOTTIME`: counts on during suspend, steered by NTP's rate.
-    pub(crate) boottime_us: u64,
-    /// `CLOCK_MONOTONIC_RAW`: the hardware's own rate, stands still during suspend.
-    pub(crate) monotonic_raw_us: u64,
+pub use self::clock::wall_time;
+pub(crate) use self::clock::{Clock, ClockPair, LocalClock, SystemClock, millis};
+pub(crate) use self::entropy::{Entropy, Tokens};
+pub(crate) use self::files::{DirLock, Files};
+pub(crate) use self::network::{Listener, Network, Socket};
+use crate::store::{DiskLog, LogStorage};
+
+/// See [`Host::frame_budget`].
+const FRAME_BUDGET_BYTES: usize = 64 << 20;
+
+/// One machine, as a replica sees it. Clones share it.
+#[derive(Clone)]
+pub(crate) struct Host {
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) entropy: Arc<dyn Entropy>,
+    pub(crate) network: Arc<dyn Network>,
+    pub(crate) files: Arc<dyn Files>,
+    pub(crate) log: Arc<dyn LogStorage>,
+    /// The memory that large frames of all peer connections may take together, with one permit per byte.
+    pub(crate) frame_budget: Arc<Semaphore>,
 }
 
-impl ClockPair {
-    /// Reads both clocks.
-    pub(crate) fn now() -> Self {
+impl Host {
+    /// The machine that this process runs on.
+    pub(crate) fn real() -> Self {
         Self {
-            boottime_us: micros(clock_gettime(ClockId::Boottime)),
-            monotonic_raw_us: micros(clock_gettime(ClockId::MonotonicRaw)),
+            clock: Arc::new(SystemClock),
+            entropy: Arc::new(entropy::SystemEntropy),
+            network: Arc::new(network::Tcp),
+            files: Arc::new(local_files::LocalFiles),
+            log: Arc::new(DiskLog),
+            frame_budget: Arc::new(Semaphore::new(FRAME_BUDGET_BYTES)),
         }
     }
 
-    /// Microseconds from `earlier` to this reading on the clock that ran slower: what a server may count as passed.
-    pub(crate) fn us_since_at_least(self, earlier: Self) -> u64 {
-        let (boottime_us, monotonic_raw_us) = self.us_since(earlier);
-        boottime_us.min(monotonic_raw_us)
-    }
-
-    /// Microseconds from `earlier` to this reading on the clock that ran faster: what a holder must count as passed.
-    pub(crate) fn us_since_at_most(self, earlier: Self) -> u64 {
-        let (boottime_us, monotonic_raw_us) = self.us_since(earlier);
-        boottime_us.max(monotonic_raw_us)
-    }
-
-    /// Milliseconds from `earlier`, rounded up, on the clock that ran faster.
-    pub(crate) fn ms_since_at_most(self, earlier: Self) -> u64 {
-        self.us_since_at_most(earlier).div_ceil(1_000)
-    }
-
-    fn us_since(self, earlier: Self) -> (u64, u64) {
-        (
-            self.boottime_us.saturating_sub(earlier.boottime_us),
-            self.monotonic_raw_us.saturating_sub(earlier.monotonic_raw_us),
-        )
-    }
-}
-
-fn micros(time: Timespec) -> u64 {
-    let whole_us = u64::try_from(time.tv_sec).unwrap_or(0).saturating_mul(1_000_000);
-    whole_us + u64::try_from(time.tv_nsec).unwrap_or(0) / 1_000
-}
-
-/// This machine's wall clock: for people, for its share in cluster time, and for where fences begin.
-#[must_use]
-pub fn wall_time() -> WallTime {
-    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    WallTime(millis(since_epoch))
-}
-
-/// 128 bits that nobody can guess.
-pub(crate) fn random() -> u128 {
-    let mut bytes = [0; 16];
-    fill(&mut bytes);
-    u128::from_be_bytes(bytes)
-}
-
-fn fill(bytes: &mut [u8]) {
-    getrandom::fill(bytes).expect("the kernel's random source works: without it no token is secret");
-}
-
-/// Fresh tokens, many from each system call.
-#[derive(Default)]
-pub(crate) struct Tokens(Vec<[u8; 16]>);
-
-impl Tokens {
-    pub(crate) fn take(&mut self) -> Token {
-        loop {
-            if let Some(bytes) = self.0.pop() {
-                return Token(bytes);
-            }
-            self.0.resize(64, [0; 16]);
-            fill(self.0.as_flattened_mut());
-        }
-    }
-}
-
-/// A node's own clock for waits and deadlines of requests: milliseconds since the node started.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct LocalClock {
-    origin: Instant,
-}
-
-impl LocalClock {
-    pub(crate) fn start() -> Self {
-        Self { origin: Instant::now() }
-    }
-
-    /// The current moment, rounded down.
-    pub(crate) fn now(self) -> LocalTime {
-        LocalTime(millis(self.origin.elapsed()))
-    }
-
-    /// The current moment, rounded up: as an arrival, so that no wait counts as longer than it was.
-    pub(crate) fn arrival(self) -> LocalTime {
-        self.now().plus_ms(1)
-    }
-
-    /// A moment of this clock as tokio's.
-    pub(crate) fn instant(self, time: LocalTime) -> Instant {
-        // Bounded, since an Instant that far away would overflow.
-        self.origin + Duration::from_millis(time.0.min(1 << 40))
-    }
-
-    /// A moment of tokio's clock as this one's, rounded down.
-    pub(crate) fn local(self, instant: Instant) -> LocalTime {
-        LocalTime(millis(instant.saturating_duration_since(self.origin)))
-    }
-}
-
-/// A length of time in milliseconds, rounded down.
-pub(crate) fn millis(length: Duration) -> u64 {
-    u64::try_from(length.as_millis()).unwrap_or(u64::MAX)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::ClockPair;
-
-    #[test]
-    fn servers_count_the_slower_clock_and_holders_the_faster() {
-        let before = ClockPair { boottime_us: 1_000, monotonic_raw_us: 500 };
-        let suspended = ClockPair { boottime_us: 9_001, monotonic_raw_us: 2_500 };
-        assert_eq!(suspended.us_since_at_least(before), 2_000);
-        assert_eq!(suspended.us_since_at_most(before), 8_001);
-        assert_eq!(suspended.ms_since_at_most(before), 9, "rounded up");
-    }
-
-    #[test]
-    fn a_clock_that_steps_back_counts_as_no_time() {
-        let later = ClockPair { boottime_us: 10, monotonic_raw_us: 10 };
-        assert_eq!(ClockPair::default().us_since_at_most(later), 0);
+    /// Runs work that waits for files, without blocking the async tasks. Dropping the future does not stop the work.
+    ///
+    /// # Errors
+    /// The work panicked, or the runtime shut down before it began.
+    pub(crate) async fn unblock<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
+        let (result_in, result) = oneshot::channel();
+        self.files.run_blocking(Box::new(move || drop(result_in.send(work()))));
+        result.await.map_err(|_| io::Error::other("the work on a file did not finish"))
     }
 }

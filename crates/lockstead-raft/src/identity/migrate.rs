@@ -6,7 +6,7 @@
 //! 3. Both identity files are marked before any data moves, so no older build starts on half a directory.
 //! 4. The only files ever deleted are those of a node that belongs to no cluster.
 
-use std::io::{self, Write};
+use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -14,9 +14,10 @@ use lockstead_core::{Level, NodeId};
 use rustix::process::geteuid;
 
 use super::stored::{Stored, read, write};
-use super::{FILE, HOME_PREFIX, LOG_DIR, OWN_DIR, SNAPSHOT_DIR, lock};
+use super::{FILE, HOME_PREFIX, LOG_DIR, OWN_DIR, SNAPSHOT_DIR};
 use crate::error::OpenError;
-use crate::host::local_files::{create_whole, make_private_dir, paths_with_extension, sync_dir};
+use crate::host::local_files::{LocalFiles, sync_dir};
+use crate::host::{Files as _, Host};
 
 /// The outer `identity.json` after the migration. Without it, the first release would see an empty directory.
 const TOMBSTONE: &[u8] = b"{\"version\": 2, \"moved_to\": \"node\"}\n";
@@ -35,7 +36,7 @@ enum Step {
 }
 
 /// Moves the files of the first release into `node/`, if there are any. Blocks.
-pub(super) fn run(data_dir: &Path, asked: Option<NodeId>) -> Result<(), OpenError> {
+pub(crate) fn run(data_dir: &Path, asked: Option<NodeId>) -> Result<(), OpenError> {
     let Some(Stored { node_id, .. }) = pending(data_dir)? else { return Ok(()) };
     if let Some(asked) = asked.filter(|asked| *asked != node_id) {
         return Err(OpenError::OtherNode { path: data_dir.to_owned(), found: node_id, asked });
@@ -43,14 +44,14 @@ pub(super) fn run(data_dir: &Path, asked: Option<NodeId>) -> Result<(), OpenErro
     for path in old_dirs(data_dir)?.iter().chain([&data_dir.join(FILE)]) {
         check_movable(data_dir, path)?;
     }
-    let _outer_lock = lock(data_dir, node_id)?;
-    let own_dir = make_private_dir(data_dir, OWN_DIR)?;
-    let _inner_lock = lock(&own_dir, node_id)?;
+    let _outer_lock = LocalFiles.lock(data_dir, node_id)?;
+    let own_dir = LocalFiles.make_private_dir(data_dir, OWN_DIR)?;
+    let _inner_lock = LocalFiles.lock(&own_dir, node_id)?;
     // Another process may have run here before the locks were taken.
     let Some(old) = pending(data_dir)? else { return Ok(()) };
     if !own_dir.join(FILE).exists() {
         // Refuses a log that has lost its identity: it may belong to a cluster.
-        read(&own_dir, node_id)?;
+        read(&Host::real(), &own_dir, node_id)?;
     }
     let marked = Stored { version: Level::TWO, ..old };
     for step in steps(data_dir)? {
@@ -73,11 +74,11 @@ pub(super) fn pending(data_dir: &Path) -> Result<Option<Stored>, OpenError> {
         file,
         why: format!("it is missing, but {} has other files of a node", data_dir.display()),
     };
-    let inner = Stored::find(&inner_file)?;
+    let inner = Stored::find(&LocalFiles, &inner_file)?;
     if std::fs::read(&outer_file).is_ok_and(|text| text == TOMBSTONE) {
         return if inner.is_some() { Ok(None) } else { Err(missing(inner_file)) };
     }
-    match (Stored::find(&outer_file), inner.filter(|inner| inner.cluster_id.is_some())) {
+    match (Stored::find(&LocalFiles, &outer_file), inner.filter(|inner| inner.cluster_id.is_some())) {
         (Ok(Some(outer)), Some(inner)) if is_interrupted(&outer, &inner) => Ok(Some(outer)),
         (Ok(Some(outer)), Some(inner)) if outer.cluster_id == inner.cluster_id => Err(OpenError::Unsafe {
             path: data_dir.to_owned(),
@@ -114,7 +115,7 @@ fn has_old_data(data_dir: &Path) -> bool {
 }
 
 fn has_snapshots(dir: &Path) -> bool {
-    paths_with_extension(dir, "snap").is_ok_and(|paths| !paths.is_empty())
+    LocalFiles.list_with_extension(dir, "snap").is_ok_and(|paths| !paths.is_empty())
 }
 
 /// The directories of logs and snapshots outside `node/`.
@@ -150,7 +151,7 @@ fn steps(data_dir: &Path) -> Result<Vec<Step>, OpenError> {
     let target = |from: &Path| own_dir.join(from.file_name().expect("an entry of a directory has a name"));
     let mut dirs = old_dirs(data_dir)?;
     let mut steps = vec![Step::Mark(data_dir.to_owned())];
-    if Stored::find(&own_dir.join(FILE))?.is_some_and(|inner| inner.cluster_id.is_some()) {
+    if Stored::find(&LocalFiles, &own_dir.join(FILE))?.is_some_and(|inner| inner.cluster_id.is_some()) {
         // Resumed: what is inside has moved already, though a start script may have made its old directory again.
         dirs.retain(|from| !target(from).exists());
     } else {
@@ -165,13 +166,11 @@ fn steps(data_dir: &Path) -> Result<Vec<Step>, OpenError> {
 impl Step {
     fn perform(&self, data_dir: &Path, marked: &Stored) -> io::Result<()> {
         match self {
-            Self::Mark(dir) => write(dir, marked)?,
+            Self::Mark(dir) => write(&LocalFiles, dir, marked)?,
             Self::Clear(dir) if dir.exists() => std::fs::remove_dir_all(dir)?,
             Self::Clear(_) => {}
             Self::Move { from, to } => std::fs::rename(from, to)?,
-            Self::WriteTombstone => {
-                create_whole(&data_dir.join(FILE), "json.tmp", |file| file.write_all(TOMBSTONE))?;
-            }
+            Self::WriteTombstone => LocalFiles.write_whole(&data_dir.join(FILE), "json.tmp", TOMBSTONE)?,
         }
         sync_dir(&data_dir.join(OWN_DIR))?;
         sync_dir(data_dir)

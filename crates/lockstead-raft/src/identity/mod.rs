@@ -8,6 +8,7 @@
 //! 4. The mark never falls, and is at least the level of everything in the log and the snapshots.
 
 mod migrate;
+mod offline;
 mod stored;
 
 use std::io;
@@ -16,27 +17,21 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use lockstead_core::{ClusterId, Incarnation, Level, NodeId};
-use lockstead_flock::{AcquireError, AcquireOptions, FileLock, Owner, acquire};
 
+pub(crate) use self::migrate::run as migrate;
+pub use self::offline::has_node;
 use self::stored::{JoinState, Stored, read, write};
 use crate::OpenError;
-use crate::host::local_files::{check_private, make_private_dir, sync_dir};
+use crate::host::{DirLock, Files, Host};
 
 /// The node's own directory in the data directory, which may be a volume that belongs to somebody else.
 const OWN_DIR: &str = "node";
 const FILE: &str = "identity.json";
-const LOCK_FILE: &str = "lock";
 const LOG_DIR: &str = "log";
 const SNAPSHOT_DIR: &str = "snapshots";
 const HOME_PREFIX: &str = "lineage-";
-/// The highest id that a node draws for itself.
+/// The highest id that a node draws for itself. It is short enough to type.
 const DRAWN_ID_MAX: u64 = 999_999_999;
-
-/// Whether a data directory has been a node's: one that has is never founded, restored or joined anew.
-#[must_use]
-pub fn has_node(data_dir: &Path) -> bool {
-    data_dir.join(OWN_DIR).join(FILE).exists() || data_dir.join(FILE).exists()
-}
 
 /// The lineage of a node, shared: empty until the node has joined one.
 pub(crate) type ClusterCell = Arc<OnceLock<ClusterId>>;
@@ -44,6 +39,7 @@ pub(crate) type ClusterCell = Arc<OnceLock<ClusterId>>;
 /// A data directory in use by this process, which stays its only user as long as this lives.
 #[derive(Debug)]
 pub(crate) struct Identity {
+    files: Arc<dyn Files>,
     dir: PathBuf,
     node_id: NodeId,
     incarnation: Incarnation,
@@ -55,7 +51,7 @@ pub(crate) struct Identity {
     marked: AtomicU8,
     /// Held while the file is written.
     part: Mutex<JoinState>,
-    _lock: FileLock,
+    _lock: DirLock,
 }
 
 /// Why a node could not be made part of a lineage.
@@ -79,68 +75,38 @@ pub(crate) enum SetClusterError {
     },
 }
 
-/// A place for the log and the snapshots of a lineage, in the data directory.
-#[derive(Debug)]
-pub(crate) struct LogHome {
-    name: String,
-    pub(crate) snapshot_dir: PathBuf,
-}
-
 impl Identity {
     /// Takes the data directory, which is made if missing, and counts this start. Without an id, the node has the one that
     /// the directory says, or draws one. Blocks.
     ///
     /// # Errors
     /// [`OpenError`]: in use, of another node, damaged, or refused by the system; nothing was changed then.
-    pub(crate) fn open(data_dir: &Path, node_id: Option<NodeId>) -> Result<Self, OpenError> {
-        migrate::run(data_dir, node_id)?;
-        let data_dir = &make_private_dir(data_dir, OWN_DIR)?;
+    pub(crate) fn open_on(host: &Host, data_dir: &Path, node_id: Option<NodeId>) -> Result<Self, OpenError> {
+        let files = &*host.files;
+        let data_dir = &files.make_private_dir(data_dir, OWN_DIR)?;
         let node_id = match node_id {
             Some(node_id) => node_id,
-            None => Stored::find(&data_dir.join(FILE))?.map_or_else(drawn_id, |stored| Ok(stored.node_id))?,
+            None => Stored::find(files, &data_dir.join(FILE))?
+                .map_or_else(|| 1 + host.entropy.u64() % DRAWN_ID_MAX, |stored| stored.node_id),
         };
-        let lock = lock(data_dir, node_id)?;
-        let mut stored = read(data_dir, node_id)?;
+        let lock = files.lock(data_dir, node_id)?;
+        let mut stored = read(host, data_dir, node_id)?;
         let home = home_dir(data_dir, stored.home.as_deref());
-        if !home.is_dir() {
+        if !files.is_dir(&home) {
             return Err(OpenError::Damaged { file: home, why: "it is missing, with log and snapshots".to_owned() });
         }
-        make_home(&home)?;
+        make_home(files, &home)?;
         stored.starts += 1;
         let file = data_dir.join(FILE);
-        write(data_dir, &stored).map_err(OpenError::at(&file))?;
-        Self::from_stored(&stored, data_dir, lock).map_err(|why| OpenError::Damaged { file, why })
+        write(files, data_dir, &stored).map_err(OpenError::at(&file))?;
+        Self::from_stored(host.files.clone(), &stored, data_dir, lock).map_err(|why| OpenError::Damaged { file, why })
     }
 
-    /// Takes a data directory that has a node, whichever, without a start; `None` if there is none. Blocks.
-    ///
-    /// # Errors
-    /// As [`Identity::open`].
-    pub(crate) fn reopen(data_dir: &Path) -> Result<Option<Self>, OpenError> {
-        let own_dir = data_dir.join(OWN_DIR);
-        match check_private(&own_dir) {
-            Err(OpenError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {}
-            checked => checked?,
-        }
-        let data_dir = if migrate::pending(data_dir)?.is_some() { data_dir } else { &own_dir };
-        let file = data_dir.join(FILE);
-        let Some(Stored { node_id, .. }) = Stored::find(&file)? else { return Ok(None) };
-        let lock = lock(data_dir, node_id)?;
-        let stored = read(data_dir, node_id)?;
-        Self::from_stored(&stored, data_dir, lock).map(Some).map_err(|why| OpenError::Damaged { file, why })
-    }
-
-    /// Moves the files of the first release to their place, which [`Identity::reopen`] does not do. Blocks.
-    ///
-    /// # Errors
-    /// As [`Identity::open`].
-    pub(crate) fn migrated(self, data_dir: &Path) -> Result<Option<Self>, OpenError> {
-        if self.dir != data_dir {
-            return Ok(Some(self));
-        }
-        drop(self);
-        migrate::run(data_dir, None)?;
-        Self::reopen(data_dir)
+    /// Opens a directory of the real host as `Replica::open` does: after its migration.
+    #[cfg(test)]
+    fn open(data_dir: &Path, node_id: Option<NodeId>) -> Result<Self, OpenError> {
+        migrate(data_dir, node_id)?;
+        Self::open_on(&Host::real(), data_dir, node_id)
     }
 
     /// The level that a build must know to start on this directory.
@@ -156,7 +122,8 @@ impl Identity {
         let part = self.part.lock().unwrap_or_else(PoisonError::into_inner);
         if level > self.marked() {
             let stored = Stored { version: level, ..self.stored(self.cluster_id(), *part) };
-            write(&self.dir, &stored).map_err(|source| SetClusterError::Io { path: self.file(), source })?;
+            write(&*self.files, &self.dir, &stored)
+                .map_err(|source| SetClusterError::Io { path: self.file(), source })?;
             self.marked.store(level.0, Ordering::SeqCst);
         }
         Ok(())
@@ -200,41 +167,6 @@ impl Identity {
     /// Where snapshots lie.
     pub(crate) fn snapshot_dir(&self) -> PathBuf {
         home_dir(&self.dir, self.home.as_deref()).join(SNAPSHOT_DIR)
-    }
-
-    /// Makes a place for another lineage, beside the present one; what an interrupted call left is removed. Blocks.
-    ///
-    /// # Errors
-    /// [`OpenError::Io`].
-    pub(crate) fn prepare_home(&self, cluster: ClusterId) -> Result<LogHome, OpenError> {
-        self.remove_unused_homes().map_err(OpenError::at(&self.dir))?;
-        let name = format!("{HOME_PREFIX}{cluster}");
-        let dir = self.dir.join(&name);
-        make_home(&dir)?;
-        sync_dir(&dir).and_then(|()| sync_dir(&self.dir)).map_err(OpenError::at(&self.dir))?;
-        Ok(LogHome { name, snapshot_dir: dir.join(SNAPSHOT_DIR) })
-    }
-
-    /// A home with an empty log was never moved to.
-    fn remove_unused_homes(&self) -> io::Result<()> {
-        for item in std::fs::read_dir(&self.dir)? {
-            let item = item?;
-            let is_home = item.file_name().to_string_lossy().starts_with(HOME_PREFIX);
-            if is_home && self.home.as_deref() != item.file_name().to_str() && !is_used(&item.path().join(LOG_DIR))? {
-                std::fs::remove_dir_all(item.path())?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Makes this node the founder of another lineage that lies in `home`, durably and in one step. Blocks.
-    ///
-    /// # Errors
-    /// [`SetClusterError::Io`].
-    pub(crate) fn move_to(&self, home: LogHome, cluster: ClusterId) -> Result<(), SetClusterError> {
-        let part = JoinState { founder: true, ..JoinState::default() };
-        let stored = Stored { home: Some(home.name), ..self.stored(Some(cluster), part) };
-        write(&self.dir, &stored).map_err(|source| SetClusterError::Io { path: self.dir.join(FILE), source })
     }
 
     /// Makes this node part of a lineage, durably. Repeating it is harmless. Blocks.
@@ -308,17 +240,17 @@ impl Identity {
 
     fn keep(&self, cluster: Option<ClusterId>, part: JoinState) -> Result<(), SetClusterError> {
         let stored = self.stored(cluster, part);
-        write(&self.dir, &stored).map_err(|source| SetClusterError::Io { path: self.dir.join(FILE), source })?;
+        write(&*self.files, &self.dir, &stored)
+            .map_err(|source| SetClusterError::Io { path: self.dir.join(FILE), source })?;
         if let Some(cluster) = cluster {
             self.cluster.get_or_init(|| cluster);
         }
         Ok(())
     }
-}
 
-impl Identity {
-    fn from_stored(stored: &Stored, dir: &Path, lock: FileLock) -> Result<Self, String> {
+    fn from_stored(files: Arc<dyn Files>, stored: &Stored, dir: &Path, lock: DirLock) -> Result<Self, String> {
         Ok(Self {
+            files,
             dir: dir.to_owned(),
             node_id: stored.node_id,
             incarnation: stored.incarnation()?,
@@ -344,46 +276,21 @@ impl Identity {
     }
 }
 
-/// A random id that can still be typed.
-fn drawn_id() -> Result<NodeId, OpenError> {
-    let source = Path::new("the kernel's random source");
-    let random = getrandom::u64().map_err(|error| OpenError::at(source)(error.into()))?;
-    Ok(1 + random % DRAWN_ID_MAX)
-}
-
 fn home_dir(data_dir: &Path, home: Option<&str>) -> PathBuf {
     home.map_or_else(|| data_dir.to_owned(), |home| data_dir.join(home))
 }
 
-fn make_home(dir: &Path) -> Result<(), OpenError> {
+fn make_home(files: &dyn Files, dir: &Path) -> Result<(), OpenError> {
     for dir in [dir.join(LOG_DIR), dir.join(SNAPSHOT_DIR)] {
-        std::fs::create_dir_all(&dir).map_err(OpenError::at(&dir))?;
+        files.create_dir_all(&dir).map_err(OpenError::at(&dir))?;
     }
     Ok(())
 }
 
-fn lock(data_dir: &Path, node_id: NodeId) -> Result<FileLock, OpenError> {
-    let path = data_dir.join(LOCK_FILE);
-    let owner = Owner { id: format!("node {node_id}"), kind: "lockstead".into(), ..Owner::default() };
-    let lock = acquire(&path, AcquireOptions { owner, ..AcquireOptions::default() }).map_err(|error| match error {
-        AcquireError::LockHeld { holder, .. } => {
-            OpenError::InUse { path: data_dir.to_owned(), holder: holder.to_string() }
-        }
-        AcquireError::PermissionDenied { path, source } | AcquireError::Io { path, source } => {
-            OpenError::Io { path, source }
-        }
-        other => OpenError::Io { path, source: io::Error::other(other) },
-    })?;
-    if let Some(warning) = lock.warning() {
-        tracing::warn!("the data directory may be opened by another machine at the same time: {warning}");
-    }
-    Ok(lock)
-}
-
 /// Whether anything lies in a directory. One that is missing is empty.
-fn is_used(dir: &Path) -> io::Result<bool> {
-    match std::fs::read_dir(dir) {
-        Ok(mut items) => Ok(items.next().is_some()),
+fn is_used(files: &dyn Files, dir: &Path) -> io::Result<bool> {
+    match files.list(dir) {
+        Ok(items) => Ok(!items.is_empty()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
         Err(error) => Err(error),
     }
@@ -399,7 +306,7 @@ mod tests {
 
     /// The node's own directory.
     fn own(dir: &tempfile::TempDir) -> PathBuf {
-        make_private_dir(dir.path(), OWN_DIR).unwrap()
+        Host::real().files.make_private_dir(dir.path(), OWN_DIR).unwrap()
     }
 
     #[test]
@@ -506,7 +413,7 @@ mod tests {
         drop(reopened);
         let moved = open(dir.path(), 3).unwrap();
         assert_eq!((moved.cluster_id(), moved.starts()), (Some(ClusterId(9)), 2));
-        assert!(!is_used(&moved.log_dir()).unwrap() && own(&dir).join(LOG_DIR).join("old").is_file());
+        assert!(!is_used(&*moved.files, &moved.log_dir()).unwrap() && own(&dir).join(LOG_DIR).join("old").is_file());
         assert!(!own(&dir).join(format!("{HOME_PREFIX}{}", ClusterId(8))).exists());
         assert!(own(&dir).join(format!("{HOME_PREFIX}{}", ClusterId(9))).join(LOG_DIR).is_dir());
     }
@@ -574,7 +481,7 @@ mod tests {
   "restored_from": 7
 }
 "#;
-        write(&own(&dir), &stored).unwrap();
+        write(&*Host::real().files, &own(&dir), &stored).unwrap();
         assert_eq!(std::fs::read_to_string(own(&dir).join(FILE)).unwrap(), golden);
         std::fs::create_dir_all(own(&dir).join("lineage-x").join(LOG_DIR)).unwrap();
         let opened = open(dir.path(), 3).unwrap();

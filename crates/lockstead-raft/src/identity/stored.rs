@@ -1,14 +1,14 @@
 //! The file `identity.json`: what it holds, and how it is read and written.
 
-use std::io::{self, Write};
-use std::path::Path;
+use std::io;
+use std::path::{Path, PathBuf};
 
 use lockstead_core::{ClusterId, Incarnation, Level, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::{FILE, HOME_PREFIX, LOG_DIR, SNAPSHOT_DIR, is_used};
 use crate::error::{OpenError, newer as newer_version};
-use crate::host::local_files::create_whole;
+use crate::host::{Files, Host};
 
 const VERSION_MAX: u32 = Level::NEWEST.0 as u32;
 
@@ -42,15 +42,14 @@ pub(super) struct JoinState {
 }
 
 impl Stored {
-    pub(super) fn new(node_id: NodeId) -> io::Result<Self> {
-        let incarnation = Incarnation(getrandom::u64()?).to_string();
-        let part = JoinState::default();
-        Ok(Self { version: Level::ONE, cluster_id: None, node_id, incarnation, starts: 0, home: None, part })
+    pub(super) fn new(node_id: NodeId, incarnation: Incarnation) -> Self {
+        let (incarnation, part) = (incarnation.to_string(), JoinState::default());
+        Self { version: Level::ONE, cluster_id: None, node_id, incarnation, starts: 0, home: None, part }
     }
 
     /// What a file says; `None` if there is none.
-    pub(super) fn find(file: &Path) -> Result<Option<Self>, OpenError> {
-        match std::fs::read(file) {
+    pub(super) fn find(files: &dyn Files, file: &Path) -> Result<Option<Self>, OpenError> {
+        match files.read(file) {
             Ok(text) => Self::parse(file, &text).map(Some),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(OpenError::at(file)(error)),
@@ -93,39 +92,33 @@ impl Stored {
     }
 }
 
-pub(super) fn read(data_dir: &Path, node_id: NodeId) -> Result<Stored, OpenError> {
-    match Stored::find(&data_dir.join(FILE))? {
-        None => first(data_dir, node_id),
+pub(super) fn read(host: &Host, data_dir: &Path, node_id: NodeId) -> Result<Stored, OpenError> {
+    match Stored::find(&*host.files, &data_dir.join(FILE))? {
+        None => first(host, data_dir, node_id),
         Some(stored) if stored.node_id == node_id => Ok(stored),
         Some(other) => Err(OpenError::OtherNode { path: data_dir.to_owned(), found: other.node_id, asked: node_id }),
     }
 }
 
 /// A log without an identity is a damaged directory, not a new one.
-fn first(data_dir: &Path, node_id: NodeId) -> Result<Stored, OpenError> {
+fn first(host: &Host, data_dir: &Path, node_id: NodeId) -> Result<Stored, OpenError> {
     let io = |source| OpenError::Io { path: data_dir.to_owned(), source };
     let mut homes = vec![data_dir.to_owned()];
-    for item in std::fs::read_dir(data_dir).map_err(io)? {
-        let item = item.map_err(io)?;
-        if item.file_name().to_string_lossy().starts_with(HOME_PREFIX) {
-            homes.push(item.path());
-        }
-    }
+    let is_home = |path: &PathBuf| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(HOME_PREFIX));
+    homes.extend(host.files.list(data_dir).map_err(io)?.into_iter().filter(is_home));
     for dir in homes.iter().flat_map(|home| [home.join(LOG_DIR), home.join(SNAPSHOT_DIR)]) {
-        if is_used(&dir).map_err(io)? {
+        if is_used(&*host.files, &dir).map_err(io)? {
             let why = format!("it is missing, but {} is not empty", dir.display());
             return Err(OpenError::Damaged { file: data_dir.join(FILE), why });
         }
     }
-    Stored::new(node_id).map_err(io)
+    Ok(Stored::new(node_id, Incarnation(host.entropy.u64())))
 }
 
-pub(super) fn write(data_dir: &Path, stored: &Stored) -> io::Result<()> {
-    let written = create_whole(&data_dir.join(FILE), "json.tmp", |file| {
-        serde_json::to_writer_pretty(&mut *file, stored)?;
-        file.write_all(b"\n")
-    });
-    written.map(drop)
+pub(super) fn write(files: &dyn Files, data_dir: &Path, stored: &Stored) -> io::Result<()> {
+    let mut text = serde_json::to_vec_pretty(stored)?;
+    text.push(b'\n');
+    files.write_whole(&data_dir.join(FILE), "json.tmp", &text)
 }
 
 #[cfg(test)]
@@ -136,7 +129,7 @@ mod tests {
     #[test]
     fn no_text_that_passes_for_an_identity_can_stop_a_program() {
         let cluster_id = Some(ClusterId(7).to_string());
-        let stored = Stored { cluster_id, home: Some("home-1".to_owned()), ..Stored::new(3).unwrap() };
+        let stored = Stored { cluster_id, home: Some("home-1".to_owned()), ..Stored::new(3, Incarnation(5)) };
         check_mutations(&[serde_json::to_vec_pretty(&stored).unwrap()], |text| {
             if let Ok(stored) = Stored::parse(Path::new(FILE), &text) {
                 Stored::parse(Path::new(FILE), &serde_json::to_vec(&stored).unwrap()).unwrap();

@@ -9,7 +9,7 @@
 //!
 //! Sources: Ongaro, "Consensus: Bridging Theory and Practice" (2014), 6.4 for the quorum round (`ReadIndex`).
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::time::Duration;
 
@@ -62,7 +62,7 @@ pub(crate) struct LeaderTask<'a> {
     decided_at: ClockPair,
     elapsed_us: u64,
     /// Each with its lock, if the request is an acquire.
-    senders: HashMap<RequestNumber, (AnswerSender, Option<LockKey>)>,
+    senders: BTreeMap<RequestNumber, (AnswerSender, Option<LockKey>)>,
     last_batch: Instant,
     linger: Linger,
     tokens: Tokens,
@@ -101,7 +101,7 @@ impl<'a> LeaderTask<'a> {
 
     fn start(leading: &'a Leading, term: Term, inbox: Inbox) -> Self {
         let Leading { node, vitals, restating } = leading;
-        let clocks = ClockPair::now();
+        let clocks = node.host.clock.elapsed();
         let base = node.machine.with(|state| {
             assert!(state.is_complete(), "a leader that applied all committed entries has passed built_at");
             state.table.time()
@@ -130,7 +130,7 @@ impl<'a> LeaderTask<'a> {
             clocks,
             decided_at: clocks,
             elapsed_us: 0,
-            senders: HashMap::new(),
+            senders: BTreeMap::new(),
             last_batch: Instant::now(),
             linger: Linger::default(),
             tokens: Tokens::default(),
@@ -366,7 +366,9 @@ impl<'a> LeaderTask<'a> {
         let Self { node, restating, arbiter, last_batch, tick, tokens, .. } = self;
         node.machine.with(|state| {
             let restating = restating.due(state);
-            arbiter.decide(&state.table, now, last_batch.elapsed() >= *tick, restating, &mut || tokens.take())
+            arbiter.decide(&state.table, now, last_batch.elapsed() >= *tick, restating, &mut || {
+                tokens.take(&*node.host.entropy)
+            })
         })
     }
 
@@ -390,7 +392,7 @@ impl<'a> LeaderTask<'a> {
 
     /// Reads lease time, and the newest quorum answer into it.
     fn read_lease_time(&mut self) -> LeaseTime {
-        let clocks = ClockPair::now();
+        let clocks = self.node.host.clock.elapsed();
         self.elapsed_us += clocks.us_since_at_least(self.clocks);
         self.clocks = clocks;
         let (quorum_age, sole_voter) = last_quorum_ack(&self.node.raft);
@@ -512,7 +514,7 @@ impl<'a> LeaderTask<'a> {
         while let Ok(request) = self.inbox.requests.try_recv() {
             request.sender.close();
         }
-        for (_, (sender, _)) in self.senders.drain() {
+        for (_, (sender, _)) in self.senders {
             sender.close();
         }
         self.node.metrics.waits.set(0, None, LocalTime(0));

@@ -7,7 +7,6 @@ use lockstead_core::{ClusterId, HoldOff, Level, NodeId, Residue, WallTime};
 
 use super::backup::Backup;
 use super::lineage::{Begun, LineageError, NewLineage};
-use crate::host::{random, wall_time};
 use crate::identity::SetClusterError;
 use crate::node::Node;
 use crate::store::first_snapshot;
@@ -64,14 +63,14 @@ impl Founder {
     /// Founds a new cluster, which expects this number of founders.
     pub(crate) async fn found(&self, founders: u64) -> Result<Begun, RestoreError> {
         let lineage = NewLineage { hold_off: HoldOff::HoldersAreDead, fence_floor: None };
-        let residue = lineage.residue(&Residue::default(), WallTime::default(), wall_time())?;
+        let residue = lineage.residue(&Residue::default(), WallTime::default(), self.node.host.clock.wall())?;
         let founders = if founders > 1 { founders } else { 0 };
         self.begin(Residue { founders, level: Level::NEWEST, ..residue }, None).await
     }
 
     /// Founds a cluster from a backup.
     pub(crate) async fn restore(&self, backup: &Backup, lineage: NewLineage) -> Result<Begun, RestoreError> {
-        let residue = lineage.residue(&backup.residue, backup.taken_at, wall_time())?;
+        let residue = lineage.residue(&backup.residue, backup.taken_at, self.node.host.clock.wall())?;
         self.begin(residue, Some(backup.checksum())).await
     }
 
@@ -84,7 +83,7 @@ impl Founder {
         if self.node.knows_members() {
             return Err(failed(&"it belongs to a cluster already"));
         }
-        let cluster = ClusterId(random());
+        let cluster = ClusterId(self.node.host.entropy.u128());
         let founded = self.node.write_identity(move |identity| identity.found_cluster(cluster, restored_from)).await;
         founded.map_err(|why| match why {
             SetClusterError::Other(_) => failed(&format_args!(

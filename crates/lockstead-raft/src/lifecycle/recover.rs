@@ -16,11 +16,12 @@ use lockstead_core::{ClusterId, NodeId, WallTime};
 
 use super::lineage::{Begun, LineageError, NewLineage};
 use crate::OpenError;
-use crate::host::{random, wall_time};
+use crate::host::Host;
+use crate::host::local_files::newest_writing;
 use crate::identity::{Identity, SetClusterError};
 use crate::metrics::StoreMetrics;
 use crate::node::open_log;
-use crate::store::{StateMachine, first_snapshot, newest_writing, write_first_snapshot};
+use crate::store::{StateMachine, first_snapshot, write_first_snapshot};
 use crate::types::Member;
 
 /// Why a node was not recovered. Nothing was changed.
@@ -75,6 +76,7 @@ pub struct Recovered {
 /// # Errors
 /// [`RecoverError`].
 pub async fn recover(data_dir: &Path, confirmed: ClusterId, lineage: NewLineage) -> Result<Recovered, RecoverError> {
+    let host = Host::real();
     let identity = Identity::reopen(data_dir)?.ok_or_else(|| RecoverError::NoNode(data_dir.to_owned()))?;
     match identity.cluster_id() {
         Some(found) if found == confirmed => {}
@@ -83,13 +85,13 @@ pub async fn recover(data_dir: &Path, confirmed: ClusterId, lineage: NewLineage)
     }
     let identity = identity.migrated(data_dir)?.ok_or_else(|| RecoverError::NoNode(data_dir.to_owned()))?;
     let written_at = written_at(&identity)?;
-    lineage.check_clock(written_at, wall_time())?;
-    let machine = whole_state(&identity).await?;
-    let cluster = ClusterId(random());
+    lineage.check_clock(written_at, host.clock.wall())?;
+    let machine = whole_state(&host, &identity).await?;
+    let cluster = ClusterId(host.entropy.u128());
     let (member, residue, applied) = machine.with(|state| {
         let member = state.membership.membership().get_node(&identity.node_id()).cloned();
         let known = written_at.max(state.newest_wall_time());
-        let residue = lineage.residue(&state.table.residue(), known, wall_time());
+        let residue = lineage.residue(&state.table.residue(), known, host.clock.wall());
         (member, residue, state.applied_index())
     });
     let member = member.ok_or(RecoverError::NoMember(identity.node_id()))?;
@@ -115,10 +117,10 @@ fn written_at(identity: &Identity) -> Result<WallTime, OpenError> {
 }
 
 /// The state after every entry of the log.
-async fn whole_state(identity: &Identity) -> Result<StateMachine, RecoverError> {
+async fn whole_state(host: &Host, identity: &Identity) -> Result<StateMachine, RecoverError> {
     let on_fault = |why: String| tracing::error!(why, "the old log cannot be written");
-    let log = open_log(identity, StoreMetrics::new(), Box::new(on_fault))?;
-    let machine = StateMachine::open(&identity.snapshot_dir(), log, identity.cluster_cell())?;
+    let log = open_log(host, identity, StoreMetrics::new(), Box::new(on_fault))?;
+    let machine = StateMachine::open(host.clone(), &identity.snapshot_dir(), log, identity.cluster_cell())?;
     machine.apply_whole_log().await.map_err(RecoverError::Log)?;
     Ok(machine)
 }

@@ -21,7 +21,7 @@ pub use self::leaders::LeaderView;
 use crate::config::ReplicaConfig;
 use crate::consensus::{Contacts, MayVote, Raft, Timing, has_members};
 use crate::error::{StopReason, stop};
-use crate::host::LocalClock;
+use crate::host::{Host, LocalClock};
 use crate::identity::{Identity, SetClusterError};
 use crate::metrics::ReplicaMetrics;
 use crate::peer::{Advertised, CallLinks, Dialer, NodeCard};
@@ -29,6 +29,7 @@ use crate::store::{LogStore, StateMachine};
 use crate::types::{Member, Membership};
 
 pub(crate) struct Node {
+    pub(crate) host: Host,
     pub(crate) config: ReplicaConfig,
     pub(crate) timing: Timing,
     pub(crate) local_clock: LocalClock,
@@ -79,7 +80,7 @@ impl Node {
         write: impl FnOnce(&Identity) -> Result<(), SetClusterError> + Send + 'static,
     ) -> Result<(), SetClusterError> {
         let identity = Arc::clone(&self.identity);
-        let written = tokio::task::spawn_blocking(move || write(&identity)).await;
+        let written = self.host.unblock(move || write(&identity)).await;
         written.expect("a panic ends the process, and nothing cancels this task")
     }
 

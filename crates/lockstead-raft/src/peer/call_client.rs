@@ -6,7 +6,7 @@
 //! 3. A fresh grant that arrives for a call nobody waits for is given back over the link.
 
 use std::borrow::Cow;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -59,7 +59,7 @@ pub(super) struct CallClient {
 #[derive(Default)]
 pub(super) struct CallClientState {
     calls_made: u64,
-    pub(super) calls: HashMap<u64, Call>,
+    pub(super) calls: BTreeMap<u64, Call>,
     /// At most one entry per call and kind, so it is bounded by the calls.
     queue: Vec<Queued>,
     closed: bool,
@@ -231,7 +231,7 @@ impl CallClient {
         let mut state = lock(&self.state);
         state.closed = true;
         state.queue.clear();
-        for (_, call) in state.calls.drain() {
+        for (_, call) in std::mem::take(&mut state.calls) {
             let error = if call.is_sent() { LinkError::Lost } else { LinkError::NotSent };
             // Nobody waits for it any more: nothing to tell.
             drop(call.answer.send(Err(error)));

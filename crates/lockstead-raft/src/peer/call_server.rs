@@ -7,7 +7,7 @@
 //!    lay behind it.
 //! 4. A fresh grant whose answer was not handed to the socket is given back here; after that only the dialer may ask.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::io;
 use std::mem;
 use std::sync::{Arc, Mutex};
@@ -89,7 +89,7 @@ struct CallServer<P: PeerService> {
 
 #[derive(Default)]
 struct CallServerState {
-    running: HashMap<u64, AbortHandle>,
+    running: BTreeMap<u64, AbortHandle>,
     /// Encoded answers, not yet handed to the socket.
     unsent: Vec<u8>,
     /// The fresh grants among them.

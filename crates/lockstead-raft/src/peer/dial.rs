@@ -7,7 +7,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lockstead_core::{ClusterId, Incarnation, Level, NodeId};
-use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
 use super::PeerAnswer;
@@ -16,6 +15,7 @@ use super::hello::{
     Advertised, Hello, HelloAnswer, NodeCard, PROTOCOL, Purpose, RefusedWhy, VERSION, Welcome, check_level,
 };
 use super::starts::{PeerProcess, SeenStarts, lock};
+use crate::host::Host;
 use crate::metrics::Recent;
 use crate::tls::Tls;
 use crate::types::Member;
@@ -64,6 +64,7 @@ impl Found {
 pub(crate) struct Dialer(Arc<Parts>);
 
 struct Parts {
+    host: Host,
     card: NodeCard,
     cluster: Box<ClusterSource>,
     routes: BTreeMap<NodeId, String>,
@@ -100,6 +101,7 @@ impl Dialer {
     /// membership; `on_verdict` is told what each member says of this node when it is dialed; `election` is the
     /// election timeout. With `tls`, only who proves to be a node is greeted.
     pub(crate) fn new(
+        host: Host,
         card: NodeCard,
         cluster: impl Fn() -> Option<ClusterId> + Send + Sync + 'static,
         routes: BTreeMap<NodeId, String>,
@@ -112,6 +114,7 @@ impl Dialer {
         let (seen, level_min) = (SeenStarts::default(), AtomicU8::new(Level::ONE.0));
         Self(Arc::new(Parts {
             round_trips: Mutex::default(),
+            host,
             card,
             cluster,
             routes,
@@ -242,11 +245,10 @@ impl Dialer {
         to: Option<(NodeId, Incarnation)>,
         purpose: Purpose,
     ) -> Result<(Connection, Welcome), DialError> {
-        let stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
+        let (stream, budget) = (self.0.host.network.connect(address).await?, self.0.host.frame_budget.clone());
         let mut connection = match &self.0.tls {
-            Some(tls) => Connection::new(tls.dial_peer(stream, address).await?),
-            None => Connection::new(stream),
+            Some(tls) => Connection::on(Box::new(tls.dial_peer(stream, address).await?), budget),
+            None => Connection::on(stream, budget),
         };
         let (cluster, version) = ((self.0.cluster)(), VERSION.to_owned());
         let hello = Hello { protocol: PROTOCOL, cluster, from: self.0.card, to, purpose, version };
@@ -341,7 +343,8 @@ mod tests {
         let told = Arc::new(Mutex::new(Vec::new()));
         let record = told.clone();
         let on_verdict = move |id, verdict: PeerVerdict<'_>| lock(&record).push(format!("{id} {verdict:?}"));
-        let dialer = Dialer::new(card(1), || Some(HOME), BTreeMap::new(), on_verdict, Duration::ZERO, None);
+        let dialer =
+            Dialer::new(Host::real(), card(1), || Some(HOME), BTreeMap::new(), on_verdict, Duration::ZERO, None);
         let answer = HelloAnswer::Refused { why: RefusedWhy::OldStart, text: "old".to_owned() };
         dial_one_that_answers(&dialer, answer).await.unwrap_err();
         dial_one_that_answers(&dialer, HelloAnswer::Welcome(welcome(Some(HOME), card(2)))).await.unwrap();
@@ -352,7 +355,7 @@ mod tests {
     async fn a_route_goes_before_the_membership() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let routes = BTreeMap::from([(2, listener.local_addr().unwrap().to_string())]);
-        let dialer = Dialer::new(card(1), || Some(HOME), routes, |_, _| (), Duration::ZERO, None);
+        let dialer = Dialer::new(Host::real(), card(1), || Some(HOME), routes, |_, _| (), Duration::ZERO, None);
         let member = Member { peer: "127.0.0.1:1".to_owned(), ..Member::default() };
         let (outcome, accepted) = tokio::join!(dialer.dial(2, &member, Purpose::Raft, DIAL_TIME_MIN), async {
             Connection::new(listener.accept().await.unwrap().0).receive::<Hello>().await

@@ -20,10 +20,12 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
 use super::dial::Dialer;
+use super::frame::Connection;
 use super::hello::{Advertised, NodeCard, VERSION, Welcome};
 use super::server::{PeerServer, RaftPort};
 use super::starts::{Position, SeenStarts};
 use super::{Fitness, PeerAnswer, PeerCall, PeerService, lock};
+use crate::host::{Host, Socket};
 use crate::types::{LogId, Member, Snapshot, TypeConfig, Vote};
 
 /// No test waits longer for what must happen.
@@ -39,7 +41,7 @@ pub(super) fn welcome(cluster: Option<ClusterId>, card: NodeCard) -> Welcome {
 }
 
 pub(super) fn dialer(node_id: NodeId, cluster: Option<ClusterId>) -> Dialer {
-    Dialer::new(card(node_id), move || cluster, BTreeMap::new(), |_, _| (), Duration::ZERO, None)
+    Dialer::new(Host::real(), card(node_id), move || cluster, BTreeMap::new(), |_, _| (), Duration::ZERO, None)
 }
 
 pub(super) fn member_at(node_id: NodeId, address: SocketAddr) -> Member {
@@ -358,8 +360,16 @@ pub(super) async fn serve_raft(service: FakeNode, raft: FakeRaft) -> Served {
     let member = member_at(service.card().node_id, listener.local_addr().unwrap());
     let (tracker, stop) = (TaskTracker::new(), CancellationToken::new());
     let seen = SeenStarts::default();
-    PeerServer { service: service.clone(), raft, seen, tls: None, tracker, stop: stop.clone() }.spawn(listener);
+    let frame_budget = Host::real().frame_budget;
+    PeerServer { service: service.clone(), raft, seen, tls: None, frame_budget, tracker, stop: stop.clone() }
+        .spawn(Box::new(listener));
     Served { service, member, _stop: stop.drop_guard() }
+}
+
+impl Connection {
+    pub(super) fn new(socket: impl Socket + 'static) -> Self {
+        Self::on(Box::new(socket), Host::real().frame_budget)
+    }
 }
 
 /// The next of a queue, which must come.

@@ -2,20 +2,22 @@
 //!
 //! Invariant: a frame takes memory as its bytes arrive, whatever length it claims. Each connection has room of its own
 //! for [`OWN_BYTES_MAX`], so small frames and heartbeats never depend on anybody else. What large frames need beyond
-//! that comes out of one room for all connections; if that is used up, the connection that needs more is closed.
+//! that comes out of the host's budget for all connections; if that is used up, the connection that needs more is closed.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, BytesMut};
 use lockstead_core::{Level, encoding};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf, split};
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf, split};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
 use super::starts::PeerProcess;
+use crate::host::Socket;
 
 /// The most bytes of a frame, version byte included: a snapshot with all keys and all job records fits. Nodes of level 1
 /// take 16 MiB, which is enough without jobs.
@@ -31,8 +33,6 @@ const BUFFER_BYTES_KEPT: usize = 1 << 20;
 const READ_BYTES: usize = 8 << 10;
 /// What each connection may hold in any case: an append of the largest batch fits.
 const OWN_BYTES_MAX: usize = 128 << 10;
-/// What all connections together may hold beyond that, in bytes.
-static SHARED_ROOM: Semaphore = Semaphore::const_new(64 << 20);
 /// A connection whose frame has begun and of which nothing more comes for so long is closed: it takes up room.
 const STALL_MAX: Duration = Duration::from_secs(5);
 
@@ -65,13 +65,8 @@ pub(super) fn malformed(why: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.into())
 }
 
-/// What carries a connection: TCP, or TLS over it.
-pub(super) trait Carrier: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Carrier for T {}
-
 /// Writes frames that are encoded already.
-pub(super) struct FrameWriter(WriteHalf<Box<dyn Carrier>>);
+pub(super) struct FrameWriter(WriteHalf<Box<dyn Socket>>);
 
 impl FrameWriter {
     /// Hands all of it to the socket. If the future is dropped, the connection is of no use any more.
@@ -84,19 +79,18 @@ impl FrameWriter {
 
 /// The reading half of a connection.
 pub(super) struct FrameReader {
-    socket: ReadHalf<Box<dyn Carrier>>,
+    socket: ReadHalf<Box<dyn Socket>>,
     frame_bytes_max: usize,
     /// What was read and is not decoded yet.
     arrived: BytesMut,
-    shared_room: &'static Semaphore,
-    /// What `arrived` takes of the shared room.
-    shared: Option<SemaphorePermit<'static>>,
+    budget: Arc<Semaphore>,
+    /// What `arrived` takes of the budget.
+    shared: Option<OwnedSemaphorePermit>,
 }
 
 impl FrameReader {
-    fn new(socket: ReadHalf<Box<dyn Carrier>>) -> Self {
-        let (arrived, shared_room) = (BytesMut::new(), &SHARED_ROOM);
-        Self { socket, frame_bytes_max: HELLO_BYTES_MAX, arrived, shared_room, shared: None }
+    fn new(socket: ReadHalf<Box<dyn Socket>>, budget: Arc<Semaphore>) -> Self {
+        Self { socket, frame_bytes_max: HELLO_BYTES_MAX, arrived: BytesMut::new(), budget, shared: None }
     }
 
     /// The next message. Dropping the future loses nothing.
@@ -148,9 +142,9 @@ impl FrameReader {
         let (arrived, frame) = (self.arrived.len(), self.frame_bytes().unwrap_or(0));
         let room = frame.saturating_sub(arrived).min(arrived).max(READ_BYTES);
         let beyond_own = (arrived + room).min(frame).saturating_sub(OWN_BYTES_MAX);
-        let more = beyond_own.saturating_sub(self.shared.as_ref().map_or(0, SemaphorePermit::num_permits));
+        let more = beyond_own.saturating_sub(self.shared.as_ref().map_or(0, OwnedSemaphorePermit::num_permits));
         if more > 0 {
-            let more = u32::try_from(more).ok().and_then(|more| self.shared_room.try_acquire_many(more).ok());
+            let more = u32::try_from(more).ok().and_then(|more| self.budget.clone().try_acquire_many_owned(more).ok());
             let more = more.ok_or_else(|| io::Error::other("too many large frames at a time"))?;
             match &mut self.shared {
                 Some(shared) => shared.merge(more),
@@ -174,10 +168,10 @@ pub(super) struct Connection {
 
 impl Connection {
     /// A connection that takes only small frames, until [`Self::trust`].
-    pub(super) fn new(carrier: impl Carrier + 'static) -> Self {
-        let (reader, writer) = split(Box::new(carrier) as Box<dyn Carrier>);
+    pub(super) fn on(socket: Box<dyn Socket>, budget: Arc<Semaphore>) -> Self {
+        let (reader, writer) = split(socket);
         Self {
-            reader: FrameReader::new(reader),
+            reader: FrameReader::new(reader, budget),
             writer: FrameWriter(writer),
             buffer: Vec::new(),
             peer: None,
@@ -302,12 +296,12 @@ mod tests {
 
     #[tokio::test]
     async fn unfinished_frames_share_their_room_and_small_ones_need_none_of_it() {
-        let room: &'static Semaphore = Box::leak(Box::new(Semaphore::new(20 << 20)));
+        let room = Arc::new(Semaphore::new(20 << 20));
         let connect = async || {
             let (near, far) = socket_pair().await;
             let (near, mut far) = (Connection::new(near), Connection::new(far));
             far.trust();
-            far.reader.shared_room = room;
+            far.reader.budget = room.clone();
             (near, far)
         };
         let (mut first, mut large) = connect().await;

@@ -1,6 +1,6 @@
 //! The links for calls of this node: to each other node one connection, dialed on demand.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
@@ -25,7 +25,7 @@ use crate::types::Member;
 #[derive(Clone)]
 pub(crate) struct CallLinks {
     context: Arc<LinkContext>,
-    links: Arc<Mutex<HashMap<NodeId, Arc<CallLink>>>>,
+    links: Arc<Mutex<BTreeMap<NodeId, Arc<CallLink>>>>,
 }
 
 struct LinkContext {

@@ -11,7 +11,7 @@
 //! What is connected elsewhere is left: a member that was moved is away until it is where it shall be, and counts as
 //! that.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
 use std::iter;
@@ -63,7 +63,7 @@ pub(crate) struct PeerNetworkFactory {
     dialer: Dialer,
     look_up: Arc<OnceLock<Box<LookUp>>>,
     /// What the networks made before have left, and when.
-    left: Arc<Mutex<HashMap<NodeId, (Instant, PeerConnection)>>>,
+    left: Arc<Mutex<BTreeMap<NodeId, (Instant, PeerConnection)>>>,
 }
 
 impl PeerNetworkFactory {

@@ -7,6 +7,7 @@ use lockstead_core::{BatchEncoder, ClusterId, DropReason, Fence, LeaseTime, Reco
 use tokio::net::TcpListener;
 
 use super::*;
+use crate::host::Host;
 use crate::peer::{
     fakes::{FakeNode, FakeRaft, card, dialer, lock_named, member_at, serve_raft, welcome, within},
     frame::append_frame,
@@ -293,7 +294,7 @@ fn later_start(node_id: NodeId) -> NodeCard {
 async fn a_later_start_cuts_off_the_process_before_it() {
     let node = serve_raft(FakeNode::new(1, Some(HOME)), FakeRaft::default()).await;
     let dial = async |card: NodeCard| {
-        let dialer = Dialer::new(card, || Some(HOME), BTreeMap::new(), |_, _| (), Duration::ZERO, None);
+        let dialer = Dialer::new(Host::real(), card, || Some(HOME), BTreeMap::new(), |_, _| (), Duration::ZERO, None);
         dialer.dial(1, &node.member, Purpose::Raft, TTL).await.unwrap()
     };
     let mut first = dial(card(2)).await;
@@ -363,8 +364,15 @@ async fn whom_the_membership_does_not_name_is_dialed_where_openraft_says() {
 async fn a_route_goes_before_the_membership_in_force() {
     let node = serve_raft(FakeNode::new(1, Some(HOME)), FakeRaft::default()).await;
     let routes = BTreeMap::from([(1, node.address())]);
-    let mut factory =
-        PeerNetworkFactory::new(Dialer::new(card(2), || Some(HOME), routes, |_, _| (), Duration::ZERO, None));
+    let mut factory = PeerNetworkFactory::new(Dialer::new(
+        Host::real(),
+        card(2),
+        || Some(HOME),
+        routes,
+        |_, _| (),
+        Duration::ZERO,
+        None,
+    ));
     let nobody = Member { peer: "127.0.0.1:1".to_owned(), ..node.member.clone() };
     let elsewhere = nobody.clone();
     factory.look_members_up(move |_| Some(elsewhere.clone()));

@@ -12,7 +12,6 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
     VoteRequest, VoteResponse,
 };
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -25,6 +24,7 @@ use super::frame::Connection;
 use super::hello::{Hello, HelloAnswer, Purpose, answer_hello};
 use super::starts::{PeerProcess, SeenStarts};
 use super::wire::{RaftAnswer, RaftCall};
+use crate::host::{Listener, Socket};
 use crate::store::{check_entries, check_snapshot};
 use crate::tls::Tls;
 use crate::types::{Snapshot, TypeConfig, Vote};
@@ -92,6 +92,8 @@ pub(crate) struct PeerServer<P, R> {
     pub(crate) seen: SeenStarts,
     /// Who does not prove to be a node gets no connection.
     pub(crate) tls: Option<Tls>,
+    /// The memory that large frames may take, shared with the connections that this node dials.
+    pub(crate) frame_budget: Arc<Semaphore>,
     /// Every task of the port belongs to it.
     pub(crate) tracker: TaskTracker,
     /// Ends them all.
@@ -100,21 +102,21 @@ pub(crate) struct PeerServer<P, R> {
 
 impl<P: PeerService, R: RaftPort> PeerServer<P, R> {
     /// Starts to accept, on the runtime that calls this.
-    pub(crate) fn spawn(self, listener: TcpListener) {
+    pub(crate) fn spawn(self, listener: Box<dyn Listener>) {
         let (tracker, stop) = (self.tracker.clone(), self.stop.clone());
         tracker.spawn(async move { stop.run_until_cancelled(self.accept(listener)).await });
     }
 
-    async fn accept(self, listener: TcpListener) {
+    async fn accept(self, mut listener: Box<dyn Listener>) {
         let room = Arc::new(Semaphore::new(CONNECTIONS_MAX));
         let mut strangers = VecDeque::new();
         let mut said: Option<Instant> = None;
-        if let Ok(address) = listener.local_addr() {
+        if let Ok(address) = listener.address() {
             tracing::info!("listening for other nodes on {address}");
         }
         loop {
-            match listener.accept().await {
-                Ok((stream, _)) => {
+            match listener.next().await {
+                Ok(stream) => {
                     // Who does not say who it is gives way to those who come later: a node says it at once.
                     let gives_way = CancellationToken::new();
                     strangers.push_back(gives_way.clone());
@@ -136,7 +138,7 @@ impl<P: PeerService, R: RaftPort> PeerServer<P, R> {
         }
     }
 
-    fn take_in(&self, stream: TcpStream, room: Arc<Semaphore>, gives_way: CancellationToken) {
+    fn take_in(&self, stream: Box<dyn Socket>, room: Arc<Semaphore>, gives_way: CancellationToken) {
         let (server, stop) = (self.clone(), self.stop.clone());
         self.tracker.spawn(async move {
             if let Some(Err(error)) = stop.run_until_cancelled(server.serve(stream, room, gives_way)).await {
@@ -145,12 +147,17 @@ impl<P: PeerService, R: RaftPort> PeerServer<P, R> {
         });
     }
 
-    async fn serve(self, stream: TcpStream, room: Arc<Semaphore>, gives_way: CancellationToken) -> io::Result<()> {
-        stream.set_nodelay(true)?;
+    async fn serve(
+        self,
+        stream: Box<dyn Socket>,
+        room: Arc<Semaphore>,
+        gives_way: CancellationToken,
+    ) -> io::Result<()> {
+        let budget = self.frame_budget.clone();
         let greeting = async {
             let mut connection = match &self.tls {
-                Some(tls) => Connection::new(tls.accept_peer(stream).await?),
-                None => Connection::new(stream),
+                Some(tls) => Connection::on(Box::new(tls.accept_peer(stream).await?), budget),
+                None => Connection::on(stream, budget),
             };
             io::Result::Ok((self.greet(&mut connection).await?, connection))
         };

@@ -8,8 +8,8 @@
 //! 2. A process that is overtaken gets its connections cut, and nothing that it says counts any more.
 //! 3. No process is accepted whose disk held less, as it started, than an earlier one has acknowledged here.
 
-use std::collections::HashMap;
-use std::collections::hash_map::Entry;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use lockstead_core::{Incarnation, NodeId};
@@ -40,7 +40,7 @@ impl Position {
 
 /// The newest start of each node that this process has met. All clones are one memory.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SeenStarts(Arc<Mutex<HashMap<(NodeId, Incarnation), Seen>>>);
+pub(crate) struct SeenStarts(Arc<Mutex<BTreeMap<(NodeId, Incarnation), Seen>>>);
 
 #[derive(Debug)]
 struct Seen {

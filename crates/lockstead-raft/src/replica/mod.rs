@@ -33,7 +33,7 @@ use crate::vitals::VitalsPoll;
 /// A node's part in its cluster: log, table, and the way to the leader.
 pub struct Replica {
     pub(crate) node: Arc<Node>,
-    pub(crate) vitals: Arc<VitalsPoll>,
+    vitals: Arc<VitalsPoll>,
     leader: Arc<LocalLeader>,
     requests: Arc<Requests>,
     members: Arc<Members>,

@@ -19,8 +19,8 @@ use crate::consensus::{
 };
 use crate::error::{OpenError, StopReason, stop};
 use crate::health::Health;
-use crate::host::{LocalClock, random};
-use crate::identity::Identity;
+use crate::host::{Host, Listener, LocalClock};
+use crate::identity::{Identity, migrate};
 use crate::leader::{Leading, LocalLeader, RestatingRule};
 use crate::lifecycle::Founder;
 use crate::members::Members;
@@ -32,6 +32,8 @@ use crate::snapshots::Snapshots;
 use crate::store::{LogStore, StateMachine};
 use crate::types::Member;
 use crate::vitals::VitalsPoll;
+
+const NOT_CANCELLED: &str = "a panic ends the process, and nothing cancels this task";
 
 impl Replica {
     /// Opens the data directory and starts the node; peers are served on `peer_listener`.
@@ -47,16 +49,27 @@ impl Replica {
     fn open_boxed(config: ReplicaConfig, listener: TcpListener) -> BoxFuture<'static, Result<Arc<Self>, OpenError>> {
         Box::pin(async {
             bugs::read()?;
-            let node = open_node(config).await?;
-            check_not_moved(&node)?;
-            Ok(Self::start(Arc::new(node), listener))
+            let (host, data_dir, node_id) = (Host::real(), config.data_dir.clone(), config.node_id);
+            host.unblock(move || migrate(&data_dir, node_id)).await.expect(NOT_CANCELLED)?;
+            Self::open_on(host, config, Box::new(listener)).await
         })
     }
 
-    fn start(node: Arc<Node>, listener: TcpListener) -> Arc<Self> {
+    /// Starts a replica on any host. Its data directory must be in today's layout, or missing.
+    pub(crate) async fn open_on(
+        host: Host,
+        config: ReplicaConfig,
+        listener: Box<dyn Listener>,
+    ) -> Result<Arc<Self>, OpenError> {
+        let node = open_node(host, config).await?;
+        check_not_moved(&node)?;
+        Ok(Self::start(Arc::new(node), listener))
+    }
+
+    fn start(node: Arc<Node>, listener: Box<dyn Listener>) -> Arc<Self> {
         // Polls also go to learners, whose view of this node may be stale and must not keep it from voting. So the
         // polls get a dialer that ignores what peers say about this node.
-        let poll_dialer = dialer(&node.config, &node.identity, node.card, |_, _| {});
+        let poll_dialer = dialer(&node.host, &node.config, &node.identity, node.card, |_, _| {});
         let poll_links = CallLinks::new(poll_dialer, node.tasks.clone(), node.stopping.clone());
         let vitals = Arc::new(VitalsPoll::new(node.clone(), poll_links));
         let restating = RestatingRule::new(node.log.clone(), node.config.tail_bytes_max);
@@ -81,11 +94,19 @@ impl Replica {
         replica
     }
 
-    fn serve_peers(self: &Arc<Self>, raft: RaftHandle, listener: TcpListener) {
-        let Node { dialer, config, tasks, stopping, .. } = &*self.node;
+    fn serve_peers(self: &Arc<Self>, raft: RaftHandle, listener: Box<dyn Listener>) {
+        let Node { host, dialer, config, tasks, stopping, .. } = &*self.node;
         let (seen, tls) = (dialer.seen_starts(), config.tls.clone());
-        PeerServer { service: self.clone(), raft, seen, tls, tracker: tasks.clone(), stop: stopping.clone() }
-            .spawn(listener);
+        PeerServer {
+            service: self.clone(),
+            raft,
+            seen,
+            tls,
+            frame_budget: host.frame_budget.clone(),
+            tracker: tasks.clone(),
+            stop: stopping.clone(),
+        }
+        .spawn(listener);
     }
 
     fn start_tasks(&self) {
@@ -104,15 +125,15 @@ impl Replica {
 }
 
 /// Opens the data directory, and starts openraft on it.
-async fn open_node(config: ReplicaConfig) -> Result<Node, OpenError> {
+async fn open_node(host: Host, config: ReplicaConfig) -> Result<Node, OpenError> {
     let (metrics, stop_reason) = (ReplicaMetrics::new(config.locks_max, config.bytes_max), watch::Sender::new(None));
-    let DataDir { identity, log, machine } = open_data_dir(&config, &metrics, stop_reason.clone()).await?;
+    let DataDir { identity, log, machine } = open_data_dir(&host, &config, &metrics, stop_reason.clone()).await?;
     let identity = Arc::new(identity);
-    let card = card(&identity, &log, &machine).await?;
+    let card = card(&host, &identity, &log, &machine).await?;
     let own = Member { peer: config.advertise_peer.clone(), api: config.advertise_api.clone(), ..Member::default() };
     let may_vote = MayVote::new(identity.node_id(), own, stop_reason.clone());
     let judged = may_vote.clone();
-    let dialer = dialer(&config, &identity, card, move |by, verdict| judged.take_verdict(by, verdict));
+    let dialer = dialer(&host, &config, &identity, card, move |by, verdict| judged.take_verdict(by, verdict));
     dialer.require(identity.marked());
     let (timing, network) = (Timing { election: config.election() }, PeerNetworkFactory::new(dialer.clone()));
     let raft = start_raft(card.node_id, timing, network.clone(), log.clone(), machine.clone()).await;
@@ -127,6 +148,7 @@ async fn open_node(config: ReplicaConfig) -> Result<Node, OpenError> {
         local_clock: LocalClock::start(),
         contacts: Contacts::default(),
         draining: CancellationToken::new(),
+        host,
         config,
         timing,
         identity,
@@ -144,14 +166,15 @@ async fn open_node(config: ReplicaConfig) -> Result<Node, OpenError> {
 }
 
 async fn open_data_dir(
+    host: &Host,
     config: &ReplicaConfig,
     metrics: &ReplicaMetrics,
     stop_reason: watch::Sender<Option<StopReason>>,
 ) -> Result<DataDir, OpenError> {
     let (path, node_id, metrics) = (config.data_dir.clone(), config.node_id, metrics.store.clone());
     let on_fault = Box::new(move |why: String| stop(&stop_reason, StopReason::Storage(why)));
-    let opened = tokio::task::spawn_blocking(move || DataDir::open(&path, node_id, metrics, on_fault)).await;
-    opened.expect("a panic ends the process, and nothing cancels this task")
+    let opener = host.clone();
+    host.unblock(move || DataDir::open(&opener, &path, node_id, metrics, on_fault)).await.expect(NOT_CANCELLED)
 }
 
 /// Refuses a sole voter whose addresses have changed: it would lead, and nobody would find it.
@@ -200,7 +223,7 @@ fn member_lookup(raft: &Raft) -> impl Fn(NodeId) -> Option<Member> + Send + Sync
 }
 
 /// The identity of this process, and the state of its log at the start.
-async fn card(identity: &Identity, log: &LogStore, machine: &StateMachine) -> Result<NodeCard, OpenError> {
+async fn card(host: &Host, identity: &Identity, log: &LogStore, machine: &StateMachine) -> Result<NodeCard, OpenError> {
     let refused = |source| OpenError::Io { path: identity.log_dir(), source };
     let mut log = log.clone();
     let last_log = log.get_log_state().await.map_err(refused)?.last_log_id;
@@ -208,12 +231,13 @@ async fn card(identity: &Identity, log: &LogStore, machine: &StateMachine) -> Re
     // A snapshot is synced before the log behind it is purged, so after a crash it may be ahead of the log.
     let last_log = last_log.max(machine.with(|state| state.last_applied));
     let opened = Position::new(vote.as_ref(), last_log.as_ref());
-    let process = u64::try_from(random() >> 64).unwrap_or_default();
+    let process = host.entropy.u64();
     let (node_id, incarnation, starts) = (identity.node_id(), identity.incarnation(), identity.starts());
     Ok(NodeCard { node_id, incarnation, starts, process, opened })
 }
 
 fn dialer(
+    host: &Host,
     config: &ReplicaConfig,
     identity: &Arc<Identity>,
     card: NodeCard,
@@ -221,5 +245,13 @@ fn dialer(
 ) -> Dialer {
     let identity = Arc::clone(identity);
     let cluster = move || identity.cluster_id();
-    Dialer::new(card, cluster, config.peer_routes.clone(), on_verdict, config.election(), config.tls.clone())
+    Dialer::new(
+        host.clone(),
+        card,
+        cluster,
+        config.peer_routes.clone(),
+        on_verdict,
+        config.election(),
+        config.tls.clone(),
+    )
 }

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 use super::Requests;
 use super::reply::Reply;
 use crate::error::SubmitError;
-use crate::host::{ClockPair, random};
+use crate::host::{ClockPair, Entropy};
 use crate::leader::{DRAIN_GRACE, Decision, Undecided};
 use crate::node::Leader;
 use crate::peer::{LinkError, PeerAnswer, PeerCall};
@@ -105,21 +105,21 @@ impl Requests {
 
     fn lock_request(&self, by: Caller, op: Op, time_left: Duration) -> LockRequest {
         let (arrived, ends) = (self.node.local_clock.arrival(), Instant::now() + time_left);
-        LockRequest { by, op, arrived, arrived_clocks: ClockPair::now(), ends, own_id: None }
+        LockRequest { by, op, arrived, arrived_clocks: self.node.host.clock.elapsed(), ends, own_id: None }
     }
 
     async fn decide_here(&self, request: &LockRequest) -> Result<Reply, Undecided> {
         let decision = self.leader.decide(request.by.clone(), request.local_op(), request.arrived, request.ends);
         let Decision { outcome, waited_ms, decided_at } = decision.await?;
-        let passed_ms = ClockPair::now().ms_since_at_most(decided_at);
+        let passed_ms = self.node.host.clock.elapsed().ms_since_at_most(decided_at);
         Ok(Reply { outcome, waited_ms }.aged(|left_ms| left_ms.saturating_sub(passed_ms))?)
     }
 
     async fn forward(&self, to: &Leader, request: &mut LockRequest) -> Result<Reply, Undecided> {
-        let sent_at = ClockPair::now();
+        let sent_at = self.node.host.clock.elapsed();
         let waited_here_ms = sent_at.us_since_at_least(request.arrived_clocks) / 1_000;
         let time_left = request.ends.saturating_duration_since(Instant::now());
-        let call = PeerCall::decide(request.by.clone(), request.forwarded_op(waited_here_ms));
+        let call = PeerCall::decide(request.by.clone(), request.forwarded_op(waited_here_ms, &*self.node.host.entropy));
         let time_left = time_left.saturating_sub(FORWARD_MARGIN.min(time_left / 2));
         // The wait also ends when this node shuts down or the leader is replaced. The link then tells whether the call
         // was never sent, or was sent and has an unknown outcome.
@@ -131,7 +131,7 @@ impl Requests {
         };
         match self.node.links.ask(to.id, &to.member, call, time_left, given_up).await {
             Ok(PeerAnswer::Decided { outcome, waited_ms } | PeerAnswer::Decided2 { outcome, waited_ms }) => {
-                let passed_ms = ClockPair::now().ms_since_at_most(sent_at);
+                let passed_ms = self.node.host.clock.elapsed().ms_since_at_most(sent_at);
                 let give_back = request.op.acquired_lock().and_then(|lock| outcome.give_back(lock));
                 // The leader decided no earlier than `waited_ms` after the call was sent. So the hold lasts at least
                 // `waited_ms + left_ms` from the sending, however slow the network was.
@@ -171,14 +171,14 @@ impl LockRequest {
     /// The request for another node. The time that an acquire has spent here is taken off its wait, and added to
     /// `queued_ms`, which keeps its position in the lock's queue. A client's own `queued_ms` counts only with its own
     /// request id.
-    fn forwarded_op(&mut self, waited_here_ms: u64) -> Op {
+    fn forwarded_op(&mut self, waited_here_ms: u64, entropy: &dyn Entropy) -> Op {
         let mut op = self.op.clone();
         if let Op::Acquire(acquire) = &mut op {
             acquire.wait_ms = acquire.wait_ms.saturating_sub(waited_here_ms);
             if acquire.request_id.is_some() {
                 acquire.queued_ms = acquire.queued_ms.saturating_add(waited_here_ms);
             } else {
-                acquire.request_id = Some(self.own_id.get_or_insert_with(new_request_id).clone());
+                acquire.request_id = Some(self.own_id.get_or_insert_with(|| new_request_id(entropy)).clone());
                 acquire.queued_ms = waited_here_ms;
             }
         }
@@ -186,6 +186,6 @@ impl LockRequest {
     }
 }
 
-fn new_request_id() -> RequestId {
-    RequestId::parse(&format!("{:032x}", random())).expect("32 bytes are within a request id's bounds")
+fn new_request_id(entropy: &dyn Entropy) -> RequestId {
+    RequestId::parse(&format!("{:032x}", entropy.u128())).expect("32 bytes are within a request id's bounds")
 }

@@ -10,12 +10,13 @@ use lockstead_core::{Caller, GiveBack, Op};
 use super::Requests;
 use super::reply::Reply;
 use crate::error::SubmitError;
-use crate::host::ClockPair;
+use crate::host::{Clock, ClockPair};
 use crate::node::Leader;
 
 /// A reply that its client has not been sent yet. Dropping it gives its grant back.
 pub struct Undelivered<'a> {
     reply: Reply,
+    clock: &'a dyn Clock,
     received: ClockPair,
     grant: PendingGrant<'a>,
 }
@@ -35,12 +36,17 @@ impl Requests {
         self.route(by, op, time_left).map_ok(move |(reply, remote_leader)| {
             let give_back = lock.and_then(|lock| reply.outcome.give_back(&lock));
             let grant = PendingGrant(give_back.map(|give_back| (self, remote_leader, give_back)));
-            Undelivered { reply, received: ClockPair::now(), grant }
+            Undelivered { grant, ..Undelivered::new(reply, &*self.node.host.clock) }
         })
     }
 }
 
-impl Undelivered<'_> {
+impl<'a> Undelivered<'a> {
+    /// A reply that was received just now, and whose grant is never given back.
+    pub(crate) fn new(reply: Reply, clock: &'a dyn Clock) -> Self {
+        Self { reply, clock, received: clock.elapsed(), grant: PendingGrant(None) }
+    }
+
     /// The reply as it is.
     #[must_use]
     pub fn peek(&self) -> &Reply {
@@ -52,17 +58,10 @@ impl Undelivered<'_> {
     /// # Errors
     /// [`SubmitError::OutcomeUnknown`] if nothing is left of the hold.
     pub fn deliver(mut self) -> Result<Reply, SubmitError> {
-        let passed_ms = ClockPair::now().ms_since_at_most(self.received);
+        let passed_ms = self.clock.elapsed().ms_since_at_most(self.received);
         let reply = self.reply.aged(|left_ms| left_ms.saturating_sub(passed_ms))?;
         self.grant.0 = None;
         Ok(reply)
-    }
-}
-
-/// A reply whose grant is never given back.
-impl From<Reply> for Undelivered<'_> {
-    fn from(reply: Reply) -> Self {
-        Self { reply, received: ClockPair::now(), grant: PendingGrant(None) }
     }
 }
 

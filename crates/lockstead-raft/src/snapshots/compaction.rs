@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Snapshots;
 use crate::node::Node;
-use crate::store::{Machine, disk_bytes};
+use crate::store::Machine;
 use crate::types::{LogId, RaftMetrics, TypeConfig};
 
 /// How often a node looks whether a snapshot pays.
@@ -112,8 +112,8 @@ impl Snapshots {
 
     async fn watch_disk(&self) {
         loop {
-            let data_dir = self.node.config.data_dir.clone();
-            match tokio::task::spawn_blocking(move || disk_bytes(&data_dir)).await {
+            let (files, data_dir) = (self.node.host.files.clone(), self.node.config.data_dir.clone());
+            match self.node.host.unblock(move || files.disk_bytes(&data_dir)).await {
                 Ok(Ok(bytes)) => {
                     self.node.metrics.compaction.disk_bytes.set(gauge(bytes));
                 }

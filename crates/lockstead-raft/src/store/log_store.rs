@@ -1,139 +1,76 @@
-//! The log and the vote, on journal and sled, as openraft wants them.
+//! The log and the vote, as openraft wants them.
 
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
-use std::path::Path;
-use std::sync::{Arc, mpsc};
-use std::thread::{self, JoinHandle};
+use std::sync::Arc;
 
 use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use tokio::sync::{Semaphore, oneshot};
 
-use super::StoreMetrics;
+use super::backend::{Done, LogBackend, Op, Queued};
 use super::change::Witness;
-use super::disk::backlog::Backlog;
-use super::disk::filler::Filler;
-use super::disk::journal::{Journal, Layout, Medium, Segments};
-use super::disk::recovery::{Recovered, recover};
-use super::disk::sled_file::{Disk, SledDisk};
-use super::disk::trees::Trees;
-use super::disk::writer::{Done, OnFault, Op, Queued, Shared, WriteGroup, Writer};
 use super::tail::Tail;
-use crate::OpenError;
 use crate::bugs::{self, Bug};
 use crate::types::{Entry, LogId, TypeConfig, Vote};
 
 /// Bytes that one call of replication reads, at most (but one entry at least).
 const READ_BYTES_MAX: u64 = 1 << 20;
-/// A unit of room in the writer's queue, in bytes.
-const ROOM_BYTES: u64 = 1_024;
-/// Units of room in the writer's queue: 64 MiB. openraft has far less in flight; this bounds it whatever it does.
-const ROOM_MAX: u32 = 65_536;
+/// The bytes of queued changes that one permit stands for.
+const PERMIT_BYTES: u64 = 1_024;
+/// The queue holds 64 MiB at most. openraft has far less in flight, so this is only a safety limit.
+const PERMITS_MAX: u32 = 65_536;
+
 /// A node's log and vote. Cheap to clone; all clones are one log.
 ///
-/// The last clone to go waits for the writer's thread, which saves what is left.
+/// Dropping the last clone waits until the back end has saved what is left.
 #[derive(Clone)]
 pub(crate) struct LogStore {
-    inner: Arc<Inner>,
-}
-
-struct Inner {
-    shared: Arc<Shared>,
-    trees: Trees,
-    queue: Option<mpsc::Sender<Queued>>,
-    room: Arc<Semaphore>,
-    thread: Option<JoinHandle<()>>,
+    backend: Arc<dyn LogBackend>,
+    queue_limit: Arc<Semaphore>,
 }
 
 impl LogStore {
-    /// Opens or creates the log in `dir`, reading and checking all of it. Blocks.
-    ///
-    /// `on_fault` is called once if a write, flush or sync fails; nothing can be written from then on, and the process
-    /// has to end.
-    ///
-    /// # Errors
-    /// [`OpenError::Damaged`] if what lies there is not what was written, [`OpenError::Io`] if the system refuses.
-    pub(crate) fn open(dir: &Path, metrics: StoreMetrics, on_fault: OnFault) -> Result<Self, OpenError> {
-        Self::open_on(dir, Layout::STANDARD, metrics, on_fault, |disk, segments| (Box::new(disk), Box::new(segments)))
-    }
-
-    /// Opens with a journal of this size, and with media of the caller's choice around sled's and the journal's.
-    pub(super) fn open_on(
-        dir: &Path,
-        layout: Layout,
-        metrics: StoreMetrics,
-        on_fault: OnFault,
-        wrap: impl FnOnce(SledDisk, Segments) -> (Box<dyn Disk>, Box<dyn Medium>),
-    ) -> Result<Self, OpenError> {
-        let Recovered { trees, disk, tail, segments, journal, checkpoint } = recover(dir, layout)?;
-        let found = (journal.end, journal.segments.len(), journal.last);
-        let (disk, medium) = wrap(disk, Segments::new(journal.segments));
-        // Half a segment at a time, so that the writer finds another half free.
-        let backlog = Arc::new(Backlog::new(checkpoint.filled, layout.segment_bytes / 2));
-        let piece = WriteGroup::default();
-        let shared = Arc::new(Shared::new(tail, Arc::clone(&backlog), on_fault));
-        let journal = Journal::new(checkpoint.journal, layout, found, medium, backlog);
-        let filler = Filler {
-            trees: trees.clone(),
-            disk,
-            shared: Arc::clone(&shared),
-            segments,
-            checkpoint,
-            unsynced: false,
-            purged: None,
-        };
-        let start = || {
-            let filler = thread::Builder::new().name("log-filler".to_owned()).spawn(|| filler.run())?;
-            let writer = Writer { journal, layout, shared: Arc::clone(&shared), metrics, filler, piece };
-            Self::start(trees, shared, writer)
-        };
-        start().map_err(|source| OpenError::Io { path: dir.to_owned(), source })
-    }
-
-    fn start(trees: Trees, shared: Arc<Shared>, writer: Writer) -> io::Result<Self> {
-        let (queue, queued) = mpsc::channel();
-        let thread = thread::Builder::new().name("log-writer".to_owned()).spawn(move || writer.run(&queued))?;
-        let room = Arc::new(Semaphore::new(ROOM_MAX as usize));
-        Ok(Self { inner: Arc::new(Inner { shared, trees, queue: Some(queue), room, thread: Some(thread) }) })
+    pub(crate) fn new(backend: Box<dyn LogBackend>) -> Self {
+        Self { backend: backend.into(), queue_limit: Arc::new(Semaphore::new(PERMITS_MAX as usize)) }
     }
 
     /// Entries and bytes of the log from `last_purged` on.
     pub(crate) fn tail_stats(&self) -> (u64, u64) {
-        self.inner.shared.tail().stats()
+        self.backend.tail().stats()
     }
 
     /// Bytes of all entries that this process has read or written.
     #[cfg(test)]
     pub(crate) fn bytes_written(&self) -> u64 {
-        self.inner.shared.tail().bytes_written()
+        self.backend.tail().bytes_written()
     }
 
     /// Bytes of the entries after `index`.
     pub(crate) fn bytes_after(&self, index: u64) -> u64 {
-        self.inner.shared.tail().bytes_after(index)
+        self.backend.tail().bytes_after(index)
     }
 
     /// The first index that at most `bytes_max` bytes of entries follow; `None` if that is all of an unpurged log.
     pub(crate) fn index_before_last(&self, bytes_max: u64) -> Option<u64> {
-        self.inner.shared.tail().index_before_last(bytes_max)
+        self.backend.tail().index_before_last(bytes_max)
     }
 
     /// Nothing was ever written: no vote, no entry.
     pub(crate) fn is_blank(&self) -> bool {
-        self.inner.shared.tail().witness() == Witness::default()
+        self.backend.tail().witness() == Witness::default()
     }
 
     /// The last log id purged.
     pub(crate) fn purged(&self) -> Option<LogId> {
-        self.inner.shared.tail().purged()
+        self.backend.tail().purged()
     }
 
     /// The log id at an index that is in the log or was the last purged.
     ///
     /// # Errors
-    /// It lies in sled and could not be read.
+    /// The back end could not read it.
     pub(crate) fn log_id_at(&self, index: u64) -> io::Result<Option<LogId>> {
         let purged = self.purged().filter(|purged| purged.index() == index);
         if purged.is_some() {
@@ -144,13 +81,13 @@ impl LogStore {
 
     fn read(&self, start: u64, end: u64, bytes_max: u64) -> io::Result<Vec<Entry>> {
         loop {
-            let plan = self.inner.shared.tail().plan(start, end, bytes_max);
+            let plan = self.backend.tail().plan(start, end, bytes_max);
             if plan.cold.is_empty() {
                 return Ok(plan.hot);
             }
-            let entries = self.inner.trees.read(plan.cold.start, plan.cold.end);
-            // What was read from sled counts only if nothing was cut off meanwhile.
-            if self.inner.shared.tail().cuts() != plan.cuts {
+            let entries = self.backend.read(plan.cold.start, plan.cold.end);
+            // What was read from the back end counts only if nothing was cut off meanwhile.
+            if self.backend.tail().cuts() != plan.cuts {
                 continue;
             }
             let mut entries = entries?;
@@ -164,29 +101,18 @@ impl LogStore {
 
     /// Changes the tail and queues what that means for the disk, in one order.
     async fn submit(&self, bytes: u64, change: impl FnOnce(&mut Tail) -> io::Result<Op>) -> io::Result<()> {
-        self.inner.shared.check()?;
-        let units = u32::try_from(bytes / ROOM_BYTES + 1).unwrap_or(ROOM_MAX).min(ROOM_MAX);
-        let room = Arc::clone(&self.inner.room).acquire_many_owned(units).await.map_err(io::Error::other)?;
-        let mut tail = self.inner.shared.tail();
+        self.backend.check()?;
+        let units = u32::try_from(bytes / PERMIT_BYTES + 1).unwrap_or(PERMITS_MAX).min(PERMITS_MAX);
+        let permit = Arc::clone(&self.queue_limit).acquire_many_owned(units).await.map_err(io::Error::other)?;
+        let mut tail = self.backend.tail();
         let op = change(&mut tail)?;
-        let queue = self.inner.queue.as_ref().ok_or_else(writer_gone)?;
-        queue.send(Queued { op, _room: room }).map_err(|_| writer_gone())
+        self.backend.write(Queued { op, _permit: permit })
     }
 
     async fn submit_and_wait(&self, change: impl FnOnce(&mut Tail, Done) -> Op) -> io::Result<()> {
         let (done, answer) = oneshot::channel();
         self.submit(0, |tail| Ok(change(tail, done))).await?;
         answer.await.map_err(|_| writer_gone())?
-    }
-}
-
-impl Drop for Inner {
-    fn drop(&mut self) {
-        self.queue = None;
-        let Some(writer) = self.thread.take() else { return };
-        if writer.thread().id() != thread::current().id() && writer.join().is_err() {
-            tracing::error!("the log's writer panicked");
-        }
     }
 }
 
@@ -209,7 +135,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        Ok(self.inner.shared.tail().vote)
+        Ok(self.backend.tail().vote)
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
@@ -221,7 +147,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, io::Error> {
-        let tail = self.inner.shared.tail();
+        let tail = self.backend.tail();
         Ok(LogState { last_purged_log_id: tail.purged(), last_log_id: tail.last() })
     }
 
@@ -240,12 +166,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     /// Only notes it: the writer saves it with the next group, or when it is idle, and wakes up for neither.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
-        self.inner.shared.tail().set_committed(committed);
+        self.backend.tail().set_committed(committed);
         Ok(())
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
-        let Some(committed) = self.inner.shared.tail().committed() else { return Ok(None) };
+        let Some(committed) = self.backend.tail().committed() else { return Ok(None) };
         let found = self.log_id_at(committed.index())?;
         Ok(found.filter(|found| *found == committed))
     }
@@ -278,6 +204,6 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 }
 
-fn writer_gone() -> io::Error {
+pub(super) fn writer_gone() -> io::Error {
     io::Error::other("the log's writer has ended")
 }

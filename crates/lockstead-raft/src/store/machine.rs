@@ -23,6 +23,7 @@ use super::snapshot::{Contents, SnapshotFiles, StoredSnapshot};
 use crate::bugs::{self, Bug};
 use crate::error::OpenError;
 use crate::feed::Feed;
+use crate::host::Host;
 use crate::identity::ClusterCell;
 use crate::types::{
     BatchBytes, Entry, EntryApplied, LogId, Membership, Snapshot, SnapshotData, SnapshotMeta, StoredMembership,
@@ -32,6 +33,7 @@ use crate::types::{
 /// The table and what belongs to it. Clones are one machine.
 #[derive(Clone)]
 pub(crate) struct StateMachine {
+    host: Host,
     machine: Arc<Mutex<Machine>>,
     pub(super) log: LogStore,
     files: Arc<SnapshotFiles>,
@@ -40,7 +42,6 @@ pub(crate) struct StateMachine {
 }
 
 /// The state of one moment.
-#[derive(Default)]
 pub(crate) struct Machine {
     /// The locks.
     pub(crate) table: Table,
@@ -65,20 +66,20 @@ impl StateMachine {
     ///
     /// # Errors
     /// [`OpenError::Damaged`] if a snapshot is, or if none reaches what the log has purged.
-    pub(crate) fn open(dir: &Path, log: LogStore, cluster: ClusterCell) -> Result<Self, OpenError> {
-        let files = SnapshotFiles::open(dir, cluster)?;
+    pub(crate) fn open(host: Host, dir: &Path, log: LogStore, cluster: ClusterCell) -> Result<Self, OpenError> {
+        let files = SnapshotFiles::open(host.files.clone(), dir, cluster)?;
         let snapshot = files.load(log.purged())?;
         let label = snapshot.as_ref().and_then(|snapshot| snapshot.meta.last_log_id);
         if log.is_blank() && label.is_some_and(|label| label.index() > 0) {
             let why = "there is a snapshot of a log, and the log beside it is empty: it was removed or lost";
             return Err(OpenError::Damaged { file: dir.to_owned(), why: why.to_owned() });
         }
-        let mut machine = Machine::default();
+        let mut machine = Machine::new(Feed::new(host.clock.clone()));
         if let Some(snapshot) = snapshot {
             let contents = Contents::decode(&snapshot.data).map_err(|why| why.refuse(dir.to_owned()))?;
             machine.replace(&contents, snapshot);
         }
-        Ok(Self { machine: Arc::new(Mutex::new(machine)), log, files: Arc::new(files), fault: Arc::default() })
+        Ok(Self { host, machine: Arc::new(Mutex::new(machine)), log, files: Arc::new(files), fault: Arc::default() })
     }
 
     /// The state, which does not move while the guard lives. Not to be held over an await.
@@ -102,8 +103,8 @@ impl StateMachine {
 
     async fn persist(&self, meta: &SnapshotMeta, data: SnapshotData) -> io::Result<StoredSnapshot> {
         let (files, meta) = (Arc::clone(&self.files), meta.clone());
-        let persisted = tokio::task::spawn_blocking(move || files.persist(&meta, &data)).await;
-        persisted.map_err(io::Error::other)?.inspect_err(|error| {
+        let persisted = self.host.unblock(move || files.persist(&meta, &data)).await;
+        persisted?.inspect_err(|error| {
             self.fault.get_or_init(|| format!("a snapshot could not be written: {error}"));
         })
     }
@@ -115,6 +116,21 @@ impl StateMachine {
 }
 
 impl Machine {
+    fn new(feed: Feed) -> Self {
+        Self {
+            table: Table::default(),
+            feed,
+            last_applied: None,
+            membership: StoredMembership::default(),
+            built_at: 0,
+            snapshot: None,
+            snapshot_built_at: 0,
+            snapshots_built: 0,
+            snapshots_installed: 0,
+            memberships: VecDeque::new(),
+        }
+    }
+
     /// The table is the state of a moment: reads, key checks, backups and promotion may rest on it.
     pub(crate) fn is_complete(&self) -> bool {
         self.applied_index() >= self.built_at

@@ -6,9 +6,9 @@
 //!
 //! Invariant: what a snapshot holds is a residue; no hold, token or owner has a place in it.
 
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use lockstead_core::v0::OldResidue;
 use lockstead_core::{ClusterId, Jobs, Level, Residue, encoding};
@@ -17,7 +17,7 @@ use super::change::shown;
 use super::seal::{Seal, Why};
 use crate::OpenError;
 use crate::error::newer;
-use crate::host::local_files::{create_whole, paths_with_extension, remove_unfinished};
+use crate::host::Files;
 use crate::identity::ClusterCell;
 use crate::types::{LogId, SnapshotData, SnapshotMeta};
 
@@ -92,6 +92,7 @@ impl From<Why> for Unusable {
 
 /// The directory of snapshots.
 pub(super) struct SnapshotFiles {
+    files: Arc<dyn Files>,
     dir: PathBuf,
     cluster: ClusterCell,
     /// One write at a time.
@@ -100,10 +101,10 @@ pub(super) struct SnapshotFiles {
 
 impl SnapshotFiles {
     /// Makes the directory if it is missing, and removes what was never finished.
-    pub(super) fn open(dir: &Path, cluster: ClusterCell) -> Result<Self, OpenError> {
-        let prepared = std::fs::create_dir_all(dir).and_then(|()| remove_unfinished(dir, "tmp"));
+    pub(super) fn open(files: Arc<dyn Files>, dir: &Path, cluster: ClusterCell) -> Result<Self, OpenError> {
+        let prepared = files.create_dir_all(dir).and_then(|()| files.remove_unfinished(dir, "tmp"));
         prepared.map_err(OpenError::at(dir))?;
-        Ok(Self { dir: dir.to_owned(), cluster, writing: Mutex::new(()) })
+        Ok(Self { files, dir: dir.to_owned(), cluster, writing: Mutex::new(()) })
     }
 
     /// The newest intact snapshot, if there is one. It reaches `purged`, up to which the log is gone.
@@ -117,7 +118,7 @@ impl SnapshotFiles {
         let mut damaged: Vec<(PathBuf, String)> = Vec::new();
         let mut found = None;
         for path in self.names().map_err(OpenError::at(&self.dir))?.into_iter().rev() {
-            match self.decode(&path, &std::fs::read(&path).map_err(OpenError::at(&path))?) {
+            match self.decode(&path, &self.files.read(&path).map_err(OpenError::at(&path))?) {
                 Ok(snapshot) => {
                     found = Some(snapshot);
                     break;
@@ -137,7 +138,10 @@ impl SnapshotFiles {
                 Err(OpenError::Damaged { file: file.clone(), why: why.clone() })
             }
             Some(_) => {
-                damaged.iter().try_for_each(|(path, why)| set_aside(path, why)).map_err(OpenError::at(&self.dir))?;
+                damaged
+                    .iter()
+                    .try_for_each(|(path, why)| set_aside(&*self.files, path, why))
+                    .map_err(OpenError::at(&self.dir))?;
                 Ok(found)
             }
         }
@@ -147,7 +151,7 @@ impl SnapshotFiles {
     pub(super) fn persist(&self, meta: &SnapshotMeta, data: &[u8]) -> io::Result<StoredSnapshot> {
         let _one_at_a_time = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let bytes = self.encode(meta, data);
-        create_whole(&self.dir.join(file_name(meta)), "tmp", |file| file.write_all(&bytes))?;
+        self.files.write_whole(&self.dir.join(file_name(meta)), "tmp", &bytes)?;
         self.prune()?;
         Ok(StoredSnapshot { meta: meta.clone(), data: data.to_vec(), file_bytes: bytes.len() as u64 })
     }
@@ -155,12 +159,12 @@ impl SnapshotFiles {
     fn prune(&self) -> io::Result<()> {
         let mut paths = self.names()?;
         paths.truncate(paths.len().saturating_sub(FILES_MAX));
-        paths.into_iter().try_for_each(std::fs::remove_file)
+        paths.iter().try_for_each(|path| self.files.remove(path))
     }
 
     /// The snapshot files, oldest label first.
     fn names(&self) -> io::Result<Vec<PathBuf>> {
-        let mut paths = paths_with_extension(&self.dir, "snap")?;
+        let mut paths = self.files.list_with_extension(&self.dir, "snap")?;
         paths.sort();
         Ok(paths)
     }
@@ -203,10 +207,10 @@ impl SnapshotFiles {
     }
 }
 
-fn set_aside(path: &Path, why: &str) -> io::Result<()> {
+fn set_aside(files: &dyn Files, path: &Path, why: &str) -> io::Result<()> {
     let aside = path.with_extension("damaged");
     tracing::error!(file = %path.display(), why, aside = %aside.display(), "a snapshot is damaged; an older one will do");
-    std::fs::rename(path, aside)
+    files.rename(path, &aside)
 }
 
 fn file_name(meta: &SnapshotMeta) -> String {
@@ -216,9 +220,8 @@ fn file_name(meta: &SnapshotMeta) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use super::*;
+    use crate::host::Host;
     use crate::mutations::check_mutations;
     use crate::store::{check_snapshot, first_snapshot};
     use crate::types::Member;
@@ -226,7 +229,7 @@ mod tests {
     #[test]
     fn no_bytes_that_pass_for_a_snapshot_can_stop_a_node() {
         let cluster = Arc::new(std::sync::OnceLock::from(ClusterId(7)));
-        let files = SnapshotFiles { dir: PathBuf::new(), cluster, writing: Mutex::new(()) };
+        let files = SnapshotFiles { files: Host::real().files, dir: PathBuf::new(), cluster, writing: Mutex::new(()) };
         let residue = Residue { retired: [4, 9].into(), ..Residue::default() };
         let snapshot = first_snapshot(residue, 2, Member::default());
         let path = PathBuf::from(file_name(&snapshot.meta));

@@ -20,10 +20,10 @@ const WINDOW_BYTES_MAX: u64 = 16 << 20;
 
 /// Names an append; rises with each.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct AppendNumber(u64);
+pub(crate) struct AppendNumber(u64);
 
 #[derive(Default)]
-pub(super) struct Tail {
+pub(crate) struct Tail {
     /// Index of the first entry, if there is one.
     first: u64,
     /// Where each entry ends, in bytes of all that this process has seen before it.
@@ -52,7 +52,7 @@ pub(super) struct ReadPlan {
 
 impl Tail {
     /// A log without entries.
-    pub(super) fn new(purged: Option<LogId>, vote: Option<Vote>, committed: Option<LogId>) -> Self {
+    pub(crate) fn new(purged: Option<LogId>, vote: Option<Vote>, committed: Option<LogId>) -> Self {
         Self { purged, last: purged, vote, committed, ..Self::default() }
     }
 
@@ -75,7 +75,7 @@ impl Tail {
     }
 
     /// Everything up to this append is in sled.
-    pub(super) fn written(&mut self, append: AppendNumber) {
+    pub(crate) fn written(&mut self, append: AppendNumber) {
         self.written = self.written.max(append);
         self.evict();
     }

@@ -3,18 +3,20 @@
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use lockstead_core::{
     Acquire, Caller, Extent, Get, Grant, LockKey, LockName, Metadata, Mode, NodeId, Op, Outcome, OwnerName, Proof,
-    Release, Renew, RequestId, Token, Ttl,
+    Release, Renew, RequestId, Token, Ttl, WallTime,
 };
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep};
 
 use super::links::{Gate, Link};
-use crate::{JoinAs, JoinError, Replica, ReplicaConfig, Reply, SubmitError};
+use crate::host::{Clock, ClockPair, Host, SystemClock};
+use crate::{JoinAs, JoinError, OpenError, Replica, ReplicaConfig, Reply, SubmitError};
 
 /// How long a test waits for something that takes a second on an idle machine.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -49,6 +51,7 @@ pub(super) struct Cluster {
     links: HashMap<(NodeId, NodeId), Link>,
     size: u64,
     dirs: Vec<TempDir>,
+    clocks: HashMap<NodeId, Arc<WrongClock>>,
 }
 
 impl Cluster {
@@ -85,7 +88,15 @@ impl Cluster {
                 links.insert((from, to), Link::start().await);
             }
         }
-        let mut cluster = Self { nodes: Vec::new(), limits, ports: Vec::new(), links, size, dirs: Vec::new() };
+        let mut cluster = Self {
+            nodes: Vec::new(),
+            limits,
+            ports: Vec::new(),
+            links,
+            size,
+            dirs: Vec::new(),
+            clocks: HashMap::new(),
+        };
         for id in 1..=size {
             cluster.start_node(id).await;
         }
@@ -99,33 +110,28 @@ impl Cluster {
         let to_me = self.links.iter().filter(|((_, to), _)| *to == node_id);
         to_me.for_each(|(_, link)| link.aim_at(port));
         let config = self.config(node_id, port, &dir);
-        self.nodes.push(Some(Replica::open(config, listener).await.unwrap()));
+        let node = self.open(config, listener).await.unwrap();
+        self.nodes.push(Some(node));
         self.ports.push(port);
         self.dirs.push(dir);
     }
 
     fn config(&self, node_id: NodeId, port: u16, dir: &TempDir) -> ReplicaConfig {
         let from_me = self.links.iter().filter(|((from, _), _)| *from == node_id);
-        ReplicaConfig {
-            node_id: Some(node_id),
-            data_dir: dir.path().join("data"),
-            advertise_peer: format!("127.0.0.1:{port}"),
-            advertise_api: format!("127.0.0.1:{}", 1_000 + node_id),
-            peer_routes: from_me.map(|((_, to), link)| (*to, link.address.clone())).collect::<BTreeMap<_, _>>(),
-            election_ms: 900,
-            tick_ms: self.limits.tick_ms,
-            locks_max: 1_000,
-            jobs_max: 1_000,
-            bytes_max: 1 << 30,
-            snapshot_entries: self.limits.snapshot_entries,
-            snapshot_bytes: self.limits.snapshot_bytes,
-            snapshot_age_ms: self.limits.snapshot_age_ms,
-            tail_bytes_max: self.limits.tail_bytes_max,
-            tls: None,
-            history_bytes: 1 << 20,
-            logged_prefixes: Vec::new(),
-            replaces_lost: false,
-        }
+        let peer_routes = from_me.map(|((_, to), link)| (*to, link.address.clone())).collect();
+        ReplicaConfig { peer_routes, ..config(node_id, port, dir.path().join("data"), self.limits) }
+    }
+
+    /// Opens a node on the real host, but with a wall clock that [`Self::set_clock`] can make wrong.
+    async fn open(&mut self, config: ReplicaConfig, listener: TcpListener) -> Result<Arc<Replica>, OpenError> {
+        let clock = Arc::new(WrongClock::default());
+        self.clocks.insert(config.node_id.unwrap(), clock.clone());
+        Replica::open_on(Host { clock, ..Host::real() }, config, Box::new(listener)).await
+    }
+
+    /// Makes a node's wall clock wrong until the node restarts.
+    pub(super) fn set_clock(&self, node_id: NodeId, error_ms: i64) {
+        self.clocks[&node_id].0.store(error_ms, Ordering::SeqCst);
     }
 
     /// Stops a node and starts it again on its directory and at its address.
@@ -142,7 +148,7 @@ impl Cluster {
         loop {
             // openraft's own tasks let go of the address a moment later.
             let opened = match TcpListener::bind(("127.0.0.1", self.ports[at])).await {
-                Ok(listener) => Replica::open(config.clone(), listener).await.map_err(|why| why.to_string()),
+                Ok(listener) => self.open(config.clone(), listener).await.map_err(|why| why.to_string()),
                 Err(why) => Err(why.to_string()),
             };
             match opened {
@@ -224,6 +230,43 @@ impl Cluster {
             Ok(Reply { outcome: Outcome::Granted(grant), .. }) => grant,
             other => panic!("no grant: {other:?}"),
         }
+    }
+}
+
+pub(super) fn config(node_id: NodeId, port: u16, data_dir: PathBuf, limits: LogLimits) -> ReplicaConfig {
+    ReplicaConfig {
+        node_id: Some(node_id),
+        data_dir,
+        advertise_peer: format!("127.0.0.1:{port}"),
+        advertise_api: format!("127.0.0.1:{}", 1_000 + node_id),
+        peer_routes: BTreeMap::new(),
+        election_ms: 900,
+        tick_ms: limits.tick_ms,
+        locks_max: 1_000,
+        jobs_max: 1_000,
+        bytes_max: 1 << 30,
+        snapshot_entries: limits.snapshot_entries,
+        snapshot_bytes: limits.snapshot_bytes,
+        snapshot_age_ms: limits.snapshot_age_ms,
+        tail_bytes_max: limits.tail_bytes_max,
+        tls: None,
+        history_bytes: 1 << 20,
+        logged_prefixes: Vec::new(),
+        replaces_lost: false,
+    }
+}
+
+/// The real clocks, with this error of the wall clock in milliseconds.
+#[derive(Default)]
+struct WrongClock(AtomicI64);
+
+impl Clock for WrongClock {
+    fn elapsed(&self) -> ClockPair {
+        SystemClock.elapsed()
+    }
+
+    fn wall(&self) -> WallTime {
+        WallTime(SystemClock.wall().0.saturating_add_signed(self.0.load(Ordering::SeqCst)))
     }
 }
 

@@ -1,6 +1,5 @@
 //! Wrong wall clocks, and the health that each node shows.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lockstead_api::MemberVitals;
@@ -14,10 +13,6 @@ const DAY_MS: i64 = 86_400_000;
 
 fn shown(node: &Replica, id: NodeId) -> MemberVitals {
     node.vitals(&node.view()).into_iter().find(|member| member.id == id).unwrap()
-}
-
-fn set_clock(node: &Replica, error_ms: i64) {
-    node.vitals.clock_error_ms.store(error_ms, Ordering::SeqCst);
 }
 
 async fn works(node: &Replica, key: KeyHash) -> bool {
@@ -39,7 +34,7 @@ async fn one_wrong_clock_is_shown_and_neither_revives_a_key_nor_ends_one() {
     until("all clocks are read", || (1..=3).all(|id| cluster.node(id).own_vitals().median.is_some())).await;
     until("the key has expired by more than a reading can err", || wall_time().0 > made.0 + 1_000).await;
     for error_ms in [-DAY_MS, DAY_MS] {
-        set_clock(node, error_ms);
+        cluster.set_clock(leader, error_ms);
         assert_eq!((works(node, expired).await, works(node, valid).await), (false, true), "{error_ms}");
         assert!(node.back_up().unwrap().taken_at.0.abs_diff(wall_time().0) < HOUR_MS, "a backup has cluster time");
     }
@@ -53,7 +48,7 @@ async fn one_wrong_clock_is_shown_and_neither_revives_a_key_nor_ends_one() {
     cluster.stop(cluster.others(leader)[0]).await;
     cluster.restart(leader).await;
     let node = cluster.node(leader);
-    set_clock(node, DAY_MS);
+    cluster.set_clock(leader, DAY_MS);
     until("it learns the time", || node.cluster_time().0.abs_diff(wall_time().0) < HOUR_MS).await;
 }
 
@@ -78,7 +73,7 @@ async fn the_wrong_clock_of_a_voter_that_is_down_is_still_shown() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let wrong = cluster.others(leader)[0];
-    set_clock(cluster.node(wrong), DAY_MS);
+    cluster.set_clock(wrong, DAY_MS);
     let is_blamed = |node| shown(node, wrong).clock_skew_ms.is_some_and(|skew_ms| skew_ms > DAY_MS * 3 / 4);
     until("the wrong clock is shown", || is_blamed(cluster.node(leader))).await;
     cluster.stop(wrong).await;

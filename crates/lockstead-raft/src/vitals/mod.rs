@@ -20,7 +20,7 @@ use tokio::time::sleep;
 
 use self::cluster_time::WallClocks;
 use crate::consensus::{members, silent};
-use crate::host::{ClockPair, millis, wall_time};
+use crate::host::millis;
 use crate::node::Node;
 use crate::peer::{CallLinks, PeerAnswer, PeerCall, Vitals, lock};
 use crate::types::Member;
@@ -36,9 +36,6 @@ pub(crate) struct VitalsPoll {
     readings: Mutex<BTreeMap<NodeId, Reading>>,
     /// All members were asked while a quorum was up. Waiting for more clocks is pointless from then on.
     has_asked_all: AtomicBool,
-    /// Makes this node's wall clock wrong.
-    #[cfg(test)]
-    pub(crate) clock_error_ms: std::sync::atomic::AtomicI64,
 }
 
 struct Reading {
@@ -47,27 +44,9 @@ struct Reading {
     taken_us: u64,
 }
 
-impl Reading {
-    fn age(&self) -> Duration {
-        Duration::from_micros(ClockPair::now().boottime_us.saturating_sub(self.taken_us))
-    }
-
-    /// What a clock shows now that showed `then` in this reading.
-    fn advance(&self, then: WallTime) -> WallTime {
-        WallTime(then.0.saturating_add(millis(self.age())))
-    }
-}
-
 impl VitalsPoll {
     pub(crate) fn new(node: Arc<Node>, links: CallLinks) -> Self {
-        Self {
-            node,
-            links,
-            readings: Mutex::default(),
-            has_asked_all: AtomicBool::new(false),
-            #[cfg(test)]
-            clock_error_ms: 0.into(),
-        }
+        Self { node, links, readings: Mutex::default(), has_asked_all: AtomicBool::new(false) }
     }
 
     /// The median of the voters' wall clocks.
@@ -103,7 +82,8 @@ impl VitalsPoll {
             if let Some(reading) = self.readings().get(&id) {
                 shown.sync_us = reading.vitals.sync_us.filter(|_| answers && self.is_fresh(reading));
                 // The clock of a member that is down still counts, so it is still shown.
-                shown.clock_skew_ms = reading.advance(reading.vitals.wall).0.checked_signed_diff(clocks.median().0);
+                shown.clock_skew_ms =
+                    self.advance(reading, reading.vitals.wall).0.checked_signed_diff(clocks.median().0);
             }
             shown
         };
@@ -150,9 +130,9 @@ impl VitalsPoll {
 
     /// The link sends nothing to a member of level 1.
     async fn poll(&self, id: NodeId, member: &Member) {
-        let (time_max, sent_us) = (self.node.timing.answer(), ClockPair::now().boottime_us);
+        let (time_max, sent_us) = (self.node.timing.answer(), self.boottime_us());
         let answer = self.links.ask(id, member, PeerCall::Vitals, time_max, pending()).await;
-        let took_us = ClockPair::now().boottime_us.saturating_sub(sent_us);
+        let took_us = self.boottime_us().saturating_sub(sent_us);
         // If this process was paused, the answer can be of any age.
         if let Ok(PeerAnswer::Vitals(vitals)) = answer
             && Duration::from_micros(took_us) <= time_max
@@ -163,14 +143,12 @@ impl VitalsPoll {
 
     fn clocks(&self) -> WallClocks {
         let (voters, readings) = (self.node.raft.voter_ids(), self.readings());
-        let own = wall_time();
-        #[cfg(test)]
-        let own = WallTime(own.0.saturating_add_signed(self.clock_error_ms.load(Ordering::SeqCst)));
-        let read = |id| readings.get(&id).map(|reading| reading.advance(reading.vitals.wall));
+        let own = self.node.host.clock.wall();
+        let read = |id| readings.get(&id).map(|reading| self.advance(reading, reading.vitals.wall));
         let voters = voters.filter_map(|id| if id == self.node.id() { Some(own) } else { read(id) }).collect();
         let reports = readings.values().filter_map(|reading| Some((reading, reading.vitals.median?)));
         let newest = reports.max_by_key(|(reading, _)| reading.taken_us);
-        WallClocks::new(own, voters, newest.map(|(reading, median)| reading.advance(median)))
+        WallClocks::new(own, voters, newest.map(|(reading, median)| self.advance(reading, median)))
     }
 
     fn missed_here(&self, view: &ClusterAnswer) -> Option<BTreeSet<NodeId>> {
@@ -179,7 +157,20 @@ impl VitalsPoll {
 
     /// One poll may be lost on a busy machine, so a reading may be older than one timeout.
     fn is_fresh(&self, reading: &Reading) -> bool {
-        reading.age() <= self.node.timing.contact() * 2
+        self.age(reading) <= self.node.timing.contact() * 2
+    }
+
+    fn age(&self, reading: &Reading) -> Duration {
+        Duration::from_micros(self.boottime_us().saturating_sub(reading.taken_us))
+    }
+
+    /// The present time on a clock that showed `then` in this reading.
+    fn advance(&self, reading: &Reading, then: WallTime) -> WallTime {
+        WallTime(then.0.saturating_add(millis(self.age(reading))))
+    }
+
+    fn boottime_us(&self) -> u64 {
+        self.node.host.clock.elapsed().boottime_us
     }
 
     fn sync_us(&self) -> Option<u64> {

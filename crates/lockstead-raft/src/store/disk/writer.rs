@@ -13,23 +13,18 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use openraft::storage::IOFlushed;
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
-
 use super::backlog::{Backlog, SledBatch};
 use super::journal::{Journal, Layout, Records};
 use crate::bugs::{self, Bug};
-use crate::store::StoreMetrics;
+use crate::metrics::StoreMetrics;
+use crate::store::backend::{OnFault, Op, Queued};
 use crate::store::change::Change;
 use crate::store::codec::encode_entry;
 use crate::store::tail::{AppendNumber, Tail};
-use crate::types::{Entry, LogId, TypeConfig, Vote};
+use crate::types::Entry;
 
 /// When nothing came for this time, the journal's mark is synced.
 pub(in crate::store) const QUIET: Duration = Duration::from_millis(20);
-
-/// Called once, on a thread of the store, when storage failed. It must not drop the last handle of the log store.
-pub(crate) type OnFault = Box<dyn FnOnce(String) + Send>;
 
 /// What the threads and the handles of the log store share.
 pub(in crate::store) struct Shared {
@@ -62,38 +57,6 @@ impl Shared {
             on_fault(why.clone());
         }
     }
-}
-
-pub(in crate::store) type Done = oneshot::Sender<io::Result<()>>;
-
-/// Something to write.
-pub(in crate::store) enum Op {
-    Append {
-        number: AppendNumber,
-        entries: Vec<Entry>,
-        done: IOFlushed<TypeConfig>,
-    },
-    Vote {
-        vote: Vote,
-        done: Done,
-    },
-    /// `last` is the last log id without the entries from `from` on.
-    Truncate {
-        from: u64,
-        last: Option<LogId>,
-        done: Done,
-    },
-    /// `last` is the last log id without the entries up to `upto`.
-    Purge {
-        upto: LogId,
-        last: Option<LogId>,
-    },
-}
-
-/// Something to write and the room in the queue that it takes.
-pub(in crate::store) struct Queued {
-    pub(in crate::store) op: Op,
-    pub(in crate::store) _room: OwnedSemaphorePermit,
 }
 
 pub(in crate::store) struct Writer {

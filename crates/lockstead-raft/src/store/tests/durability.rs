@@ -16,11 +16,11 @@ use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 
 use super::{SMALL, append, blank, blanks, log_id, no_fault, open, read};
+use crate::metrics::StoreMetrics;
 use crate::store::{
-    LogStore, StoreMetrics,
+    LogStore, OnFault,
     disk::journal::{Medium, PAGE, Segments},
     disk::sled_file::{Disk, SledDisk},
-    disk::writer::OnFault,
 };
 use crate::types::{Entry, TypeConfig, Vote};
 

@@ -10,8 +10,9 @@ use std::time::Duration;
 use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt};
 
 use super::{SMALL, append, batch, blank, blanks, ends, log_id, open, open_with, read};
+use crate::metrics::StoreMetrics;
 use crate::store::{
-    LogStore, StoreMetrics,
+    LogStore,
     disk::journal::{Layout, Medium, PAGE, Segments},
     disk::recovery::open_sled,
     disk::sled_file::Disk,

@@ -9,8 +9,9 @@ use openraft::storage::RaftLogStorageExt;
 use super::journal::{Lagging, TornSegments, copy};
 use super::{SMALL, append, batch, blanks, open, read, try_open};
 use crate::OpenError;
+use crate::metrics::StoreMetrics;
 use crate::store::{
-    LogStore, StoreMetrics,
+    LogStore,
     disk::journal::{Medium, PAGE},
     disk::sled_file::Disk,
 };

@@ -3,12 +3,12 @@
 use openraft::storage::{RaftLogReader, RaftLogStorage};
 
 use super::{append, batch, blank, blanks, ends, log_id, open, open_with, read};
+use crate::host::local_files::disk_bytes;
 use crate::store::{
     change::{Checkpoint, Witness},
     codec::{encode_entry, encode_fact},
     disk::journal::Layout,
     disk::recovery::open_sled,
-    disk_bytes,
     tail::Tail,
 };
 use crate::types::Vote;

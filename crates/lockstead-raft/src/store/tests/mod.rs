@@ -6,10 +6,13 @@ use std::sync::Arc;
 use openraft::EntryPayload;
 use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt};
 
-use super::disk::journal::Layout;
-use super::disk::writer::OnFault;
-use super::{LogStore, StoreMetrics};
+use super::LogStore;
+use super::OnFault;
+use super::disk::DiskLog;
+use super::disk::journal::{Layout, Medium, Segments};
+use super::disk::sled_file::{Disk, SledDisk};
 use crate::OpenError;
+use crate::metrics::StoreMetrics;
 use crate::types::{BatchBytes, Entry, LogId};
 
 mod damage;
@@ -38,6 +41,18 @@ fn blanks(term: u64, indexes: std::ops::Range<u64>) -> Vec<Entry> {
 
 fn batch(term: u64, index: u64, bytes: &[u8]) -> Entry {
     Entry { log_id: log_id(term, index), payload: EntryPayload::Normal(BatchBytes(Arc::from(bytes))) }
+}
+
+impl LogStore {
+    fn open_on(
+        dir: &Path,
+        layout: Layout,
+        metrics: StoreMetrics,
+        on_fault: OnFault,
+        wrap: impl FnOnce(SledDisk, Segments) -> (Box<dyn Disk>, Box<dyn Medium>),
+    ) -> Result<Self, OpenError> {
+        DiskLog::open_on(dir, layout, metrics, on_fault, wrap).map(Self::new)
+    }
 }
 
 fn no_fault() -> OnFault {

@@ -11,6 +11,7 @@ use openraft::storage::{RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine, S
 
 use super::{append, batch, blank, blanks, log_id, open};
 use crate::OpenError;
+use crate::host::Host;
 use crate::identity::ClusterCell;
 use crate::store::{LogStore, Machine, StateMachine, first_snapshot, write_first_snapshot};
 use crate::types::{Entry, LogId, Member, Snapshot, StoredMembership, Vote};
@@ -93,7 +94,7 @@ fn holds(machine: &Machine) -> String {
 }
 
 fn open_machine(dir: &Path, log: &LogStore, cluster: ClusterCell) -> Result<StateMachine, OpenError> {
-    StateMachine::open(&dir.join("snapshots"), log.clone(), cluster)
+    StateMachine::open(Host::real(), &dir.join("snapshots"), log.clone(), cluster)
 }
 
 fn lock(name: &str) -> LockKey {

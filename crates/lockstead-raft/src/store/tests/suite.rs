@@ -5,6 +5,7 @@ use openraft::testing::log::{StoreBuilder, Suite};
 use tempfile::TempDir;
 
 use super::open;
+use crate::host::Host;
 use crate::identity::ClusterCell;
 use crate::store::{LogStore, StateMachine};
 use crate::types::TypeConfig;
@@ -15,7 +16,9 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for Builder {
     async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError<TypeConfig>> {
         let dir = tempfile::tempdir().unwrap();
         let log = open(&dir.path().join("log"));
-        let machine = StateMachine::open(&dir.path().join("snapshots"), log.clone(), ClusterCell::default()).unwrap();
+        let machine =
+            StateMachine::open(Host::real(), &dir.path().join("snapshots"), log.clone(), ClusterCell::default())
+                .unwrap();
         Ok((dir, log, machine))
     }
 }

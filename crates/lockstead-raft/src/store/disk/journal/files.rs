@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 
 use super::Layout;
 use crate::bugs::Bug;
-use crate::host::local_files::{create_whole, paths_with_extension, remove_unfinished, sync_dir};
+use crate::host::Files as _;
+use crate::host::local_files::{LocalFiles, create_whole, sync_dir};
 
 /// Writes to segments, which are numbered from 0. An error is final.
 pub(in crate::store) trait Medium: Send {
@@ -63,7 +64,7 @@ impl SegmentFiles {
                 sync_dir(parent)?;
             }
         }
-        remove_unfinished(dir, "new")?;
+        LocalFiles.remove_unfinished(dir, "new")?;
         Ok(Self { dir: dir.to_owned(), layout })
     }
 
@@ -77,7 +78,7 @@ impl SegmentFiles {
 
     /// How many segments there are, judged by the highest number.
     pub(super) fn count(&self) -> io::Result<usize> {
-        let segments = paths_with_extension(&self.dir, "seg")?;
+        let segments = LocalFiles.list_with_extension(&self.dir, "seg")?;
         Ok(segments.iter().filter_map(|path| path.file_stem()?.to_str()?.parse().ok()).max().unwrap_or(0))
     }
 

@@ -1,0 +1,136 @@
+//! Clocks: the elapsed time that leases are measured by, the wall clock, and a local clock for waits.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use lockstead_core::{LocalTime, WallTime};
+use rustix::time::{ClockId, Timespec, clock_gettime};
+use tokio::time::Instant;
+
+/// The clocks of a machine.
+pub(crate) trait Clock: Send + Sync {
+    /// Reads both clocks of elapsed time.
+    fn elapsed(&self) -> ClockPair;
+
+    /// Reads the wall clock, which may step in both directions.
+    fn wall(&self) -> WallTime;
+}
+
+pub(crate) struct SystemClock;
+
+impl Clock for SystemClock {
+    fn elapsed(&self) -> ClockPair {
+        ClockPair {
+            boottime_us: micros(clock_gettime(ClockId::Boottime)),
+            monotonic_raw_us: micros(clock_gettime(ClockId::MonotonicRaw)),
+        }
+    }
+
+    fn wall(&self) -> WallTime {
+        wall_time()
+    }
+}
+
+/// One reading of a machine's two elapsed clocks, in microseconds from origins of their own.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ClockPair {
+    /// `CLOCK_BOOTTIME`: counts on during suspend, steered by NTP's rate.
+    pub(crate) boottime_us: u64,
+    /// `CLOCK_MONOTONIC_RAW`: the hardware's own rate, stands still during suspend.
+    pub(crate) monotonic_raw_us: u64,
+}
+
+impl ClockPair {
+    /// Microseconds from `earlier` to this reading on the clock that ran slower: what a server may count as passed.
+    pub(crate) fn us_since_at_least(self, earlier: Self) -> u64 {
+        let (boottime_us, monotonic_raw_us) = self.us_since(earlier);
+        boottime_us.min(monotonic_raw_us)
+    }
+
+    /// Microseconds from `earlier` to this reading on the clock that ran faster: what a holder must count as passed.
+    pub(crate) fn us_since_at_most(self, earlier: Self) -> u64 {
+        let (boottime_us, monotonic_raw_us) = self.us_since(earlier);
+        boottime_us.max(monotonic_raw_us)
+    }
+
+    /// Milliseconds from `earlier`, rounded up, on the clock that ran faster.
+    pub(crate) fn ms_since_at_most(self, earlier: Self) -> u64 {
+        self.us_since_at_most(earlier).div_ceil(1_000)
+    }
+
+    fn us_since(self, earlier: Self) -> (u64, u64) {
+        (
+            self.boottime_us.saturating_sub(earlier.boottime_us),
+            self.monotonic_raw_us.saturating_sub(earlier.monotonic_raw_us),
+        )
+    }
+}
+
+fn micros(time: Timespec) -> u64 {
+    let whole_us = u64::try_from(time.tv_sec).unwrap_or(0).saturating_mul(1_000_000);
+    whole_us + u64::try_from(time.tv_nsec).unwrap_or(0) / 1_000
+}
+
+/// This machine's wall clock: for people, for its share in cluster time, and for where fences begin.
+#[must_use]
+pub fn wall_time() -> WallTime {
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    WallTime(millis(since_epoch))
+}
+
+/// A node's own clock for waits and deadlines of requests: milliseconds since the node started.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LocalClock {
+    origin: Instant,
+}
+
+impl LocalClock {
+    pub(crate) fn start() -> Self {
+        Self { origin: Instant::now() }
+    }
+
+    /// The current moment, rounded down.
+    pub(crate) fn now(self) -> LocalTime {
+        LocalTime(millis(self.origin.elapsed()))
+    }
+
+    /// The current moment, rounded up: as an arrival, so that no wait counts as longer than it was.
+    pub(crate) fn arrival(self) -> LocalTime {
+        self.now().plus_ms(1)
+    }
+
+    /// A moment of this clock as tokio's.
+    pub(crate) fn instant(self, time: LocalTime) -> Instant {
+        // Bounded, since an Instant that far away would overflow.
+        self.origin + Duration::from_millis(time.0.min(1 << 40))
+    }
+
+    /// A moment of tokio's clock as this one's, rounded down.
+    pub(crate) fn local(self, instant: Instant) -> LocalTime {
+        LocalTime(millis(instant.saturating_duration_since(self.origin)))
+    }
+}
+
+/// A length of time in milliseconds, rounded down.
+pub(crate) fn millis(length: Duration) -> u64 {
+    u64::try_from(length.as_millis()).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ClockPair;
+
+    #[test]
+    fn servers_count_the_slower_clock_and_holders_the_faster() {
+        let before = ClockPair { boottime_us: 1_000, monotonic_raw_us: 500 };
+        let suspended = ClockPair { boottime_us: 9_001, monotonic_raw_us: 2_500 };
+        assert_eq!(suspended.us_since_at_least(before), 2_000);
+        assert_eq!(suspended.us_since_at_most(before), 8_001);
+        assert_eq!(suspended.ms_since_at_most(before), 9, "rounded up");
+    }
+
+    #[test]
+    fn a_clock_that_steps_back_counts_as_no_time() {
+        let later = ClockPair { boottime_us: 10, monotonic_raw_us: 10 };
+        assert_eq!(ClockPair::default().us_since_at_most(later), 0);
+    }
+}

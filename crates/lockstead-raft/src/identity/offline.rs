@@ -1,0 +1,102 @@
+//! Access to a data directory without a running replica, as checks and recovery need it. It uses the real file system.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use lockstead_core::ClusterId;
+
+use super::stored::{JoinState, Stored, read, write};
+use super::{
+    FILE, HOME_PREFIX, Identity, LOG_DIR, OWN_DIR, SNAPSHOT_DIR, SetClusterError, is_used, make_home, migrate,
+};
+use crate::error::OpenError;
+use crate::host::local_files::{LocalFiles, check_private, sync_dir};
+use crate::host::{Files as _, Host};
+
+/// Whether a data directory has been a node's: one that has is never founded, restored or joined anew.
+#[must_use]
+pub fn has_node(data_dir: &Path) -> bool {
+    data_dir.join(OWN_DIR).join(FILE).exists() || data_dir.join(FILE).exists()
+}
+
+/// A place for the log and the snapshots of a lineage, in the data directory.
+#[derive(Debug)]
+pub(crate) struct LogHome {
+    name: String,
+    pub(crate) snapshot_dir: PathBuf,
+}
+
+impl Identity {
+    /// Takes a data directory that has a node, whichever, without a start; `None` if there is none. Blocks.
+    ///
+    /// # Errors
+    /// As [`Identity::open_on`].
+    pub(crate) fn reopen(data_dir: &Path) -> Result<Option<Self>, OpenError> {
+        let own_dir = data_dir.join(OWN_DIR);
+        match check_private(&own_dir) {
+            Err(OpenError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {}
+            checked => checked?,
+        }
+        let data_dir = if migrate::pending(data_dir)?.is_some() { data_dir } else { &own_dir };
+        let file = data_dir.join(FILE);
+        let Some(Stored { node_id, .. }) = Stored::find(&LocalFiles, &file)? else { return Ok(None) };
+        let lock = LocalFiles.lock(data_dir, node_id)?;
+        let stored = read(&Host::real(), data_dir, node_id)?;
+        Self::from_stored(Arc::new(LocalFiles), &stored, data_dir, lock)
+            .map(Some)
+            .map_err(|why| OpenError::Damaged { file, why })
+    }
+
+    /// Moves the files of the first release to their place, which [`Identity::reopen`] does not do. Blocks.
+    ///
+    /// # Errors
+    /// As [`Identity::open_on`].
+    pub(crate) fn migrated(self, data_dir: &Path) -> Result<Option<Self>, OpenError> {
+        if self.dir != data_dir {
+            return Ok(Some(self));
+        }
+        drop(self);
+        migrate::run(data_dir, None)?;
+        Self::reopen(data_dir)
+    }
+
+    /// Makes a place for another lineage, beside the present one; what an interrupted call left is removed. Blocks.
+    ///
+    /// # Errors
+    /// [`OpenError::Io`].
+    pub(crate) fn prepare_home(&self, cluster: ClusterId) -> Result<LogHome, OpenError> {
+        self.remove_unused_homes().map_err(OpenError::at(&self.dir))?;
+        let name = format!("{HOME_PREFIX}{cluster}");
+        let dir = self.dir.join(&name);
+        make_home(&LocalFiles, &dir)?;
+        sync_dir(&dir).and_then(|()| sync_dir(&self.dir)).map_err(OpenError::at(&self.dir))?;
+        Ok(LogHome { name, snapshot_dir: dir.join(SNAPSHOT_DIR) })
+    }
+
+    /// A home with an empty log was never moved to.
+    fn remove_unused_homes(&self) -> io::Result<()> {
+        for item in std::fs::read_dir(&self.dir)? {
+            let item = item?;
+            let is_home = item.file_name().to_string_lossy().starts_with(HOME_PREFIX);
+            if is_home
+                && self.home.as_deref() != item.file_name().to_str()
+                && !is_used(&LocalFiles, &item.path().join(LOG_DIR))?
+            {
+                std::fs::remove_dir_all(item.path())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes this node the founder of another lineage that lies in `home`, durably and in one step. Blocks.
+    ///
+    /// # Errors
+    /// [`SetClusterError::Io`].
+    pub(crate) fn move_to(&self, home: LogHome, cluster: ClusterId) -> Result<(), SetClusterError> {
+        let part = JoinState { founder: true, ..JoinState::default() };
+        let stored = Stored { home: Some(home.name), ..self.stored(Some(cluster), part) };
+        write(&LocalFiles, &self.dir, &stored)
+            .map_err(|source| SetClusterError::Io { path: self.dir.join(FILE), source })
+    }
+}
