@@ -5,18 +5,18 @@
 mod linger;
 mod local;
 mod queue;
+mod quorum;
 mod restating;
 mod task;
-mod verdict;
 
 use std::sync::Arc;
 
 use lockstead_core::HoldOff;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 
 pub(crate) use self::local::{DRAIN_GRACE, LocalLeader, Undecided};
-pub(crate) use self::queue::Decision;
-use self::queue::{Inbox, LeaderQueue};
+pub(crate) use self::queue::{Decision, Inbox, LeaderQueue, Note, QueuedRequest, pair};
+pub(crate) use self::quorum::{Confirmation, Quorum, RaftQuorum, Verdict};
 pub(crate) use self::restating::RestatingRule;
 use self::task::LeaderTask;
 use crate::consensus::{Term, TermEnd};
@@ -25,12 +25,10 @@ use crate::identity::Identity;
 use crate::node::Node;
 use crate::vitals::VitalsPoll;
 
-/// The most requests that wait for the task; beyond it their senders wait.
-const QUEUE_MAX: usize = 16_384;
-
 /// Runs a [`LeaderTask`] in each term in which this node leads.
 pub(crate) struct Leading {
     pub(crate) node: Arc<Node>,
+    pub(crate) quorum: Box<dyn Quorum>,
     pub(crate) vitals: Arc<VitalsPoll>,
     pub(crate) restating: RestatingRule,
 }
@@ -69,15 +67,13 @@ impl Leading {
     }
 
     async fn decide(&self, term: Term, queue: &watch::Sender<Option<LeaderQueue>>) -> TermEnd {
-        let (requests_in, requests) = mpsc::channel(QUEUE_MAX);
-        let (notes_in, notes) = mpsc::unbounded_channel();
-        let number = term.number();
-        let mut task = match LeaderTask::open(self, term, Inbox { requests, notes }).await {
+        let (open_queue, inbox) = LeaderQueue::new(term.number());
+        let mut task = match LeaderTask::open(self, term, inbox).await {
             Ok(task) => task,
             Err(end) => return end,
         };
         self.announce_hold_off();
-        queue.send_replace(Some(LeaderQueue { term: number, requests: requests_in, notes: notes_in }));
+        queue.send_replace(Some(open_queue));
         let end = task.serve().await;
         queue.send_replace(None);
         task.close();

@@ -13,8 +13,10 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use lockstead_core::{Caller, GiveBack, LocalTime, LockKey, Op, Outcome, RequestNumber, Waits};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::bugs::Bug;
 use crate::host::ClockPair;
+
+/// The most requests in the queue. Further callers wait for a slot.
+const QUEUE_MAX: usize = 16_384;
 
 const QUEUED: u8 = 0;
 const LOGGED: u8 = 1;
@@ -29,6 +31,12 @@ pub(crate) struct LeaderQueue {
 }
 
 impl LeaderQueue {
+    /// Makes both ends of the queue for one term.
+    pub(crate) fn new(term: u64) -> (Self, Inbox) {
+        let ((requests_in, requests), (notes_in, notes)) = (mpsc::channel(QUEUE_MAX), mpsc::unbounded_channel());
+        (Self { term, requests: requests_in, notes: notes_in }, Inbox { requests, notes })
+    }
+
     /// Sends a note to the task. It is lost if the term has just ended, and no note matters beyond its term.
     pub(crate) fn tell(&self, note: Note) {
         let _ = self.notes.send(note);
@@ -172,9 +180,6 @@ impl AnswerReceiver {
 impl Drop for AnswerReceiver {
     fn drop(&mut self) {
         let Some(mut reply) = self.reply.take() else { return };
-        if Bug::DeadWaiterGranted.is_on() {
-            return;
-        }
         reply.close();
         let note = match reply.try_recv() {
             Ok(Delivery::Decided(decision)) => {

@@ -18,21 +18,17 @@ use lockstead_core::{
     Arbiter, Caller, Drain, GiveBack, LeaseClock, LeaseTime, Limits, LocalTime, LockKey, Now, Op, Request,
     RequestNumber,
 };
-use openraft::ReadPolicy;
-use openraft::impls::ProgressResponder;
 use tokio::task::yield_now;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Leading;
 use super::linger::Linger;
 use super::queue::{AnswerSender, Decision, Delivery, Inbox, Note, QueuedRequest};
+use super::quorum::{Confirmation, Quorum, Verdict};
 use super::restating::RestatingRule;
-use super::verdict::{Verdict, verdict};
-use crate::bugs::{self, Bug};
-use crate::consensus::{Term, TermEnd, last_quorum_ack};
+use crate::consensus::{Term, TermEnd};
 use crate::host::{ClockPair, Tokens};
 use crate::node::Node;
-use crate::types::{BatchBytes, TypeConfig};
 use crate::vitals::VitalsPoll;
 
 /// How long to wait before another quorum round is asked for after one that failed.
@@ -48,6 +44,7 @@ const LET_OTHERS_SEND_MAX: Duration = Duration::from_micros(500);
 /// The task of one term.
 pub(crate) struct LeaderTask<'a> {
     node: &'a Node,
+    quorum: &'a dyn Quorum,
     vitals: &'a VitalsPoll,
     restating: &'a RestatingRule,
     /// The most lease time earned between two quorum answers.
@@ -81,12 +78,11 @@ impl<'a> LeaderTask<'a> {
     /// clock's origin is read.
     pub(crate) async fn open(leading: &'a Leading, mut term: Term, inbox: Inbox) -> Result<Self, TermEnd> {
         let node = &leading.node;
-        while !Bug::LeadsTooEarly.is_on() {
-            let round = node.raft.ensure_linearizable(ReadPolicy::ReadIndex);
-            match term.while_leading(round).await? {
-                Ok(read) if **read.committed_leader_id() == term.number() => break,
-                Ok(_) => return Err(TermEnd::TermLost),
-                Err(why) => tracing::debug!(term = term.number(), %why, "no quorum round yet"),
+        loop {
+            match term.while_leading(leading.quorum.catch_up(term.number())).await? {
+                Confirmation::Confirmed => break,
+                Confirmation::OtherTerm => return Err(TermEnd::TermLost),
+                Confirmation::Failed(why) => tracing::debug!(term = term.number(), %why, "no quorum round yet"),
             }
             term.while_leading(sleep(QUORUM_RETRY)).await?;
         }
@@ -100,13 +96,9 @@ impl<'a> LeaderTask<'a> {
     }
 
     fn start(leading: &'a Leading, term: Term, inbox: Inbox) -> Self {
-        let Leading { node, vitals, restating } = leading;
+        let Leading { node, quorum, vitals, restating } = leading;
         let clocks = node.host.clock.elapsed();
-        let base = node.machine.with(|state| {
-            assert!(state.is_complete(), "a leader that applied all committed entries has passed built_at");
-            state.table.time()
-        });
-        let base = if Bug::LeaseRestarts.is_on() { LeaseTime(0) } else { base };
+        let base = quorum.committed_time();
         let config = &node.config;
         let limits = Limits {
             locks_max: config.locks_max,
@@ -121,6 +113,7 @@ impl<'a> LeaderTask<'a> {
             arbiter: Arbiter::new(term.number(), limits),
             clock: LeaseClock::start(base, 0, gap_max_us),
             node,
+            quorum: &**quorum,
             vitals,
             restating,
             gap_max,
@@ -167,7 +160,6 @@ impl<'a> LeaderTask<'a> {
                 }
             }
             None if drain.answers.is_empty() => {}
-            None if Bug::StaleDenial.is_on() => self.deliver(drain),
             None => {
                 self.quorum_round().await?;
                 self.deliver(drain);
@@ -275,9 +267,7 @@ impl<'a> LeaderTask<'a> {
         if request.sender.is_withdrawn() {
             return;
         }
-        let QueuedRequest { number, arrived, ends, mut by, mut op, sender } = request;
-        let is_known = |by: &Caller| self.node.machine.with(|state| state.table.keys().of_caller(by).is_some());
-        bugs::on_arrival(&mut by, &mut op, is_known);
+        let QueuedRequest { number, arrived, ends, by, op, sender } = request;
         self.senders.insert(number, (sender, op.acquired_lock().cloned()));
         self.arbiter.submit(Request { number, arrived, ends, by, op });
     }
@@ -313,9 +303,6 @@ impl<'a> LeaderTask<'a> {
     }
 
     fn submit_give_back(&mut self, give_back: GiveBack) {
-        if Bug::DeadWaiterGranted.is_on() {
-            return;
-        }
         let now = self.node.local_clock.now();
         // Numbers from the top down cannot meet those of requests, which count from 1 up.
         self.notes_numbered += 1;
@@ -341,12 +328,8 @@ impl<'a> LeaderTask<'a> {
     fn decide(&mut self) -> Drain {
         loop {
             let drain = self.decide_once();
-            if Bug::WithdrawnProposed.is_on() {
-                // Long enough for a request to be withdrawn in between now and then.
-                std::thread::sleep(bugs::PROPOSE_LAG);
-            }
             let withdrawn = self.mark_logged(&drain);
-            if withdrawn.is_empty() || Bug::WithdrawnProposed.is_on() {
+            if withdrawn.is_empty() {
                 return drain;
             }
             // Nothing was proposed yet, so what was decided together with a request that is gone is decided again.
@@ -395,36 +378,18 @@ impl<'a> LeaderTask<'a> {
         let clocks = self.node.host.clock.elapsed();
         self.elapsed_us += clocks.us_since_at_least(self.clocks);
         self.clocks = clocks;
-        let (quorum_age, sole_voter) = last_quorum_ack(&self.node.raft);
+        let (quorum_age, sole_voter) = self.quorum.last_ack();
         let quorum_age_us = quorum_age.map(|age| u64::try_from(age.as_micros()).unwrap_or(u64::MAX));
-        let issued = self.clock.issue(ClockReading { elapsed_us: self.elapsed_us, quorum_age_us, sole_voter });
-        if Bug::LeaseRestarts.is_on() || Bug::LeadsTooEarly.is_on() {
-            // Either clock starts behind the table, whose time never falls.
-            return self.node.machine.with(|state| state.table.time()).max(issued);
-        }
-        issued
+        self.clock.issue(ClockReading { elapsed_us: self.elapsed_us, quorum_age_us, sole_voter })
     }
 
     // ---- what makes a decision stand
 
     async fn propose(&mut self, batch: Vec<u8>) -> Result<Proposal, TermEnd> {
         let started = Instant::now();
-        let (responder, answer) = ProgressResponder::<TypeConfig, _>::complete_only();
-        let write = self.node.raft.write(BatchBytes(batch.into()));
-        write.with_leader(self.term.committed()).responder(responder).await?;
-        let answer = if Bug::BatchGivenUp.is_on() {
-            let Ok(answer) = self.hold(timeout(bugs::BATCH_PATIENCE, answer)).await? else {
-                return Ok(Proposal::Refused);
-            };
-            answer
-        } else {
-            self.hold(answer).await?
-        };
+        let verdict = self.hold(self.quorum.propose(self.term.committed(), batch)).await??;
         self.node.metrics.commit_seconds.observe(started.elapsed().as_secs_f64());
-        let Ok(answer) = answer else {
-            return Err(TermEnd::Fatal("openraft dropped a batch without an answer".to_owned()));
-        };
-        match verdict(&answer.map(|response| response.data)) {
+        match verdict {
             Verdict::Applied => {
                 self.last_batch = Instant::now();
                 Ok(Proposal::Applied)
@@ -448,12 +413,11 @@ impl<'a> LeaderTask<'a> {
 
     /// Returns once a quorum has answered in this term to a round asked for after this call.
     async fn quorum_round(&mut self) -> Result<(), TermEnd> {
-        let node = self.node;
         loop {
-            match self.hold(node.raft.get_read_linearizer(ReadPolicy::ReadIndex)).await? {
-                Ok(round) if **round.read_log_id().committed_leader_id() == self.term.number() => return Ok(()),
-                Ok(_) => return Err(TermEnd::TermLost),
-                Err(why) => tracing::debug!(term = self.term.number(), %why, "no quorum round"),
+            match self.hold(self.quorum.confirm(self.term.number())).await? {
+                Confirmation::Confirmed => return Ok(()),
+                Confirmation::OtherTerm => return Err(TermEnd::TermLost),
+                Confirmation::Failed(why) => tracing::debug!(term = self.term.number(), %why, "no quorum round"),
             }
             self.hold(sleep(QUORUM_RETRY)).await?;
         }
@@ -487,12 +451,9 @@ impl<'a> LeaderTask<'a> {
             let Some((sender, lock)) = self.senders.remove(&answer.number) else {
                 continue;
             };
-            let proposed_all_the_same = Bug::WithdrawnProposed.is_on() && sender.is_withdrawn();
             let decision = Decision { outcome: answer.outcome, waited_ms: answer.waited_ms, decided_at };
             let Err(Delivery::Decided(unread)) = sender.deliver(Delivery::Decided(decision)) else { continue };
-            if let Some(give_back) = lock.and_then(|lock| unread.outcome.give_back(&lock))
-                && !proposed_all_the_same
-            {
+            if let Some(give_back) = lock.and_then(|lock| unread.outcome.give_back(&lock)) {
                 self.submit_give_back(give_back);
             }
         }

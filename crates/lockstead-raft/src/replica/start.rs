@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::Replica;
-use crate::bugs;
+use crate::bugs::Bug;
 use crate::config::ReplicaConfig;
 use crate::consensus::{
     Contacts, Elections, LeaderContact, MayVote, MayVoteTask, Raft, RaftHandle, Timing, member, start_raft,
@@ -21,12 +21,12 @@ use crate::error::{OpenError, StopReason, stop};
 use crate::health::Health;
 use crate::host::{Host, Listener, LocalClock};
 use crate::identity::{Identity, migrate};
-use crate::leader::{Leading, LocalLeader, RestatingRule};
+use crate::leader::{Leading, LocalLeader, Quorum, RaftQuorum, RestatingRule};
 use crate::lifecycle::Founder;
 use crate::members::Members;
 use crate::metrics::ReplicaMetrics;
 use crate::node::{DataDir, Node};
-use crate::peer::{CallLinks, Dialer, NodeCard, PeerNetworkFactory, PeerServer, PeerVerdict, Position};
+use crate::peer::{CallLinks, Dialer, NodeCard, PeerNetworkFactory, PeerServer, PeerVerdict, Position, RaftPort};
 use crate::requests::Requests;
 use crate::snapshots::Snapshots;
 use crate::store::{LogStore, StateMachine};
@@ -48,33 +48,43 @@ impl Replica {
     #[inline(never)]
     fn open_boxed(config: ReplicaConfig, listener: TcpListener) -> BoxFuture<'static, Result<Arc<Self>, OpenError>> {
         Box::pin(async {
-            bugs::read()?;
+            let bug = Bug::from_env()?;
             let (host, data_dir, node_id) = (Host::real(), config.data_dir.clone(), config.node_id);
             host.unblock(move || migrate(&data_dir, node_id)).await.expect(NOT_CANCELLED)?;
-            Self::open_on(host, config, Box::new(listener)).await
+            Self::open_on(host, bug, config, Box::new(listener)).await
         })
     }
 
     /// Starts a replica on any host. Its data directory must be in today's layout, or missing.
     pub(crate) async fn open_on(
         host: Host,
+        bug: Option<Bug>,
         config: ReplicaConfig,
         listener: Box<dyn Listener>,
     ) -> Result<Arc<Self>, OpenError> {
+        let host = match bug {
+            Some(bug) => bug.wrap_host(host),
+            None => host,
+        };
         let node = open_node(host, config).await?;
         check_not_moved(&node)?;
-        Ok(Self::start(Arc::new(node), listener))
+        Ok(Self::start(Arc::new(node), bug, listener))
     }
 
-    fn start(node: Arc<Node>, listener: Box<dyn Listener>) -> Arc<Self> {
+    fn start(node: Arc<Node>, bug: Option<Bug>, listener: Box<dyn Listener>) -> Arc<Self> {
         // Polls also go to learners, whose view of this node may be stale and must not keep it from voting. So the
         // polls get a dialer that ignores what peers say about this node.
         let poll_dialer = dialer(&node.host, &node.config, &node.identity, node.card, |_, _| {});
         let poll_links = CallLinks::new(poll_dialer, node.tasks.clone(), node.stopping.clone());
         let vitals = Arc::new(VitalsPoll::new(node.clone(), poll_links));
         let restating = RestatingRule::new(node.log.clone(), node.config.tail_bytes_max);
-        let (queue_in, queue) = watch::channel(None);
-        let leading = Leading { node: node.clone(), vitals: vitals.clone(), restating: restating.clone() };
+        let (queue_in, mut queue) = watch::channel(None);
+        let mut quorum: Box<dyn Quorum> =
+            Box::new(RaftQuorum { raft: node.raft.clone(), machine: node.machine.clone() });
+        if let Some(bug) = bug {
+            (queue, quorum) = (bug.wrap_queue(queue, &node), bug.wrap_quorum(quorum, &node));
+        }
+        let leading = Leading { node: node.clone(), quorum, vitals: vitals.clone(), restating: restating.clone() };
         let leader = Arc::new(LocalLeader::new(node.clone(), queue, restating));
         let requests = Arc::new(Requests::new(node.clone(), leader.clone()));
         let replica = Arc::new(Self {
@@ -88,13 +98,16 @@ impl Replica {
             requests,
         });
         let port = start_consensus(&replica.node);
-        replica.serve_peers(port, listener);
+        match bug {
+            Some(bug) => replica.serve_peers(bug.wrap_follower(port, &replica.node), listener),
+            None => replica.serve_peers(port, listener),
+        }
         replica.node.spawn(leading.run(queue_in));
         replica.start_tasks();
         replica
     }
 
-    fn serve_peers(self: &Arc<Self>, raft: RaftHandle, listener: Box<dyn Listener>) {
+    fn serve_peers(self: &Arc<Self>, raft: impl RaftPort, listener: Box<dyn Listener>) {
         let Node { host, dialer, config, tasks, stopping, .. } = &*self.node;
         let (seen, tls) = (dialer.seen_starts(), config.tls.clone());
         PeerServer {

@@ -12,7 +12,6 @@ use tokio::sync::{Semaphore, oneshot};
 use super::backend::{Done, LogBackend, Op, Queued};
 use super::change::Witness;
 use super::tail::Tail;
-use crate::bugs::{self, Bug};
 use crate::types::{Entry, LogId, TypeConfig, Vote};
 
 /// Bytes that one call of replication reads, at most (but one entry at least).
@@ -79,7 +78,8 @@ impl LogStore {
         Ok(self.read(index, index.saturating_add(1), u64::MAX)?.first().map(|entry| entry.log_id))
     }
 
-    fn read(&self, start: u64, end: u64, bytes_max: u64) -> io::Result<Vec<Entry>> {
+    /// Reads the entries from `start` up to, but without, `end`. It stops early at `bytes_max`, but reads one at least.
+    pub(crate) fn read(&self, start: u64, end: u64, bytes_max: u64) -> io::Result<Vec<Entry>> {
         loop {
             let plan = self.backend.tail().plan(start, end, bytes_max);
             if plan.cold.is_empty() {
@@ -183,7 +183,6 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
         let bytes = entries.iter().map(|entry| u64::from(super::codec::entry_bytes(entry))).sum();
-        let callback = if Bug::AckBeforeSync.is_on() { bugs::acknowledge(callback) } else { callback };
         self.submit(bytes, |tail| Ok(Op::Append { number: tail.append(&entries)?, entries, done: callback })).await
     }
 

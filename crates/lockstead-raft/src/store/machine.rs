@@ -20,7 +20,6 @@ use openraft::{EntryPayload, OptionalSend};
 
 use super::LogStore;
 use super::snapshot::{Contents, SnapshotFiles, StoredSnapshot};
-use crate::bugs::{self, Bug};
 use crate::error::OpenError;
 use crate::feed::Feed;
 use crate::host::Host;
@@ -283,19 +282,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     where
         Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
-        while let Some((mut entry, responder)) = entries.try_next().await? {
-            // Only the node that proposed an entry has somebody to answer; the faults are those of the others.
-            let foreign = responder.is_none();
-            if foreign && Bug::LeadsTooEarly.is_on() {
-                tokio::time::sleep(bugs::until_applying(tokio::time::Instant::now())).await;
-            }
-            if foreign && (Bug::RequestIdForgotten.is_on() || Bug::RevocationForgotten.is_on()) {
-                entry = bugs::forgetful(entry);
-            }
+        while let Some((entry, responder)) = entries.try_next().await? {
             let applied = self.lock().apply(entry)?;
-            if foreign && Bug::FollowerExpires.is_on() {
-                bugs::end_by_own_clock(&mut self.lock().table, tokio::time::Instant::now());
-            }
             if let Some(responder) = responder {
                 responder.send(applied);
             }

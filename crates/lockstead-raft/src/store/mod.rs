@@ -22,14 +22,13 @@ mod tail;
 #[cfg(test)]
 mod tests;
 
-#[cfg(test)]
-pub(crate) use backend::{LogBackend, Op as LogOp, Queued};
-pub(crate) use backend::{LogStorage, OnFault};
+pub(crate) use backend::{LogBackend, LogStorage, OnFault, Op as LogOp, Queued};
 pub(crate) use disk::DiskLog;
+pub(crate) use disk::journal::{Layout, Medium};
+pub(crate) use disk::sled_file::Disk;
 pub(crate) use first::{first_snapshot, write_first_snapshot};
 pub(crate) use log_store::LogStore;
 pub(crate) use machine::{Machine, StateMachine, check_entries, check_snapshot};
-#[cfg(test)]
 pub(crate) use tail::Tail;
 
 /// What an entry of ours takes in the log beside its records, in bytes.

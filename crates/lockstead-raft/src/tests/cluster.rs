@@ -126,7 +126,7 @@ impl Cluster {
     async fn open(&mut self, config: ReplicaConfig, listener: TcpListener) -> Result<Arc<Replica>, OpenError> {
         let clock = Arc::new(WrongClock::default());
         self.clocks.insert(config.node_id.unwrap(), clock.clone());
-        Replica::open_on(Host { clock, ..Host::real() }, config, Box::new(listener)).await
+        Replica::open_on(Host { clock, ..Host::real() }, None, config, Box::new(listener)).await
     }
 
     /// Makes a node's wall clock wrong until the node restarts.

@@ -174,7 +174,7 @@ async fn a_cluster_takes_time_randomness_sockets_and_files_from_its_hosts_alone(
             log: Arc::new(NoDisk),
             frame_budget: Arc::new(Semaphore::new(1 << 20)),
         };
-        nodes.push(Replica::open_on(host, config, Box::new(listener)).await.unwrap());
+        nodes.push(Replica::open_on(host, None, config, Box::new(listener)).await.unwrap());
     }
     nodes[0].found(3).await.unwrap();
     for node in &nodes[1..] {

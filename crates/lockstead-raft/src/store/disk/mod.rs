@@ -38,7 +38,7 @@ impl LogStorage for DiskLog {
 
 impl DiskLog {
     /// Opens a log with a journal of this size. `wrap` may put the caller's own code around the files' writes and syncs.
-    pub(super) fn open_on(
+    pub(crate) fn open_on(
         dir: &Path,
         layout: Layout,
         metrics: StoreMetrics,

@@ -4,10 +4,8 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
-use crate::bugs::Bug;
-
 /// Makes everything inserted so far durable: [`Disk::flush`], then [`Disk::sync`]. An error of either is final.
-pub(in crate::store) trait Disk: Send {
+pub(crate) trait Disk: Send {
     /// Hands everything inserted so far to the system.
     fn flush(&mut self) -> io::Result<()>;
 
@@ -16,7 +14,7 @@ pub(in crate::store) trait Disk: Send {
 }
 
 /// sled's database and a descriptor of our own on its file.
-pub(in crate::store) struct SledDisk {
+pub(crate) struct SledDisk {
     db: sled::Db,
     file: File,
 }
@@ -33,9 +31,6 @@ impl Disk for SledDisk {
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        if Bug::NoSync.is_on() {
-            return Ok(());
-        }
         self.file.sync_data()
     }
 }

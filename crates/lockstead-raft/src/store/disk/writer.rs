@@ -15,7 +15,6 @@ use std::time::{Duration, Instant};
 
 use super::backlog::{Backlog, SledBatch};
 use super::journal::{Journal, Layout, Records};
-use crate::bugs::{self, Bug};
 use crate::metrics::StoreMetrics;
 use crate::store::backend::{OnFault, Op, Queued};
 use crate::store::change::Change;
@@ -103,10 +102,6 @@ impl Writer {
     }
 
     fn serve(&mut self, first: Queued, queue: &Receiver<Queued>) {
-        // What was acknowledged lies in memory only, meanwhile. A vote would come too late for any election.
-        if Bug::AckBeforeSync.is_on() && matches!(first.op, Op::Append { .. }) {
-            std::thread::sleep(bugs::WRITE_LAG);
-        }
         let mut group = Vec::new();
         for queued in std::iter::once(first).chain(queue.try_iter()) {
             let cut = matches!(queued.op, Op::Truncate { .. });

@@ -6,12 +6,11 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use super::Layout;
-use crate::bugs::Bug;
 use crate::host::Files as _;
 use crate::host::local_files::{LocalFiles, create_whole, sync_dir};
 
 /// Writes to segments, which are numbered from 0. An error is final.
-pub(in crate::store) trait Medium: Send {
+pub(crate) trait Medium: Send {
     /// Takes the next segment.
     fn add(&mut self, segment: File);
 
@@ -23,7 +22,7 @@ pub(in crate::store) trait Medium: Send {
 }
 
 /// Segments as files.
-pub(in crate::store) struct Segments(Vec<File>);
+pub(crate) struct Segments(Vec<File>);
 
 impl Segments {
     pub(in crate::store) fn new(segments: Vec<File>) -> Self {
@@ -41,9 +40,6 @@ impl Medium for Segments {
     }
 
     fn sync(&mut self, slot: usize) -> io::Result<()> {
-        if Bug::NoSync.is_on() {
-            return Ok(());
-        }
         self.0[slot].sync_data()
     }
 }

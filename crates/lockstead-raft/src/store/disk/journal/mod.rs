@@ -29,7 +29,8 @@ mod scan;
 mod tests;
 
 pub(in crate::store) use append::Journal;
-pub(in crate::store) use files::{Medium, SegmentFiles, Segments};
+pub(in crate::store) use files::SegmentFiles;
+pub(crate) use files::{Medium, Segments};
 #[cfg(test)]
 pub(in crate::store) use format::PAGE;
 pub(in crate::store) use records::Records;
@@ -37,7 +38,7 @@ pub(in crate::store) use scan::{Found, scan};
 
 /// How large a journal is.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::store) struct Layout {
+pub(crate) struct Layout {
     /// Bytes of a segment, a multiple of [`format::PAGE`].
     pub(in crate::store) segment_bytes: usize,
     /// Segments made at the start.
@@ -48,7 +49,7 @@ pub(in crate::store) struct Layout {
 
 impl Layout {
     /// 16 MiB, 32 MiB when sled lags: no more than that is ever ahead of sled, on disk or in memory.
-    pub(in crate::store) const STANDARD: Self = Self { segment_bytes: 8 << 20, segments_min: 2, segments_max: 4 };
+    pub(crate) const STANDARD: Self = Self { segment_bytes: 8 << 20, segments_min: 2, segments_max: 4 };
 
     /// The most bytes that one entry may take.
     pub(in crate::store) fn entry_bytes_max(self) -> usize {

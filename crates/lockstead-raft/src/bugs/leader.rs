@@ -1,0 +1,80 @@
+//! Bugs of a leader, planted between its task and Raft.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use futures::future::{BoxFuture, ready};
+use lockstead_core::{Batch, LeaseTime};
+use openraft::EntryPayload;
+use tokio::time::{Instant, timeout};
+
+use super::Bug;
+use crate::consensus::TermEnd;
+use crate::leader::{Confirmation, Quorum, Verdict};
+use crate::node::Node;
+use crate::types::CommittedLeaderId;
+
+/// The time after which [`Bug::BatchGivenUp`] gives an entry up.
+const PATIENCE: Duration = Duration::from_millis(150);
+
+pub(super) struct FaultyQuorum {
+    bug: Bug,
+    real: Box<dyn Quorum>,
+    node: Arc<Node>,
+    /// The moment at which a lease clock that restarted at zero would reach the table's time.
+    clock_caught_up: Mutex<Instant>,
+}
+
+impl FaultyQuorum {
+    pub(super) fn new(bug: Bug, real: Box<dyn Quorum>, node: Arc<Node>) -> Self {
+        Self { bug, real, node, clock_caught_up: Mutex::new(Instant::now()) }
+    }
+
+    /// The latest lease time in the log. The entries that this node has not applied yet will move the table up to it.
+    fn logged_time(&self) -> LeaseTime {
+        let (applied, time) = self.node.machine.with(|state| (state.applied_index(), state.table.time()));
+        let entries = self.node.log.read(applied + 1, u64::MAX, u64::MAX).unwrap_or_default();
+        let times = entries.iter().filter_map(|entry| match &entry.payload {
+            EntryPayload::Normal(bytes) => Batch::decode(&bytes.0).ok().map(|batch| batch.time),
+            EntryPayload::Blank | EntryPayload::Membership(_) => None,
+        });
+        times.fold(time, Ord::max)
+    }
+}
+
+impl Quorum for FaultyQuorum {
+    fn catch_up(&self, term: u64) -> BoxFuture<'_, Confirmation> {
+        match self.bug {
+            Bug::LeadsTooEarly => Box::pin(ready(Confirmation::Confirmed)),
+            _ => self.real.catch_up(term),
+        }
+    }
+
+    fn committed_time(&self) -> LeaseTime {
+        let time = if self.bug == Bug::LeadsTooEarly { self.logged_time() } else { self.real.committed_time() };
+        *self.clock_caught_up.lock().unwrap_or_else(PoisonError::into_inner) =
+            Instant::now() + Duration::from_millis(time.0);
+        time
+    }
+
+    fn confirm(&self, term: u64) -> BoxFuture<'_, Confirmation> {
+        match self.bug {
+            Bug::StaleDenial => Box::pin(ready(Confirmation::Confirmed)),
+            _ => self.real.confirm(term),
+        }
+    }
+
+    fn propose(&self, term: CommittedLeaderId, entry: Vec<u8>) -> BoxFuture<'_, Result<Verdict, TermEnd>> {
+        let verdict = self.real.propose(term, entry);
+        match self.bug {
+            Bug::BatchGivenUp => Box::pin(async { timeout(PATIENCE, verdict).await.unwrap_or(Ok(Verdict::Refused)) }),
+            _ => verdict,
+        }
+    }
+
+    fn last_ack(&self) -> (Option<Duration>, bool) {
+        let is_behind = Instant::now() < *self.clock_caught_up.lock().unwrap_or_else(PoisonError::into_inner);
+        // Lease time stands still without acknowledgements.
+        if self.bug == Bug::LeaseRestarts && is_behind { (None, false) } else { self.real.last_ack() }
+    }
+}

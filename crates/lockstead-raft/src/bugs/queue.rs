@@ -1,0 +1,98 @@
+//! Bugs in the handling of requests, planted in a relay in front of the leader task's queue.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use lockstead_core::jobs::RunResult;
+use lockstead_core::{Caller, Extent, Op, Share, Terms};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::Bug;
+use crate::leader::{Inbox, LeaderQueue, Note, QueuedRequest, pair};
+use crate::node::Node;
+
+/// The time by which [`Bug::WithdrawnProposed`] delays a withdrawal.
+const WITHDRAWAL_LAG: Duration = Duration::from_millis(2);
+
+pub(super) struct Relay {
+    pub(super) bug: Bug,
+    pub(super) node: Arc<Node>,
+}
+
+impl Relay {
+    /// Offers a queue of its own in `shown`, whenever `real` offers one.
+    pub(super) async fn run(
+        self,
+        mut real: watch::Receiver<Option<LeaderQueue>>,
+        shown: watch::Sender<Option<LeaderQueue>>,
+    ) {
+        while real.changed().await.is_ok() {
+            let Some(queue) = real.borrow_and_update().clone() else { continue };
+            let (own_queue, inbox) = LeaderQueue::new(queue.term);
+            shown.send_replace(Some(own_queue));
+            self.pass_on(inbox, &queue).await;
+            shown.send_replace(None);
+        }
+    }
+
+    /// Runs until the term of `queue` is over.
+    async fn pass_on(&self, mut inbox: Inbox, queue: &LeaderQueue) {
+        loop {
+            tokio::select! {
+                () = queue.requests.closed() => return,
+                // A request that is dropped tells its caller that the term is over.
+                Some(request) = inbox.requests.recv() => drop(queue.requests.send(self.tamper(request, queue)).await),
+                Some(note) = inbox.notes.recv() => match (self.bug, note) {
+                    (Bug::DeadWaiterGranted, Note::Withdrawn(_) | Note::GiveBack(_)) => {}
+                    (Bug::WithdrawnProposed, note @ Note::Withdrawn(_)) => {
+                        let queue = queue.clone();
+                        self.node.spawn(async move {
+                            sleep(WITHDRAWAL_LAG).await;
+                            queue.tell(note);
+                        });
+                    }
+                    (_, note) => queue.tell(note),
+                },
+            }
+        }
+    }
+
+    fn tamper(&self, mut request: QueuedRequest, queue: &LeaderQueue) -> QueuedRequest {
+        let is_known = |by: &Caller| self.node.machine.with(|state| state.table.keys().of_caller(by).is_some());
+        match (self.bug, &mut request.op) {
+            (Bug::BreakFrees, Op::Break(breaking)) => breaking.holder_is_dead = true,
+            (Bug::PermitTooMany, Op::Acquire(acquire)) => acquire.extent = one_permit_more(acquire.terms()),
+            (Bug::HalfOfSet, Op::Acquire(acquire)) => acquire.extent = half_of_set(acquire.terms()),
+            (Bug::DoubleSuccess, Op::Release(release)) => release.result = release.result.and(Some(RunResult::Failed)),
+            (Bug::KeysOnArrival, _) if is_known(&request.by) => request.by = Caller::Trusted,
+            (Bug::DeadWaiterGranted | Bug::WithdrawnProposed, _) => return self.detach(request, queue),
+            _ => {}
+        }
+        request
+    }
+
+    /// Puts a caller that never leaves in the place of the real one, so that the leader task gives no grant back.
+    fn detach(&self, request: QueuedRequest, queue: &LeaderQueue) -> QueuedRequest {
+        let (sender, mut receiver) = pair(request.number, None, queue.notes.clone());
+        let caller = request.sender;
+        // The real caller can't know whether the request was proposed, so it must assume that it was.
+        if !caller.mark_logged() {
+            receiver.withdraw();
+        }
+        self.node.spawn(async move { drop(caller.deliver(receiver.answer().await)) });
+        QueuedRequest { sender, ..request }
+    }
+}
+
+fn one_permit_more(terms: Terms<'_>) -> Extent {
+    let share = match terms.share.limit() {
+        Some(limit @ 2..) => Share::semaphore(terms.share.permits(), limit + 1).unwrap_or(terms.share),
+        _ => terms.share,
+    };
+    Extent::new(share, terms.further().cloned().collect::<Vec<_>>())
+}
+
+fn half_of_set(terms: Terms<'_>) -> Extent {
+    Extent::new(terms.share, terms.further().take(terms.further().count() / 2).cloned().collect::<Vec<_>>())
+}
