@@ -37,7 +37,8 @@ const WALL_START_MS: u64 = 1_700_000_000_000;
 /// - `limits locks=N held_bytes=N bytes=N sweep=N jobs=N`, `hold-off MS`, `level N` before anything else
 /// - `time MS [late=MS]`: sets lease time and the node's clock, and how much later it may turn out to have been
 /// - `N acquire OWNER LOCK [ttl= wait= rid= queued= delay= ends= label= unless-done]`, owner `-` for none; `LOCK` may
-///   be several, as in `K+L`; with `shared`, or `of=LIMIT [permits=]`; with `period=SECOND [zone= agreeing=]`
+///   be several, as in `K+L`; with `shared`, or `of=LIMIT [permits=]`; with `period=SECOND [zone= agreeing=]`;
+///   with `labels=KEY:VALUE,…`, whose values are printed in the order of their keys
 /// - `N release … result=done|failed`, `N job LOCK #FENCE reset|forget`
 /// - `N release LOCK #FENCE`, `N renew LOCK #FENCE|OWNER [ttl= done]`, `N get LOCK`, `N giveback LOCK #FENCE [term=]`;
 ///   `#bad` for what is no token; `N break LOCK #FENCE [dead]`
@@ -144,6 +145,13 @@ fn step(text: &str) -> Step {
     Step { lock: lock_key(words[0]), expected, change }
 }
 
+fn labels(words: &[&str]) -> Metadata {
+    let single = option(words, "label").map(|value| ("label", value));
+    let listed = option(words, "labels").into_iter().flat_map(|list| list.split(','));
+    let pairs = listed.map(|pair| pair.split_once(':').unwrap()).chain(single);
+    Metadata::parse(pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()).unwrap()
+}
+
 fn acquire(words: &[&str]) -> Acquire {
     let mut locks: Vec<_> = words[2].split('+').map(lock_key).collect();
     locks.sort();
@@ -162,9 +170,7 @@ fn acquire(words: &[&str]) -> Acquire {
         owner: (words[1] != "-").then(|| OwnerName::parse(words[1]).unwrap()),
         request_id: option(words, "rid").map(request_id),
         delay_ms: number(words, "delay", 0),
-        metadata: option(words, "label").map_or_else(Metadata::default, |label| {
-            Metadata::parse(vec![("label".to_owned(), label.to_owned())]).unwrap()
-        }),
+        metadata: labels(words),
         unless_done: words.contains(&"unless-done"),
         mode: share.mode(),
         extent: Extent::new(share, locks),

@@ -375,3 +375,59 @@ fn an_owner_replaces_its_labels_if_it_sends_any_and_they_fit() {
          > 9 got [#2 B left=1000 restarted] waiting []"
     ));
 }
+
+#[test]
+fn a_nested_acquire_of_the_same_process_keeps_the_labels() {
+    check(
+        "1 acquire A L labels=host:web,pid:7,why:report
+         go
+         > log L#1 until 1000
+         > 1 granted #1 ttl=1000 left=1000 fresh *
+         2 acquire A L labels=host:web,pid:7
+         go
+         > 2 granted #1 ttl=1000 left=1000 renewed
+         time 100
+         3 acquire A L labels=pid:7
+         4 get L
+         go
+         > log L#1 until 1100
+         > 3 granted #1 ttl=1000 left=1000 renewed *
+         > 4 got [#1 A left=1000 web 7 report] waiting []",
+    );
+}
+
+/// Checks that an owner's second acquire, with the labels `sent`, leaves its hold with the label values `shown`.
+fn check_labels_replaced(sent: &str, shown: &str) {
+    check(&format!(
+        "1 acquire A L labels=host:web,pid:7,why:report
+         go
+         > log L#1 until 1000
+         > 1 granted #1 ttl=1000 left=1000 fresh *
+         2 acquire A L labels={sent}
+         3 get L
+         go
+         > log L#1 until 1000
+         > 2 granted #1 ttl=1000 left=1000 renewed *
+         > 3 got [#1 A left=1000 {shown}] waiting []"
+    ));
+}
+
+#[test]
+fn an_acquire_with_another_pid_replaces_the_labels() {
+    check_labels_replaced("host:web,pid:8", "web 8");
+}
+
+#[test]
+fn an_acquire_without_a_pid_replaces_the_labels() {
+    check_labels_replaced("host:web", "web");
+}
+
+#[test]
+fn an_acquire_of_the_same_process_with_a_changed_value_replaces_the_labels() {
+    check_labels_replaced("pid:7,why:backup", "7 backup");
+}
+
+#[test]
+fn an_acquire_of_the_same_process_with_a_new_label_replaces_the_labels() {
+    check_labels_replaced("host:web,pid:7,step:two", "web 7 two");
+}
