@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::arbiter::Round;
 use crate::name::LockKey;
 use crate::record::Hold;
 use crate::request::Op;
@@ -10,6 +11,19 @@ use crate::table::Table;
 /// The id of a session. No hold has one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SessionId(pub u64);
+
+/// The earlier name of [`Round`].
+#[doc(hidden)]
+pub type Drain = Round;
+
+impl Hold {
+    /// The earlier name of [`Hold::is_redis`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        self.is_redis()
+    }
+}
 
 impl Op {
     /// The first of [`Op::locks`], or a made-up lock if there is none.
@@ -33,6 +47,13 @@ impl Op {
 }
 
 impl Table {
+    /// The earlier name of [`Table::snapshot_index`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn label(&self, last_applied: u64) -> u64 {
+        self.snapshot_index(last_applied)
+    }
+
     /// The holds of each lock of [`Table::locks`].
     pub fn list(&self, prefix: &str, after: &str) -> impl Iterator<Item = &[Hold]> {
         self.locks(prefix, after).map(|(_, holders)| holders.as_slice())

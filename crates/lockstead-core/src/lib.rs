@@ -28,7 +28,9 @@ pub mod units;
 pub mod v0;
 pub mod v1;
 
-pub use arbiter::{Arbiter, Decided, Drain, Limits, Now, Restating, WaitedFor, Waits};
+pub use arbiter::{Arbiter, Decided, Limits, Now, Restating, Round, WaitedFor, Waits};
+#[doc(hidden)]
+pub use compat::Drain;
 pub use compat::SessionId;
 pub use identity::{ClusterId, Incarnation, NodeId};
 pub use jobs::Jobs;

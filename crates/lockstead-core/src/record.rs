@@ -175,7 +175,7 @@ impl Hold {
 
     /// Whether a Redis client holds it, so that a swap can change it.
     #[must_use]
-    pub fn is_open(&self) -> bool {
+    pub fn is_redis(&self) -> bool {
         self.terms().via == Via::Redis && self.cooldown.is_none()
     }
 

@@ -31,7 +31,7 @@ use crate::residue::Residue;
 use crate::units::{Fence, LeaseTime};
 
 pub use holders::Holders;
-pub(crate) use holders::{Clue, TokenBytes};
+pub(crate) use holders::{Lookup, TokenBytes};
 use slots::{Left, Slot, Slots};
 
 mod holders;
@@ -168,7 +168,7 @@ impl Table {
     /// # Panics
     /// If an entry after `last_applied` was applied.
     #[must_use]
-    pub fn label(&self, last_applied: u64) -> u64 {
+    pub fn snapshot_index(&self, last_applied: u64) -> u64 {
         let Some((stated_at, ..)) = self.statements.first() else { return last_applied };
         assert!(*stated_at <= last_applied, "invariant 4 of the table: a statement after the last applied entry");
         stated_at.saturating_sub(1)

@@ -1,12 +1,12 @@
 //! Acquire: retries, owners, and the grant itself.
 
 use super::Undo;
-use super::decide::Deciding;
-use super::queue::{Handle, Place, Waiter};
+use super::decide::RoundBuilder;
+use super::queue::{QueuePosition, Waiter, WaitingRequest};
 use crate::name::{KeyName, Metadata, OwnerName};
 use crate::record::{Hold, Record};
 use crate::request::{Acquire, Grant, Outcome, Request};
-use crate::table::Clue;
+use crate::table::Lookup;
 use crate::units::{Fence, Ttl};
 
 /// Whether an owner's acquire comes from the holder's own process, and says nothing new. Clients before 0.3.0 send their
@@ -19,103 +19,109 @@ fn is_nested(sent: &Metadata, held: &Metadata) -> bool {
     sent.iter().any(|(key, _)| *key == "pid") && sent.iter().all(|label| held.binary_search(label).is_ok())
 }
 
-impl Deciding<'_> {
+impl RoundBuilder<'_> {
     /// In this order: a queued request that this one repeats; waiters before it; a hold that it repeats; work or a period that is
     /// done; a hold of its owner; locks on which it fits; a place in the queue.
     ///
     /// False if the waiters before it filled the batch, so that it is not decided.
     pub(super) fn acquire(&mut self, request: &Request, acquire: &Acquire, key: Option<&KeyName>) -> bool {
-        if self.take_over(request, acquire, key) {
+        if self.merge_retry(request, acquire, key) {
             return true;
         }
-        let place = Place::of(request);
-        if !(self.serve_before(acquire.terms(), place) && self.has_room()) {
+        let position = QueuePosition::of(request);
+        if !(self.serve_before(acquire.terms(), position) && self.has_room()) {
             return false;
         }
         if let Some(hold) = self.repeated_hold(acquire) {
             self.repeat(request, acquire, &hold, key);
-        } else if let Some(done) = self.done(&request.by, acquire).or_else(|| self.job_refusal(acquire)) {
+        } else if let Some(done) = self.done_refusal(&request.by, acquire).or_else(|| self.job_refusal(acquire)) {
             self.answer(request.number, self.waited_ms(request), done);
         } else if let Some(hold) = self.own_hold(acquire, key) {
             // The longer delay wins.
             let delay_ms = hold.delay_ms.max(acquire.delay_ms);
             let asked = Hold { ttl: acquire.ttl, delay_ms, ..self.relabelled(&hold, &acquire.metadata) };
-            self.prolong(request, &hold, asked, key, |grant| Outcome::Granted(Grant { renewed: true, ..grant }));
-        } else if self.is_held_off() || self.in_the_way(acquire, place, key).is_some() {
-            self.wait_or_refuse(place, request, acquire, key);
-        } else if let Err(refusal) = self.grant(acquire, &[Handle::of(request, acquire)], key) {
+            self.extend_hold(request, &hold, asked, key, |grant| Outcome::Granted(Grant { renewed: true, ..grant }));
+        } else if self.is_held_off() || self.blocking_lock(acquire, position, key).is_some() {
+            self.wait_or_refuse(position, request, acquire, key);
+        } else if let Err(refusal) = self.grant(acquire, &[WaitingRequest::of(request, acquire)], key) {
             self.answer(request.number, self.waited_ms(request), refusal);
         }
         true
     }
 
     /// A retry shares the place of the request that it repeats, if that still waits: one grant answers both.
-    fn take_over(&mut self, request: &Request, acquire: &Acquire, key: Option<&KeyName>) -> bool {
+    fn merge_retry(&mut self, request: &Request, acquire: &Acquire, key: Option<&KeyName>) -> bool {
         let Some(request_id) = &acquire.request_id else { return false };
-        let waiting_for = |lock| self.arbiter.queues.of_request_id(lock, request_id);
-        let Some(waiting) = acquire.terms().locks().find_map(waiting_for) else { return false };
-        let (place, asked) = (waiting.place, &waiting.acquire);
+        let waiter_for = |lock| self.arbiter.queues.of_request_id(lock, request_id);
+        let Some(waiter) = acquire.terms().locks().find_map(waiter_for) else { return false };
+        let (position, asked) = (waiter.position, &waiter.acquire);
         let is_same =
             (&asked.owner, asked.terms(), asked.period()) == (&acquire.owner, acquire.terms(), acquire.period());
-        match self.judge_acquire(&waiting.by, waiting.acquire.terms()) {
-            Ok(of_waiting) if is_same && of_waiting.as_ref() == key => {}
+        match self.authorize_acquire(&waiter.by, waiter.acquire.terms()) {
+            Ok(of_waiter) if is_same && of_waiter.as_ref() == key => {}
             Ok(_) => {
                 self.answer(request.number, self.waited_ms(request), Outcome::RequestIdReused);
                 return true;
             }
             Err(denied) => {
-                if let Some(waiter) = self.arbiter.queues.remove(place) {
-                    self.turn_away(waiter, &denied);
+                if let Some(waiter) = self.arbiter.queues.remove(position) {
+                    self.refuse_waiter(waiter, &denied);
                 }
                 // Another of its locks may have a waiter with this id too.
-                return self.take_over(request, acquire, key);
+                return self.merge_retry(request, acquire, key);
             }
         }
-        self.join(place, request, acquire);
-        if self.serve_put_off() && self.is_waited_out(&Handle::of(request, acquire)) {
-            self.refuse_waiting(request.number);
+        self.join(position, request, acquire);
+        if self.serve_due_queues() && self.is_wait_over(&WaitingRequest::of(request, acquire)) {
+            self.refuse_at_wait_end(request.number);
         }
         true
     }
 
-    fn join(&mut self, place: Place, request: &Request, acquire: &Acquire) {
-        let Some(before) = self.arbiter.queues.remove(place) else { return };
-        let mut handles = before.handles.clone();
-        handles.push(Handle::of(request, acquire));
-        let (now_at, by) = (place.min(Place::of(request)), request.by.clone());
+    fn join(&mut self, position: QueuePosition, request: &Request, acquire: &Acquire) {
+        let Some(before) = self.arbiter.queues.remove(position) else { return };
+        let mut requests = before.requests.clone();
+        requests.push(WaitingRequest::of(request, acquire));
+        let (now_at, by) = (position.min(QueuePosition::of(request)), request.by.clone());
         // Its turn may have come while its place was kept.
-        let may_fit_now = now_at < place || before.kept_until.is_some();
-        self.remember(Undo::Waiter { now_at: Some(now_at), before: Some(before) });
-        self.arbiter.queues.insert(Waiter { place: now_at, by, acquire: acquire.clone(), handles, kept_until: None });
+        let may_fit_now = now_at < position || before.kept_until.is_some();
+        self.push_undo(Undo::Waiter { now_at: Some(now_at), before: Some(before) });
+        self.arbiter.queues.insert(Waiter {
+            position: now_at,
+            by,
+            acquire: acquire.clone(),
+            requests,
+            kept_until: None,
+        });
         if may_fit_now {
-            self.put_off_whole(acquire.terms());
+            self.mark_due_for_all(acquire.terms());
         }
     }
 
-    fn wait_or_refuse(&mut self, place: Place, request: &Request, acquire: &Acquire, key: Option<&KeyName>) {
-        let handle = Handle::of(request, acquire);
-        if self.is_waited_out(&handle) {
-            let held = self.held(&request.by, acquire, place, key);
+    fn wait_or_refuse(&mut self, position: QueuePosition, request: &Request, acquire: &Acquire, key: Option<&KeyName>) {
+        let waiting = WaitingRequest::of(request, acquire);
+        if self.is_wait_over(&waiting) {
+            let held = self.held_refusal(&request.by, acquire, position, key);
             self.answer(request.number, self.waited_ms(request), held);
             return;
         }
-        let (by, handles) = (request.by.clone(), vec![handle]);
-        self.arbiter.queues.insert(Waiter { place, by, acquire: acquire.clone(), handles, kept_until: None });
-        self.remember(Undo::Waiter { now_at: Some(place), before: None });
-        self.start_unused_times(acquire.terms());
+        let (by, requests) = (request.by.clone(), vec![waiting]);
+        self.arbiter.queues.insert(Waiter { position, by, acquire: acquire.clone(), requests, kept_until: None });
+        self.push_undo(Undo::Waiter { now_at: Some(position), before: None });
+        self.start_idle_timers(acquire.terms());
         if self.is_held_off() {
-            self.put_off_whole(acquire.terms());
+            self.mark_due_for_all(acquire.terms());
         }
     }
 
-    fn is_waited_out(&self, handle: &Handle) -> bool {
-        handle.wait_ends <= self.now.local
+    fn is_wait_over(&self, waiting: &WaitingRequest) -> bool {
+        waiting.wait_ends <= self.now.local
     }
 
     /// The hold that an earlier try of this request made, on whichever of its locks.
     fn repeated_hold(&self, acquire: &Acquire) -> Option<Hold> {
-        let clue = Clue::RequestId(acquire.request_id.clone()?);
-        acquire.terms().locks().find_map(|lock| self.view.of(lock).find(&clue).next()).cloned()
+        let lookup = Lookup::RequestId(acquire.request_id.clone()?);
+        acquire.terms().locks().find_map(|lock| self.view.of(lock).find(&lookup).next()).cloned()
     }
 
     fn repeat(&mut self, request: &Request, acquire: &Acquire, hold: &Hold, key: Option<&KeyName>) {
@@ -157,12 +163,13 @@ impl Deciding<'_> {
     pub(super) fn grant(
         &mut self,
         acquire: &Acquire,
-        handles: &[Handle],
+        requests: &[WaitingRequest],
         key: Option<&KeyName>,
     ) -> Result<(), Outcome> {
         self.job_refusal(acquire).map_or(Ok(()), Err)?;
         let others = acquire.owner.as_ref().map_or_else(Vec::new, |owner| self.waiters_like(acquire, owner, key));
-        let asked = || others.iter().filter_map(|place| self.arbiter.queues.at(*place)).map(|waiter| &waiter.acquire);
+        let asked =
+            || others.iter().filter_map(|position| self.arbiter.queues.at(*position)).map(|waiter| &waiter.acquire);
         let ttl = asked().map(|other| other.ttl).fold(acquire.ttl, Ttl::max);
         let delay_ms = asked().map(|other| other.delay_ms).fold(acquire.delay_ms, u64::max);
         let labels = asked().map(|other| &other.metadata).rfind(|labels| labels.len_bytes().is_some());
@@ -172,34 +179,34 @@ impl Deciding<'_> {
         if let Some(due) = &acquire.due {
             self.put_job(self.started_job(due, &hold)?);
         }
-        if handles.len() > 1 || !others.is_empty() {
+        if requests.len() > 1 || !others.is_empty() {
             self.claim(hold.fence);
         }
         let grant = self.grant_of(&hold);
         self.put(hold);
-        self.answer_granted(handles, &Grant { fresh: true, ..grant.clone() });
-        for place in others {
-            let Some(waiter) = self.arbiter.queues.remove(place) else { continue };
-            self.answer_granted(&waiter.handles, &Grant { renewed: true, ..grant.clone() });
+        self.answer_granted(requests, &Grant { fresh: true, ..grant.clone() });
+        for position in others {
+            let Some(waiter) = self.arbiter.queues.remove(position) else { continue };
+            self.answer_granted(&waiter.requests, &Grant { renewed: true, ..grant.clone() });
             // It was counted, and takes nothing of its own.
-            self.put_off(acquire.terms(), None);
-            self.remember(Undo::Waiter { now_at: None, before: Some(waiter) });
+            self.mark_due(acquire.terms(), None);
+            self.push_undo(Undo::Waiter { now_at: None, before: Some(waiter) });
         }
         Ok(())
     }
 
-    fn waiters_like(&self, acquire: &Acquire, owner: &OwnerName, key: Option<&KeyName>) -> Vec<Place> {
+    fn waiters_like(&self, acquire: &Acquire, owner: &OwnerName, key: Option<&KeyName>) -> Vec<QueuePosition> {
         let is_same = |waiter: &&Waiter| {
             waiter.acquire.terms() == acquire.terms()
-                && self.judge_acquire(&waiter.by, acquire.terms()).is_ok_and(|of_waiter| of_waiter.as_ref() == key)
+                && self.authorize_acquire(&waiter.by, acquire.terms()).is_ok_and(|of_waiter| of_waiter.as_ref() == key)
         };
-        self.arbiter.queues.of_owner(&acquire.lock, owner).filter(is_same).map(|waiter| waiter.place).collect()
+        self.arbiter.queues.of_owner(&acquire.lock, owner).filter(is_same).map(|waiter| waiter.position).collect()
     }
 
-    fn answer_granted(&mut self, handles: &[Handle], grant: &Grant) {
-        for handle in handles {
-            let waited_ms = self.now.local.ms_since(handle.arrived);
-            self.answer_logged(handle.number, waited_ms, Outcome::Granted(grant.clone()));
+    fn answer_granted(&mut self, requests: &[WaitingRequest], grant: &Grant) {
+        for waiting in requests {
+            let waited_ms = self.now.local.ms_since(waiting.arrived);
+            self.answer_logged(waiting.number, waited_ms, Outcome::Granted(grant.clone()));
         }
     }
 

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use super::view::{View, is_expired};
-use super::{Arbiter, Decided, Drain, Now, Undo};
+use super::{Arbiter, Decided, Now, Round, Undo};
 use crate::jobs::{JobChange, RunResult};
 use crate::keys::{Caller, Denied, KeyChange, Target, Verb};
 use crate::name::{KeyName, LockKey};
@@ -11,7 +11,7 @@ use crate::record::{BATCH_BYTES_MAX, BatchEncoder, Cooldown, DropReason, Hold, M
 use crate::request::{
     Answer, Break, Broken, GiveBack, Grant, Op, Outcome, Proof, Release, Renew, Renewal, Request, RequestNumber,
 };
-use crate::table::{Clue, Table, TokenBytes};
+use crate::table::{Lookup, Table, TokenBytes};
 use crate::terms::Terms;
 use crate::units::{Fence, LeaseTime, Token};
 
@@ -19,15 +19,15 @@ use crate::units::{Fence, LeaseTime, Token};
 const EXPIRED_AT_ONCE: usize = 256;
 
 /// A drain ends no further waits once it has looked at so many places of waiters, so that renewals get their turn.
-const LOOKED_AT_MAX: u64 = 100_000;
+const EXAMINED_MAX: u64 = 100_000;
 
 /// A drain in the making.
-pub(super) struct Deciding<'a> {
+pub(super) struct RoundBuilder<'a> {
     pub(super) arbiter: &'a mut Arbiter,
     pub(super) view: View<'a>,
     pub(super) now: Now,
     pub(super) token: &'a mut dyn FnMut() -> Token,
-    pub(super) batch: BatchEncoder,
+    pub(super) entry: BatchEncoder,
     /// Records at the head of the batch that no request asked for.
     pub(super) head_records: usize,
     /// The batch takes on nothing more once it has this many bytes.
@@ -39,26 +39,26 @@ pub(super) struct Deciding<'a> {
     expired: u64,
     pub(super) restated: u64,
     /// The places of the waiters that were looked at.
-    pub(super) looked_at: u64,
+    pub(super) examined: u64,
     /// About how many bytes of holders its refusals show.
     pub(super) refusal_bytes: Cell<usize>,
 }
 
-impl<'a> Deciding<'a> {
+impl<'a> RoundBuilder<'a> {
     pub(super) fn new(
         arbiter: &'a mut Arbiter,
         table: &'a Table,
         now: Now,
         token: &'a mut dyn FnMut() -> Token,
     ) -> Self {
-        let batch = BatchEncoder::at_level(table.level(), arbiter.term, now.lease);
+        let entry = BatchEncoder::at_level(table.level(), arbiter.term, now.lease);
         let full_bytes = arbiter.limits.batch_full_bytes;
         Self {
             arbiter,
             view: View::new(table),
             now,
             token,
-            batch,
+            entry,
             head_records: 0,
             full_bytes,
             answers: Vec::new(),
@@ -67,7 +67,7 @@ impl<'a> Deciding<'a> {
             undo: Vec::new(),
             expired: 0,
             restated: 0,
-            looked_at: 0,
+            examined: 0,
             refusal_bytes: Cell::new(0),
         }
     }
@@ -75,12 +75,12 @@ impl<'a> Deciding<'a> {
     /// Waiters leave silently if their request is over, or their next one has not come.
     pub(super) fn end_overdue(&mut self) {
         while let Some(lapsed) = self.arbiter.queues.pop_lapsed(self.now.local) {
-            self.put_off(lapsed.acquire.terms(), lapsed.acquire.owner.as_ref());
+            self.mark_due(lapsed.acquire.terms(), lapsed.acquire.owner.as_ref());
             self.undo.push(Undo::Waiter { now_at: None, before: Some(lapsed) });
         }
         for number in self.arbiter.queues.due(self.now.local) {
             if self.is_overdue(number) {
-                self.end_handle(number);
+                self.remove_from_waiter(number);
                 self.overdue.push(number);
             }
         }
@@ -89,7 +89,7 @@ impl<'a> Deciding<'a> {
     /// Waiters whose wait is over are refused, unless what was in their way has just expired.
     pub(super) fn end_waits(&mut self) {
         for number in self.arbiter.queues.due(self.now.local) {
-            if !self.may_look_further() {
+            if !self.may_examine_more() {
                 return;
             }
             self.end_wait(number);
@@ -97,9 +97,9 @@ impl<'a> Deciding<'a> {
     }
 
     /// Whether the drain takes on more work on its queues. If not, the next drain follows at once.
-    pub(super) fn may_look_further(&mut self) -> bool {
-        let may = self.has_room() && self.looked_at <= LOOKED_AT_MAX;
-        self.arbiter.cut |= !may;
+    pub(super) fn may_examine_more(&mut self) -> bool {
+        let may = self.has_room() && self.examined <= EXAMINED_MAX;
+        self.arbiter.has_work_left |= !may;
         may
     }
 
@@ -131,26 +131,26 @@ impl<'a> Deciding<'a> {
                 continue;
             }
             if swept == self.arbiter.limits.sweep_max || !self.has_room() {
-                self.arbiter.cut = self.batch.records() > 0;
+                self.arbiter.has_work_left = self.entry.records() > 0;
                 return;
             }
             self.expire(lock);
-            self.serve_put_off();
+            self.serve_due_queues();
             swept += 1;
         }
     }
 
     /// Closes the drain.
-    pub(super) fn finish(mut self, tick_due: bool) -> Drain {
-        assert!(self.batch.len_bytes() <= BATCH_BYTES_MAX, "invariant 5 of the arbiter: a batch is too large");
+    pub(super) fn finish(mut self, tick_due: bool) -> Round {
+        assert!(self.entry.len_bytes() <= BATCH_BYTES_MAX, "invariant 5 of the arbiter: a batch is too large");
         for answer in &mut self.answers {
             if let Outcome::Granted(grant) = &mut answer.outcome {
                 grant.fresh &= !self.arbiter.claims.contains(&grant.fence);
             }
         }
         let tick = self.hold_off_ends() || (tick_due && self.view.table().needs_ticks());
-        Drain {
-            batch: (self.batch.records() > 0 || tick).then_some(self.batch),
+        Round {
+            batch: (self.entry.records() > 0 || tick).then_some(self.entry),
             answers: self.answers,
             decided: self.decided,
             overdue: self.overdue,
@@ -163,9 +163,9 @@ impl<'a> Deciding<'a> {
     /// Whether the batch takes on another piece of work: a request, an expiry or a grant. If not, the next drain follows
     /// at once. The first that is asked for always has room.
     pub(super) fn has_room(&mut self) -> bool {
-        let is_full = self.batch.len_bytes() >= self.full_bytes;
-        let has_room = !is_full || self.batch.records() == self.head_records;
-        self.arbiter.cut |= !has_room;
+        let is_full = self.entry.len_bytes() >= self.full_bytes;
+        let has_room = !is_full || self.entry.records() == self.head_records;
+        self.arbiter.has_work_left |= !has_room;
         has_room
     }
 
@@ -188,13 +188,15 @@ impl<'a> Deciding<'a> {
                 Op::Renew(renew) => self.renew(request, renew, key.as_ref()),
                 Op::GiveBack(give_back) => self.give_back(request, give_back),
                 Op::Break(breaking) => self.break_hold(request, breaking),
-                Op::Get(get) => self.answer(request.number, self.waited_ms(request), self.got(&get.lock, &request.by)),
+                Op::Get(get) => {
+                    self.answer(request.number, self.waited_ms(request), self.show_lock(&get.lock, &request.by));
+                }
                 Op::Key(change) => self.change_key(request, change),
                 Op::Job(change) => self.change_job(request, change),
                 Op::Swap(swap) => self.swap(request, swap, key.as_ref()),
             }
         }
-        self.serve_put_off();
+        self.serve_due_queues();
         is_decided
     }
 
@@ -204,42 +206,42 @@ impl<'a> Deciding<'a> {
             return Err(Outcome::NeedsUpgrade);
         }
         match op {
-            Op::Acquire(acquire) => self.judge_acquire(by, acquire.terms()),
+            Op::Acquire(acquire) => self.authorize_acquire(by, acquire.terms()),
             Op::Release(Release { lock, .. }) | Op::Renew(Renew { lock, .. }) => {
-                self.judge(by, Verb::Acquire, Target::Lock(lock.name()))
+                self.authorize(by, Verb::Acquire, Target::Lock(lock.name()))
             }
-            Op::Get(get) => self.judge(by, Verb::Read, Target::Lock(get.lock.name())),
+            Op::Get(get) => self.authorize(by, Verb::Read, Target::Lock(get.lock.name())),
             Op::Break(Break { lock, .. }) | Op::Job(JobChange { lock, .. }) => {
-                self.judge(by, Verb::Admin, Target::Lock(lock.name()))
+                self.authorize(by, Verb::Admin, Target::Lock(lock.name()))
             }
-            Op::Swap(swap) => self.judge_swap(by, swap),
-            Op::Key(_) => self.judge(by, Verb::Admin, Target::Cluster),
+            Op::Swap(swap) => self.authorize_swap(by, swap),
+            Op::Key(_) => self.authorize(by, Verb::Admin, Target::Cluster),
             // Only nodes ask for this.
             Op::GiveBack(_) => Ok(None),
         }
     }
 
-    pub(super) fn judge(&self, by: &Caller, verb: Verb, target: Target<'_>) -> Result<Option<KeyName>, Outcome> {
+    pub(super) fn authorize(&self, by: &Caller, verb: Verb, target: Target<'_>) -> Result<Option<KeyName>, Outcome> {
         self.view.keys().judge(by, verb, target, self.now.wall).map_err(Outcome::Denied)
     }
 
     /// Whether somebody may take all these locks now; the key that allows it, if one is needed.
-    pub(super) fn judge_acquire(&self, by: &Caller, terms: Terms<'_>) -> Result<Option<KeyName>, Outcome> {
+    pub(super) fn authorize_acquire(&self, by: &Caller, terms: Terms<'_>) -> Result<Option<KeyName>, Outcome> {
         let mut key = None;
         for lock in terms.locks() {
-            key = match self.judge(by, Verb::Acquire, Target::Lock(lock.name())) {
+            key = match self.authorize(by, Verb::Acquire, Target::Lock(lock.name())) {
                 Err(Outcome::Denied(Denied::Lacks(verb))) if terms.has_several() => {
                     return Err(Outcome::DeniedFurther { verb, lock: Some(lock.clone()) });
                 }
-                judged => judged?,
+                authorized => authorized?,
             };
         }
         Ok(key)
     }
 
     /// The hold that a request has found, if its caller may change it on all its locks. Else the request is answered.
-    fn allowed(&mut self, request: &Request, verb: Verb, found: Option<Hold>) -> Option<Hold> {
-        let lacks = |lock: &LockKey| self.judge(&request.by, verb, Target::Lock(lock.name())).is_err();
+    fn authorized_hold(&mut self, request: &Request, verb: Verb, found: Option<Hold>) -> Option<Hold> {
+        let lacks = |lock: &LockKey| self.authorize(&request.by, verb, Target::Lock(lock.name())).is_err();
         let refusal = match found {
             None => Outcome::NotHolder,
             // The caller may not know which lock that is.
@@ -257,7 +259,7 @@ impl<'a> Deciding<'a> {
         let held = self.view.held_with(&change.name);
         match change.apply_to(self.view.keys(), held, self.now.wall) {
             Ok(Some(key)) => {
-                self.batch.push(&Record::Key(key.clone()));
+                self.entry.push(&Record::Key(key.clone()));
                 self.view.put_key(key);
                 self.answer_logged(request.number, waited_ms, Outcome::KeyChanged);
             }
@@ -266,13 +268,13 @@ impl<'a> Deciding<'a> {
         }
     }
 
-    fn with_token(&self, lock: &LockKey, token: Option<Token>) -> Option<Hold> {
-        self.view.of(lock).find(&Clue::Token(TokenBytes(token?.0))).next().cloned()
+    fn hold_with_token(&self, lock: &LockKey, token: Option<Token>) -> Option<Hold> {
+        self.view.of(lock).find(&Lookup::Token(TokenBytes(token?.0))).next().cloned()
     }
 
     fn release(&mut self, request: &Request, release: &Release) {
-        let found = self.with_token(&release.lock, release.token);
-        let Some(hold) = self.allowed(request, Verb::Acquire, found) else { return };
+        let found = self.hold_with_token(&release.lock, release.token);
+        let Some(hold) = self.authorized_hold(request, Verb::Acquire, found) else { return };
         if let Some(result) = release.result {
             self.end_run(&hold, result);
         }
@@ -282,13 +284,13 @@ impl<'a> Deciding<'a> {
 
     fn renew(&mut self, request: &Request, renew: &Renew, key: Option<&KeyName>) {
         let found = match &renew.proof {
-            Proof::Token(token) => self.with_token(&renew.lock, *token),
+            Proof::Token(token) => self.hold_with_token(&renew.lock, *token),
             Proof::Owner(owner) => self.hold_of_owner(&renew.lock, owner, key).cloned(),
         };
-        let Some(hold) = self.allowed(request, Verb::Acquire, found) else { return };
+        let Some(hold) = self.authorized_hold(request, Verb::Acquire, found) else { return };
         let done = renew.done && hold.mode == Mode::Exclusive;
         let asked = Hold { ttl: renew.ttl.unwrap_or(hold.ttl), done: hold.done || done, ..hold.clone() };
-        self.prolong(request, &hold, asked, key, |Grant { fence, ttl, left_ms, .. }| {
+        self.extend_hold(request, &hold, asked, key, |Grant { fence, ttl, left_ms, .. }| {
             Outcome::Renewed(Renewal { fence, ttl, left_ms })
         });
         if hold.done || done {
@@ -312,7 +314,7 @@ impl<'a> Deciding<'a> {
     /// is.
     fn break_hold(&mut self, request: &Request, Break { lock, fence, reason, holder_is_dead }: &Break) {
         let found = self.view.hold(lock, *fence).cloned();
-        let Some(hold) = self.allowed(request, Verb::Admin, found) else { return };
+        let Some(hold) = self.authorized_hold(request, Verb::Admin, found) else { return };
         let waited_ms = self.waited_ms(request);
         let left_ms = if *holder_is_dead { 0 } else { hold.left_ms(self.now.lease) + hold.delay_ms };
         let broken = Broken { fence: *fence, left_ms };
@@ -342,22 +344,22 @@ impl<'a> Deciding<'a> {
     fn end_wait(&mut self, number: RequestNumber) {
         let Some(acquire) = self.arbiter.queues.of_request(number).map(|waiter| waiter.acquire.clone()) else { return };
         let all_ended = acquire.terms().locks().all(|lock| self.expire(lock));
-        if self.serve_put_off() && all_ended {
-            self.refuse_waiting(number);
-            self.serve_put_off();
+        if self.serve_due_queues() && all_ended {
+            self.refuse_at_wait_end(number);
+            self.serve_due_queues();
         }
     }
 
     fn is_overdue(&self, number: RequestNumber) -> bool {
-        let handle = self.arbiter.queues.of_request(number).and_then(|waiter| waiter.handle(number));
-        handle.is_some_and(|handle| handle.ends <= self.now.local)
+        let waiting = self.arbiter.queues.of_request(number).and_then(|waiter| waiter.request(number));
+        waiting.is_some_and(|waiting| waiting.ends <= self.now.local)
     }
 
     /// Takes a request out of its waiter.
-    pub(super) fn end_handle(&mut self, number: RequestNumber) {
+    pub(super) fn remove_from_waiter(&mut self, number: RequestNumber) {
         let Some(before) = self.arbiter.queues.withdraw(number) else { return };
-        self.put_off(before.acquire.terms(), before.acquire.owner.as_ref());
-        let now_at = (before.handles.len() > 1).then_some(before.place);
+        self.mark_due(before.acquire.terms(), before.acquire.owner.as_ref());
+        let now_at = (before.requests.len() > 1).then_some(before.position);
         self.undo.push(Undo::Waiter { now_at, before: Some(before) });
     }
 
@@ -400,7 +402,7 @@ impl<'a> Deciding<'a> {
         self.claim(hold.fence);
         if hold.owner.is_some() {
             // A cooldown belongs to nobody, so a waiter of this owner may fit now.
-            self.put_off(hold.terms(), hold.owner.as_ref());
+            self.mark_due(hold.terms(), hold.owner.as_ref());
         }
         self.view.remove(&hold);
         let cooldown = hold.cooled_down(why, free_at, (self.token)());
@@ -410,10 +412,10 @@ impl<'a> Deciding<'a> {
 
     /// Ends a hold, and the claim to it.
     pub(super) fn end(&mut self, hold: &Hold, reason: DropReason) {
-        self.batch.push(&Record::Drop { lock: hold.lock.clone(), fence: hold.fence, reason });
+        self.entry.push(&Record::Drop { lock: hold.lock.clone(), fence: hold.fence, reason });
         self.view.remove(hold);
-        self.put_off(hold.terms(), hold.owner.as_ref());
-        self.restart_unused_times(hold.terms());
+        self.mark_due(hold.terms(), hold.owner.as_ref());
+        self.restart_idle_timers(hold.terms());
         if self.arbiter.claims.remove(&hold.fence) {
             self.undo.push(Undo::Unclaimed(hold.fence));
         }
@@ -422,33 +424,33 @@ impl<'a> Deciding<'a> {
     /// Lets a hold go on as `asked`, for that TTL from now, and answers with what is left of it. One that lasts longer
     /// already keeps its TTL: the request may be a late copy of one that was overtaken. Its fence is claimed: another
     /// answer carries it.
-    pub(super) fn prolong(
+    pub(super) fn extend_hold(
         &mut self,
         request: &Request,
         hold: &Hold,
         asked: Hold,
         key: Option<&KeyName>,
-        outcome: impl Fn(Grant) -> Outcome,
+        to_outcome: impl Fn(Grant) -> Outcome,
     ) {
         self.claim(hold.fence);
         let waited_ms = self.waited_ms(request);
         let deadline = self.now.lease_latest.plus_ms(asked.ttl.as_ms());
         let (ttl, deadline) = if deadline > hold.deadline { (asked.ttl, deadline) } else { (hold.ttl, hold.deadline) };
-        let prolonged = Hold { key: hold.key.as_ref().or(key).cloned(), ttl, deadline, ..asked };
-        let said = outcome(self.grant_of(&prolonged));
-        if prolonged == *hold {
-            self.answer(request.number, waited_ms, said);
+        let extended = Hold { key: hold.key.as_ref().or(key).cloned(), ttl, deadline, ..asked };
+        let outcome = to_outcome(self.grant_of(&extended));
+        if extended == *hold {
+            self.answer(request.number, waited_ms, outcome);
         } else {
-            self.answer_logged(request.number, waited_ms, said);
+            self.answer_logged(request.number, waited_ms, outcome);
             self.view.remove(hold);
-            self.put(prolonged);
+            self.put(extended);
         }
     }
 
     /// States a hold that is not in view.
     pub(super) fn put(&mut self, hold: Hold) {
         self.view.add(&hold);
-        self.batch.push(&Record::Hold(hold));
+        self.entry.push(&Record::Hold(hold));
     }
 
     pub(super) fn claim(&mut self, fence: Fence) {
@@ -457,7 +459,7 @@ impl<'a> Deciding<'a> {
         }
     }
 
-    pub(super) fn remember(&mut self, undo: Undo) {
+    pub(super) fn push_undo(&mut self, undo: Undo) {
         self.undo.push(undo);
     }
 

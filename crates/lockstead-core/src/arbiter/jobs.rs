@@ -1,13 +1,13 @@
 //! Decisions about scheduled jobs. A change of a record goes into the same batch as the grant or the end that causes it.
 
-use super::decide::Deciding;
+use super::decide::RoundBuilder;
 use crate::jobs::{Due, JOBS_BYTES_MAX, Job, JobAction, JobChange, JobRefusal, RunResult};
 use crate::name::LockKey;
 use crate::record::{Hold, Record};
 use crate::request::{Acquire, Limited, Outcome, Request};
 use crate::units::WallTime;
 
-impl Deciding<'_> {
+impl RoundBuilder<'_> {
     /// The refusal of an acquire for a run that may not begin.
     pub(super) fn job_refusal(&self, acquire: &Acquire) -> Option<Outcome> {
         let due = acquire.due.as_ref()?;
@@ -53,10 +53,10 @@ impl Deciding<'_> {
     /// Ends the waits for periods that have just been done, wherever they are in the queue.
     fn refuse_done_periods(&mut self, lock: &LockKey) {
         let waiters = self.arbiter.queues.in_order(lock);
-        let refused = waiters.filter_map(|waiter| Some((waiter.place, self.job_refusal(&waiter.acquire)?)));
-        for (place, refusal) in refused.collect::<Vec<_>>() {
-            if let Some(waiter) = self.arbiter.queues.remove(place) {
-                self.turn_away(waiter, &refusal);
+        let refused = waiters.filter_map(|waiter| Some((waiter.position, self.job_refusal(&waiter.acquire)?)));
+        for (position, refusal) in refused.collect::<Vec<_>>() {
+            if let Some(waiter) = self.arbiter.queues.remove(position) {
+                self.refuse_waiter(waiter, &refusal);
             }
         }
     }
@@ -71,7 +71,7 @@ impl Deciding<'_> {
                 match action {
                     JobAction::Reset => self.put_job(job.reset(self.now.wall)),
                     JobAction::Forget => {
-                        self.batch.push(&Record::ForgetJob(lock.clone()));
+                        self.entry.push(&Record::ForgetJob(lock.clone()));
                         self.view.set_job(lock, None);
                     }
                 }
@@ -82,7 +82,7 @@ impl Deciding<'_> {
     }
 
     pub(super) fn put_job(&mut self, job: Job) {
-        self.batch.push(&Record::Job(Box::new(job.clone())));
+        self.entry.push(&Record::Job(Box::new(job.clone())));
         self.view.set_job(&job.lock.clone(), Some(job));
     }
 }

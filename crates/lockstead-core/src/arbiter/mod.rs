@@ -1,6 +1,6 @@
 //! The arbiter: decides what lies before it, one drain at a time, and says what the log shall carry.
 //!
-//! One arbiter serves one term of a leader. `decide` reads the applied table and gives a [`Drain`]: at
+//! One arbiter serves one term of a leader. `decide` reads the applied table and gives a [`Round`]: at
 //! most one batch, and the answers that follow once it is applied. One batch is in flight at a time: `decide` is not
 //! called again before the last drain's batch was applied (the drain is then dropped) or surely refused (then
 //! [`Arbiter::take_back`]). Requests may be submitted and cancelled meanwhile.
@@ -40,10 +40,13 @@ use crate::table::Table;
 use crate::terms::Load;
 use crate::units::{Fence, LeaseTime, LocalTime, Token, WallTime};
 
-use decide::Deciding;
+use decide::RoundBuilder;
 use pass::{Pass, Passes};
-use queue::{Place, Queues, Waiter};
+use queue::{QueuePosition, Queues, Waiter};
 pub use queue::{WaitedFor, Waits};
+
+#[doc(hidden)]
+pub use crate::compat::Drain;
 
 /// The bounds of a leader's decisions.
 #[derive(Clone, Copy, Debug)]
@@ -92,7 +95,7 @@ pub struct Restating {
 
 /// What one drain decided.
 #[derive(Debug)]
-pub struct Drain {
+pub struct Round {
     /// The batch to propose; `None` if nothing is to be logged.
     pub batch: Option<BatchEncoder>,
     /// The answers, to be given once the batch is applied, or after a quorum round if there is none.
@@ -124,13 +127,13 @@ enum Undo {
     /// A request was taken from the pending.
     Pending(Request),
     /// A waiter was added, changed, moved or removed.
-    Waiter { now_at: Option<Place>, before: Option<Waiter> },
+    Waiter { now_at: Option<QueuePosition>, before: Option<Waiter> },
     /// A fence was claimed.
     Claimed(Fence),
     /// A claim ended with its hold.
     Unclaimed(Fence),
     /// A lock's queue became due or was served. This is what had been freed of it before.
-    PutOff(LockKey, Option<Load>),
+    DueQueue(LockKey, Option<Load>),
     /// It changed who may pass on a lock, or when. This was the state before.
     Pass(LockKey, Option<Pass>),
 }
@@ -140,18 +143,18 @@ enum Undo {
 pub struct Arbiter {
     term: u64,
     limits: Limits,
-    pending: BTreeMap<Place, Request>,
-    pending_places: HashMap<RequestNumber, Place>,
+    pending: BTreeMap<QueuePosition, Request>,
+    pending_positions: HashMap<RequestNumber, QueuePosition>,
     queues: Queues,
     passes: Passes,
     claims: HashSet<Fence>,
     /// Locks whose queues are due to be served, with what was freed of each since it was served last. Some stay after a
     /// drain if nothing is granted yet, or its batch was full.
-    put_off: BTreeMap<LockKey, Load>,
+    due_queues: BTreeMap<LockKey, Load>,
     /// The same for waiters that were cancelled since the last drain.
-    left: Vec<(LockKey, Load)>,
+    freed_by_cancels: Vec<(LockKey, Load)>,
     /// The last drain left work that needs no new request.
-    cut: bool,
+    has_work_left: bool,
     /// Requests cancelled since the last drain: they stay cancelled if it is taken back.
     cancelled: Vec<RequestNumber>,
 }
@@ -164,13 +167,13 @@ impl Arbiter {
             term,
             limits,
             pending: BTreeMap::new(),
-            pending_places: HashMap::new(),
+            pending_positions: HashMap::new(),
             queues: Queues::default(),
             passes: Passes::default(),
             claims: HashSet::new(),
-            put_off: BTreeMap::new(),
-            left: Vec::new(),
-            cut: false,
+            due_queues: BTreeMap::new(),
+            freed_by_cancels: Vec::new(),
+            has_work_left: false,
             cancelled: Vec::new(),
         }
     }
@@ -186,10 +189,10 @@ impl Arbiter {
     /// # Panics
     /// If a request of its number lies undecided already.
     pub fn submit(&mut self, request: Request) {
-        let place = Place::of(&request);
-        let before = self.pending_places.insert(request.number, place);
+        let position = QueuePosition::of(&request);
+        let before = self.pending_positions.insert(request.number, position);
         assert!(before.is_none(), "invariant 1 of the arbiter: a request number was used twice");
-        self.pending.insert(place, request);
+        self.pending.insert(position, request);
     }
 
     /// Withdraws a request, waiting or not yet decided. Unknown numbers are ignored. A request that another took over
@@ -214,45 +217,47 @@ impl Arbiter {
         tick_due: bool,
         restating: Option<Restating>,
         token: &mut dyn FnMut() -> Token,
-    ) -> Drain {
+    ) -> Round {
         assert!(now.lease >= table.time(), "invariant 6 of the arbiter: lease time fell behind the table");
         self.cancelled.clear();
-        self.cut = false;
-        for (lock, freed) in std::mem::take(&mut self.left) {
+        self.has_work_left = false;
+        for (lock, freed) in std::mem::take(&mut self.freed_by_cancels) {
             self.note_freed(&lock, freed);
             if !self.queues.has_waiters(&lock) {
                 self.passes.set(&lock, None);
             }
         }
-        let mut deciding = Deciding::new(self, table, now, token);
+        let mut builder = RoundBuilder::new(self, table, now, token);
         if let Some(restating) = restating {
-            deciding.restate(restating);
+            builder.restate(restating);
         }
-        deciding.end_overdue();
-        deciding.serve_put_off();
-        deciding.end_waits();
-        deciding.decide_pending();
-        deciding.sweep();
-        deciding.let_pass();
-        deciding.finish(tick_due)
+        builder.end_overdue();
+        builder.serve_due_queues();
+        builder.end_waits();
+        builder.decide_pending();
+        builder.sweep();
+        builder.serve_passing();
+        builder.finish(tick_due)
     }
 
     /// Puts the requests of a drain whose batch was surely refused back in their places.
-    pub fn take_back(&mut self, drain: Drain) {
-        for undo in drain.undo.into_iter().rev() {
+    pub fn take_back(&mut self, round: Round) {
+        for undo in round.undo.into_iter().rev() {
             self.undo(undo);
         }
         for number in std::mem::take(&mut self.cancelled) {
             self.withdraw(number);
         }
-        self.cut = true;
+        self.has_work_left = true;
     }
 
     /// Whether another `decide` is due at once: requests lie undecided, a waiter has left others behind, or the last batch
     /// had no room for all there was.
     #[must_use]
     pub fn has_pending(&self) -> bool {
-        self.cut || !self.pending.is_empty() || self.left.iter().any(|(lock, _)| self.queues.has_waiters(lock))
+        self.has_work_left
+            || !self.pending.is_empty()
+            || self.freed_by_cancels.iter().any(|(lock, _)| self.queues.has_waiters(lock))
     }
 
     /// How many requests wait for a lock. A request and the retry that took it over count as two while both are alive.
@@ -282,7 +287,7 @@ impl Arbiter {
     /// Every request not yet answered; the term is over.
     #[must_use]
     pub fn close(self) -> Vec<RequestNumber> {
-        let mut numbers: Vec<_> = self.pending_places.keys().copied().chain(self.queues.numbers()).collect();
+        let mut numbers: Vec<_> = self.pending_positions.keys().copied().chain(self.queues.numbers()).collect();
         numbers.sort_unstable();
         numbers
     }
@@ -294,27 +299,27 @@ impl Arbiter {
     }
 
     fn withdraw(&mut self, number: RequestNumber) {
-        if let Some(place) = self.pending_places.remove(&number) {
-            self.pending.remove(&place);
+        if let Some(position) = self.pending_positions.remove(&number) {
+            self.pending.remove(&position);
         }
         if let Some(Waiter { acquire, .. }) = self.queues.withdraw(number) {
             let freed = |lock| self.queues.freed(lock, acquire.terms().share, acquire.owner.as_ref());
-            self.left.extend(acquire.terms().locks().map(|lock| (lock.clone(), freed(lock))));
+            self.freed_by_cancels.extend(acquire.terms().locks().map(|lock| (lock.clone(), freed(lock))));
         }
     }
 
     /// Makes a lock's queue due, if it has one. Gives what had been freed of it before.
     fn note_freed(&mut self, lock: &LockKey, freed: Load) -> Option<Load> {
         if !self.queues.has_waiters(lock) {
-            return self.put_off.remove(lock);
+            return self.due_queues.remove(lock);
         }
-        let in_all = self.put_off.get(lock).map_or(freed, |before| before.with(freed));
-        self.put_off.insert(lock.clone(), in_all)
+        let in_all = self.due_queues.get(lock).map_or(freed, |before| before.with(freed));
+        self.due_queues.insert(lock.clone(), in_all)
     }
 
     fn pop_pending(&mut self) -> Option<Request> {
         let (_, request) = self.pending.pop_first()?;
-        self.pending_places.remove(&request.number);
+        self.pending_positions.remove(&request.number);
         Some(request)
     }
 
@@ -323,7 +328,7 @@ impl Arbiter {
             Undo::Pending(request) => self.submit(request),
             Undo::Waiter { now_at, before } => {
                 // A cancel since then may have removed it.
-                now_at.and_then(|place| self.queues.remove(place));
+                now_at.and_then(|position| self.queues.remove(position));
                 if let Some(waiter) = before {
                     self.queues.insert(waiter);
                 }
@@ -334,11 +339,11 @@ impl Arbiter {
             Undo::Unclaimed(fence) => {
                 self.claims.insert(fence);
             }
-            Undo::PutOff(lock, None) => {
-                self.put_off.remove(&lock);
+            Undo::DueQueue(lock, None) => {
+                self.due_queues.remove(&lock);
             }
-            Undo::PutOff(lock, Some(freed)) => {
-                self.put_off.insert(lock, freed);
+            Undo::DueQueue(lock, Some(freed)) => {
+                self.due_queues.insert(lock, freed);
             }
             Undo::Pass(lock, before) => {
                 self.passes.set(&lock, before);

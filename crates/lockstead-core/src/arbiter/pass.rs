@@ -8,14 +8,14 @@
 use std::collections::{BTreeSet, HashMap};
 
 use super::Undo;
-use super::decide::Deciding;
-use super::queue::{Place, Waiter};
+use super::decide::RoundBuilder;
+use super::queue::{QueuePosition, Waiter};
 use crate::name::LockKey;
 use crate::terms::Terms;
 use crate::units::LocalTime;
 
 /// How long a lock has to stand unused before its waiters may pass.
-const UNUSED_MS: u64 = 60_000;
+const IDLE_MS: u64 = 60_000;
 
 /// The state of one lock for which a request for several has waited.
 #[derive(Clone, Copy, Debug)]
@@ -23,7 +23,7 @@ pub(super) struct Pass {
     /// When the lock will have stood unused for long enough, unless it is held by then.
     opens: LocalTime,
     /// Waiters up to this place may pass.
-    upto: Option<Place>,
+    upto: Option<QueuePosition>,
     /// When the queue is next searched for them: at `opens`, or as soon as a hold has ended.
     due: LocalTime,
 }
@@ -36,8 +36,8 @@ pub(super) struct Passes {
 }
 
 impl Pass {
-    fn opening_after(now: LocalTime, upto: Option<Place>) -> Self {
-        let opens = now.plus_ms(UNUSED_MS);
+    fn opening_after(now: LocalTime, upto: Option<QueuePosition>) -> Self {
+        let opens = now.plus_ms(IDLE_MS);
         Self { opens, upto, due: opens }
     }
 }
@@ -62,9 +62,9 @@ impl Passes {
     }
 }
 
-impl Deciding<'_> {
+impl RoundBuilder<'_> {
     /// Starts the minute on the locks of a new waiter for several, where it doesn't run yet.
-    pub(super) fn start_unused_times(&mut self, terms: Terms<'_>) {
+    pub(super) fn start_idle_timers(&mut self, terms: Terms<'_>) {
         for lock in terms.locks().filter(|_| terms.has_several()) {
             if !self.arbiter.passes.locks.contains_key(lock) {
                 self.set_pass(lock, Some(Pass::opening_after(self.now.local, None)));
@@ -73,7 +73,7 @@ impl Deciding<'_> {
     }
 
     /// Starts the minute again on the locks of a hold that has ended.
-    pub(super) fn restart_unused_times(&mut self, terms: Terms<'_>) {
+    pub(super) fn restart_idle_timers(&mut self, terms: Terms<'_>) {
         for lock in terms.locks() {
             if let Some(&Pass { upto, .. }) = self.arbiter.passes.locks.get(lock) {
                 let pass = Pass::opening_after(self.now.local, upto);
@@ -85,20 +85,22 @@ impl Deciding<'_> {
     pub(super) fn set_pass(&mut self, lock: &LockKey, pass: Option<Pass>) {
         let before = self.arbiter.passes.set(lock, pass);
         if before.is_some() || pass.is_some() {
-            self.remember(Undo::Pass(lock.clone(), before));
+            self.push_undo(Undo::Pass(lock.clone(), before));
         }
     }
 
     /// Grants to the waiters that may pass now. It needs no timer: behind a waiter there is a hold, so the leader ticks.
-    pub(super) fn let_pass(&mut self) {
+    pub(super) fn serve_passing(&mut self) {
         // Whoever fits by the queue rule comes first.
-        while self.serve_put_off() && self.arbiter.passes.first_due(self.now.local).is_some() && self.may_look_further()
+        while self.serve_due_queues()
+            && self.arbiter.passes.first_due(self.now.local).is_some()
+            && self.may_examine_more()
         {
             let due = self.take_due();
             let waiters = due.iter().flat_map(|lock| {
                 let upto = self.open_upto(lock);
-                let places = self.arbiter.queues.shares(lock, None).map(|(place, _)| place);
-                places.take_while(move |place| Some(*place) <= upto)
+                let positions = self.arbiter.queues.shares(lock, None).map(|(position, _)| position);
+                positions.take_while(move |position| Some(*position) <= upto)
             });
             if !self.pass_in_order(waiters.collect()) {
                 for lock in &due {
@@ -114,9 +116,9 @@ impl Deciding<'_> {
     fn take_due(&mut self) -> Vec<LockKey> {
         let mut due = Vec::new();
         while let Some((lock, pass)) = self.arbiter.passes.first_due(self.now.local) {
-            let last = self.arbiter.queues.last_place(&lock);
+            let last = self.arbiter.queues.last_position(&lock);
             let next = if pass.opens <= self.now.local {
-                Pass::opening_after(self.now.local, if self.is_unused(&lock) { last } else { pass.upto })
+                Pass::opening_after(self.now.local, if self.is_idle(&lock) { last } else { pass.upto })
             } else {
                 Pass { due: pass.opens, ..pass }
             };
@@ -126,30 +128,30 @@ impl Deciding<'_> {
         due
     }
 
-    fn is_unused(&self, lock: &LockKey) -> bool {
+    fn is_idle(&self, lock: &LockKey) -> bool {
         self.view.of(lock).any().is_none() && !self.is_held_off()
     }
 
     /// The last waiter that may pass on a lock now.
-    fn open_upto(&self, lock: &LockKey) -> Option<Place> {
-        self.arbiter.passes.locks.get(lock)?.upto.filter(|_| self.is_unused(lock))
+    fn open_upto(&self, lock: &LockKey) -> Option<QueuePosition> {
+        self.arbiter.passes.locks.get(lock)?.upto.filter(|_| self.is_idle(lock))
     }
 
     /// Grants to each of these waiters that, on each of its locks, may pass or fits by the queue rule. Returns whether the
     /// batch had room.
-    fn pass_in_order(&mut self, waiters: BTreeSet<Place>) -> bool {
+    fn pass_in_order(&mut self, waiters: BTreeSet<QueuePosition>) -> bool {
         // A lock stays open beside those who have just passed, until a waiter doesn't fit. Nobody may pass that one.
-        let mut open: HashMap<LockKey, Option<Place>> = HashMap::new();
+        let mut open: HashMap<LockKey, Option<QueuePosition>> = HashMap::new();
         // A grant does not move these for the waiters behind it.
-        let mut misfits: HashMap<LockKey, Place> = HashMap::new();
-        for place in waiters {
-            let Some(Waiter { acquire, kept_until, .. }) = self.arbiter.queues.at(place) else { continue };
+        let mut first_blocked: HashMap<LockKey, QueuePosition> = HashMap::new();
+        for position in waiters {
+            let Some(Waiter { acquire, kept_until, .. }) = self.arbiter.queues.at(position) else { continue };
             let (terms, mut fits) = (acquire.terms(), true);
-            self.looked_at += terms.places();
+            self.examined += terms.places();
             for lock in terms.locks() {
                 let upto = open.entry(lock.clone()).or_insert_with(|| self.open_upto(lock));
-                if *upto < Some(place) {
-                    fits &= place < *misfits.entry(lock.clone()).or_insert_with(|| self.first_misfit(lock));
+                if *upto < Some(position) {
+                    fits &= position < *first_blocked.entry(lock.clone()).or_insert_with(|| self.first_blocked(lock));
                 } else if !self.view.of(lock).load().with(terms.share).fits() {
                     (*upto, fits) = (None, false);
                 }
@@ -157,7 +159,7 @@ impl Deciding<'_> {
             if fits && kept_until.is_some() {
                 // It is next, once it has asked again.
                 open.extend(terms.locks().map(|lock| (lock.clone(), None)));
-            } else if fits && !self.grant_to_waiter(place, Place::FIRST) {
+            } else if fits && !self.grant_to_waiter(position, QueuePosition::FIRST) {
                 return false;
             }
         }

@@ -21,11 +21,11 @@ use crate::units::LocalTime;
 /// Clients cut a long wait into requests of 50 s. One that has waited for about as long is probably followed by another.
 const CONTINUED_WAIT_MS_MIN: u64 = 45_000;
 /// How long the place of such a request is kept for the next one, so that nobody passes between the two.
-const PLACE_KEPT_MS: u64 = 2_000;
+const POSITION_KEPT_MS: u64 = 2_000;
 
 /// A request's place in every order: first come, first served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Place {
+pub(super) struct QueuePosition {
     /// Since when it waits, on the node's own clock, earlier tries included. Negative if that was before this node
     /// started: two waiters that come back to a node just started must not fall together.
     since_ms: i64,
@@ -34,7 +34,7 @@ pub(super) struct Place {
 
 /// One request that waits: where its answer goes and when it ends.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Handle {
+pub(super) struct WaitingRequest {
     pub(super) number: RequestNumber,
     pub(super) arrived: LocalTime,
     pub(super) ends: LocalTime,
@@ -44,12 +44,12 @@ pub(super) struct Handle {
 /// One place in a queue. A retry that took over another request shares its place: two handles, one grant.
 #[derive(Clone, Debug)]
 pub(super) struct Waiter {
-    pub(super) place: Place,
+    pub(super) position: QueuePosition,
     /// Who sent the newest of its requests.
     pub(super) by: Caller,
     /// What that asked.
     pub(super) acquire: Acquire,
-    pub(super) handles: Vec<Handle>,
+    pub(super) requests: Vec<WaitingRequest>,
     /// Set between two requests of one wait. The waiter then counts as usual, but gets nothing, and leaves at this time.
     pub(super) kept_until: Option<LocalTime>,
 }
@@ -57,9 +57,9 @@ pub(super) struct Waiter {
 /// The waiters of one lock.
 #[derive(Debug, Default)]
 struct Queue {
-    waiters: BTreeMap<Place, Share>,
-    request_ids: HashMap<RequestId, Place>,
-    owners: BTreeSet<(OwnerName, Place)>,
+    waiters: BTreeMap<QueuePosition, Share>,
+    request_ids: HashMap<RequestId, QueuePosition>,
+    owners: BTreeSet<(OwnerName, QueuePosition)>,
 }
 
 /// Who waits for what.
@@ -90,14 +90,14 @@ pub struct WaitedFor {
 /// All waiters.
 #[derive(Debug, Default)]
 pub(super) struct Queues {
-    waiters: BTreeMap<Place, Waiter>,
+    waiters: BTreeMap<QueuePosition, Waiter>,
     locks: HashMap<LockKey, Queue>,
-    places: HashMap<RequestNumber, Place>,
+    positions: HashMap<RequestNumber, QueuePosition>,
     ends: BTreeSet<(LocalTime, RequestNumber)>,
-    kept: BTreeSet<(LocalTime, Place)>,
+    kept: BTreeSet<(LocalTime, QueuePosition)>,
 }
 
-impl Place {
+impl QueuePosition {
     pub(super) const FIRST: Self = Self { since_ms: i64::MIN, number: RequestNumber(0) };
     pub(super) const LAST: Self = Self { since_ms: i64::MAX, number: RequestNumber(u64::MAX) };
 
@@ -118,7 +118,7 @@ fn signed(ms: u64) -> i64 {
     i64::try_from(ms).unwrap_or(i64::MAX)
 }
 
-impl Handle {
+impl WaitingRequest {
     pub(super) fn of(request: &Request, acquire: &Acquire) -> Self {
         Self {
             number: request.number,
@@ -137,61 +137,61 @@ impl Handle {
 impl Waiter {
     /// The waiter without one of its handles; `None` if that was the last.
     fn without(&self, number: RequestNumber) -> Option<Self> {
-        let handles: Vec<_> = self.handles.iter().filter(|handle| handle.number != number).copied().collect();
-        (!handles.is_empty()).then(|| Self { handles, ..self.clone() })
+        let requests: Vec<_> = self.requests.iter().filter(|waiting| waiting.number != number).copied().collect();
+        (!requests.is_empty()).then(|| Self { requests, ..self.clone() })
     }
 
     /// What stays of a waiter whose last request has waited in vain, if another one is likely to follow.
     pub(super) fn kept_from(&self, now: LocalTime) -> Option<Self> {
         let is_continued = self.acquire.request_id.is_some() && self.acquire.wait_ms >= CONTINUED_WAIT_MS_MIN;
-        let kept_until = Some(now.plus_ms(PLACE_KEPT_MS));
-        (is_continued && self.handles.len() == 1).then(|| Self { handles: Vec::new(), kept_until, ..self.clone() })
+        let kept_until = Some(now.plus_ms(POSITION_KEPT_MS));
+        (is_continued && self.requests.len() == 1).then(|| Self { requests: Vec::new(), kept_until, ..self.clone() })
     }
 
-    pub(super) fn handle(&self, number: RequestNumber) -> Option<&Handle> {
-        self.handles.iter().find(|handle| handle.number == number)
+    pub(super) fn request(&self, number: RequestNumber) -> Option<&WaitingRequest> {
+        self.requests.iter().find(|waiting| waiting.number == number)
     }
 }
 
 impl Queue {
-    fn insert(&mut self, Waiter { place, acquire, .. }: &Waiter) {
+    fn insert(&mut self, Waiter { position, acquire, .. }: &Waiter) {
         if let Some(request_id) = &acquire.request_id {
-            self.request_ids.insert(request_id.clone(), *place);
+            self.request_ids.insert(request_id.clone(), *position);
         }
         if let Some(owner) = &acquire.owner {
-            self.owners.insert((owner.clone(), *place));
+            self.owners.insert((owner.clone(), *position));
         }
-        self.waiters.insert(*place, acquire.terms().share);
+        self.waiters.insert(*position, acquire.terms().share);
     }
 
-    fn remove(&mut self, Waiter { place, acquire, .. }: &Waiter) {
+    fn remove(&mut self, Waiter { position, acquire, .. }: &Waiter) {
         if let Some(request_id) = &acquire.request_id {
             self.request_ids.remove(request_id);
         }
         if let Some(owner) = &acquire.owner {
-            self.owners.remove(&(owner.clone(), *place));
+            self.owners.remove(&(owner.clone(), *position));
         }
-        self.waiters.remove(place);
+        self.waiters.remove(position);
     }
 }
 
 impl Queues {
     pub(super) fn insert(&mut self, waiter: Waiter) {
-        for handle in &waiter.handles {
-            self.places.insert(handle.number, waiter.place);
-            self.ends.insert((handle.due(), handle.number));
+        for waiting in &waiter.requests {
+            self.positions.insert(waiting.number, waiter.position);
+            self.ends.insert((waiting.due(), waiting.number));
         }
-        self.kept.extend(waiter.kept_until.map(|until| (until, waiter.place)));
+        self.kept.extend(waiter.kept_until.map(|until| (until, waiter.position)));
         for lock in waiter.acquire.terms().locks() {
             self.locks.entry(lock.clone()).or_default().insert(&waiter);
         }
-        let before = self.waiters.insert(waiter.place, waiter);
+        let before = self.waiters.insert(waiter.position, waiter);
         assert!(before.is_none(), "invariant 1 of the queues: two waiters at one place");
-        assert_eq!(self.places.len(), self.ends.len(), "invariant 2 of the queues");
+        assert_eq!(self.positions.len(), self.ends.len(), "invariant 2 of the queues");
     }
 
-    pub(super) fn remove(&mut self, place: Place) -> Option<Waiter> {
-        let waiter = self.waiters.remove(&place)?;
+    pub(super) fn remove(&mut self, position: QueuePosition) -> Option<Waiter> {
+        let waiter = self.waiters.remove(&position)?;
         for lock in waiter.acquire.terms().locks() {
             let Some(queue) = self.locks.get_mut(lock) else { continue };
             queue.remove(&waiter);
@@ -199,32 +199,32 @@ impl Queues {
                 self.locks.remove(lock);
             }
         }
-        for handle in &waiter.handles {
-            self.places.remove(&handle.number);
-            self.ends.remove(&(handle.due(), handle.number));
+        for waiting in &waiter.requests {
+            self.positions.remove(&waiting.number);
+            self.ends.remove(&(waiting.due(), waiting.number));
         }
         if let Some(until) = waiter.kept_until {
-            self.kept.remove(&(until, place));
+            self.kept.remove(&(until, position));
         }
         Some(waiter)
     }
 
     /// Takes one request out of its waiter. Gives the waiter as it was.
     pub(super) fn withdraw(&mut self, number: RequestNumber) -> Option<Waiter> {
-        let before = self.remove(*self.places.get(&number)?)?;
+        let before = self.remove(*self.positions.get(&number)?)?;
         if let Some(rest) = before.without(number) {
             self.insert(rest);
         }
         Some(before)
     }
 
-    pub(super) fn at(&self, place: Place) -> Option<&Waiter> {
-        self.waiters.get(&place)
+    pub(super) fn at(&self, position: QueuePosition) -> Option<&Waiter> {
+        self.waiters.get(&position)
     }
 
     /// The waiter that a request waits in.
     pub(super) fn of_request(&self, number: RequestNumber) -> Option<&Waiter> {
-        self.at(*self.places.get(&number)?)
+        self.at(*self.positions.get(&number)?)
     }
 
     pub(super) fn of_request_id(&self, lock: &LockKey, request_id: &RequestId) -> Option<&Waiter> {
@@ -233,16 +233,16 @@ impl Queues {
 
     /// An owner's waiters, in order.
     pub(super) fn of_owner(&self, lock: &LockKey, owner: &OwnerName) -> impl Iterator<Item = &Waiter> {
-        let range = (owner.clone(), Place::FIRST)..=(owner.clone(), Place::LAST);
+        let range = (owner.clone(), QueuePosition::FIRST)..=(owner.clone(), QueuePosition::LAST);
         let queue = self.locks.get(lock).into_iter();
-        queue.flat_map(move |queue| queue.owners.range(range.clone()).filter_map(|(_, place)| self.at(*place)))
+        queue.flat_map(move |queue| queue.owners.range(range.clone()).filter_map(|(_, position)| self.at(*position)))
     }
 
     /// What a hold or a waiter frees of a lock as it goes. Another waiter of its owner may have waited for it though both
     /// fitted, so then it counts as the whole lock.
     pub(super) fn freed(&self, lock: &LockKey, share: Share, owner: Option<&OwnerName>) -> Load {
-        let has_rival = owner.is_some_and(|owner| self.of_owner(lock, owner).next().is_some());
-        if has_rival { Load::FULL } else { share.into() }
+        let owner_waits = owner.is_some_and(|owner| self.of_owner(lock, owner).next().is_some());
+        if owner_waits { Load::FULL } else { share.into() }
     }
 
     pub(super) fn has_waiters(&self, lock: &LockKey) -> bool {
@@ -250,14 +250,18 @@ impl Queues {
     }
 
     /// The places of a lock's queue that come after `after`, in order, each with what its waiter would take.
-    pub(super) fn shares(&self, lock: &LockKey, after: Option<Place>) -> impl Iterator<Item = (Place, Share)> {
+    pub(super) fn shares(
+        &self,
+        lock: &LockKey,
+        after: Option<QueuePosition>,
+    ) -> impl Iterator<Item = (QueuePosition, Share)> {
         let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
         let queue = self.locks.get(lock).into_iter();
-        queue.flat_map(move |queue| queue.waiters.range(range)).map(|(place, share)| (*place, *share))
+        queue.flat_map(move |queue| queue.waiters.range(range)).map(|(position, share)| (*position, *share))
     }
 
-    pub(super) fn last_place(&self, lock: &LockKey) -> Option<Place> {
-        self.locks.get(lock)?.waiters.last_key_value().map(|(place, _)| *place)
+    pub(super) fn last_position(&self, lock: &LockKey) -> Option<QueuePosition> {
+        self.locks.get(lock)?.waiters.last_key_value().map(|(position, _)| *position)
     }
 
     /// How many places a lock's queue has.
@@ -266,7 +270,7 @@ impl Queues {
     }
 
     pub(super) fn in_order(&self, lock: &LockKey) -> impl Iterator<Item = &Waiter> {
-        self.shares(lock, None).filter_map(|(place, _)| self.at(place))
+        self.shares(lock, None).filter_map(|(position, _)| self.at(position))
     }
 
     /// Requests whose wait or life is over at `now`, the earliest first.
@@ -276,8 +280,8 @@ impl Queues {
 
     /// Takes out a waiter whose next request has not come in time.
     pub(super) fn pop_lapsed(&mut self, now: LocalTime) -> Option<Waiter> {
-        let (_, place) = self.kept.first().filter(|(until, _)| *until <= now)?;
-        self.remove(*place)
+        let (_, position) = self.kept.first().filter(|(until, _)| *until <= now)?;
+        self.remove(*position)
     }
 
     pub(super) fn next_due(&self) -> Option<LocalTime> {
@@ -295,7 +299,7 @@ impl Queues {
     }
 
     pub(super) fn waits(&self, shown_max: usize, now: LocalTime) -> Waits {
-        let oldest = |queue: &Queue| queue.waiters.first_key_value().map(|(place, _)| *place);
+        let oldest = |queue: &Queue| queue.waiters.first_key_value().map(|(position, _)| *position);
         let mut shown: Vec<_> = self.locks.iter().collect();
         shown.sort_unstable_by_key(|(_, queue)| oldest(queue));
         if shown.len() > shown_max {
@@ -306,7 +310,7 @@ impl Queues {
         let show = |(lock, queue): (&LockKey, &Queue)| WaitedFor {
             lock: lock.clone(),
             waiting: queue.waiters.len() as u64,
-            longest_wait_ms: oldest(queue).map_or(0, |place| place.waiting_ms(now)),
+            longest_wait_ms: oldest(queue).map_or(0, |position| position.waiting_ms(now)),
         };
         Waits {
             requests: self.requests() as u64,
@@ -317,6 +321,6 @@ impl Queues {
     }
 
     pub(super) fn numbers(&self) -> impl Iterator<Item = RequestNumber> {
-        self.places.keys().copied()
+        self.positions.keys().copied()
     }
 }

@@ -1,15 +1,15 @@
 //! Refusals of an acquire, and what they and `get` show of a lock.
 
 use super::Undo;
-use super::decide::Deciding;
-use super::queue::{Place, Waiter};
+use super::decide::RoundBuilder;
+use super::queue::{QueuePosition, Waiter};
 use crate::jobs;
 use crate::keys::Caller;
 use crate::name::{KeyName, LockKey};
 use crate::record::{BATCH_BYTES_MAX, Hold, REQUEST_BYTES_MAX, Record};
 use crate::request::{Acquire, Limited, Outcome, RequestNumber};
 use crate::shown::{HeldBy, HolderView, LockView, SHOWN_BYTES_MAX, SHOWN_MAX, TermsView, Unshown, WaiterView};
-use crate::table::Clue;
+use crate::table::Lookup;
 use crate::units::FENCE_MAX;
 
 /// Once the refusals of a drain show so many bytes of holders, further ones show only the oldest. Thousands of long
@@ -21,52 +21,58 @@ fn bytes_of(holder: &HolderView) -> usize {
     size_of::<HolderView>() + holder.metadata.len_bytes().unwrap_or(0) + names
 }
 
-impl Deciding<'_> {
+impl RoundBuilder<'_> {
     /// Answers a request that still waits: a lock is held, unless its key was revoked meanwhile.
-    pub(super) fn refuse_waiting(&mut self, number: RequestNumber) {
+    pub(super) fn refuse_at_wait_end(&mut self, number: RequestNumber) {
         let Some(waiter) = self.arbiter.queues.of_request(number).cloned() else { return };
-        let Some(handle) = waiter.handle(number) else { return };
-        let judged = self.judge_acquire(&waiter.by, waiter.acquire.terms());
+        let Some(waiting) = waiter.request(number) else { return };
+        let authorized = self.authorize_acquire(&waiter.by, waiter.acquire.terms());
         // The waiter leaves while it is refused, so that the refusal doesn't count it.
-        let kept = waiter.kept_from(self.now.local).filter(|_| judged.is_ok());
+        let kept = waiter.kept_from(self.now.local).filter(|_| authorized.is_ok());
         if kept.is_some() {
-            self.arbiter.queues.remove(waiter.place);
+            self.arbiter.queues.remove(waiter.position);
         } else {
-            self.end_handle(number);
+            self.remove_from_waiter(number);
         }
-        let outcome = match judged {
-            Ok(key) => self.held(&waiter.by, &waiter.acquire, waiter.place, key.as_ref()),
+        let outcome = match authorized {
+            Ok(key) => self.held_refusal(&waiter.by, &waiter.acquire, waiter.position, key.as_ref()),
             Err(denied) => denied,
         };
         if let Some(kept) = kept {
             self.arbiter.queues.insert(kept);
-            self.remember(Undo::Waiter { now_at: Some(waiter.place), before: Some(waiter.clone()) });
+            self.push_undo(Undo::Waiter { now_at: Some(waiter.position), before: Some(waiter.clone()) });
         }
-        self.answer(number, self.now.local.ms_since(handle.arrived), outcome);
+        self.answer(number, self.now.local.ms_since(waiting.arrived), outcome);
     }
 
     /// The work that a lock is for is done: ends the waits of those who would have done it.
     pub(super) fn refuse_as_done(&mut self, lock: &LockKey) {
         let waiters = self.arbiter.queues.in_order(lock).filter(|waiter| waiter.acquire.unless_done);
-        let places: Vec<_> = waiters.map(|waiter| waiter.place).collect();
-        for place in places {
-            if let Some(waiter) = self.arbiter.queues.remove(place) {
+        let positions: Vec<_> = waiters.map(|waiter| waiter.position).collect();
+        for position in positions {
+            if let Some(waiter) = self.arbiter.queues.remove(position) {
                 let held = self.held_by(&waiter.by, &waiter.acquire, lock);
-                self.turn_away(waiter, &Outcome::Held(HeldBy { is_done: true, ..held }));
+                self.refuse_waiter(waiter, &Outcome::Held(HeldBy { is_done: true, ..held }));
             }
         }
     }
 
     /// The refusal of a request for work that is done, on any of its locks.
-    pub(super) fn done(&self, by: &Caller, acquire: &Acquire) -> Option<Outcome> {
-        let is_done = |lock: &&LockKey| acquire.unless_done && self.view.of(lock).find(&Clue::Done).next().is_some();
+    pub(super) fn done_refusal(&self, by: &Caller, acquire: &Acquire) -> Option<Outcome> {
+        let is_done = |lock: &&LockKey| acquire.unless_done && self.view.of(lock).find(&Lookup::Done).next().is_some();
         let lock = acquire.terms().locks().find(is_done)?;
         Some(Outcome::Held(HeldBy { is_done: true, ..self.held_by(by, acquire, lock) }))
     }
 
     /// The refusal of a request at `place` that can't be granted now.
-    pub(super) fn held(&self, by: &Caller, acquire: &Acquire, place: Place, key: Option<&KeyName>) -> Outcome {
-        let of_several = acquire.terms().has_several().then(|| self.in_the_way(acquire, place, key));
+    pub(super) fn held_refusal(
+        &self,
+        by: &Caller,
+        acquire: &Acquire,
+        position: QueuePosition,
+        key: Option<&KeyName>,
+    ) -> Outcome {
+        let of_several = acquire.terms().has_several().then(|| self.blocking_lock(acquire, position, key));
         Outcome::Held(self.held_by(by, acquire, of_several.flatten().unwrap_or(&acquire.lock)))
     }
 
@@ -86,7 +92,7 @@ impl Deciding<'_> {
     }
 
     /// Who holds a lock and who waits. A read changes nothing: an expired hold is shown until it is dropped.
-    pub(super) fn got(&self, lock: &LockKey, by: &Caller) -> Outcome {
+    pub(super) fn show_lock(&self, lock: &LockKey, by: &Caller) -> Outcome {
         let (holders, unshown) = self.holders(lock, by, SHOWN_MAX);
         match (LockView { holders, waiters: self.waiters(lock, by) }) {
             view if view == LockView::default() => Outcome::NotHeld,
@@ -101,9 +107,9 @@ impl Deciding<'_> {
 
     fn waiters(&self, lock: &LockKey, by: &Caller) -> Vec<WaiterView> {
         let may_read = self.view.keys().readable_by(by, self.now.wall);
-        let show = |Waiter { place, acquire, .. }: &Waiter| WaiterView {
+        let show = |Waiter { position, acquire, .. }: &Waiter| WaiterView {
             owner: acquire.owner.clone(),
-            waiting_ms: place.waiting_ms(self.now.local),
+            waiting_ms: position.waiting_ms(self.now.local),
             metadata: acquire.metadata.clone(),
             terms: TermsView::of(acquire.terms(), &may_read),
         };
@@ -120,16 +126,16 @@ impl Deciding<'_> {
     pub(super) fn check_limits(&mut self, hold: &Hold) -> Result<(), Outcome> {
         let bytes = Record::restated_bytes(hold);
         // A quarter of a step is more than a usual hold needs; only a limit that was lowered may ask for more.
-        let enough = self.batch.len_bytes() + REQUEST_BYTES_MAX / 4;
+        let enough = self.entry.len_bytes() + REQUEST_BYTES_MAX / 4;
         for (lock, fence) in self.view.table().expired(self.now.lease) {
-            if self.within_limits(hold, bytes).is_ok() || self.batch.len_bytes() > enough {
+            if self.within_limits(hold, bytes).is_ok() || self.entry.len_bytes() > enough {
                 break;
             }
             let Some(expired) = self.expired_hold(lock, fence).filter(|hold| !self.is_waited_for(hold)) else {
                 continue;
             };
             // At most its cooldown is written, which is a few bytes longer than the hold. Both may write a job record.
-            let needed = self.batch.len_bytes() as u64
+            let needed = self.entry.len_bytes() as u64
                 + Record::restated_bytes(expired)
                 + 16
                 + bytes
@@ -143,11 +149,11 @@ impl Deciding<'_> {
     }
 
     fn within_limits(&self, hold: &Hold, bytes: u64) -> Result<(), Outcome> {
-        self.has_room_for(hold.key.as_ref(), (1, hold.terms().places(), bytes))
+        self.check_capacity(hold.key.as_ref(), (1, hold.terms().places(), bytes))
     }
 
     /// The limit that forbids a key so many more fences, places and bytes.
-    pub(super) fn has_room_for(
+    pub(super) fn check_capacity(
         &self,
         key: Option<&KeyName>,
         (fences, places, bytes): (u64, u64, u64),

@@ -1,11 +1,11 @@
 //! What a drain says once more, so that the entries that said it first can go.
 
 use super::Restating;
-use super::decide::Deciding;
+use super::decide::RoundBuilder;
 use super::view::is_expired;
 use crate::record::{BATCH_HEADER_BYTES, Hold, Live, Record};
 
-impl Deciding<'_> {
+impl RoundBuilder<'_> {
     /// Restates old records at the head of the batch: what a later request makes of one of them follows, and wins.
     ///
     /// A hold past its deadline is ended instead. That moves the label just as well, takes fewer bytes, and once
@@ -19,23 +19,23 @@ impl Deciding<'_> {
         let old = table.by_statement().take_while(|(stated_at, ..)| *stated_at <= restating.upto);
         for (_, lock, fence) in old {
             let Some(hold) = self.view.hold(lock, fence) else { continue };
-            let bytes = self.batch.len_bytes() + usize::try_from(Record::restated_bytes(hold)).unwrap_or(usize::MAX);
-            if bytes > bytes_end && self.batch.records() > 0 {
+            let bytes = self.entry.len_bytes() + usize::try_from(Record::restated_bytes(hold)).unwrap_or(usize::MAX);
+            if bytes > bytes_end && self.entry.records() > 0 {
                 break;
             }
-            left_to_the_sweep += usize::from(!self.state_again(hold.clone()));
+            left_to_the_sweep += usize::from(!self.restate_or_end(hold.clone()));
             // More than one sweep takes are not looked through again for each of the batches that drop them.
             if left_to_the_sweep > self.arbiter.limits.sweep_max {
                 break;
             }
         }
-        self.head_records = self.batch.records();
+        self.head_records = self.entry.records();
     }
 
     /// Whether the batch now restates or ends the hold.
-    fn state_again(&mut self, hold: Hold) -> bool {
+    fn restate_or_end(&mut self, hold: Hold) -> bool {
         if !is_expired(&hold, self.now.lease) {
-            self.batch.push(&Record::Restate(Live::Hold(hold)));
+            self.entry.push(&Record::Restate(Live::Hold(hold)));
             self.restated += 1;
         } else if !self.is_waited_for(&hold) {
             self.end_expired(hold);

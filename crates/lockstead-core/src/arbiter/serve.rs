@@ -11,32 +11,33 @@
 use std::collections::HashMap;
 
 use super::Undo;
-use super::decide::Deciding;
-use super::queue::{Place, Waiter};
+use super::decide::RoundBuilder;
+use super::queue::{QueuePosition, Waiter};
 use crate::name::{KeyName, LockKey, OwnerName};
 use crate::record::Hold;
 use crate::request::{Acquire, Outcome};
-use crate::table::Clue;
+use crate::table::Lookup;
 use crate::terms::{Load, Terms};
 
-impl Deciding<'_> {
+impl RoundBuilder<'_> {
     /// The first lock on which a request at `place` can't be granted now.
-    pub(super) fn in_the_way<'a>(
+    pub(super) fn blocking_lock<'a>(
         &self,
         acquire: &'a Acquire,
-        place: Place,
+        position: QueuePosition,
         key: Option<&KeyName>,
     ) -> Option<&'a LockKey> {
         let terms = acquire.terms();
         terms.locks().find(|lock| {
-            !self.load_before(lock, place).with(terms.share).fits() || self.has_own_rival(lock, acquire, place, key)
+            !self.load_before(lock, position).with(terms.share).fits()
+                || self.is_blocked_by_owner(lock, acquire, position, key)
         })
     }
 
     /// The load of a lock's holds and of its waiters before `place`. The count stops once they don't fit.
-    fn load_before(&self, lock: &LockKey, place: Place) -> Load {
+    fn load_before(&self, lock: &LockKey, position: QueuePosition) -> Load {
         let mut load = self.view.of(lock).load();
-        for (_, share) in self.arbiter.queues.shares(lock, None).take_while(|(earlier, _)| *earlier < place) {
+        for (_, share) in self.arbiter.queues.shares(lock, None).take_while(|(earlier, _)| *earlier < position) {
             load = load.with(share);
             if !load.fits() {
                 break;
@@ -46,25 +47,31 @@ impl Deciding<'_> {
     }
 
     /// The first waiter of a lock that does not fit. Nobody behind it does.
-    pub(super) fn first_misfit(&self, lock: &LockKey) -> Place {
+    pub(super) fn first_blocked(&self, lock: &LockKey) -> QueuePosition {
         let mut load = self.view.of(lock).load();
-        let misfit = self.arbiter.queues.shares(lock, None).find(|(_, share)| {
+        let blocked = self.arbiter.queues.shares(lock, None).find(|(_, share)| {
             load = load.with(*share);
             !load.fits()
         });
-        misfit.map_or(Place::LAST, |(place, _)| place)
+        blocked.map_or(QueuePosition::LAST, |(position, _)| position)
     }
 
     /// An owner never has two holds of one lock, so it waits for its own hold, and for its earlier waiters on other terms.
-    fn has_own_rival(&self, lock: &LockKey, acquire: &Acquire, place: Place, key: Option<&KeyName>) -> bool {
+    fn is_blocked_by_owner(
+        &self,
+        lock: &LockKey,
+        acquire: &Acquire,
+        position: QueuePosition,
+        key: Option<&KeyName>,
+    ) -> bool {
         let Some(owner) = &acquire.owner else { return false };
-        let mut earlier = self.arbiter.queues.of_owner(lock, owner).take_while(|waiter| waiter.place < place);
+        let mut earlier = self.arbiter.queues.of_owner(lock, owner).take_while(|waiter| waiter.position < position);
         self.hold_of_owner(lock, owner, key).is_some()
             || earlier.any(|waiter| waiter.acquire.terms() != acquire.terms())
     }
 
     pub(super) fn hold_of_owner(&self, lock: &LockKey, owner: &OwnerName, key: Option<&KeyName>) -> Option<&Hold> {
-        self.view.of(lock).find(&Clue::Owner(owner.clone())).find(|hold| hold.belongs_to(owner, key))
+        self.view.of(lock).find(&Lookup::Owner(owner.clone())).find(|hold| hold.belongs_to(owner, key))
     }
 
     pub(super) fn is_waited_for(&self, hold: &Hold) -> bool {
@@ -72,23 +79,23 @@ impl Deciding<'_> {
     }
 
     /// Makes the queues of these locks due, because a hold or a waiter on these terms has gone.
-    pub(super) fn put_off(&mut self, terms: Terms<'_>, owner: Option<&OwnerName>) {
+    pub(super) fn mark_due(&mut self, terms: Terms<'_>, owner: Option<&OwnerName>) {
         for lock in terms.locks() {
-            self.put_off_lock(lock, self.arbiter.queues.freed(lock, terms.share, owner));
+            self.mark_lock_due(lock, self.arbiter.queues.freed(lock, terms.share, owner));
         }
     }
 
     /// Makes the queues of these locks due, with every waiter to be looked at.
-    pub(super) fn put_off_whole(&mut self, terms: Terms<'_>) {
+    pub(super) fn mark_due_for_all(&mut self, terms: Terms<'_>) {
         for lock in terms.locks() {
-            self.put_off_lock(lock, Load::FULL);
+            self.mark_lock_due(lock, Load::FULL);
         }
     }
 
-    fn put_off_lock(&mut self, lock: &LockKey, freed: Load) {
+    fn mark_lock_due(&mut self, lock: &LockKey, freed: Load) {
         let before = self.arbiter.note_freed(lock, freed);
-        if before.is_some() || self.arbiter.put_off.contains_key(lock) {
-            self.remember(Undo::PutOff(lock.clone(), before));
+        if before.is_some() || self.arbiter.due_queues.contains_key(lock) {
+            self.push_undo(Undo::DueQueue(lock.clone(), before));
         }
         if !self.arbiter.queues.has_waiters(lock) {
             self.set_pass(lock, None);
@@ -97,13 +104,13 @@ impl Deciding<'_> {
 
     /// Serves the queues that are due; whether the batch had room. What is left is the first thing that the next drain
     /// does.
-    pub(super) fn serve_put_off(&mut self) -> bool {
+    pub(super) fn serve_due_queues(&mut self) -> bool {
         while !self.is_held_off()
-            && let Some((lock, freed)) = self.arbiter.put_off.pop_first()
+            && let Some((lock, freed)) = self.arbiter.due_queues.pop_first()
         {
-            self.remember(Undo::PutOff(lock.clone(), Some(freed)));
-            if !self.serve(&lock, freed, Place::LAST) {
-                self.put_off_lock(&lock, freed);
+            self.push_undo(Undo::DueQueue(lock.clone(), Some(freed)));
+            if !self.serve(&lock, freed, QueuePosition::LAST) {
+                self.mark_lock_due(&lock, freed);
                 return false;
             }
         }
@@ -111,35 +118,38 @@ impl Deciding<'_> {
     }
 
     /// Serves the waiters before `place` on those of these locks that are due; whether the batch had room.
-    pub(super) fn serve_before(&mut self, terms: Terms<'_>, place: Place) -> bool {
+    pub(super) fn serve_before(&mut self, terms: Terms<'_>, position: QueuePosition) -> bool {
         self.is_held_off()
-            || terms
-                .locks()
-                .all(|lock| self.arbiter.put_off.get(lock).copied().is_none_or(|freed| self.serve(lock, freed, place)))
+            || terms.locks().all(|lock| {
+                self.arbiter.due_queues.get(lock).copied().is_none_or(|freed| self.serve(lock, freed, position))
+            })
     }
 
     /// Grants to each waiter of a lock before `until` that fits since `freed` has gone; whether the batch had room.
-    fn serve(&mut self, lock: &LockKey, freed: Load, until: Place) -> bool {
+    fn serve(&mut self, lock: &LockKey, freed: Load, until: QueuePosition) -> bool {
         // A grant does not move these. A refusal may, but then the locks are due again.
-        let mut misfits: HashMap<LockKey, Place> = HashMap::new();
-        let (mut load, mut passed) = (self.view.of(lock).load(), None);
+        let mut first_blocked: HashMap<LockKey, QueuePosition> = HashMap::new();
+        let (mut load, mut cursor) = (self.view.of(lock).load(), None);
         loop {
-            let next = self.arbiter.queues.shares(lock, passed).find(|(_, share)| {
+            let next = self.arbiter.queues.shares(lock, cursor).find(|(_, share)| {
                 load = load.with(*share);
                 !load.with(freed).fits()
             });
-            let Some((place, _)) = next.filter(|(place, _)| *place < until && load.fits()) else { return true };
-            let Some(Waiter { acquire, .. }) = self.arbiter.queues.at(place) else { return true };
-            let terms = acquire.terms();
-            passed = Some(place);
-            self.looked_at += terms.places();
-            let is_behind_misfit = |other: &LockKey| {
-                other != lock && *misfits.entry(other.clone()).or_insert_with(|| self.first_misfit(other)) <= place
+            let Some((position, _)) = next.filter(|(position, _)| *position < until && load.fits()) else {
+                return true;
             };
-            if terms.locks().any(is_behind_misfit) {
+            let Some(Waiter { acquire, .. }) = self.arbiter.queues.at(position) else { return true };
+            let terms = acquire.terms();
+            cursor = Some(position);
+            self.examined += terms.places();
+            let is_blocked_on = |other: &LockKey| {
+                other != lock
+                    && *first_blocked.entry(other.clone()).or_insert_with(|| self.first_blocked(other)) <= position
+            };
+            if terms.locks().any(is_blocked_on) {
                 continue;
             }
-            if !self.grant_to_waiter(place, place) {
+            if !self.grant_to_waiter(position, position) {
                 return false;
             }
         }
@@ -147,33 +157,32 @@ impl Deciding<'_> {
 
     /// Grants to a waiter that has room on all its locks, unless it is between two requests or waits for its own owner:
     /// for a hold, or for a waiter before `turn`. Returns whether the batch had room.
-    pub(super) fn grant_to_waiter(&mut self, place: Place, turn: Place) -> bool {
-        let Some(Waiter { by, acquire, kept_until: None, .. }) = self.arbiter.queues.at(place) else { return true };
+    pub(super) fn grant_to_waiter(&mut self, position: QueuePosition, owner_until: QueuePosition) -> bool {
+        let Some(Waiter { by, acquire, kept_until: None, .. }) = self.arbiter.queues.at(position) else { return true };
         let terms = acquire.terms();
-        let judged = self.judge_acquire(by, terms);
-        if judged
-            .as_ref()
-            .is_ok_and(|key| terms.locks().any(|lock| self.has_own_rival(lock, acquire, turn, key.as_ref())))
-        {
+        let authorized = self.authorize_acquire(by, terms);
+        if authorized.as_ref().is_ok_and(|key| {
+            terms.locks().any(|lock| self.is_blocked_by_owner(lock, acquire, owner_until, key.as_ref()))
+        }) {
             return true;
         }
         if !self.has_room() {
             return false;
         }
-        let Some(waiter) = self.arbiter.queues.remove(place) else { return true };
-        match judged.and_then(|key| self.grant(&waiter.acquire, &waiter.handles, key.as_ref())) {
-            Ok(()) => self.remember(Undo::Waiter { now_at: None, before: Some(waiter) }),
-            Err(refusal) => self.turn_away(waiter, &refusal),
+        let Some(waiter) = self.arbiter.queues.remove(position) else { return true };
+        match authorized.and_then(|key| self.grant(&waiter.acquire, &waiter.requests, key.as_ref())) {
+            Ok(()) => self.push_undo(Undo::Waiter { now_at: None, before: Some(waiter) }),
+            Err(refusal) => self.refuse_waiter(waiter, &refusal),
         }
         true
     }
 
     /// Ends the wait of one who does not get its locks any more. It has left the queue.
-    pub(super) fn turn_away(&mut self, waiter: Waiter, refusal: &Outcome) {
-        for handle in &waiter.handles {
-            self.answer(handle.number, self.now.local.ms_since(handle.arrived), refusal.clone());
+    pub(super) fn refuse_waiter(&mut self, waiter: Waiter, refusal: &Outcome) {
+        for waiting in &waiter.requests {
+            self.answer(waiting.number, self.now.local.ms_since(waiting.arrived), refusal.clone());
         }
-        self.put_off(waiter.acquire.terms(), waiter.acquire.owner.as_ref());
-        self.remember(Undo::Waiter { now_at: None, before: Some(waiter) });
+        self.mark_due(waiter.acquire.terms(), waiter.acquire.owner.as_ref());
+        self.push_undo(Undo::Waiter { now_at: None, before: Some(waiter) });
     }
 }

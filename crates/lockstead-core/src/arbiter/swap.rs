@@ -1,6 +1,6 @@
 //! Swap: all of its steps, or none.
 
-use super::decide::Deciding;
+use super::decide::RoundBuilder;
 use crate::keys::{Caller, Denied, Target, Verb};
 use crate::name::{KeyName, LockKey, Metadata};
 use crate::record::{DropReason, Hold, Mode, REQUEST_BYTES_MAX, Record};
@@ -9,20 +9,20 @@ use crate::swap::{Change, Found, Standing, Step, Swap};
 use crate::terms::{Extent, Via};
 use crate::units::{Fence, Token, Ttl};
 
-impl Deciding<'_> {
+impl RoundBuilder<'_> {
     /// Whether somebody may look at these locks and make these changes; the key that allows it, if one is needed.
-    pub(super) fn judge_swap(&self, by: &Caller, swap: &Swap) -> Result<Option<KeyName>, Outcome> {
+    pub(super) fn authorize_swap(&self, by: &Caller, swap: &Swap) -> Result<Option<KeyName>, Outcome> {
         if !swap.is_possible() {
             return Err(Outcome::LimitExceeded { what: Limited::Bytes, limit: REQUEST_BYTES_MAX as u64, current: 0 });
         }
         let mut key = None;
         for Step { lock, change, .. } in &swap.steps {
             let verb = if change.is_some() { Verb::Acquire } else { Verb::Read };
-            key = match self.judge(by, verb, Target::Lock(lock.name())) {
+            key = match self.authorize(by, verb, Target::Lock(lock.name())) {
                 Err(Outcome::Denied(Denied::Lacks(verb))) => {
                     Err(Outcome::DeniedFurther { verb, lock: Some(lock.clone()) })
                 }
-                judged => judged,
+                authorized => authorized,
             }?;
         }
         Ok(key)
@@ -61,7 +61,7 @@ impl Deciding<'_> {
         };
         let left_ms = hold.left_ms(self.now.lease_latest);
         match &hold.request_id {
-            Some(request_id) if hold.is_open() => Found {
+            Some(request_id) if hold.is_redis() => Found {
                 standing: Standing::Open { fence: hold.fence, request_id: request_id.clone() },
                 left_ms,
                 metadata: hold.metadata.clone(),
@@ -81,12 +81,12 @@ impl Deciding<'_> {
             if let Some(Change::Take(ttl, labels)) = &step.change {
                 fences += 1;
                 places += u64::from(before.is_none());
-                let added = Record::restated_bytes(&self.open_hold(swap, &step.lock, (*ttl, labels), key));
+                let added = Record::restated_bytes(&self.redis_hold(swap, &step.lock, (*ttl, labels), key));
                 bytes += added.saturating_sub(before.map_or(0, Record::restated_bytes));
             }
         }
         // An end or a renewal is never refused, even above a limit that was lowered.
-        if fences == 0 { Ok(()) } else { self.has_room_for(key, (fences, places, bytes)) }
+        if fences == 0 { Ok(()) } else { self.check_capacity(key, (fences, places, bytes)) }
     }
 
     fn change(&mut self, swap: &Swap, Step { lock, change, .. }: &Step, key: Option<&KeyName>) {
@@ -98,12 +98,12 @@ impl Deciding<'_> {
                     self.end(&before, DropReason::Released);
                 }
                 let token = (self.token)();
-                self.put(Hold { token, ..self.open_hold(swap, lock, (*ttl, labels), key) });
+                self.put(Hold { token, ..self.redis_hold(swap, lock, (*ttl, labels), key) });
             }
             (Change::Retime(ttl, labels), Some(before)) => {
                 self.view.remove(&before);
                 let Hold { fence, token, acquired_at, .. } = before;
-                self.put(Hold { fence, token, acquired_at, ..self.open_hold(swap, lock, (*ttl, labels), key) });
+                self.put(Hold { fence, token, acquired_at, ..self.redis_hold(swap, lock, (*ttl, labels), key) });
             }
             (Change::End, Some(before)) => self.end(&before, DropReason::Released),
             (Change::Retime(..) | Change::End, None) => unreachable!("the lock is open, as expected"),
@@ -111,7 +111,7 @@ impl Deciding<'_> {
     }
 
     /// The next hold, still without a token.
-    fn open_hold(&self, swap: &Swap, lock: &LockKey, (ttl, labels): (Ttl, &Metadata), key: Option<&KeyName>) -> Hold {
+    fn redis_hold(&self, swap: &Swap, lock: &LockKey, (ttl, labels): (Ttl, &Metadata), key: Option<&KeyName>) -> Hold {
         Hold {
             lock: lock.clone(),
             fence: Fence(self.view.last_fence().0 + 1),

@@ -8,7 +8,7 @@ use crate::keys::{Key, Keys};
 use crate::name::{KeyName, LockKey};
 use crate::record::{Hold, Record};
 use crate::shown::{HolderView, MayRead, Unshown, show_holds};
-use crate::table::{Clue, Holders, Table};
+use crate::table::{Holders, Lookup, Table};
 use crate::terms::Load;
 use crate::units::{Fence, LeaseTime};
 
@@ -41,7 +41,7 @@ struct Changes {
 
 /// The holds of one lock, as the batch leaves them so far.
 #[derive(Clone, Copy)]
-pub(super) struct Taken<'a> {
+pub(super) struct LockHolds<'a> {
     applied: Option<&'a Holders>,
     changes: Option<&'a Changes>,
 }
@@ -97,8 +97,8 @@ impl<'a> View<'a> {
         self.table
     }
 
-    pub(super) fn of(&self, lock: &LockKey) -> Taken<'_> {
-        Taken { applied: self.table.holders(lock), changes: self.changed.get(lock) }
+    pub(super) fn of(&self, lock: &LockKey) -> LockHolds<'_> {
+        LockHolds { applied: self.table.holders(lock), changes: self.changed.get(lock) }
     }
 
     pub(super) fn hold(&self, lock: &LockKey, fence: Fence) -> Option<&Hold> {
@@ -154,10 +154,10 @@ impl<'a> View<'a> {
     }
 }
 
-impl<'a> Taken<'a> {
+impl<'a> LockHolds<'a> {
     /// The holds of which `clue` is true.
-    pub(super) fn find(self, clue: &Clue) -> impl Iterator<Item = &'a Hold> {
-        self.each(move |holders| holders.find(clue))
+    pub(super) fn find(self, lookup: &Lookup) -> impl Iterator<Item = &'a Hold> {
+        self.each(move |holders| holders.find(lookup))
     }
 
     /// One of the holds.

@@ -3,7 +3,7 @@
 //! Nearly every lock has one hold, which lies in place. A shared lock may have thousands, so several holds get an index:
 //! no request has to look through all of them.
 //!
-//! Invariant: a crowd has at least two holds, and each stands in its index once for each of its [`Clue`]s.
+//! Invariant: a crowd has at least two holds, and each stands in its index once for each of its [`Lookup`]s.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,22 +20,22 @@ pub struct Holders(Stored);
 #[derive(Clone, Debug)]
 enum Stored {
     One(Hold, u64),
-    Crowd(Box<Crowd>),
+    Indexed(Box<Indexed>),
 }
 
 #[derive(Clone, Debug, Default)]
-struct Crowd {
+struct Indexed {
     /// In no order, so that taking one out moves only one other.
     holds: Vec<Hold>,
     /// The position in `holds`, and the log index.
     by_fence: BTreeMap<Fence, (usize, u64)>,
-    index: BTreeSet<(Clue, Fence)>,
+    index: BTreeSet<(Lookup, Fence)>,
     permits: u64,
 }
 
 /// A property by which holds are looked up.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Clue {
+pub(crate) enum Lookup {
     Deadline(LeaseTime),
     Bound(u32),
     Token(TokenBytes),
@@ -55,7 +55,7 @@ impl std::fmt::Debug for TokenBytes {
     }
 }
 
-impl Clue {
+impl Lookup {
     fn all_of(hold: &Hold) -> impl Iterator<Item = Self> {
         let always = [
             Self::Deadline(hold.deadline),
@@ -66,7 +66,7 @@ impl Clue {
         always.into_iter().chain(named.into_iter().flatten()).chain(hold.done.then_some(Self::Done))
     }
 
-    fn is_true_of(&self, hold: &Hold) -> bool {
+    fn matches(&self, hold: &Hold) -> bool {
         match self {
             Self::Deadline(deadline) => hold.deadline == *deadline,
             Self::Bound(bound) => hold.terms().share.bound() == *bound,
@@ -97,14 +97,14 @@ impl Holders {
 
     /// All holds, the oldest first.
     pub fn by_fence(&self) -> impl Iterator<Item = &Hold> {
-        self.walk(|crowd| crowd.by_fence.values().map(|(position, _)| &crowd.holds[*position]))
+        self.walk(|indexed| indexed.by_fence.values().map(|(position, _)| &indexed.holds[*position]))
     }
 
     /// All holds, in no order.
     pub(crate) fn as_slice(&self) -> &[Hold] {
         match &self.0 {
             Stored::One(hold, _) => std::slice::from_ref(hold),
-            Stored::Crowd(crowd) => &crowd.holds,
+            Stored::Indexed(indexed) => &indexed.holds,
         }
     }
 
@@ -112,7 +112,7 @@ impl Holders {
     pub(crate) fn totals(&self) -> Unshown {
         match &self.0 {
             Stored::One(hold, _) => Unshown { holders: 1, permits: permits_of(hold) },
-            Stored::Crowd(crowd) => Unshown { holders: crowd.holds.len() as u64, permits: crowd.permits },
+            Stored::Indexed(indexed) => Unshown { holders: indexed.holds.len() as u64, permits: indexed.permits },
         }
     }
 
@@ -120,34 +120,35 @@ impl Holders {
     pub(crate) fn stated(&self, fence: Fence) -> Option<(&Hold, u64)> {
         match &self.0 {
             Stored::One(hold, index) => (hold.fence == fence).then_some((hold, *index)),
-            Stored::Crowd(crowd) => crowd.by_fence.get(&fence).map(|(at, index)| (&crowd.holds[*at], *index)),
+            Stored::Indexed(indexed) => indexed.by_fence.get(&fence).map(|(at, index)| (&indexed.holds[*at], *index)),
         }
     }
 
     /// The holds of which `clue` is true.
-    pub(crate) fn find<'a>(&'a self, clue: &Clue) -> impl Iterator<Item = &'a Hold> {
-        self.walk(|crowd| crowd.between(clue.clone(), clue.clone())).filter(|hold| clue.is_true_of(hold))
+    pub(crate) fn find<'a>(&'a self, lookup: &Lookup) -> impl Iterator<Item = &'a Hold> {
+        self.walk(|indexed| indexed.between(lookup.clone(), lookup.clone())).filter(|hold| lookup.matches(hold))
     }
 
     /// The holds whose deadline is at or before `now`, the earliest first.
     pub(crate) fn expired(&self, now: LeaseTime) -> impl Iterator<Item = &Hold> {
-        let until_now = self.walk(move |crowd| crowd.between(Clue::Deadline(LeaseTime(0)), Clue::Deadline(now)));
+        let until_now =
+            self.walk(move |indexed| indexed.between(Lookup::Deadline(LeaseTime(0)), Lookup::Deadline(now)));
         until_now.filter(move |hold| hold.deadline <= now)
     }
 
     /// All holds, the one with the lowest limit first.
     pub(crate) fn by_bound(&self) -> impl Iterator<Item = &Hold> {
-        self.walk(|crowd| crowd.between(Clue::Bound(0), Clue::Bound(u32::MAX)))
+        self.walk(|indexed| indexed.between(Lookup::Bound(0), Lookup::Bound(u32::MAX)))
     }
 
     /// The one hold, or what `select` takes from a crowd.
     fn walk<'a, I: Iterator<Item = &'a Hold>>(
         &'a self,
-        select: impl FnOnce(&'a Crowd) -> I,
+        select: impl FnOnce(&'a Indexed) -> I,
     ) -> impl Iterator<Item = &'a Hold> {
         let (mut one, mut selected) = match &self.0 {
             Stored::One(hold, _) => (Some(hold), None),
-            Stored::Crowd(crowd) => (None, Some(select(crowd))),
+            Stored::Indexed(indexed) => (None, Some(select(indexed))),
         };
         std::iter::from_fn(move || one.take().or_else(|| selected.as_mut()?.next()))
     }
@@ -159,15 +160,15 @@ impl Holders {
                 Some((std::mem::replace(before, hold), std::mem::replace(stated_at, index)))
             }
             Stored::One(other, stated_at) => {
-                let mut crowd = Box::new(Crowd { holds: Vec::with_capacity(2), ..Crowd::default() });
-                crowd.insert(other.clone(), *stated_at);
-                crowd.insert(hold, index);
-                self.0 = Stored::Crowd(crowd);
+                let mut indexed = Box::new(Indexed { holds: Vec::with_capacity(2), ..Indexed::default() });
+                indexed.insert(other.clone(), *stated_at);
+                indexed.insert(hold, index);
+                self.0 = Stored::Indexed(indexed);
                 None
             }
-            Stored::Crowd(crowd) => {
-                let before = crowd.remove(hold.fence);
-                crowd.insert(hold, index);
+            Stored::Indexed(indexed) => {
+                let before = indexed.remove(hold.fence);
+                indexed.insert(hold, index);
                 before
             }
         }
@@ -178,11 +179,11 @@ impl Holders {
         holders.as_ref()?.stated(fence)?;
         match holders.take()?.0 {
             Stored::One(hold, index) => Some((hold, index)),
-            Stored::Crowd(mut crowd) => {
-                let removed = crowd.remove(fence);
-                *holders = match crowd.holds.as_slice() {
-                    [last] => crowd.remove(last.fence).map(|(hold, index)| Self::new(hold, index)),
-                    _ => Some(Self(Stored::Crowd(crowd))),
+            Stored::Indexed(mut indexed) => {
+                let removed = indexed.remove(fence);
+                *holders = match indexed.holds.as_slice() {
+                    [last] => indexed.remove(last.fence).map(|(hold, index)| Self::new(hold, index)),
+                    _ => Some(Self(Stored::Indexed(indexed))),
                 };
                 removed
             }
@@ -190,14 +191,14 @@ impl Holders {
     }
 }
 
-impl Crowd {
-    fn between(&self, first: Clue, last: Clue) -> impl Iterator<Item = &Hold> {
+impl Indexed {
+    fn between(&self, first: Lookup, last: Lookup) -> impl Iterator<Item = &Hold> {
         let range = self.index.range((first, Fence(0))..=(last, Fence(u64::MAX)));
         range.map(|(_, fence)| &self.holds[self.by_fence[fence].0])
     }
 
     fn insert(&mut self, hold: Hold, index: u64) {
-        self.index.extend(Clue::all_of(&hold).map(|clue| (clue, hold.fence)));
+        self.index.extend(Lookup::all_of(&hold).map(|lookup| (lookup, hold.fence)));
         self.permits += permits_of(&hold);
         self.by_fence.insert(hold.fence, (self.holds.len(), index));
         self.holds.push(hold);
@@ -209,8 +210,8 @@ impl Crowd {
         if let Some(moved) = self.holds.get(position) {
             self.by_fence.entry(moved.fence).and_modify(|(at, _)| *at = position);
         }
-        for clue in Clue::all_of(&hold) {
-            self.index.remove(&(clue, fence));
+        for lookup in Lookup::all_of(&hold) {
+            self.index.remove(&(lookup, fence));
         }
         self.permits -= permits_of(&hold);
         // What a peak took is given back after it.

@@ -174,13 +174,13 @@ fn equal_tables_may_have_come_about_in_different_ways() {
 #[test]
 fn the_label_lies_below_the_oldest_live_statement() {
     let mut batches = vec![(1, vec![Record::Hold(hold("L", 1, 20))]), (2, vec![Record::Hold(hold("M", 2, 20))])];
-    assert_eq!(table_of(batches.clone()).label(2), 0);
+    assert_eq!(table_of(batches.clone()).snapshot_index(2), 0);
     batches.push((3, vec![Record::Restate(Live::Hold(hold("L", 1, 20)))]));
-    assert_eq!(table_of(batches.clone()).label(3), 1);
+    assert_eq!(table_of(batches.clone()).snapshot_index(3), 1);
     batches.push((4, vec![drop_of("M", 2)]));
-    assert_eq!(table_of(batches.clone()).label(4), 2);
+    assert_eq!(table_of(batches.clone()).snapshot_index(4), 2);
     batches.push((5, vec![drop_of("L", 1)]));
-    assert_eq!(table_of(batches).label(8), 8);
+    assert_eq!(table_of(batches).snapshot_index(8), 8);
 }
 
 #[test]
@@ -193,7 +193,7 @@ fn ticks_are_needed_while_a_hold_lives_and_until_the_log_has_passed_a_hold_off()
         let end = end.map(LeaseTime);
         assert_eq!((table.hold_off_end(), table.next_end(), table.needs_ticks()), (end, end, end.is_some()));
     }
-    assert_eq!(table.label(5), 5);
+    assert_eq!(table.snapshot_index(5), 5);
     assert!(table_of(vec![(500, vec![Record::Hold(hold("L", 1, 20))])]).needs_ticks());
 }
 
@@ -232,15 +232,15 @@ fn converges(history: &History, capture: impl Fn(&Table, u64) -> (Residue, u64))
     (0..=last).all(|built_at| {
         let mut full = Table::default();
         replay(&mut full, history, 1, built_at);
-        let (residue, label) = capture(&full, built_at);
+        let (residue, snapshot_index) = capture(&full, built_at);
         let mut installed = Table::from_residue(&residue);
-        replay(&mut installed, history, label + 1, built_at);
+        replay(&mut installed, history, snapshot_index + 1, built_at);
         (built_at..=last).all(|index| {
             if index > built_at {
                 replay(&mut full, history, index, index);
                 replay(&mut installed, history, index, index);
             }
-            installed == full && installed.label(index) == full.label(index)
+            installed == full && installed.snapshot_index(index) == full.snapshot_index(index)
         })
     })
 }
@@ -250,7 +250,7 @@ proptest! {
 
     #[test]
     fn a_snapshot_and_the_log_after_its_label_give_the_table_of_a_full_replay(history in history()) {
-        prop_assert!(converges(&history, |table, last_applied| (table.residue(), table.label(last_applied))));
+        prop_assert!(converges(&history, |table, last_applied| (table.residue(), table.snapshot_index(last_applied))));
     }
 
     #[test]
@@ -265,7 +265,7 @@ proptest! {
         ordered.sort();
         prop_assert_eq!(deadlines, ordered);
         let oldest = table.all_holds().filter_map(|hold| table.stated_at(&hold.lock, hold.fence)).min();
-        prop_assert_eq!(oldest.map_or(99, |stated_at| stated_at - 1), table.label(99));
+        prop_assert_eq!(oldest.map_or(99, |stated_at| stated_at - 1), table.snapshot_index(99));
     }
 }
 
@@ -278,17 +278,17 @@ fn telling_history() -> History {
 #[test]
 fn the_wrong_readings_of_a_snapshot_would_diverge() {
     let history = telling_history();
-    assert!(converges(&history, |table, last_applied| (table.residue(), table.label(last_applied))));
+    assert!(converges(&history, |table, last_applied| (table.residue(), table.snapshot_index(last_applied))));
     // Labelled with the last applied entry, a snapshot loses every hold.
     assert!(!converges(&history, |table, last_applied| (table.residue(), last_applied)));
     // A label at the oldest statement itself, not below it, loses that one.
-    assert!(!converges(&history, |table, last| (table.residue(), (table.label(last) + 1).min(last))));
+    assert!(!converges(&history, |table, last| (table.residue(), (table.snapshot_index(last) + 1).min(last))));
     // Time, last fence and longest TTL outlive the entries that raised them.
     let without = |change: fn(&mut Residue)| {
         move |table: &Table, last_applied: u64| {
             let mut residue = table.residue();
             change(&mut residue);
-            (residue, table.label(last_applied))
+            (residue, table.snapshot_index(last_applied))
         }
     };
     assert!(!converges(&history, without(|residue| residue.time = LeaseTime(30))));

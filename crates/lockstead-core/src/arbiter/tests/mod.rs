@@ -59,7 +59,7 @@ struct Script {
     index: u64,
     tokens_made: u128,
     tokens: BTreeMap<u64, Token>,
-    in_flight: Option<Drain>,
+    in_flight: Option<Round>,
 }
 
 fn check(script: &str) {
@@ -242,8 +242,8 @@ impl Script {
             }
             "apply" => self.apply(),
             "refuse" => {
-                let drain = self.in_flight.take().expect("a drain in flight");
-                self.arbiter.take_back(drain);
+                let round = self.in_flight.take().expect("a round in flight");
+                self.arbiter.take_back(round);
             }
             "state" => return vec![self.state()],
             "waits" => return self.waits(usize::try_from(number(&words, "shown", 100)).unwrap()),
@@ -335,23 +335,23 @@ impl Script {
             wall: WallTime(WALL_START_MS + self.now_ms),
         };
         let made = &mut self.tokens_made;
-        let drain = self.arbiter.decide(&self.table, now, tick_due, restating, &mut || {
+        let round = self.arbiter.decide(&self.table, now, tick_due, restating, &mut || {
             *made += 1;
             Token(made.to_be_bytes())
         });
-        let printed = show_drain(&drain);
-        assert_eq!(drain.restated, printed.iter().map(|line| line.matches("again ").count() as u64).sum::<u64>());
-        for answer in &drain.answers {
+        let printed = show_round(&round);
+        assert_eq!(round.restated, printed.iter().map(|line| line.matches("again ").count() as u64).sum::<u64>());
+        for answer in &round.answers {
             if let Outcome::Granted(grant) = &answer.outcome {
                 self.tokens.insert(grant.fence.0, grant.token);
             }
         }
-        self.in_flight = Some(drain);
+        self.in_flight = Some(round);
         printed
     }
 
     fn apply(&mut self) {
-        let Some(batch) = self.in_flight.take().and_then(|drain| drain.batch) else { return };
+        let Some(batch) = self.in_flight.take().and_then(|round| round.batch) else { return };
         self.index += 1;
         let batch = Batch::decode(&batch.into_bytes()).unwrap();
         self.table.apply(self.index, self.arbiter.term(), batch);
@@ -374,20 +374,20 @@ fn at_level_2() -> Script {
     Script::new(7, Limits::default(), &Residue { level: Level::TWO, ..Residue::default() })
 }
 
-fn show_drain(drain: &Drain) -> Vec<String> {
+fn show_round(round: &Round) -> Vec<String> {
     let mut lines = Vec::new();
-    if let Some(batch) = &drain.batch {
+    if let Some(batch) = &round.batch {
         let batch = Batch::decode(&batch.clone().into_bytes()).unwrap();
         let records: Vec<_> = batch.records.iter().map(show_record).collect();
         lines.push(format!("log {}", if records.is_empty() { "tick".to_owned() } else { records.join(", ") }));
     }
-    for (answer, decided) in drain.answers.iter().zip(&drain.decided) {
+    for (answer, decided) in round.answers.iter().zip(&round.decided) {
         assert_eq!(answer.number, decided.number);
         let logged = if decided.logged { " *" } else { "" };
         let waited = if answer.waited_ms > 0 { format!(" waited={}", answer.waited_ms) } else { String::new() };
         lines.push(format!("{} {}{waited}{logged}", answer.number.0, show_outcome(&answer.outcome)));
     }
-    lines.extend(drain.overdue.iter().map(|number| format!("{} overdue", number.0)));
+    lines.extend(round.overdue.iter().map(|number| format!("{} overdue", number.0)));
     lines
 }
 

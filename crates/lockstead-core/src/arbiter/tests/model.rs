@@ -16,7 +16,7 @@ const LOCKS: [&str; 3] = ["K", "L", "M"];
 #[derive(Clone, Debug)]
 enum Step {
     /// These waiting requests are cancelled, then these requests are decided together, after a refused batch or not.
-    Drain(Vec<Index>, Vec<Ask>, bool),
+    Round(Vec<Index>, Vec<Ask>, bool),
     Pass,
     /// A new leader has no waiters. It rebuilds its table from a snapshot and the log behind it.
     Failover,
@@ -39,9 +39,9 @@ fn step() -> impl Strategy<Value = Step> {
         1 => any::<Index>().prop_map(Ask::Break),
     ];
     let cancels = prop_oneof![3 => Just(Vec::new()), 1 => prop::collection::vec(any::<Index>(), 1..3)];
-    let drain = (cancels, prop::collection::vec(ask, 0..6), any::<bool>());
+    let round = (cancels, prop::collection::vec(ask, 0..6), any::<bool>());
     prop_oneof![
-        12 => drain.prop_map(|(cancels, asks, is_refused)| Step::Drain(cancels, asks, is_refused)),
+        12 => round.prop_map(|(cancels, asks, is_refused)| Step::Round(cancels, asks, is_refused)),
         6 => Just(Step::Pass),
         1 => Just(Step::Failover),
     ]
@@ -78,7 +78,7 @@ struct Holder {
 
 #[derive(Clone, Debug)]
 struct Queued {
-    place: (i64, u64),
+    position: (i64, u64),
     asked: Acquire,
     /// Its requests, each with the end of its wait.
     requests: Vec<(u64, u64)>,
@@ -110,12 +110,12 @@ fn respects_all_limits(shares: &[Share]) -> bool {
 }
 
 impl Model {
-    fn place(&self, number: u64, asked: &Acquire) -> (i64, u64) {
+    fn position(&self, number: u64, asked: &Acquire) -> (i64, u64) {
         (i64::try_from(self.now).unwrap() - i64::try_from(asked.queued_ms).unwrap(), number)
     }
 
-    fn fits(&self, Queued { place, asked, .. }: &Queued) -> bool {
-        let earlier = || self.queue.iter().filter(|other| other.place < *place).map(|other| &other.asked);
+    fn fits(&self, Queued { position, asked, .. }: &Queued) -> bool {
+        let earlier = || self.queue.iter().filter(|other| other.position < *position).map(|other| &other.asked);
         let fits_on = |lock| {
             let all = self.holds.iter().map(|hold| &hold.asked).chain(earlier()).chain([asked]);
             respects_all_limits(
@@ -128,7 +128,7 @@ impl Model {
     }
 
     fn serve(&mut self) {
-        self.queue.sort_by_key(|waiter| waiter.place);
+        self.queue.sort_by_key(|waiter| waiter.position);
         while let Some(at) = self.queue.iter().position(|waiter| self.fits(waiter)) {
             let Queued { mut asked, requests, .. } = self.queue.remove(at);
             let id = requests[0].0;
@@ -146,7 +146,7 @@ impl Model {
     }
 
     fn acquire(&mut self, number: u64, asked: Acquire) {
-        let (place, request) = (self.place(number, &asked), (number, self.now + asked.wait_ms));
+        let (position, request) = (self.position(number, &asked), (number, self.now + asked.wait_ms));
         let is_retry_of = |other: &Acquire| {
             asked.request_id.is_some() && asked.request_id == other.request_id && overlap(&asked, other)
         };
@@ -154,7 +154,7 @@ impl Model {
         let live = |hold: &&mut Holder| !hold.is_cooldown;
         if let Some(waiter) = self.queue.iter_mut().find(|waiter| is_retry_of(&waiter.asked)) {
             if is_same(&waiter.asked) {
-                (waiter.place, waiter.asked) = (waiter.place.min(place), asked);
+                (waiter.position, waiter.asked) = (waiter.position.min(position), asked);
                 waiter.requests.push(request);
             } else {
                 self.said.insert(number, Said::Reused);
@@ -169,7 +169,7 @@ impl Model {
             hold.asked.delay_ms = hold.asked.delay_ms.max(asked.delay_ms);
             self.said.insert(number, Said::Granted { hold: hold.id, renewed: true });
         } else {
-            self.queue.push(Queued { place, asked, requests: vec![request] });
+            self.queue.push(Queued { position, asked, requests: vec![request] });
         }
         self.serve();
         self.end_waits();
@@ -236,7 +236,7 @@ impl World {
         grant.fence
     }
 
-    fn drain(&mut self, cancels: &[Index], asks: &[Ask], is_refused: bool) {
+    fn round(&mut self, cancels: &[Index], asks: &[Ask], is_refused: bool) {
         let (holds, waiting) = (self.model.holds.clone(), self.model.waiting().collect::<Vec<_>>());
         for cancel in cancels.iter().filter(|_| !waiting.is_empty()) {
             self.script.run(&format!("cancel {}", cancel.get(&waiting).0));
@@ -260,8 +260,10 @@ impl World {
             self.script.run(&format!("{} {line}", self.requests));
             let asked = matches!(ask, Ask::Acquire(_)).then(|| acquire(&line.split_whitespace().collect::<Vec<_>>()));
             let now = (i64::try_from(self.model.now).unwrap(), self.requests);
-            in_order
-                .insert(asked.as_ref().map_or(now, |asked| self.model.place(self.requests, asked)), (ask, asked, hold));
+            in_order.insert(
+                asked.as_ref().map_or(now, |asked| self.model.position(self.requests, asked)),
+                (ask, asked, hold),
+            );
         }
         self.model.serve();
         for ((_, number), (ask, asked, hold)) in in_order {
@@ -274,19 +276,19 @@ impl World {
     }
 
     fn go(&mut self, is_refused: bool) {
-        for round in 0.. {
-            assert!(round < 1_000, "the arbiter makes no progress");
+        for rounds in 0.. {
+            assert!(rounds < 1_000, "the arbiter makes no progress");
             let restating = Some(Restating { upto: self.script.index.saturating_sub(8), bytes_max: 200 });
             if is_refused {
                 self.script.decide(false, restating);
                 self.script.run("refuse");
             }
             self.script.decide(false, restating);
-            let drain = self.script.in_flight.as_ref().unwrap();
-            for answer in &drain.answers {
+            let round = self.script.in_flight.as_ref().unwrap();
+            for answer in &round.answers {
                 assert_eq!(self.outcomes.insert(answer.number.0, answer.outcome.clone()), None, "answered twice");
             }
-            self.log.extend(drain.batch.clone().map(|batch| (self.script.arbiter.term(), batch.into_bytes())));
+            self.log.extend(round.batch.clone().map(|batch| (self.script.arbiter.term(), batch.into_bytes())));
             self.script.apply();
             self.check_bounds();
             if !self.script.arbiter.has_pending() {
@@ -342,8 +344,8 @@ impl World {
 
     fn fail_over(&mut self) {
         let mut table = Table::from_residue(&self.script.table.residue());
-        let label = self.script.table.label(self.script.index);
-        for (index, (term, batch)) in (1..).zip(&self.log).filter(|(index, _)| *index > label) {
+        let snapshot_index = self.script.table.snapshot_index(self.script.index);
+        for (index, (term, batch)) in (1..).zip(&self.log).filter(|(index, _)| *index > snapshot_index) {
             table.apply_encoded(index, *term, batch).unwrap();
         }
         assert_eq!(table, self.script.table);
@@ -368,7 +370,7 @@ proptest! {
         let mut world = World { script, model: Model::default(), requests: 0, log: Vec::new(), outcomes: BTreeMap::new() };
         for step in steps {
             match step {
-                Step::Drain(cancels, asks, is_refused) => world.drain(&cancels, &asks, is_refused),
+                Step::Round(cancels, asks, is_refused) => world.round(&cancels, &asks, is_refused),
                 Step::Failover => world.fail_over(),
                 Step::Pass => for _ in 0..2 {
                     world.model.pass(100);

@@ -67,7 +67,7 @@ struct Model {
     plain_acquires: BTreeMap<u64, (LockKey, u64)>,
     /// Fences and tokens for whose release or give-back somebody asked.
     may_end: BTreeSet<u64>,
-    /// Requests that waited before the drain: none of them is passed in it.
+    /// Requests that waited before the round: none of them is passed in it.
     queued: BTreeSet<u64>,
 }
 
@@ -148,7 +148,7 @@ impl Model {
         let Outcome::Granted(grant) = &answer.outcome else { return };
         assert!(grant.left_ms <= grant.ttl.as_ms(), "more is left than the TTL: {grant:?}");
         let Some(hold) = self.holds.values().find(|hold| hold.fence == grant.fence && hold.cooldown.is_none()) else {
-            // Ended in the same drain, after this answer, by somebody who had its token or broke it.
+            // Ended in the same round, after this answer, by somebody who had its token or broke it.
             assert!(ended.contains(&grant.fence.0), "a grant of nothing: {grant:?}");
             return;
         };
@@ -157,9 +157,9 @@ impl Model {
         let Some((lock, arrived_ms)) = self.plain_acquires.get(&answer.number.0) else { return };
         if !grant.renewed {
             let passed = arbiter.queues.in_order(lock).find(|waiter| {
-                let waits_since = waiter.place.waiting_ms(LocalTime(u64::MAX >> 1));
+                let waits_since = waiter.position.waiting_ms(LocalTime(u64::MAX >> 1));
                 let earlier = waits_since > (u64::MAX >> 1) - arrived_ms;
-                earlier && waiter.handles.iter().all(|handle| self.queued.contains(&handle.number.0))
+                earlier && waiter.requests.iter().all(|request| self.queued.contains(&request.number.0))
             });
             assert!(passed.is_none(), "{answer:?} passed {passed:?}");
         }
@@ -195,15 +195,15 @@ impl World {
 
     /// Decides and applies until nothing is pending.
     fn go(&mut self, refusals: u8, restating: Option<(u64, usize)>) {
-        for round in 0.. {
-            assert!(round < 1_000, "the arbiter makes no progress");
+        for rounds in 0.. {
+            assert!(rounds < 1_000, "the arbiter makes no progress");
             let restating = restating
                 .map(|(newest, bytes_max)| Restating { upto: self.script.index.saturating_sub(newest), bytes_max });
             self.refuse(refusals, restating);
             self.model.queued = self.script.arbiter.queues.numbers().map(|number| number.0).collect();
             let printed = self.script.decide(false, restating);
             self.check_restated(restating);
-            self.check_drain(&printed);
+            self.check_round(&printed);
             self.script.apply();
             self.check_rest();
             if !self.script.arbiter.has_pending() {
@@ -219,14 +219,14 @@ impl World {
             let now = self.script.decide(false, restating);
             assert_eq!(printed.get_or_insert_with(|| now.clone()), &now);
             self.script.run("refuse");
-            assert_eq!(memory(&self.script.arbiter), before, "a refused drain left a trace");
+            assert_eq!(memory(&self.script.arbiter), before, "a refused round left a trace");
         }
     }
 
     /// What is restated stands first, is old enough, and is the oldest but for what has expired.
     fn check_restated(&self, restating: Option<Restating>) {
-        let drain = self.script.in_flight.as_ref().unwrap();
-        let Some(batch) = drain.batch.clone() else { return };
+        let round = self.script.in_flight.as_ref().unwrap();
+        let Some(batch) = round.batch.clone() else { return };
         let records = Batch::decode(&batch.into_bytes()).unwrap().records;
         let is_restate = |record: &&Record| matches!(record, Record::Restate(_));
         let mut newest_restated = 0;
@@ -238,13 +238,13 @@ impl World {
         }
         let is_held = |record: &&Record| matches!(record, Record::Hold(hold) if hold.cooldown.is_none());
         let head = records.iter().take_while(|record| !is_held(record));
-        assert_eq!(head.filter(is_restate).count() as u64, drain.restated, "a restatement after a grant or renewal");
+        assert_eq!(head.filter(is_restate).count() as u64, round.restated, "a restatement after a grant or renewal");
     }
 
-    fn check_drain(&mut self, printed: &[String]) {
-        let drain = self.script.in_flight.as_ref().unwrap();
+    fn check_round(&mut self, printed: &[String]) {
+        let round = self.script.in_flight.as_ref().unwrap();
         let now = LeaseTime(self.script.now_ms);
-        let batch = drain.batch.clone().map(|batch| {
+        let batch = round.batch.clone().map(|batch| {
             let full_bytes = self.script.arbiter.limits.batch_full_bytes;
             assert!(batch.len_bytes() < full_bytes + 400, "more than one piece of work in a full batch");
             Batch::decode(&batch.into_bytes()).unwrap()
@@ -264,10 +264,10 @@ impl World {
             let live_bytes: u64 = self.model.holds.values().map(Record::restated_bytes).sum();
             assert!(!is_grant || live_bytes <= bytes_max, "{live_bytes} of {bytes_max}: {printed:?}");
         }
-        for answer in &drain.answers {
+        for answer in &round.answers {
             self.model.answer(answer, &ended, &self.script.arbiter);
         }
-        for overdue in &drain.overdue {
+        for overdue in &round.overdue {
             assert!(self.model.answered.insert(overdue.0), "{overdue:?} ended twice");
         }
     }
@@ -279,7 +279,7 @@ impl World {
         }
         for lock in LOCKS.map(lock_key) {
             let (arbiter, waiters) = (&self.script.arbiter, self.script.arbiter.queues.len(&lock));
-            let is_next = arbiter.has_pending() && arbiter.put_off.contains_key(&lock);
+            let is_next = arbiter.has_pending() && arbiter.due_queues.contains_key(&lock);
             let is_held = !self.script.table.holds(&lock).is_empty();
             assert!(waiters == 0 || is_held || is_next, "{waiters} wait for a free lock");
         }
@@ -299,15 +299,15 @@ fn memory(arbiter: &Arbiter) -> String {
     let queues: Vec<_> =
         LOCKS.map(lock_key).iter().flat_map(|lock| arbiter.queues.in_order(lock)).map(|w| format!("{w:?}")).collect();
     let claims: BTreeSet<_> = arbiter.claims.iter().collect();
-    let places: BTreeMap<_, _> = arbiter.pending_places.iter().collect();
+    let positions: BTreeMap<_, _> = arbiter.pending_positions.iter().collect();
     let gauges = (arbiter.waiting(), arbiter.next_wait_end());
     let due: BTreeSet<_> = arbiter
-        .put_off
+        .due_queues
         .keys()
-        .chain(arbiter.left.iter().map(|(lock, _)| lock))
+        .chain(arbiter.freed_by_cancels.iter().map(|(lock, _)| lock))
         .filter(|lock| arbiter.queues.has_waiters(lock))
         .collect();
-    format!("{:?}\n{places:?}\n{queues:#?}\n{claims:?}\n{due:?}\n{gauges:?}", arbiter.pending)
+    format!("{:?}\n{positions:?}\n{queues:#?}\n{claims:?}\n{due:?}\n{gauges:?}", arbiter.pending)
 }
 
 fn limits() -> impl Strategy<Value = Limits> {
@@ -341,9 +341,9 @@ proptest! {
     }
 
     #[test]
-    fn a_refused_drain_with_cancels_and_arrivals_meanwhile_is_as_if_it_never_was(
+    fn a_refused_round_with_cancels_and_arrivals_meanwhile_is_as_if_it_never_was(
         before in prop::collection::vec(step(), 1..60),
-        drained in prop::collection::vec(acquire(), 1..10),
+        decided in prop::collection::vec(acquire(), 1..10),
         meanwhile in prop::collection::vec(acquire(), 0..4),
         cancels in prop::collection::vec(0_u64..16, 0..6),
     ) {
@@ -359,7 +359,7 @@ proptest! {
                     Step::Go(_, restating) => world.go(0, *restating),
                 }
             }
-            for line in &drained {
+            for line in &decided {
                 world.submit(line);
             }
             if refused {

@@ -149,7 +149,7 @@ fn a_retry_gets_the_grant_it_already_got_and_its_fence_cannot_be_given_back() {
 }
 
 #[test]
-fn a_retry_in_the_same_drain_sees_the_grant_and_neither_answer_is_fresh() {
+fn a_retry_in_the_same_round_sees_the_grant_and_neither_answer_is_fresh() {
     check(
         "1 acquire - L rid=R
          2 acquire - L rid=R

@@ -276,13 +276,13 @@ fn close_names_every_request_not_yet_answered() {
     assert_eq!(script.arbiter.close(), [2, 3, 4, 5, 9].map(RequestNumber));
 }
 
-/// Runs drains until nothing is pending; gives the size of each batch.
-fn drain_all(script: &mut Script) -> Vec<usize> {
+/// Runs rounds until nothing is pending; gives the size of each batch.
+fn decide_all(script: &mut Script) -> Vec<usize> {
     let mut sizes = Vec::new();
     while script.arbiter.has_pending() {
         script.decide(false, None);
-        let drain = script.in_flight.as_ref().unwrap();
-        sizes.extend(drain.batch.as_ref().map(BatchEncoder::len_bytes));
+        let round = script.in_flight.as_ref().unwrap();
+        sizes.extend(round.batch.as_ref().map(BatchEncoder::len_bytes));
         script.apply();
         assert!(sizes.len() < 1_000, "the arbiter makes no progress");
     }
@@ -290,12 +290,12 @@ fn drain_all(script: &mut Script) -> Vec<usize> {
 }
 
 #[test]
-fn a_drain_is_cut_once_its_batch_is_full() {
+fn a_round_is_cut_once_its_batch_is_full() {
     let mut script = Script::new(7, Limits { batch_full_bytes: 1_000, ..Limits::default() }, &Residue::default());
     for number in 1..=200 {
         script.run(&format!("{number} acquire - lock-{number:03}"));
     }
-    let sizes = drain_all(&mut script);
+    let sizes = decide_all(&mut script);
     let record_bytes = script.table.all_holds().map(|hold| Batch {
         term: 7,
         time: LeaseTime(0),
@@ -319,12 +319,12 @@ fn expiries_and_waits_cut_by_a_full_batch_go_on_in_the_next() {
         script.run(&format!("{number} acquire - lock-{number:03} ttl=1000"));
         script.run(&format!("{} acquire - lock-{number:03} ttl=90000 wait={}", 1_000 + number, 1_000 + number % 2));
     }
-    drain_all(&mut script);
+    decide_all(&mut script);
     assert_eq!(script.arbiter.waiting(), 60);
     script.run("time 1000");
     script.decide(false, None);
     script.apply();
-    let sizes = drain_all(&mut script);
+    let sizes = decide_all(&mut script);
     assert!(sizes.len() > 5 && sizes.iter().all(|bytes| *bytes <= 400), "{sizes:?}");
     assert_eq!(script.arbiter.waiting(), 0);
     assert!(script.table.all_holds().all(|hold| hold.deadline == LeaseTime(91_000)));
@@ -344,13 +344,13 @@ fn a_lock_with_more_expired_holds_than_a_batch_takes_is_freed_over_several() {
     script.run("time 5000");
     script.run(&format!("2 acquire - {name}"));
     script.run("3 acquire - M");
-    let sizes = drain_all(&mut script);
+    let sizes = decide_all(&mut script);
     assert!(sizes.len() == 4 && sizes.iter().all(|bytes| *bytes < 34_000), "{sizes:?}");
     assert_eq!((script.table.holds(&lock_key(&name)).len(), script.table.live_records()), (1, 2));
 }
 
 #[test]
-fn a_release_that_fills_the_batch_frees_the_lock_and_the_next_drain_begins_with_the_next_waiter() {
+fn a_release_that_fills_the_batch_frees_the_lock_and_the_next_round_begins_with_the_next_waiter() {
     check(
         "limits bytes=1
          1 acquire - L ttl=60000
@@ -443,7 +443,7 @@ fn an_expiry_that_fills_the_batch_lets_nobody_pass_and_ends_no_wait() {
 }
 
 #[test]
-fn a_waiter_that_leaves_before_its_put_off_grant_is_passed_by() {
+fn a_waiter_that_leaves_before_its_postponed_grant_is_passed_by() {
     check(
         "limits bytes=1
          1 acquire - L ttl=60000
@@ -515,9 +515,9 @@ fn a_lock_for_which_nobody_waits_any_more_is_not_kept_in_mind_during_a_hold_off(
     for line in ["1 acquire - L wait=1000", "2 acquire - M wait=5000", "3 acquire - N wait=5000 ends=1000", "go"] {
         world.run(line);
     }
-    assert_eq!(world.arbiter.put_off.len(), 3);
+    assert_eq!(world.arbiter.due_queues.len(), 3);
     for line in ["cancel 2", "time 1000", "decide"] {
         world.run(line);
     }
-    assert!(world.arbiter.put_off.is_empty(), "{:?}", world.arbiter.put_off);
+    assert!(world.arbiter.due_queues.is_empty(), "{:?}", world.arbiter.due_queues);
 }

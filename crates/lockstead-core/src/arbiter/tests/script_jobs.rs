@@ -208,13 +208,13 @@ proptest! {
     #[test]
     fn no_period_is_granted_after_its_success_and_a_snapshot_keeps_the_records(
         batch_full_bytes in prop_oneof![Just(32_768_usize), 1_usize..400],
-        drains in prop::collection::vec((prop::collection::vec(line(), 0..5), 0_u64..500, 0..10), 1..50),
+        rounds in prop::collection::vec((prop::collection::vec(line(), 0..5), 0_u64..500, 0..10), 1..50),
     ) {
         let limits = Limits { batch_full_bytes, ..Limits::default() };
         let mut script = Script::new(7, limits, &Residue { level: Level::TWO, ..Residue::default() });
         let (mut asked, mut log) = (Vec::new(), Vec::new());
         let (mut periods, mut done) = (BTreeMap::new(), BTreeMap::<LockKey, BTreeSet<WallTime>>::new());
-        for (lines, pass_ms, fault) in drains {
+        for (lines, pass_ms, fault) in rounds {
             script.now_ms += pass_ms;
             for line in lines {
                 let lock = lock_key(line.split(' ').nth(1).filter(|word| *word != "-").unwrap_or("J"));
@@ -230,10 +230,10 @@ proptest! {
             }
             loop {
                 script.decide(false, None);
-                let drain = script.in_flight.as_ref().unwrap();
+                let round = script.in_flight.as_ref().unwrap();
                 // A success is recorded just before the waits that it ends are answered.
                 let (refusals, others): (Vec<_>, Vec<_>) =
-                    drain.answers.iter().partition(|answer| matches!(answer.outcome, Outcome::JobRefused(_)));
+                    round.answers.iter().partition(|answer| matches!(answer.outcome, Outcome::JobRefused(_)));
                 let mut highest: BTreeMap<_, _> = done.iter().map(|(lock, done)| (lock.clone(), done.last().copied())).collect();
                 for Answer { number, outcome, .. } in others.into_iter().chain(refusals) {
                     let (op, fence) = &asked[usize::try_from(number.0).unwrap()];
@@ -253,7 +253,7 @@ proptest! {
                         _ => {}
                     }
                 }
-                log.extend(drain.batch.clone().map(|batch| (script.arbiter.term(), batch.into_bytes())));
+                log.extend(round.batch.clone().map(|batch| (script.arbiter.term(), batch.into_bytes())));
                 script.apply();
                 if !script.arbiter.has_pending() {
                     break;
@@ -263,8 +263,8 @@ proptest! {
                 prop_assert_eq!(script.table.jobs().get(lock).and_then(|job| job.done_period), done.last().copied());
             }
             if fault == 1 {
-                let (mut table, label) = (Table::from_residue(&script.table.residue()), script.table.label(script.index));
-                for (index, (term, batch)) in (1..).zip(&log).filter(|(index, _)| *index > label) {
+                let (mut table, snapshot_index) = (Table::from_residue(&script.table.residue()), script.table.snapshot_index(script.index));
+                for (index, (term, batch)) in (1..).zip(&log).filter(|(index, _)| *index > snapshot_index) {
                     table.apply_encoded(index, *term, batch).unwrap();
                 }
                 prop_assert_eq!(&table, &script.table);

@@ -203,8 +203,8 @@ fn play(steps: &[(String, u64)], batch_full_bytes: usize, is_refused: bool) -> V
     script.arbiter.limits.batch_full_bytes = batch_full_bytes;
     let mut go_on = |script: &mut Script, seconds: u64| {
         script.now_ms += seconds * 1_000;
-        for round in 0.. {
-            assert!(round < 1_000, "the arbiter makes no progress");
+        for rounds in 0.. {
+            assert!(rounds < 1_000, "the arbiter makes no progress");
             if is_refused {
                 script.run("decide");
                 script.run("refuse");

@@ -116,13 +116,13 @@ fn requests_find_room_beside_restatements_however_many_bytes_those_may_take() {
         world.run(&format!("{number} renew lock-{} #{} ttl=9500", number - 40, number - 40));
     }
     world.run("decide upto=99 bytes=10000000");
-    let drain = world.in_flight.as_ref().unwrap();
-    assert_eq!(drain.answers.len(), 4, "renewals waited behind restatements");
+    let round = world.in_flight.as_ref().unwrap();
+    assert_eq!(round.answers.len(), 4, "renewals waited behind restatements");
     let full_bytes = u64::try_from(world.arbiter.limits.batch_full_bytes).unwrap();
-    let restated_bytes: u64 = (1..=drain.restated)
+    let restated_bytes: u64 = (1..=round.restated)
         .map(|number| Record::restated_bytes(&world.table.holds(&lock_key(&format!("lock-{number}")))[0]))
         .sum();
-    assert!(drain.restated >= 6 && restated_bytes <= full_bytes / 2, "{} in {restated_bytes}", drain.restated);
+    assert!(round.restated >= 6 && restated_bytes <= full_bytes / 2, "{} in {restated_bytes}", round.restated);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use super::check;
 
 #[test]
-fn a_refused_drain_is_decided_afresh_with_the_same_result() {
+fn a_refused_round_is_decided_afresh_with_the_same_result() {
     check(
         "1 acquire - L ttl=1000
          2 acquire - L wait=5000
@@ -128,7 +128,7 @@ fn claims_of_a_refused_batch_are_forgotten_and_ended_ones_restored() {
 }
 
 #[test]
-fn waits_that_ended_in_a_refused_drain_end_again() {
+fn waits_that_ended_in_a_refused_round_end_again() {
     check(
         "1 acquire - L ttl=60000
          2 acquire - L wait=500 rid=R

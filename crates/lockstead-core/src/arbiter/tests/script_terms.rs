@@ -236,7 +236,7 @@ fn ten_thousand_readers_come_in_over_several_batches_and_few_are_shown() {
 fn a_renewal_does_not_wait_until_all_waits_for_large_sets_have_ended() {
     let names: Vec<_> = (10..74).map(|number| number.to_string()).collect();
     // One owner's waiters have to be looked at each time that one of them leaves. Strangers cost next to nothing.
-    for (owner, is_one_drain) in [("-", true), ("A", false)] {
+    for (owner, is_one_round) in [("-", true), ("A", false)] {
         let mut script = at_level_2();
         script.run("1 acquire - 73");
         for number in 2..22 {
@@ -247,7 +247,7 @@ fn a_renewal_does_not_wait_until_all_waits_for_large_sets_have_ended() {
         script.run("99 renew 73 #1");
         let first = script.run("go");
         assert!(first.last().unwrap().starts_with("99 renewed"), "{first:?}");
-        assert_eq!(script.arbiter.waiting() == 0, is_one_drain);
+        assert_eq!(script.arbiter.waiting() == 0, is_one_round);
         settle(&mut script);
         assert_eq!(script.arbiter.waiting(), 0);
     }
