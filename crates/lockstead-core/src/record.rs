@@ -173,7 +173,7 @@ impl Hold {
         self.extent.terms(&self.lock, self.mode)
     }
 
-    /// Whether a Redis client holds it, so that a swap can change it.
+    /// Whether a Redis client holds it, so that a swap can change it. False for a cooldown, which nobody holds.
     #[must_use]
     pub fn is_redis(&self) -> bool {
         self.terms().via == Via::Redis && self.cooldown.is_none()

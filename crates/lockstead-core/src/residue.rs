@@ -1,8 +1,8 @@
-//! What outlives "right now": all that a snapshot or a backup keeps of the table.
+//! The residue: the part of the table that a snapshot or a backup keeps, which is everything but the live records.
 //!
-//! Invariant: it holds only max registers, add-only sets, values of which the last write wins, and a number that falls to
-//! zero once. A snapshot's residue is taken later than its label, so the log between the two is replayed over it; only
-//! such values come out the same.
+//! Invariant: it holds only max registers, add-only sets, values of which the last write wins, and a number that falls
+//! to zero once. A snapshot's residue is taken after its snapshot index, so the log between the two is replayed over
+//! it. Only such values come out the same.
 
 use std::collections::BTreeSet;
 

@@ -90,7 +90,7 @@ impl Swap {
     }
 
     /// Whether it has 1 to [`STEPS_MAX`] different locks, each change suits what is expected, and all records fit into
-    /// one step of a drain.
+    /// one step of a round.
     #[must_use]
     pub fn is_possible(&self) -> bool {
         let is_first = |(at, step): (usize, &Step)| self.steps[..at].iter().all(|earlier| earlier.lock != step.lock);

@@ -1,19 +1,19 @@
-//! The replicated table: what is in force, as the log says.
+//! The replicated table: the holds, keys and jobs that result from applying the log.
 //!
-//! Apply is unconditional: the leader has decided, and a replay of the log's tail over a snapshot's residue passes
-//! through states of no moment, so a record is never tested against the table. The one rule that voids a batch reads
-//! the entry alone.
+//! A record is applied without any check against the table. The leader has decided already. Also, while the log is
+//! replayed over a snapshot's residue, the table may show a state that never existed, so a check could give different
+//! results on different nodes. The one rule that makes an entry void reads only the entry.
 //!
 //! Invariants:
 //! 1. No number of the residue falls, and no retired id comes back.
-//! 2. A hold is keyed by (lock, fence). One of several locks has a copy under each, stated and dropped together. A lock
-//!    without holds is not kept.
-//! 3. Each live hold stands exactly once in the order of deadlines and once in the order of statements, under its first
-//!    lock.
-//! 4. The label of a snapshot lies below the newest statement of every live record, so that a replay of what follows
-//!    the label states each of them again.
-//! 5. A void batch changes nothing.
-//! 6. Nothing in here reads a clock, and no hold ends but by a `Drop`.
+//! 2. A hold is keyed by (lock, fence). A hold of several locks has a copy under each, and the copies are stated and
+//!    dropped together. A lock without holds is not kept.
+//! 3. Each live hold is listed exactly once in the order of deadlines and once in the order of statements, under its
+//!    first lock.
+//! 4. The snapshot index is below the newest statement of every live record, so a replay of the log after that index
+//!    states each of them again.
+//! 5. A void entry changes nothing.
+//! 6. The table reads no clock, and only a `Drop` record ends a hold.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -163,7 +163,8 @@ impl Table {
         self.residue.clone()
     }
 
-    /// The label of a snapshot taken now: below the newest statement of every live record.
+    /// The index of a snapshot taken now, after which a node must replay the log. It is below the newest statement of
+    /// every live record.
     ///
     /// # Panics
     /// If an entry after `last_applied` was applied.
@@ -174,8 +175,8 @@ impl Table {
         stated_at.saturating_sub(1)
     }
 
-    /// Log index of the oldest of the newest statements: the entry that keeps the label back. `None` without live
-    /// records.
+    /// The lowest log index at which a live record was last stated. That entry holds the snapshot index back. `None`
+    /// without live records.
     #[must_use]
     pub fn oldest_statement(&self) -> Option<u64> {
         self.statements.first().map(|(stated_at, ..)| *stated_at)
@@ -333,7 +334,8 @@ impl Table {
         until_now.map(|(_, fence, slot)| (&self.hold_at(*slot, *fence).lock, *fence))
     }
 
-    /// Live holds in the order of their newest statements, the longest unstated first: those keep the label back.
+    /// Live holds in the order of their newest statements, the oldest first. The first ones hold the snapshot index
+    /// back.
     pub fn by_statement(&self) -> impl Iterator<Item = (u64, &LockKey, Fence)> {
         self.statements.iter().map(|(stated_at, fence, slot)| (*stated_at, &self.hold_at(*slot, *fence).lock, *fence))
     }

@@ -1,4 +1,4 @@
-//! Acquire: retries, owners, and the grant itself.
+//! The decision on an acquire: retries, owners, and the grant itself.
 
 use super::Undo;
 use super::decide::RoundBuilder;
@@ -9,8 +9,9 @@ use crate::request::{Acquire, Grant, Outcome, Request};
 use crate::table::Lookup;
 use crate::units::{Fence, Ttl};
 
-/// Whether an owner's acquire comes from the holder's own process, and says nothing new. Clients before 0.3.0 send their
-/// host and pid in a nested acquire too, which must not remove the other labels of the outer one.
+/// Whether an owner's acquire is nested in the holder's own process: it has the hold's `pid` label, and only labels
+/// that the hold has. Clients before 0.3.0 send their host and pid in a nested acquire too, and that must not remove
+/// the other labels of the outer acquire.
 fn is_nested(sent: &Metadata, held: &Metadata) -> bool {
     if sent == held {
         return true;
@@ -20,10 +21,16 @@ fn is_nested(sent: &Metadata, held: &Metadata) -> bool {
 }
 
 impl RoundBuilder<'_> {
-    /// In this order: a queued request that this one repeats; waiters before it; a hold that it repeats; work or a period that is
-    /// done; a hold of its owner; locks on which it fits; a place in the queue.
+    /// Decides an acquire. The first case that applies wins:
+    /// 1. A waiter has the same request id: the request joins that waiter.
+    /// 2. A hold has the same request id: its grant is repeated.
+    /// 3. The work or the job's period is done, or the job record forbids the run: the request is refused.
+    /// 4. The owner has a hold on the same terms: that hold is renewed.
+    /// 5. The queue rule or a hold-off blocks the request: it waits, or is refused if its wait is over.
+    /// 6. The request is granted, unless a limit forbids that.
     ///
-    /// False if the waiters before it filled the batch, so that it is not decided.
+    /// Earlier waiters are served between cases 1 and 2. Returns false if their grants filled the entry, so that the
+    /// request was not decided.
     pub(super) fn acquire(&mut self, request: &Request, acquire: &Acquire, key: Option<&KeyName>) -> bool {
         if self.merge_retry(request, acquire, key) {
             return true;
@@ -49,7 +56,9 @@ impl RoundBuilder<'_> {
         true
     }
 
-    /// A retry shares the place of the request that it repeats, if that still waits: one grant answers both.
+    /// Joins a retry to the waiter with the same request id, so that one grant answers both requests. A request that
+    /// reuses the id with another owner, API key, period or other terms is refused. Returns false if there is no such
+    /// waiter.
     fn merge_retry(&mut self, request: &Request, acquire: &Acquire, key: Option<&KeyName>) -> bool {
         let Some(request_id) = &acquire.request_id else { return false };
         let waiter_for = |lock| self.arbiter.queues.of_request_id(lock, request_id);
@@ -83,7 +92,8 @@ impl RoundBuilder<'_> {
         let mut requests = before.requests.clone();
         requests.push(WaitingRequest::of(request, acquire));
         let (now_at, by) = (position.min(QueuePosition::of(request)), request.by.clone());
-        // Its turn may have come while its place was kept.
+        // The waiter may be ready although nothing was freed: it has moved forward, or its turn came while its position
+        // was kept.
         let may_fit_now = now_at < position || before.kept_until.is_some();
         self.push_undo(Undo::Waiter { now_at: Some(now_at), before: Some(before) });
         self.arbiter.queues.insert(Waiter {
@@ -132,18 +142,19 @@ impl RoundBuilder<'_> {
             return;
         }
         self.claim(hold.fence);
-        // The grant reported was decided before this try counts as waiting.
+        // The wait is reported as 0, because the grant was made for an earlier try.
         self.answer(request.number, 0, Outcome::Granted(self.grant_of(hold)));
     }
 
-    /// The hold of the same owner on the same terms. On other terms it counts as a stranger's.
+    /// The hold of the same owner on the same terms. A hold on other terms is not renewed: it blocks the request.
     fn own_hold(&self, acquire: &Acquire, key: Option<&KeyName>) -> Option<Hold> {
         let hold = self.hold_of_owner(&acquire.lock, acquire.owner.as_ref()?, key)?;
         (hold.terms() == acquire.terms()).then(|| hold.clone())
     }
 
-    /// The hold with the labels of its owner's new request. It keeps its own if the request has none, or if the cluster has
-    /// no room for longer ones: that must not cost the owner its lock.
+    /// The hold with the labels of its owner's new request. The hold keeps its own labels if the request has none or is
+    /// nested. It also keeps them if the cluster has no room for longer ones, because a refusal would cost the owner
+    /// its lock.
     fn relabelled(&self, hold: &Hold, labels: &Metadata) -> Hold {
         let relabelled = Hold { metadata: labels.clone(), ..hold.clone() };
         let more_bytes = Record::restated_bytes(&relabelled).saturating_sub(Record::restated_bytes(hold));
@@ -155,11 +166,11 @@ impl RoundBuilder<'_> {
         }
     }
 
-    /// Grants to a request that fits, and to every waiter of the same owner and terms with it: for them it is renewed at
-    /// once, so the longest TTL, the longest delay and the latest labels count.
+    /// Grants an acquire that fits. All waiters with the same owner and terms share the grant, and are told that it was
+    /// renewed. So the hold gets the longest TTL, the longest delay and the latest labels among them.
     ///
     /// # Errors
-    /// The refusal, if a limit or its job record forbids the hold. Nobody was answered.
+    /// The refusal, if a limit or the job record forbids the hold. No request has been answered then.
     pub(super) fn grant(
         &mut self,
         acquire: &Acquire,
@@ -188,7 +199,7 @@ impl RoundBuilder<'_> {
         for position in others {
             let Some(waiter) = self.arbiter.queues.remove(position) else { continue };
             self.answer_granted(&waiter.requests, &Grant { renewed: true, ..grant.clone() });
-            // It was counted, and takes nothing of its own.
+            // This waiter counted against those behind it, but gets no hold of its own. So its share is free now.
             self.mark_due(acquire.terms(), None);
             self.push_undo(Undo::Waiter { now_at: None, before: Some(waiter) });
         }
@@ -230,7 +241,7 @@ impl RoundBuilder<'_> {
         }
     }
 
-    /// What an answer says of a hold: `fresh` and `renewed` are for the caller to set.
+    /// The grant that reports a hold. The caller sets `fresh` and `renewed`.
     pub(super) fn grant_of(&self, hold: &Hold) -> Grant {
         Grant {
             fence: hold.fence,

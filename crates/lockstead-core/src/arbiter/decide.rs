@@ -1,4 +1,17 @@
-//! One drain: the order of its work, the room in its batch, and every operation but acquire.
+//! The building of one round: its phases, the room in its log entry, and the simpler operations.
+//!
+//! [`Arbiter::decide`] runs the phases in this order:
+//! 1. `restate` writes old live records again.
+//! 2. `end_overdue` removes the waiters whose requests have timed out.
+//! 3. `serve_due_queues` grants to waiters in the queues that are due.
+//! 4. `end_waits` refuses the waiters whose wait is over.
+//! 5. `decide_pending` decides the new requests.
+//! 6. `sweep` ends the expired holds that no request has touched.
+//! 7. `serve_passing` applies the exception to the queue rule.
+//!
+//! Each record goes into both the entry and the [`View`], so later decisions of the round see it. Each change to the
+//! arbiter's memory goes into the undo list. A phase stops when the entry is full, and the next round continues its
+//! work.
 
 use std::cell::Cell;
 
@@ -18,19 +31,20 @@ use crate::units::{Fence, LeaseTime, Token};
 /// How many expired holds of one lock are looked up at a time.
 const EXPIRED_AT_ONCE: usize = 256;
 
-/// A drain ends no further waits once it has looked at so many places of waiters, so that renewals get their turn.
+/// A round ends no more waits and lets no more waiters pass once it has examined this many waiters, each counted once
+/// per lock. Otherwise long queues could delay renewals.
 const EXAMINED_MAX: u64 = 100_000;
 
-/// A drain in the making.
+/// A round that is being decided.
 pub(super) struct RoundBuilder<'a> {
     pub(super) arbiter: &'a mut Arbiter,
     pub(super) view: View<'a>,
     pub(super) now: Now,
     pub(super) token: &'a mut dyn FnMut() -> Token,
     pub(super) entry: BatchEncoder,
-    /// Records at the head of the batch that no request asked for.
+    /// How many records at the start of the entry came from restating.
     pub(super) head_records: usize,
-    /// The batch takes on nothing more once it has this many bytes.
+    /// The entry is full once it has this many bytes.
     full_bytes: usize,
     answers: Vec<Answer>,
     decided: Vec<Decided>,
@@ -38,9 +52,9 @@ pub(super) struct RoundBuilder<'a> {
     undo: Vec<Undo>,
     expired: u64,
     pub(super) restated: u64,
-    /// The places of the waiters that were looked at.
+    /// How many waiters this round has examined, each counted once per lock.
     pub(super) examined: u64,
-    /// About how many bytes of holders its refusals show.
+    /// About how many bytes the lists of holders in this round's refusals take.
     pub(super) refusal_bytes: Cell<usize>,
 }
 
@@ -72,7 +86,8 @@ impl<'a> RoundBuilder<'a> {
         }
     }
 
-    /// Waiters leave silently if their request is over, or their next one has not come.
+    /// Removes the waiters whose kept position has lapsed, and the waiting requests that have timed out. Neither gets
+    /// an answer, because no client expects one.
     pub(super) fn end_overdue(&mut self) {
         while let Some(lapsed) = self.arbiter.queues.pop_lapsed(self.now.local) {
             self.mark_due(lapsed.acquire.terms(), lapsed.acquire.owner.as_ref());
@@ -86,7 +101,7 @@ impl<'a> RoundBuilder<'a> {
         }
     }
 
-    /// Waiters whose wait is over are refused, unless what was in their way has just expired.
+    /// Refuses the requests whose wait is over, unless they can be granted because a hold has just expired.
     pub(super) fn end_waits(&mut self) {
         for number in self.arbiter.queues.due(self.now.local) {
             if !self.may_examine_more() {
@@ -96,15 +111,15 @@ impl<'a> RoundBuilder<'a> {
         }
     }
 
-    /// Whether the drain takes on more work on its queues. If not, the next drain follows at once.
+    /// Whether the round may do more work on the queues. If not, this asks for another round at once.
     pub(super) fn may_examine_more(&mut self) -> bool {
         let may = self.has_room() && self.examined <= EXAMINED_MAX;
         self.arbiter.has_work_left |= !may;
         may
     }
 
-    /// Decides the pending requests in order of arrival until the batch is full. If holds have expired, a quarter of the
-    /// batch is left for the sweep: under constant load it would never have room.
+    /// Decides the pending requests in queue order until the entry is full. If holds have expired, a quarter of the
+    /// entry is reserved for the sweep, which would otherwise never have room under constant load.
     pub(super) fn decide_pending(&mut self) {
         if self.view.table().expired(self.now.lease).next().is_some() {
             self.full_bytes -= self.full_bytes / 4;
@@ -121,7 +136,7 @@ impl<'a> RoundBuilder<'a> {
         }
     }
 
-    /// Drops holds past their deadline that no request touched, and grants to their waiters.
+    /// Ends the expired holds that no request has touched, and serves their queues.
     pub(super) fn sweep(&mut self) {
         self.full_bytes = self.arbiter.limits.batch_full_bytes;
         let table = self.view.table();
@@ -140,7 +155,8 @@ impl<'a> RoundBuilder<'a> {
         }
     }
 
-    /// Closes the drain.
+    /// Returns the round. A grant whose fence was claimed later in the round is no longer `fresh`, so that nobody gives
+    /// it back.
     pub(super) fn finish(mut self, tick_due: bool) -> Round {
         assert!(self.entry.len_bytes() <= BATCH_BYTES_MAX, "invariant 5 of the arbiter: a batch is too large");
         for answer in &mut self.answers {
@@ -160,8 +176,8 @@ impl<'a> RoundBuilder<'a> {
         }
     }
 
-    /// Whether the batch takes on another piece of work: a request, an expiry or a grant. If not, the next drain follows
-    /// at once. The first that is asked for always has room.
+    /// Whether the entry has room for another step: a request, an expiry or a grant. If not, this asks for another
+    /// round at once. The first step after restating always has room, so every round makes progress.
     pub(super) fn has_room(&mut self) -> bool {
         let is_full = self.entry.len_bytes() >= self.full_bytes;
         let has_room = !is_full || self.entry.records() == self.head_records;
@@ -169,8 +185,11 @@ impl<'a> RoundBuilder<'a> {
         has_room
     }
 
-    /// Decides a request, and serves whoever can have a lock after it. Not if the batch is full with what had to be done
-    /// before it: then the request stays the next.
+    /// Ends the expired holds of a request's locks, decides the request, and serves the queues that have become due. A
+    /// `get` ends no holds.
+    ///
+    /// Returns false if the entry became full before the request itself was decided. The caller then makes the request
+    /// pending again.
     fn decide_one(&mut self, request: &Request) -> bool {
         let key = match self.admit(request) {
             Ok(key) => key,
@@ -200,7 +219,8 @@ impl<'a> RoundBuilder<'a> {
         is_decided
     }
 
-    /// Whether the caller may ask this now; the key that allows it, if one is needed.
+    /// Checks that the cluster's level and the caller's API key allow the request. Returns the key's name, if the
+    /// caller needs a key.
     fn admit(&self, Request { by, op, .. }: &Request) -> Result<Option<KeyName>, Outcome> {
         if op.level() > self.view.table().level() {
             return Err(Outcome::NeedsUpgrade);
@@ -216,7 +236,7 @@ impl<'a> RoundBuilder<'a> {
             }
             Op::Swap(swap) => self.authorize_swap(by, swap),
             Op::Key(_) => self.authorize(by, Verb::Admin, Target::Cluster),
-            // Only nodes ask for this.
+            // Only nodes send give-backs, so there is no API key to check.
             Op::GiveBack(_) => Ok(None),
         }
     }
@@ -225,7 +245,7 @@ impl<'a> RoundBuilder<'a> {
         self.view.keys().judge(by, verb, target, self.now.wall).map_err(Outcome::Denied)
     }
 
-    /// Whether somebody may take all these locks now; the key that allows it, if one is needed.
+    /// Checks that the caller may acquire all these locks. Returns the name of its API key, if it needs one.
     pub(super) fn authorize_acquire(&self, by: &Caller, terms: Terms<'_>) -> Result<Option<KeyName>, Outcome> {
         let mut key = None;
         for lock in terms.locks() {
@@ -239,12 +259,13 @@ impl<'a> RoundBuilder<'a> {
         Ok(key)
     }
 
-    /// The hold that a request has found, if its caller may change it on all its locks. Else the request is answered.
+    /// Returns the hold that a request has found, if the caller may change it on all its locks. Otherwise this refuses
+    /// the request, and returns `None`.
     fn authorized_hold(&mut self, request: &Request, verb: Verb, found: Option<Hold>) -> Option<Hold> {
         let lacks = |lock: &LockKey| self.authorize(&request.by, verb, Target::Lock(lock.name())).is_err();
         let refusal = match found {
             None => Outcome::NotHolder,
-            // The caller may not know which lock that is.
+            // The refusal does not name the lock, because the caller may have no right to know of it.
             Some(hold) if hold.terms().has_several() && hold.terms().locks().any(lacks) => {
                 Outcome::DeniedFurther { verb, lock: None }
             }
@@ -310,8 +331,9 @@ impl<'a> RoundBuilder<'a> {
         }
     }
 
-    /// Nobody gets the lock while the holder may still count on it. What was broken before, or has expired, stays as it
-    /// is.
+    /// Breaks a hold. It becomes a cooldown that lasts until its deadline plus its delay, because the holder may rely
+    /// on the lock until then. An existing cooldown stays as it is. With `holder_is_dead`, the lock is freed at once in
+    /// both cases.
     fn break_hold(&mut self, request: &Request, Break { lock, fence, reason, holder_is_dead }: &Break) {
         let found = self.view.hold(lock, *fence).cloned();
         let Some(hold) = self.authorized_hold(request, Verb::Admin, found) else { return };
@@ -327,7 +349,8 @@ impl<'a> RoundBuilder<'a> {
         if hold.cooldown.is_some() && !holder_is_dead {
             return self.answer(request.number, waited_ms, outcome);
         }
-        // Even a hold that ends at once cools down first: a drop has no room for the reason, which the history shows.
+        // Even a hold that ends at once is first written as a cooldown. The history shows the operator's reason, and a
+        // `Drop` record has no field for it.
         let free_at = hold.deadline.plus_ms(hold.delay_ms);
         let left = if hold.cooldown.is_some() {
             hold
@@ -340,7 +363,8 @@ impl<'a> RoundBuilder<'a> {
         self.answer_logged(request.number, waited_ms, outcome);
     }
 
-    /// A wait that is over: refused, unless its locks just became free for it or are served in the next drain.
+    /// Ends one wait. Expired holds of its locks are ended first, which may still grant the request. If the entry
+    /// becomes full meanwhile, the request waits for the next round. Otherwise it is refused.
     fn end_wait(&mut self, number: RequestNumber) {
         let Some(acquire) = self.arbiter.queues.of_request(number).map(|waiter| waiter.acquire.clone()) else { return };
         let all_ended = acquire.terms().locks().all(|lock| self.expire(lock));
@@ -355,7 +379,8 @@ impl<'a> RoundBuilder<'a> {
         waiting.is_some_and(|waiting| waiting.ends <= self.now.local)
     }
 
-    /// Takes a request out of its waiter.
+    /// Removes a request from its waiter, and marks the waiter's queues as due. A waiter is removed with its last
+    /// request.
     pub(super) fn remove_from_waiter(&mut self, number: RequestNumber) {
         let Some(before) = self.arbiter.queues.withdraw(number) else { return };
         self.mark_due(before.acquire.terms(), before.acquire.owner.as_ref());
@@ -363,7 +388,7 @@ impl<'a> RoundBuilder<'a> {
         self.undo.push(Undo::Waiter { now_at, before: Some(before) });
     }
 
-    /// Ends what has expired on a lock; whether the batch had room for all of it.
+    /// Ends the expired holds and cooldowns of a lock. Returns false if the entry became full before all were ended.
     fn expire(&mut self, lock: &LockKey) -> bool {
         loop {
             let expired: Vec<_> = self.view.of(lock).expired(self.now.lease).take(EXPIRED_AT_ONCE).cloned().collect();
@@ -385,7 +410,7 @@ impl<'a> RoundBuilder<'a> {
         self.view.hold(lock, fence).filter(|hold| is_expired(hold, self.now.lease))
     }
 
-    /// Ends a hold past its deadline; its delay keeps its locks taken for a while.
+    /// Ends an expired hold. A hold with a delay becomes a cooldown, which keeps its locks taken for that long.
     pub(super) fn end_expired(&mut self, hold: Hold) {
         self.expired += u64::from(hold.cooldown.is_none() && !hold.done);
         self.end_run(&hold, RunResult::Failed);
@@ -397,7 +422,8 @@ impl<'a> RoundBuilder<'a> {
         }
     }
 
-    /// Leaves a hold's cooldown in its place, which nobody can renew, release, repeat, resume or give back.
+    /// Replaces a hold with a cooldown that lasts until `free_at`. No client can renew, release or give back a
+    /// cooldown, or get it by request id or owner.
     fn cool_down(&mut self, hold: Hold, why: Cooldown, free_at: LeaseTime) -> Hold {
         self.claim(hold.fence);
         if hold.owner.is_some() {
@@ -410,7 +436,7 @@ impl<'a> RoundBuilder<'a> {
         cooldown
     }
 
-    /// Ends a hold, and the claim to it.
+    /// Ends a hold, forgets the claim to its fence, and marks its queues as due.
     pub(super) fn end(&mut self, hold: &Hold, reason: DropReason) {
         self.entry.push(&Record::Drop { lock: hold.lock.clone(), fence: hold.fence, reason });
         self.view.remove(hold);
@@ -421,9 +447,11 @@ impl<'a> RoundBuilder<'a> {
         }
     }
 
-    /// Lets a hold go on as `asked`, for that TTL from now, and answers with what is left of it. One that lasts longer
-    /// already keeps its TTL: the request may be a late copy of one that was overtaken. Its fence is claimed: another
-    /// answer carries it.
+    /// Replaces a hold with `asked`, moves its deadline to `asked.ttl` from now, and answers the request.
+    ///
+    /// The deadline never moves back: a hold that lasts longer already keeps its deadline and its TTL, because the
+    /// request may be a delayed copy of an older one. The fence is claimed, because this is a second answer that
+    /// carries it.
     pub(super) fn extend_hold(
         &mut self,
         request: &Request,
@@ -447,7 +475,7 @@ impl<'a> RoundBuilder<'a> {
         }
     }
 
-    /// States a hold that is not in view.
+    /// Writes a hold to the entry and adds it to the view. The caller removes an earlier version from the view first.
     pub(super) fn put(&mut self, hold: Hold) {
         self.view.add(&hold);
         self.entry.push(&Record::Hold(hold));
@@ -463,7 +491,8 @@ impl<'a> RoundBuilder<'a> {
         self.undo.push(undo);
     }
 
-    /// Whether nothing is granted yet, since holders of an earlier lineage may still count on their TTLs.
+    /// Whether the hold-off after a restore still lasts. Nothing is granted during it, because holders of the earlier
+    /// lineage may still rely on their TTLs.
     pub(super) fn is_held_off(&self) -> bool {
         self.now.lease < self.view.table().no_grant_before()
     }
@@ -483,7 +512,7 @@ impl<'a> RoundBuilder<'a> {
         self.decided.push(Decided { number, logged: false });
     }
 
-    /// Answers a request whose effect is in the batch.
+    /// Answers a request whose effect is in the entry.
     pub(super) fn answer_logged(&mut self, number: RequestNumber, waited_ms: u64, outcome: Outcome) {
         self.answers.push(Answer { number, outcome, waited_ms });
         self.decided.push(Decided { number, logged: true });

@@ -1,4 +1,5 @@
-//! Decisions about scheduled jobs. A change of a record goes into the same batch as the grant or the end that causes it.
+//! Decisions about scheduled jobs. A change of a job record goes into the same log entry as the grant or the end that
+//! causes it.
 
 use super::decide::RoundBuilder;
 use crate::jobs::{Due, JOBS_BYTES_MAX, Job, JobAction, JobChange, JobRefusal, RunResult};

@@ -1,23 +1,43 @@
-//! The arbiter: decides what lies before it, one drain at a time, and says what the log shall carry.
+//! The arbiter: the pure code on the leader that decides every request, one round at a time.
 //!
-//! One arbiter serves one term of a leader. `decide` reads the applied table and gives a [`Round`]: at
-//! most one batch, and the answers that follow once it is applied. One batch is in flight at a time: `decide` is not
-//! called again before the last drain's batch was applied (the drain is then dropped) or surely refused (then
-//! [`Arbiter::take_back`]). Requests may be submitted and cancelled meanwhile.
+//! One arbiter serves one term of a leader. The leader's task repeats these steps:
+//! 1. It submits the requests that have arrived.
+//! 2. It calls [`Arbiter::decide`], which reads the applied table and returns a [`Round`]: the records for at most one
+//!    log entry, and the answers.
+//! 3. It proposes the entry. Once the entry is applied, it sends the answers and drops the round. If the entry is
+//!    certain never to be applied, it calls [`Arbiter::take_back`] instead.
+//!
+//! Only one entry is in flight at a time: step 3 ends before the next `decide`. Requests may be submitted and cancelled
+//! meanwhile.
+//!
+//! The holds are in the replicated table. The pending requests and the waiters exist only in the arbiter's memory. A
+//! request is *pending* until a round first takes it up. An acquire that can't be granted then, and may wait, becomes a
+//! *waiter*.
+//!
+//! | file | job |
+//! |---|---|
+//! | `decide.rs` | the phases of a round, the room in its entry, release, renew, break and expiry |
+//! | `acquire.rs`, `refuse.rs` | an acquire's grant, and its refusals and limits |
+//! | `serve.rs`, `pass.rs` | the queue rule, and its one exception |
+//! | `queue.rs` | the waiters and their indexes |
+//! | `view.rs` | the table together with the round's own records |
+//! | `jobs.rs`, `swap.rs`, `restate.rs` | scheduled jobs, the locks of Redis clients, and restating old records |
 //!
 //! Invariants:
-//! 1. A request lies in exactly one place: among the pending, in one waiter, or in a drain.
-//! 2. A request is granted as soon as it fits, on each of its locks, beside every hold and every earlier waiter. Earlier
-//!    is by (since, number). So nobody is served later because of somebody who came later. `pass.rs` has the one
-//!    exception.
-//! 3. A drain that was taken back leaves no trace: deciding again gives what deciding once gives. Requests cancelled
-//!    meanwhile stay cancelled.
-//! 4. A fence is claimed if an answer other than its first grant carried it; a claimed fence is never given back.
-//! 5. Each request, expiry and grant is a step of its own, of at most [`REQUEST_BYTES_MAX`]. A full batch takes no further
-//!    step; the rest goes into the next batch. So a hold can always end, however long its queue is.
+//! 1. A request is in exactly one of these: the pending requests, one waiter, or a round.
+//! 2. A request is granted as soon as it fits, on each of its locks, beside every hold and every earlier waiter.
+//!    Waiters are ordered by the start of their wait, then by request number. So no request is delayed by a later one.
+//!    `serve.rs` explains the rule, and `pass.rs` has the one exception.
+//! 3. A round that was taken back leaves no trace: deciding again gives the same result as deciding once. Requests that
+//!    were cancelled meanwhile stay cancelled.
+//! 4. A fence is *claimed* once an answer other than its first grant has carried it. A claimed fence is never given
+//!    back, because another client may rely on it.
+//! 5. Each request, expiry and grant is a step of its own, which writes at most [`REQUEST_BYTES_MAX`]. A full entry
+//!    takes no further step, and the remaining steps go into the next entry. So a hold can always end, however long its
+//!    queue is.
 //! 6. Lease time at a decision is not below the table's.
-//! 7. Whether a caller may have what it asks is judged when that is decided, and once more when a waiter gets its lock.
-//! 8. Absent here: clocks, randomness, I/O. The same state and input give the same drain.
+//! 7. A caller's API key is checked when its request is decided, and again when a waiter gets its locks.
+//! 8. The arbiter uses no clock, randomness or I/O. The same state and input give the same round.
 
 mod acquire;
 mod decide;
@@ -51,13 +71,13 @@ pub use crate::compat::Drain;
 /// The bounds of a leader's decisions.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// The most places of the table, as [`Table::places`] counts them.
+    /// The most places in the table. A hold takes one for each of its locks: see [`Table::places`].
     pub locks_max: u64,
     /// The most that live holds may take, in bytes as [`Table::live_bytes`] counts them. Renewals may add a little.
     pub bytes_max: u64,
-    /// A batch that has so many bytes is full: it takes on no other piece of work, but finishes the one at hand.
+    /// An entry of this many bytes is full. The round finishes its current step, and begins no other.
     pub batch_full_bytes: usize,
-    /// The most expired holds dropped by one batch beyond those that its requests touch.
+    /// The most locks on which one round ends expired holds, not counting the locks that its requests name.
     pub sweep_max: usize,
     /// The most job records.
     pub jobs_max: u64,
@@ -73,58 +93,60 @@ impl Default for Limits {
 /// The clocks at a decision.
 #[derive(Clone, Copy, Debug)]
 pub struct Now {
-    /// Lease time: what ends is measured by it.
+    /// Lease time. A hold has expired once this reaches its deadline.
     pub lease: LeaseTime,
-    /// [`crate::LeaseClock::latest`]: what is promised counts from here.
+    /// The latest that lease time may turn out to be: see [`crate::LeaseClock::latest`]. New deadlines count from here,
+    /// so that no hold ends before its TTL.
     pub lease_latest: LeaseTime,
-    /// The node's own clock.
+    /// The node's own clock, which measures waits and the timeouts of requests.
     pub local: LocalTime,
-    /// The wall clock: for people, and for when keys expire.
+    /// The wall clock. It stamps records for people, and decides when API keys expire. It never ends a hold.
     pub wall: WallTime,
 }
 
-/// What a batch shall say once more, so that the log can be purged further.
+/// The live records that a round must write to the log again, so that older entries can be purged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Restating {
-    /// Live records whose newest statement is at or before this log index, the oldest first.
+    /// The round restates the records that were last written at or before this log index, the oldest first.
     pub upto: u64,
-    /// About the most bytes of one batch that go to it; one record goes in always. Never more than leaves room for any
-    /// request beside it.
+    /// About the most bytes of one entry that restated records may take. The first record is written even if it is
+    /// larger. The arbiter lowers this value so that any request still has room.
     pub bytes_max: usize,
 }
 
-/// What one drain decided.
+/// The result of one call of [`Arbiter::decide`].
 #[derive(Debug)]
 pub struct Round {
-    /// The batch to propose; `None` if nothing is to be logged.
+    /// The content of the log entry to propose; `None` if there is nothing to log.
     pub batch: Option<BatchEncoder>,
-    /// The answers, to be given once the batch is applied, or after a quorum round if there is none.
+    /// The answers. They may be sent once the entry is applied or, without an entry, once a quorum has confirmed the
+    /// leader's term.
     pub answers: Vec<Answer>,
     /// One for each answer, in the same order.
     pub decided: Vec<Decided>,
-    /// Requests that ended undecided: their callers were told so by then, and no answer is expected.
+    /// Requests that timed out before a decision. Their callers have been told so, and expect no answer.
     pub overdue: Vec<RequestNumber>,
-    /// How many holds the batch drops past their deadline.
+    /// How many holds expired in this round. Cooldowns and holds whose work is done are not counted.
     pub expired: u64,
-    /// How many live records the batch restates.
+    /// How many live records the entry restates.
     pub restated: u64,
-    /// What to undo, oldest first, if the batch is surely refused.
+    /// The round's changes to the arbiter's memory, oldest first. [`Arbiter::take_back`] undoes them in reverse.
     undo: Vec<Undo>,
 }
 
-/// A request that a drain decided.
+/// A request that a round decided.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Decided {
     /// The request.
     pub number: RequestNumber,
-    /// Its own effect (a grant, a renewal, a release, a give-back) is in the batch.
+    /// Whether the entry has a record of the request's own effect, such as a grant, a renewal or a release.
     pub logged: bool,
 }
 
 /// How to undo one change to the arbiter's memory.
 #[derive(Debug)]
 enum Undo {
-    /// A request was taken from the pending.
+    /// A request was removed from the pending requests.
     Pending(Request),
     /// A waiter was added, changed, moved or removed.
     Waiter { now_at: Option<QueuePosition>, before: Option<Waiter> },
@@ -132,9 +154,9 @@ enum Undo {
     Claimed(Fence),
     /// A claim ended with its hold.
     Unclaimed(Fence),
-    /// A lock's queue became due or was served. This is what had been freed of it before.
+    /// A lock's queue became due or was served. This is its earlier value in `due_queues`.
     DueQueue(LockKey, Option<Load>),
-    /// It changed who may pass on a lock, or when. This was the state before.
+    /// A lock's [`Pass`] changed. This is its earlier value.
     Pass(LockKey, Option<Pass>),
 }
 
@@ -143,19 +165,22 @@ enum Undo {
 pub struct Arbiter {
     term: u64,
     limits: Limits,
+    /// The requests that no round has taken up yet, in the order in which they will be decided.
     pending: BTreeMap<QueuePosition, Request>,
     pending_positions: HashMap<RequestNumber, QueuePosition>,
     queues: Queues,
     passes: Passes,
+    /// The claimed fences: see invariant 4.
     claims: HashSet<Fence>,
-    /// Locks whose queues are due to be served, with what was freed of each since it was served last. Some stay after a
-    /// drain if nothing is granted yet, or its batch was full.
+    /// The locks whose queues must be served, each with the load that was freed since it was last served. A lock stays
+    /// here after a round only during a hold-off, or if the entry was full.
     due_queues: BTreeMap<LockKey, Load>,
-    /// The same for waiters that were cancelled since the last drain.
+    /// The load that cancelled waiters have freed since the last round. The next round moves it to `due_queues`. It is
+    /// kept apart until then, because taking back the round in flight restores older values of `due_queues`.
     freed_by_cancels: Vec<(LockKey, Load)>,
-    /// The last drain left work that needs no new request.
+    /// The last round stopped early or was taken back, so another must follow even without a new request.
     has_work_left: bool,
-    /// Requests cancelled since the last drain: they stay cancelled if it is taken back.
+    /// The requests that were cancelled since the last round. If that round is taken back, they are withdrawn again.
     cancelled: Vec<RequestNumber>,
 }
 
@@ -184,10 +209,10 @@ impl Arbiter {
         self.term
     }
 
-    /// Puts a request before the arbiter.
+    /// Adds a request to the pending requests.
     ///
     /// # Panics
-    /// If a request of its number lies undecided already.
+    /// If a request with the same number is pending already.
     pub fn submit(&mut self, request: Request) {
         let position = QueuePosition::of(&request);
         let before = self.pending_positions.insert(request.number, position);
@@ -195,21 +220,21 @@ impl Arbiter {
         self.pending.insert(position, request);
     }
 
-    /// Withdraws a request, waiting or not yet decided. Unknown numbers are ignored. A request that another took over
-    /// only loses its own answer.
+    /// Withdraws a pending or waiting request. Unknown numbers are ignored. If the request shares a waiter with a
+    /// retry, the waiter stays for the other request.
     pub fn cancel(&mut self, number: RequestNumber) {
         self.withdraw(number);
         self.cancelled.push(number);
     }
 
-    /// Decides what lies before it, as far as one batch goes. `now.lease` is not below the table's time.
+    /// Decides one round: as much work as fits into one log entry.
     ///
-    /// `token` makes a fresh secret at each call. With `tick_due` the batch may be one without records, and so may the
-    /// first after a hold-off, due or not. With `restating` old records are restated at its head, and a batch may hold
-    /// nothing else.
+    /// `token` returns a new lock token at each call. A round without records gets an entry only as a tick: if
+    /// `tick_due` is set and the table needs ticks, or if a hold-off has just ended. With `restating`, the entry begins
+    /// with restated records, and may have no others.
     ///
     /// # Panics
-    /// If lease time fell behind the table.
+    /// If `now.lease` is below the table's time.
     pub fn decide(
         &mut self,
         table: &Table,
@@ -240,7 +265,8 @@ impl Arbiter {
         builder.finish(tick_due)
     }
 
-    /// Puts the requests of a drain whose batch was surely refused back in their places.
+    /// Undoes a round whose entry is certain never to be applied. Its requests are pending or waiting again, as before
+    /// the round.
     pub fn take_back(&mut self, round: Round) {
         for undo in round.undo.into_iter().rev() {
             self.undo(undo);
@@ -251,8 +277,8 @@ impl Arbiter {
         self.has_work_left = true;
     }
 
-    /// Whether another `decide` is due at once: requests lie undecided, a waiter has left others behind, or the last batch
-    /// had no room for all there was.
+    /// Whether `decide` must be called again at once: a request is pending, a cancelled waiter has left a queue that
+    /// still has waiters, or the last round left work undone.
     #[must_use]
     pub fn has_pending(&self) -> bool {
         self.has_work_left
@@ -260,7 +286,8 @@ impl Arbiter {
             || self.freed_by_cancels.iter().any(|(lock, _)| self.queues.has_waiters(lock))
     }
 
-    /// How many requests wait for a lock. A request and the retry that took it over count as two while both are alive.
+    /// How many requests wait for a lock. A request and its retry count as two while both wait, although they share a
+    /// waiter.
     #[must_use]
     pub fn waiting(&self) -> usize {
         self.queues.requests()
@@ -272,19 +299,20 @@ impl Arbiter {
         self.queues.longest_wait_ms(now)
     }
 
-    /// Who waits for what, with `shown_max` locks at most.
+    /// A summary of the queues that lists at most `shown_max` locks.
     #[must_use]
     pub fn waits(&self, shown_max: usize, now: LocalTime) -> Waits {
         self.queues.waits(shown_max, now)
     }
 
-    /// When the earliest waiter's wait, request or kept place ends, on the node's own clock.
+    /// The next time, on the node's own clock, at which a wait ends, a waiting request times out, or a kept position
+    /// lapses.
     #[must_use]
     pub fn next_wait_end(&self) -> Option<LocalTime> {
         self.queues.next_due()
     }
 
-    /// Every request not yet answered; the term is over.
+    /// Ends the term, and returns all requests that are still pending or waiting.
     #[must_use]
     pub fn close(self) -> Vec<RequestNumber> {
         let mut numbers: Vec<_> = self.pending_positions.keys().copied().chain(self.queues.numbers()).collect();
@@ -308,7 +336,8 @@ impl Arbiter {
         }
     }
 
-    /// Makes a lock's queue due, if it has one. Gives what had been freed of it before.
+    /// Adds `freed` to a lock's value in `due_queues`, or removes the lock from there if it has no waiters. Returns the
+    /// earlier value.
     fn note_freed(&mut self, lock: &LockKey, freed: Load) -> Option<Load> {
         if !self.queues.has_waiters(lock) {
             return self.due_queues.remove(lock);
@@ -327,7 +356,7 @@ impl Arbiter {
         match undo {
             Undo::Pending(request) => self.submit(request),
             Undo::Waiter { now_at, before } => {
-                // A cancel since then may have removed it.
+                // The waiter may be gone already, if its request was cancelled after the round.
                 now_at.and_then(|position| self.queues.remove(position));
                 if let Some(waiter) = before {
                     self.queues.insert(waiter);

@@ -1,9 +1,12 @@
-//! The one exception to the queue rule: passing a waiter for several locks on a lock that nobody holds.
+//! The one exception to the queue rule: on an idle lock, waiters may pass a waiter for several locks.
 //!
-//! A waiter for `a` and `b` keeps `b` from later requests while it waits for `a`. If the holder of `a` then asks for `b`,
-//! neither can go on. So when nobody has held `b` for a minute, those who wait for it at that moment may pass the waiters
-//! for several locks before them. They do so in their order, each time that nobody holds `b`. Those who were passed keep
-//! their places, and are served first as soon as they fit.
+//! Under the queue rule, a waiter for `a` and `b` blocks later requests for `b` while it waits for `a`, although nobody
+//! holds `b`. If the holder of `a` then asks for `b`, the two are deadlocked.
+//!
+//! So once nobody has held `b` for a minute, `b` *opens* to the waiters that are in its queue at that moment. They may
+//! then pass the earlier waiters that are blocked by other locks. They do so in queue order, each time that nobody
+//! holds `b`. A request that arrives later may not pass until `b` has been idle for another minute, so new requests
+//! can't starve the waiter for `a` and `b`. That waiter keeps its position, and is served first as soon as it fits.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -14,21 +17,24 @@ use crate::name::LockKey;
 use crate::terms::Terms;
 use crate::units::LocalTime;
 
-/// How long a lock has to stand unused before its waiters may pass.
+/// How long a lock must be without a holder before its waiters may pass.
 const IDLE_MS: u64 = 60_000;
 
-/// The state of one lock for which a request for several has waited.
+/// The idle timer of one lock, and who may pass on it. A lock has this state once a request for several locks has
+/// waited for it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pass {
-    /// When the lock will have stood unused for long enough, unless it is held by then.
+    /// When the lock opens to its waiters, if nobody holds it then.
     opens: LocalTime,
-    /// Waiters up to this place may pass.
+    /// The last position in the queue when the lock last opened. Waiters up to here may pass; `None` before it has
+    /// opened.
     upto: Option<QueuePosition>,
-    /// When the queue is next searched for them: at `opens`, or as soon as a hold has ended.
+    /// When the queue is next searched for waiters that may pass: at `opens`, or at once after a hold has ended on a
+    /// lock that has opened.
     due: LocalTime,
 }
 
-/// The states of all such locks. A lock is forgotten once nobody waits for it.
+/// The [`Pass`] of each lock that has one. It is removed once the lock has no waiters.
 #[derive(Debug, Default)]
 pub(super) struct Passes {
     locks: HashMap<LockKey, Pass>,
@@ -63,7 +69,8 @@ impl Passes {
 }
 
 impl RoundBuilder<'_> {
-    /// Starts the minute on the locks of a new waiter for several, where it doesn't run yet.
+    /// Starts the idle timers of a new waiter's locks, if it waits for several. A timer that is running already is not
+    /// reset.
     pub(super) fn start_idle_timers(&mut self, terms: Terms<'_>) {
         for lock in terms.locks().filter(|_| terms.has_several()) {
             if !self.arbiter.passes.locks.contains_key(lock) {
@@ -72,7 +79,8 @@ impl RoundBuilder<'_> {
         }
     }
 
-    /// Starts the minute again on the locks of a hold that has ended.
+    /// Restarts the idle timers of the locks of a hold that has ended. Waiters that may pass already keep that right,
+    /// and are examined in this round.
     pub(super) fn restart_idle_timers(&mut self, terms: Terms<'_>) {
         for lock in terms.locks() {
             if let Some(&Pass { upto, .. }) = self.arbiter.passes.locks.get(lock) {
@@ -89,9 +97,12 @@ impl RoundBuilder<'_> {
         }
     }
 
-    /// Grants to the waiters that may pass now. It needs no timer: behind a waiter there is a hold, so the leader ticks.
+    /// Grants to the waiters that may pass now.
+    ///
+    /// The leader needs no timer for this. Wherever waiters are blocked, some hold exists, and while a hold exists the
+    /// leader runs a round for every tick.
     pub(super) fn serve_passing(&mut self) {
-        // Whoever fits by the queue rule comes first.
+        // Serve the due queues first, so that nobody passes a waiter that can be granted by the queue rule.
         while self.serve_due_queues()
             && self.arbiter.passes.first_due(self.now.local).is_some()
             && self.may_examine_more()
@@ -103,6 +114,7 @@ impl RoundBuilder<'_> {
                 positions.take_while(move |position| Some(*position) <= upto)
             });
             if !self.pass_in_order(waiters.collect()) {
+                // The entry is full. Make these locks due again, so that the next round continues the search.
                 for lock in &due {
                     let pass = self.arbiter.passes.locks.get(lock);
                     self.set_pass(lock, pass.map(|pass| Pass { due: self.now.local, ..*pass }));
@@ -112,7 +124,8 @@ impl RoundBuilder<'_> {
         }
     }
 
-    /// The locks whose queues are to be searched now. Those that have stood unused for long enough open to their waiters.
+    /// Returns the locks whose queues must be searched now, and schedules their next search. A lock that has been idle
+    /// for long enough opens to all its present waiters.
     fn take_due(&mut self) -> Vec<LockKey> {
         let mut due = Vec::new();
         while let Some((lock, pass)) = self.arbiter.passes.first_due(self.now.local) {
@@ -132,17 +145,20 @@ impl RoundBuilder<'_> {
         self.view.of(lock).any().is_none() && !self.is_held_off()
     }
 
-    /// The last waiter that may pass on a lock now.
+    /// The last position that may pass on a lock now; `None` if the lock has not opened or is not idle.
     fn open_upto(&self, lock: &LockKey) -> Option<QueuePosition> {
         self.arbiter.passes.locks.get(lock)?.upto.filter(|_| self.is_idle(lock))
     }
 
-    /// Grants to each of these waiters that, on each of its locks, may pass or fits by the queue rule. Returns whether the
-    /// batch had room.
+    /// Grants to these waiters in queue order. On each of its locks, a waiter must either be allowed to pass and fit
+    /// beside the holds, or fit by the queue rule. Returns false if the entry became full.
     fn pass_in_order(&mut self, waiters: BTreeSet<QueuePosition>) -> bool {
-        // A lock stays open beside those who have just passed, until a waiter doesn't fit. Nobody may pass that one.
+        // `open_upto` is cached for each lock, so that the first grant does not close the lock and several shared
+        // waiters can pass together. The lock closes at the first waiter that does not fit beside the holds, so that
+        // nobody passes that waiter.
         let mut open: HashMap<LockKey, Option<QueuePosition>> = HashMap::new();
-        // A grant does not move these for the waiters behind it.
+        // `first_blocked` is cached for each lock too. A grant turns a waiter into a hold with the same load, so the
+        // result stays right for the waiters behind it.
         let mut first_blocked: HashMap<LockKey, QueuePosition> = HashMap::new();
         for position in waiters {
             let Some(Waiter { acquire, kept_until, .. }) = self.arbiter.queues.at(position) else { continue };
@@ -157,7 +173,8 @@ impl RoundBuilder<'_> {
                 }
             }
             if fits && kept_until.is_some() {
-                // It is next, once it has asked again.
+                // This waiter is next, but its client is between two requests. Close its locks, so that nobody passes
+                // it meanwhile.
                 open.extend(terms.locks().map(|lock| (lock.clone(), None)));
             } else if fits && !self.grant_to_waiter(position, QueuePosition::FIRST) {
                 return false;

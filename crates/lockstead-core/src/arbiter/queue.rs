@@ -1,10 +1,17 @@
-//! Who waits for which lock, in the order in which they will be served.
+//! The waiters, in one FIFO queue for each lock. This file only stores and indexes them; `serve.rs` decides who is
+//! granted.
+//!
+//! A waiter is not the same as a request. It usually has one request. It has more if retries with the same request id
+//! have joined it, and none while its position is kept between two requests of a long wait.
+//!
+//! All queues share one order, that of [`QueuePosition`]. So two waiters are in the same order in every queue that has
+//! both, and can't block each other in a cycle.
 //!
 //! Invariants:
-//! 1. A request waits in at most one waiter; a waiter has at least one handle, unless its place is kept for its next
-//!    request; a lock without waiters is not kept.
-//! 2. Every handle stands once in `places` and once in `ends`.
-//! 3. A waiter is stored once, and its place stands in the queue of each of its locks.
+//! 1. A request waits in at most one waiter. A waiter has at least one request, unless its position is kept. A lock
+//!    without waiters has no queue.
+//! 2. Every waiting request is listed once in `positions` and once in `ends`.
+//! 3. A waiter is stored once, and its position is listed in the queue of each of its locks.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -18,21 +25,22 @@ use crate::request::{Acquire, Op, Request, RequestNumber};
 use crate::terms::{Load, Share};
 use crate::units::LocalTime;
 
-/// Clients cut a long wait into requests of 50 s. One that has waited for about as long is probably followed by another.
+/// Clients split a long wait into requests of 50 s. So a request that asks to wait at least this long is probably
+/// followed by another.
 const CONTINUED_WAIT_MS_MIN: u64 = 45_000;
-/// How long the place of such a request is kept for the next one, so that nobody passes between the two.
+/// How long the position of such a request is kept for the next one, so that no other waiter passes between the two.
 const POSITION_KEPT_MS: u64 = 2_000;
 
-/// A request's place in every order: first come, first served.
+/// A request's position among the pending requests and in every queue. Lower positions are served first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct QueuePosition {
-    /// Since when it waits, on the node's own clock, earlier tries included. Negative if that was before this node
-    /// started: two waiters that come back to a node just started must not fall together.
+    /// When the wait began, on the node's own clock, earlier tries included. It is negative if that was before this
+    /// node started. Clamping it to 0 would lose the order of waiters that retry on a node that has just started.
     since_ms: i64,
     number: RequestNumber,
 }
 
-/// One request that waits: where its answer goes and when it ends.
+/// One request of a waiter. `ends` is its timeout, after which nobody expects an answer. At `wait_ends` it is refused.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct WaitingRequest {
     pub(super) number: RequestNumber,
@@ -41,16 +49,18 @@ pub(super) struct WaitingRequest {
     pub(super) wait_ends: LocalTime,
 }
 
-/// One place in a queue. A retry that took over another request shares its place: two handles, one grant.
+/// An acquire in the queues of its locks. A retry with the same request id joins the waiter, and one grant answers all
+/// its requests.
 #[derive(Clone, Debug)]
 pub(super) struct Waiter {
     pub(super) position: QueuePosition,
-    /// Who sent the newest of its requests.
+    /// The caller of the newest request.
     pub(super) by: Caller,
-    /// What that asked.
+    /// The content of the newest request.
     pub(super) acquire: Acquire,
     pub(super) requests: Vec<WaitingRequest>,
-    /// Set between two requests of one wait. The waiter then counts as usual, but gets nothing, and leaves at this time.
+    /// Set while the position is kept between two requests of one long wait. The waiter then blocks later waiters as
+    /// usual, but is not granted. It is removed at this time, unless the next request has joined it.
     pub(super) kept_until: Option<LocalTime>,
 }
 
@@ -62,17 +72,17 @@ struct Queue {
     owners: BTreeSet<(OwnerName, QueuePosition)>,
 }
 
-/// Who waits for what.
+/// A summary of the queues.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Waits {
     /// How many requests wait.
     pub requests: u64,
-    /// For how many locks.
+    /// How many locks have waiters.
     pub locks: u64,
     /// How long the oldest of them has waited, in milliseconds; 0 if nobody waits.
     pub longest_wait_ms: u64,
-    /// The locks, the one with the oldest waiter first. If they were too many to be shown, half of these have the oldest
-    /// waiters of all, and the rest the longest queues.
+    /// The locks, the one with the oldest waiter first. If there are too many to list, half of the list is the locks
+    /// with the oldest waiters, and the rest is those with the longest queues.
     pub shown: Vec<WaitedFor>,
 }
 
@@ -87,13 +97,16 @@ pub struct WaitedFor {
     pub longest_wait_ms: u64,
 }
 
-/// All waiters.
+/// All waiters, with their indexes.
 #[derive(Debug, Default)]
 pub(super) struct Queues {
     waiters: BTreeMap<QueuePosition, Waiter>,
     locks: HashMap<LockKey, Queue>,
+    /// The position of each waiting request's waiter.
     positions: HashMap<RequestNumber, QueuePosition>,
+    /// The waiting requests, ordered by [`WaitingRequest::due`].
     ends: BTreeSet<(LocalTime, RequestNumber)>,
+    /// The kept positions, ordered by when they lapse.
     kept: BTreeSet<(LocalTime, QueuePosition)>,
 }
 
@@ -101,6 +114,8 @@ impl QueuePosition {
     pub(super) const FIRST: Self = Self { since_ms: i64::MIN, number: RequestNumber(0) };
     pub(super) const LAST: Self = Self { since_ms: i64::MAX, number: RequestNumber(u64::MAX) };
 
+    /// The position of a request. An acquire with a request id counts from its first try, so it keeps its turn when it
+    /// is retried.
     pub(super) fn of(request: &Request) -> Self {
         let queued_ms = match &request.op {
             Op::Acquire(acquire) if acquire.request_id.is_some() => acquire.queued_ms,
@@ -128,20 +143,21 @@ impl WaitingRequest {
         }
     }
 
-    /// When it has to be looked at again.
+    /// When its wait ends or it times out, whichever is first.
     fn due(&self) -> LocalTime {
         self.wait_ends.min(self.ends)
     }
 }
 
 impl Waiter {
-    /// The waiter without one of its handles; `None` if that was the last.
+    /// The waiter without one of its requests; `None` if that was the last.
     fn without(&self, number: RequestNumber) -> Option<Self> {
         let requests: Vec<_> = self.requests.iter().filter(|waiting| waiting.number != number).copied().collect();
         (!requests.is_empty()).then(|| Self { requests, ..self.clone() })
     }
 
-    /// What stays of a waiter whose last request has waited in vain, if another one is likely to follow.
+    /// The waiter that keeps this position after its only request is refused at the end of its wait; `None` if no
+    /// further request is expected.
     pub(super) fn kept_from(&self, now: LocalTime) -> Option<Self> {
         let is_continued = self.acquire.request_id.is_some() && self.acquire.wait_ms >= CONTINUED_WAIT_MS_MIN;
         let kept_until = Some(now.plus_ms(POSITION_KEPT_MS));
@@ -209,7 +225,7 @@ impl Queues {
         Some(waiter)
     }
 
-    /// Takes one request out of its waiter. Gives the waiter as it was.
+    /// Removes one request from its waiter, and the waiter with its last request. Returns the waiter as it was before.
     pub(super) fn withdraw(&mut self, number: RequestNumber) -> Option<Waiter> {
         let before = self.remove(*self.positions.get(&number)?)?;
         if let Some(rest) = before.without(number) {
@@ -238,8 +254,9 @@ impl Queues {
         queue.flat_map(move |queue| queue.owners.range(range.clone()).filter_map(|(_, position)| self.at(*position)))
     }
 
-    /// What a hold or a waiter frees of a lock as it goes. Another waiter of its owner may have waited for it though both
-    /// fitted, so then it counts as the whole lock.
+    /// The load that a hold or a waiter frees on a lock when it goes. This is its share, unless its owner has a waiter
+    /// on the lock. That waiter may have been blocked by its owner although it fitted, so the result is then
+    /// [`Load::FULL`], which makes `serve` skip no waiter.
     pub(super) fn freed(&self, lock: &LockKey, share: Share, owner: Option<&OwnerName>) -> Load {
         let owner_waits = owner.is_some_and(|owner| self.of_owner(lock, owner).next().is_some());
         if owner_waits { Load::FULL } else { share.into() }
@@ -249,7 +266,7 @@ impl Queues {
         self.locks.contains_key(lock)
     }
 
-    /// The places of a lock's queue that come after `after`, in order, each with what its waiter would take.
+    /// The positions in a lock's queue after `after`, in order, each with the share that its waiter asks for.
     pub(super) fn shares(
         &self,
         lock: &LockKey,
@@ -264,7 +281,7 @@ impl Queues {
         self.locks.get(lock)?.waiters.last_key_value().map(|(position, _)| *position)
     }
 
-    /// How many places a lock's queue has.
+    /// How many waiters a lock has.
     pub(super) fn len(&self, lock: &LockKey) -> u64 {
         self.locks.get(lock).map_or(0, |queue| queue.waiters.len() as u64)
     }
@@ -273,12 +290,12 @@ impl Queues {
         self.shares(lock, None).filter_map(|(position, _)| self.at(position))
     }
 
-    /// Requests whose wait or life is over at `now`, the earliest first.
+    /// The requests whose wait is over or that have timed out at `now`, the earliest first.
     pub(super) fn due(&self, now: LocalTime) -> Vec<RequestNumber> {
         self.ends.iter().take_while(|(due, _)| *due <= now).map(|(_, number)| *number).collect()
     }
 
-    /// Takes out a waiter whose next request has not come in time.
+    /// Removes a waiter whose kept position has lapsed, because its next request did not come in time.
     pub(super) fn pop_lapsed(&mut self, now: LocalTime) -> Option<Waiter> {
         let (_, position) = self.kept.first().filter(|(until, _)| *until <= now)?;
         self.remove(*position)

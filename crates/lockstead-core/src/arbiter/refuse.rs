@@ -1,4 +1,4 @@
-//! Refusals of an acquire, and what they and `get` show of a lock.
+//! Refusals of an acquire, the limits on holds, and the description of a lock in a refusal or a `get`.
 
 use super::Undo;
 use super::decide::RoundBuilder;
@@ -12,8 +12,8 @@ use crate::shown::{HeldBy, HolderView, LockView, SHOWN_BYTES_MAX, SHOWN_MAX, Ter
 use crate::table::Lookup;
 use crate::units::FENCE_MAX;
 
-/// Once the refusals of a drain show so many bytes of holders, further ones show only the oldest. Thousands of long
-/// lists would keep the leader from its heartbeats.
+/// Once the refusals of a round list this many bytes of holders, further refusals list only the oldest holder. Building
+/// thousands of long lists would delay the leader's heartbeats.
 const REFUSAL_BYTES_MAX: usize = 256 * 1_024;
 
 fn bytes_of(holder: &HolderView) -> usize {
@@ -22,12 +22,13 @@ fn bytes_of(holder: &HolderView) -> usize {
 }
 
 impl RoundBuilder<'_> {
-    /// Answers a request that still waits: a lock is held, unless its key was revoked meanwhile.
+    /// Refuses a request whose wait is over, if it still waits. The outcome is `Held`, unless its API key no longer
+    /// allows the request. The position of a long wait is kept for the client's next request.
     pub(super) fn refuse_at_wait_end(&mut self, number: RequestNumber) {
         let Some(waiter) = self.arbiter.queues.of_request(number).cloned() else { return };
         let Some(waiting) = waiter.request(number) else { return };
         let authorized = self.authorize_acquire(&waiter.by, waiter.acquire.terms());
-        // The waiter leaves while it is refused, so that the refusal doesn't count it.
+        // Remove the request before the refusal is built, so that the reported queue length doesn't count it.
         let kept = waiter.kept_from(self.now.local).filter(|_| authorized.is_ok());
         if kept.is_some() {
             self.arbiter.queues.remove(waiter.position);
@@ -45,7 +46,7 @@ impl RoundBuilder<'_> {
         self.answer(number, self.now.local.ms_since(waiting.arrived), outcome);
     }
 
-    /// The work that a lock is for is done: ends the waits of those who would have done it.
+    /// Refuses the waiters of a lock that asked with `unless_done`, because the holder has reported the work as done.
     pub(super) fn refuse_as_done(&mut self, lock: &LockKey) {
         let waiters = self.arbiter.queues.in_order(lock).filter(|waiter| waiter.acquire.unless_done);
         let positions: Vec<_> = waiters.map(|waiter| waiter.position).collect();
@@ -57,14 +58,15 @@ impl RoundBuilder<'_> {
         }
     }
 
-    /// The refusal of a request for work that is done, on any of its locks.
+    /// The refusal of an `unless_done` request, if a hold on any of its locks is marked as done.
     pub(super) fn done_refusal(&self, by: &Caller, acquire: &Acquire) -> Option<Outcome> {
         let is_done = |lock: &&LockKey| acquire.unless_done && self.view.of(lock).find(&Lookup::Done).next().is_some();
         let lock = acquire.terms().locks().find(is_done)?;
         Some(Outcome::Held(HeldBy { is_done: true, ..self.held_by(by, acquire, lock) }))
     }
 
-    /// The refusal of a request at `place` that can't be granted now.
+    /// The refusal of a blocked request at `position`. For several locks, it describes the first that blocks the
+    /// request.
     pub(super) fn held_refusal(
         &self,
         by: &Caller,
@@ -91,7 +93,8 @@ impl RoundBuilder<'_> {
         }
     }
 
-    /// Who holds a lock and who waits. A read changes nothing: an expired hold is shown until it is dropped.
+    /// The outcome of a `get`: a lock's holders and waiters. A read changes nothing, so an expired hold is shown until
+    /// it is ended.
     pub(super) fn show_lock(&self, lock: &LockKey, by: &Caller) -> Outcome {
         let (holders, unshown) = self.holders(lock, by, SHOWN_MAX);
         match (LockView { holders, waiters: self.waiters(lock, by) }) {
@@ -121,11 +124,12 @@ impl RoundBuilder<'_> {
         self.arbiter.queues.in_order(lock).take(SHOWN_MAX).map(show).take_while(has_room).collect()
     }
 
-    /// The limit that forbids a hold. Before that, holds past their deadline are dropped until it has room. Those of
-    /// locks with waiters make none, since their waiters are served in turn.
+    /// Checks that a new hold stays within the limits. If it does not, expired holds are ended first to make room.
+    /// Expired holds with waiters are skipped, because their room goes to those waiters.
     pub(super) fn check_limits(&mut self, hold: &Hold) -> Result<(), Outcome> {
         let bytes = Record::restated_bytes(hold);
-        // A quarter of a step is more than a usual hold needs; only a limit that was lowered may ask for more.
+        // Spend at most a quarter of a step's bytes on making room. That is enough for a usual hold, unless a limit was
+        // lowered.
         let enough = self.entry.len_bytes() + REQUEST_BYTES_MAX / 4;
         for (lock, fence) in self.view.table().expired(self.now.lease) {
             if self.within_limits(hold, bytes).is_ok() || self.entry.len_bytes() > enough {
@@ -134,7 +138,8 @@ impl RoundBuilder<'_> {
             let Some(expired) = self.expired_hold(lock, fence).filter(|hold| !self.is_waited_for(hold)) else {
                 continue;
             };
-            // At most its cooldown is written, which is a few bytes longer than the hold. Both may write a job record.
+            // Ending the expired hold writes at most its cooldown, which is a few bytes longer than the hold. The end
+            // and the new grant may each write a job record too.
             let needed = self.entry.len_bytes() as u64
                 + Record::restated_bytes(expired)
                 + 16
@@ -152,7 +157,7 @@ impl RoundBuilder<'_> {
         self.check_capacity(hold.key.as_ref(), (1, hold.terms().places(), bytes))
     }
 
-    /// The limit that forbids a key so many more fences, places and bytes.
+    /// Checks that this many more fences, places and bytes stay within the limits of the cluster and of the API key.
     pub(super) fn check_capacity(
         &self,
         key: Option<&KeyName>,

@@ -1,4 +1,5 @@
-//! What a drain says once more, so that the entries that said it first can go.
+//! Restating: a round writes old live records to the log again, so that the entries that first carried them can be
+//! purged.
 
 use super::Restating;
 use super::decide::RoundBuilder;
@@ -6,14 +7,15 @@ use super::view::is_expired;
 use crate::record::{BATCH_HEADER_BYTES, Hold, Live, Record};
 
 impl RoundBuilder<'_> {
-    /// Restates old records at the head of the batch: what a later request makes of one of them follows, and wins.
+    /// Restates old records at the start of the entry. If a request of this round changes one of them, its record comes
+    /// later and wins.
     ///
-    /// A hold past its deadline is ended instead. That moves the label just as well, takes fewer bytes, and once
-    /// only; restated, it would be dropped by a sweep soon after all the same. One for whose lock somebody waits is
-    /// left to the requests and the sweep of this drain, since whoever gets the lock next is theirs to say.
+    /// An expired hold is ended instead. That advances the snapshot index just as well, and saves restating a hold that
+    /// the sweep would soon end. An expired hold with waiters is skipped: the later phases end it, and hand its locks
+    /// on in queue order.
     pub(super) fn restate(&mut self, restating: Restating) {
         let table = self.view.table();
-        // Half of the batch is left for requests.
+        // Half of the entry is reserved for requests.
         let bytes_end = BATCH_HEADER_BYTES + restating.bytes_max.min(self.arbiter.limits.batch_full_bytes / 2);
         let mut left_to_the_sweep = 0;
         let old = table.by_statement().take_while(|(stated_at, ..)| *stated_at <= restating.upto);
@@ -24,7 +26,8 @@ impl RoundBuilder<'_> {
                 break;
             }
             left_to_the_sweep += usize::from(!self.restate_or_end(hold.clone()));
-            // More than one sweep takes are not looked through again for each of the batches that drop them.
+            // Stop after skipping more holds than one sweep ends. Otherwise every round would scan all of them again
+            // until they are gone.
             if left_to_the_sweep > self.arbiter.limits.sweep_max {
                 break;
             }
@@ -32,7 +35,7 @@ impl RoundBuilder<'_> {
         self.head_records = self.entry.records();
     }
 
-    /// Whether the batch now restates or ends the hold.
+    /// Returns false if the hold was skipped, because it has expired and has waiters.
     fn restate_or_end(&mut self, hold: Hold) -> bool {
         if !is_expired(&hold, self.now.lease) {
             self.entry.push(&Record::Restate(Live::Hold(hold)));

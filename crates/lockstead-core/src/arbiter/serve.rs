@@ -1,12 +1,36 @@
-//! The queue rule: a request is granted as soon as it fits, on each of its locks, beside every hold and every earlier
-//! waiter, as if those waiters held already.
+//! The queue rule, which says when a request gets its locks, and the code that serves the queues by it.
 //!
-//! So readers don't pass a waiting writer, small requests don't starve a large one, and a request for several locks takes
-//! none of them before it gets all.
+//! # The rule
 //!
-//! Whatever ends or leaves makes the queues of all its locks due. Serving them is the last part of each step of a drain.
-//! A waiter that would fit even beside what was freed is not looked at: another lock keeps it waiting, and becomes due in
-//! its own time. So many waiters for several locks cost little each time one of them leaves.
+//! Each lock has a FIFO queue. A request is granted as soon as it *fits* on every one of its locks. It fits on a lock
+//! if there is room for it beside all holds and all earlier waiters, with those waiters counted as if they held the
+//! lock already. There is room if the permits, added up, stay within the lowest limit among them: see [`Load`]. An
+//! exclusive request takes 1 permit with a limit of 1, and a shared request takes 1 permit without a limit.
+//!
+//! So a reader does not pass a waiting writer, and small requests do not starve a large one. A request for several
+//! locks waits in the queue of each, and holds none of them until it gets all. A later request is granted before an
+//! earlier one only if it leaves room for the earlier one. `pass.rs` has the one exception.
+//!
+//! A request that fits still waits in three cases:
+//! - Its owner has a hold or an earlier waiter for the lock, on other terms. (On the same terms they share one hold.)
+//! - It is a waiter whose position is only kept for its client's next request: see [`Waiter::kept_until`].
+//! - The cluster was restored, and the hold-off is not over.
+//!
+//! # Serving the queues
+//!
+//! When a hold ends or a waiter leaves, the queues of all its locks become *due*: they are listed in
+//! `Arbiter::due_queues`, each with the load that was freed. Marking a queue as due grants nothing. The grants follow
+//! in `serve_due_queues`, which runs after each request and each expiry of the sweep, so a release and the next grant
+//! usually share one log entry. If the entry is full, the queue stays due and the next round goes on with it.
+//!
+//! `serve` examines only the waiters that the freed load has made fit. It skips those that already fitted on this lock.
+//! Something else blocks them, usually another lock, and the release of that lock will make its own queue due. This
+//! keeps a release cheap when many requests wait for several locks each.
+//!
+//! For example, a semaphore `s` has a limit of 2 and one holder, and the lock `x` has an exclusive holder. A waits for
+//! one permit each of `s` and `x`. Behind it, B and C each wait for one permit of `s`. A fits on `s`. B does not,
+//! because the holder, A and B add up to 3 permits. Now the holder of `s` releases. `serve` skips A, which fitted
+//! before, but still counts its permit. It grants to B, and stops at C, which does not fit.
 
 use std::collections::HashMap;
 
@@ -20,7 +44,7 @@ use crate::table::Lookup;
 use crate::terms::{Load, Terms};
 
 impl RoundBuilder<'_> {
-    /// The first lock on which a request at `place` can't be granted now.
+    /// The first lock that blocks a request at `position`; `None` if the queue rule lets it have all its locks now.
     pub(super) fn blocking_lock<'a>(
         &self,
         acquire: &'a Acquire,
@@ -34,7 +58,8 @@ impl RoundBuilder<'_> {
         })
     }
 
-    /// The load of a lock's holds and of its waiters before `place`. The count stops once they don't fit.
+    /// The load of a lock's holds and of its waiters before `position`. Counting stops once the load is over the limit,
+    /// because more waiters can't change that result.
     fn load_before(&self, lock: &LockKey, position: QueuePosition) -> Load {
         let mut load = self.view.of(lock).load();
         for (_, share) in self.arbiter.queues.shares(lock, None).take_while(|(earlier, _)| *earlier < position) {
@@ -46,7 +71,8 @@ impl RoundBuilder<'_> {
         load
     }
 
-    /// The first waiter of a lock that does not fit. Nobody behind it does.
+    /// The position of the first waiter that does not fit on a lock, or [`QueuePosition::LAST`] if all fit. No waiter
+    /// behind it fits either, because each of them has to count it.
     pub(super) fn first_blocked(&self, lock: &LockKey) -> QueuePosition {
         let mut load = self.view.of(lock).load();
         let blocked = self.arbiter.queues.shares(lock, None).find(|(_, share)| {
@@ -56,7 +82,9 @@ impl RoundBuilder<'_> {
         blocked.map_or(QueuePosition::LAST, |(position, _)| position)
     }
 
-    /// An owner never has two holds of one lock, so it waits for its own hold, and for its earlier waiters on other terms.
+    /// Whether the request must wait for its own owner. An owner never has two holds of one lock, even if there is room
+    /// for both. So the request waits while the owner holds the lock, or has a waiter on other terms before `position`.
+    /// Waiters of one owner on the same terms don't block each other: they share one grant.
     fn is_blocked_by_owner(
         &self,
         lock: &LockKey,
@@ -78,20 +106,22 @@ impl RoundBuilder<'_> {
         hold.terms().locks().any(|lock| self.arbiter.queues.has_waiters(lock))
     }
 
-    /// Makes the queues of these locks due, because a hold or a waiter on these terms has gone.
+    /// Marks the queues of these locks as due, because a hold or a waiter with these terms and this owner has gone.
     pub(super) fn mark_due(&mut self, terms: Terms<'_>, owner: Option<&OwnerName>) {
         for lock in terms.locks() {
             self.mark_lock_due(lock, self.arbiter.queues.freed(lock, terms.share, owner));
         }
     }
 
-    /// Makes the queues of these locks due, with every waiter to be looked at.
+    /// Marks the queues of these locks as due, so that `serve` skips no waiter. This is for a waiter that may be ready
+    /// although nothing was freed: it has moved forward, its client has come back, or it waits for the hold-off to end.
     pub(super) fn mark_due_for_all(&mut self, terms: Terms<'_>) {
         for lock in terms.locks() {
             self.mark_lock_due(lock, Load::FULL);
         }
     }
 
+    /// Marks one queue as due. A lock without waiters has no queue to serve, so the arbiter forgets its state instead.
     fn mark_lock_due(&mut self, lock: &LockKey, freed: Load) {
         let before = self.arbiter.note_freed(lock, freed);
         if before.is_some() || self.arbiter.due_queues.contains_key(lock) {
@@ -102,8 +132,11 @@ impl RoundBuilder<'_> {
         }
     }
 
-    /// Serves the queues that are due; whether the batch had room. What is left is the first thing that the next drain
-    /// does.
+    /// Serves all due queues, including those that become due meanwhile. During a hold-off it serves none, and they
+    /// stay due.
+    ///
+    /// Returns false if the entry became full. The remaining queues then stay due, and the next round serves them
+    /// before it decides any pending request.
     pub(super) fn serve_due_queues(&mut self) -> bool {
         while !self.is_held_off()
             && let Some((lock, freed)) = self.arbiter.due_queues.pop_first()
@@ -117,7 +150,11 @@ impl RoundBuilder<'_> {
         true
     }
 
-    /// Serves the waiters before `place` on those of these locks that are due; whether the batch had room.
+    /// Serves the waiters before `position` in the due queues of these locks. Returns false if the entry became full.
+    ///
+    /// An acquire calls this before it is decided, because holds of its locks may just have expired. The waiters behind
+    /// `position` are served after the acquire, so the queues stay due. There can be such waiters because a retry is
+    /// queued by the time of its first try.
     pub(super) fn serve_before(&mut self, terms: Terms<'_>, position: QueuePosition) -> bool {
         self.is_held_off()
             || terms.locks().all(|lock| {
@@ -125,16 +162,22 @@ impl RoundBuilder<'_> {
             })
     }
 
-    /// Grants to each waiter of a lock before `until` that fits since `freed` has gone; whether the batch had room.
+    /// Walks a lock's queue up to `until`, and grants to each waiter that fits now but did not fit before `freed` was
+    /// freed. Returns false if the entry became full.
     fn serve(&mut self, lock: &LockKey, freed: Load, until: QueuePosition) -> bool {
-        // A grant does not move these. A refusal may, but then the locks are due again.
+        // The first waiter that does not fit, cached for each of the waiters' other locks. A grant turns a waiter into
+        // a hold with the same load, so the cache stays right. A refusal frees load and can make the cache too strict,
+        // but it also marks the refused waiter's locks as due, so they are served again.
         let mut first_blocked: HashMap<LockKey, QueuePosition> = HashMap::new();
+        // `load` counts the holds and every waiter up to `cursor`, whether it was granted or not.
         let (mut load, mut cursor) = (self.view.of(lock).load(), None);
         loop {
+            // Skip the waiters that would fit even with `freed` still taken: this lock was not what blocked them.
             let next = self.arbiter.queues.shares(lock, cursor).find(|(_, share)| {
                 load = load.with(*share);
                 !load.with(freed).fits()
             });
+            // If this waiter does not fit now either, no waiter behind it does.
             let Some((position, _)) = next.filter(|(position, _)| *position < until && load.fits()) else {
                 return true;
             };
@@ -155,8 +198,12 @@ impl RoundBuilder<'_> {
         }
     }
 
-    /// Grants to a waiter that has room on all its locks, unless it is between two requests or waits for its own owner:
-    /// for a hold, or for a waiter before `turn`. Returns whether the batch had room.
+    /// Grants to a waiter for which the caller has found room on all its locks. Returns false only if the entry is
+    /// full.
+    ///
+    /// The waiter stays in the queue if its position is only kept for its next request, or if its owner has a hold, or
+    /// a waiter on other terms before `owner_until`. It is refused if its API key no longer allows the request, or if a
+    /// limit or its job record forbids the grant.
     pub(super) fn grant_to_waiter(&mut self, position: QueuePosition, owner_until: QueuePosition) -> bool {
         let Some(Waiter { by, acquire, kept_until: None, .. }) = self.arbiter.queues.at(position) else { return true };
         let terms = acquire.terms();
@@ -177,7 +224,8 @@ impl RoundBuilder<'_> {
         true
     }
 
-    /// Ends the wait of one who does not get its locks any more. It has left the queue.
+    /// Refuses all requests of a waiter that the caller has removed from the queues. Its queues become due, because the
+    /// waiters behind it may fit now.
     pub(super) fn refuse_waiter(&mut self, waiter: Waiter, refusal: &Outcome) {
         for waiting in &waiter.requests {
             self.answer(waiting.number, self.now.local.ms_since(waiting.arrived), refusal.clone());

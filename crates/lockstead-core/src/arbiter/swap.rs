@@ -1,4 +1,4 @@
-//! Swap: all of its steps, or none.
+//! The decision on a swap, which is an atomic compare-and-swap on the locks of a Redis client.
 
 use super::decide::RoundBuilder;
 use crate::keys::{Caller, Denied, Target, Verb};
@@ -10,7 +10,8 @@ use crate::terms::{Extent, Via};
 use crate::units::{Fence, Token, Ttl};
 
 impl RoundBuilder<'_> {
-    /// Whether somebody may look at these locks and make these changes; the key that allows it, if one is needed.
+    /// Checks that the swap is well formed, and that the caller may read these locks and make these changes. Returns
+    /// the name of its API key, if it needs one.
     pub(super) fn authorize_swap(&self, by: &Caller, swap: &Swap) -> Result<Option<KeyName>, Outcome> {
         if !swap.is_possible() {
             return Err(Outcome::LimitExceeded { what: Limited::Bytes, limit: REQUEST_BYTES_MAX as u64, current: 0 });
@@ -110,7 +111,7 @@ impl RoundBuilder<'_> {
         }
     }
 
-    /// The next hold, still without a token.
+    /// A Redis client's hold with the next fence. The caller sets its token.
     fn redis_hold(&self, swap: &Swap, lock: &LockKey, (ttl, labels): (Ttl, &Metadata), key: Option<&KeyName>) -> Hold {
         Hold {
             lock: lock.clone(),

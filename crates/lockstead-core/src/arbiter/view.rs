@@ -1,4 +1,4 @@
-//! The table as the requests of one drain see it: what is applied, and over it what the batch says so far.
+//! The table as one round sees it: the applied table, overlaid with the records that the round has written so far.
 
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
@@ -12,7 +12,8 @@ use crate::table::{Holders, Lookup, Table};
 use crate::terms::Load;
 use crate::units::{Fence, LeaseTime};
 
-/// A small overlay over the table. It holds only what the batch changes, however many holds a lock has.
+/// A small overlay over the table. It stores only the round's changes, however many holds a lock has. All its methods
+/// include those changes, except [`View::table`].
 #[derive(Debug)]
 pub(super) struct View<'a> {
     table: &'a Table,
@@ -21,25 +22,25 @@ pub(super) struct View<'a> {
     live_bytes: u64,
     last_fence: Fence,
     keys: Cow<'a, Keys>,
-    /// How many places of each key the batch adds.
+    /// How many places the round adds for each API key.
     of_keys: HashMap<KeyName, i64>,
-    /// The job records that the batch writes or deletes.
+    /// The job records that the round writes or deletes.
     jobs: HashMap<LockKey, Option<Job>>,
     /// How many job records there are, and the bytes that they reserve.
     jobs_taken: (u64, u64),
 }
 
-/// What a batch changes of one lock.
+/// A round's changes to one lock.
 #[derive(Debug, Default)]
 struct Changes {
-    /// The holds that it states.
+    /// The holds that the round has written.
     stated: Option<Holders>,
-    /// The applied holds that it replaces or drops.
+    /// The applied holds that the round has replaced or ended.
     hidden: BTreeSet<Fence>,
     hidden_permits: u64,
 }
 
-/// The holds of one lock, as the batch leaves them so far.
+/// The holds of one lock, including the round's changes so far.
 #[derive(Clone, Copy)]
 pub(super) struct LockHolds<'a> {
     applied: Option<&'a Holders>,
@@ -61,17 +62,17 @@ impl<'a> View<'a> {
         }
     }
 
-    /// All keys, as this batch leaves them so far.
+    /// All API keys.
     pub(super) fn keys(&self) -> &Keys {
         &self.keys
     }
 
-    /// Keys change seldom enough to copy all of them for it.
+    /// The first change of a key in a round copies all keys. Keys change so rarely that this costs little.
     pub(super) fn put_key(&mut self, key: Key) {
         self.keys.to_mut().put(key);
     }
 
-    /// The places that holds of a key take, this batch's included.
+    /// The places that the holds of an API key take.
     pub(super) fn held_with(&self, key: &KeyName) -> u64 {
         self.table.held_with(key).saturating_add_signed(self.of_keys.get(key).copied().unwrap_or(0))
     }
@@ -87,12 +88,12 @@ impl<'a> View<'a> {
         self.jobs.insert(lock.clone(), job);
     }
 
-    /// How many job records there are and the bytes that they reserve, this batch's included.
+    /// How many job records there are, and the bytes that they reserve.
     pub(super) fn jobs_taken(&self) -> (u64, u64) {
         self.jobs_taken
     }
 
-    /// What is applied.
+    /// The applied table, without the round's changes.
     pub(super) fn table(&self) -> &'a Table {
         self.table
     }
@@ -105,17 +106,17 @@ impl<'a> View<'a> {
         self.of(lock).each(|holders| holders.get(fence).into_iter()).next()
     }
 
-    /// The highest fence granted, this batch's included.
+    /// The highest fence granted.
     pub(super) fn last_fence(&self) -> Fence {
         self.last_fence
     }
 
-    /// The places that live holds take, this batch's included.
+    /// The places that live holds take.
     pub(super) fn places(&self) -> u64 {
         self.places
     }
 
-    /// Their bytes, as the table counts them.
+    /// The bytes of the live holds, as [`Table::live_bytes`] counts them.
     pub(super) fn live_bytes(&self) -> u64 {
         self.live_bytes
     }
@@ -155,7 +156,7 @@ impl<'a> View<'a> {
 }
 
 impl<'a> LockHolds<'a> {
-    /// The holds of which `clue` is true.
+    /// The holds that match `lookup`.
     pub(super) fn find(self, lookup: &Lookup) -> impl Iterator<Item = &'a Hold> {
         self.each(move |holders| holders.find(lookup))
     }
@@ -170,7 +171,7 @@ impl<'a> LockHolds<'a> {
         self.each(move |holders| holders.expired(now))
     }
 
-    /// What the holds take, cooldowns included.
+    /// The load of the holds, cooldowns included.
     pub(super) fn load(self) -> Load {
         let lowest = [self.applied(Holders::by_bound).next(), self.stated(Holders::by_bound).next()];
         let bounds = lowest.into_iter().flatten().map(|hold| hold.terms().share.bound());
@@ -195,7 +196,7 @@ impl<'a> LockHolds<'a> {
         totals
     }
 
-    /// What `select` takes from the applied holds, then from those of the batch.
+    /// The holds that `select` returns from the applied holds, then from those that the round has written.
     fn each<I: Iterator<Item = &'a Hold>>(
         self,
         select: impl Fn(&'a Holders) -> I + Copy,
@@ -221,7 +222,7 @@ impl<'a> LockHolds<'a> {
     }
 }
 
-/// Whether a hold may be dropped.
+/// Whether a hold has reached its deadline.
 pub(super) fn is_expired(hold: &Hold, now: LeaseTime) -> bool {
     now >= hold.deadline
 }

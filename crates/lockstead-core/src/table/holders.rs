@@ -1,9 +1,10 @@
 //! The live holds of one lock.
 //!
-//! Nearly every lock has one hold, which lies in place. A shared lock may have thousands, so several holds get an index:
-//! no request has to look through all of them.
+//! Nearly every lock has one hold, which is stored inline. A shared lock may have thousands, so several holds get an
+//! index, and no request has to scan all of them.
 //!
-//! Invariant: a crowd has at least two holds, and each stands in its index once for each of its [`Lookup`]s.
+//! Invariant: an [`Indexed`] has at least two holds, and its index lists each hold once for each [`Lookup`] that
+//! matches it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -124,7 +125,7 @@ impl Holders {
         }
     }
 
-    /// The holds of which `clue` is true.
+    /// The holds that match `lookup`.
     pub(crate) fn find<'a>(&'a self, lookup: &Lookup) -> impl Iterator<Item = &'a Hold> {
         self.walk(|indexed| indexed.between(lookup.clone(), lookup.clone())).filter(|hold| lookup.matches(hold))
     }
@@ -141,7 +142,7 @@ impl Holders {
         self.walk(|indexed| indexed.between(Lookup::Bound(0), Lookup::Bound(u32::MAX)))
     }
 
-    /// The one hold, or what `select` takes from a crowd.
+    /// The only hold, or the holds that `select` returns from the index.
     fn walk<'a, I: Iterator<Item = &'a Hold>>(
         &'a self,
         select: impl FnOnce(&'a Indexed) -> I,
@@ -214,7 +215,7 @@ impl Indexed {
             self.index.remove(&(lookup, fence));
         }
         self.permits -= permits_of(&hold);
-        // What a peak took is given back after it.
+        // Give memory back after a peak in the number of holders.
         if self.holds.len() < self.holds.capacity() / 8 {
             self.holds.shrink_to(self.holds.capacity() / 4);
         }

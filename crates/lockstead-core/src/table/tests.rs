@@ -172,7 +172,7 @@ fn equal_tables_may_have_come_about_in_different_ways() {
 }
 
 #[test]
-fn the_label_lies_below_the_oldest_live_statement() {
+fn the_snapshot_index_lies_below_the_oldest_live_statement() {
     let mut batches = vec![(1, vec![Record::Hold(hold("L", 1, 20))]), (2, vec![Record::Hold(hold("M", 2, 20))])];
     assert_eq!(table_of(batches.clone()).snapshot_index(2), 0);
     batches.push((3, vec![Record::Restate(Live::Hold(hold("L", 1, 20)))]));
@@ -226,7 +226,7 @@ fn replay(table: &mut Table, history: &History, from: u64, to: u64) {
     }
 }
 
-/// Whether every table built from a snapshot labelled by `label` at `built_at` equals a full replay from there on.
+/// Whether every table built from a snapshot that `capture` takes at `built_at` equals a full replay from there on.
 fn converges(history: &History, capture: impl Fn(&Table, u64) -> (Residue, u64)) -> bool {
     let last = history.len() as u64;
     (0..=last).all(|built_at| {
@@ -249,7 +249,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_snapshot_and_the_log_after_its_label_give_the_table_of_a_full_replay(history in history()) {
+    fn a_snapshot_and_the_log_after_its_index_give_the_table_of_a_full_replay(history in history()) {
         prop_assert!(converges(&history, |table, last_applied| (table.residue(), table.snapshot_index(last_applied))));
     }
 
@@ -279,9 +279,9 @@ fn telling_history() -> History {
 fn the_wrong_readings_of_a_snapshot_would_diverge() {
     let history = telling_history();
     assert!(converges(&history, |table, last_applied| (table.residue(), table.snapshot_index(last_applied))));
-    // Labelled with the last applied entry, a snapshot loses every hold.
+    // With the last applied entry as its index, a snapshot loses every hold.
     assert!(!converges(&history, |table, last_applied| (table.residue(), last_applied)));
-    // A label at the oldest statement itself, not below it, loses that one.
+    // A snapshot index at the oldest statement itself, not below it, loses that one.
     assert!(!converges(&history, |table, last| (table.residue(), (table.snapshot_index(last) + 1).min(last))));
     // Time, last fence and longest TTL outlive the entries that raised them.
     let without = |change: fn(&mut Residue)| {
