@@ -1,9 +1,13 @@
-//! The pure heart of Lockstead: names, fences, records, the table, the arbiter's decisions, lease-clock arithmetic.
+//! The pure core of Lockstead: names, fences, records, the table, the arbiter's decisions, lease-clock arithmetic.
 //!
 //! Nothing here reads a clock, draws a random number, performs I/O or is `async`: time, tokens and the table are passed
 //! in, so the same state and the same input always give the same output.
 //!
-//! This crate is internal to the `lockstead` program. Its public names stay, but its types may gain fields and variants.
+//! The client and the node both depend on this crate. So it also has two pure text helpers that both need, and that the
+//! lock logic never calls: [`saved_text`] and [`HoldOff::notice`].
+//!
+//! This crate is internal to the `lockstead` program. Its public names stay, but its types may gain fields and
+//! variants.
 
 pub mod arbiter;
 mod compat;

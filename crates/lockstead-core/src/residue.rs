@@ -57,7 +57,8 @@ pub enum HoldOff {
 }
 
 impl HoldOff {
-    /// What everybody is told of a hold-off that lasts for `left_ms` more.
+    /// The message for a hold-off that lasts for `left_ms` more. The HTTP API, Terraform, the command line and the
+    /// leader's log all use it, so that they say the same.
     #[must_use]
     pub fn notice(left_ms: u64) -> String {
         format!(

@@ -1,4 +1,7 @@
-//! Text files as editors, shells and templates save them. Nodes and clients read certificates and keys through this.
+//! Tolerant decoding of certificate and key files, as editors, shells and templates save them.
+//!
+//! The client, the replica and the command line all use this, so that they accept the same files. They read the file
+//! themselves and pass in its bytes.
 
 const DASHES: &str = "-----";
 
