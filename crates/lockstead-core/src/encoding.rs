@@ -13,7 +13,7 @@ const VALUE_BYTES_MAX: usize = 50 << 20;
 /// Writes a value behind what is there already.
 ///
 /// # Panics
-/// Never for our own types: bincode encodes all that they hold.
+/// If a value is written in a form of [`crate::v1`] that can't carry it whole. All our other types always encode.
 pub fn encode_onto<T: Serialize + ?Sized>(bytes: &mut Vec<u8>, value: &T) {
     bincode::serde::encode_into_std_write(value, bytes, bincode::config::standard())
         .expect("our types hold only what bincode encodes, and a Vec takes all bytes");

@@ -305,7 +305,9 @@ impl Outcome {
         let plain = TermsView::default();
         let are_plain = |holders: &[HolderView]| holders.iter().all(|holder| holder.terms == plain);
         let is_old = match self {
-            Self::Held(held) => held.lock.is_none() && held.running_period.is_none() && are_plain(&held.holders),
+            Self::Held(HeldBy { holders, unshown, lock, running_period, .. }) => {
+                are_plain(holders) && *unshown == Unshown::default() && lock.is_none() && running_period.is_none()
+            }
             Self::Got(view) => are_plain(&view.holders) && view.waiters.iter().all(|waiter| waiter.terms == plain),
             Self::NeedsUpgrade
             | Self::DeniedFurther { .. }
