@@ -17,48 +17,19 @@
 //! 4. No token, owner or secret of a key reaches a log line of this crate or a metric's label. Lines of what operators did name keys,
 //!    and the locks that they broke, with the reason.
 
-mod access;
-mod activity;
-mod answer;
-mod audit;
-mod batch;
-mod body;
-mod browser;
-mod calls;
-mod cluster;
-mod cluster_metrics;
 mod config;
-mod connection;
-mod connections;
 mod gate;
-mod health;
-mod job_metrics;
+mod http;
 mod jobs;
-mod keys;
-mod leader_headers;
-mod locks;
-mod members;
 mod metrics;
+mod net;
 mod node;
-mod page;
-mod pager;
 mod redis;
-mod scheduled;
 mod serve;
-mod service;
-mod socket;
-mod starting;
-mod state;
-mod streams;
-mod terraform;
-pub mod timetable;
-mod upgrade;
-mod waiting_room;
-mod watch;
-mod watcher;
 
 pub use config::ServerConfig;
-pub use metrics::LogLines;
+pub use http::starting::serve_while_starting;
+pub use jobs::timetable;
+pub use metrics::requests::LogLines;
 pub use node::{Admin, Locks, Node};
 pub use serve::{serve, serve_with_redis, spawn, spawn_with_redis};
-pub use starting::serve_while_starting;

@@ -14,12 +14,12 @@ use tokio_util::task::TaskTracker;
 use tracing::{info, warn};
 
 use crate::config::ServerConfig;
-use crate::connection;
-use crate::connections::{Connections, Member};
+use crate::http::connection;
+use crate::http::service::HttpService;
+use crate::http::state::Shared;
+use crate::net::connections::{Connections, Member};
 use crate::node::Node;
 use crate::redis::Redis;
-use crate::service::HttpService;
-use crate::state::Shared;
 
 /// How long to wait after a failed accept: without it a lack of file descriptors would spin.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);

@@ -15,13 +15,13 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::draft::Ttls;
 use super::resp::{self, Parts, Reply};
-use super::rounds;
 use super::scripts::Scripts;
 use super::session::{self, Session};
-use crate::connections::Member;
+use super::swap;
+use crate::http::state::Shared;
+use crate::net::connections::Member;
+use crate::net::socket::{self, Client};
 use crate::node::Node;
-use crate::socket::{self, Client};
-use crate::state::Shared;
 
 /// Redis clients keep idle connections for ever. After this time the kernel finds out whether their hosts are still there.
 const KEEPALIVE: Duration = Duration::from_mins(5);
@@ -79,7 +79,7 @@ impl<N: Node> Redis<N> {
                     let reply = tokio::select! {
                         biased;
                         reply = client.while_there(answering) => reply?,
-                        () = &mut cut => Reply::error(rounds::UNKNOWN),
+                        () = &mut cut => Reply::error(swap::UNKNOWN),
                     };
                     self.count(&command, &reply);
                     (reply, command == "quit")
@@ -137,7 +137,7 @@ impl<N: Node> Redis<N> {
 
     fn count(&self, command: &str, reply: &Reply) {
         let result = match reply {
-            Reply::Error(failure) if [rounds::UNKNOWN, rounds::NO_LEADER].contains(&failure.as_str()) => "unavailable",
+            Reply::Error(failure) if [swap::UNKNOWN, swap::NO_LEADER].contains(&failure.as_str()) => "unavailable",
             Reply::Error(_) => "error",
             _ => "ok",
         };

@@ -8,8 +8,8 @@ mod draft;
 mod lua;
 mod pattern;
 mod resp;
-mod rounds;
 mod scripts;
 mod session;
+mod swap;
 
 pub(crate) use connection::Redis;

@@ -10,10 +10,10 @@ use super::draft::{self, Draft, Failure, Ttls, integer, prefix_of, syntax_error,
 use super::lua::SIGNAL_PREFIX;
 use super::pattern;
 use super::resp::{Reply, Version};
-use super::rounds::{UNKNOWN, Work, failure};
 use super::scripts::{Invocation, Script, Scripts};
-use crate::audit::Sender;
+use super::swap::{UNKNOWN, Work, failure};
 use crate::gate::Gate;
+use crate::gate::audit::Sender;
 use crate::node::Node;
 
 /// The version of Redis whose commands these are.
@@ -278,7 +278,7 @@ impl<'a, N: Node> Session<'a, N> {
     }
 
     async fn pages<'p>(&self, prefix: &'p str) -> Result<Pages<'p>, Failure> {
-        self.gate.node.read(|_| (), crate::locks::READ_TIME_MAX).await.map_err(failure)?;
+        self.gate.node.read(|_| (), crate::http::routes::locks::READ_TIME_MAX).await.map_err(failure)?;
         Ok(Pages { prefix, after: Some(String::new()) })
     }
 }

@@ -1,0 +1,161 @@
+//! What each HTTP route needs of its caller, and the layer that asks the gate for it.
+//!
+//! The layer is around the handler itself, so no path reaches a handler without it, whatever its pattern is.
+
+use std::sync::Arc;
+
+use axum::extract::Request;
+use axum::http::header::AUTHORIZATION;
+use axum::http::{HeaderMap, StatusCode};
+use axum::middleware::{Next, from_fn};
+use axum::response::{IntoResponse, Response};
+use axum::routing::MethodRouter;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use lockstead_api::{BREAK_PATH, ErrorBody, ErrorCode, FORGET_JOB_PATH, RESET_JOB_PATH};
+use lockstead_core::{Caller, Target, Verb};
+use lockstead_raft::Role;
+
+use crate::gate::audit::Sender;
+use crate::http::browser;
+use crate::http::leader_headers::CLUSTER;
+use crate::http::response::{Answer, Refused};
+use crate::http::state::Shared;
+use crate::node::Node;
+
+/// An audit line shows so much of a path.
+const PATH_LETTERS_MAX: usize = 100;
+
+/// What a route needs of whoever calls it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Need {
+    /// Nothing: whoever asks for this has no key.
+    Nothing,
+    /// Nothing, and a link on another site may lead here: a file of the web page, which holds no data.
+    Link,
+    /// To read the whole cluster. Nodes find each other by it, and need no key.
+    ReadCluster,
+    /// To read the whole cluster, with a key that the leader confirms: a backup has the hashes of all keys.
+    Backup,
+    /// To change the cluster.
+    Admin,
+    /// A key. The leader checks what it allows.
+    Key,
+    /// The same, also as the password of basic authentication: Terraform sends that.
+    Password,
+}
+
+/// A call of the interface, and who may make it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Route {
+    /// The pattern, as axum reads it.
+    pub(crate) path: &'static str,
+    pub(crate) need: Need,
+}
+
+impl Route {
+    /// Whether each call leaves an audit line, and not only those that are forbidden.
+    fn is_audited(self) -> bool {
+        matches!(self.need, Need::Admin | Need::Backup)
+            || [BREAK_PATH, RESET_JOB_PATH, FORGET_JOB_PATH].contains(&self.path)
+    }
+}
+
+/// The pattern that a request matched, for metrics: an extension of its response. Never a path that a client made up.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Matched(pub(crate) &'static str);
+
+/// Puts the checks of `route` in front of its handler.
+pub(crate) fn gated<N: Node>(
+    shared: &Arc<Shared<N>>,
+    route: Route,
+    handler: MethodRouter<Arc<Shared<N>>>,
+) -> MethodRouter<Arc<Shared<N>>> {
+    let shared = Arc::clone(shared);
+    let layer = from_fn(move |request: Request, next: Next| {
+        let shared = Arc::clone(&shared);
+        async move {
+            let mut response = pass(&shared, route, request, next).await.into_response();
+            response.extensions_mut().insert(Matched(route.path));
+            response
+        }
+    });
+    // Terraform's methods reach their handler as a fallback, which a route layer would leave out.
+    if route.need == Need::Password { handler.layer(layer) } else { handler.route_layer(layer) }
+}
+
+/// Refuses a request from a page of another site, or one that names another cluster (in hex digits of either case).
+pub(crate) fn check_meant_for_us<N: Node>(shared: &Shared<N>, request: &Request) -> Result<(), ErrorBody> {
+    browser::refuse(request, shared.loopback_names.as_deref())?;
+    let Some(meant) = request.headers().get(CLUSTER) else { return Ok(()) };
+    let Some(mine) = shared.node.cluster_id() else { return Ok(()) };
+    if meant.to_str().is_ok_and(|meant| meant.to_ascii_lowercase().parse() == Ok(mine)) {
+        return Ok(());
+    }
+    Err(ErrorBody::new(ErrorCode::WrongCluster, format!("this node belongs to cluster {mine}")))
+}
+
+/// Runs the handler, if the sender may use its route.
+async fn pass<N: Node>(shared: &Shared<N>, route: Route, mut request: Request, next: Next) -> Answer {
+    if route.need == Need::Link {
+        browser::refuse_other_names(&request, shared.loopback_names.as_deref())?;
+    } else {
+        check_meant_for_us(shared, &request)?;
+    }
+    let (sender, method) =
+        (request.extensions().get::<Sender>().copied().unwrap_or_default(), request.method().clone());
+    let by = identify(shared, route.need, sender, request.headers())?;
+    let admitted = admit(shared, route.need, &by).await;
+    let mut line = None;
+    if route.is_audited() {
+        // Begun now, so that it is also written if the client leaves. The handler fills the object in.
+        line = shared.gate.begin_line(&by, sender, format!("{method} {:.PATH_LETTERS_MAX$}", request.uri().path()));
+        request.extensions_mut().insert(line.as_ref().map(|line| line.object.clone()).unwrap_or_default());
+    }
+    let response: Response = match admitted {
+        Ok(()) => {
+            request.extensions_mut().insert(by.clone());
+            next.run(request).await
+        }
+        Err(refused) => refused.into_response(),
+    };
+    if let Some(line) = &mut line {
+        line.status = Some(response.status().as_u16());
+    } else if response.status() == StatusCode::FORBIDDEN {
+        shared.gate.log_forbidden(&by, sender, format!("{method} {}", route.path));
+    }
+    Ok(response)
+}
+
+fn identify<N: Node>(shared: &Shared<N>, need: Need, sender: Sender, headers: &HeaderMap) -> Result<Caller, Refused> {
+    if matches!(need, Need::Nothing | Need::Link) {
+        return Ok(Caller::Trusted);
+    }
+    let given = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok()?.split_once(' '));
+    let after = |wanted| given.filter(|(scheme, _)| scheme.eq_ignore_ascii_case(wanted)).map(|(_, text)| text);
+    let password = after("basic").filter(|_| need == Need::Password).and_then(password_in);
+    match shared.gate.identify(sender, after("bearer").or(password.as_deref())) {
+        Some(by) => Ok(by),
+        None if need == Need::ReadCluster && sender.role == Some(Role::Node) => Ok(Caller::Trusted),
+        None => {
+            let message = "a key is needed: in LOCKSTEAD_KEY for the command line and the clients, else in the header \
+                           authorization: Bearer lsk_…";
+            Err(ErrorBody::new(ErrorCode::Unauthenticated, message).into())
+        }
+    }
+}
+
+/// RFC 7617, section 2.
+fn password_in(credentials: &str) -> Option<String> {
+    let text = String::from_utf8(BASE64_STANDARD.decode(credentials.trim()).ok()?).ok()?;
+    text.split_once(':').map(|(_, password)| password.to_owned())
+}
+
+async fn admit<N: Node>(shared: &Shared<N>, need: Need, by: &Caller) -> Result<(), Refused> {
+    shared.gate.admit(by).await?;
+    match need {
+        Need::Nothing | Need::Link | Need::Key | Need::Password => Ok(()),
+        Need::ReadCluster => shared.gate.check_here(by, Verb::Read, Target::Cluster),
+        Need::Backup => Box::pin(shared.gate.check(by, Verb::Read, Target::Cluster)).await,
+        Need::Admin => Box::pin(shared.gate.check(by, Verb::Admin, Target::Cluster)).await,
+    }
+}

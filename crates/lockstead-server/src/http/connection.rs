@@ -1,0 +1,150 @@
+//! One HTTP connection, driven under its timeouts.
+//!
+//! hyper's own timeout for heads also runs while a connection is idle, so it cannot tell a slow head (10 s) from an
+//! idle connection (75 s). Here both come from what the connection was seen to do last, and one timer, which is set
+//! anew only when it fires or a deadline comes nearer: a request that arrives whole touches no timer.
+
+use std::future::{Future, poll_fn};
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, Sleep, sleep_until};
+use tokio_util::sync::CancellationToken;
+use tracing::debug;
+
+use crate::config::ServerConfig;
+use crate::http::service::HttpService;
+use crate::net::activity::Activity;
+use crate::net::connections::Member;
+use crate::net::socket;
+use crate::node::Node;
+
+/// The most of a head that is buffered, in bytes; past it hyper answers 431. A get with the longest name, every byte of
+/// it percent-encoded, takes a tenth of it.
+const HEAD_BYTES_MAX: usize = 32 * 1_024;
+/// How long the last answer may take to be written once the shutdown does not wait any longer.
+const LAST_WORDS: Duration = Duration::from_secs(1);
+
+/// Serves a connection to its end. The member's `close` ends it once no whole request is in flight. The shutdown, of which
+/// that is a child, gives the request in flight its grace period as well.
+pub(crate) async fn run<N: Node>(mut stream: TcpStream, service: HttpService<N>, member: Member) {
+    {
+        let (shared, (reader, writer)) = (Arc::clone(&service.shared), stream.split());
+        let Some((stream, client)) = socket::open(reader, writer.as_ref(), &shared.config, &member).await else {
+            return;
+        };
+        let answer = service_fn(|request| service.clone().answer(Arc::clone(&member.activity), client, request));
+        let mut connection = http1_builder().serve_connection(TokioIo::new(stream), answer);
+        drive(&mut connection, &mut Clock::new(&shared.config, &member.activity), &member.close, &shared.shutdown)
+            .await;
+    }
+    socket::close(stream, &member).await;
+}
+
+/// hyper's timeout for heads is off (see above). `half_close` stays off: a client that closes while it waits is gone,
+/// and its request is dropped at once. hyper sees that only while it has no unread bytes, hence [`socket::Client`].
+/// `pipeline_flush` stays off: it holds back an answer while unread bytes are
+/// buffered, and hyper 1.12 then closes a connection whose body is broken or unwanted without having written the
+/// answer.
+fn http1_builder() -> http1::Builder {
+    let mut builder = http1::Builder::new();
+    builder.timer(TokioTimer::new()).header_read_timeout(None).half_close(false).max_buf_size(HEAD_BYTES_MAX);
+    builder
+}
+
+async fn drive<T, S>(
+    connection: &mut http1::Connection<TokioIo<T>, S>,
+    clock: &mut Clock<'_>,
+    close: &CancellationToken,
+    shutdown: &CancellationToken,
+) where
+    T: AsyncRead + AsyncWrite + Unpin,
+    S: hyper::service::HttpService<Incoming, ResBody = axum::body::Body> + Unpin,
+    S::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
+{
+    let mut closing = pin!(close.cancelled());
+    let mut stopping = pin!(shutdown.cancelled());
+    let (mut is_closing, mut is_stopping) = (false, false);
+    poll_fn(|cx| {
+        loop {
+            if let Poll::Ready(result) = Pin::new(&mut *connection).poll(cx) {
+                debug!(target: "lockstead_server::connection", ?result, "connection ended");
+                return Poll::Ready(());
+            }
+            if !is_closing && closing.as_mut().poll(cx).is_ready() {
+                is_closing = true;
+                // Half a request makes room for others at once; only a shutdown lets it go on.
+                if !shutdown.is_cancelled() && clock.activity.is_unfinished() {
+                    return Poll::Ready(());
+                }
+                Pin::new(&mut *connection).graceful_shutdown();
+                continue;
+            }
+            // Asked only after `closing`: polling one token shared by all connections costs a lock that they share.
+            if is_closing && !is_stopping && stopping.as_mut().poll(cx).is_ready() {
+                is_stopping = true;
+                clock.grace_end = Some(Instant::now() + clock.config.drain_grace);
+            }
+            match ready!(clock.poll_event(cx)) {
+                Event::Cut => {}
+                Event::Overdue => return Poll::Ready(()),
+            }
+        }
+    })
+    .await;
+}
+
+/// What a connection's clock can say.
+enum Event {
+    /// The request in flight was told to end: poll it.
+    Cut,
+    /// The connection is to be dropped.
+    Overdue,
+}
+
+/// The one timer of a connection.
+struct Clock<'a> {
+    config: &'a ServerConfig,
+    activity: &'a Activity,
+    timer: Pin<Box<Sleep>>,
+    grace_end: Option<Instant>,
+}
+
+impl<'a> Clock<'a> {
+    fn new(config: &'a ServerConfig, activity: &'a Activity) -> Self {
+        let first = Instant::now() + config.header_timeout;
+        Self { config, activity, timer: Box::pin(sleep_until(first)), grace_end: None }
+    }
+
+    fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<Event> {
+        loop {
+            let deadline = self.activity.deadline(self.config);
+            let Some(nearest) = deadline.into_iter().chain(self.grace_end).min() else { return Poll::Pending };
+            if self.timer.is_elapsed() || nearest < self.timer.deadline() {
+                self.timer.as_mut().reset(nearest);
+            }
+            ready!(self.timer.as_mut().poll(cx));
+            if nearest <= Instant::now() {
+                return Poll::Ready(self.event());
+            }
+        }
+    }
+
+    fn event(&mut self) -> Event {
+        let now = Instant::now();
+        if self.grace_end.is_some_and(|end| end <= now) && self.activity.cut() {
+            self.grace_end = Some(now + LAST_WORDS);
+            Event::Cut
+        } else {
+            Event::Overdue
+        }
+    }
+}

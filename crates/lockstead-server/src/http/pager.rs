@@ -1,0 +1,163 @@
+//! A budget for long answers, so that they don't take the CPU from those who renew locks.
+//!
+//! A node makes one page at a time, and so many bytes per second. Keys take turns, so a crowd with one key does not hold
+//! up the others.
+
+use std::collections::HashMap;
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
+
+use axum::body::HttpBody as _;
+use lockstead_api::{ErrorBody, ErrorCode, REQUEST_GRACE_MS};
+use lockstead_core::Caller;
+use rustix::time::{ClockId, clock_gettime};
+use tokio::sync::{Mutex, MutexGuard, OwnedMutexGuard};
+use tokio::time::{Instant, sleep_until, timeout};
+
+use crate::http::response::Answer;
+
+/// A page ends once its contents take this many bytes.
+pub(crate) const PAGE_BYTES: u64 = 256 << 10;
+/// Even an empty page costs as much as this many bytes.
+const EMPTY_PAGE_BYTES: u64 = 2 << 10;
+/// The usual CPU time of a byte. A page that takes longer, because it has to search, costs as many bytes as fit its time.
+const NANOS_PER_BYTE: u128 = 12;
+/// The budget of this much time can be spent at once.
+const BURST: Duration = Duration::from_millis(100);
+
+/// Decides when a node makes its next page.
+pub(crate) struct Pager {
+    /// The budget.
+    time_per_byte: Duration,
+    /// A client first queues with the others of its key.
+    queues: std::sync::Mutex<HashMap<Caller, Arc<Mutex<()>>>>,
+    /// The pages so far have spent the budget until then.
+    spent_until: Mutex<Instant>,
+}
+
+/// The right to make the next page, without an await. Dropping it spends nothing.
+pub(crate) struct Turn<'a> {
+    begun: Duration,
+    time_per_byte: Duration,
+    spent_until: MutexGuard<'a, Instant>,
+    _first_of_its_key: OwnedMutexGuard<()>,
+}
+
+impl Pager {
+    pub(crate) fn new(bytes_per_second: u32) -> Self {
+        let time_per_byte = Duration::from_secs(1) / bytes_per_second;
+        Self { time_per_byte, queues: HashMap::new().into(), spent_until: Mutex::new(Instant::now()) }
+    }
+
+    /// Waits for its turn, but not for long, and then calls `make`.
+    pub(crate) async fn page(&self, by: &Caller, make: impl FnOnce() -> Answer) -> Answer {
+        let Ok(turn) = timeout(Duration::from_millis(REQUEST_GRACE_MS), self.turn(by)).await else {
+            let message = "too many clients list locks at this node: try another node, or try later";
+            return Err(ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000).into());
+        };
+        let page = make()?;
+        turn.spend(page.body().size_hint().lower());
+        Ok(page)
+    }
+
+    pub(crate) async fn turn(&self, by: &Caller) -> Turn<'_> {
+        let queue = {
+            let mut queues = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
+            if !queues.contains_key(by) {
+                queues.retain(|_, queue| Arc::strong_count(queue) > 1);
+            }
+            Arc::clone(queues.entry(by.clone()).or_default())
+        };
+        let first_of_its_key = queue.lock_owned().await;
+        let spent_until = self.spent_until.lock().await;
+        let owed = spent_until.saturating_duration_since(Instant::now());
+        if owed > BURST {
+            sleep_until(*spent_until - BURST).await;
+        }
+        Turn { begun: cpu_time(), time_per_byte: self.time_per_byte, spent_until, _first_of_its_key: first_of_its_key }
+    }
+}
+
+impl Turn<'_> {
+    /// Ends the turn after a page of this size.
+    pub(crate) fn spend(mut self, bytes: u64) {
+        let searched = cpu_time().saturating_sub(self.begun).as_nanos() / NANOS_PER_BYTE;
+        let cost =
+            self.time_per_byte * u32::try_from(searched.max((EMPTY_PAGE_BYTES + bytes).into())).unwrap_or(u32::MAX);
+        *self.spent_until = Instant::now().max(*self.spent_until) + cost;
+    }
+}
+
+/// The CPU time of this thread. Unlike a clock, it doesn't count a stall of the process.
+fn cpu_time() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::response::IntoResponse as _;
+    use tokio::task::JoinSet;
+    use tokio::time::sleep;
+
+    use super::*;
+
+    fn pager() -> Arc<Pager> {
+        Arc::new(Pager::new(10_000_000))
+    }
+
+    /// This many clients ask at once for a page of `bytes`, `rounds` times. Gives the tenths of a second that it takes.
+    async fn list(pager: &Arc<Pager>, clients: usize, rounds: usize, bytes: usize) -> u128 {
+        let (begun, mut listers) = (Instant::now(), JoinSet::new());
+        for pager in vec![Arc::clone(pager); clients] {
+            listers.spawn(async move {
+                for _ in 0..rounds {
+                    let page = pager.page(&Caller::Trusted, || Ok(vec![0; bytes].into_response())).await;
+                    assert!(page.is_ok(), "a client was turned away");
+                }
+            });
+        }
+        listers.join_all().await;
+        begun.elapsed().as_millis() / 100
+    }
+
+    /// CPU time counts too, so a page may cost a little more than its bytes.
+    #[tokio::test(start_paused = true)]
+    async fn any_number_of_clients_share_one_budget() {
+        for (clients, rounds) in [(1, 100), (50, 2)] {
+            assert!((23..30).contains(&list(&pager(), clients, rounds, 250_000).await));
+        }
+        assert!(list(&pager(), 1, 10_000, 0).await >= 19, "empty pages count too");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_search_costs_its_time_however_little_it_finds() {
+        let (pager, begun) = (pager(), Instant::now());
+        let turn = pager.turn(&Caller::Trusted).await;
+        while cpu_time() < turn.begun + Duration::from_millis(36) {}
+        turn.spend(0);
+        pager.turn(&Caller::Trusted).await;
+        assert!(begun.elapsed() >= Duration::from_millis(200));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_few_clients_that_poll_hardly_slow_a_long_list() {
+        let pager = pager();
+        let poll = async {
+            for _ in 0..3 {
+                list(&pager, 6, 1, 30_000).await;
+                sleep(Duration::from_secs(1)).await;
+            }
+        };
+        assert!(tokio::join!(list(&pager, 1, 100, 250_000), poll).0 < 30);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_crowd_of_one_key_does_not_hold_up_another() {
+        let pager = pager();
+        let other = async {
+            sleep(Duration::from_secs(1)).await;
+            timeout(Duration::from_millis(200), pager.turn(&Caller::Admin)).await.is_ok()
+        };
+        assert!(tokio::join!(list(&pager, 50, 2, 250_000), other).1);
+    }
+}

@@ -1,0 +1,212 @@
+//! The calls of the HTTP interface: each is one route, and one operation in `openapi.json`.
+
+use std::sync::Arc;
+
+use axum::extract::{MatchedPath, Request, State};
+use axum::http::Method;
+use axum::http::header::CONTENT_TYPE;
+use axum::routing::{MethodRouter, get};
+use axum::{Extension, Router};
+use lockstead_api::{CLUSTER_HEADER, ErrorBody, ErrorCode, LEADER_HEADER, NODE_ID_MAX, NewerCode, Refusal};
+use schemars::JsonSchema;
+use schemars::generate::{SchemaGenerator, SchemaSettings};
+use serde_json::{Map, Value, json};
+
+use crate::http::access::{Matched, Need, Route, check_meant_for_us, gated};
+use crate::http::response::{JSON, Refused};
+use crate::http::state::Shared;
+use crate::node::Node;
+
+/// Where the description of all calls is.
+const DOCUMENT_PATH: &str = "/openapi.json";
+
+/// What any call may be answered.
+const COMMON_ERRORS: [ErrorCode; 13] = [
+    ErrorCode::Unauthenticated,
+    ErrorCode::Forbidden,
+    ErrorCode::InvalidJson,
+    ErrorCode::InvalidField,
+    ErrorCode::CrossSite,
+    ErrorCode::MethodNotAllowed,
+    ErrorCode::RequestTimeout,
+    ErrorCode::WrongCluster,
+    ErrorCode::TooLarge,
+    ErrorCode::UnsupportedMediaType,
+    ErrorCode::NoLeader,
+    ErrorCode::OutcomeUnknown,
+    ErrorCode::CatchingUp,
+];
+
+/// All calls, with what they say of themselves.
+pub(crate) struct Calls<N> {
+    router: Router<Arc<Shared<N>>>,
+    shared: Arc<Shared<N>>,
+    patterns: Vec<&'static str>,
+    paths: Map<String, Value>,
+    schemas: SchemaGenerator,
+}
+
+/// What the document says of one call.
+pub(crate) struct Operation<'a> {
+    said: &'a mut Value,
+    schemas: &'a mut SchemaGenerator,
+}
+
+impl<N: Node> Calls<N> {
+    pub(crate) fn new(shared: Arc<Shared<N>>) -> Self {
+        let settings = SchemaSettings::draft2020_12().with(|settings| {
+            settings.definitions_path = "/components/schemas".into();
+        });
+        Self {
+            router: Router::new(),
+            shared,
+            patterns: Vec::new(),
+            paths: Map::new(),
+            schemas: settings.into_generator(),
+        }
+    }
+
+    /// Adds a call, and what its caller needs. `route` has to answer this method.
+    #[expect(clippy::needless_pass_by_value, reason = "callers name a constant")]
+    pub(crate) fn add(
+        &mut self,
+        need: Need,
+        method: Method,
+        path: &'static str,
+        about: &str,
+        route: MethodRouter<Arc<Shared<N>>>,
+    ) -> Operation<'_> {
+        let verb = method.as_str().to_ascii_lowercase();
+        self.mount(Route { path, need }, route);
+        let said = &mut self.paths.entry(path).or_insert_with(|| json!({}))[verb];
+        *said = json!({"summary": about, "parameters": [], "responses": {}});
+        let operation = Operation { said, schemas: &mut self.schemas };
+        let id = json!({"type": "integer", "minimum": 1, "maximum": NODE_ID_MAX});
+        if path.contains("{id}") { operation.needs_parameter("path", "id", "The node's id.", &id) } else { operation }
+    }
+
+    /// Adds a file of the web page. It is no call of the API.
+    pub(crate) fn add_file(&mut self, path: &'static str, route: MethodRouter<Arc<Shared<N>>>) {
+        self.mount(Route { path, need: Need::Link }, route);
+    }
+
+    /// Adds the route for Terraform, whose methods the document can't describe.
+    pub(crate) fn add_for_terraform(&mut self, path: &'static str, route: MethodRouter<Arc<Shared<N>>>) {
+        self.mount(Route { path, need: Need::Password }, route);
+    }
+
+    /// Adds the schema of a type to the document, and gives a reference to it.
+    pub(crate) fn schema_of<T: JsonSchema>(&mut self) -> Value {
+        json!(self.schemas.subschema_for::<T>())
+    }
+
+    /// The only way into the router.
+    fn mount(&mut self, route: Route, handler: MethodRouter<Arc<Shared<N>>>) {
+        self.patterns.push(route.path);
+        self.router = std::mem::take(&mut self.router).route(route.path, gated(&self.shared, route, handler));
+    }
+
+    /// The router of all calls and of the document. Anything else gets 404 or 405, with or without a key.
+    pub(crate) fn finish(mut self) -> Router {
+        let document = json!({
+            "openapi": "3.1.0",
+            "info": {
+                "title": "Lockstead",
+                "version": env!("CARGO_PKG_VERSION"),
+                "description": format!(
+                    "Locks for programs on different machines. Any node answers any call. Each answer names the leader in \
+                     the header `{LEADER_HEADER}` and the cluster in `{CLUSTER_HEADER}`; send the latter back to make sure \
+                     that you talk to the same cluster."
+                ),
+                "license": {"name": "Apache-2.0", "identifier": "Apache-2.0"},
+            },
+            "paths": self.paths,
+            "components": {"schemas": self.schemas.take_definitions(true)},
+        });
+        let document = document.to_string();
+        let route = Route { path: DOCUMENT_PATH, need: Need::Nothing };
+        self.mount(route, get(async || ([(CONTENT_TYPE, JSON)], document)));
+        let patterns = self.patterns;
+        let wrong_method = move |State(shared): State<Arc<Shared<N>>>, path: MatchedPath, request: Request| async move {
+            let matched = patterns.into_iter().find(|pattern| *pattern == path.as_str()).map(Matched).map(Extension);
+            let error =
+                ErrorBody::new(ErrorCode::MethodNotAllowed, "this path takes other methods, see the header allow");
+            (matched, Refused::from(check_meant_for_us(&shared, &request).err().unwrap_or(error)))
+        };
+        self.router.method_not_allowed_fallback(wrong_method).fallback(not_found::<N>).with_state(self.shared)
+    }
+}
+
+impl Operation<'_> {
+    /// Needs a parameter of the path, the query or the head.
+    pub(crate) fn needs_parameter(self, place: &str, name: &str, about: &str, schema: &Value) -> Self {
+        let parameter = json!({"in": place, "name": name, "description": about, "required": true, "schema": schema});
+        self.said["parameters"].as_array_mut().into_iter().for_each(|known| known.push(parameter.clone()));
+        self
+    }
+
+    /// Takes a parameter that may be left out.
+    pub(crate) fn takes_parameter(self, place: &str, name: &str, about: &str, schema: &Value) -> Self {
+        let operation = self.needs_parameter(place, name, about, schema);
+        if let Some(parameter) = operation.said["parameters"].as_array_mut().and_then(|all| all.last_mut()) {
+            parameter["required"] = json!(false);
+        }
+        operation
+    }
+
+    /// Takes a body of JSON, which may be left out if it may be empty.
+    pub(crate) fn takes<B: JsonSchema>(self, example: &Value) -> Self {
+        let is_required = example.as_object().is_some_and(|fields| !fields.is_empty());
+        let content = json!({"schema": self.schemas.subschema_for::<B>(), "example": example});
+        self.said["requestBody"] = json!({"required": is_required, "content": {"application/json": content}});
+        self
+    }
+
+    /// Answers 200 with a body of JSON.
+    pub(crate) fn answers<A: JsonSchema>(self, example: &Value) -> Self {
+        let schema = json!(self.schemas.subschema_for::<A>());
+        self.answers_as("application/json", &json!({"schema": schema, "example": example}))
+    }
+
+    /// Answers 200 with something else.
+    pub(crate) fn answers_as(self, media_type: &str, content: &Value) -> Self {
+        self.said["responses"]["200"] = json!({"description": "Done.", "content": {media_type: content}});
+        self
+    }
+
+    /// Answers 503 as it answers 200.
+    pub(crate) fn answers_unready(self) {
+        let mut response = self.said["responses"]["200"].clone();
+        response["description"] = json!("The node is not ready: see `reason`.");
+        self.said["responses"]["503"] = response;
+    }
+
+    /// May be answered with these errors, and with those that any call may get.
+    pub(crate) fn fails_with(self, codes: &[ErrorCode]) {
+        self.may_fail_with(codes.iter().chain(&COMMON_ERRORS).map(|code| Refusal::from(*code)));
+    }
+
+    /// May be answered with these newer errors too.
+    pub(crate) fn also_fails_with(self, codes: &[NewerCode]) -> Self {
+        self.may_fail_with(codes.iter().map(|code| Refusal::from(*code)))
+    }
+
+    fn may_fail_with(self, examples: impl Iterator<Item = Refusal>) -> Self {
+        let schema = json!(self.schemas.subschema_for::<Refusal>());
+        for example in examples {
+            let response = &mut self.said["responses"][example.http_status().to_string()];
+            let line = format!("`{}`: {}", example.code(), example.body.error.message);
+            let known = response["description"].as_str().map(|known| format!("{known}\n\n"));
+            response["description"] = Value::from(known.unwrap_or_default() + &line);
+            let content = &mut response["content"]["application/json"];
+            content["schema"] = schema.clone();
+            content["examples"][example.code()] = json!({"value": example});
+        }
+        self
+    }
+}
+
+async fn not_found<N: Node>(State(shared): State<Arc<Shared<N>>>, request: Request) -> Refused {
+    let error = ErrorBody::new(ErrorCode::NotFound, "there is no such path");
+    check_meant_for_us(&shared, &request).err().unwrap_or(error).into()
+}

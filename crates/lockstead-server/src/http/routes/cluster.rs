@@ -1,0 +1,129 @@
+//! What operators ask of a node: its view of the cluster, a snapshot, a backup.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::{Request, State};
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{Method, Uri};
+use axum::response::IntoResponse;
+use axum::routing::{get, post};
+use lockstead_api::{
+    BACKUP_PATH, CLUSTER_PATH, ClusterAnswer, ErrorBody, ErrorCode, MemberVitals, SNAPSHOT_PATH, SnapshotAnswer,
+};
+use lockstead_core::Level;
+use lockstead_core::level::ANNOUNCED_VERSION;
+use lockstead_raft::SnapshotError;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::http::access::Need;
+use crate::http::body::{read, refuse_query};
+use crate::http::response::{self, Answer};
+use crate::http::router::Calls;
+use crate::http::routes::members::with_etag;
+use crate::http::state::Shared;
+use crate::node::{Admin, Node};
+
+const OCTETS: &str = "application/octet-stream";
+/// How long a snapshot may take; what was begun goes on, and the next call waits for it.
+const SNAPSHOT_TIME_MAX: Duration = Duration::from_secs(30);
+
+/// The calls of this file.
+pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
+    let member = json!({
+        "id": 1, "role": "leader", "api": "10.0.0.1:7401", "peer": "10.0.0.1:7501", "incarnation": "6c9d01f2a3b4c5d6",
+        "version": ANNOUNCED_VERSION, "starts": 1, "reachable": true, "last_contact_ms": 0, "matched": 40, "lag": 0,
+    });
+    calls
+        .add(
+            Need::ReadCluster,
+            Method::GET,
+            CLUSTER_PATH,
+            "Show the cluster as this node sees it. It needs no leader.",
+            get(cluster::<N>),
+        )
+        .answers::<View>(&json!({
+            "cluster_id": "7b0d3f2a9d184e6fb7c05d21e8a94c63", "node_id": 1, "peer": "10.0.0.1:7501", "founder": null,
+            "leader": 1, "term": 3, "last_log": 40, "committed": 40, "applied": 40, "lease_ms": 6_690,
+            "failures_tolerated": 0, "snapshot": null, "tail": {"entries": 40, "bytes": 3_391}, "live_records": 1,
+            "cooldowns": 0, "waiting": 0, "longest_wait_ms": null,
+            "hold_off_ms": 0, "founders": 0, "disk_bytes": 25_165_824, "membership": "3-17", "members": [member],
+            "bootstrapping": false,
+            "vitals": [{"id": 1, "answers_leader": true, "round_trip_us": 0, "sync_us": 850, "clock_skew_ms": 0}],
+        }))
+        .fails_with(&[]);
+    let about = "Make this node take a snapshot now and delete the log before it, whatever the limits say.";
+    calls
+        .add(Need::Admin, Method::POST, SNAPSHOT_PATH, about, post(snapshot::<N>))
+        .takes::<Nothing>(&json!({}))
+        .answers::<SnapshotAnswer>(&json!({"index": 39, "built_at": 40, "purged_to": 39, "bytes": 122}))
+        .fails_with(&[]);
+    let about = "Get a backup: the highest fence and similar data, but no locks. See `lockstead backup save`.";
+    calls
+        .add(Need::Backup, Method::GET, BACKUP_PATH, about, get(backup::<N>))
+        .takes_parameter(
+            "query",
+            "level",
+            "The highest level that you can read. Without it the backup is of level 1, and restores a cluster at level 1.",
+            &json!({"type": "integer", "minimum": 1, "maximum": u8::MAX}),
+        )
+        .answers_as(OCTETS, &json!({}))
+        .fails_with(&[]);
+}
+
+/// No field at all.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(inline)]
+pub(crate) struct Nothing {}
+
+/// The cluster as the answering node sees it.
+// `ClusterAnswer` is a released type and can't gain fields.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "ClusterAnswer")]
+struct View {
+    #[serde(flatten)]
+    cluster: ClusterAnswer,
+    /// The answering node is empty, and was started to create a cluster.
+    bootstrapping: bool,
+    /// The network, disk and wall clock of each member. Values that are not known are null.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    vitals: Vec<MemberVitals>,
+}
+
+async fn cluster<N: Admin>(State(shared): State<Arc<Shared<N>>>, request: Request) -> Answer {
+    refuse_query(request.uri())?;
+    // In this order, so that a node that has just founded a cluster never looks empty and idle.
+    let (bootstrapping, cluster) = (shared.node.is_bootstrapping(), shared.node.view());
+    let view = View { vitals: shared.node.vitals(&cluster), cluster, bootstrapping };
+    Ok(with_etag(response::ok(&view), view.cluster.membership))
+}
+
+async fn snapshot<N: Admin>(State(shared): State<Arc<Shared<N>>>, request: Request) -> Answer {
+    read(&shared.config, request, |Nothing {}| Ok(())).await?;
+    let code = |reason| match reason {
+        SnapshotError::NoLeader => ErrorCode::NoLeader,
+        SnapshotError::CatchingUp => ErrorCode::CatchingUp,
+        SnapshotError::NotInTime => ErrorCode::OutcomeUnknown,
+    };
+    match shared.node.snapshot(SNAPSHOT_TIME_MAX).await {
+        Ok(taken) => Ok(response::ok(&taken)),
+        Err(reason) => Err(ErrorBody::new(code(reason), reason.to_string()).retry_after_ms(1_000).into()),
+    }
+}
+
+async fn backup<N: Admin>(State(shared): State<Arc<Shared<N>>>, request: Request) -> Answer {
+    let bytes = shared.node.back_up_for(level_max(request.uri())?)?;
+    Ok(([(CONTENT_TYPE, OCTETS)], bytes).into_response())
+}
+
+/// The highest level that the caller of a backup can read.
+fn level_max(uri: &Uri) -> Result<Level, ErrorBody> {
+    let Some(level) = uri.query().and_then(|query| query.strip_prefix("level=")) else {
+        return refuse_query(uri).map(|()| Level::ONE);
+    };
+    let level = level.parse().ok().map(Level).filter(|level| *level >= Level::ONE);
+    level.ok_or_else(|| ErrorBody::field(ErrorCode::InvalidField, "level", "an integer from 1 to 255"))
+}

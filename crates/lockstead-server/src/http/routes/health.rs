@@ -1,0 +1,60 @@
+//! What an orchestrator asks.
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
+use axum::http::{Method, StatusCode};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use lockstead_api::HealthAnswer;
+use prometheus_client::encoding::text::encode;
+use serde_json::json;
+
+use crate::http::access::Need;
+use crate::http::response;
+use crate::http::router::Calls;
+use crate::http::state::Shared;
+use crate::node::{Admin, Node};
+
+const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+/// The calls of this file.
+pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
+    calls
+        .add(Need::Nothing, Method::GET, "/livez", "Say whether the process answers, nothing more.", get(livez))
+        .answers::<HealthAnswer>(&json!({"status": "live"}))
+        .fails_with(&[]);
+    let about = "Say whether this node is ready: it has a vote, its data is complete, and it reaches a leader that has a \
+                 majority. If not, the answer is 503 with the reason.";
+    calls
+        .add(Need::Nothing, Method::GET, "/readyz", about, get(readyz::<N>))
+        .answers::<HealthAnswer>(&json!({"status": "ready"}))
+        .answers_unready();
+    calls
+        .add(Need::ReadCluster, Method::GET, "/metrics", "Show the metrics of this node.", get(metrics::<N>))
+        .answers_as(OPENMETRICS, &json!({}))
+        .fails_with(&[]);
+}
+
+async fn livez() -> Response {
+    response::ok(&health("live"))
+}
+
+async fn readyz<N: Admin>(State(shared): State<Arc<Shared<N>>>) -> Response {
+    let Err(not_ready) = shared.node.readiness() else { return response::ok(&health("ready")) };
+    let (reason, message) = (response::reason(&not_ready).to_owned(), not_ready.to_string());
+    let health = HealthAnswer { reason: Some(reason), message: Some(message), ..health("not_ready") };
+    ([(RETRY_AFTER, "1")], response::json(StatusCode::SERVICE_UNAVAILABLE, &health)).into_response()
+}
+
+fn health(status: &str) -> HealthAnswer {
+    HealthAnswer { status: status.to_owned(), reason: None, message: None }
+}
+
+async fn metrics<N: Admin>(State(shared): State<Arc<Shared<N>>>) -> Response {
+    let mut text = String::new();
+    let written = encode(&mut text, &shared.registry);
+    debug_assert!(written.is_ok(), "writing to a String cannot fail");
+    ([(CONTENT_TYPE, OPENMETRICS)], text).into_response()
+}

@@ -1,0 +1,308 @@
+//! The calls about locks.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Extension;
+use axum::extract::{Request, State};
+use axum::http::Method;
+use axum::routing::{get as get_route, post};
+use lockstead_api::{
+    ACQUIRE_PATH, AcquireRequest, BREAK_PATH, BreakBody, BrokenHold, CHECK_PATH, CheckAnswer, CheckQuery, Consistency,
+    ErrorBody, ErrorCode, GET_PATH, GetQuery, Granted, HeldLock, LIST_PATH, LISTED_MAX, ListQuery, LockPage, LockState,
+    NewerCode, RELEASE_PATH, RENEW_PATH, REQUEST_GRACE_MS, ReleaseAnswer, ReleaseRequest, RenewAnswer, RenewBody,
+    WAITING_PATH, WaitingAnswer, WaitingQuery,
+};
+use lockstead_core::units::FENCE_MAX;
+use lockstead_core::{
+    Acquire, Caller, Get, HolderView, LockKey, LockView, MayRead, Op, Record, Table, Target, Unshown, Verb,
+};
+use serde_json::json;
+
+use crate::gate::audit::Object;
+use crate::http::access::Need;
+use crate::http::body::read;
+use crate::http::pager::PAGE_BYTES;
+use crate::http::response::{self, Answer, Asked, Refused};
+use crate::http::router::Calls;
+use crate::http::state::Shared;
+use crate::jobs::scheduled::Scheduled;
+use crate::node::{Locks, Node};
+
+pub(crate) const TOKEN: &str = "5b0c3f2a9d184e6fb7c05d21e8a94c63";
+/// The time limit for list, check and waiting.
+pub(crate) const READ_TIME_MAX: Duration = Duration::from_millis(REQUEST_GRACE_MS);
+
+/// The calls of this file.
+pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
+    let about = "Take a lock: alone, shared, as a semaphore, or several at once. It stays yours until you release it, or until its TTL runs out without a renewal.";
+    calls
+        .add(Need::Key, Method::POST, ACQUIRE_PATH, about, post(acquire::<N>))
+        .takes::<AcquireRequest>(&json!({"name": "jobs/nightly", "ttl_ms": 30_000, "wait_ms": 10_000}))
+        .answers::<Granted>(&json!({
+            "name": "jobs/nightly", "token": TOKEN, "fence": 42, "ttl_ms": 30_000, "expires_in_ms": 29_998,
+            "waited_ms": 3, "renewed": false,
+        }))
+        .also_fails_with(&[
+            NewerCode::NeedsUpgrade,
+            NewerCode::AlreadyDone,
+            NewerCode::ClockAhead,
+            NewerCode::JobAhead,
+            NewerCode::OtherZone,
+        ])
+        .fails_with(&[
+            ErrorCode::Held,
+            ErrorCode::Done,
+            ErrorCode::LimitExceeded,
+            ErrorCode::RequestIdReused,
+            ErrorCode::InvalidName,
+            ErrorCode::InvalidTtl,
+            ErrorCode::InvalidWait,
+            ErrorCode::InvalidOwner,
+            ErrorCode::InvalidRequestId,
+            ErrorCode::InvalidQueued,
+            ErrorCode::InvalidMetadata,
+            ErrorCode::Overloaded,
+        ]);
+    calls
+        .add(Need::Key, Method::POST, RENEW_PATH, "Renew a lock, by its token or by its owner.", post(renew::<N>))
+        .takes::<RenewBody>(&json!({"name": "jobs/nightly", "token": TOKEN, "ttl_ms": 30_000}))
+        .answers::<RenewAnswer>(
+            &json!({"name": "jobs/nightly", "fence": 42, "ttl_ms": 30_000, "expires_in_ms": 29_999}),
+        )
+        .fails_with(&[
+            ErrorCode::NotHolder,
+            ErrorCode::InvalidName,
+            ErrorCode::InvalidToken,
+            ErrorCode::InvalidOwner,
+            ErrorCode::InvalidTtl,
+        ]);
+    calls
+        .add(Need::Key, Method::POST, RELEASE_PATH, "Release a lock. The next waiter gets it.", post(release::<N>))
+        .takes::<ReleaseRequest>(&json!({"name": "jobs/nightly", "token": TOKEN}))
+        .answers::<ReleaseAnswer>(&json!({"name": "jobs/nightly"}))
+        .also_fails_with(&[NewerCode::NeedsUpgrade])
+        .fails_with(&[ErrorCode::NotHolder, ErrorCode::InvalidName, ErrorCode::InvalidToken]);
+    add_reads(calls);
+    let about = "Break a lock whose holder does not release it. The holder can't renew it any more, and the lock is free once \
+                 the holder can't count on it.";
+    calls
+        .add(Need::Key, Method::POST, BREAK_PATH, about, post(break_hold::<N>))
+        .takes::<BreakBody>(&json!({"name": "jobs/nightly", "fence": 42, "reason": "web-3 is gone"}))
+        .answers::<BrokenHold>(
+            &json!({"name": "jobs/nightly", "names": ["jobs/nightly"], "fence": 42, "free_in_ms": 21_400}),
+        )
+        .fails_with(&[ErrorCode::NotHolder, ErrorCode::InvalidName]);
+}
+
+fn add_reads<N: Node>(calls: &mut Calls<N>) {
+    let name = json!({"type": "string", "minLength": 1, "maxLength": 1_024});
+    let holder = json!({
+        "fence": 42, "owner": null, "key": null, "mode": "exclusive", "acquired_at": "2026-11-29T03:00:01.007Z",
+        "expires_in_ms": 21_400, "metadata": {"host": "web-3"}, "cooldown": null, "done": false,
+        "names": ["jobs/nightly"], "permits": 1, "limit": 1,
+    });
+    let about = "`stale` asks this node only: it needs no leader, and the answer may be old. With a key, the node \
+                 must have reached a leader in the last minute.";
+    calls
+        .add(Need::Key, Method::GET, GET_PATH, "Say who holds a lock and who waits for it.", get_route(get::<N>))
+        .needs_parameter("query", "name", "The lock.", &name)
+        .takes_parameter("query", "consistency", about, &json!({"type": "string", "enum": ["linearizable", "stale"]}))
+        .answers::<LockState>(&json!({
+            "name": "jobs/nightly",
+            "holders": [holder], "holder_count": 1, "permits_taken": 1,
+            "waiters": [{
+                "owner": null, "waiting_ms": 1_200, "metadata": {"host": "web-4"}, "mode": "exclusive",
+                "names": ["jobs/nightly"], "permits": 1, "limit": 1,
+            }],
+        }))
+        .fails_with(&[ErrorCode::NotHeld, ErrorCode::InvalidName, ErrorCode::InvalidConsistency]);
+    let limit = json!({"type": "integer", "minimum": 1, "maximum": LISTED_MAX, "default": 100});
+    let text = json!({"type": "string"});
+    calls
+        .add(
+            Need::Key,
+            Method::GET,
+            LIST_PATH,
+            "List the locks that are held, in the order of their names.",
+            get_route(list::<N>),
+        )
+        .takes_parameter("query", "prefix", "Only locks whose names begin with this.", &text)
+        .takes_parameter("query", "after", "Only locks after this name: `next` of the page before.", &text)
+        .takes_parameter(
+            "query",
+            "limit",
+            "The maximum number of locks per page. A page may have fewer: go on until `next` is null.",
+            &limit,
+        )
+        .answers::<LockPage>(&json!({
+            "locks": [{"name": "jobs/nightly", "holders": [holder], "holder_count": 1, "permits_taken": 1}], "next": null,
+        }))
+        .fails_with(&[]);
+    let about =
+        "Check whether a fencing token is current. For systems that locks protect, where they can't compare them.";
+    let fence = json!({"type": "integer", "minimum": 1, "maximum": FENCE_MAX.0});
+    calls
+        .add(Need::Key, Method::GET, CHECK_PATH, about, get_route(check::<N>))
+        .needs_parameter("query", "name", "The lock.", &name)
+        .needs_parameter("query", "fence", "The fencing token that the caller sent.", &fence)
+        .answers::<CheckAnswer>(&json!({"current": true}))
+        .fails_with(&[ErrorCode::InvalidName]);
+    calls
+        .add(
+            Need::ReadCluster,
+            Method::GET,
+            WAITING_PATH,
+            "Show which locks are waited for, and for how long.",
+            get_route(waiting::<N>),
+        )
+        .takes_parameter("query", "limit", "The most locks shown.", &limit)
+        .answers::<WaitingAnswer>(&json!({
+            "waiting": 20, "locks_waited_for": 1, "longest_wait_ms": 240_000,
+            "locks": [{"name": "jobs/nightly", "waiting": 20, "longest_wait_ms": 240_000}],
+        }))
+        .fails_with(&[]);
+}
+
+async fn acquire<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+    let ttl_ms_max = shared.config.ttl_ms_max;
+    let (mut asked, scheduled, acquire) = read(&shared.config, request, |body| check_acquire(body, ttl_ms_max)).await?;
+    let _places = match acquire.wait_ms {
+        0 => None,
+        _ => Some(shared.gate.wait(&by, acquire.terms().locks().count())?),
+    };
+    let reply = if let Some(scheduled) = scheduled {
+        Box::pin(scheduled.acquire(&shared.node, by.0, acquire, &mut asked)).await?.deliver()?
+    } else {
+        let time_left = Duration::from_millis(acquire.wait_ms + REQUEST_GRACE_MS);
+        shared.node.submit(by.0, Op::Acquire(acquire), time_left).await?
+    };
+    // Nothing may be awaited between the node's answer and the response (invariant 1).
+    response::decided(asked, reply)
+}
+
+/// Checks an acquire, and keeps what the leader is not sent.
+pub(crate) fn check_acquire(
+    body: AcquireRequest,
+    ttl_ms_max: u64,
+) -> Result<(Asked, Option<Box<Scheduled>>, Acquire), &'static str> {
+    Ok((Asked::of_an_acquire(&body), Scheduled::of(&body), body.check(ttl_ms_max)?))
+}
+
+async fn release<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+    let release = read(&shared.config, request, ReleaseRequest::check).await?;
+    submit(&shared, by.0, release.lock.clone(), Op::Release(release)).await
+}
+
+async fn renew<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+    let ttl_ms_max = shared.config.ttl_ms_max;
+    let renew = read(&shared.config, request, |body: RenewBody| body.check(ttl_ms_max)).await?;
+    submit(&shared, by.0, renew.lock.clone(), Op::Renew(renew)).await
+}
+
+async fn get<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+    let query = GetQuery::parse(request.uri().query().unwrap_or_default())?;
+    match query.consistency {
+        Consistency::Linearizable => submit(&shared, by.0, query.lock(), Op::Get(Get { lock: query.lock() })).await,
+        Consistency::Stale => get_stale(&shared.node, &by, &query),
+    }
+}
+
+/// The line in the log says why, whatever comes of it: it may cost a holder its work.
+async fn break_hold<N: Locks>(
+    State(shared): State<Arc<Shared<N>>>,
+    by: Extension<Caller>,
+    object: Extension<Object>,
+    request: Request,
+) -> Answer {
+    let breaking = read(&shared.config, request, BreakBody::check).await?;
+    let (name, fence, reason) = (breaking.lock.name(), breaking.fence.0, breaking.reason.as_str());
+    let holder = if breaking.holder_is_dead { " (its holder is said to be dead)" } else { "" };
+    object.set(format!("lock {name:?} with fence {fence}{holder}: {reason:?}"));
+    submit(&shared, by.0, breaking.lock.clone(), Op::Break(breaking)).await
+}
+
+/// What somebody may see of the table, as it is at some moment after the request.
+pub(crate) async fn read_table<N: Locks, T: Send>(
+    shared: &Shared<N>,
+    by: &Caller,
+    target: Target<'_>,
+    show: impl FnOnce(&Table) -> T + Send,
+) -> Result<T, Refused> {
+    let judge_and_show =
+        |table: &Table| table.keys().judge(by, Verb::Read, target, shared.node.cluster_time()).map(|_| show(table));
+    let shown = shared.node.read(judge_and_show, READ_TIME_MAX).await?;
+    shown.map_err(|denied| ErrorBody::denied(denied, target).into())
+}
+
+/// A page is copied first and encoded afterwards, so that no change of a lock waits for the encoding.
+async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+    let query = ListQuery::parse(request.uri().query().unwrap_or_default())?;
+    read_table(&shared, &by, Target::Prefix(&query.prefix), |_| ()).await?;
+    let make = || {
+        let (page, has_more) = shared
+            .node
+            .read_now(|table| copy_page(table, &query, &table.keys().readable_by(&by, shared.node.cluster_time())))?;
+        let locks = page.iter().map(|(lock, (shown, unshown))| HeldLock::new(lock.name(), shown, *unshown));
+        Ok(response::ok(&LockPage::new(locks.collect(), has_more)))
+    };
+    shared.pager.page(&by, make).await
+}
+
+/// A lock with the holders that are shown of it.
+type Copied = (LockKey, (Vec<HolderView>, Unshown));
+
+/// The locks of one page, and whether more follow. The lock that fills [`PAGE_BYTES`] is the last one.
+fn copy_page(table: &Table, query: &ListQuery, may_read: MayRead<'_>) -> (Vec<Copied>, bool) {
+    let (mut page, mut bytes) = (Vec::new(), 0);
+    for (lock, holders) in table.locks(&query.prefix, &query.after) {
+        if page.len() == query.limit || bytes >= PAGE_BYTES {
+            return (page, true);
+        }
+        let shown = holders.show(table.time(), may_read);
+        bytes += holders.by_fence().take(shown.0.len()).map(Record::restated_bytes).sum::<u64>();
+        page.push((lock.clone(), shown));
+    }
+    (page, false)
+}
+
+async fn check<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+    let CheckQuery { lock, fence } = CheckQuery::parse(request.uri().query().unwrap_or_default())?;
+    let is_held = |table: &Table| {
+        table.holders(&lock).and_then(|holders| holders.get(fence)).is_some_and(|hold| hold.cooldown.is_none())
+    };
+    let current = read_table(&shared, &by, Target::Lock(lock.name()), is_held).await?;
+    Ok(response::ok(&CheckAnswer { current }))
+}
+
+async fn waiting<N: Locks>(State(shared): State<Arc<Shared<N>>>, request: Request) -> Answer {
+    let query = WaitingQuery::parse(request.uri().query().unwrap_or_default())?;
+    let waits = shared.node.waits(query.limit, READ_TIME_MAX).await?;
+    Ok(response::ok(&WaitingAnswer::from(waits)))
+}
+
+/// Nothing may be awaited between the node's answer and the response (invariant 1).
+pub(crate) async fn submit<N: Locks>(shared: &Shared<N>, by: Caller, lock: LockKey, op: Op) -> Answer {
+    let time_left = Duration::from_millis(REQUEST_GRACE_MS);
+    response::decided(Asked::about(lock.name()), shared.node.submit(by, op, time_left).await?)
+}
+
+fn get_stale<N: Locks>(node: &N, by: &Caller, query: &GetQuery) -> Answer {
+    if matches!(by, Caller::Key(_)) && node.is_cut_off() {
+        let message =
+            "this node can't reach a leader, so it can't tell whether the key is still valid: try another node";
+        return Err(ErrorBody::new(ErrorCode::NoLeader, message).retry_after_ms(1_000).into());
+    }
+    let (lock, target) = (query.lock(), Target::Lock(query.name.as_str()));
+    let holders = node.read_now(|table| {
+        let now = node.cluster_time();
+        table.keys().judge(by, Verb::Read, target, now)?;
+        Ok(table.holders(&lock).map(|holders| holders.show(table.time(), &table.keys().readable_by(by, now))))
+    })?;
+    let Some((holders, unshown)) = holders.map_err(|denied| ErrorBody::denied(denied, target))? else {
+        return Err(ErrorBody::new(ErrorCode::NotHeld, "nobody holds the lock, as this node knows").into());
+    };
+    let mut state = LockState::new(query.name.as_str(), &LockView { holders, waiters: Vec::new() }, unshown);
+    state.stale = true;
+    Ok(response::ok(&state))
+}

@@ -1,0 +1,149 @@
+//! What operators change: members, who leads, and whether locks are granted after a restore.
+
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::extract::{FromRequestParts, Path, Request, State};
+use axum::http::header::{ETAG, IF_MATCH};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, Method};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{delete, post, put};
+use lockstead_api::{
+    AddMemberBody, AddressesBody, DEMOTE_PATH, EndHoldOffBody, ErrorBody, ErrorCode, HOLD_OFF_END_PATH, LEADER_PATH,
+    LeaderBody, MEMBER_PATH, MEMBERS_PATH, MemberAnswer, MemberChange, MemberRequest, MembershipId, PROMOTE_PATH,
+    TermsBody, parse_if_match, parse_member_id,
+};
+use lockstead_core::{Caller, NodeId, Target, Verb};
+use serde::de::DeserializeOwned;
+use serde_json::json;
+
+use crate::http::access::Need;
+use crate::http::body::read;
+use crate::http::response::{self, Answer, Refused};
+use crate::http::router::{Calls, Operation};
+use crate::http::state::Shared;
+use crate::node::Node;
+
+/// The calls of this file.
+pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
+    let (peer, api) = ("10.0.0.4:7501", "10.0.0.4:7401");
+    let about = "Add a node as a learner. Start it first, with an empty directory and --standby.";
+    let call = calls.add(Need::Admin, Method::POST, MEMBERS_PATH, about, post(add_member::<N>));
+    describe(call.takes::<AddMemberBody>(&json!({"id": 4, "peer": peer, "api": api, "wait_ms": 60_000})));
+    let about = "Change a member's addresses. Afterwards, start the node there.";
+    let call = calls.add(Need::Admin, Method::PUT, MEMBER_PATH, about, put(move_member::<N>));
+    describe(call.takes::<AddressesBody>(&json!({"peer": peer, "api": api})));
+    let call = calls.add(Need::Admin, Method::POST, LEADER_PATH, "Hand leadership over.", post(lead::<N>));
+    describe(call.takes::<LeaderBody>(&json!({})));
+    let with_terms = |make: fn(NodeId) -> MemberChange| {
+        move |State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, MemberId(id): MemberId, request: Request| async move {
+            change(&shared, by, request, |body: TermsBody| body.check(make(id))).await
+        }
+    };
+    let about = "Remove a node for good. Its id is never used again.";
+    let route = delete(with_terms(|id| MemberChange::Remove { id }));
+    describe(calls.add(Need::Admin, Method::DELETE, MEMBER_PATH, about, route).takes::<TermsBody>(&json!({})));
+    let route = post(with_terms(|id| MemberChange::Promote { id }));
+    describe(
+        calls
+            .add(Need::Admin, Method::POST, PROMOTE_PATH, "Give a learner a vote.", route)
+            .takes::<TermsBody>(&json!({})),
+    );
+    let about = "Take away a node's vote. The node stays in the cluster as a learner.";
+    let route = post(with_terms(|id| MemberChange::Demote { id }));
+    describe(calls.add(Need::Admin, Method::POST, DEMOTE_PATH, about, route).takes::<TermsBody>(&json!({})));
+    let about = "Grant locks again after a restore. Only if all old holders are dead.";
+    let call = calls.add(Need::Admin, Method::POST, HOLD_OFF_END_PATH, about, post(end_hold_off::<N>));
+    describe(call.takes::<EndHoldOffBody>(&json!({"force": "7b0d3f2a9d184e6fb7c05d21e8a94c63"})));
+}
+
+/// What all of them have in common.
+fn describe(operation: Operation<'_>) {
+    let about = "Make the change only if the membership is still this one: an `etag` of an earlier answer.";
+    let example = json!({
+        "membership": "3-17", "changed": true, "leader": 2, "to_go": null,
+        "warning": "4 voters tolerate no more failures than 3",
+    });
+    operation
+        .takes_parameter("header", "if-match", about, &json!({"type": "string"}))
+        .answers::<MemberAnswer>(&example)
+        .fails_with(&[
+            ErrorCode::InvalidWait,
+            ErrorCode::UnknownNode,
+            ErrorCode::Held,
+            ErrorCode::WouldLoseQuorum,
+            ErrorCode::NotCaughtUp,
+            ErrorCode::ChangeInProgress,
+            ErrorCode::NodeIdReused,
+            ErrorCode::AddressInUse,
+            ErrorCode::NodeUnreachable,
+            ErrorCode::MembershipChanged,
+        ]);
+}
+
+/// The `{id}` of a path.
+struct MemberId(NodeId);
+
+impl<S: Send + Sync> FromRequestParts<S> for MemberId {
+    type Rejection = Refused;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Refused> {
+        // What is no text is no number either.
+        let Path(id) = Path::<String>::from_request_parts(parts, state).await.unwrap_or_else(|_| Path(String::new()));
+        Ok(Self(parse_member_id(&id)?))
+    }
+}
+
+async fn add_member<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+    change(&shared, by, request, AddMemberBody::check).await
+}
+
+async fn move_member<N: Node>(
+    State(shared): State<Arc<Shared<N>>>,
+    by: Extension<Caller>,
+    MemberId(id): MemberId,
+    request: Request,
+) -> Answer {
+    change(&shared, by, request, |body: AddressesBody| body.check(id)).await
+}
+
+async fn lead<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+    change(&shared, by, request, LeaderBody::check).await
+}
+
+async fn end_hold_off<N: Node>(
+    State(shared): State<Arc<Shared<N>>>,
+    by: Extension<Caller>,
+    request: Request,
+) -> Answer {
+    change(&shared, by, request, EndHoldOffBody::check).await
+}
+
+async fn change<N: Node, B: DeserializeOwned>(
+    shared: &Shared<N>,
+    Extension(by): Extension<Caller>,
+    request: Request,
+    check: impl FnOnce(B) -> Result<MemberRequest, &'static str>,
+) -> Answer {
+    let if_match = if_match(request.headers())?;
+    let request = MemberRequest { if_match, ..read(&shared.config, request, check).await? };
+    // The body may have been long in coming.
+    shared.gate.check(&by, Verb::Admin, Target::Cluster).await?;
+    let reply = shared.node.change_members(request).await?;
+    Ok(with_etag(response::ok(&reply), Some(reply.membership)))
+}
+
+fn if_match(headers: &HeaderMap) -> Result<Option<MembershipId>, ErrorBody> {
+    let mut values = headers.get_all(IF_MATCH).iter();
+    let (value, more) = (values.next(), values.next());
+    // Several lines are one list, and a list is more than one tag.
+    let text = value.map(|value| if more.is_some() { "" } else { value.to_str().unwrap_or_default() });
+    Ok(text.map(parse_if_match).transpose()?.flatten())
+}
+
+/// Names the membership that an answer tells of.
+pub(crate) fn with_etag(response: Response, membership: Option<MembershipId>) -> Response {
+    let tag = membership.map(|membership| [(ETAG, format!("\"{membership}\""))]);
+    (tag, response).into_response()
+}

@@ -1,0 +1,266 @@
+//! State locks for the `http` backend of Terraform and `OpenTofu`. The state itself is kept elsewhere.
+//!
+//! A run has no token. Its lock ID becomes the request id, so a repeated acquire finds the token. The ID is no secret, but
+//! only this route can repeat such a request, and only with the key that took the lock.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Extension;
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::http::header::ALLOW;
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::any;
+use lockstead_api::{ErrorBody, ErrorCode, REQUEST_GRACE_MS, Refusal, TERRAFORM_PATH, TerraformQuery};
+use lockstead_core::name::{METADATA_BYTES_MAX, REQUEST_ID_BYTES_MAX};
+use lockstead_core::{
+    Acquire, Break, BreakReason, Caller, Denied, Extent, Get, HoldOff, HolderView, LockKey, Metadata, Mode, Op,
+    Outcome, Release, RequestId, Target, Ttl, Verb, Via,
+};
+use lockstead_raft::{Reply, SubmitError};
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::gate::audit::Sender;
+use crate::http::body::bytes_of;
+use crate::http::response::{self, Answer, Asked, Refused};
+use crate::http::router::Calls;
+use crate::http::state::Shared;
+use crate::node::Node;
+
+/// The label with what a run says of itself.
+const LABEL: &str = "lockstead.terraform";
+const REQUEST_ID_PREFIX: &str = "terraform-lock-id:";
+/// The TTL of the acquire that only fetches the token. It counts if the lock has just become free.
+const FETCH_TTL_MS: i64 = 1_000;
+
+/// What a run says of itself.
+struct Run {
+    id: String,
+    request_id: RequestId,
+    labels: Metadata,
+}
+
+/// A request of a run.
+struct Call<'a, N> {
+    shared: &'a Shared<N>,
+    by: Caller,
+    sender: Sender,
+    lock: LockKey,
+}
+
+pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
+    calls.add_for_terraform(TERRAFORM_PATH, any(terraform::<N>));
+}
+
+async fn terraform<N: Node>(
+    State(shared): State<Arc<Shared<N>>>,
+    Extension(by): Extension<Caller>,
+    Extension(sender): Extension<Sender>,
+    request: Request,
+) -> Response {
+    let method = request.method().clone();
+    if !matches!(method.as_str(), "LOCK" | "UNLOCK") {
+        let message = "this path takes LOCK and UNLOCK: give it as lock_address and unlock_address, not as address";
+        let refused = Refused::from(ErrorBody::new(ErrorCode::MethodNotAllowed, message));
+        return ([(ALLOW, "LOCK, UNLOCK")], logged(&shared, "a request", refused)).into_response();
+    }
+    let answer = async {
+        let query = TerraformQuery::parse(request.uri().query().unwrap_or_default())?;
+        let body = bytes_of(&shared.config, request).await?;
+        let call = Call { shared: &shared, by, sender, lock: query.lock.clone() };
+        match method.as_str() {
+            "LOCK" => call.lock(&Run::parse(&body)?, &query).await,
+            _ if body.trim_ascii().is_empty() => call.unlock(None).await,
+            _ => call.unlock(Some(&Run::parse(&body)?)).await,
+        }
+    };
+    answer.await.unwrap_or_else(|refused| logged(&shared, method.as_str(), refused))
+}
+
+/// Terraform prints only the status, so the reason goes to the log.
+fn logged<N: Node>(shared: &Shared<N>, call: &str, refused: Refused) -> Response {
+    let refusal = Refusal::from(refused);
+    if shared.gate.may_log_refusal() {
+        let (status, why) = (refusal.http_status(), &refusal.body.error.message);
+        tracing::warn!(target: "lockstead_server::terraform", status, "Terraform: {call} was refused: {why:.300?}");
+    }
+    Refused::from(refusal).into_response()
+}
+
+impl Run {
+    fn parse(body: &[u8]) -> Result<Self, ErrorBody> {
+        let text = str::from_utf8(body).ok();
+        let (text, id) = text.and_then(|text| Some((text, id_in(text)?))).ok_or_else(|| {
+            ErrorBody::new(ErrorCode::InvalidJson, "the body must be Terraform's lock info: a JSON object with an ID")
+        })?;
+        let request_id = RequestId::parse(&format!("{REQUEST_ID_PREFIX}{id}")).ok().filter(|_| !id.is_empty());
+        let id_bytes_max = REQUEST_ID_BYTES_MAX - REQUEST_ID_PREFIX.len();
+        let request_id = request_id
+            .ok_or_else(|| ErrorBody::field(ErrorCode::InvalidField, "ID", format!("1 to {id_bytes_max} bytes")))?;
+        let labels = Metadata::parse(vec![(LABEL.to_owned(), text.to_owned())]).map_err(|_| {
+            let message = format!("the lock info has at most {} bytes", METADATA_BYTES_MAX - LABEL.len());
+            ErrorBody::new(ErrorCode::TooLarge, message)
+        })?;
+        Ok(Self { id, request_id, labels })
+    }
+}
+
+fn id_in(info: &str) -> Option<String> {
+    #[derive(Deserialize)]
+    struct Info {
+        #[serde(rename = "ID")]
+        id: String,
+    }
+    serde_json::from_str::<Info>(info).ok().filter(|_| info.trim_start().starts_with('{')).map(|info| info.id)
+}
+
+/// What a run has said of itself, if this holder is one.
+fn info_of(holder: &HolderView) -> Option<&str> {
+    let is_run = holder.terms.via == Via::Terraform && holder.cooldown.is_none();
+    holder.metadata.labels().into_iter().find(|(name, _)| is_run && *name == LABEL).map(|(_, info)| info)
+}
+
+/// Says who is in the way, in the form that Terraform prints.
+fn in_the_way(status: StatusCode, holder: Option<&HolderView>, hold_off_ms: u64) -> Response {
+    if let Some(info) = holder.and_then(info_of) {
+        return response::response(status, info.into());
+    }
+    let why = match holder {
+        Some(HolderView { cooldown: Some(_), left_ms, .. }) => {
+            format!("the lock was lost or broken, and is free in {}", lockstead_core::units::in_words(*left_ms))
+        }
+        Some(_) => "the lock is not held by Terraform: see `lockstead get`".to_owned(),
+        None if hold_off_ms > 0 => HoldOff::notice(hold_off_ms),
+        None => "others wait for the lock".to_owned(),
+    };
+    made_up_info(status, holder, &why)
+}
+
+fn made_up_info(status: StatusCode, holder: Option<&HolderView>, why: &str) -> Response {
+    let who = holder.and_then(|holder| holder.owner.as_ref()).map_or("", |owner| owner.as_str());
+    let id = format!("lockstead-{}", holder.map_or(0, |holder| holder.fence.0));
+    response::json(status, &json!({"ID": id, "Who": who, "Info": why}))
+}
+
+fn done() -> Response {
+    response::ok(&serde_json::Map::new())
+}
+
+impl<N: Node> Call<'_, N> {
+    async fn lock(&self, run: &Run, query: &TerraformQuery) -> Answer {
+        let ttl = query.ttl(self.shared.config.ttl_ms_max)?;
+        let _place = (query.wait_ms > 0).then(|| self.shared.gate.wait(&self.by, 1)).transpose()?;
+        match self.acquire(run, ttl, query.wait_ms).await? {
+            Outcome::Granted(grant) => Ok(response::ok(&json!({"fence": grant.fence.0}))),
+            Outcome::Held(held) => Ok(in_the_way(StatusCode::LOCKED, held.holders.first(), held.hold_off_ms)),
+            // Terraform takes a 409 for a held lock too, and then prints no reason.
+            Outcome::NeedsUpgrade => {
+                Ok(made_up_info(StatusCode::LOCKED, None, &Refusal::needs_upgrade().body.error.message))
+            }
+            Outcome::RequestIdReused => {
+                Ok(made_up_info(StatusCode::LOCKED, None, "another key has the lock with this ID"))
+            }
+            refusal => self.refuse(refusal),
+        }
+    }
+
+    /// Without a run, this is Terraform's `force-unlock`.
+    async fn unlock(&self, run: Option<&Run>) -> Answer {
+        let holder = match self.submit(Op::Get(Get { lock: self.lock.clone() }), 0).await? {
+            Outcome::Got(view) | Outcome::GotPart(view, _) => view.holders.into_iter().next(),
+            Outcome::NotHeld => None,
+            refusal => return self.refuse(refusal),
+        };
+        let Some(holder) = holder else { return Ok(done()) };
+        match (info_of(&holder).and_then(id_in), run) {
+            (Some(id), Some(run)) if id == run.id => self.release(run, &holder).await,
+            (Some(_), None) => match self.force(&holder).await {
+                Ok(Outcome::Broken(_)) => Ok(done()),
+                // Terraform would repeat the request after a 503, and might break the lock of the next run.
+                Ok(Outcome::NotHolder) | Err(SubmitError::OutcomeUnknown) => Ok(self.conflict(&holder)),
+                refusal => self.refuse(refusal?),
+            },
+            _ => Ok(self.conflict(&holder)),
+        }
+    }
+
+    async fn release(&self, run: &Run, holder: &HolderView) -> Answer {
+        let ttl = Ttl::from_request(Some(FETCH_TTL_MS), u64::MAX).unwrap_or(Ttl::DEFAULT);
+        let outcome = match self.acquire(run, ttl, 0).await? {
+            Outcome::Granted(grant) => {
+                let release = Release { lock: self.lock.clone(), token: Some(grant.token), result: None };
+                self.submit(Op::Release(release), 0).await?
+            }
+            // The lock was taken with another key, so this is OpenTofu's `force-unlock`.
+            Outcome::RequestIdReused => self.force(holder).await?,
+            other => other,
+        };
+        match outcome {
+            // The last three mean that the hold has just ended otherwise.
+            Outcome::Released
+            | Outcome::Broken(_)
+            | Outcome::NotHolder
+            | Outcome::Held(_)
+            | Outcome::LimitExceeded { .. } => Ok(done()),
+            refusal => self.refuse(refusal),
+        }
+    }
+
+    async fn force(&self, holder: &HolderView) -> Result<Outcome, SubmitError> {
+        // A refusal gets its audit line from the route.
+        if self.shared.gate.check_here(&self.by, Verb::Admin, Target::Lock(self.lock.name())).is_err() {
+            return Ok(Outcome::Denied(Denied::Lacks(Verb::Admin)));
+        }
+        let mut line = self.shared.gate.begin_line(&self.by, self.sender, format!("UNLOCK {TERRAFORM_PATH}"));
+        let reason = BreakReason::parse("terraform force-unlock").expect("it is within the bounds of a reason");
+        if let Some(line) = &line {
+            line.object.set(format!("lock {:?} with fence {}: {reason:?}", self.lock.name(), holder.fence.0));
+        }
+        let breaking = Break { lock: self.lock.clone(), fence: holder.fence, reason, holder_is_dead: true };
+        let outcome = self.submit(Op::Break(breaking), 0).await?;
+        if let Some(line) = &mut line {
+            line.status = Some(match outcome {
+                Outcome::Broken(_) => 200,
+                Outcome::Denied(_) => 403,
+                _ => 409,
+            });
+        }
+        Ok(outcome)
+    }
+
+    async fn acquire(&self, run: &Run, ttl: Ttl, wait_ms: u64) -> Result<Outcome, SubmitError> {
+        let acquire = Acquire {
+            lock: self.lock.clone(),
+            ttl,
+            wait_ms,
+            queued_ms: 0,
+            owner: None,
+            request_id: Some(run.request_id.clone()),
+            delay_ms: 0,
+            metadata: run.labels.clone(),
+            unless_done: false,
+            mode: Mode::Exclusive,
+            extent: Extent::via(Via::Terraform),
+            due: None,
+        };
+        self.submit(Op::Acquire(acquire), wait_ms).await
+    }
+
+    async fn submit(&self, op: Op, wait_ms: u64) -> Result<Outcome, SubmitError> {
+        let time_left = Duration::from_millis(wait_ms + REQUEST_GRACE_MS);
+        Ok(self.shared.node.submit(self.by.clone(), op, time_left).await?.outcome)
+    }
+
+    fn conflict(&self, holder: &HolderView) -> Response {
+        if self.shared.gate.may_log_refusal() {
+            tracing::warn!(target: "lockstead_server::terraform", status = 409, "Terraform: UNLOCK was refused: the lock is not surely held by that run");
+        }
+        in_the_way(StatusCode::CONFLICT, Some(holder), 0)
+    }
+
+    fn refuse(&self, outcome: Outcome) -> Answer {
+        response::decided(Asked::about(self.lock.name()), Reply { outcome, waited_ms: 0 })
+    }
+}

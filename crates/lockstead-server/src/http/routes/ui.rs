@@ -1,0 +1,74 @@
+//! The web page at `/ui`. Its files are built into the program, and hold no data: the page calls the API as any client does.
+
+use axum::http::header::{self, HeaderName};
+use axum::response::Redirect;
+use axum::routing::get;
+
+use crate::http::router::Calls;
+use crate::node::Node;
+
+/// The page may load its own files and call its own node. Nothing may frame it, and no string may become HTML.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+                      base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
+
+/// The path and the text of each of these files in `ui/`.
+macro_rules! files {
+    ($($name:literal),* $(,)?) => {
+        &[$((concat!("/ui/", $name), include_str!(concat!("../../../ui/", $name)))),*]
+    };
+}
+
+const INDEX: (&str, &str) = ("/ui", include_str!("../../../ui/index.html"));
+const FILES: &[(&str, &str)] = files![
+    "access.js",
+    "api.js",
+    "app.js",
+    "break.js",
+    "chart.js",
+    "cluster.js",
+    "connection.js",
+    "dom.js",
+    "format.js",
+    "holders.js",
+    "icon.svg",
+    "jobs.js",
+    "live.js",
+    "lock.js",
+    "locks.js",
+    "members.js",
+    "metrics.js",
+    "paging.js",
+    "poll.js",
+    "routes.js",
+    "search.js",
+    "sign-in.js",
+    "style.css",
+    "timeline.js",
+    "widgets.js",
+];
+
+/// The files of the page.
+pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
+    for &(path, text) in FILES.iter().chain([&INDEX]) {
+        calls.add_file(path, get(async move || (headers(path), text)));
+    }
+    // The page names its files and the API by relative URLs, so that it works behind a proxy with a path prefix.
+    calls.add_file("/ui/", get(async || Redirect::temporary("../ui")));
+}
+
+fn headers(path: &str) -> [(HeaderName, &'static str); 5] {
+    let media_type = match path.rsplit_once('.') {
+        Some((_, "js")) => "text/javascript; charset=utf-8",
+        Some((_, "css")) => "text/css; charset=utf-8",
+        Some((_, "svg")) => "image/svg+xml",
+        _ => "text/html; charset=utf-8",
+    };
+    [
+        (header::CONTENT_TYPE, media_type),
+        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::REFERRER_POLICY, "no-referrer"),
+        // An upgrade brings new files.
+        (header::CACHE_CONTROL, "no-cache"),
+    ]
+}

@@ -1,0 +1,107 @@
+//! What every request passes through, once.
+
+use std::convert::Infallible;
+use std::future::{Future, poll_fn};
+use std::io;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use axum::Router;
+use axum::http::header::CONNECTION;
+use axum::http::{HeaderValue, StatusCode};
+use axum::response::{IntoResponse, Response};
+use hyper::Request;
+use hyper::body::Incoming;
+use lockstead_raft::SubmitError;
+use tower::Service;
+use tracing::debug;
+
+use crate::http::access::Matched;
+use crate::http::response::Refused;
+use crate::http::router::Calls;
+use crate::http::routes::{batch, cluster, health, jobs, keys, locks, members, terraform, ui, upgrade, watch};
+use crate::http::state::Shared;
+use crate::net::activity::Activity;
+use crate::net::socket::Client;
+use crate::node::Node;
+
+/// The router, and what each answer gets on top of it.
+#[derive(Clone)]
+pub(crate) struct HttpService<N> {
+    router: Router,
+    pub(crate) shared: Arc<Shared<N>>,
+}
+
+impl<N: Node> HttpService<N> {
+    pub(crate) fn new(shared: Arc<Shared<N>>) -> Self {
+        let mut calls = Calls::new(Arc::clone(&shared));
+        locks::add(&mut calls);
+        batch::add(&mut calls);
+        terraform::add(&mut calls);
+        watch::add(&mut calls);
+        jobs::add(&mut calls);
+        cluster::add(&mut calls);
+        members::add(&mut calls);
+        upgrade::add(&mut calls);
+        keys::add(&mut calls);
+        health::add(&mut calls);
+        ui::add(&mut calls);
+        Self { router: calls.finish(), shared }
+    }
+
+    /// Answers one request of the connection whose activity is given.
+    ///
+    /// # Errors
+    /// The client has left: what would have changed something is not begun any more.
+    pub(crate) fn answer(
+        mut self,
+        activity: Arc<Activity>,
+        client: Client<'_>,
+        request: Request<Incoming>,
+    ) -> impl Future<Output = io::Result<Response>> {
+        // Outside of the future, which would keep room for the request, and be copied with it.
+        let mut request = request.map(|body| activity.begin(body));
+        request.extensions_mut().insert(client.sender);
+        let started = tokio::time::Instant::now();
+        let only_reads = request.method().is_safe();
+        let mut call = Box::pin(self.router.call(request));
+        async move {
+            let mut response = {
+                let call = pin!(unless_cut(&activity, call.as_mut()));
+                if only_reads { call.await } else { client.while_there(call).await? }
+            };
+            let route = response.extensions().get::<Matched>().map_or("unknown", |matched| matched.0);
+            self.finish(route, started.elapsed(), &activity, &mut response);
+            Ok(response.map(|body| activity.end_with(body)))
+        }
+    }
+
+    fn finish(&self, route: &'static str, took: Duration, activity: &Activity, response: &mut Response) {
+        let status = response.status();
+        let scheme = if self.shared.config.tls.is_some() { "https" } else { "http" };
+        self.shared.leader_headers.add(&self.shared.node, scheme, response.headers_mut());
+        if matches!(status, StatusCode::REQUEST_TIMEOUT | StatusCode::PAYLOAD_TOO_LARGE) {
+            // The rest of the body is not wanted.
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+            activity.leave_unread();
+        }
+        self.shared.http_metrics.answered(route, status, took);
+        // Whatever the answer is, a client could fill the log with it. Failures are counted by code.
+        debug!(target: "lockstead_server::service", route, status = status.as_u16(), ?took, "request answered");
+    }
+}
+
+/// The answer, or `outcome_unknown` once the shutdown does not wait any longer.
+async fn unless_cut(
+    activity: &Activity,
+    mut call: Pin<&mut impl Future<Output = Result<Response, Infallible>>>,
+) -> Response {
+    poll_fn(|cx| match call.as_mut().poll(cx) {
+        Poll::Ready(Ok(response)) => Poll::Ready(response),
+        Poll::Pending if activity.is_cut() => Poll::Ready(Refused::from(SubmitError::OutcomeUnknown).into_response()),
+        Poll::Pending => Poll::Pending,
+    })
+    .await
+}

@@ -1,0 +1,65 @@
+//! Health checks of a node that listens, but can't open its data yet. Without them a supervisor would kill it.
+
+use std::convert::Infallible;
+use std::future::ready;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use axum::http::header::RETRY_AFTER;
+use axum::response::{IntoResponse, Response};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use lockstead_api::{ErrorBody, ErrorCode, HealthAnswer};
+use lockstead_raft::{NotReady, Tls};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpListener;
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
+
+use crate::http::response;
+
+const CONNECTIONS_MAX: usize = 256;
+const CONNECTION_TIME_MAX: Duration = Duration::from_secs(3);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
+
+/// Answers `/livez` with 200, and all else with 503 and `why`, until it is dropped. Anybody can read `why`.
+///
+/// Each connection ends after one response, so that the client's next request can reach the real server.
+pub async fn serve_while_starting(listener: &TcpListener, tls: Option<&Tls>, why: &'static str) -> Infallible {
+    let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    loop {
+        let slot = Arc::clone(&slots).acquire_owned().await;
+        let Ok((stream, _)) = listener.accept().await else {
+            sleep(ACCEPT_BACKOFF).await;
+            continue;
+        };
+        let tls = tls.cloned();
+        tokio::spawn(timeout(CONNECTION_TIME_MAX, async move {
+            let _slot = slot;
+            let Some(tls) = tls else { return serve_once(stream, why).await };
+            if let Ok((stream, _)) = tls.accept(stream).await {
+                serve_once(stream, why).await;
+            }
+        }));
+    }
+}
+
+async fn serve_once(stream: impl AsyncRead + AsyncWrite + Unpin, why: &'static str) {
+    let service = service_fn(move |request| ready(Ok::<_, Infallible>(respond(request.uri().path(), why))));
+    let _client_left = http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service).await;
+}
+
+fn respond(path: &str, why: &str) -> Response {
+    let status = StatusCode::SERVICE_UNAVAILABLE;
+    let refusal = match path {
+        "/livez" => return response::ok(&HealthAnswer { status: "live".to_owned(), reason: None, message: None }),
+        "/readyz" => {
+            let (reason, message) = (Some(response::reason(&NotReady::NoLeader).to_owned()), Some(why.to_owned()));
+            response::json(status, &HealthAnswer { status: "not_ready".to_owned(), reason, message })
+        }
+        _ => response::json(status, &ErrorBody::new(ErrorCode::NoLeader, why.to_owned())),
+    };
+    ([(RETRY_AFTER, "1")], refusal).into_response()
+}

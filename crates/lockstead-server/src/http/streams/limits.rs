@@ -1,0 +1,128 @@
+//! The limits that all streams of a node share, and the states that are on their way to clients.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use lockstead_core::{Hold, LeaseTime, LockKey};
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, timeout};
+
+use crate::http::pager::Pager;
+
+/// The budget of all streams together: about a quarter of a core.
+const BYTES_PER_SECOND: u32 = 20_000_000;
+/// The most large states that a node keeps at a time.
+const LARGE_STATES_MAX: usize = 32;
+/// If others wait for room, a large state is given up once its client has taken nothing for this long.
+const STALL_MAX: Duration = Duration::from_secs(2);
+
+pub(crate) struct Streams {
+    /// A stream takes a turn for each chunk.
+    pub(crate) pager: Pager,
+    /// One permit for each open stream.
+    pub(crate) places: Arc<Semaphore>,
+    /// One permit for each large state that is not sent yet.
+    room: Arc<Semaphore>,
+    large_states: Mutex<Vec<Weak<Mutex<State>>>>,
+    pub(crate) open: Gauge,
+}
+
+/// The holds of one moment that are yet to be sent.
+pub(crate) struct State {
+    /// `None` once the state was given up.
+    pub(crate) holds: Option<VecDeque<(LockKey, Hold)>>,
+    pub(crate) time: LeaseTime,
+    /// Set while the client has yet to take what was sent.
+    pub(crate) stalled_since: Option<Instant>,
+    room: Option<OwnedSemaphorePermit>,
+}
+
+/// A stream's state. Others can take it away, because a stream whose client doesn't read is not polled.
+pub(crate) struct KeptState(Arc<Mutex<State>>);
+
+impl KeptState {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+        lock(&self.0)
+    }
+}
+
+impl Streams {
+    /// Streams take places in the waiting room, but they leave a third of it to those who wait for locks.
+    pub(crate) fn new(waits_max: usize, registry: &mut Registry) -> Self {
+        let open = Gauge::default();
+        registry.register("watchers", "Open streams of watch", open.clone());
+        Self {
+            pager: Pager::new(BYTES_PER_SECOND),
+            places: Arc::new(Semaphore::new(waits_max - waits_max / 3)),
+            room: Arc::new(Semaphore::new(LARGE_STATES_MAX)),
+            large_states: Mutex::default(),
+            open,
+        }
+    }
+
+    /// Waits for room for a large state.
+    pub(crate) async fn room(&self) -> OwnedSemaphorePermit {
+        let mut room = std::pin::pin!(Arc::clone(&self.room).acquire_owned());
+        let mut patience = Duration::ZERO;
+        loop {
+            if let Ok(room) = timeout(patience, &mut room).await {
+                return room.expect("nothing closes the semaphore");
+            }
+            self.give_up_a_stalled_state();
+            patience = STALL_MAX / 4;
+        }
+    }
+
+    /// Keeps a state until it is sent. A large one comes with its room.
+    pub(crate) fn keep(
+        &self,
+        holds: VecDeque<(LockKey, Hold)>,
+        time: LeaseTime,
+        room: Option<OwnedSemaphorePermit>,
+    ) -> KeptState {
+        let is_large = room.is_some();
+        let state = Arc::new(Mutex::new(State { holds: Some(holds), time, stalled_since: None, room }));
+        if is_large {
+            let mut large_states = lock(&self.large_states);
+            large_states.retain(|kept| kept.strong_count() > 0);
+            large_states.push(Arc::downgrade(&state));
+        }
+        KeptState(state)
+    }
+
+    fn give_up_a_stalled_state(&self) {
+        let kept: Vec<_> = lock(&self.large_states).iter().filter_map(Weak::upgrade).collect();
+        for state in kept {
+            let mut state = lock(&state);
+            if state.room.is_some() && state.stalled_since.is_some_and(|since| since.elapsed() >= STALL_MAX) {
+                (state.holds, state.room) = (None, None);
+                return;
+            }
+        }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_state_whose_client_has_stalled_makes_room_for_another() {
+        let (streams, mut states) = (Streams::new(100, &mut Registry::default()), Vec::new());
+        for _ in 0..LARGE_STATES_MAX {
+            states.push(streams.keep(VecDeque::new(), LeaseTime(0), Some(streams.room().await)));
+        }
+        assert!(timeout(STALL_MAX * 5, streams.room()).await.is_err());
+        states[7].lock().stalled_since = Some(Instant::now());
+        assert!(timeout(STALL_MAX * 2, streams.room()).await.is_ok());
+        let lost: Vec<_> = (0..states.len()).filter(|number| states[*number].lock().holds.is_none()).collect();
+        assert_eq!(lost, [7]);
+    }
+}

@@ -1,0 +1,4 @@
+//! Streams of server-sent events.
+
+pub(crate) mod limits;
+pub(crate) mod watcher;

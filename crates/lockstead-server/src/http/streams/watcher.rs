@@ -1,0 +1,270 @@
+//! One stream of server-sent events.
+//!
+//! Invariants:
+//! 1. Nothing is read from the feed before the chunk before it was taken, so a slow client costs no memory.
+//! 2. Each read checks the caller's key against the same table, so no event from after a revocation is sent.
+//! 3. An id is sent only once the client has everything up to it.
+
+use std::collections::VecDeque;
+use std::io::Write as _;
+use std::sync::Arc;
+use std::time::Duration;
+
+use lockstead_api::{
+    ErrorBody, ErrorCode, EventId, NewerCode, Refusal, WATCH_BEAT_MS, WATCHED_BYTES_MAX, WATCHED_MAX, WatchQuery,
+    WatchedHold,
+};
+use lockstead_core::events::{Position, Watched};
+use lockstead_core::{Caller, ClusterId, HolderView, Table, Target, Verb};
+use lockstead_raft::{Cursor, Feed, SubmitError};
+use serde::Serialize;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use crate::gate::waiting_room::Place;
+use crate::http::response::Refused;
+use crate::http::routes::locks::{READ_TIME_MAX, read_table};
+use crate::http::state::Shared;
+use crate::http::streams::limits::KeptState;
+use crate::node::Node;
+
+/// The time between two checks that the node is up to date. After each, the client gets a sign of life.
+const BEAT: Duration = Duration::from_millis(WATCH_BEAT_MS);
+/// Streams share a read point that is at most this old.
+const READ_POINT_AGE_MAX: Duration = Duration::from_secs(1);
+/// A chunk ends once it has this many bytes.
+const CHUNK_BYTES: usize = 16 << 10;
+/// A state with more holds is large. It is copied whole, and kept until its client has read it.
+const SMALL_STATE_MAX: usize = 64;
+
+/// One client's stream.
+pub(crate) struct Watcher<N> {
+    shared: Arc<Shared<N>>,
+    by: Caller,
+    cluster: ClusterId,
+    cursor: Cursor,
+    step: Step,
+    next_beat: Instant,
+    is_beat_due: bool,
+    _places: (OwnedSemaphorePermit, Place),
+}
+
+/// The next thing that a stream does.
+enum Step {
+    /// It reads events, or copies a state if it can't go on. The permit lets that be a large one.
+    Read(Option<OwnedSemaphorePermit>),
+    /// It waits until it may copy a large state.
+    AwaitRoom,
+    /// It sends the rest of a state.
+    SendState(KeptState),
+    /// It has sent `end`.
+    Closed,
+}
+
+impl<N: Node> Watcher<N> {
+    /// Checks the request, at a read point. So the node has applied every event that the client can have seen.
+    pub(crate) async fn begin(shared: Arc<Shared<N>>, by: Caller, query: WatchQuery) -> Result<Self, Refused> {
+        let WatchQuery { watched, has_renewals, after, .. } = query;
+        let stream_place = Arc::clone(&shared.streams.places).try_acquire_owned().map_err(|_| overloaded())?;
+        let place = shared.gate.wait(&by, 1).map_err(|_| overloaded())?;
+        read_table(&shared, &by, target_of(&watched), |_| ()).await?;
+        let cluster = shared.node.cluster_id().ok_or(SubmitError::CatchingUp)?;
+
+        let mut cursor = Cursor::new(watched, has_renewals);
+        let turn = shared.streams.pager.turn(&by).await;
+        let counted = shared.node.with_feed(|table, feed| {
+            let resumes = after.is_some_and(|id| id.cluster == cluster && feed.place_after(&mut cursor, id.position));
+            if resumes { Ok(0) } else { count_holds(cursor.watched(), table) }
+        })?;
+        turn.spend(0);
+        counted?;
+        shared.streams.open.inc();
+        Ok(Self {
+            shared,
+            by,
+            cluster,
+            cursor,
+            step: Step::Read(None),
+            next_beat: Instant::now() + BEAT,
+            is_beat_due: true,
+            _places: (stream_place, place),
+        })
+    }
+
+    /// Waits for the next bytes to send. `None` after the event `end`.
+    pub(crate) async fn next_chunk(&mut self) -> Option<Vec<u8>> {
+        match &self.step {
+            Step::Closed => return None,
+            Step::SendState(state) => state.lock().stalled_since = None,
+            Step::Read(_) | Step::AwaitRoom => {}
+        }
+        let shutdown = self.shared.shutdown.clone();
+        let stopping = || Err(ErrorBody::new(ErrorCode::NoLeader, "this node is stopping: try another node").into());
+        let refused = match shutdown.run_until_cancelled(self.make_chunk()).await.unwrap_or_else(stopping) {
+            Ok(chunk) => return Some(chunk),
+            Err(refused) => refused,
+        };
+        // Half a state can't be taken back. A client drops an event that the end of the stream cuts off.
+        if matches!(std::mem::replace(&mut self.step, Step::Closed), Step::SendState(_)) {
+            return None;
+        }
+        let mut chunk = b"event: end\ndata: ".to_vec();
+        write_json(&mut chunk, &Refusal::from(refused));
+        chunk.extend(b"\n\n");
+        Some(chunk)
+    }
+
+    async fn make_chunk(&mut self) -> Result<Vec<u8>, Refused> {
+        let shared = Arc::clone(&self.shared);
+        let mut chunk = Vec::new();
+        while chunk.is_empty() {
+            self.until_there_is_work().await?;
+            let turn = shared.streams.pager.turn(&self.by).await;
+            let made = match &mut self.step {
+                Step::Read(room) => {
+                    let room = room.take();
+                    self.read(room, &mut chunk)
+                }
+                Step::SendState(_) => self.write_state(&mut chunk),
+                Step::AwaitRoom | Step::Closed => Ok(()),
+            };
+            turn.spend(chunk.len() as u64);
+            made?;
+        }
+        Ok(chunk)
+    }
+
+    /// Waits for an event, for room, or for the next beat. Fails if the node can't show that it is up to date.
+    async fn until_there_is_work(&mut self) -> Result<(), Refused> {
+        match &self.step {
+            Step::Read(_) if !self.is_beat_due => {
+                tokio::select! {
+                    () = self.cursor.readable() => {}
+                    () = sleep_until(self.next_beat) => {}
+                }
+            }
+            Step::AwaitRoom => {
+                let room = timeout(BEAT, self.shared.streams.room()).await.map_err(|_| overloaded())?;
+                self.step = Step::Read(Some(room));
+            }
+            Step::Read(_) | Step::SendState(_) | Step::Closed => {}
+        }
+        // After a snapshot was installed, the table may not be complete yet.
+        if Instant::now() >= self.next_beat || self.shared.node.read_now(|_| ()).is_err() {
+            self.shared.node.catch_up(READ_POINT_AGE_MAX, READ_TIME_MAX).await?;
+            (self.next_beat, self.is_beat_due) = (Instant::now() + BEAT, true);
+        }
+        Ok(())
+    }
+
+    /// Writes the next events. If the cursor can't go on, it begins a state instead.
+    fn read(&mut self, room: Option<OwnedSemaphorePermit>, chunk: &mut Vec<u8>) -> Result<(), Refused> {
+        let shared = Arc::clone(&self.shared);
+        let now = shared.node.cluster_time();
+        let (seen, time) = shared.node.with_feed(|table, feed| {
+            let target = target_of(self.cursor.watched());
+            table
+                .keys()
+                .judge(&self.by, Verb::Read, target, now)
+                .map_err(|denied| ErrorBody::denied(denied, target))?;
+            let seen = feed.read(&mut self.cursor, CHUNK_BYTES);
+            if seen.is_none() {
+                self.step = self.copy_state(table, feed, room)?;
+            }
+            Ok::<_, Refused>((seen, table.time()))
+        })??;
+        let Some(seen) = seen else {
+            if matches!(self.step, Step::SendState(_)) {
+                chunk.extend(b"event: state\ndata: {\"holds\":[");
+                self.write_state(chunk)?;
+            }
+            return Ok(());
+        };
+        let may_read = shared.readable_by(&self.by);
+        for event in seen {
+            let holder = HolderView::for_reader(&event.hold, time, &may_read);
+            chunk.extend([b"event: ", WatchedHold::event_of(event.change).as_bytes(), b"\ndata: "].concat());
+            write_json(chunk, &WatchedHold::new(event.lock.name(), &holder, Some(event.change)));
+            self.end_event(chunk, event.position);
+        }
+        if std::mem::take(&mut self.is_beat_due) {
+            // With this id, a client of a quiet lock can still resume after many events of other locks.
+            chunk.extend(b": alive");
+            self.end_event(chunk, self.cursor.position());
+        }
+        Ok(())
+    }
+
+    fn copy_state(&mut self, table: &Table, feed: &Feed, room: Option<OwnedSemaphorePermit>) -> Result<Step, Refusal> {
+        let watched = self.cursor.watched();
+        if room.is_none() && watched.holds(table).nth(SMALL_STATE_MAX).is_some() {
+            return Ok(Step::AwaitRoom);
+        }
+        let mut holds = VecDeque::with_capacity(count_holds(watched, table)?);
+        holds.extend(watched.holds(table).map(|(lock, hold)| (lock.clone(), hold.clone())));
+        feed.place_now(&mut self.cursor);
+        Ok(Step::SendState(self.shared.streams.keep(holds, table.time(), room)))
+    }
+
+    /// Writes the next part of the state, unless it was given up.
+    fn write_state(&mut self, chunk: &mut Vec<u8>) -> Result<(), Refused> {
+        if let Step::SendState(state) = &self.step {
+            let (state, may_read) = (&mut *state.lock(), self.shared.readable_by(&self.by));
+            let holds = state.holds.as_mut().ok_or_else(overloaded)?;
+            while let Some((lock, hold)) = holds.pop_front() {
+                let holder = HolderView::for_reader(&hold, state.time, &may_read);
+                write_json(chunk, &WatchedHold::new(lock.name(), &holder, None));
+                if !holds.is_empty() {
+                    chunk.push(b',');
+                    if chunk.len() >= CHUNK_BYTES {
+                        state.stalled_since = Some(Instant::now());
+                        return Ok(());
+                    }
+                }
+            }
+        }
+        chunk.extend(b"]}");
+        self.end_event(chunk, self.cursor.position());
+        (self.step, self.is_beat_due) = (Step::Read(None), false);
+        Ok(())
+    }
+
+    fn end_event(&self, chunk: &mut Vec<u8>, position: Position) {
+        write!(chunk, "\nid: {}\n\n", EventId::new(self.cluster, position)).expect("a vector takes all bytes");
+    }
+}
+
+impl<N> Drop for Watcher<N> {
+    fn drop(&mut self) {
+        self.shared.streams.open.dec();
+    }
+}
+
+fn overloaded() -> ErrorBody {
+    let message = "too many clients watch or wait at this node: try another node, or try later";
+    ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000)
+}
+
+fn target_of(watched: &Watched) -> Target<'_> {
+    match watched {
+        Watched::Name(name) => Target::Lock(name.as_str()),
+        Watched::Prefix(prefix) => Target::Prefix(prefix),
+    }
+}
+
+/// The number of holds in a state, unless that would be too large.
+fn count_holds(watched: &Watched, table: &Table) -> Result<usize, Refusal> {
+    let (mut count, mut bytes) = (0, 0);
+    for (_, hold) in watched.holds(table) {
+        (count, bytes) = (count + 1, bytes + hold.memory_bytes());
+        if count > WATCHED_MAX || bytes > WATCHED_BYTES_MAX {
+            return Err(NewerCode::InvalidPrefix.into());
+        }
+    }
+    Ok(count)
+}
+
+/// JSON has no line breaks outside of escapes, so users' text can't forge an event.
+fn write_json(chunk: &mut Vec<u8>, data: &impl Serialize) {
+    serde_json::to_writer(chunk, data).expect("the API's types have only strings as keys");
+}

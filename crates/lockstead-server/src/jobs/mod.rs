@@ -1,0 +1,4 @@
+//! Scheduled jobs.
+
+pub(crate) mod scheduled;
+pub mod timetable;

@@ -1,0 +1,5 @@
+//! Client connections of any protocol.
+
+pub(crate) mod activity;
+pub(crate) mod connections;
+pub(crate) mod socket;

@@ -1,0 +1,143 @@
+//! The one path of every command and script about keys: guess that they are free, evaluate, swap, and evaluate again on
+//! what the leader has found.
+//!
+//! Invariants:
+//! 1. After a change whose outcome is unknown, nothing is evaluated again: that could take the caller's own change for a
+//!    stranger's, and say no to a client that has the lock.
+//! 2. No client is told of a hold whose TTL may be over.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use lockstead_api::{ErrorCode, REQUEST_GRACE_MS, Refusal};
+use lockstead_core::swap::{Change, Step, Swap};
+use lockstead_core::{Caller, Op, Outcome, RequestId};
+use lockstead_raft::SubmitError;
+use tokio::time::{Instant, sleep};
+
+use super::draft::{Draft, Failure};
+use super::resp::Reply;
+use super::scripts::{Invocation, Scripts};
+use crate::http::response::{self, Asked, Refused};
+use crate::node::Locks;
+
+const ROUNDS_MAX: usize = 8;
+/// The pause before a swap is sent again.
+const PAUSE: Duration = Duration::from_millis(20);
+pub(super) const UNKNOWN: &str = "ERR outcome unknown";
+pub(super) const NO_LEADER: &str = "LOADING Lockstead has no leader";
+
+/// What is evaluated.
+pub(super) enum Work<'a> {
+    Command(&'a str, &'a [Vec<u8>]),
+    Script(&'a Scripts, Arc<Invocation>),
+}
+
+impl Work<'_> {
+    /// Its reply if the locks are as in `draft`, and the steps that make that true.
+    async fn evaluate(&self, draft: &Draft) -> (Reply, Vec<Step>) {
+        let evaluated = match self {
+            Self::Command(command, arguments) => {
+                let mut draft = draft.clone();
+                draft.run(command, arguments).map(|reply| (reply, draft))
+            }
+            Self::Script(scripts, invocation) => scripts.evaluate(invocation, draft).await,
+        };
+        let changed = evaluated.and_then(|(reply, changed)| Ok((reply, changed.steps()?)));
+        let (reply, steps) = changed.unwrap_or_else(|failure| (Reply::Error(failure), draft.looks()));
+        if let Self::Script(_, invocation) = self
+            && steps.iter().any(|step| matches!(step.change, Some(Change::Take(..))))
+        {
+            invocation.script.takes_locks.store(true, Ordering::Relaxed);
+        }
+        (reply, steps)
+    }
+
+    /// Whether it is a script like those that renew and release, as far as is known.
+    fn only_changes_held_locks(&self) -> bool {
+        matches!(self, Self::Script(_, invocation) if !invocation.script.takes_locks.load(Ordering::Relaxed))
+    }
+
+    /// Carries it out on the locks of `draft`.
+    pub(super) async fn decide(&self, node: &impl Locks, by: &Caller, mut draft: Draft) -> Result<Reply, Failure> {
+        for round in 0..ROUNDS_MAX {
+            let is_guess = round == 0 && draft.has_keys();
+            let (reply, steps) = if is_guess && self.only_changes_held_locks() {
+                (None, draft.looks())
+            } else {
+                let (reply, steps) = self.evaluate(&draft).await;
+                if !is_guess && steps.iter().all(|step| step.change.is_none()) {
+                    return Ok(reply);
+                }
+                (Some(reply), steps)
+            };
+            let swap = Swap { request_id: request_id()?, steps };
+            if !swap.is_possible() {
+                return Err("ERR the keys and values that are changed at once take more than 32 KiB".to_owned());
+            }
+            match send(node, by, &swap).await? {
+                Outcome::Swapped => {
+                    if let Some(reply) = reply {
+                        return Ok(reply);
+                    }
+                }
+                Outcome::Seen(found) => draft = draft.as_found(found),
+                Outcome::OtherKey => return Err("NOPERM the lock was taken with another key".to_owned()),
+                Outcome::LimitExceeded { .. } => return Err("OOM too many locks".to_owned()),
+                outcome => {
+                    let refused = response::body_of(Asked::about(""), lockstead_raft::Reply { outcome, waited_ms: 0 });
+                    return Err(refused.err().map_or_else(|| UNKNOWN.to_owned(), failure));
+                }
+            }
+        }
+        Err("TRYAGAIN the lock keeps changing".to_owned())
+    }
+}
+
+/// Sends a swap until it is answered.
+async fn send(node: &impl Locks, by: &Caller, swap: &Swap) -> Result<Outcome, Failure> {
+    let (begun, mut may_be_done) = (Instant::now(), false);
+    let ends = begun + Duration::from_millis(REQUEST_GRACE_MS);
+    loop {
+        let time_left = ends.saturating_duration_since(Instant::now());
+        match node.submit(by.clone(), Op::Swap(swap.clone()), time_left).await.map(|reply| reply.outcome) {
+            Ok(Outcome::Swapped) if shortest_ttl(swap).is_some_and(|ttl| begun.elapsed() >= ttl) => break,
+            Ok(outcome) if outcome == Outcome::Swapped || !may_be_done => return Ok(outcome),
+            Ok(_) => break,
+            Err(why) => may_be_done |= why == SubmitError::OutcomeUnknown && swap.writes(),
+        }
+        if Instant::now() + PAUSE >= ends {
+            return Err(if may_be_done { UNKNOWN } else { NO_LEADER }.to_owned());
+        }
+        sleep(PAUSE).await;
+    }
+    Err(UNKNOWN.to_owned())
+}
+
+fn shortest_ttl(swap: &Swap) -> Option<Duration> {
+    let ttl = |step: &Step| match step.change.as_ref()? {
+        Change::Take(ttl, _) | Change::Retime(ttl, _) => Some(Duration::from_millis(ttl.as_ms())),
+        Change::End => None,
+    };
+    swap.steps.iter().filter_map(ttl).min()
+}
+
+fn request_id() -> Result<RequestId, Failure> {
+    let mut bytes = [0; 16];
+    getrandom::fill(&mut bytes).map_err(|error| format!("ERR the node has no random numbers: {error}"))?;
+    RequestId::parse(&format!("{:032x}", u128::from_be_bytes(bytes))).map_err(|error| format!("ERR {error}"))
+}
+
+/// A refusal under the code that Redis has for it.
+pub(super) fn failure(refused: impl Into<Refused>) -> Failure {
+    let error = Refusal::from(refused.into()).body.error;
+    let code = match error.code {
+        ErrorCode::Unauthenticated => "NOAUTH",
+        ErrorCode::Forbidden => "NOPERM",
+        ErrorCode::Overloaded => "TRYAGAIN",
+        ErrorCode::NoLeader | ErrorCode::CatchingUp | ErrorCode::OutcomeUnknown => return NO_LEADER.to_owned(),
+        _ => "ERR",
+    };
+    format!("{code} {}", error.message)
+}
