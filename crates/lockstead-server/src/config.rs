@@ -6,7 +6,7 @@ use lockstead_core::Ttl;
 use lockstead_raft::Tls;
 use rustix::process::{Resource, getrlimit};
 
-use crate::metrics::requests::LogLines;
+use crate::metrics::LogLines;
 
 /// Half of the descriptors, but no more than this, are kept for the log, the peers and whatever else is opened.
 const DESCRIPTORS_KEPT_MAX: u64 = 128;

@@ -24,12 +24,14 @@ mod jobs;
 mod metrics;
 mod net;
 mod node;
+mod outcome;
 mod redis;
+mod refused;
 mod serve;
 
 pub use config::ServerConfig;
-pub use http::starting::serve_while_starting;
+pub use http::serve_while_starting;
 pub use jobs::timetable;
-pub use metrics::requests::LogLines;
+pub use metrics::LogLines;
 pub use node::{Admin, Locks, Node};
 pub use serve::{serve, serve_with_redis, spawn, spawn_with_redis};

@@ -5,12 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lockstead_api::{
-    ClusterAnswer, FinishUpgradeAnswer, MemberAnswer, MemberError, MemberRequest, MemberVitals, SnapshotAnswer,
-    UpgradeAnswer,
+    ClusterAnswer, FinishUpgradeAnswer, MemberAnswer, MemberError, MemberRequest, MemberVitals, REQUEST_GRACE_MS,
+    SnapshotAnswer, UpgradeAnswer,
 };
 use lockstead_core::{Caller, ClusterId, Keys, Level, Op, Table, Waits, WallTime};
 use lockstead_raft::{Feed, LeaderView, NotReady, Replica, Reply, SnapshotError, SubmitError, Undelivered, wall_time};
 use prometheus_client::registry::Registry;
+
+/// The time limit for a linearizable read.
+pub(crate) const READ_TIME_MAX: Duration = Duration::from_millis(REQUEST_GRACE_MS);
 
 /// What clients ask of a node.
 pub trait Locks: Clone + Send + Sync + 'static {
@@ -147,6 +150,20 @@ pub trait Admin: Clone + Send + Sync + 'static {
 pub trait Node: Locks + Admin {}
 
 impl<N: Locks + Admin> Node for N {}
+
+/// Why a node is not ready in one word, as programs read it.
+pub(crate) fn not_ready_reason(not_ready: &NotReady) -> &'static str {
+    match not_ready {
+        NotReady::NotJoined => "not_joined",
+        NotReady::NotVoter => "not_voter",
+        NotReady::Doubted(_) => "doubted",
+        NotReady::CatchingUp => "catching_up",
+        NotReady::Founding => "founding",
+        NotReady::NoLeader => "no_leader",
+        NotReady::Unproven => "unproven",
+        NotReady::CertificateExpired { .. } => "certificate_expired",
+    }
+}
 
 impl Locks for Arc<Replica> {
     fn submit(

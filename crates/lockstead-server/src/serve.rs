@@ -14,10 +14,10 @@ use tokio_util::task::TaskTracker;
 use tracing::{info, warn};
 
 use crate::config::ServerConfig;
-use crate::http::connection;
-use crate::http::service::HttpService;
-use crate::http::state::Shared;
-use crate::net::connections::{Connections, Member};
+use crate::gate::Gate;
+use crate::http::{HttpService, serve_connection};
+use crate::metrics::Metrics;
+use crate::net::{Connections, Member};
 use crate::node::Node;
 use crate::redis::Redis;
 
@@ -55,18 +55,22 @@ pub async fn serve_with_redis<N: Node>(
     shutdown: CancellationToken,
 ) -> io::Result<()> {
     let address = listener.local_addr()?;
-    let shared = Arc::new(Shared::new(node, config, address.ip().to_canonical().is_loopback(), shutdown.clone()));
+    let metrics = Arc::new(Metrics::new(&node, &config));
+    let gate = Arc::new(Gate::new(node.clone(), &config));
+    let connections = Arc::new(Connections::new(config.connections_max, metrics.connections.clone(), shutdown.clone()));
     let redis = match redis_listener {
         Some(listener) => {
             info!("listening for Redis clients on {}", listener.local_addr()?);
-            Some((listener, Arc::new(Redis::start(Arc::clone(&shared))?)))
+            let redis = Redis::start(node.clone(), config.clone(), Arc::clone(&gate), Arc::clone(&metrics))?;
+            Some((listener, Arc::new(redis)))
         }
         None => None,
     };
-    let (service, tracker) = (HttpService::new(Arc::clone(&shared)), TaskTracker::new());
+    let service = HttpService::new(node, config, gate, metrics, address.ip(), shutdown.clone());
+    let tracker = TaskTracker::new();
     info!("listening for clients on {address}");
-    let http = accept_all(listener, &shared.gate.connections, |stream, member| {
-        tracker.spawn(connection::run(stream, service.clone(), member));
+    let http = accept_all(listener, &connections, |stream, member| {
+        tracker.spawn(serve_connection(stream, service.clone(), member));
     });
     let redis = async {
         let Some((listener, redis)) = redis else { return };
@@ -74,7 +78,7 @@ pub async fn serve_with_redis<N: Node>(
             let redis = Arc::clone(&redis);
             tracker.spawn(async move { redis.run(stream, member).await });
         };
-        accept_all(listener, &shared.gate.connections, serve).await;
+        accept_all(listener, &connections, serve).await;
     };
     shutdown.run_until_cancelled(join(http, redis)).await;
     tracker.close();

@@ -1,42 +1,9 @@
 //! The log lines of what operators did, and of what keys did not allow.
 
-use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
-use std::time::Duration;
+use std::sync::{Arc, OnceLock};
 
-use lockstead_raft::Role;
-use tokio::time::Instant;
-
-/// The other end of a connection. The default is a stranger.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Sender {
-    pub(crate) address: Option<SocketAddr>,
-    /// Whom its certificate names.
-    pub(crate) role: Option<Role>,
-}
-
-/// Room for so many of something in each second.
-#[derive(Debug)]
-pub(crate) struct PerSecond {
-    max: u32,
-    /// When the second began, and how many came in it.
-    second: Mutex<(Instant, u32)>,
-}
-
-impl PerSecond {
-    pub(crate) fn new(max: u32) -> Self {
-        Self { max, second: Mutex::new((Instant::now(), 0)) }
-    }
-
-    pub(crate) fn has_room(&self) -> bool {
-        let mut second = self.second.lock().unwrap_or_else(PoisonError::into_inner);
-        if second.0.elapsed() >= Duration::from_secs(1) {
-            *second = (Instant::now(), 0);
-        }
-        second.1 = second.1.saturating_add(1);
-        second.1 <= self.max
-    }
-}
+use super::rate_limit::PerSecond;
+use crate::net::Sender;
 
 /// What an operator's call is about, once its body was read.
 #[derive(Clone, Debug, Default)]
@@ -60,7 +27,7 @@ pub(crate) struct AuditLine {
 }
 
 impl AuditLine {
-    pub(crate) fn new(by: String, sender: Sender, call: String, refusals: Arc<PerSecond>) -> Self {
+    pub(super) fn new(by: String, sender: Sender, call: String, refusals: Arc<PerSecond>) -> Self {
         Self { by, sender, call, object: Object::default(), status: None, refusals }
     }
 }

@@ -3,8 +3,9 @@
 //! A node without TLS knows nobody and refuses nobody. What is about single locks is judged where the lock is known: by
 //! the leader, with the decision, so that nothing is granted or renewed once a key was revoked.
 
-pub(crate) mod audit;
-pub(crate) mod waiting_room;
+mod audit;
+mod rate_limit;
+mod waiting_room;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,12 +14,15 @@ use lockstead_api::{ErrorBody, ErrorCode, key_hash};
 use lockstead_core::{Caller, Denied, KeyHash, Keys, Target, Verb};
 use lockstead_raft::Role;
 
+use self::audit::AuditLine;
+pub(crate) use self::audit::Object;
+use self::rate_limit::PerSecond;
+pub(crate) use self::waiting_room::Place;
+use self::waiting_room::WaitingRoom;
 use crate::config::{ServerConfig, waits_max};
-use crate::gate::audit::{AuditLine, PerSecond, Sender};
-use crate::gate::waiting_room::{Place, WaitingRoom};
-use crate::http::response::Refused;
-use crate::net::connections::Connections;
+use crate::net::Sender;
 use crate::node::Locks;
+use crate::refused::Refused;
 
 /// How long the leader may take to say whether a key is in force.
 const JUDGE_TIME_MAX: Duration = Duration::from_secs(5);
@@ -29,8 +33,7 @@ const REFUSALS_PER_SECOND: u32 = 10;
 
 /// The gate of a node.
 pub(crate) struct Gate<N> {
-    pub(crate) node: N,
-    pub(crate) connections: Arc<Connections>,
+    node: N,
     asks_for_keys: bool,
     waiting_room: Arc<WaitingRoom>,
     unknown_keys: PerSecond,
@@ -38,10 +41,9 @@ pub(crate) struct Gate<N> {
 }
 
 impl<N: Locks> Gate<N> {
-    pub(crate) fn new(node: N, config: &ServerConfig, connections: Connections) -> Self {
+    pub(crate) fn new(node: N, config: &ServerConfig) -> Self {
         Self {
             node,
-            connections: Arc::new(connections),
             asks_for_keys: config.tls.is_some(),
             waiting_room: Arc::new(WaitingRoom::new(waits_max(config.connections_max))),
             unknown_keys: PerSecond::new(UNKNOWN_KEYS_PER_SECOND),

@@ -9,7 +9,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Room for requests that wait, with one place for each of their locks. One key gets half of it at most, so that one program does not keep out all others.
 #[derive(Debug)]
-pub(crate) struct WaitingRoom {
+pub(super) struct WaitingRoom {
     places: Arc<Semaphore>,
     of_a_key_max: usize,
     /// How many places each key has taken.
@@ -25,12 +25,12 @@ pub(crate) struct Place {
 }
 
 impl WaitingRoom {
-    pub(crate) fn new(places: usize) -> Self {
+    pub(super) fn new(places: usize) -> Self {
         Self { places: Arc::new(Semaphore::new(places)), of_a_key_max: places.div_ceil(2), of_keys: Mutex::default() }
     }
 
     /// Places for a request with this key for so many locks, or what its sender is told. Nothing was changed then.
-    pub(crate) fn enter(self: &Arc<Self>, key: Option<KeyName>, locks: usize) -> Result<Place, ErrorBody> {
+    pub(super) fn enter(self: &Arc<Self>, key: Option<KeyName>, locks: usize) -> Result<Place, ErrorBody> {
         let full = |what| {
             let message = format!("too many {what} wait at this node: try another node, try later, or send wait_ms 0");
             ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000)

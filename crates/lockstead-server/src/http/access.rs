@@ -15,19 +15,20 @@ use lockstead_api::{BREAK_PATH, ErrorBody, ErrorCode, FORGET_JOB_PATH, RESET_JOB
 use lockstead_core::{Caller, Target, Verb};
 use lockstead_raft::Role;
 
-use crate::gate::audit::Sender;
-use crate::http::browser;
-use crate::http::leader_headers::CLUSTER;
-use crate::http::response::{Answer, Refused};
-use crate::http::state::Shared;
+use super::browser;
+use super::leader_headers::CLUSTER;
+use super::response::Answer;
+use super::state::Shared;
+use crate::net::Sender;
 use crate::node::Node;
+use crate::refused::Refused;
 
 /// An audit line shows so much of a path.
 const PATH_LETTERS_MAX: usize = 100;
 
 /// What a route needs of whoever calls it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Need {
+pub(super) enum Need {
     /// Nothing: whoever asks for this has no key.
     Nothing,
     /// Nothing, and a link on another site may lead here: a file of the web page, which holds no data.
@@ -46,10 +47,10 @@ pub(crate) enum Need {
 
 /// A call of the interface, and who may make it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Route {
+pub(super) struct Route {
     /// The pattern, as axum reads it.
-    pub(crate) path: &'static str,
-    pub(crate) need: Need,
+    pub(super) path: &'static str,
+    pub(super) need: Need,
 }
 
 impl Route {
@@ -62,10 +63,10 @@ impl Route {
 
 /// The pattern that a request matched, for metrics: an extension of its response. Never a path that a client made up.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Matched(pub(crate) &'static str);
+pub(super) struct Matched(pub(super) &'static str);
 
 /// Puts the checks of `route` in front of its handler.
-pub(crate) fn gated<N: Node>(
+pub(super) fn gated<N: Node>(
     shared: &Arc<Shared<N>>,
     route: Route,
     handler: MethodRouter<Arc<Shared<N>>>,
@@ -84,7 +85,7 @@ pub(crate) fn gated<N: Node>(
 }
 
 /// Refuses a request from a page of another site, or one that names another cluster (in hex digits of either case).
-pub(crate) fn check_meant_for_us<N: Node>(shared: &Shared<N>, request: &Request) -> Result<(), ErrorBody> {
+pub(super) fn check_meant_for_us<N: Node>(shared: &Shared<N>, request: &Request) -> Result<(), ErrorBody> {
     browser::refuse(request, shared.loopback_names.as_deref())?;
     let Some(meant) = request.headers().get(CLUSTER) else { return Ok(()) };
     let Some(mine) = shared.node.cluster_id() else { return Ok(()) };

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use crate::config::ServerConfig;
 
 /// Reads the body of a request that has no query, and checks its fields.
-pub(crate) async fn read<B: DeserializeOwned, T>(
+pub(super) async fn read<B: DeserializeOwned, T>(
     config: &ServerConfig,
     request: Request,
     check: impl FnOnce(B) -> Result<T, &'static str>,
@@ -21,7 +21,7 @@ pub(crate) async fn read<B: DeserializeOwned, T>(
 }
 
 /// Reads the body of a request as it is.
-pub(crate) async fn bytes_of(config: &ServerConfig, request: Request) -> Result<Bytes, ErrorBody> {
+pub(super) async fn bytes_of(config: &ServerConfig, request: Request) -> Result<Bytes, ErrorBody> {
     let body = request.into_body();
     let declared_bytes = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
     if declared_bytes > config.body_bytes_max {
@@ -37,7 +37,7 @@ pub(crate) async fn bytes_of(config: &ServerConfig, request: Request) -> Result<
 }
 
 /// Refuses any query: a field that stands there would be ignored otherwise.
-pub(crate) fn refuse_query(uri: &Uri) -> Result<(), ErrorBody> {
+pub(super) fn refuse_query(uri: &Uri) -> Result<(), ErrorBody> {
     let Some(query) = uri.query().filter(|query| !query.is_empty()) else { return Ok(()) };
     let field = query.split(['=', '&']).next().unwrap_or(query);
     let mut body = ErrorBody::new(ErrorCode::InvalidField, "this path takes no query");

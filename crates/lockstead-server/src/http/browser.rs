@@ -21,7 +21,7 @@ use lockstead_api::{ErrorBody, ErrorCode};
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
 /// Refuses a request that a page of another site may have caused. A node that listens on loopback only gives its names.
-pub(crate) fn refuse<B: HttpBody>(request: &Request<B>, names: Option<&[String]>) -> Result<(), ErrorBody> {
+pub(super) fn refuse<B: HttpBody>(request: &Request<B>, names: Option<&[String]>) -> Result<(), ErrorBody> {
     let headers = request.headers();
     if is_from_another_site(headers, host(headers, request.version())?) {
         return Err(ErrorBody::new(ErrorCode::CrossSite, "web pages of other sites may not call this node"));
@@ -31,7 +31,7 @@ pub(crate) fn refuse<B: HttpBody>(request: &Request<B>, names: Option<&[String]>
 }
 
 /// Refuses a request that calls a node on loopback by a stranger's name.
-pub(crate) fn refuse_other_names<B>(request: &Request<B>, names: Option<&[String]>) -> Result<(), ErrorBody> {
+pub(super) fn refuse_other_names<B>(request: &Request<B>, names: Option<&[String]>) -> Result<(), ErrorBody> {
     if let (Some(names), Some(host)) = (names, host(request.headers(), request.version())?)
         && !is_of_this_machine(host, names)
     {

@@ -20,11 +20,9 @@ use tokio::time::{Instant, Sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
+use super::service::HttpService;
 use crate::config::ServerConfig;
-use crate::http::service::HttpService;
-use crate::net::activity::Activity;
-use crate::net::connections::Member;
-use crate::net::socket;
+use crate::net::{Activity, Member, close_socket, open_socket};
 use crate::node::Node;
 
 /// The most of a head that is buffered, in bytes; past it hyper answers 431. A get with the longest name, every byte of
@@ -35,10 +33,10 @@ const LAST_WORDS: Duration = Duration::from_secs(1);
 
 /// Serves a connection to its end. The member's `close` ends it once no whole request is in flight. The shutdown, of which
 /// that is a child, gives the request in flight its grace period as well.
-pub(crate) async fn run<N: Node>(mut stream: TcpStream, service: HttpService<N>, member: Member) {
+pub(crate) async fn serve_connection<N: Node>(mut stream: TcpStream, service: HttpService<N>, member: Member) {
     {
         let (shared, (reader, writer)) = (Arc::clone(&service.shared), stream.split());
-        let Some((stream, client)) = socket::open(reader, writer.as_ref(), &shared.config, &member).await else {
+        let Some((stream, client)) = open_socket(reader, writer.as_ref(), &shared.config, &member).await else {
             return;
         };
         let answer = service_fn(|request| service.clone().answer(Arc::clone(&member.activity), client, request));
@@ -46,11 +44,11 @@ pub(crate) async fn run<N: Node>(mut stream: TcpStream, service: HttpService<N>,
         drive(&mut connection, &mut Clock::new(&shared.config, &member.activity), &member.close, &shared.shutdown)
             .await;
     }
-    socket::close(stream, &member).await;
+    close_socket(stream, &member).await;
 }
 
 /// hyper's timeout for heads is off (see above). `half_close` stays off: a client that closes while it waits is gone,
-/// and its request is dropped at once. hyper sees that only while it has no unread bytes, hence [`socket::Client`].
+/// and its request is dropped at once. hyper sees that only while it has no unread bytes, hence [`crate::net::Client`].
 /// `pipeline_flush` stays off: it holds back an answer while unread bytes are
 /// buffered, and hyper 1.12 then closes a connection whose body is broken or unwanted without having written the
 /// answer.

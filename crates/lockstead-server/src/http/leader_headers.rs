@@ -9,11 +9,11 @@ use lockstead_raft::LeaderView;
 use crate::node::Admin;
 
 const LEADER: HeaderName = HeaderName::from_static(lockstead_api::LEADER_HEADER);
-pub(crate) const CLUSTER: HeaderName = HeaderName::from_static(lockstead_api::CLUSTER_HEADER);
+pub(super) const CLUSTER: HeaderName = HeaderName::from_static(lockstead_api::CLUSTER_HEADER);
 
 /// The headers, made anew only when what they say has changed.
 #[derive(Debug, Default)]
-pub(crate) struct LeaderHeaders(Mutex<Made>);
+pub(super) struct LeaderHeaders(Mutex<Made>);
 
 #[derive(Debug, Default)]
 struct Made {
@@ -23,7 +23,7 @@ struct Made {
 
 impl LeaderHeaders {
     /// Adds what the node knows now.
-    pub(crate) fn add<N: Admin>(&self, node: &N, scheme: &str, headers: &mut HeaderMap) {
+    pub(super) fn add<N: Admin>(&self, node: &N, scheme: &str, headers: &mut HeaderMap) {
         let known = (node.leader(), node.cluster_id());
         let mut made = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if made.known != known {

@@ -1,15 +1,30 @@
-//! The HTTP server.
+//! The HTTP server: the API, Terraform's state locks and the web page. The handlers are in `routes`.
+//!
+//! A request takes this path:
+//! 1. `connection` drives hyper under the connection's timeouts, and `observed` tracks the phase that it is in.
+//! 2. `service` passes the request to the router that `router` has built. Afterwards it adds `leader_headers`, counts the
+//!    response and logs it.
+//! 3. `access` refuses web pages of other sites (`browser`), and asks the gate whether the caller may use the route.
+//! 4. The handler reads the `body`, asks the node, and makes its `response`.
+//!
+//! Handlers share one `state`. `pager` limits the CPU time of long responses, and `streams` sends server-sent events.
+//! `starting` stands in for all of this until the node has opened its data.
 
-pub(crate) mod access;
-pub(crate) mod body;
-pub(crate) mod browser;
-pub(crate) mod connection;
-pub(crate) mod leader_headers;
-pub(crate) mod pager;
-pub(crate) mod response;
-pub(crate) mod router;
-pub(crate) mod routes;
-pub(crate) mod service;
-pub(crate) mod starting;
-pub(crate) mod state;
-pub(crate) mod streams;
+mod access;
+mod body;
+mod browser;
+mod connection;
+mod leader_headers;
+mod observed;
+mod pager;
+mod response;
+mod router;
+mod routes;
+mod service;
+mod starting;
+mod state;
+mod streams;
+
+pub(crate) use connection::serve_connection;
+pub(crate) use service::HttpService;
+pub use starting::serve_while_starting;

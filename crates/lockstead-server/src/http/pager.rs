@@ -14,10 +14,10 @@ use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::{Mutex, MutexGuard, OwnedMutexGuard};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::http::response::Answer;
+use super::response::Answer;
 
 /// A page ends once its contents take this many bytes.
-pub(crate) const PAGE_BYTES: u64 = 256 << 10;
+pub(super) const PAGE_BYTES: u64 = 256 << 10;
 /// Even an empty page costs as much as this many bytes.
 const EMPTY_PAGE_BYTES: u64 = 2 << 10;
 /// The usual CPU time of a byte. A page that takes longer, because it has to search, costs as many bytes as fit its time.
@@ -26,7 +26,7 @@ const NANOS_PER_BYTE: u128 = 12;
 const BURST: Duration = Duration::from_millis(100);
 
 /// Decides when a node makes its next page.
-pub(crate) struct Pager {
+pub(super) struct Pager {
     /// The budget.
     time_per_byte: Duration,
     /// A client first queues with the others of its key.
@@ -36,7 +36,7 @@ pub(crate) struct Pager {
 }
 
 /// The right to make the next page, without an await. Dropping it spends nothing.
-pub(crate) struct Turn<'a> {
+pub(super) struct Turn<'a> {
     begun: Duration,
     time_per_byte: Duration,
     spent_until: MutexGuard<'a, Instant>,
@@ -44,13 +44,13 @@ pub(crate) struct Turn<'a> {
 }
 
 impl Pager {
-    pub(crate) fn new(bytes_per_second: u32) -> Self {
+    pub(super) fn new(bytes_per_second: u32) -> Self {
         let time_per_byte = Duration::from_secs(1) / bytes_per_second;
         Self { time_per_byte, queues: HashMap::new().into(), spent_until: Mutex::new(Instant::now()) }
     }
 
     /// Waits for its turn, but not for long, and then calls `make`.
-    pub(crate) async fn page(&self, by: &Caller, make: impl FnOnce() -> Answer) -> Answer {
+    pub(super) async fn page(&self, by: &Caller, make: impl FnOnce() -> Answer) -> Answer {
         let Ok(turn) = timeout(Duration::from_millis(REQUEST_GRACE_MS), self.turn(by)).await else {
             let message = "too many clients list locks at this node: try another node, or try later";
             return Err(ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000).into());
@@ -60,7 +60,7 @@ impl Pager {
         Ok(page)
     }
 
-    pub(crate) async fn turn(&self, by: &Caller) -> Turn<'_> {
+    pub(super) async fn turn(&self, by: &Caller) -> Turn<'_> {
         let queue = {
             let mut queues = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
             if !queues.contains_key(by) {
@@ -80,7 +80,7 @@ impl Pager {
 
 impl Turn<'_> {
     /// Ends the turn after a page of this size.
-    pub(crate) fn spend(mut self, bytes: u64) {
+    pub(super) fn spend(mut self, bytes: u64) {
         let searched = cpu_time().saturating_sub(self.begun).as_nanos() / NANOS_PER_BYTE;
         let cost =
             self.time_per_byte * u32::try_from(searched.max((EMPTY_PAGE_BYTES + bytes).into())).unwrap_or(u32::MAX);

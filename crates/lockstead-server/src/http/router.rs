@@ -12,10 +12,11 @@ use schemars::JsonSchema;
 use schemars::generate::{SchemaGenerator, SchemaSettings};
 use serde_json::{Map, Value, json};
 
-use crate::http::access::{Matched, Need, Route, check_meant_for_us, gated};
-use crate::http::response::{JSON, Refused};
-use crate::http::state::Shared;
+use super::access::{Matched, Need, Route, check_meant_for_us, gated};
+use super::response::JSON;
+use super::state::Shared;
 use crate::node::Node;
+use crate::refused::Refused;
 
 /// Where the description of all calls is.
 const DOCUMENT_PATH: &str = "/openapi.json";
@@ -38,7 +39,7 @@ const COMMON_ERRORS: [ErrorCode; 13] = [
 ];
 
 /// All calls, with what they say of themselves.
-pub(crate) struct Calls<N> {
+pub(super) struct Calls<N> {
     router: Router<Arc<Shared<N>>>,
     shared: Arc<Shared<N>>,
     patterns: Vec<&'static str>,
@@ -47,13 +48,13 @@ pub(crate) struct Calls<N> {
 }
 
 /// What the document says of one call.
-pub(crate) struct Operation<'a> {
+pub(super) struct Operation<'a> {
     said: &'a mut Value,
     schemas: &'a mut SchemaGenerator,
 }
 
 impl<N: Node> Calls<N> {
-    pub(crate) fn new(shared: Arc<Shared<N>>) -> Self {
+    pub(super) fn new(shared: Arc<Shared<N>>) -> Self {
         let settings = SchemaSettings::draft2020_12().with(|settings| {
             settings.definitions_path = "/components/schemas".into();
         });
@@ -68,7 +69,7 @@ impl<N: Node> Calls<N> {
 
     /// Adds a call, and what its caller needs. `route` has to answer this method.
     #[expect(clippy::needless_pass_by_value, reason = "callers name a constant")]
-    pub(crate) fn add(
+    pub(super) fn add(
         &mut self,
         need: Need,
         method: Method,
@@ -86,17 +87,17 @@ impl<N: Node> Calls<N> {
     }
 
     /// Adds a file of the web page. It is no call of the API.
-    pub(crate) fn add_file(&mut self, path: &'static str, route: MethodRouter<Arc<Shared<N>>>) {
+    pub(super) fn add_file(&mut self, path: &'static str, route: MethodRouter<Arc<Shared<N>>>) {
         self.mount(Route { path, need: Need::Link }, route);
     }
 
     /// Adds the route for Terraform, whose methods the document can't describe.
-    pub(crate) fn add_for_terraform(&mut self, path: &'static str, route: MethodRouter<Arc<Shared<N>>>) {
+    pub(super) fn add_for_terraform(&mut self, path: &'static str, route: MethodRouter<Arc<Shared<N>>>) {
         self.mount(Route { path, need: Need::Password }, route);
     }
 
     /// Adds the schema of a type to the document, and gives a reference to it.
-    pub(crate) fn schema_of<T: JsonSchema>(&mut self) -> Value {
+    pub(super) fn schema_of<T: JsonSchema>(&mut self) -> Value {
         json!(self.schemas.subschema_for::<T>())
     }
 
@@ -107,7 +108,7 @@ impl<N: Node> Calls<N> {
     }
 
     /// The router of all calls and of the document. Anything else gets 404 or 405, with or without a key.
-    pub(crate) fn finish(mut self) -> Router {
+    pub(super) fn finish(mut self) -> Router {
         let document = json!({
             "openapi": "3.1.0",
             "info": {
@@ -139,14 +140,14 @@ impl<N: Node> Calls<N> {
 
 impl Operation<'_> {
     /// Needs a parameter of the path, the query or the head.
-    pub(crate) fn needs_parameter(self, place: &str, name: &str, about: &str, schema: &Value) -> Self {
+    pub(super) fn needs_parameter(self, place: &str, name: &str, about: &str, schema: &Value) -> Self {
         let parameter = json!({"in": place, "name": name, "description": about, "required": true, "schema": schema});
         self.said["parameters"].as_array_mut().into_iter().for_each(|known| known.push(parameter.clone()));
         self
     }
 
     /// Takes a parameter that may be left out.
-    pub(crate) fn takes_parameter(self, place: &str, name: &str, about: &str, schema: &Value) -> Self {
+    pub(super) fn takes_parameter(self, place: &str, name: &str, about: &str, schema: &Value) -> Self {
         let operation = self.needs_parameter(place, name, about, schema);
         if let Some(parameter) = operation.said["parameters"].as_array_mut().and_then(|all| all.last_mut()) {
             parameter["required"] = json!(false);
@@ -155,7 +156,7 @@ impl Operation<'_> {
     }
 
     /// Takes a body of JSON, which may be left out if it may be empty.
-    pub(crate) fn takes<B: JsonSchema>(self, example: &Value) -> Self {
+    pub(super) fn takes<B: JsonSchema>(self, example: &Value) -> Self {
         let is_required = example.as_object().is_some_and(|fields| !fields.is_empty());
         let content = json!({"schema": self.schemas.subschema_for::<B>(), "example": example});
         self.said["requestBody"] = json!({"required": is_required, "content": {"application/json": content}});
@@ -163,31 +164,31 @@ impl Operation<'_> {
     }
 
     /// Answers 200 with a body of JSON.
-    pub(crate) fn answers<A: JsonSchema>(self, example: &Value) -> Self {
+    pub(super) fn answers<A: JsonSchema>(self, example: &Value) -> Self {
         let schema = json!(self.schemas.subschema_for::<A>());
         self.answers_as("application/json", &json!({"schema": schema, "example": example}))
     }
 
     /// Answers 200 with something else.
-    pub(crate) fn answers_as(self, media_type: &str, content: &Value) -> Self {
+    pub(super) fn answers_as(self, media_type: &str, content: &Value) -> Self {
         self.said["responses"]["200"] = json!({"description": "Done.", "content": {media_type: content}});
         self
     }
 
     /// Answers 503 as it answers 200.
-    pub(crate) fn answers_unready(self) {
+    pub(super) fn answers_unready(self) {
         let mut response = self.said["responses"]["200"].clone();
         response["description"] = json!("The node is not ready: see `reason`.");
         self.said["responses"]["503"] = response;
     }
 
     /// May be answered with these errors, and with those that any call may get.
-    pub(crate) fn fails_with(self, codes: &[ErrorCode]) {
+    pub(super) fn fails_with(self, codes: &[ErrorCode]) {
         self.may_fail_with(codes.iter().chain(&COMMON_ERRORS).map(|code| Refusal::from(*code)));
     }
 
     /// May be answered with these newer errors too.
-    pub(crate) fn also_fails_with(self, codes: &[NewerCode]) -> Self {
+    pub(super) fn also_fails_with(self, codes: &[NewerCode]) -> Self {
         self.may_fail_with(codes.iter().map(|code| Refusal::from(*code)))
     }
 

@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::future::{Future, poll_fn};
 use std::io;
+use std::net::IpAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
@@ -15,54 +16,53 @@ use axum::response::{IntoResponse, Response};
 use hyper::Request;
 use hyper::body::Incoming;
 use lockstead_raft::SubmitError;
+use tokio_util::sync::CancellationToken;
 use tower::Service;
 use tracing::debug;
 
-use crate::http::access::Matched;
-use crate::http::response::Refused;
-use crate::http::router::Calls;
-use crate::http::routes::{batch, cluster, health, jobs, keys, locks, members, terraform, ui, upgrade, watch};
-use crate::http::state::Shared;
-use crate::net::activity::Activity;
-use crate::net::socket::Client;
+use super::access::Matched;
+use super::state::Shared;
+use super::{observed, routes};
+use crate::config::ServerConfig;
+use crate::gate::Gate;
+use crate::metrics::Metrics;
+use crate::net::{Activity, Client};
 use crate::node::Node;
+use crate::refused::Refused;
 
 /// The router, and what each answer gets on top of it.
 #[derive(Clone)]
 pub(crate) struct HttpService<N> {
     router: Router,
-    pub(crate) shared: Arc<Shared<N>>,
+    pub(super) shared: Arc<Shared<N>>,
 }
 
 impl<N: Node> HttpService<N> {
-    pub(crate) fn new(shared: Arc<Shared<N>>) -> Self {
-        let mut calls = Calls::new(Arc::clone(&shared));
-        locks::add(&mut calls);
-        batch::add(&mut calls);
-        terraform::add(&mut calls);
-        watch::add(&mut calls);
-        jobs::add(&mut calls);
-        cluster::add(&mut calls);
-        members::add(&mut calls);
-        upgrade::add(&mut calls);
-        keys::add(&mut calls);
-        health::add(&mut calls);
-        ui::add(&mut calls);
-        Self { router: calls.finish(), shared }
+    /// `address` is the one that the server listens on.
+    pub(crate) fn new(
+        node: N,
+        config: ServerConfig,
+        gate: Arc<Gate<N>>,
+        metrics: Arc<Metrics>,
+        address: IpAddr,
+        shutdown: CancellationToken,
+    ) -> Self {
+        let shared = Arc::new(Shared::new(node, config, gate, metrics, address, shutdown));
+        Self { router: routes::router(Arc::clone(&shared)), shared }
     }
 
     /// Answers one request of the connection whose activity is given.
     ///
     /// # Errors
     /// The client has left: what would have changed something is not begun any more.
-    pub(crate) fn answer(
+    pub(super) fn answer(
         mut self,
         activity: Arc<Activity>,
         client: Client<'_>,
         request: Request<Incoming>,
     ) -> impl Future<Output = io::Result<Response>> {
         // Outside of the future, which would keep room for the request, and be copied with it.
-        let mut request = request.map(|body| activity.begin(body));
+        let mut request = request.map(|body| observed::request_body(body, &activity));
         request.extensions_mut().insert(client.sender);
         let started = tokio::time::Instant::now();
         let only_reads = request.method().is_safe();
@@ -74,7 +74,7 @@ impl<N: Node> HttpService<N> {
             };
             let route = response.extensions().get::<Matched>().map_or("unknown", |matched| matched.0);
             self.finish(route, started.elapsed(), &activity, &mut response);
-            Ok(response.map(|body| activity.end_with(body)))
+            Ok(response.map(|body| observed::response_body(body, activity)))
         }
     }
 
@@ -87,7 +87,7 @@ impl<N: Node> HttpService<N> {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             activity.leave_unread();
         }
-        self.shared.http_metrics.answered(route, status, took);
+        self.shared.metrics.requests.count_http(route, status, took);
         // Whatever the answer is, a client could fill the log with it. Failures are counted by code.
         debug!(target: "lockstead_server::service", route, status = status.as_u16(), ?took, "request answered");
     }

@@ -18,7 +18,8 @@ use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
-use crate::http::response;
+use super::response;
+use crate::node::not_ready_reason;
 
 const CONNECTIONS_MAX: usize = 256;
 const CONNECTION_TIME_MAX: Duration = Duration::from_secs(3);
@@ -56,7 +57,7 @@ fn respond(path: &str, why: &str) -> Response {
     let refusal = match path {
         "/livez" => return response::ok(&HealthAnswer { status: "live".to_owned(), reason: None, message: None }),
         "/readyz" => {
-            let (reason, message) = (Some(response::reason(&NotReady::NoLeader).to_owned()), Some(why.to_owned()));
+            let (reason, message) = (Some(not_ready_reason(&NotReady::NoLeader).to_owned()), Some(why.to_owned()));
             response::json(status, &HealthAnswer { status: "not_ready".to_owned(), reason, message })
         }
         _ => response::json(status, &ErrorBody::new(ErrorCode::NoLeader, why.to_owned())),

@@ -1,20 +1,24 @@
-//! What all requests share.
+//! The state that all HTTP handlers share.
 
-use lockstead_core::{Caller, LockKey};
-use prometheus_client::registry::Registry;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use lockstead_api::{ErrorBody, REQUEST_GRACE_MS};
+use lockstead_core::{Caller, LockKey, Op, Table, Target, Verb};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
+use super::leader_headers::LeaderHeaders;
+use super::pager::Pager;
+use super::response::{self, Answer};
+use super::streams::Streams;
 use crate::config::{ServerConfig, waits_max};
 use crate::gate::Gate;
-use crate::http::leader_headers::LeaderHeaders;
-use crate::http::pager::Pager;
-use crate::http::streams::limits::Streams;
-use crate::metrics::cluster::ClusterMetrics;
-use crate::metrics::jobs::JobMetrics;
-use crate::metrics::requests::HttpMetrics;
-use crate::net::connections::Connections;
-use crate::node::Node;
+use crate::metrics::Metrics;
+use crate::node::{Locks, READ_TIME_MAX};
+use crate::outcome::Asked;
+use crate::refused::Refused;
 
 /// The budget of lists and histories: about a tenth of a core.
 const LISTED_BYTES_PER_SECOND: u32 = 8_000_000;
@@ -22,53 +26,68 @@ const LISTED_BYTES_PER_SECOND: u32 = 8_000_000;
 /// waits behind them.
 const BATCHED_AT_ONCE: usize = 4_096;
 
-/// What handlers share.
-pub(crate) struct Shared<N> {
-    pub(crate) node: N,
-    pub(crate) config: ServerConfig,
-    pub(crate) registry: Registry,
-    pub(crate) http_metrics: HttpMetrics,
-    pub(crate) gate: Gate<N>,
+/// The state of the HTTP server.
+pub(super) struct Shared<N> {
+    pub(super) node: N,
+    pub(super) config: ServerConfig,
+    pub(super) gate: Arc<Gate<N>>,
+    pub(super) metrics: Arc<Metrics>,
     /// A permit for each operation of a batch that is being worked on.
-    pub(crate) batch_room: Semaphore,
-    pub(crate) pager: Pager,
-    pub(crate) streams: Streams,
+    pub(super) batch_room: Semaphore,
+    pub(super) pager: Pager,
+    pub(super) streams: Streams,
     /// Cancelled once the server stops.
-    pub(crate) shutdown: CancellationToken,
-    pub(crate) leader_headers: LeaderHeaders,
+    pub(super) shutdown: CancellationToken,
+    pub(super) leader_headers: LeaderHeaders,
     /// The names of this node, if it listens on loopback only.
-    pub(crate) loopback_names: Option<Vec<String>>,
+    pub(super) loopback_names: Option<Vec<String>>,
 }
 
-impl<N: Node> Shared<N> {
-    pub(crate) fn new(node: N, config: ServerConfig, on_loopback: bool, shutdown: CancellationToken) -> Self {
-        let mut registry = Registry::default();
-        let http_metrics = HttpMetrics::register(&mut registry);
-        let of_the_node = registry.sub_registry_with_prefix("lockstead");
-        node.register_metrics(of_the_node);
-        config.log_lines.register(of_the_node);
-        of_the_node.register_collector(Box::new(ClusterMetrics { node: node.clone(), tls: config.tls.clone() }));
-        of_the_node.register_collector(Box::new(JobMetrics::new(node.clone(), config.overdue_after)));
-        let streams = Streams::new(waits_max(config.connections_max), of_the_node);
-        let connections = Connections::new(config.connections_max, http_metrics.connections.clone(), shutdown.clone());
-        let loopback_names = on_loopback.then(|| config.names.clone());
+impl<N: Locks> Shared<N> {
+    pub(super) fn new(
+        node: N,
+        config: ServerConfig,
+        gate: Arc<Gate<N>>,
+        metrics: Arc<Metrics>,
+        address: IpAddr,
+        shutdown: CancellationToken,
+    ) -> Self {
         Self {
-            gate: Gate::new(node.clone(), &config, connections),
-            node,
-            config,
-            registry,
-            http_metrics,
             batch_room: Semaphore::new(BATCHED_AT_ONCE),
             pager: Pager::new(LISTED_BYTES_PER_SECOND),
-            streams,
-            shutdown,
+            streams: Streams::new(waits_max(config.connections_max)),
             leader_headers: LeaderHeaders::default(),
-            loopback_names,
+            loopback_names: address.to_canonical().is_loopback().then(|| config.names.clone()),
+            node,
+            config,
+            gate,
+            metrics,
+            shutdown,
         }
     }
 
-    /// Tells of each lock whether somebody may read it. It takes the table's lock for each question.
-    pub(crate) fn readable_by<'a>(&'a self, by: &'a Caller) -> impl Fn(&LockKey) -> bool + 'a {
+    /// Has the leader decide an operation that does not wait, and makes the response.
+    pub(super) async fn submit(&self, by: Caller, lock: LockKey, op: Op) -> Answer {
+        let time_left = Duration::from_millis(REQUEST_GRACE_MS);
+        // Nothing may be awaited between the node's reply and the response (invariant 1 of the crate).
+        response::decided(Asked::about(lock.name()), self.node.submit(by, op, time_left).await?)
+    }
+
+    /// Reads the table linearizably, if the caller may read `target`.
+    pub(super) async fn read_table<T: Send>(
+        &self,
+        by: &Caller,
+        target: Target<'_>,
+        show: impl FnOnce(&Table) -> T + Send,
+    ) -> Result<T, Refused> {
+        let judge_and_show =
+            |table: &Table| table.keys().judge(by, Verb::Read, target, self.node.cluster_time()).map(|_| show(table));
+        let shown = self.node.read(judge_and_show, READ_TIME_MAX).await?;
+        shown.map_err(|denied| ErrorBody::denied(denied, target).into())
+    }
+
+    /// A function that says whether the caller may read a lock. Each call of it takes the table's lock.
+    pub(super) fn readable_by<'a>(&'a self, by: &'a Caller) -> impl Fn(&LockKey) -> bool + 'a {
         let now = self.node.cluster_time();
         move |lock| self.node.with_keys(|keys| keys.readable_by(by, now)(lock))
     }

@@ -8,9 +8,9 @@ use lockstead_core::units::in_words;
 use lockstead_core::{Acquire, Caller, Op, Outcome, WallTime};
 use lockstead_raft::Undelivered;
 
-use crate::http::response::{Asked, Refused, Run};
-use crate::jobs::timetable::{Period, ScheduleError, Timetable, parse_time};
+use super::timetable::{Period, ScheduleError, Timetable, parse_time};
 use crate::node::Locks;
+use crate::refused::Refused;
 
 /// A request is decided anew for at most this many other zones, which the record has had while it waited.
 const OTHER_ZONES_MAX: usize = 8;
@@ -20,6 +20,14 @@ pub(crate) struct Scheduled {
     expression: String,
     zone: Option<String>,
     at: Option<String>,
+}
+
+/// The run that an acquire with a schedule has asked for.
+pub(crate) struct Run {
+    pub(crate) due: Due,
+    pub(crate) period: Period,
+    /// How long it had waited before it was decided for the last time.
+    pub(crate) waited_before_ms: u64,
 }
 
 impl Scheduled {
@@ -35,8 +43,7 @@ impl Scheduled {
         node: &'a impl Locks,
         by: Caller,
         acquire: Acquire,
-        asked: &mut Asked,
-    ) -> Result<Undelivered<'a>, Refused> {
+    ) -> Result<(Undelivered<'a>, Box<Run>), Refused> {
         let (mut due, period) = self.due(node.cluster_time())?;
         let mut waited_ms = 0;
         loop {
@@ -53,10 +60,7 @@ impl Scheduled {
                     waited_ms += reply.peek().waited_ms;
                     due.agreeing_zones.push(zone.clone());
                 }
-                _ => {
-                    asked.run = Some(Box::new(Run { due, period, waited_before_ms: waited_ms }));
-                    return Ok(reply);
-                }
+                _ => return Ok((reply, Box::new(Run { due, period, waited_before_ms: waited_ms }))),
             }
         }
     }

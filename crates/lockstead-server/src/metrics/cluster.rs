@@ -11,13 +11,12 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue, EncodeLab
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Unit;
 
-use crate::http::response::reason;
-use crate::node::Node;
+use crate::node::{Node, not_ready_reason};
 
 /// The gauges of what a node knows of itself and its cluster.
-pub(crate) struct ClusterMetrics<N> {
-    pub(crate) node: N,
-    pub(crate) tls: Option<Tls>,
+pub(super) struct ClusterMetrics<N> {
+    pub(super) node: N,
+    pub(super) tls: Option<Tls>,
 }
 
 impl<N> fmt::Debug for ClusterMetrics<N> {
@@ -50,7 +49,7 @@ struct Page<'a>(DescriptorEncoder<'a>);
 impl Page<'_> {
     fn readiness(&mut self, readiness: &Result<(), NotReady>) -> fmt::Result {
         self.gauge("ready", "1 if this node is ready, as /readyz says.", u64::from(readiness.is_ok()))?;
-        let why = readiness.as_ref().err().map(|not_ready| (reason(not_ready), 1_u64));
+        let why = readiness.as_ref().err().map(|not_ready| (not_ready_reason(not_ready), 1_u64));
         self.family("not_ready", "1, with the reason why this node is not ready.", "reason", why)
     }
 

@@ -21,7 +21,7 @@ const SEARCH_TIME_MAX: Duration = Duration::from_millis(100);
 /// All that decides when a job becomes overdue: its schedule, its last successful period, or else its first start.
 type Basis = (Schedule, Result<WallTime, WallTime>);
 
-pub(crate) struct JobMetrics<N> {
+pub(super) struct JobMetrics<N> {
     node: N,
     overdue_after: Option<Duration>,
     /// What the last scrape has worked out. Most records don't change between two.
@@ -29,7 +29,7 @@ pub(crate) struct JobMetrics<N> {
 }
 
 impl<N> JobMetrics<N> {
-    pub(crate) fn new(node: N, overdue_after: Option<Duration>) -> Self {
+    pub(super) fn new(node: N, overdue_after: Option<Duration>) -> Self {
         Self { node, overdue_after, overdue_at: Mutex::default() }
     }
 

@@ -1,5 +1,56 @@
-//! The metrics of a node.
+//! The metrics that `GET /metrics` shows, and their registry.
+//!
+//! `requests` counts the responses of both protocols, and `log_lines` the lines that the process could not log. `cluster`
+//! and `jobs` are gauges that are read from the node at each scrape. The metrics of Raft and of the store belong to
+//! `lockstead-raft`, and the node registers them here.
+//!
+//! To add a metric, put it into the file of its subject. A gauge that another folder sets is a field of [`Metrics`].
 
-pub(crate) mod cluster;
-pub(crate) mod jobs;
-pub(crate) mod requests;
+mod cluster;
+mod jobs;
+mod log_lines;
+mod requests;
+
+use prometheus_client::encoding::text::encode;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+
+use self::cluster::ClusterMetrics;
+use self::jobs::JobMetrics;
+pub use self::log_lines::LogLines;
+use self::requests::RequestMetrics;
+use crate::config::ServerConfig;
+use crate::node::Node;
+
+/// All metrics of a node.
+pub(crate) struct Metrics {
+    registry: Registry,
+    pub(crate) requests: RequestMetrics,
+    /// The open connections of both protocols.
+    pub(crate) connections: Gauge,
+    /// The open streams of events.
+    pub(crate) watchers: Gauge,
+}
+
+impl Metrics {
+    pub(crate) fn new(node: &impl Node, config: &ServerConfig) -> Self {
+        let (mut registry, connections, watchers) = (Registry::default(), Gauge::default(), Gauge::default());
+        let requests = RequestMetrics::register(&mut registry);
+        registry.register("lockstead_http_connections", "Open connections", connections.clone());
+        let prefixed = registry.sub_registry_with_prefix("lockstead");
+        node.register_metrics(prefixed);
+        config.log_lines.register(prefixed);
+        prefixed.register_collector(Box::new(ClusterMetrics { node: node.clone(), tls: config.tls.clone() }));
+        prefixed.register_collector(Box::new(JobMetrics::new(node.clone(), config.overdue_after)));
+        prefixed.register("watchers", "Open streams of watch", watchers.clone());
+        Self { registry, requests, connections, watchers }
+    }
+
+    /// The current values, in the `OpenMetrics` text format.
+    pub(crate) fn scrape(&self) -> String {
+        let mut text = String::new();
+        let written = encode(&mut text, &self.registry);
+        debug_assert!(written.is_ok(), "writing to a String cannot fail");
+        text
+    }
+}

@@ -6,7 +6,6 @@ use axum::http::StatusCode;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
-use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 
@@ -33,22 +32,24 @@ struct CommandLabels {
 
 /// The metrics of what clients ask.
 #[derive(Debug)]
-pub(crate) struct HttpMetrics {
-    requests: Family<RequestLabels, Counter>,
+pub(crate) struct RequestMetrics {
+    http_requests: Family<RequestLabels, Counter>,
     request_seconds: Family<RouteLabels, Histogram, fn() -> Histogram>,
     redis_commands: Family<CommandLabels, Counter>,
-    pub(crate) connections: Gauge,
 }
 
-impl HttpMetrics {
-    pub(crate) fn register(registry: &mut Registry) -> Self {
+impl RequestMetrics {
+    pub(super) fn register(registry: &mut Registry) -> Self {
         let metrics = Self {
-            requests: Family::default(),
+            http_requests: Family::default(),
             request_seconds: Family::new_with_constructor(|| Histogram::new(SECONDS_BUCKETS)),
             redis_commands: Family::default(),
-            connections: Gauge::default(),
         };
-        registry.register("lockstead_http_requests", "Responses, by route and status code", metrics.requests.clone());
+        registry.register(
+            "lockstead_http_requests",
+            "Responses, by route and status code",
+            metrics.http_requests.clone(),
+        );
         registry.register_with_unit(
             "lockstead_http_request",
             "Time from the request's headers to its response, waiting included, by route",
@@ -59,34 +60,16 @@ impl HttpMetrics {
         drop(metrics.redis_commands.get_or_create(&CommandLabels { command: "set".to_owned(), result: "unavailable" }));
         let text = "Replies to Redis clients, by command and result";
         registry.register("lockstead_redis_commands", text, metrics.redis_commands.clone());
-        registry.register("lockstead_http_connections", "Open connections", metrics.connections.clone());
         metrics
     }
 
-    pub(crate) fn answered(&self, route: &'static str, status: StatusCode, took: Duration) {
-        self.requests.get_or_create(&RequestLabels { route, code: status.as_u16() }).inc();
+    pub(crate) fn count_http(&self, route: &'static str, status: StatusCode, took: Duration) {
+        self.http_requests.get_or_create(&RequestLabels { route, code: status.as_u16() }).inc();
         self.request_seconds.get_or_create(&RouteLabels { route }).observe(took.as_secs_f64());
     }
 
     /// `command` is never one that a client made up.
-    pub(crate) fn answered_redis(&self, command: &str, result: &'static str) {
+    pub(crate) fn count_redis(&self, command: &str, result: &'static str) {
         self.redis_commands.get_or_create(&CommandLabels { command: command.to_owned(), result }).inc();
-    }
-}
-
-/// What becomes of the log lines of this process, which nobody waits for.
-#[derive(Clone, Debug, Default)]
-pub struct LogLines {
-    /// Lines that could not be written, or found no room to wait.
-    pub lost: Counter,
-    /// What waits to be written, in bytes.
-    pub waiting_bytes: Gauge,
-}
-
-impl LogLines {
-    pub(crate) fn register(&self, registry: &mut Registry) {
-        registry.register("log_lines_lost", "Log lines that could not be written", self.lost.clone());
-        let text = "Log lines that are not written yet, because nobody reads them";
-        registry.register_with_unit("log_lines_waiting", text, Unit::Bytes, self.waiting_bytes.clone());
     }
 }

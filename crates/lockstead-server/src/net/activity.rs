@@ -1,12 +1,8 @@
 //! The phase of a connection, which decides its deadline and whether it may be closed for another.
 
-use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use hyper::body::{Body, Bytes, Frame, Incoming, SizeHint};
 use tokio::time::Instant;
 
 use crate::config::ServerConfig;
@@ -34,17 +30,16 @@ const BUSY: u64 = 3;
 const SENDING: u64 = 4;
 
 impl Activity {
-    pub(crate) fn new(epoch: Instant) -> Self {
+    pub(super) fn new(epoch: Instant) -> Self {
         let activity =
             Self { epoch, phase_since: AtomicU64::new(0), cut: AtomicBool::new(false), unread: AtomicBool::new(false) };
         activity.enter(HEAD);
         activity
     }
 
-    /// A request has begun, with this body.
-    pub(crate) fn begin(self: &Arc<Self>, body: Incoming) -> ObservedBody {
-        self.enter(if body.is_end_stream() { BUSY } else { BODY });
-        ObservedBody { body, activity: Arc::clone(self) }
+    /// A request has begun, and its body has not arrived yet.
+    pub(crate) fn enter_body(&self) {
+        self.enter(BODY);
     }
 
     /// A whole request is being answered.
@@ -52,18 +47,14 @@ impl Activity {
         self.enter(BUSY);
     }
 
+    /// A stream has sent a chunk, which its client has yet to read.
+    pub(crate) fn enter_sending(&self) {
+        self.enter(SENDING);
+    }
+
     /// It has its answer.
     pub(crate) fn leave_request(&self) {
         self.enter(IDLE);
-    }
-
-    /// A request ends with this body: now if it is whole, else with the end of its stream.
-    pub(crate) fn end_with(self: Arc<Self>, body: axum::body::Body) -> axum::body::Body {
-        if body.size_hint().exact().is_none() {
-            return axum::body::Body::new(ObservedStream { body, activity: self });
-        }
-        self.enter(IDLE);
-        body
     }
 
     /// The answer leaves some of the request's body unread.
@@ -71,7 +62,7 @@ impl Activity {
         self.unread.store(true, Ordering::Relaxed);
     }
 
-    pub(crate) fn has_left_unread(&self) -> bool {
+    pub(super) fn has_left_unread(&self) -> bool {
         self.unread.load(Ordering::Relaxed)
     }
 
@@ -86,7 +77,7 @@ impl Activity {
     }
 
     /// Since when no whole request is in flight, in milliseconds since the epoch.
-    pub(crate) fn free_since_ms(&self) -> Option<u64> {
+    pub(super) fn free_since_ms(&self) -> Option<u64> {
         match self.phase() {
             (BUSY | SENDING, _) => None,
             (_, since_ms) => Some(since_ms),
@@ -98,7 +89,7 @@ impl Activity {
         matches!(self.phase().0, HEAD | BODY)
     }
 
-    pub(crate) fn received(&self) {
+    pub(super) fn received(&self) {
         if self.phase().0 == IDLE {
             self.enter(HEAD);
         }
@@ -122,56 +113,5 @@ impl Activity {
             IDLE | SENDING => Some(since + config.idle_timeout),
             _busy => None,
         }
-    }
-}
-
-/// A body that notes when its last byte was read.
-pub(crate) struct ObservedBody {
-    body: Incoming,
-    activity: Arc<Activity>,
-}
-
-impl Body for ObservedBody {
-    type Data = Bytes;
-    type Error = hyper::Error;
-
-    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<hyper::Result<Frame<Bytes>>>> {
-        let frame = ready!(Pin::new(&mut self.body).poll_frame(cx));
-        if frame.is_none() || self.body.is_end_stream() {
-            self.activity.enter(BUSY);
-        }
-        Poll::Ready(frame)
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
-    }
-}
-
-/// The body of a response that keeps its connection busy until it is dropped.
-struct ObservedStream {
-    body: axum::body::Body,
-    activity: Arc<Activity>,
-}
-
-impl Body for ObservedStream {
-    type Data = Bytes;
-    type Error = axum::Error;
-
-    /// hyper asks for the next frame only while its buffer has room.
-    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
-        let frame = Pin::new(&mut self.body).poll_frame(cx);
-        self.activity.enter(if frame.is_ready() { SENDING } else { BUSY });
-        frame
-    }
-}
-
-impl Drop for ObservedStream {
-    fn drop(&mut self) {
-        self.activity.enter(IDLE);
     }
 }

@@ -10,8 +10,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
+use super::activity::Activity;
 use crate::config::affordable;
-use crate::net::activity::Activity;
 
 /// While every connection has a request in flight: how often to look for one that is free.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(50);

@@ -1,5 +1,13 @@
-//! Client connections of any protocol.
+//! Client connections, whatever protocol they speak.
+//!
+//! [`Connections`] limits how many are open, and closes idle ones when new ones need their slots. Each has an [`Activity`],
+//! which records the phase that it is in. [`open_socket`] does the TLS handshake, and returns a [`Client`] that notices
+//! when the other side leaves.
 
-pub(crate) mod activity;
-pub(crate) mod connections;
-pub(crate) mod socket;
+mod activity;
+mod connections;
+mod socket;
+
+pub(crate) use activity::Activity;
+pub(crate) use connections::{Connections, Member};
+pub(crate) use socket::{Client, Sender, close_socket, open_socket};

@@ -2,11 +2,13 @@
 
 use std::future::{Future, poll_fn};
 use std::io;
+use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use lockstead_raft::Role;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::{Shutdown, shutdown as shut_down};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, Interest, ReadBuf};
@@ -16,10 +18,9 @@ use tokio::time::{Instant, timeout};
 use tokio_util::either::Either;
 use tracing::debug;
 
+use super::activity::Activity;
+use super::connections::Member;
 use crate::config::ServerConfig;
-use crate::gate::audit::Sender;
-use crate::net::activity::Activity;
-use crate::net::connections::Member;
 
 /// How long, and for how many bytes, a connection is read on after an answer that left its body unread: closing it at
 /// once would reset it, and the reset can overtake the answer (RFC 9112, section 9.6).
@@ -27,6 +28,14 @@ const LINGER: Duration = Duration::from_secs(1);
 const LINGER_BYTES_MAX: u64 = 16 * 1_024 * 1_024;
 /// For how long the kernel's word that a client is there counts. The end of a connection takes as long to travel.
 const KERNEL_ANSWER_LASTS: Duration = Duration::from_millis(1);
+
+/// The other end of a connection. The default is a stranger.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Sender {
+    pub(crate) address: Option<SocketAddr>,
+    /// Whom its certificate names.
+    pub(crate) role: Option<Role>,
+}
 
 /// The client at the other end of a connection.
 #[derive(Clone, Copy)]
@@ -126,7 +135,7 @@ impl AsyncWrite for Observed<'_> {
 }
 
 /// The stream of a new connection, after its TLS handshake if there is one. `None` if that fails.
-pub(crate) async fn open<'a>(
+pub(crate) async fn open_socket<'a>(
     reader: ReadHalf<'a>,
     socket: &'a TcpStream,
     config: &ServerConfig,
@@ -149,7 +158,7 @@ pub(crate) async fn open<'a>(
 }
 
 /// If a request was left unread, reads on for a while, so that its answer is not overtaken by a reset.
-pub(crate) async fn close(stream: TcpStream, member: &Member) {
+pub(crate) async fn close_socket(stream: TcpStream, member: &Member) {
     if member.activity.has_left_unread() {
         // Neither an error nor the end of the time changes anything: the socket is closed next.
         let _ended = timeout(LINGER, tokio::io::copy(&mut stream.take(LINGER_BYTES_MAX), &mut tokio::io::sink())).await;

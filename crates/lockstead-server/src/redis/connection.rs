@@ -18,9 +18,10 @@ use super::resp::{self, Parts, Reply};
 use super::scripts::Scripts;
 use super::session::{self, Session};
 use super::swap;
-use crate::http::state::Shared;
-use crate::net::connections::Member;
-use crate::net::socket::{self, Client};
+use crate::config::ServerConfig;
+use crate::gate::Gate;
+use crate::metrics::Metrics;
+use crate::net::{Client, Member, close_socket, open_socket};
 use crate::node::Node;
 
 /// Redis clients keep idle connections for ever. After this time the kernel finds out whether their hosts are still there.
@@ -30,13 +31,16 @@ const BUFFER_BYTES: usize = 4_096;
 
 /// What all Redis connections of a node share.
 pub(crate) struct Redis<N> {
-    shared: Arc<Shared<N>>,
+    node: N,
+    config: ServerConfig,
+    gate: Arc<Gate<N>>,
+    metrics: Arc<Metrics>,
     scripts: Scripts,
 }
 
 impl<N: Node> Redis<N> {
-    pub(crate) fn start(shared: Arc<Shared<N>>) -> io::Result<Self> {
-        Ok(Self { shared, scripts: Scripts::start()? })
+    pub(crate) fn start(node: N, config: ServerConfig, gate: Arc<Gate<N>>, metrics: Arc<Metrics>) -> io::Result<Self> {
+        Ok(Self { node, config, gate, metrics, scripts: Scripts::start()? })
     }
 
     /// Serves a connection to its end.
@@ -44,14 +48,13 @@ impl<N: Node> Redis<N> {
         let _gone = set_socket_keepalive(&stream, true).and_then(|()| set_tcp_keepidle(&stream, KEEPALIVE));
         {
             let (reader, writer) = stream.split();
-            let Some((stream, client)) = socket::open(reader, writer.as_ref(), &self.shared.config, &member).await
-            else {
+            let Some((stream, client)) = open_socket(reader, writer.as_ref(), &self.config, &member).await else {
                 return;
             };
             let ended = self.serve(stream, client, &member).await;
             tracing::debug!(?ended, "a Redis connection ended");
         }
-        socket::close(stream, &member).await;
+        close_socket(stream, &member).await;
     }
 
     async fn serve(
@@ -60,9 +63,9 @@ impl<N: Node> Redis<N> {
         client: Client<'_>,
         member: &Member,
     ) -> io::Result<()> {
-        let config = &self.shared.config;
+        let config = &self.config;
         let ttls = Ttls { max_ms: config.ttl_ms_max, default_ms: config.redis_default_ttl_ms };
-        let mut session = Session::new(&self.shared.gate, &self.scripts, ttls, client.sender);
+        let mut session = Session::new(&self.node, &self.gate, &self.scripts, ttls, client.sender);
         let (mut input, mut output) = (Vec::with_capacity(BUFFER_BYTES), Vec::new());
         let mut cut = pin!(async {
             member.close.cancelled().await;
@@ -114,7 +117,7 @@ impl<N: Node> Redis<N> {
         input: &mut Vec<u8>,
         is_admitted: bool,
     ) -> io::Result<Result<Parts, &'static str>> {
-        let mut ends = (!is_admitted).then(|| Instant::now() + self.shared.config.header_timeout);
+        let mut ends = (!is_admitted).then(|| Instant::now() + self.config.header_timeout);
         loop {
             match resp::parse(input) {
                 Ok(Some((parts, bytes))) => {
@@ -122,7 +125,7 @@ impl<N: Node> Redis<N> {
                     return Ok(Ok(parts));
                 }
                 Ok(None) if !input.is_empty() => {
-                    ends.get_or_insert(Instant::now() + self.shared.config.body_timeout);
+                    ends.get_or_insert(Instant::now() + self.config.body_timeout);
                 }
                 Ok(None) => {}
                 Err(why) => return Ok(Err(why)),
@@ -141,6 +144,6 @@ impl<N: Node> Redis<N> {
             Reply::Error(_) => "error",
             _ => "ok",
         };
-        self.shared.http_metrics.answered_redis(if session::is_known(command) { command } else { "unknown" }, result);
+        self.metrics.requests.count_redis(if session::is_known(command) { command } else { "unknown" }, result);
     }
 }

@@ -13,8 +13,8 @@ use super::resp::{Reply, Version};
 use super::scripts::{Invocation, Script, Scripts};
 use super::swap::{UNKNOWN, Work, failure};
 use crate::gate::Gate;
-use crate::gate::audit::Sender;
-use crate::node::Node;
+use crate::net::Sender;
+use crate::node::{Node, READ_TIME_MAX};
 
 /// The version of Redis whose commands these are.
 const REDIS_VERSION: &str = "7.0.0";
@@ -35,6 +35,7 @@ const OTHER_COMMANDS: [&str; 14] = [
 
 /// What a connection has been told.
 pub(super) struct Session<'a, N> {
+    node: &'a N,
     gate: &'a Gate<N>,
     scripts: &'a Scripts,
     ttls: Ttls,
@@ -53,8 +54,9 @@ pub(super) fn is_known(command: &str) -> bool {
 }
 
 impl<'a, N: Node> Session<'a, N> {
-    pub(super) fn new(gate: &'a Gate<N>, scripts: &'a Scripts, ttls: Ttls, sender: Sender) -> Self {
+    pub(super) fn new(node: &'a N, gate: &'a Gate<N>, scripts: &'a Scripts, ttls: Ttls, sender: Sender) -> Self {
         Self {
+            node,
             gate,
             scripts,
             ttls,
@@ -209,7 +211,7 @@ impl<'a, N: Node> Session<'a, N> {
     }
 
     async fn decide(&self, by: &Caller, database: u8, keys: &[Vec<u8>], work: Work<'_>) -> Result<Reply, Failure> {
-        work.decide(&self.gate.node, by, Draft::new(database, keys, self.ttls)?).await
+        work.decide(self.node, by, Draft::new(database, keys, self.ttls)?).await
     }
 
     async fn eval(&self, by: &Caller, script: Arc<Script>, count: &[u8], rest: &[Vec<u8>]) -> Result<Reply, Failure> {
@@ -241,7 +243,7 @@ impl<'a, N: Node> Session<'a, N> {
         let (prefix, mut keys) = (prefix_of(self.database) + pattern::literal_start(pattern), Vec::new());
         self.gate.check(by, Verb::Read, Target::Prefix(&prefix)).await.map_err(failure)?;
         let mut pages = self.pages(&prefix).await?;
-        while let Some(names) = pages.next(&self.gate.node).await? {
+        while let Some(names) = pages.next(self.node).await? {
             for key in names.iter().filter_map(|name| key_in(self.database, name)) {
                 keys.extend(pattern::matches(pattern, key.as_bytes()).then(|| Reply::bulk(key)));
                 tokio::task::yield_now().await;
@@ -262,7 +264,7 @@ impl<'a, N: Node> Session<'a, N> {
         let (mut pages, mut last_refusal) = (self.pages(&prefix).await?, None);
         // From here on some keys may be gone.
         let unknown = |_| UNKNOWN.to_owned();
-        while let Some(names) = pages.next(&self.gate.node).await.map_err(unknown)? {
+        while let Some(names) = pages.next(self.node).await.map_err(unknown)? {
             for name in names.into_iter().filter(|name| is_of_all || key_in(self.database, name).is_some()) {
                 let key = [name.into_bytes()];
                 match self.decide(by, 0, &key, Work::Command("del", &key)).await {
@@ -278,7 +280,7 @@ impl<'a, N: Node> Session<'a, N> {
     }
 
     async fn pages<'p>(&self, prefix: &'p str) -> Result<Pages<'p>, Failure> {
-        self.gate.node.read(|_| (), crate::http::routes::locks::READ_TIME_MAX).await.map_err(failure)?;
+        self.node.read(|_| (), READ_TIME_MAX).await.map_err(failure)?;
         Ok(Pages { prefix, after: Some(String::new()) })
     }
 }

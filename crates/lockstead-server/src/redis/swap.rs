@@ -19,8 +19,9 @@ use tokio::time::{Instant, sleep};
 use super::draft::{Draft, Failure};
 use super::resp::Reply;
 use super::scripts::{Invocation, Scripts};
-use crate::http::response::{self, Asked, Refused};
 use crate::node::Locks;
+use crate::outcome::{Asked, body_of};
+use crate::refused::Refused;
 
 const ROUNDS_MAX: usize = 8;
 /// The pause before a swap is sent again.
@@ -86,7 +87,7 @@ impl Work<'_> {
                 Outcome::OtherKey => return Err("NOPERM the lock was taken with another key".to_owned()),
                 Outcome::LimitExceeded { .. } => return Err("OOM too many locks".to_owned()),
                 outcome => {
-                    let refused = response::body_of(Asked::about(""), lockstead_raft::Reply { outcome, waited_ms: 0 });
+                    let refused = body_of(Asked::about(""), lockstead_raft::Reply { outcome, waited_ms: 0 });
                     return Err(refused.err().map_or_else(|| UNKNOWN.to_owned(), failure));
                 }
             }

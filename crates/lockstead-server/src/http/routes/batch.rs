@@ -21,15 +21,17 @@ use tokio::sync::SemaphorePermit;
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, timeout_at};
 
-use crate::gate::audit::Sender;
+use super::locks::{TOKEN, check_acquire};
 use crate::http::access::Need;
 use crate::http::body::read;
-use crate::http::response::{self, Answer, Asked, Refused};
+use crate::http::response::{self, Answer};
 use crate::http::router::Calls;
-use crate::http::routes::locks::{TOKEN, check_acquire};
 use crate::http::state::Shared;
-use crate::jobs::scheduled::Scheduled;
+use crate::jobs::Scheduled;
+use crate::net::Sender;
 use crate::node::Node;
+use crate::outcome::{Asked, body_of};
+use crate::refused::Refused;
 
 /// A response that has so many bytes takes no further list of holders.
 const RESPONSE_FULL_BYTES: usize = 256 * 1_024;
@@ -40,7 +42,7 @@ enum Checked {
     Scheduled(Box<Scheduled>, Acquire),
 }
 
-pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
+pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
     let about = "Acquire without a wait, renew or release up to 256 locks in one request. Each operation has its own answer. It is no transaction, and the operations are decided in any order.";
     calls
         .add(Need::Key, Method::POST, BATCH_PATH, about, post(batch::<N>))
@@ -80,13 +82,13 @@ async fn batch<N: Node>(
     for (number, (route, decided)) in decided.into_iter().enumerate() {
         let (status, answer) = match decided.and_then(|(asked, reply)| deliver(asked, reply, body.len())) {
             Ok(answer) => (StatusCode::OK, answer),
-            Err(refused) => refused.to_parts(),
+            Err(refused) => response::error_parts(&refused.into()),
         };
         let comma = if number == 0 { "" } else { "," };
         let _infallible = write!(body, r#"{comma}{{"status":{},"body":"#, status.as_str());
         body.extend_from_slice(&answer);
         body.push(b'}');
-        shared.http_metrics.answered(route, status, took);
+        shared.metrics.requests.count_http(route, status, took);
         if status == StatusCode::FORBIDDEN {
             shared.gate.log_forbidden(&by, sender, format!("POST {route}"));
         }
@@ -122,7 +124,12 @@ async fn decide<'a, N: Node>(
     };
     let reply = match checked {
         Checked::Plain(op) => shared.node.submit_undelivered(by.clone(), op, time_left).await.map_err(Refused::from),
-        Checked::Scheduled(run, acquire) => Box::pin(run.acquire(&shared.node, by.clone(), acquire, &mut asked)).await,
+        Checked::Scheduled(scheduled, acquire) => {
+            Box::pin(scheduled.acquire(&shared.node, by.clone(), acquire)).await.map(|(reply, run)| {
+                asked.run = Some(run);
+                reply
+            })
+        }
     };
     (route, reply.map(|reply| (asked, reply)))
 }
@@ -156,5 +163,5 @@ fn deliver(asked: Asked, reply: Undelivered<'_>, response_bytes: usize) -> Resul
         let message = "the response has no room left for the holders of this lock: send this acquire alone";
         return Err(ErrorBody::new(ErrorCode::TooLarge, message).into());
     }
-    response::body_of(asked, reply.deliver()?)
+    body_of(asked, reply.deliver()?)
 }

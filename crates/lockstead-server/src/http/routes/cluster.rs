@@ -18,11 +18,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use super::members::with_etag;
 use crate::http::access::Need;
 use crate::http::body::{read, refuse_query};
 use crate::http::response::{self, Answer};
 use crate::http::router::Calls;
-use crate::http::routes::members::with_etag;
 use crate::http::state::Shared;
 use crate::node::{Admin, Node};
 
@@ -31,7 +31,7 @@ const OCTETS: &str = "application/octet-stream";
 const SNAPSHOT_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// The calls of this file.
-pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
+pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
     let member = json!({
         "id": 1, "role": "leader", "api": "10.0.0.1:7401", "peer": "10.0.0.1:7501", "incarnation": "6c9d01f2a3b4c5d6",
         "version": ANNOUNCED_VERSION, "starts": 1, "reachable": true, "last_contact_ms": 0, "matched": 40, "lag": 0,
@@ -77,7 +77,7 @@ pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(inline)]
-pub(crate) struct Nothing {}
+pub(super) struct Nothing {}
 
 /// The cluster as the answering node sees it.
 // `ClusterAnswer` is a released type and can't gain fields.

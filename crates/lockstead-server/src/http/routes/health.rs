@@ -8,19 +8,18 @@ use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use lockstead_api::HealthAnswer;
-use prometheus_client::encoding::text::encode;
 use serde_json::json;
 
 use crate::http::access::Need;
 use crate::http::response;
 use crate::http::router::Calls;
 use crate::http::state::Shared;
-use crate::node::{Admin, Node};
+use crate::node::{Admin, Node, not_ready_reason};
 
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// The calls of this file.
-pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
+pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
     calls
         .add(Need::Nothing, Method::GET, "/livez", "Say whether the process answers, nothing more.", get(livez))
         .answers::<HealthAnswer>(&json!({"status": "live"}))
@@ -43,7 +42,7 @@ async fn livez() -> Response {
 
 async fn readyz<N: Admin>(State(shared): State<Arc<Shared<N>>>) -> Response {
     let Err(not_ready) = shared.node.readiness() else { return response::ok(&health("ready")) };
-    let (reason, message) = (response::reason(&not_ready).to_owned(), not_ready.to_string());
+    let (reason, message) = (not_ready_reason(&not_ready).to_owned(), not_ready.to_string());
     let health = HealthAnswer { reason: Some(reason), message: Some(message), ..health("not_ready") };
     ([(RETRY_AFTER, "1")], response::json(StatusCode::SERVICE_UNAVAILABLE, &health)).into_response()
 }
@@ -53,8 +52,5 @@ fn health(status: &str) -> HealthAnswer {
 }
 
 async fn metrics<N: Admin>(State(shared): State<Arc<Shared<N>>>) -> Response {
-    let mut text = String::new();
-    let written = encode(&mut text, &shared.registry);
-    debug_assert!(written.is_ok(), "writing to a String cannot fail");
-    ([(CONTENT_TYPE, OPENMETRICS)], text).into_response()
+    ([(CONTENT_TYPE, OPENMETRICS)], shared.metrics.scrape()).into_response()
 }

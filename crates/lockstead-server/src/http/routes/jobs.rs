@@ -15,12 +15,11 @@ use lockstead_core::jobs::{Job, JobAction};
 use lockstead_core::{Caller, Op, Table, Target};
 use serde_json::json;
 
-use crate::gate::audit::Object;
+use crate::gate::Object;
 use crate::http::access::Need;
 use crate::http::body::read;
 use crate::http::response::{self, Answer};
 use crate::http::router::Calls;
-use crate::http::routes::locks::{read_table, submit};
 use crate::http::state::Shared;
 use crate::jobs::timetable::Timetable;
 use crate::node::{Locks, Node};
@@ -29,7 +28,7 @@ use crate::node::{Locks, Node};
 const PAGE_JOBS_MAX: usize = 128;
 
 /// The calls of this file.
-pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
+pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
     let run = json!({
         "fence": 42, "period": "2026-11-29T02:00:00.000Z", "started_at": "2026-11-29T02:00:01.007Z",
         "duration_ms": 754_000, "host": "web-3",
@@ -87,7 +86,7 @@ pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
 async fn show<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
     let JobQuery { lock, overdue_after, .. } = JobQuery::parse(request.uri().query().unwrap_or_default())?;
     let copy = |table: &Table| table.jobs().get(&lock).map(|job| (job.clone(), table.is_running(job)));
-    let found = read_table(&shared, &by, Target::Lock(lock.name()), copy).await?;
+    let found = shared.read_table(&by, Target::Lock(lock.name()), copy).await?;
     let (job, is_running) = found.ok_or_else(|| Refusal::from(NewerCode::UnknownJob))?;
     Ok(response::ok(&shown(&shared, &job, is_running, overdue_after)))
 }
@@ -95,7 +94,7 @@ async fn show<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
 /// A page is copied first, so that no change of a lock waits for the searches and the encoding.
 async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
     let JobsQuery { page: query, overdue_after, .. } = JobsQuery::parse(request.uri().query().unwrap_or_default())?;
-    read_table(&shared, &by, Target::Prefix(&query.prefix), |_| ()).await?;
+    shared.read_table(&by, Target::Prefix(&query.prefix), |_| ()).await?;
     let make = || {
         let limit = query.limit.min(PAGE_JOBS_MAX);
         let copied: Vec<_> = shared.node.read_now(|table| {
@@ -124,5 +123,5 @@ async fn change<N: Locks>(
 ) -> Answer {
     let change = read(&shared.config, request, |body: ChangeJobBody| body.check(action)).await?;
     object.set(format!("job {:?} with fence {}", change.lock.name(), change.fence.0));
-    submit(&shared, by.0, change.lock.clone(), Op::Job(change)).await
+    shared.submit(by.0, change.lock.clone(), Op::Job(change)).await
 }

@@ -14,17 +14,17 @@ use lockstead_core::{Caller, Denied, KeyAction, KeyChange, KeyName, Op, Target};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use crate::gate::audit::Object;
+use crate::gate::Object;
 use crate::http::access::Need;
 use crate::http::body::{read, refuse_query};
-use crate::http::response::{self, Answer, Asked};
+use crate::http::response::{self, Answer};
 use crate::http::router::Calls;
-use crate::http::routes::locks::READ_TIME_MAX;
 use crate::http::state::Shared;
-use crate::node::{Locks, Node};
+use crate::node::{Locks, Node, READ_TIME_MAX};
+use crate::outcome::Asked;
 
 /// The calls of this file.
-pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
+pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
     let sha256 = "5f70bf18a086007016e948b04aed3b82103a36bea41755b6cddfaf10ace3c6ef";
     let key = json!({"key": "billing-worker"});
     let about = "Say which API key the caller has, and what it allows. It needs no leader, unless the key is new.";

@@ -19,22 +19,21 @@ use lockstead_core::{
 };
 use serde_json::json;
 
-use crate::gate::audit::Object;
+use crate::gate::Object;
 use crate::http::access::Need;
 use crate::http::body::read;
 use crate::http::pager::PAGE_BYTES;
-use crate::http::response::{self, Answer, Asked, Refused};
+use crate::http::response::{self, Answer};
 use crate::http::router::Calls;
 use crate::http::state::Shared;
-use crate::jobs::scheduled::Scheduled;
-use crate::node::{Locks, Node};
+use crate::jobs::Scheduled;
+use crate::node::{Locks, Node, READ_TIME_MAX};
+use crate::outcome::Asked;
 
-pub(crate) const TOKEN: &str = "5b0c3f2a9d184e6fb7c05d21e8a94c63";
-/// The time limit for list, check and waiting.
-pub(crate) const READ_TIME_MAX: Duration = Duration::from_millis(REQUEST_GRACE_MS);
+pub(super) const TOKEN: &str = "5b0c3f2a9d184e6fb7c05d21e8a94c63";
 
 /// The calls of this file.
-pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
+pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
     let about = "Take a lock: alone, shared, as a semaphore, or several at once. It stays yours until you release it, or until its TTL runs out without a renewal.";
     calls
         .add(Need::Key, Method::POST, ACQUIRE_PATH, about, post(acquire::<N>))
@@ -172,7 +171,9 @@ async fn acquire<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<C
         _ => Some(shared.gate.wait(&by, acquire.terms().locks().count())?),
     };
     let reply = if let Some(scheduled) = scheduled {
-        Box::pin(scheduled.acquire(&shared.node, by.0, acquire, &mut asked)).await?.deliver()?
+        let (reply, run) = Box::pin(scheduled.acquire(&shared.node, by.0, acquire)).await?;
+        asked.run = Some(run);
+        reply.deliver()?
     } else {
         let time_left = Duration::from_millis(acquire.wait_ms + REQUEST_GRACE_MS);
         shared.node.submit(by.0, Op::Acquire(acquire), time_left).await?
@@ -182,7 +183,7 @@ async fn acquire<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<C
 }
 
 /// Checks an acquire, and keeps what the leader is not sent.
-pub(crate) fn check_acquire(
+pub(super) fn check_acquire(
     body: AcquireRequest,
     ttl_ms_max: u64,
 ) -> Result<(Asked, Option<Box<Scheduled>>, Acquire), &'static str> {
@@ -191,19 +192,19 @@ pub(crate) fn check_acquire(
 
 async fn release<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
     let release = read(&shared.config, request, ReleaseRequest::check).await?;
-    submit(&shared, by.0, release.lock.clone(), Op::Release(release)).await
+    shared.submit(by.0, release.lock.clone(), Op::Release(release)).await
 }
 
 async fn renew<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
     let ttl_ms_max = shared.config.ttl_ms_max;
     let renew = read(&shared.config, request, |body: RenewBody| body.check(ttl_ms_max)).await?;
-    submit(&shared, by.0, renew.lock.clone(), Op::Renew(renew)).await
+    shared.submit(by.0, renew.lock.clone(), Op::Renew(renew)).await
 }
 
 async fn get<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
     let query = GetQuery::parse(request.uri().query().unwrap_or_default())?;
     match query.consistency {
-        Consistency::Linearizable => submit(&shared, by.0, query.lock(), Op::Get(Get { lock: query.lock() })).await,
+        Consistency::Linearizable => shared.submit(by.0, query.lock(), Op::Get(Get { lock: query.lock() })).await,
         Consistency::Stale => get_stale(&shared.node, &by, &query),
     }
 }
@@ -219,26 +220,13 @@ async fn break_hold<N: Locks>(
     let (name, fence, reason) = (breaking.lock.name(), breaking.fence.0, breaking.reason.as_str());
     let holder = if breaking.holder_is_dead { " (its holder is said to be dead)" } else { "" };
     object.set(format!("lock {name:?} with fence {fence}{holder}: {reason:?}"));
-    submit(&shared, by.0, breaking.lock.clone(), Op::Break(breaking)).await
-}
-
-/// What somebody may see of the table, as it is at some moment after the request.
-pub(crate) async fn read_table<N: Locks, T: Send>(
-    shared: &Shared<N>,
-    by: &Caller,
-    target: Target<'_>,
-    show: impl FnOnce(&Table) -> T + Send,
-) -> Result<T, Refused> {
-    let judge_and_show =
-        |table: &Table| table.keys().judge(by, Verb::Read, target, shared.node.cluster_time()).map(|_| show(table));
-    let shown = shared.node.read(judge_and_show, READ_TIME_MAX).await?;
-    shown.map_err(|denied| ErrorBody::denied(denied, target).into())
+    shared.submit(by.0, breaking.lock.clone(), Op::Break(breaking)).await
 }
 
 /// A page is copied first and encoded afterwards, so that no change of a lock waits for the encoding.
 async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
     let query = ListQuery::parse(request.uri().query().unwrap_or_default())?;
-    read_table(&shared, &by, Target::Prefix(&query.prefix), |_| ()).await?;
+    shared.read_table(&by, Target::Prefix(&query.prefix), |_| ()).await?;
     let make = || {
         let (page, has_more) = shared
             .node
@@ -271,7 +259,7 @@ async fn check<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Cal
     let is_held = |table: &Table| {
         table.holders(&lock).and_then(|holders| holders.get(fence)).is_some_and(|hold| hold.cooldown.is_none())
     };
-    let current = read_table(&shared, &by, Target::Lock(lock.name()), is_held).await?;
+    let current = shared.read_table(&by, Target::Lock(lock.name()), is_held).await?;
     Ok(response::ok(&CheckAnswer { current }))
 }
 
@@ -279,12 +267,6 @@ async fn waiting<N: Locks>(State(shared): State<Arc<Shared<N>>>, request: Reques
     let query = WaitingQuery::parse(request.uri().query().unwrap_or_default())?;
     let waits = shared.node.waits(query.limit, READ_TIME_MAX).await?;
     Ok(response::ok(&WaitingAnswer::from(waits)))
-}
-
-/// Nothing may be awaited between the node's answer and the response (invariant 1).
-pub(crate) async fn submit<N: Locks>(shared: &Shared<N>, by: Caller, lock: LockKey, op: Op) -> Answer {
-    let time_left = Duration::from_millis(REQUEST_GRACE_MS);
-    response::decided(Asked::about(lock.name()), shared.node.submit(by, op, time_left).await?)
 }
 
 fn get_stale<N: Locks>(node: &N, by: &Caller, query: &GetQuery) -> Answer {

@@ -20,13 +20,14 @@ use serde_json::json;
 
 use crate::http::access::Need;
 use crate::http::body::read;
-use crate::http::response::{self, Answer, Refused};
+use crate::http::response::{self, Answer};
 use crate::http::router::{Calls, Operation};
 use crate::http::state::Shared;
 use crate::node::Node;
+use crate::refused::Refused;
 
 /// The calls of this file.
-pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
+pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
     let (peer, api) = ("10.0.0.4:7501", "10.0.0.4:7401");
     let about = "Add a node as a learner. Start it first, with an empty directory and --standby.";
     let call = calls.add(Need::Admin, Method::POST, MEMBERS_PATH, about, post(add_member::<N>));
@@ -143,7 +144,7 @@ fn if_match(headers: &HeaderMap) -> Result<Option<MembershipId>, ErrorBody> {
 }
 
 /// Names the membership that an answer tells of.
-pub(crate) fn with_etag(response: Response, membership: Option<MembershipId>) -> Response {
+pub(super) fn with_etag(response: Response, membership: Option<MembershipId>) -> Response {
     let tag = membership.map(|membership| [(ETAG, format!("\"{membership}\""))]);
     (tag, response).into_response()
 }

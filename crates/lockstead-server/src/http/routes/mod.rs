@@ -1,13 +1,41 @@
-//! The HTTP routes.
+//! The HTTP routes, with one file for each subject.
+//!
+//! To add a route, write its handler in the file of its subject, and name it in that file's `add`. There it says what its
+//! caller needs, and describes itself for `GET /openapi.json`. A new file needs a line in [`router`].
 
-pub(crate) mod batch;
-pub(crate) mod cluster;
-pub(crate) mod health;
-pub(crate) mod jobs;
-pub(crate) mod keys;
-pub(crate) mod locks;
-pub(crate) mod members;
-pub(crate) mod terraform;
-pub(crate) mod ui;
-pub(crate) mod upgrade;
-pub(crate) mod watch;
+mod batch;
+mod cluster;
+mod health;
+mod jobs;
+mod keys;
+mod locks;
+mod members;
+mod terraform;
+mod ui;
+mod upgrade;
+mod watch;
+
+use std::sync::Arc;
+
+use axum::Router;
+
+use super::router::Calls;
+use super::state::Shared;
+use crate::node::Node;
+
+/// The router with all routes. The `OpenAPI` document lists them in this order.
+pub(super) fn router<N: Node>(shared: Arc<Shared<N>>) -> Router {
+    let mut calls = Calls::new(shared);
+    locks::add(&mut calls);
+    batch::add(&mut calls);
+    terraform::add(&mut calls);
+    watch::add(&mut calls);
+    jobs::add(&mut calls);
+    cluster::add(&mut calls);
+    members::add(&mut calls);
+    upgrade::add(&mut calls);
+    keys::add(&mut calls);
+    health::add(&mut calls);
+    ui::add(&mut calls);
+    calls.finish()
+}

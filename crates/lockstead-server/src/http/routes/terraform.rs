@@ -22,12 +22,14 @@ use lockstead_raft::{Reply, SubmitError};
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::gate::audit::Sender;
 use crate::http::body::bytes_of;
-use crate::http::response::{self, Answer, Asked, Refused};
+use crate::http::response::{self, Answer};
 use crate::http::router::Calls;
 use crate::http::state::Shared;
+use crate::net::Sender;
 use crate::node::Node;
+use crate::outcome::Asked;
+use crate::refused::Refused;
 
 /// The label with what a run says of itself.
 const LABEL: &str = "lockstead.terraform";
@@ -50,7 +52,7 @@ struct Call<'a, N> {
     lock: LockKey,
 }
 
-pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
+pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
     calls.add_for_terraform(TERRAFORM_PATH, any(terraform::<N>));
 }
 

@@ -48,7 +48,7 @@ const FILES: &[(&str, &str)] = files![
 ];
 
 /// The files of the page.
-pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
+pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
     for &(path, text) in FILES.iter().chain([&INDEX]) {
         calls.add_file(path, get(async move || (headers(path), text)));
     }

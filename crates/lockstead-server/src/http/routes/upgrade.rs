@@ -10,16 +10,16 @@ use lockstead_api::{ErrorCode, FinishUpgradeAnswer, UPGRADE_FINISH_PATH, UPGRADE
 use lockstead_core::{Caller, Target, Verb};
 use serde_json::json;
 
+use super::cluster::Nothing;
 use crate::http::access::Need;
 use crate::http::body::{read, refuse_query};
 use crate::http::response::{self, Answer};
 use crate::http::router::Calls;
-use crate::http::routes::cluster::Nothing;
 use crate::http::state::Shared;
 use crate::node::Node;
 
 /// The calls of this file.
-pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
+pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
     let about = "Show the level of the cluster, and the version that each member runs now. It needs no leader.";
     let member = json!({"id": 1, "version": "0.3.0+level.3", "level_max": 3});
     calls

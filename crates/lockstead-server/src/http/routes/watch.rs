@@ -19,9 +19,8 @@ use serde_json::json;
 use crate::http::access::Need;
 use crate::http::response::{self, Answer};
 use crate::http::router::Calls;
-use crate::http::routes::locks::read_table;
 use crate::http::state::Shared;
-use crate::http::streams::watcher::Watcher;
+use crate::http::streams::Watcher;
 use crate::node::Node;
 
 const EVENT_STREAM: &str = "text/event-stream";
@@ -30,7 +29,7 @@ const LAST_EVENT_ID: &str = "last-event-id";
 const HISTORY_BYTES_MAX: usize = 1 << 20;
 
 /// The calls of this file.
-pub(crate) fn add<N: Node>(calls: &mut Calls<N>) {
+pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
     let name = json!({"type": "string", "minLength": 1, "maxLength": 1_024});
     let text = json!({"type": "string"});
     let about = "Follow one lock, or all locks with a prefix, as server-sent events. The stream begins with `state`, unless \
@@ -78,7 +77,7 @@ async fn watch<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
 
 async fn history<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
     let HistoryQuery { lock, limit, .. } = HistoryQuery::parse(request.uri().query().unwrap_or_default())?;
-    read_table(&shared, &by, Target::Lock(lock.name()), |_| ()).await?;
+    shared.read_table(&by, Target::Lock(lock.name()), |_| ()).await?;
     let make = || {
         let (copied, has_more, since) = shared.node.with_feed(|_, feed| {
             let (mut holds, since) = feed.history().of(&lock);

@@ -5,8 +5,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use lockstead_core::{Hold, LeaseTime, LockKey};
-use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
@@ -19,52 +17,48 @@ const LARGE_STATES_MAX: usize = 32;
 /// If others wait for room, a large state is given up once its client has taken nothing for this long.
 const STALL_MAX: Duration = Duration::from_secs(2);
 
-pub(crate) struct Streams {
+pub(in crate::http) struct Streams {
     /// A stream takes a turn for each chunk.
-    pub(crate) pager: Pager,
+    pub(super) pager: Pager,
     /// One permit for each open stream.
-    pub(crate) places: Arc<Semaphore>,
+    pub(super) places: Arc<Semaphore>,
     /// One permit for each large state that is not sent yet.
     room: Arc<Semaphore>,
     large_states: Mutex<Vec<Weak<Mutex<State>>>>,
-    pub(crate) open: Gauge,
 }
 
 /// The holds of one moment that are yet to be sent.
-pub(crate) struct State {
+pub(super) struct State {
     /// `None` once the state was given up.
-    pub(crate) holds: Option<VecDeque<(LockKey, Hold)>>,
-    pub(crate) time: LeaseTime,
+    pub(super) holds: Option<VecDeque<(LockKey, Hold)>>,
+    pub(super) time: LeaseTime,
     /// Set while the client has yet to take what was sent.
-    pub(crate) stalled_since: Option<Instant>,
+    pub(super) stalled_since: Option<Instant>,
     room: Option<OwnedSemaphorePermit>,
 }
 
 /// A stream's state. Others can take it away, because a stream whose client doesn't read is not polled.
-pub(crate) struct KeptState(Arc<Mutex<State>>);
+pub(super) struct KeptState(Arc<Mutex<State>>);
 
 impl KeptState {
-    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, State> {
         lock(&self.0)
     }
 }
 
 impl Streams {
     /// Streams take places in the waiting room, but they leave a third of it to those who wait for locks.
-    pub(crate) fn new(waits_max: usize, registry: &mut Registry) -> Self {
-        let open = Gauge::default();
-        registry.register("watchers", "Open streams of watch", open.clone());
+    pub(in crate::http) fn new(waits_max: usize) -> Self {
         Self {
             pager: Pager::new(BYTES_PER_SECOND),
             places: Arc::new(Semaphore::new(waits_max - waits_max / 3)),
             room: Arc::new(Semaphore::new(LARGE_STATES_MAX)),
             large_states: Mutex::default(),
-            open,
         }
     }
 
     /// Waits for room for a large state.
-    pub(crate) async fn room(&self) -> OwnedSemaphorePermit {
+    pub(super) async fn room(&self) -> OwnedSemaphorePermit {
         let mut room = std::pin::pin!(Arc::clone(&self.room).acquire_owned());
         let mut patience = Duration::ZERO;
         loop {
@@ -77,7 +71,7 @@ impl Streams {
     }
 
     /// Keeps a state until it is sent. A large one comes with its room.
-    pub(crate) fn keep(
+    pub(super) fn keep(
         &self,
         holds: VecDeque<(LockKey, Hold)>,
         time: LeaseTime,
@@ -115,7 +109,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_a_state_whose_client_has_stalled_makes_room_for_another() {
-        let (streams, mut states) = (Streams::new(100, &mut Registry::default()), Vec::new());
+        let (streams, mut states) = (Streams::new(100), Vec::new());
         for _ in 0..LARGE_STATES_MAX {
             states.push(streams.keep(VecDeque::new(), LeaseTime(0), Some(streams.room().await)));
         }

@@ -21,12 +21,11 @@ use serde::Serialize;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::gate::waiting_room::Place;
-use crate::http::response::Refused;
-use crate::http::routes::locks::{READ_TIME_MAX, read_table};
+use super::limits::KeptState;
+use crate::gate::Place;
 use crate::http::state::Shared;
-use crate::http::streams::limits::KeptState;
-use crate::node::Node;
+use crate::node::{Node, READ_TIME_MAX};
+use crate::refused::Refused;
 
 /// The time between two checks that the node is up to date. After each, the client gets a sign of life.
 const BEAT: Duration = Duration::from_millis(WATCH_BEAT_MS);
@@ -38,7 +37,7 @@ const CHUNK_BYTES: usize = 16 << 10;
 const SMALL_STATE_MAX: usize = 64;
 
 /// One client's stream.
-pub(crate) struct Watcher<N> {
+pub(in crate::http) struct Watcher<N> {
     shared: Arc<Shared<N>>,
     by: Caller,
     cluster: ClusterId,
@@ -63,11 +62,11 @@ enum Step {
 
 impl<N: Node> Watcher<N> {
     /// Checks the request, at a read point. So the node has applied every event that the client can have seen.
-    pub(crate) async fn begin(shared: Arc<Shared<N>>, by: Caller, query: WatchQuery) -> Result<Self, Refused> {
+    pub(in crate::http) async fn begin(shared: Arc<Shared<N>>, by: Caller, query: WatchQuery) -> Result<Self, Refused> {
         let WatchQuery { watched, has_renewals, after, .. } = query;
         let stream_place = Arc::clone(&shared.streams.places).try_acquire_owned().map_err(|_| overloaded())?;
         let place = shared.gate.wait(&by, 1).map_err(|_| overloaded())?;
-        read_table(&shared, &by, target_of(&watched), |_| ()).await?;
+        shared.read_table(&by, target_of(&watched), |_| ()).await?;
         let cluster = shared.node.cluster_id().ok_or(SubmitError::CatchingUp)?;
 
         let mut cursor = Cursor::new(watched, has_renewals);
@@ -78,7 +77,7 @@ impl<N: Node> Watcher<N> {
         })?;
         turn.spend(0);
         counted?;
-        shared.streams.open.inc();
+        shared.metrics.watchers.inc();
         Ok(Self {
             shared,
             by,
@@ -92,7 +91,7 @@ impl<N: Node> Watcher<N> {
     }
 
     /// Waits for the next bytes to send. `None` after the event `end`.
-    pub(crate) async fn next_chunk(&mut self) -> Option<Vec<u8>> {
+    pub(in crate::http) async fn next_chunk(&mut self) -> Option<Vec<u8>> {
         match &self.step {
             Step::Closed => return None,
             Step::SendState(state) => state.lock().stalled_since = None,
@@ -236,7 +235,7 @@ impl<N: Node> Watcher<N> {
 
 impl<N> Drop for Watcher<N> {
     fn drop(&mut self) {
-        self.shared.streams.open.dec();
+        self.shared.metrics.watchers.dec();
     }
 }
 

@@ -1,0 +1,152 @@
+//! The one translation of the leader's outcomes into the JSON bodies and the errors of the API.
+
+use lockstead_api::{
+    AcquireAnswer, AcquireRequest, BreakAnswer, BrokenHold, ChangeJobAnswer, ErrorBody, ErrorCode, Granted, KeyAnswer,
+    LockState, NewerCode, Refusal, ReleaseAnswer, RenewAnswer, RunBody, rfc3339,
+};
+use lockstead_core::jobs::{Due, Job, JobRefusal};
+use lockstead_core::{Denied, Outcome, Target, Unshown};
+use lockstead_raft::{Reply, SubmitError};
+use serde::Serialize;
+
+use crate::jobs::Run;
+use crate::jobs::timetable::Period;
+use crate::refused::Refused;
+
+/// The parts of a request that its answer repeats.
+pub(crate) struct Asked {
+    /// The lock, the job or the key.
+    name: String,
+    /// All names of an acquire of several locks.
+    names: Vec<String>,
+    /// The run of an acquire with a schedule.
+    pub(crate) run: Option<Box<Run>>,
+}
+
+impl Asked {
+    pub(crate) fn about(name: &str) -> Self {
+        Self { name: name.to_owned(), names: Vec::new(), run: None }
+    }
+
+    pub(crate) fn of_an_acquire(body: &AcquireRequest) -> Self {
+        let names = body.names.clone().unwrap_or_default();
+        Self { name: names.first().or(body.name.as_ref()).cloned().unwrap_or_default(), names, run: None }
+    }
+}
+
+/// The body of the 200 for a request that was decided.
+pub(crate) fn body_of(Asked { name, names, run }: Asked, reply: Reply) -> Result<Vec<u8>, Refused> {
+    let Reply { outcome, waited_ms } = reply;
+    let waited_ms = waited_ms + run.as_ref().map_or(0, |run| run.waited_before_ms);
+    let (name, run) = (name.as_str(), run.as_ref().map(|run| (&run.due, run.period)));
+    let refused = match outcome {
+        // A hold that may be over by now is nothing to be told of as held.
+        Outcome::Granted(grant) if grant.left_ms == 0 => return Err(SubmitError::OutcomeUnknown.into()),
+        Outcome::Renewed(renewal) if renewal.left_ms == 0 => return Err(SubmitError::OutcomeUnknown.into()),
+        Outcome::Granted(grant) => {
+            let mut granted = Granted::new(AcquireAnswer::new(name, &grant, waited_ms), names);
+            granted.period = run.map(|(_, period)| rfc3339(period.begins));
+            granted.next_period = run.map(|(_, period)| rfc3339(period.ends));
+            return Ok(encoded(&granted));
+        }
+        Outcome::Renewed(renewal) => return Ok(encoded(&RenewAnswer::new(name, &renewal))),
+        Outcome::Released => return Ok(encoded(&ReleaseAnswer { name: name.to_owned() })),
+        Outcome::Got(view) => return Ok(encoded(&LockState::new(name, &view, Unshown::default()))),
+        Outcome::GotPart(view, unshown) => return Ok(encoded(&LockState::new(name, &view, unshown))),
+        Outcome::Broken(broken) => return Ok(encoded(&BrokenHold::new(BreakAnswer::new(name, &broken), &[]))),
+        Outcome::BrokenSeveral(broken, locks) => {
+            return Ok(encoded(&BrokenHold::new(BreakAnswer::new(name, &broken), &locks)));
+        }
+        Outcome::GaveBack => return Ok(encoded(&serde_json::Map::new())),
+        Outcome::KeyChanged => return Ok(encoded(&KeyAnswer { key: name.to_owned() })),
+        Outcome::KeyRefused(refusal) => ErrorBody::key_refused(refusal),
+        Outcome::Denied(denied) => ErrorBody::denied(denied, Target::Lock(name)),
+        Outcome::DeniedFurther { verb, lock: Some(lock) } => {
+            ErrorBody::denied(Denied::Lacks(verb), Target::Lock(lock.name()))
+        }
+        Outcome::DeniedFurther { verb, lock: None } => {
+            let message =
+                format!("this hold has several locks, and the key does not allow {:?} for all", verb.as_str());
+            ErrorBody::new(ErrorCode::Forbidden, message)
+        }
+        Outcome::Held(held) => {
+            let mut refusal = Refusal::held(name, &held);
+            refusal.more.period = run.map(|(_, period)| rfc3339(period.begins));
+            return Err(refusal.into());
+        }
+        Outcome::JobChanged => return Ok(encoded(&ChangeJobAnswer::new(name))),
+        Outcome::JobRefused(refusal) => return Err(job_refused(&refusal, run).into()),
+        Outcome::NeedsUpgrade => return Err(Refusal::needs_upgrade().into()),
+        Outcome::Swapped | Outcome::Seen(_) | Outcome::OtherKey => return Err(SubmitError::OutcomeUnknown.into()),
+        Outcome::NotHeld => ErrorBody::new(ErrorCode::NotHeld, "nobody holds the lock"),
+        Outcome::NotHolder => not_holder(),
+        Outcome::LimitExceeded { what, limit, current } => ErrorBody::limit_exceeded(what, limit, current),
+        Outcome::RequestIdReused => request_id_reused(),
+    };
+    Err(refused.into())
+}
+
+fn job_refused(refusal: &JobRefusal, run: Option<(&Due, Period)>) -> Refusal {
+    match refusal {
+        JobRefusal::AlreadyDone(job) => already_done(job, run),
+        JobRefusal::Ahead(period) => {
+            let message = format!(
+                "the job's last successful period, {}, lies in the future: check the clocks, then clear it with \
+                 `lockstead job reset`",
+                rfc3339(*period)
+            );
+            Refusal::new(NewerCode::JobAhead, message)
+        }
+        JobRefusal::OtherZone(zone) => {
+            let message = format!(
+                "the job last ran in the time zone {}, where this time falls into another period: give all hosts the \
+                 same --zone. To change the zone, run `lockstead job forget` first",
+                zone.as_str()
+            );
+            Refusal::new(NewerCode::OtherZone, message)
+        }
+        JobRefusal::OtherStart(fence) => Refusal::new(
+            NewerCode::JobStarted,
+            format!("the job's last start has fence {}: nothing was changed", fence.0),
+        ),
+        JobRefusal::Unknown => NewerCode::UnknownJob.into(),
+        JobRefusal::Running => NewerCode::JobRunning.into(),
+    }
+}
+
+fn already_done(job: &Job, run: Option<(&Due, Period)>) -> Refusal {
+    let success = job.last_success.as_ref().map(RunBody::from);
+    let who = success.as_ref().map_or_else(String::new, |RunBody { period, started_at, host, .. }| {
+        let host = host.as_ref().map(|host| format!(" on {host:?}")).unwrap_or_default();
+        format!(" for the period of {period}: it started{host} at {started_at}")
+    });
+    let mut refusal = Refusal::new(NewerCode::AlreadyDone, format!("the job is done{who}"));
+    refusal.more.last_success = success;
+    if let Some((due, period)) = run {
+        let expression = Some(&job.schedule.expression).filter(|expression| **expression != due.schedule.expression);
+        refusal.more.other_schedule = expression.map(|expression| expression.as_str().to_owned());
+        refusal.more.period = Some(rfc3339(period.begins));
+        refusal.more.next_period = Some(rfc3339(period.ends));
+        refusal.more.late_ms = Some(due.at.0.saturating_sub(period.begins.0));
+    }
+    refusal
+}
+
+fn not_holder() -> ErrorBody {
+    ErrorBody::new(ErrorCode::NotHolder, "the lock is not held with this token, owner or fence (any more)")
+}
+
+fn request_id_reused() -> ErrorBody {
+    let message = "this request_id was used before with another owner or other terms: use a new one for each request";
+    let mut body = ErrorBody::new(ErrorCode::RequestIdReused, message);
+    body.error.field = Some("request_id".to_owned());
+    body
+}
+
+/// The types of the API have text keys only, so that writing them cannot fail.
+pub(crate) fn encoded(body: &impl Serialize) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(256);
+    let written = serde_json::to_writer(&mut bytes, body);
+    debug_assert!(written.is_ok(), "{written:?}");
+    bytes
+}

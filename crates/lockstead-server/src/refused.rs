@@ -1,0 +1,47 @@
+//! The error of a request, whatever its protocol is.
+
+use lockstead_api::{ErrorBody, ErrorCode, MemberError, Refusal};
+use lockstead_raft::SubmitError;
+
+/// An error as its client reads it, with the status of its code.
+pub(crate) struct Refused(Refusal);
+
+impl From<ErrorBody> for Refused {
+    fn from(body: ErrorBody) -> Self {
+        Self(body.into())
+    }
+}
+
+impl From<Refusal> for Refused {
+    fn from(refusal: Refusal) -> Self {
+        Self(refusal)
+    }
+}
+
+impl From<Refused> for Refusal {
+    fn from(refused: Refused) -> Self {
+        refused.0
+    }
+}
+
+/// The outcome of the request was not found out.
+impl From<SubmitError> for Refused {
+    fn from(reason: SubmitError) -> Self {
+        let (code, retry_after_ms) = match reason {
+            SubmitError::NoLeader => (ErrorCode::NoLeader, 500),
+            SubmitError::OutcomeUnknown => (ErrorCode::OutcomeUnknown, 500),
+            SubmitError::CatchingUp | SubmitError::Founding => (ErrorCode::CatchingUp, 1_000),
+        };
+        ErrorBody::new(code, reason.to_string()).retry_after_ms(retry_after_ms).into()
+    }
+}
+
+impl From<MemberError> for Refused {
+    fn from(error: MemberError) -> Self {
+        match error {
+            MemberError::Refused(refusal) => ErrorBody::from(&refusal).into(),
+            MemberError::NoLeader => SubmitError::NoLeader.into(),
+            MemberError::OutcomeUnknown => SubmitError::OutcomeUnknown.into(),
+        }
+    }
+}
