@@ -14,10 +14,10 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::draft::Ttls;
+use super::failure::Failure;
 use super::resp::{self, Parts, Reply};
 use super::scripts::Scripts;
 use super::session::{self, Session};
-use super::swap;
 use crate::config::ServerConfig;
 use crate::gate::Gate;
 use crate::metrics::Metrics;
@@ -82,14 +82,14 @@ impl<N: Node> Redis<N> {
                     let reply = tokio::select! {
                         biased;
                         reply = client.while_there(answering) => reply?,
-                        () = &mut cut => Reply::error(swap::UNKNOWN),
+                        () = &mut cut => Reply::Error(Failure::OutcomeUnknown),
                     };
                     self.count(&command, &reply);
                     (reply, command == "quit")
                 }
                 Err(why) => {
                     member.activity.leave_unread();
-                    (Reply::error(format!("ERR Protocol error: {why}")), true)
+                    (Reply::Error(Failure::General(format!("Protocol error: {why}"))), true)
                 }
             };
             member.activity.leave_request();
@@ -140,7 +140,7 @@ impl<N: Node> Redis<N> {
 
     fn count(&self, command: &str, reply: &Reply) {
         let result = match reply {
-            Reply::Error(failure) if [swap::UNKNOWN, swap::NO_LEADER].contains(&failure.as_str()) => "unavailable",
+            Reply::Error(failure) if failure.means_unavailable() => "unavailable",
             Reply::Error(_) => "error",
             _ => "ok",
         };

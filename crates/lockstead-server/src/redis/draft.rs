@@ -4,6 +4,7 @@ use lockstead_core::swap::{Change, Found, STEPS_MAX, Standing, Step};
 use lockstead_core::{LockKey, LockName, Metadata, Ttl};
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, percent_encode};
 
+use super::failure::Failure;
 use super::resp::Reply;
 
 /// The label with the value of a key.
@@ -14,11 +15,6 @@ const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
 const VALUE_BYTES_MAX: usize = 1_024;
 /// The value of a lock that no Redis client holds.
 const TAKEN_VALUE: &str = "(held in Lockstead)";
-/// How many letters of an unknown command are repeated.
-const SHOWN_LETTERS_MAX: usize = 40;
-
-/// The text of an error, with its code as the first word.
-pub(super) type Failure = String;
 
 /// How long keys last.
 #[derive(Clone, Copy, Debug)]
@@ -66,21 +62,9 @@ pub(super) fn keys_of<'a>(command: &str, arguments: &'a [Vec<u8>]) -> Option<&'a
     }
 }
 
-pub(super) fn unknown(command: &str) -> Failure {
-    format!("ERR unknown command '{command:.SHOWN_LETTERS_MAX$}': Lockstead keeps locks, not data")
-}
-
-pub(super) fn wrong_arguments(command: &str) -> Failure {
-    format!("ERR wrong number of arguments for '{command}' command")
-}
-
-pub(super) fn syntax_error() -> Failure {
-    "ERR syntax error".to_owned()
-}
-
 pub(super) fn integer(text: &[u8]) -> Result<i64, Failure> {
     let number = str::from_utf8(text).ok().and_then(|text| text.parse().ok());
-    number.ok_or_else(|| "ERR value is not an integer or out of range".to_owned())
+    number.ok_or_else(|| Failure::general("value is not an integer or out of range"))
 }
 
 impl Draft {
@@ -92,11 +76,11 @@ impl Draft {
                 continue;
             }
             if entries.len() == STEPS_MAX {
-                return Err(format!("ERR more than {STEPS_MAX} keys"));
+                return Err(Failure::General(format!("more than {STEPS_MAX} keys")));
             }
             let text = str::from_utf8(key).ok().filter(|text| !text.is_empty());
             let name = text.and_then(|text| LockName::parse(&(prefix_of(database) + text)).ok());
-            let name = name.ok_or_else(|| format!("ERR a key must be {}", LockName::ALLOWED))?;
+            let name = name.ok_or_else(|| Failure::General(format!("a key must be {}", LockName::ALLOWED)))?;
             entries.push(Entry::new(key.clone(), LockKey::in_default(&name), Found::free()));
         }
         Ok(Self { entries, ttls })
@@ -145,7 +129,7 @@ impl Draft {
                 let entry = self.entry(key)?;
                 Ok(Reply::number(if let Some(ttl_ms) = ttl_ms { entry.expire(ttl_ms) } else { entry.delete() }?))
             }
-            ("expire" | "pexpire", [_, _, ..]) => Err(syntax_error()),
+            ("expire" | "pexpire", [_, _, ..]) => Err(Failure::syntax_error()),
             ("lockstead.fence", [key, value]) => Ok(match self.entry(key)? {
                 Entry { found: Standing::Open { fence, .. }, value: Some(own), is_replaced: false, .. }
                     if own == value =>
@@ -154,14 +138,14 @@ impl Draft {
                 }
                 _ => Reply::Nil,
             }),
-            _ if keys_of(command, arguments).is_some() => Err(wrong_arguments(command)),
-            _ => Err(unknown(command)),
+            _ if keys_of(command, arguments).is_some() => Err(Failure::wrong_arguments(command)),
+            _ => Err(Failure::unknown_command(command)),
         }
     }
 
     fn entry(&mut self, key: &[u8]) -> Result<&mut Entry, Failure> {
         let entry = self.entries.iter_mut().find(|entry| entry.key == key);
-        entry.ok_or_else(|| "ERR a script may only use the keys that it is given".to_owned())
+        entry.ok_or_else(|| Failure::general("a script may only use the keys that it is given"))
     }
 
     /// Does something to each key, or to none; for how many that was true.
@@ -188,10 +172,10 @@ impl Draft {
                 condition @ (b"nx" | b"xx") if if_exists.is_none() => if_exists = Some(condition == b"xx"),
                 unit @ (b"ex" | b"px") if ttl_ms.is_none() => {
                     let (time, unit_ms) =
-                        (options.next().ok_or_else(syntax_error)?, if unit == b"ex" { 1_000 } else { 1 });
+                        (options.next().ok_or_else(Failure::syntax_error)?, if unit == b"ex" { 1_000 } else { 1 });
                     ttl_ms = Some(self.ttl_ms(time, unit_ms)?.ok_or_else(|| invalid_time("set"))?);
                 }
-                _ => return Err(syntax_error()),
+                _ => return Err(Failure::syntax_error()),
             }
         }
         Ok(if self.set(key, value, ttl_ms, if_exists)? { Reply::ok() } else { Reply::Nil })
@@ -200,7 +184,7 @@ impl Draft {
     /// Whether the key was set.
     fn set(&mut self, key: &[u8], value: &[u8], ttl_ms: Option<u64>, if_exists: Option<bool>) -> Result<bool, Failure> {
         if value.len() > VALUE_BYTES_MAX {
-            return Err(format!("ERR value is longer than {VALUE_BYTES_MAX} bytes"));
+            return Err(Failure::General(format!("value is longer than {VALUE_BYTES_MAX} bytes")));
         }
         let entry = self.entry(key)?;
         if if_exists.is_some_and(|wanted| wanted != entry.value.is_some()) {
@@ -228,7 +212,7 @@ impl Entry {
 
     fn must_be_changeable(&self) -> Result<(), Failure> {
         if self.found == Standing::Taken {
-            Err("ERR the lock is not held by a Redis client".to_owned())
+            Err(Failure::general("the lock is not held by a Redis client"))
         } else {
             Ok(())
         }
@@ -257,21 +241,21 @@ impl Entry {
         if !self.is_timed {
             return Ok(None);
         }
-        let no_ttl = "ERR a lock needs an expire time: give one, or start Lockstead with --redis-default-ttl";
-        let ttl_ms = self.left_ms.or(ttls.default_ms).ok_or(no_ttl)?;
+        let no_ttl = "a lock needs an expire time: give one, or start Lockstead with --redis-default-ttl";
+        let ttl_ms = self.left_ms.or(ttls.default_ms).ok_or_else(|| Failure::general(no_ttl))?;
         let ttl =
             Ttl::from_request(Some(ttl_ms.try_into().unwrap_or(i64::MAX)), ttls.max_ms).map_err(|_| too_long(ttls))?;
         let mut labels = vec![(VALUE_LABEL.to_owned(), percent_encode(value, ESCAPED).to_string())];
         labels.extend(self.left_ms.is_none().then(|| (NO_TTL_LABEL.to_owned(), String::new())));
-        let labels = Metadata::parse(labels).map_err(|error| format!("ERR {error}"))?;
+        let labels = Metadata::parse(labels).map_err(|error| Failure::General(error.to_string()))?;
         Ok(Some(if self.is_replaced { Change::Take(ttl, labels) } else { Change::Retime(ttl, labels) }))
     }
 }
 
 fn too_long(ttls: Ttls) -> Failure {
-    format!("ERR expire time is above the longest TTL of {} ms", ttls.max_ms)
+    Failure::General(format!("expire time is above the longest TTL of {} ms", ttls.max_ms))
 }
 
 fn invalid_time(command: &str) -> Failure {
-    format!("ERR invalid expire time in '{command}' command")
+    Failure::General(format!("invalid expire time in '{command}' command"))
 }

@@ -11,7 +11,8 @@ use mlua::chunk::ChunkMode;
 use mlua::{Function, HookTriggers, Lua, LuaOptions, StdLib, Table, Value, Variadic, VmState};
 use rustix::time::{ClockId, clock_gettime};
 
-use super::draft::{Draft, Failure, unknown};
+use super::draft::Draft;
+use super::failure::Failure;
 use super::resp::Reply;
 
 const INSTRUCTIONS_MAX: u32 = 10_000;
@@ -49,8 +50,8 @@ impl From<Stop> for Failure {
     fn from(stop: Stop) -> Self {
         match stop {
             Stop::Failed(failure) => failure,
-            Stop::OutOfMemory => "ERR script: it takes more than 1 MiB of memory".to_owned(),
-            Stop::OutOfTime => "ERR script: it takes more than 20 ms".to_owned(),
+            Stop::OutOfMemory => Self::general("script: it takes more than 1 MiB of memory"),
+            Stop::OutOfTime => Self::general("script: it takes more than 20 ms"),
         }
     }
 }
@@ -164,17 +165,19 @@ fn cpu_time() -> Duration {
 fn run(draft: &mut Draft, parts: &[Value]) -> Result<Reply, Failure> {
     let mut room = BYTES_MAX;
     let text = |part: &Value| match part {
-        Value::String(text) => copy_within(&text.as_bytes(), &mut room).ok_or("ERR script: a command is too long"),
+        Value::String(text) => {
+            copy_within(&text.as_bytes(), &mut room).ok_or_else(|| Failure::general("script: a command is too long"))
+        }
         Value::Integer(number) => Ok(number.to_string().into_bytes()),
         // A whole float has no decimals here, as in Lua 5.1.
         Value::Number(number) => Ok(number.to_string().into_bytes()),
-        _ => Err("ERR script: the arguments of a command must be strings or numbers"),
+        _ => Err(Failure::general("script: the arguments of a command must be strings or numbers")),
     };
     let parts = parts.iter().map(text).collect::<Result<Vec<_>, _>>()?;
-    let (command, arguments) = parts.split_first().ok_or("ERR script: a command needs a name")?;
+    let (command, arguments) = parts.split_first().ok_or_else(|| Failure::general("script: a command needs a name"))?;
     match (String::from_utf8_lossy(command).to_ascii_lowercase().as_str(), arguments) {
         ("lpush", [list, _]) if list.starts_with(SIGNAL_PREFIX) => Ok(Reply::Integer(1)),
-        (command @ "lockstead.fence", _) => Err(unknown(command)),
+        (command @ "lockstead.fence", _) => Err(Failure::unknown_command(command)),
         (command, arguments) => draft.run(command, arguments),
     }
 }
@@ -187,7 +190,7 @@ fn copy_within(bytes: &[u8], room: &mut usize) -> Option<Vec<u8>> {
 fn to_lua(lua: &Lua, reply: Reply) -> mlua::Result<Value> {
     Ok(match reply {
         Reply::Status(text) => Value::Table(lua.create_table_from([("ok", text)])?),
-        Reply::Error(text) => Value::Table(lua.create_table_from([("err", text)])?),
+        Reply::Error(failure) => Value::Table(lua.create_table_from([("err", failure.to_string())])?),
         Reply::Integer(number) => Value::Integer(number),
         Reply::Bulk(bytes) => Value::String(lua.create_string(bytes)?),
         // No command of a script answers with a list.
@@ -208,7 +211,7 @@ fn from_lua(value: &Value, room: &mut usize, is_in_list: bool) -> mlua::Result<R
         Value::Number(number) => Reply::Integer(*number as i64),
         Value::String(text) => Reply::Bulk(copy(text)?),
         Value::Table(table) => match (table.raw_get("err")?, table.raw_get("ok")?) {
-            (Value::String(text), _) => Reply::Error(line(copy(&text)?)),
+            (Value::String(text), _) => Reply::Error(Failure::FromScript(line(copy(&text)?))),
             (_, Value::String(text)) => Reply::Status(line(copy(&text)?)),
             _ if is_in_list => return Err(mlua::Error::runtime("its answer is nested")),
             _ => Reply::Array(
@@ -227,5 +230,5 @@ fn why(error: &mlua::Error) -> Stop {
         other => &other.to_string(),
     };
     // Without the stack trace.
-    Stop::Failed(format!("ERR script: {:.ERROR_LETTERS_MAX$}", text.lines().next().unwrap_or_default()))
+    Stop::Failed(Failure::General(format!("script: {:.ERROR_LETTERS_MAX$}", text.lines().next().unwrap_or_default())))
 }

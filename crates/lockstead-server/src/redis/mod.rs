@@ -5,6 +5,7 @@
 
 mod connection;
 mod draft;
+mod failure;
 mod lua;
 mod pattern;
 mod resp;

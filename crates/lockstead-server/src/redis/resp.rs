@@ -5,6 +5,8 @@
 
 use std::io::Write as _;
 
+use super::failure::Failure;
+
 /// The most parts of a command.
 const PARTS_MAX: usize = 256;
 /// The most bytes of a command.
@@ -21,8 +23,7 @@ pub(super) type Parts = Vec<Vec<u8>>;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Reply {
     Status(String),
-    /// With its code as the first word.
-    Error(String),
+    Error(Failure),
     Integer(i64),
     Bulk(Vec<u8>),
     Nil,
@@ -84,10 +85,6 @@ impl Reply {
         Self::Status("OK".to_owned())
     }
 
-    pub(super) fn error(text: impl Into<String>) -> Self {
-        Self::Error(text.into())
-    }
-
     pub(super) fn bulk(bytes: impl Into<Vec<u8>>) -> Self {
         Self::Bulk(bytes.into())
     }
@@ -103,7 +100,7 @@ impl Reply {
         match (self, version) {
             // A line break in a user's text would begin another reply.
             (Self::Status(text), _) => line('+', &text.replace(char::is_control, " ")),
-            (Self::Error(text), _) => line('-', &text.replace(char::is_control, " ")),
+            (Self::Error(failure), _) => line('-', &failure.to_string().replace(char::is_control, " ")),
             (Self::Integer(number), _) => line(':', number),
             (Self::Nil | Self::NilArray, Version::Three) => line('_', &""),
             (Self::Nil, Version::Two) => line('$', &-1),
@@ -194,7 +191,7 @@ mod tests {
     #[test]
     fn a_users_text_can_not_begin_another_reply() {
         let mut output = Vec::new();
-        Reply::error("ERR a\r\n+OK").write(Version::Two, &mut output);
+        Reply::Error(Failure::general("a\r\n+OK")).write(Version::Two, &mut output);
         assert_eq!(output, b"-ERR a  +OK\r\n");
     }
 }

@@ -14,7 +14,8 @@ use sha1::{Digest as _, Sha1};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, timeout};
 
-use super::draft::{Draft, Failure};
+use super::draft::Draft;
+use super::failure::Failure;
 use super::lua::{self, Budget, Stop};
 use super::resp::Reply;
 
@@ -72,7 +73,7 @@ impl Scripts {
     /// Keeps a script, and gives it with its SHA-1.
     pub(super) fn load(&self, source: &[u8]) -> Result<(Arc<Script>, Vec<u8>), Failure> {
         if source.len() > SOURCE_BYTES_MAX {
-            return Err("ERR script: it is longer than 8 KiB".to_owned());
+            return Err(Failure::general("script: it is longer than 8 KiB"));
         }
         let sha = format!("{:x}", Sha1::digest(source)).into_bytes();
         let mut kept = self.kept();
@@ -123,7 +124,7 @@ impl Scripts {
             }
         };
         let result = timeout(WAIT_MAX, evaluating).await.ok().flatten();
-        Ok(result.ok_or("TRYAGAIN too many slow scripts are waiting")??)
+        Ok(result.ok_or_else(|| Failure::TryAgain("too many slow scripts are waiting".to_owned()))??)
     }
 
     fn kept(&self) -> MutexGuard<'_, Kept> {

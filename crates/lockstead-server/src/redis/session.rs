@@ -6,12 +6,13 @@ use std::time::Duration;
 use lockstead_core::{Caller, Hold, Table, Target, Verb};
 use tokio::time::{Instant, sleep};
 
-use super::draft::{self, Draft, Failure, Ttls, integer, prefix_of, syntax_error, unknown, wrong_arguments};
+use super::draft::{self, Draft, Ttls, integer, prefix_of};
+use super::failure::Failure;
 use super::lua::SIGNAL_PREFIX;
 use super::pattern;
 use super::resp::{Reply, Version};
 use super::scripts::{Invocation, Script, Scripts};
-use super::swap::{UNKNOWN, Work, failure};
+use super::swap::Work;
 use crate::gate::Gate;
 use crate::net::Sender;
 use crate::node::{Node, READ_TIME_MAX};
@@ -76,9 +77,7 @@ impl<'a, N: Node> Session<'a, N> {
     pub(super) async fn answer(&mut self, command: &str, arguments: &[Vec<u8>]) -> Reply {
         // What a script says is a reply, whatever its words are.
         let reply = self.run(command, arguments).await;
-        if let (Err(failure), Some(by)) = (&reply, &self.by)
-            && failure.starts_with("NOPERM")
-        {
+        if let (Err(Failure::Forbidden(_)), Some(by)) = (&reply, &self.by) {
             self.gate.log_forbidden(by, self.sender, format!("Redis {}", command.to_ascii_uppercase()));
         }
         reply.unwrap_or_else(Reply::Error)
@@ -101,7 +100,7 @@ impl<'a, N: Node> Session<'a, N> {
         match (command, arguments) {
             ("eval", [source, count, rest @ ..]) => self.eval(by, self.scripts.load(source)?.0, count, rest).await,
             ("evalsha", [sha, count, rest @ ..]) => {
-                let script = self.scripts.find(sha).ok_or("NOSCRIPT No matching script. Please use EVAL.")?;
+                let script = self.scripts.find(sha).ok_or(Failure::NoScript)?;
                 self.eval(by, script, count, rest).await
             }
             ("script" | "client", [action, rest @ ..]) => {
@@ -110,16 +109,16 @@ impl<'a, N: Node> Session<'a, N> {
             }
             ("keys", [pattern]) => Box::pin(self.keys(by, pattern)).await,
             ("flushdb" | "flushall", [mode]) if !matches!(&mode.to_ascii_lowercase()[..], b"sync" | b"async") => {
-                Err(syntax_error())
+                Err(Failure::syntax_error())
             }
             ("flushdb" | "flushall", [] | [_]) => Box::pin(self.flush(by, command)).await,
             ("blpop", [list, seconds]) if list.starts_with(SIGNAL_PREFIX) => {
                 Box::pin(self.wait(by, list, seconds)).await
             }
-            ("blpop", _) => Err(unknown(command)),
+            ("blpop", _) => Err(Failure::unknown_command(command)),
             ("select", [number]) => {
                 let database = u8::try_from(integer(number)?).ok().filter(|database| *database < DATABASES);
-                self.database = database.ok_or("ERR DB index is out of range")?;
+                self.database = database.ok_or_else(|| Failure::general("DB index is out of range"))?;
                 Ok(Reply::ok())
             }
             ("ping", []) => Ok(Reply::Status("PONG".to_owned())),
@@ -129,8 +128,8 @@ impl<'a, N: Node> Session<'a, N> {
                  cluster_enabled:0\r\nnumber_of_cached_scripts:{}\r\n",
                 self.scripts.count()
             ))),
-            _ if is_known(command) => Err(wrong_arguments(command)),
-            _ => Err(unknown(command)),
+            _ if is_known(command) => Err(Failure::wrong_arguments(command)),
+            _ => Err(Failure::unknown_command(command)),
         }
     }
 
@@ -139,8 +138,8 @@ impl<'a, N: Node> Session<'a, N> {
         self.is_in_transaction = !matches!(command, "exec" | "discard");
         match command {
             "multi" | "discard" => Ok(Reply::ok()),
-            "exec" => Err("EXECABORT Lockstead has no transactions: use a script".to_owned()),
-            _ => Err("ERR Lockstead has no transactions: use a script".to_owned()),
+            "exec" => Err(Failure::TransactionAborted),
+            _ => Err(Failure::general("Lockstead has no transactions: use a script")),
         }
     }
 
@@ -152,19 +151,20 @@ impl<'a, N: Node> Session<'a, N> {
                 Ok(Reply::Array(arguments.iter().map(|sha| Reply::number(self.scripts.find(sha).is_some())).collect()))
             }
             ("script flush", [] | [_]) => {
-                self.gate.check(by, Verb::Admin, Target::Cluster).await.map_err(failure)?;
+                self.gate.check(by, Verb::Admin, Target::Cluster).await.map_err(Failure::refused)?;
                 self.scripts.forget_all();
                 Ok(Reply::ok())
             }
-            ("script load" | "script exists" | "script flush", _) => Err(wrong_arguments(command)),
-            _ => Err(unknown(command)),
+            ("script load" | "script exists" | "script flush", _) => Err(Failure::wrong_arguments(command)),
+            _ => Err(Failure::unknown_command(command)),
         }
     }
 
     /// Who calls, if their key is still in force as far as this node knows. The leader judges each lock.
     fn caller(&self) -> Result<Caller, Failure> {
-        let by = self.by.clone().ok_or("NOAUTH a key is needed: give it as the password")?;
-        self.gate.must_be_in_force(&by).map_err(failure)?;
+        let no_key = || Failure::Unauthenticated("a key is needed: give it as the password".to_owned());
+        let by = self.by.clone().ok_or_else(no_key)?;
+        self.gate.must_be_in_force(&by).map_err(Failure::refused)?;
         Ok(by)
     }
 
@@ -173,7 +173,10 @@ impl<'a, N: Node> Session<'a, N> {
         let by = self.gate.identify(self.sender, Some(&String::from_utf8_lossy(password)));
         if let Some(by) = &by {
             let admitted = self.gate.admit(by).await.and_then(|()| self.gate.must_be_in_force(by));
-            admitted.map_err(|refused| failure(refused).replacen("NOAUTH", "WRONGPASS", 1))?;
+            admitted.map_err(|refused| match Failure::refused(refused) {
+                Failure::Unauthenticated(message) => Failure::WrongPassword(message),
+                other => other,
+            })?;
         }
         self.by = by;
         Ok(Reply::ok())
@@ -184,7 +187,7 @@ impl<'a, N: Node> Session<'a, N> {
             [] => (self.version, arguments),
             [version, options @ ..] if version == b"2" => (Version::Two, options),
             [version, options @ ..] if version == b"3" => (Version::Three, options),
-            _ => return Err("NOPROTO unsupported protocol version".to_owned()),
+            _ => return Err(Failure::UnsupportedProtocol),
         };
         loop {
             options = match options {
@@ -194,7 +197,7 @@ impl<'a, N: Node> Session<'a, N> {
                     rest
                 }
                 [option, _, rest @ ..] if option.eq_ignore_ascii_case(b"setname") => rest,
-                _ => return Err(syntax_error()),
+                _ => return Err(Failure::syntax_error()),
             };
         }
         self.caller()?;
@@ -216,7 +219,8 @@ impl<'a, N: Node> Session<'a, N> {
 
     async fn eval(&self, by: &Caller, script: Arc<Script>, count: &[u8], rest: &[Vec<u8>]) -> Result<Reply, Failure> {
         let split = usize::try_from(integer(count)?).ok().and_then(|count| rest.split_at_checked(count));
-        let (keys, arguments) = split.ok_or("ERR the number of keys must be from 0 to the number of arguments")?;
+        let (keys, arguments) =
+            split.ok_or_else(|| Failure::general("the number of keys must be from 0 to the number of arguments"))?;
         let invocation = Arc::new(Invocation { script, keys: keys.to_vec(), arguments: arguments.to_vec() });
         self.decide(by, self.database, keys, Work::Script(self.scripts, invocation)).await
     }
@@ -224,9 +228,9 @@ impl<'a, N: Node> Session<'a, N> {
     /// The wait of python-redis-lock for the signal that its lock is free.
     async fn wait(&self, by: &Caller, list: &[u8], seconds: &[u8]) -> Result<Reply, Failure> {
         let length = str::from_utf8(seconds).ok().and_then(|text| Duration::try_from_secs_f64(text.parse().ok()?).ok());
-        let length = length.ok_or("ERR timeout is not a float or out of range")?;
+        let length = length.ok_or_else(|| Failure::general("timeout is not a float or out of range"))?;
         let (key, begun) = ([[b"lock:", &list[SIGNAL_PREFIX.len()..]].concat()], Instant::now());
-        let _place = self.gate.wait(by, 1).map_err(failure)?;
+        let _place = self.gate.wait(by, 1).map_err(Failure::refused)?;
         loop {
             match self.decide(by, self.database, &key, Work::Command("exists", &key)).await? {
                 Reply::Integer(0) => return Ok(Reply::Array(vec![Reply::bulk(list), Reply::bulk("1")])),
@@ -238,10 +242,10 @@ impl<'a, N: Node> Session<'a, N> {
 
     async fn keys(&self, by: &Caller, pattern: &[u8]) -> Result<Reply, Failure> {
         if pattern.len() > PATTERN_BYTES_MAX {
-            return Err(format!("ERR a pattern has at most {PATTERN_BYTES_MAX} bytes"));
+            return Err(Failure::General(format!("a pattern has at most {PATTERN_BYTES_MAX} bytes")));
         }
         let (prefix, mut keys) = (prefix_of(self.database) + pattern::literal_start(pattern), Vec::new());
-        self.gate.check(by, Verb::Read, Target::Prefix(&prefix)).await.map_err(failure)?;
+        self.gate.check(by, Verb::Read, Target::Prefix(&prefix)).await.map_err(Failure::refused)?;
         let mut pages = self.pages(&prefix).await?;
         while let Some(names) = pages.next(self.node).await? {
             for key in names.iter().filter_map(|name| key_in(self.database, name)) {
@@ -249,7 +253,7 @@ impl<'a, N: Node> Session<'a, N> {
                 tokio::task::yield_now().await;
             }
             if keys.len() > LISTED_KEYS_MAX {
-                return Err(format!("ERR more than {LISTED_KEYS_MAX} keys match: use `lockstead list`"));
+                return Err(Failure::General(format!("more than {LISTED_KEYS_MAX} keys match: use `lockstead list`")));
             }
         }
         Ok(Reply::Array(keys))
@@ -259,16 +263,16 @@ impl<'a, N: Node> Session<'a, N> {
     async fn flush(&self, by: &Caller, command: &str) -> Result<Reply, Failure> {
         let is_of_all = command == "flushall";
         let prefix = if is_of_all { String::new() } else { prefix_of(self.database) };
-        self.gate.check(by, Verb::Admin, Target::Prefix(&prefix)).await.map_err(failure)?;
+        self.gate.check(by, Verb::Admin, Target::Prefix(&prefix)).await.map_err(Failure::refused)?;
         let mut line = self.gate.begin_line(by, self.sender, format!("Redis {}", command.to_ascii_uppercase()));
         let (mut pages, mut last_refusal) = (self.pages(&prefix).await?, None);
         // From here on some keys may be gone.
-        let unknown = |_| UNKNOWN.to_owned();
+        let unknown = |_| Failure::OutcomeUnknown;
         while let Some(names) = pages.next(self.node).await.map_err(unknown)? {
             for name in names.into_iter().filter(|name| is_of_all || key_in(self.database, name).is_some()) {
                 let key = [name.into_bytes()];
                 match self.decide(by, 0, &key, Work::Command("del", &key)).await {
-                    Err(failure) if failure.starts_with("NOPERM") => last_refusal = Some(failure),
+                    Err(failure @ Failure::Forbidden(_)) => last_refusal = Some(failure),
                     deleted => drop(deleted.map_err(unknown)?),
                 }
             }
@@ -280,7 +284,7 @@ impl<'a, N: Node> Session<'a, N> {
     }
 
     async fn pages<'p>(&self, prefix: &'p str) -> Result<Pages<'p>, Failure> {
-        self.node.read(|_| (), READ_TIME_MAX).await.map_err(failure)?;
+        self.node.read(|_| (), READ_TIME_MAX).await.map_err(Failure::refused)?;
         Ok(Pages { prefix, after: Some(String::new()) })
     }
 }
@@ -310,6 +314,6 @@ impl Pages<'_> {
             let open = locks.iter().filter(|(_, holders)| holders.by_fence().next().is_some_and(Hold::is_open));
             open.map(|(lock, _)| lock.name().to_owned()).collect()
         };
-        node.read_now(page).map(Some).map_err(failure)
+        node.read_now(page).map(Some).map_err(Failure::refused)
     }
 }

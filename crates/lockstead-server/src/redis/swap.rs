@@ -10,24 +10,22 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use lockstead_api::{ErrorCode, REQUEST_GRACE_MS, Refusal};
+use lockstead_api::REQUEST_GRACE_MS;
 use lockstead_core::swap::{Change, Step, Swap};
 use lockstead_core::{Caller, Op, Outcome, RequestId};
 use lockstead_raft::SubmitError;
 use tokio::time::{Instant, sleep};
 
-use super::draft::{Draft, Failure};
+use super::draft::Draft;
+use super::failure::Failure;
 use super::resp::Reply;
 use super::scripts::{Invocation, Scripts};
 use crate::node::Locks;
 use crate::outcome::{Asked, body_of};
-use crate::refused::Refused;
 
 const ROUNDS_MAX: usize = 8;
 /// The pause before a swap is sent again.
 const PAUSE: Duration = Duration::from_millis(20);
-pub(super) const UNKNOWN: &str = "ERR outcome unknown";
-pub(super) const NO_LEADER: &str = "LOADING Lockstead has no leader";
 
 /// What is evaluated.
 pub(super) enum Work<'a> {
@@ -75,7 +73,7 @@ impl Work<'_> {
             };
             let swap = Swap { request_id: request_id()?, steps };
             if !swap.is_possible() {
-                return Err("ERR the keys and values that are changed at once take more than 32 KiB".to_owned());
+                return Err(Failure::general("the keys and values that are changed at once take more than 32 KiB"));
             }
             match send(node, by, &swap).await? {
                 Outcome::Swapped => {
@@ -84,15 +82,15 @@ impl Work<'_> {
                     }
                 }
                 Outcome::Seen(found) => draft = draft.as_found(found),
-                Outcome::OtherKey => return Err("NOPERM the lock was taken with another key".to_owned()),
-                Outcome::LimitExceeded { .. } => return Err("OOM too many locks".to_owned()),
+                Outcome::OtherKey => return Err(Failure::Forbidden("the lock was taken with another key".to_owned())),
+                Outcome::LimitExceeded { .. } => return Err(Failure::TooManyLocks),
                 outcome => {
                     let refused = body_of(Asked::about(""), lockstead_raft::Reply { outcome, waited_ms: 0 });
-                    return Err(refused.err().map_or_else(|| UNKNOWN.to_owned(), failure));
+                    return Err(refused.err().map_or(Failure::OutcomeUnknown, Failure::refused));
                 }
             }
         }
-        Err("TRYAGAIN the lock keeps changing".to_owned())
+        Err(Failure::TryAgain("the lock keeps changing".to_owned()))
     }
 }
 
@@ -109,11 +107,11 @@ async fn send(node: &impl Locks, by: &Caller, swap: &Swap) -> Result<Outcome, Fa
             Err(why) => may_be_done |= why == SubmitError::OutcomeUnknown && swap.writes(),
         }
         if Instant::now() + PAUSE >= ends {
-            return Err(if may_be_done { UNKNOWN } else { NO_LEADER }.to_owned());
+            return Err(if may_be_done { Failure::OutcomeUnknown } else { Failure::NoLeader });
         }
         sleep(PAUSE).await;
     }
-    Err(UNKNOWN.to_owned())
+    Err(Failure::OutcomeUnknown)
 }
 
 fn shortest_ttl(swap: &Swap) -> Option<Duration> {
@@ -126,19 +124,8 @@ fn shortest_ttl(swap: &Swap) -> Option<Duration> {
 
 fn request_id() -> Result<RequestId, Failure> {
     let mut bytes = [0; 16];
-    getrandom::fill(&mut bytes).map_err(|error| format!("ERR the node has no random numbers: {error}"))?;
-    RequestId::parse(&format!("{:032x}", u128::from_be_bytes(bytes))).map_err(|error| format!("ERR {error}"))
-}
-
-/// A refusal under the code that Redis has for it.
-pub(super) fn failure(refused: impl Into<Refused>) -> Failure {
-    let error = Refusal::from(refused.into()).body.error;
-    let code = match error.code {
-        ErrorCode::Unauthenticated => "NOAUTH",
-        ErrorCode::Forbidden => "NOPERM",
-        ErrorCode::Overloaded => "TRYAGAIN",
-        ErrorCode::NoLeader | ErrorCode::CatchingUp | ErrorCode::OutcomeUnknown => return NO_LEADER.to_owned(),
-        _ => "ERR",
-    };
-    format!("{code} {}", error.message)
+    getrandom::fill(&mut bytes)
+        .map_err(|error| Failure::General(format!("the node has no random numbers: {error}")))?;
+    RequestId::parse(&format!("{:032x}", u128::from_be_bytes(bytes)))
+        .map_err(|error| Failure::General(error.to_string()))
 }
