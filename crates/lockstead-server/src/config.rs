@@ -9,7 +9,7 @@ use rustix::process::{Resource, getrlimit};
 use crate::metrics::LogLines;
 
 /// Half of the descriptors, but no more than this, are kept for the log, the peers and whatever else is opened.
-const DESCRIPTORS_KEPT_MAX: u64 = 128;
+const RESERVED_DESCRIPTORS_MAX: u64 = 128;
 
 /// The bounds of the HTTP interface. [`Default`] is what production runs with.
 #[derive(Clone, Debug)]
@@ -66,14 +66,14 @@ impl Default for ServerConfig {
 /// once, so that waiters lock out neither holders nor whoever looks after the node. Each waiting client has two: by the
 /// second it asks whether the node still answers.
 pub(crate) fn waits_max(connections_max: usize) -> usize {
-    let connections = affordable(connections_max);
+    let connections = within_descriptor_limit(connections_max);
     ((connections - connections.div_ceil(4)) / 2).max(1)
 }
 
 /// What the limit of file descriptors allows of `connections_max`.
-pub(crate) fn affordable(connections_max: usize) -> usize {
+pub(crate) fn within_descriptor_limit(connections_max: usize) -> usize {
     let Some(descriptors) = getrlimit(Resource::Nofile).current else { return connections_max };
-    let kept = (descriptors / 2).min(DESCRIPTORS_KEPT_MAX);
-    let left = usize::try_from(descriptors - kept).unwrap_or(usize::MAX);
+    let reserved = (descriptors / 2).min(RESERVED_DESCRIPTORS_MAX);
+    let left = usize::try_from(descriptors - reserved).unwrap_or(usize::MAX);
     connections_max.min(left).max(1)
 }

@@ -14,7 +14,7 @@ use crate::jobs::timetable::Period;
 use crate::refused::Refused;
 
 /// The parts of a request that its answer repeats.
-pub(crate) struct Asked {
+pub(crate) struct RequestEcho {
     /// The lock, the job or the key.
     name: String,
     /// All names of an acquire of several locks.
@@ -23,19 +23,19 @@ pub(crate) struct Asked {
     pub(crate) run: Option<Box<Run>>,
 }
 
-impl Asked {
+impl RequestEcho {
     pub(crate) fn about(name: &str) -> Self {
         Self { name: name.to_owned(), names: Vec::new(), run: None }
     }
 
-    pub(crate) fn of_an_acquire(body: &AcquireRequest) -> Self {
+    pub(crate) fn of_acquire(body: &AcquireRequest) -> Self {
         let names = body.names.clone().unwrap_or_default();
         Self { name: names.first().or(body.name.as_ref()).cloned().unwrap_or_default(), names, run: None }
     }
 }
 
 /// The body of the 200 for a request that was decided.
-pub(crate) fn body_of(Asked { name, names, run }: Asked, reply: Reply) -> Result<Vec<u8>, Refused> {
+pub(crate) fn body_of(RequestEcho { name, names, run }: RequestEcho, reply: Reply) -> Result<Vec<u8>, Refused> {
     let Reply { outcome, waited_ms } = reply;
     let waited_ms = waited_ms + run.as_ref().map_or(0, |run| run.waited_before_ms);
     let (name, run) = (name.as_str(), run.as_ref().map(|run| (&run.due, run.period)));

@@ -17,14 +17,14 @@ use crate::config::ServerConfig;
 use crate::gate::Gate;
 use crate::http::{HttpService, serve_connection};
 use crate::metrics::Metrics;
-use crate::net::{Connections, Member};
+use crate::net::{ConnectionHandle, Connections};
 use crate::node::Node;
 use crate::redis::Redis;
 
 /// How long to wait after a failed accept: without it a lack of file descriptors would spin.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 /// How long a lack of file descriptors, which clients can bring about, is not said again.
-const SAY_AGAIN: Duration = Duration::from_mins(1);
+const WARN_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Serves the HTTP interface of `node` on `listener` until `shutdown` is cancelled, then drains: nothing more is
 /// accepted, idle connections are closed, requests in flight may go on for [`ServerConfig::drain_grace`] and are
@@ -69,14 +69,14 @@ pub async fn serve_with_redis<N: Node>(
     let service = HttpService::new(node, config, gate, metrics, address.ip(), shutdown.clone());
     let tracker = TaskTracker::new();
     info!("listening for clients on {address}");
-    let http = accept_all(listener, &connections, |stream, member| {
-        tracker.spawn(serve_connection(stream, service.clone(), member));
+    let http = accept_all(listener, &connections, |stream, handle| {
+        tracker.spawn(serve_connection(stream, service.clone(), handle));
     });
     let redis = async {
         let Some((listener, redis)) = redis else { return };
-        let serve = |stream, member| {
+        let serve = |stream, handle| {
             let redis = Arc::clone(&redis);
-            tracker.spawn(async move { redis.run(stream, member).await });
+            tracker.spawn(async move { redis.run(stream, handle).await });
         };
         accept_all(listener, &connections, serve).await;
     };
@@ -109,8 +109,12 @@ pub fn spawn_with_redis(
     tokio::spawn(serve_with_redis(listener, redis_listener, replica, config, shutdown))
 }
 
-async fn accept_all(listener: TcpListener, connections: &Arc<Connections>, serve: impl Fn(TcpStream, Member)) {
-    let mut said: Option<Instant> = None;
+async fn accept_all(
+    listener: TcpListener,
+    connections: &Arc<Connections>,
+    serve: impl Fn(TcpStream, ConnectionHandle),
+) {
+    let mut warned_at: Option<Instant> = None;
     loop {
         match listener.accept().await {
             Ok((stream, client)) => {
@@ -120,13 +124,13 @@ async fn accept_all(listener: TcpListener, connections: &Arc<Connections>, serve
                 let _gone = stream.set_nodelay(true);
                 serve(stream, connections.add(client.ip(), slot));
             }
-            Err(error) if is_of_the_connection(&error) => {}
+            Err(error) if is_connection_error(&error) => {}
             Err(error) => {
-                if said.is_none_or(|said| said.elapsed() >= SAY_AGAIN) {
-                    said = Some(Instant::now());
+                if warned_at.is_none_or(|warned_at| warned_at.elapsed() >= WARN_INTERVAL) {
+                    warned_at = Some(Instant::now());
                     warn!(%error, "can't accept connections; trying again until it works");
                 }
-                connections.close_longest_free();
+                connections.close_longest_idle();
                 sleep(ACCEPT_BACKOFF).await;
             }
         }
@@ -134,7 +138,7 @@ async fn accept_all(listener: TcpListener, connections: &Arc<Connections>, serve
 }
 
 /// The connection failed before it was accepted; the listener is well.
-fn is_of_the_connection(error: &io::Error) -> bool {
+fn is_connection_error(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::ConnectionAborted | io::ErrorKind::ConnectionReset | io::ErrorKind::ConnectionRefused

@@ -2,14 +2,14 @@
 
 use std::sync::{Arc, OnceLock};
 
-use super::rate_limit::PerSecond;
+use super::rate_limit::RateLimit;
 use crate::net::Sender;
 
 /// What an operator's call is about, once its body was read.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Object(Arc<OnceLock<String>>);
+pub(crate) struct AuditObject(Arc<OnceLock<String>>);
 
-impl Object {
+impl AuditObject {
     pub(crate) fn set(&self, object: String) {
         let _set_before = self.0.set(object);
     }
@@ -20,22 +20,22 @@ pub(crate) struct AuditLine {
     by: String,
     sender: Sender,
     call: String,
-    pub(crate) object: Object,
+    pub(crate) object: AuditObject,
     /// None without an answer.
     pub(crate) status: Option<u16>,
-    refusals: Arc<PerSecond>,
+    refusals: Arc<RateLimit>,
 }
 
 impl AuditLine {
-    pub(super) fn new(by: String, sender: Sender, call: String, refusals: Arc<PerSecond>) -> Self {
-        Self { by, sender, call, object: Object::default(), status: None, refusals }
+    pub(super) fn new(by: String, sender: Sender, call: String, refusals: Arc<RateLimit>) -> Self {
+        Self { by, sender, call, object: AuditObject::default(), status: None, refusals }
     }
 }
 
 impl Drop for AuditLine {
     fn drop(&mut self) {
         let Self { by, sender, call, object, status, refusals } = self;
-        if *status == Some(403) && !refusals.has_room() {
+        if *status == Some(403) && !refusals.allow() {
             return;
         }
         let client = sender.address.map_or_else(|| "gone".to_owned(), |address| address.to_string());

@@ -15,9 +15,9 @@ use lockstead_core::{Caller, Denied, KeyHash, Keys, Target, Verb};
 use lockstead_raft::Role;
 
 use self::audit::AuditLine;
-pub(crate) use self::audit::Object;
-use self::rate_limit::PerSecond;
-pub(crate) use self::waiting_room::Place;
+pub(crate) use self::audit::AuditObject;
+use self::rate_limit::RateLimit;
+pub(crate) use self::waiting_room::WaitPermit;
 use self::waiting_room::WaitingRoom;
 use crate::config::{ServerConfig, waits_max};
 use crate::net::Sender;
@@ -25,7 +25,7 @@ use crate::node::Locks;
 use crate::refused::Refused;
 
 /// How long the leader may take to say whether a key is in force.
-const JUDGE_TIME_MAX: Duration = Duration::from_secs(5);
+const KEY_CHECK_TIME_MAX: Duration = Duration::from_secs(5);
 /// For how many unknown keys a node asks the leader per second.
 const UNKNOWN_KEYS_PER_SECOND: u32 = 100;
 /// How many refused calls leave a log line per second.
@@ -34,27 +34,27 @@ const REFUSALS_PER_SECOND: u32 = 10;
 /// The gate of a node.
 pub(crate) struct Gate<N> {
     node: N,
-    asks_for_keys: bool,
+    requires_keys: bool,
     waiting_room: Arc<WaitingRoom>,
-    unknown_keys: PerSecond,
-    refusals: Arc<PerSecond>,
+    unknown_keys: RateLimit,
+    refusals: Arc<RateLimit>,
 }
 
 impl<N: Locks> Gate<N> {
     pub(crate) fn new(node: N, config: &ServerConfig) -> Self {
         Self {
             node,
-            asks_for_keys: config.tls.is_some(),
+            requires_keys: config.tls.is_some(),
             waiting_room: Arc::new(WaitingRoom::new(waits_max(config.connections_max))),
-            unknown_keys: PerSecond::new(UNKNOWN_KEYS_PER_SECOND),
-            refusals: Arc::new(PerSecond::new(REFUSALS_PER_SECOND)),
+            unknown_keys: RateLimit::new(UNKNOWN_KEYS_PER_SECOND),
+            refusals: Arc::new(RateLimit::new(REFUSALS_PER_SECOND)),
         }
     }
 
     /// Who somebody is by their certificate or key, whether or not that is in force. `None` if a key is missing.
     pub(crate) fn identify(&self, sender: Sender, key: Option<&str>) -> Option<Caller> {
         match sender.role {
-            _ if !self.asks_for_keys => Some(Caller::Trusted),
+            _ if !self.requires_keys => Some(Caller::Trusted),
             Some(Role::Admin) => Some(Caller::Admin),
             _ => key.map(|key| Caller::Key(key_hash(key.trim()))),
         }
@@ -65,26 +65,26 @@ impl<N: Locks> Gate<N> {
         let Caller::Key(hash) = by else { return Ok(()) };
         // What few requests need is boxed: each would carry it about.
         if !self.node.with_keys(|keys| keys.name_of(*hash).is_some()) {
-            Box::pin(self.must_be_new(*hash)).await?;
+            Box::pin(self.confirm_new_key(*hash)).await?;
         }
         Box::pin(self.node.learn_cluster_time()).await;
         Ok(())
     }
 
     /// A key that was just made may be new to this node.
-    async fn must_be_new(&self, hash: KeyHash) -> Result<(), Refused> {
-        if !self.unknown_keys.has_room() {
+    async fn confirm_new_key(&self, hash: KeyHash) -> Result<(), Refused> {
+        if !self.unknown_keys.allow() {
             let message = "too many requests with unknown keys: try again in a second";
             return Err(ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000).into());
         }
-        if self.node.read(|table| table.keys().name_of(hash).is_some(), JUDGE_TIME_MAX).await? {
+        if self.node.read(|table| table.keys().name_of(hash).is_some(), KEY_CHECK_TIME_MAX).await? {
             return Ok(());
         }
         Err(ErrorBody::denied(Denied::UnknownKey, Target::Cluster).into())
     }
 
     /// Refuses a key that has expired or was revoked, as far as this node knows.
-    pub(crate) fn must_be_in_force(&self, by: &Caller) -> Result<(), Refused> {
+    pub(crate) fn check_in_force(&self, by: &Caller) -> Result<(), Refused> {
         let Caller::Key(hash) = by else { return Ok(()) };
         let now = self.node.cluster_time();
         if self.node.with_keys(|keys| keys.in_force(*hash, now).is_some()) {
@@ -94,7 +94,7 @@ impl<N: Locks> Gate<N> {
     }
 
     /// Checks that somebody may do this, by what this node knows. It may be a moment behind.
-    pub(crate) fn check_here(&self, by: &Caller, verb: Verb, target: Target<'_>) -> Result<(), Refused> {
+    pub(crate) fn check_locally(&self, by: &Caller, verb: Verb, target: Target<'_>) -> Result<(), Refused> {
         self.node.with_keys(|keys| self.judge(keys, by, verb, target))
     }
 
@@ -103,7 +103,7 @@ impl<N: Locks> Gate<N> {
         if !matches!(by, Caller::Key(_)) {
             return Ok(());
         }
-        self.node.read(|table| self.judge(table.keys(), by, verb, target), JUDGE_TIME_MAX).await?
+        self.node.read(|table| self.judge(table.keys(), by, verb, target), KEY_CHECK_TIME_MAX).await?
     }
 
     fn judge(&self, keys: &Keys, by: &Caller, verb: Verb, target: Target<'_>) -> Result<(), Refused> {
@@ -112,12 +112,12 @@ impl<N: Locks> Gate<N> {
     }
 
     /// Room to wait for so many locks, or what the caller is told.
-    pub(crate) fn wait(&self, by: &Caller, locks: usize) -> Result<Place, ErrorBody> {
+    pub(crate) fn wait(&self, by: &Caller, locks: usize) -> Result<WaitPermit, ErrorBody> {
         self.waiting_room.enter(self.node.with_keys(|keys| keys.of_caller(by).cloned()), locks)
     }
 
     /// Begins the audit line of a call. `None` if the sender has no valid key, because strangers could fill the log.
-    pub(crate) fn begin_line(&self, by: &Caller, sender: Sender, call: String) -> Option<AuditLine> {
+    pub(crate) fn begin_audit_line(&self, by: &Caller, sender: Sender, call: String) -> Option<AuditLine> {
         let by = match by {
             Caller::Admin => "the admin certificate".to_owned(),
             Caller::Trusted => "somebody".to_owned(),
@@ -131,13 +131,13 @@ impl<N: Locks> Gate<N> {
 
     /// Writes the audit line of a call that a key did not allow.
     pub(crate) fn log_forbidden(&self, by: &Caller, sender: Sender, call: String) {
-        if let Some(mut line) = self.begin_line(by, sender, call) {
+        if let Some(mut line) = self.begin_audit_line(by, sender, call) {
             line.status = Some(ErrorCode::Forbidden.http_status());
         }
     }
 
     /// Whether the log has room for a line about a refused call.
     pub(crate) fn may_log_refusal(&self) -> bool {
-        self.refusals.has_room()
+        self.refusals.allow()
     }
 }

@@ -7,23 +7,23 @@ use tokio::time::Instant;
 
 /// Room for so many of something in each second.
 #[derive(Debug)]
-pub(super) struct PerSecond {
+pub(super) struct RateLimit {
     max: u32,
     /// When the second began, and how many came in it.
-    second: Mutex<(Instant, u32)>,
+    window: Mutex<(Instant, u32)>,
 }
 
-impl PerSecond {
+impl RateLimit {
     pub(super) fn new(max: u32) -> Self {
-        Self { max, second: Mutex::new((Instant::now(), 0)) }
+        Self { max, window: Mutex::new((Instant::now(), 0)) }
     }
 
-    pub(super) fn has_room(&self) -> bool {
-        let mut second = self.second.lock().unwrap_or_else(PoisonError::into_inner);
-        if second.0.elapsed() >= Duration::from_secs(1) {
-            *second = (Instant::now(), 0);
+    pub(super) fn allow(&self) -> bool {
+        let mut window = self.window.lock().unwrap_or_else(PoisonError::into_inner);
+        if window.0.elapsed() >= Duration::from_secs(1) {
+            *window = (Instant::now(), 0);
         }
-        second.1 = second.1.saturating_add(1);
-        second.1 <= self.max
+        window.1 = window.1.saturating_add(1);
+        window.1 <= self.max
     }
 }

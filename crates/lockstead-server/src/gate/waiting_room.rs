@@ -10,61 +10,65 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// Room for requests that wait, with one place for each of their locks. One key gets half of it at most, so that one program does not keep out all others.
 #[derive(Debug)]
 pub(super) struct WaitingRoom {
-    places: Arc<Semaphore>,
-    of_a_key_max: usize,
+    permits: Arc<Semaphore>,
+    per_key_max: usize,
     /// How many places each key has taken.
-    of_keys: Mutex<HashMap<KeyName, usize>>,
+    taken_by_key: Mutex<HashMap<KeyName, usize>>,
 }
 
 /// The places of one request, until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Place {
+pub(crate) struct WaitPermit {
     room: Arc<WaitingRoom>,
     key: Option<KeyName>,
     permit: OwnedSemaphorePermit,
 }
 
 impl WaitingRoom {
-    pub(super) fn new(places: usize) -> Self {
-        Self { places: Arc::new(Semaphore::new(places)), of_a_key_max: places.div_ceil(2), of_keys: Mutex::default() }
+    pub(super) fn new(permits: usize) -> Self {
+        Self {
+            permits: Arc::new(Semaphore::new(permits)),
+            per_key_max: permits.div_ceil(2),
+            taken_by_key: Mutex::default(),
+        }
     }
 
     /// Places for a request with this key for so many locks, or what its sender is told. Nothing was changed then.
-    pub(super) fn enter(self: &Arc<Self>, key: Option<KeyName>, locks: usize) -> Result<Place, ErrorBody> {
+    pub(super) fn enter(self: &Arc<Self>, key: Option<KeyName>, locks: usize) -> Result<WaitPermit, ErrorBody> {
         let full = |what| {
             let message = format!("too many {what} wait at this node: try another node, try later, or send wait_ms 0");
             ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000)
         };
         // However small the room is, an empty one takes any request.
-        let places = locks.min(self.of_a_key_max).max(1);
-        let permit = Arc::clone(&self.places)
-            .try_acquire_many_owned(u32::try_from(places).unwrap_or(u32::MAX))
+        let permits = locks.min(self.per_key_max).max(1);
+        let permit = Arc::clone(&self.permits)
+            .try_acquire_many_owned(u32::try_from(permits).unwrap_or(u32::MAX))
             .map_err(|_| full("requests"))?;
         if let Some(key) = &key {
-            let mut of_keys = self.of_keys();
-            let taken = of_keys.entry(key.clone()).or_default();
-            if *taken + places > self.of_a_key_max {
+            let mut taken_by_key = self.taken_by_key();
+            let taken = taken_by_key.entry(key.clone()).or_default();
+            if *taken + permits > self.per_key_max {
                 return Err(full("requests with this key"));
             }
-            *taken += places;
+            *taken += permits;
         }
-        Ok(Place { room: Arc::clone(self), key, permit })
+        Ok(WaitPermit { room: Arc::clone(self), key, permit })
     }
 
     /// The map is whole between any two statements, so a poisoned lock is as good as any.
-    fn of_keys(&self) -> MutexGuard<'_, HashMap<KeyName, usize>> {
-        self.of_keys.lock().unwrap_or_else(PoisonError::into_inner)
+    fn taken_by_key(&self) -> MutexGuard<'_, HashMap<KeyName, usize>> {
+        self.taken_by_key.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Drop for Place {
+impl Drop for WaitPermit {
     fn drop(&mut self) {
         let Some(key) = &self.key else { return };
-        let mut of_keys = self.room.of_keys();
-        if let Some(taken) = of_keys.get_mut(key) {
+        let mut taken_by_key = self.room.taken_by_key();
+        if let Some(taken) = taken_by_key.get_mut(key) {
             *taken -= self.permit.num_permits();
             if *taken == 0 {
-                of_keys.remove(key);
+                taken_by_key.remove(key);
             }
         }
     }
@@ -79,24 +83,24 @@ mod tests {
         let room = Arc::new(WaitingRoom::new(4));
         let [one, other] = ["one", "other"].map(|name| KeyName::parse(name).ok());
         let first = room.enter(one.clone(), 1).unwrap();
-        let places = [room.enter(one.clone(), 1).unwrap(), room.enter(other.clone(), 1).unwrap()];
+        let permits = [room.enter(one.clone(), 1).unwrap(), room.enter(other.clone(), 1).unwrap()];
         assert!(room.enter(one.clone(), 1).unwrap_err().error.message.contains("with this key"));
         drop(first);
-        let places = (places, room.enter(one, 1).unwrap(), room.enter(None, 1).unwrap());
+        let permits = (permits, room.enter(one, 1).unwrap(), room.enter(None, 1).unwrap());
         assert!(room.enter(other, 1).unwrap_err().error.message.starts_with("too many requests wait"));
-        drop(places);
-        assert!(room.of_keys().is_empty());
+        drop(permits);
+        assert!(room.taken_by_key().is_empty());
     }
 
     #[test]
-    fn a_request_takes_a_place_for_each_of_its_locks() {
+    fn a_request_takes_a_permit_for_each_of_its_locks() {
         let room = Arc::new(WaitingRoom::new(6));
         let key = KeyName::parse("one").ok();
-        let places = room.enter(key.clone(), 2).unwrap();
+        let permits = room.enter(key.clone(), 2).unwrap();
         assert!(room.enter(key.clone(), 2).unwrap_err().error.message.contains("with this key"));
-        let places = (places, room.enter(None, 3).unwrap());
+        let permits = (permits, room.enter(None, 3).unwrap());
         assert!(room.enter(None, 2).is_err());
-        drop(places);
+        drop(permits);
         assert!(room.enter(key, 64).is_ok());
     }
 }

@@ -17,14 +17,14 @@ use lockstead_raft::Role;
 
 use super::browser;
 use super::leader_headers::CLUSTER;
-use super::response::Answer;
+use super::response::HttpResult;
 use super::state::Shared;
 use crate::net::Sender;
 use crate::node::Node;
 use crate::refused::Refused;
 
 /// An audit line shows so much of a path.
-const PATH_LETTERS_MAX: usize = 100;
+const PATH_CHARS_MAX: usize = 100;
 
 /// What a route needs of whoever calls it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,7 +63,7 @@ impl Route {
 
 /// The pattern that a request matched, for metrics: an extension of its response. Never a path that a client made up.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Matched(pub(super) &'static str);
+pub(super) struct MatchedRoute(pub(super) &'static str);
 
 /// Puts the checks of `route` in front of its handler.
 pub(super) fn gated<N: Node>(
@@ -76,7 +76,7 @@ pub(super) fn gated<N: Node>(
         let shared = Arc::clone(&shared);
         async move {
             let mut response = pass(&shared, route, request, next).await.into_response();
-            response.extensions_mut().insert(Matched(route.path));
+            response.extensions_mut().insert(MatchedRoute(route.path));
             response
         }
     });
@@ -85,7 +85,7 @@ pub(super) fn gated<N: Node>(
 }
 
 /// Refuses a request from a page of another site, or one that names another cluster (in hex digits of either case).
-pub(super) fn check_meant_for_us<N: Node>(shared: &Shared<N>, request: &Request) -> Result<(), ErrorBody> {
+pub(super) fn check_site_and_cluster<N: Node>(shared: &Shared<N>, request: &Request) -> Result<(), ErrorBody> {
     browser::refuse(request, shared.loopback_names.as_deref())?;
     let Some(meant) = request.headers().get(CLUSTER) else { return Ok(()) };
     let Some(mine) = shared.node.cluster_id() else { return Ok(()) };
@@ -96,11 +96,11 @@ pub(super) fn check_meant_for_us<N: Node>(shared: &Shared<N>, request: &Request)
 }
 
 /// Runs the handler, if the sender may use its route.
-async fn pass<N: Node>(shared: &Shared<N>, route: Route, mut request: Request, next: Next) -> Answer {
+async fn pass<N: Node>(shared: &Shared<N>, route: Route, mut request: Request, next: Next) -> HttpResult {
     if route.need == Need::Link {
         browser::refuse_other_names(&request, shared.loopback_names.as_deref())?;
     } else {
-        check_meant_for_us(shared, &request)?;
+        check_site_and_cluster(shared, &request)?;
     }
     let (sender, method) =
         (request.extensions().get::<Sender>().copied().unwrap_or_default(), request.method().clone());
@@ -109,7 +109,7 @@ async fn pass<N: Node>(shared: &Shared<N>, route: Route, mut request: Request, n
     let mut line = None;
     if route.is_audited() {
         // Begun now, so that it is also written if the client leaves. The handler fills the object in.
-        line = shared.gate.begin_line(&by, sender, format!("{method} {:.PATH_LETTERS_MAX$}", request.uri().path()));
+        line = shared.gate.begin_audit_line(&by, sender, format!("{method} {:.PATH_CHARS_MAX$}", request.uri().path()));
         request.extensions_mut().insert(line.as_ref().map(|line| line.object.clone()).unwrap_or_default());
     }
     let response: Response = match admitted {
@@ -155,7 +155,7 @@ async fn admit<N: Node>(shared: &Shared<N>, need: Need, by: &Caller) -> Result<(
     shared.gate.admit(by).await?;
     match need {
         Need::Nothing | Need::Link | Need::Key | Need::Password => Ok(()),
-        Need::ReadCluster => shared.gate.check_here(by, Verb::Read, Target::Cluster),
+        Need::ReadCluster => shared.gate.check_locally(by, Verb::Read, Target::Cluster),
         Need::Backup => Box::pin(shared.gate.check(by, Verb::Read, Target::Cluster)).await,
         Need::Admin => Box::pin(shared.gate.check(by, Verb::Admin, Target::Cluster)).await,
     }

@@ -22,29 +22,33 @@ use tracing::debug;
 
 use super::service::HttpService;
 use crate::config::ServerConfig;
-use crate::net::{Activity, Member, close_socket, open_socket};
+use crate::net::{Activity, ConnectionHandle, close_socket, open_socket};
 use crate::node::Node;
 
 /// The most of a head that is buffered, in bytes; past it hyper answers 431. A get with the longest name, every byte of
 /// it percent-encoded, takes a tenth of it.
 const HEAD_BYTES_MAX: usize = 32 * 1_024;
 /// How long the last answer may take to be written once the shutdown does not wait any longer.
-const LAST_WORDS: Duration = Duration::from_secs(1);
+const LAST_RESPONSE_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Serves a connection to its end. The member's `close` ends it once no whole request is in flight. The shutdown, of which
 /// that is a child, gives the request in flight its grace period as well.
-pub(crate) async fn serve_connection<N: Node>(mut stream: TcpStream, service: HttpService<N>, member: Member) {
+pub(crate) async fn serve_connection<N: Node>(
+    mut stream: TcpStream,
+    service: HttpService<N>,
+    handle: ConnectionHandle,
+) {
     {
         let (shared, (reader, writer)) = (Arc::clone(&service.shared), stream.split());
-        let Some((stream, client)) = open_socket(reader, writer.as_ref(), &shared.config, &member).await else {
+        let Some((stream, client)) = open_socket(reader, writer.as_ref(), &shared.config, &handle).await else {
             return;
         };
-        let answer = service_fn(|request| service.clone().answer(Arc::clone(&member.activity), client, request));
-        let mut connection = http1_builder().serve_connection(TokioIo::new(stream), answer);
-        drive(&mut connection, &mut Clock::new(&shared.config, &member.activity), &member.close, &shared.shutdown)
+        let respond = service_fn(|request| service.clone().respond(Arc::clone(&handle.activity), client, request));
+        let mut connection = http1_builder().serve_connection(TokioIo::new(stream), respond);
+        drive(&mut connection, &mut Timeouts::new(&shared.config, &handle.activity), &handle.close, &shared.shutdown)
             .await;
     }
-    close_socket(stream, &member).await;
+    close_socket(stream, &handle).await;
 }
 
 /// hyper's timeout for heads is off (see above). `half_close` stays off: a client that closes while it waits is gone,
@@ -60,7 +64,7 @@ fn http1_builder() -> http1::Builder {
 
 async fn drive<T, S>(
     connection: &mut http1::Connection<TokioIo<T>, S>,
-    clock: &mut Clock<'_>,
+    timeouts: &mut Timeouts<'_>,
     close: &CancellationToken,
     shutdown: &CancellationToken,
 ) where
@@ -80,7 +84,7 @@ async fn drive<T, S>(
             if !is_closing && closing.as_mut().poll(cx).is_ready() {
                 is_closing = true;
                 // Half a request makes room for others at once; only a shutdown lets it go on.
-                if !shutdown.is_cancelled() && clock.activity.is_unfinished() {
+                if !shutdown.is_cancelled() && timeouts.activity.is_receiving() {
                     return Poll::Ready(());
                 }
                 Pin::new(&mut *connection).graceful_shutdown();
@@ -89,11 +93,11 @@ async fn drive<T, S>(
             // Asked only after `closing`: polling one token shared by all connections costs a lock that they share.
             if is_closing && !is_stopping && stopping.as_mut().poll(cx).is_ready() {
                 is_stopping = true;
-                clock.grace_end = Some(Instant::now() + clock.config.drain_grace);
+                timeouts.grace_end = Some(Instant::now() + timeouts.config.drain_grace);
             }
-            match ready!(clock.poll_event(cx)) {
-                Event::Cut => {}
-                Event::Overdue => return Poll::Ready(()),
+            match ready!(timeouts.poll_event(cx)) {
+                Event::Aborted => {}
+                Event::TimedOut => return Poll::Ready(()),
             }
         }
     })
@@ -103,20 +107,20 @@ async fn drive<T, S>(
 /// What a connection's clock can say.
 enum Event {
     /// The request in flight was told to end: poll it.
-    Cut,
+    Aborted,
     /// The connection is to be dropped.
-    Overdue,
+    TimedOut,
 }
 
 /// The one timer of a connection.
-struct Clock<'a> {
+struct Timeouts<'a> {
     config: &'a ServerConfig,
     activity: &'a Activity,
     timer: Pin<Box<Sleep>>,
     grace_end: Option<Instant>,
 }
 
-impl<'a> Clock<'a> {
+impl<'a> Timeouts<'a> {
     fn new(config: &'a ServerConfig, activity: &'a Activity) -> Self {
         let first = Instant::now() + config.header_timeout;
         Self { config, activity, timer: Box::pin(sleep_until(first)), grace_end: None }
@@ -138,11 +142,11 @@ impl<'a> Clock<'a> {
 
     fn event(&mut self) -> Event {
         let now = Instant::now();
-        if self.grace_end.is_some_and(|end| end <= now) && self.activity.cut() {
-            self.grace_end = Some(now + LAST_WORDS);
-            Event::Cut
+        if self.grace_end.is_some_and(|end| end <= now) && self.activity.abort() {
+            self.grace_end = Some(now + LAST_RESPONSE_TIME_MAX);
+            Event::Aborted
         } else {
-            Event::Overdue
+            Event::TimedOut
         }
     }
 }

@@ -13,10 +13,10 @@ pub(super) const CLUSTER: HeaderName = HeaderName::from_static(lockstead_api::CL
 
 /// The headers, made anew only when what they say has changed.
 #[derive(Debug, Default)]
-pub(super) struct LeaderHeaders(Mutex<Made>);
+pub(super) struct LeaderHeaders(Mutex<Cached>);
 
 #[derive(Debug, Default)]
-struct Made {
+struct Cached {
     known: (Option<LeaderView>, Option<ClusterId>),
     headers: Vec<(HeaderName, HeaderValue)>,
 }
@@ -25,14 +25,14 @@ impl LeaderHeaders {
     /// Adds what the node knows now.
     pub(super) fn add<N: Admin>(&self, node: &N, scheme: &str, headers: &mut HeaderMap) {
         let known = (node.leader(), node.cluster_id());
-        let mut made = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if made.known != known {
+        let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if cached.known != known {
             let leader = known.0.as_ref().map(|leader| (LEADER, format!("{scheme}://{}", leader.api)));
             let cluster = known.1.map(|cluster| (CLUSTER, cluster.to_string()));
             let texts = leader.into_iter().chain(cluster);
-            made.headers = texts.filter_map(|(name, text)| Some((name, HeaderValue::try_from(text).ok()?))).collect();
-            made.known = known;
+            cached.headers = texts.filter_map(|(name, text)| Some((name, HeaderValue::try_from(text).ok()?))).collect();
+            cached.known = known;
         }
-        headers.extend(made.headers.iter().cloned());
+        headers.extend(cached.headers.iter().cloned());
     }
 }

@@ -11,7 +11,7 @@ use crate::net::Activity;
 /// Notes that a request has begun, and wraps its body.
 pub(super) fn request_body(body: Incoming, activity: &Arc<Activity>) -> ObservedBody {
     if body.is_end_stream() {
-        activity.enter_request();
+        activity.enter_busy();
     } else {
         activity.enter_body();
     }
@@ -23,7 +23,7 @@ pub(super) fn response_body(body: axum::body::Body, activity: Arc<Activity>) -> 
     if body.size_hint().exact().is_none() {
         return axum::body::Body::new(ObservedStream { body, activity });
     }
-    activity.leave_request();
+    activity.enter_idle();
     body
 }
 
@@ -40,7 +40,7 @@ impl Body for ObservedBody {
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<hyper::Result<Frame<Bytes>>>> {
         let frame = ready!(Pin::new(&mut self.body).poll_frame(cx));
         if frame.is_none() || self.body.is_end_stream() {
-            self.activity.enter_request();
+            self.activity.enter_busy();
         }
         Poll::Ready(frame)
     }
@@ -70,7 +70,7 @@ impl Body for ObservedStream {
         if frame.is_ready() {
             self.activity.enter_sending();
         } else {
-            self.activity.enter_request();
+            self.activity.enter_busy();
         }
         frame
     }
@@ -78,6 +78,6 @@ impl Body for ObservedStream {
 
 impl Drop for ObservedStream {
     fn drop(&mut self) {
-        self.activity.leave_request();
+        self.activity.enter_idle();
     }
 }

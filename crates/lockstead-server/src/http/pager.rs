@@ -14,7 +14,7 @@ use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::{Mutex, MutexGuard, OwnedMutexGuard};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::response::Answer;
+use super::response::HttpResult;
 
 /// A page ends once its contents take this many bytes.
 pub(super) const PAGE_BYTES: u64 = 256 << 10;
@@ -50,7 +50,7 @@ impl Pager {
     }
 
     /// Waits for its turn, but not for long, and then calls `make`.
-    pub(super) async fn page(&self, by: &Caller, make: impl FnOnce() -> Answer) -> Answer {
+    pub(super) async fn page(&self, by: &Caller, make: impl FnOnce() -> HttpResult) -> HttpResult {
         let Ok(turn) = timeout(Duration::from_millis(REQUEST_GRACE_MS), self.turn(by)).await else {
             let message = "too many clients list locks at this node: try another node, or try later";
             return Err(ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000).into());

@@ -8,13 +8,13 @@ use lockstead_api::Refusal;
 use lockstead_raft::Reply;
 use serde::Serialize;
 
-use crate::outcome::{Asked, body_of, encoded};
+use crate::outcome::{RequestEcho, body_of, encoded};
 use crate::refused::Refused;
 
 pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
 /// What a call is answered.
-pub(super) type Answer = Result<Response, Refused>;
+pub(super) type HttpResult = Result<Response, Refused>;
 
 /// The status and the body of an error.
 pub(super) fn error_parts(refusal: &Refusal) -> (StatusCode, Vec<u8>) {
@@ -29,26 +29,26 @@ impl IntoResponse for Refused {
         // RFC 9110, 15.5.2 demands it, and some HTTP clients fail at a 401 without it.
         let challenge =
             (status == StatusCode::UNAUTHORIZED).then_some([(WWW_AUTHENTICATE, r#"Bearer realm="lockstead""#)]);
-        (retry_after, challenge, response(status, body)).into_response()
+        (retry_after, challenge, json_bytes(status, body)).into_response()
     }
 }
 
 /// The answer to a request that was decided.
-pub(super) fn decided(asked: Asked, reply: Reply) -> Answer {
-    Ok(response(StatusCode::OK, body_of(asked, reply)?))
+pub(super) fn decided(echo: RequestEcho, reply: Reply) -> HttpResult {
+    Ok(json_bytes(StatusCode::OK, body_of(echo, reply)?))
 }
 
 /// 200 with a body.
-pub(super) fn ok(answer: &impl Serialize) -> Response {
-    json(StatusCode::OK, answer)
+pub(super) fn ok(body: &impl Serialize) -> Response {
+    json(StatusCode::OK, body)
 }
 
 /// A response with a body of JSON.
 pub(super) fn json(status: StatusCode, body: &impl Serialize) -> Response {
-    response(status, encoded(body))
+    json_bytes(status, encoded(body))
 }
 
 /// A response with a body that is JSON already.
-pub(super) fn response(status: StatusCode, body: Vec<u8>) -> Response {
+pub(super) fn json_bytes(status: StatusCode, body: Vec<u8>) -> Response {
     (status, [(CONTENT_TYPE, JSON)], Body::from(body)).into_response()
 }

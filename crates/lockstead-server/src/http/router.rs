@@ -12,7 +12,7 @@ use schemars::JsonSchema;
 use schemars::generate::{SchemaGenerator, SchemaSettings};
 use serde_json::{Map, Value, json};
 
-use super::access::{Matched, Need, Route, check_meant_for_us, gated};
+use super::access::{MatchedRoute, Need, Route, check_site_and_cluster, gated};
 use super::response::JSON;
 use super::state::Shared;
 use crate::node::Node;
@@ -39,7 +39,7 @@ const COMMON_ERRORS: [ErrorCode; 13] = [
 ];
 
 /// All calls, with what they say of themselves.
-pub(super) struct Calls<N> {
+pub(super) struct Routes<N> {
     router: Router<Arc<Shared<N>>>,
     shared: Arc<Shared<N>>,
     patterns: Vec<&'static str>,
@@ -49,11 +49,11 @@ pub(super) struct Calls<N> {
 
 /// What the document says of one call.
 pub(super) struct Operation<'a> {
-    said: &'a mut Value,
+    spec: &'a mut Value,
     schemas: &'a mut SchemaGenerator,
 }
 
-impl<N: Node> Calls<N> {
+impl<N: Node> Routes<N> {
     pub(super) fn new(shared: Arc<Shared<N>>) -> Self {
         let settings = SchemaSettings::draft2020_12().with(|settings| {
             settings.definitions_path = "/components/schemas".into();
@@ -79,9 +79,9 @@ impl<N: Node> Calls<N> {
     ) -> Operation<'_> {
         let verb = method.as_str().to_ascii_lowercase();
         self.mount(Route { path, need }, route);
-        let said = &mut self.paths.entry(path).or_insert_with(|| json!({}))[verb];
-        *said = json!({"summary": about, "parameters": [], "responses": {}});
-        let operation = Operation { said, schemas: &mut self.schemas };
+        let spec = &mut self.paths.entry(path).or_insert_with(|| json!({}))[verb];
+        *spec = json!({"summary": about, "parameters": [], "responses": {}});
+        let operation = Operation { spec, schemas: &mut self.schemas };
         let id = json!({"type": "integer", "minimum": 1, "maximum": NODE_ID_MAX});
         if path.contains("{id}") { operation.needs_parameter("path", "id", "The node's id.", &id) } else { operation }
     }
@@ -129,10 +129,11 @@ impl<N: Node> Calls<N> {
         self.mount(route, get(async || ([(CONTENT_TYPE, JSON)], document)));
         let patterns = self.patterns;
         let wrong_method = move |State(shared): State<Arc<Shared<N>>>, path: MatchedPath, request: Request| async move {
-            let matched = patterns.into_iter().find(|pattern| *pattern == path.as_str()).map(Matched).map(Extension);
+            let matched =
+                patterns.into_iter().find(|pattern| *pattern == path.as_str()).map(MatchedRoute).map(Extension);
             let error =
                 ErrorBody::new(ErrorCode::MethodNotAllowed, "this path takes other methods, see the header allow");
-            (matched, Refused::from(check_meant_for_us(&shared, &request).err().unwrap_or(error)))
+            (matched, Refused::from(check_site_and_cluster(&shared, &request).err().unwrap_or(error)))
         };
         self.router.method_not_allowed_fallback(wrong_method).fallback(not_found::<N>).with_state(self.shared)
     }
@@ -140,16 +141,16 @@ impl<N: Node> Calls<N> {
 
 impl Operation<'_> {
     /// Needs a parameter of the path, the query or the head.
-    pub(super) fn needs_parameter(self, place: &str, name: &str, about: &str, schema: &Value) -> Self {
-        let parameter = json!({"in": place, "name": name, "description": about, "required": true, "schema": schema});
-        self.said["parameters"].as_array_mut().into_iter().for_each(|known| known.push(parameter.clone()));
+    pub(super) fn needs_parameter(self, location: &str, name: &str, about: &str, schema: &Value) -> Self {
+        let parameter = json!({"in": location, "name": name, "description": about, "required": true, "schema": schema});
+        self.spec["parameters"].as_array_mut().into_iter().for_each(|known| known.push(parameter.clone()));
         self
     }
 
     /// Takes a parameter that may be left out.
-    pub(super) fn takes_parameter(self, place: &str, name: &str, about: &str, schema: &Value) -> Self {
-        let operation = self.needs_parameter(place, name, about, schema);
-        if let Some(parameter) = operation.said["parameters"].as_array_mut().and_then(|all| all.last_mut()) {
+    pub(super) fn takes_parameter(self, location: &str, name: &str, about: &str, schema: &Value) -> Self {
+        let operation = self.needs_parameter(location, name, about, schema);
+        if let Some(parameter) = operation.spec["parameters"].as_array_mut().and_then(|all| all.last_mut()) {
             parameter["required"] = json!(false);
         }
         operation
@@ -159,27 +160,27 @@ impl Operation<'_> {
     pub(super) fn takes<B: JsonSchema>(self, example: &Value) -> Self {
         let is_required = example.as_object().is_some_and(|fields| !fields.is_empty());
         let content = json!({"schema": self.schemas.subschema_for::<B>(), "example": example});
-        self.said["requestBody"] = json!({"required": is_required, "content": {"application/json": content}});
+        self.spec["requestBody"] = json!({"required": is_required, "content": {"application/json": content}});
         self
     }
 
     /// Answers 200 with a body of JSON.
-    pub(super) fn answers<A: JsonSchema>(self, example: &Value) -> Self {
+    pub(super) fn responds<A: JsonSchema>(self, example: &Value) -> Self {
         let schema = json!(self.schemas.subschema_for::<A>());
-        self.answers_as("application/json", &json!({"schema": schema, "example": example}))
+        self.responds_as("application/json", &json!({"schema": schema, "example": example}))
     }
 
     /// Answers 200 with something else.
-    pub(super) fn answers_as(self, media_type: &str, content: &Value) -> Self {
-        self.said["responses"]["200"] = json!({"description": "Done.", "content": {media_type: content}});
+    pub(super) fn responds_as(self, media_type: &str, content: &Value) -> Self {
+        self.spec["responses"]["200"] = json!({"description": "Done.", "content": {media_type: content}});
         self
     }
 
     /// Answers 503 as it answers 200.
-    pub(super) fn answers_unready(self) {
-        let mut response = self.said["responses"]["200"].clone();
+    pub(super) fn responds_unready(self) {
+        let mut response = self.spec["responses"]["200"].clone();
         response["description"] = json!("The node is not ready: see `reason`.");
-        self.said["responses"]["503"] = response;
+        self.spec["responses"]["503"] = response;
     }
 
     /// May be answered with these errors, and with those that any call may get.
@@ -195,7 +196,7 @@ impl Operation<'_> {
     fn may_fail_with(self, examples: impl Iterator<Item = Refusal>) -> Self {
         let schema = json!(self.schemas.subschema_for::<Refusal>());
         for example in examples {
-            let response = &mut self.said["responses"][example.http_status().to_string()];
+            let response = &mut self.spec["responses"][example.http_status().to_string()];
             let line = format!("`{}`: {}", example.code(), example.body.error.message);
             let known = response["description"].as_str().map(|known| format!("{known}\n\n"));
             response["description"] = Value::from(known.unwrap_or_default() + &line);
@@ -209,5 +210,5 @@ impl Operation<'_> {
 
 async fn not_found<N: Node>(State(shared): State<Arc<Shared<N>>>, request: Request) -> Refused {
     let error = ErrorBody::new(ErrorCode::NotFound, "there is no such path");
-    check_meant_for_us(&shared, &request).err().unwrap_or(error).into()
+    check_site_and_cluster(&shared, &request).err().unwrap_or(error).into()
 }

@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tower::Service;
 use tracing::debug;
 
-use super::access::Matched;
+use super::access::MatchedRoute;
 use super::state::Shared;
 use super::{observed, routes};
 use crate::config::ServerConfig;
@@ -55,7 +55,7 @@ impl<N: Node> HttpService<N> {
     ///
     /// # Errors
     /// The client has left: what would have changed something is not begun any more.
-    pub(super) fn answer(
+    pub(super) fn respond(
         mut self,
         activity: Arc<Activity>,
         client: Client<'_>,
@@ -66,13 +66,13 @@ impl<N: Node> HttpService<N> {
         request.extensions_mut().insert(client.sender);
         let started = tokio::time::Instant::now();
         let only_reads = request.method().is_safe();
-        let mut call = Box::pin(self.router.call(request));
+        let mut handling = Box::pin(self.router.call(request));
         async move {
             let mut response = {
-                let call = pin!(unless_cut(&activity, call.as_mut()));
-                if only_reads { call.await } else { client.while_there(call).await? }
+                let handling = pin!(unless_aborted(&activity, handling.as_mut()));
+                if only_reads { handling.await } else { client.while_connected(handling).await? }
             };
-            let route = response.extensions().get::<Matched>().map_or("unknown", |matched| matched.0);
+            let route = response.extensions().get::<MatchedRoute>().map_or("unknown", |matched| matched.0);
             self.finish(route, started.elapsed(), &activity, &mut response);
             Ok(response.map(|body| observed::response_body(body, activity)))
         }
@@ -85,7 +85,7 @@ impl<N: Node> HttpService<N> {
         if matches!(status, StatusCode::REQUEST_TIMEOUT | StatusCode::PAYLOAD_TOO_LARGE) {
             // The rest of the body is not wanted.
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-            activity.leave_unread();
+            activity.note_unread_input();
         }
         self.shared.metrics.requests.count_http(route, status, took);
         // Whatever the answer is, a client could fill the log with it. Failures are counted by code.
@@ -94,13 +94,15 @@ impl<N: Node> HttpService<N> {
 }
 
 /// The answer, or `outcome_unknown` once the shutdown does not wait any longer.
-async fn unless_cut(
+async fn unless_aborted(
     activity: &Activity,
-    mut call: Pin<&mut impl Future<Output = Result<Response, Infallible>>>,
+    mut handling: Pin<&mut impl Future<Output = Result<Response, Infallible>>>,
 ) -> Response {
-    poll_fn(|cx| match call.as_mut().poll(cx) {
+    poll_fn(|cx| match handling.as_mut().poll(cx) {
         Poll::Ready(Ok(response)) => Poll::Ready(response),
-        Poll::Pending if activity.is_cut() => Poll::Ready(Refused::from(SubmitError::OutcomeUnknown).into_response()),
+        Poll::Pending if activity.is_aborted() => {
+            Poll::Ready(Refused::from(SubmitError::OutcomeUnknown).into_response())
+        }
         Poll::Pending => Poll::Pending,
     })
     .await

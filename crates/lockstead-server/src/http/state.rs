@@ -11,20 +11,20 @@ use tokio_util::sync::CancellationToken;
 
 use super::leader_headers::LeaderHeaders;
 use super::pager::Pager;
-use super::response::{self, Answer};
+use super::response::{self, HttpResult};
 use super::streams::Streams;
 use crate::config::{ServerConfig, waits_max};
 use crate::gate::Gate;
 use crate::metrics::Metrics;
 use crate::node::{Locks, READ_TIME_MAX};
-use crate::outcome::Asked;
+use crate::outcome::RequestEcho;
 use crate::refused::Refused;
 
 /// The budget of lists and histories: about a tenth of a core.
 const LISTED_BYTES_PER_SECOND: u32 = 8_000_000;
 /// How many operations of batches a node works on at once. This bounds their memory, and how long a single renewal
 /// waits behind them.
-const BATCHED_AT_ONCE: usize = 4_096;
+const BATCH_OPERATIONS_IN_FLIGHT_MAX: usize = 4_096;
 
 /// The state of the HTTP server.
 pub(super) struct Shared<N> {
@@ -33,7 +33,7 @@ pub(super) struct Shared<N> {
     pub(super) gate: Arc<Gate<N>>,
     pub(super) metrics: Arc<Metrics>,
     /// A permit for each operation of a batch that is being worked on.
-    pub(super) batch_room: Semaphore,
+    pub(super) batch_permits: Semaphore,
     pub(super) pager: Pager,
     pub(super) streams: Streams,
     /// Cancelled once the server stops.
@@ -53,7 +53,7 @@ impl<N: Locks> Shared<N> {
         shutdown: CancellationToken,
     ) -> Self {
         Self {
-            batch_room: Semaphore::new(BATCHED_AT_ONCE),
+            batch_permits: Semaphore::new(BATCH_OPERATIONS_IN_FLIGHT_MAX),
             pager: Pager::new(LISTED_BYTES_PER_SECOND),
             streams: Streams::new(waits_max(config.connections_max)),
             leader_headers: LeaderHeaders::default(),
@@ -67,10 +67,10 @@ impl<N: Locks> Shared<N> {
     }
 
     /// Has the leader decide an operation that does not wait, and makes the response.
-    pub(super) async fn submit(&self, by: Caller, lock: LockKey, op: Op) -> Answer {
+    pub(super) async fn submit(&self, by: Caller, lock: LockKey, op: Op) -> HttpResult {
         let time_left = Duration::from_millis(REQUEST_GRACE_MS);
         // Nothing may be awaited between the node's reply and the response (invariant 1 of the crate).
-        response::decided(Asked::about(lock.name()), self.node.submit(by, op, time_left).await?)
+        response::decided(RequestEcho::about(lock.name()), self.node.submit(by, op, time_left).await?)
     }
 
     /// Reads the table linearizably, if the caller may read `target`.

@@ -29,24 +29,24 @@ impl<N: Node> Collector for ClusterMetrics<N> {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         // In this order: a node that is not ready for want of a leader does not show beside it that it leads.
         let (readiness, view) = (self.node.readiness(), self.node.view());
-        let mut page = Page(encoder);
-        page.readiness(&readiness)?;
-        page.node(&view)?;
+        let mut gauges = Gauges(encoder);
+        gauges.readiness(&readiness)?;
+        gauges.node(&view)?;
         if let Ok(fence) = self.node.read_now(|table| table.last_fence().0) {
-            page.gauge("last_fence", "The highest fencing token granted. Each grant raises it by one.", fence)?;
+            gauges.gauge("last_fence", "The highest fencing token granted. Each grant raises it by one.", fence)?;
         }
-        page.vitals(&self.node.vitals(&view))?;
+        gauges.vitals(&self.node.vitals(&view))?;
         if let Some(tls) = &self.tls {
-            page.certificates(tls)?;
+            gauges.certificates(tls)?;
         }
         // Only the leader knows how far the others are.
-        if view.leader == Some(view.node_id) { page.members(&view.members) } else { Ok(()) }
+        if view.leader == Some(view.node_id) { gauges.members(&view.members) } else { Ok(()) }
     }
 }
 
-struct Page<'a>(DescriptorEncoder<'a>);
+struct Gauges<'a>(DescriptorEncoder<'a>);
 
-impl Page<'_> {
+impl Gauges<'_> {
     fn readiness(&mut self, readiness: &Result<(), NotReady>) -> fmt::Result {
         self.gauge("ready", "1 if this node is ready, as /readyz says.", u64::from(readiness.is_ok()))?;
         let why = readiness.as_ref().err().map(|not_ready| (not_ready_reason(not_ready), 1_u64));

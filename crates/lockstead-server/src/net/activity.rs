@@ -14,7 +14,7 @@ pub(crate) struct Activity {
     epoch: Instant,
     /// Milliseconds since the epoch, shifted left by 3, and the phase that began then.
     phase_since: AtomicU64,
-    cut: AtomicBool,
+    aborted: AtomicBool,
     unread: AtomicBool,
 }
 
@@ -31,8 +31,12 @@ const SENDING: u64 = 4;
 
 impl Activity {
     pub(super) fn new(epoch: Instant) -> Self {
-        let activity =
-            Self { epoch, phase_since: AtomicU64::new(0), cut: AtomicBool::new(false), unread: AtomicBool::new(false) };
+        let activity = Self {
+            epoch,
+            phase_since: AtomicU64::new(0),
+            aborted: AtomicBool::new(false),
+            unread: AtomicBool::new(false),
+        };
         activity.enter(HEAD);
         activity
     }
@@ -43,7 +47,7 @@ impl Activity {
     }
 
     /// A whole request is being answered.
-    pub(crate) fn enter_request(&self) {
+    pub(crate) fn enter_busy(&self) {
         self.enter(BUSY);
     }
 
@@ -53,31 +57,31 @@ impl Activity {
     }
 
     /// It has its answer.
-    pub(crate) fn leave_request(&self) {
+    pub(crate) fn enter_idle(&self) {
         self.enter(IDLE);
     }
 
     /// The answer leaves some of the request's body unread.
-    pub(crate) fn leave_unread(&self) {
+    pub(crate) fn note_unread_input(&self) {
         self.unread.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn has_left_unread(&self) -> bool {
+    pub(super) fn has_unread_input(&self) -> bool {
         self.unread.load(Ordering::Relaxed)
     }
 
     /// Tells the request in flight to end. False if it was told before.
-    pub(crate) fn cut(&self) -> bool {
-        !self.cut.swap(true, Ordering::Relaxed)
+    pub(crate) fn abort(&self) -> bool {
+        !self.aborted.swap(true, Ordering::Relaxed)
     }
 
     /// The request in flight has to be answered now.
-    pub(crate) fn is_cut(&self) -> bool {
-        self.cut.load(Ordering::Relaxed)
+    pub(crate) fn is_aborted(&self) -> bool {
+        self.aborted.load(Ordering::Relaxed)
     }
 
     /// Since when no whole request is in flight, in milliseconds since the epoch.
-    pub(super) fn free_since_ms(&self) -> Option<u64> {
+    pub(super) fn idle_since_ms(&self) -> Option<u64> {
         match self.phase() {
             (BUSY | SENDING, _) => None,
             (_, since_ms) => Some(since_ms),
@@ -85,7 +89,7 @@ impl Activity {
     }
 
     /// Nothing of a request or its answer is lost if the connection ends here, but what its client has yet to finish.
-    pub(crate) fn is_unfinished(&self) -> bool {
+    pub(crate) fn is_receiving(&self) -> bool {
         matches!(self.phase().0, HEAD | BODY)
     }
 

@@ -9,5 +9,5 @@ mod connections;
 mod socket;
 
 pub(crate) use activity::Activity;
-pub(crate) use connections::{Connections, Member};
+pub(crate) use connections::{ConnectionHandle, Connections};
 pub(crate) use socket::{Client, Sender, close_socket, open_socket};

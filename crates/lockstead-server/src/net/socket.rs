@@ -19,7 +19,7 @@ use tokio_util::either::Either;
 use tracing::debug;
 
 use super::activity::Activity;
-use super::connections::Member;
+use super::connections::ConnectionHandle;
 use crate::config::ServerConfig;
 
 /// How long, and for how many bytes, a connection is read on after an answer that left its body unread: closing it at
@@ -27,7 +27,7 @@ use crate::config::ServerConfig;
 const LINGER: Duration = Duration::from_secs(1);
 const LINGER_BYTES_MAX: u64 = 16 * 1_024 * 1_024;
 /// For how long the kernel's word that a client is there counts. The end of a connection takes as long to travel.
-const KERNEL_ANSWER_LASTS: Duration = Duration::from_millis(1);
+const PROBE_INTERVAL: Duration = Duration::from_millis(1);
 
 /// The other end of a connection. The default is a stranger.
 #[derive(Clone, Copy, Debug, Default)]
@@ -49,18 +49,18 @@ impl Client<'_> {
     ///
     /// # Errors
     /// The client has closed or reset the connection, or closed its half of it. `call` is to be dropped.
-    pub(crate) async fn while_there<T>(self, mut call: Pin<&mut impl Future<Output = T>>) -> io::Result<T> {
+    pub(crate) async fn while_connected<T>(self, mut call: Pin<&mut impl Future<Output = T>>) -> io::Result<T> {
         // Unread bytes make a socket readable as well; no other sign than the end counts as urgent.
         let mut leaving = pin!(self.socket.ready(Interest::PRIORITY));
-        let mut ask_at = Instant::now();
+        let mut probe_at = Instant::now();
         poll_fn(|cx| {
             // After a stall, `call` may be woken before the runtime has heard of the end: the kernel knows it.
             let now = Instant::now();
-            let asks = now >= ask_at;
-            if asks {
-                ask_at = now + KERNEL_ANSWER_LASTS;
+            let is_probe_due = now >= probe_at;
+            if is_probe_due {
+                probe_at = now + PROBE_INTERVAL;
             }
-            if leaving.as_mut().poll(cx).is_ready() || (asks && self.has_left()) {
+            if leaving.as_mut().poll(cx).is_ready() || (is_probe_due && self.has_left()) {
                 return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
             }
             call.as_mut().poll(cx).map(Ok)
@@ -75,13 +75,13 @@ impl Client<'_> {
 }
 
 /// A socket that notes when bytes arrive, and that its [`Client`] shares.
-struct Observed<'a> {
+struct ObservedSocket<'a> {
     reader: ReadHalf<'a>,
     socket: &'a TcpStream,
     activity: Arc<Activity>,
 }
 
-impl Observed<'_> {
+impl ObservedSocket<'_> {
     fn poll_writing(
         &self,
         cx: &mut Context<'_>,
@@ -97,7 +97,7 @@ impl Observed<'_> {
     }
 }
 
-impl AsyncRead for Observed<'_> {
+impl AsyncRead for ObservedSocket<'_> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
         let result = ready!(Pin::new(&mut self.reader).poll_read(cx, buf));
@@ -108,7 +108,7 @@ impl AsyncRead for Observed<'_> {
     }
 }
 
-impl AsyncWrite for Observed<'_> {
+impl AsyncWrite for ObservedSocket<'_> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         self.poll_writing(cx, |socket| socket.try_write(buf))
     }
@@ -139,15 +139,15 @@ pub(crate) async fn open_socket<'a>(
     reader: ReadHalf<'a>,
     socket: &'a TcpStream,
     config: &ServerConfig,
-    member: &Member,
+    handle: &ConnectionHandle,
 ) -> Option<(impl AsyncRead + AsyncWrite + Unpin + use<'a>, Client<'a>)> {
-    let observed = Observed { reader, socket, activity: Arc::clone(&member.activity) };
+    let observed = ObservedSocket { reader, socket, activity: Arc::clone(&handle.activity) };
     let (stream, role) = match &config.tls {
         None => (Either::Left(observed), None),
         Some(tls) => {
             // The handshake is part of the time for the first head.
             let handshake = Box::pin(timeout(config.header_timeout, tls.accept(observed)));
-            let ended = member.close.run_until_cancelled(handshake).await?.ok()?;
+            let ended = handle.close.run_until_cancelled(handshake).await?.ok()?;
             let (stream, role) = ended
                 .inspect_err(|error| debug!(target: "lockstead_server::socket", %error, "the TLS handshake failed"))
                 .ok()?;
@@ -158,8 +158,8 @@ pub(crate) async fn open_socket<'a>(
 }
 
 /// If a request was left unread, reads on for a while, so that its answer is not overtaken by a reset.
-pub(crate) async fn close_socket(stream: TcpStream, member: &Member) {
-    if member.activity.has_left_unread() {
+pub(crate) async fn close_socket(stream: TcpStream, handle: &ConnectionHandle) {
+    if handle.activity.has_unread_input() {
         // Neither an error nor the end of the time changes anything: the socket is closed next.
         let _ended = timeout(LINGER, tokio::io::copy(&mut stream.take(LINGER_BYTES_MAX), &mut tokio::io::sink())).await;
     }

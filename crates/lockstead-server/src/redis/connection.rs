@@ -21,7 +21,7 @@ use super::session::{self, Session};
 use crate::config::ServerConfig;
 use crate::gate::Gate;
 use crate::metrics::Metrics;
-use crate::net::{Client, Member, close_socket, open_socket};
+use crate::net::{Client, ConnectionHandle, close_socket, open_socket};
 use crate::node::Node;
 
 /// Redis clients keep idle connections for ever. After this time the kernel finds out whether their hosts are still there.
@@ -44,62 +44,62 @@ impl<N: Node> Redis<N> {
     }
 
     /// Serves a connection to its end.
-    pub(crate) async fn run(&self, mut stream: TcpStream, member: Member) {
+    pub(crate) async fn run(&self, mut stream: TcpStream, handle: ConnectionHandle) {
         let _gone = set_socket_keepalive(&stream, true).and_then(|()| set_tcp_keepidle(&stream, KEEPALIVE));
         {
             let (reader, writer) = stream.split();
-            let Some((stream, client)) = open_socket(reader, writer.as_ref(), &self.config, &member).await else {
+            let Some((stream, client)) = open_socket(reader, writer.as_ref(), &self.config, &handle).await else {
                 return;
             };
-            let ended = self.serve(stream, client, &member).await;
+            let ended = self.serve(stream, client, &handle).await;
             tracing::debug!(?ended, "a Redis connection ended");
         }
-        close_socket(stream, &member).await;
+        close_socket(stream, &handle).await;
     }
 
     async fn serve(
         &self,
         mut stream: impl AsyncRead + AsyncWrite + Unpin,
         client: Client<'_>,
-        member: &Member,
+        handle: &ConnectionHandle,
     ) -> io::Result<()> {
         let config = &self.config;
         let ttls = Ttls { max_ms: config.ttl_ms_max, default_ms: config.redis_default_ttl_ms };
         let mut session = Session::new(&self.node, &self.gate, &self.scripts, ttls, client.sender);
         let (mut input, mut output) = (Vec::with_capacity(BUFFER_BYTES), Vec::new());
-        let mut cut = pin!(async {
-            member.close.cancelled().await;
+        let mut grace_over = pin!(async {
+            handle.close.cancelled().await;
             sleep(config.drain_grace).await;
         });
         loop {
             let reading = self.read(&mut stream, &mut input, session.is_admitted());
-            let Some(read) = member.close.run_until_cancelled(reading).await else { return Ok(()) };
+            let Some(read) = handle.close.run_until_cancelled(reading).await else { return Ok(()) };
             let (reply, is_last) = match read? {
                 Ok(parts) => {
-                    member.activity.enter_request();
+                    handle.activity.enter_busy();
                     let command = String::from_utf8_lossy(&parts[0]).to_ascii_lowercase();
-                    let answering = pin!(session.answer(&command, &parts[1..]));
+                    let replying = pin!(session.reply(&command, &parts[1..]));
                     let reply = tokio::select! {
                         biased;
-                        reply = client.while_there(answering) => reply?,
-                        () = &mut cut => Reply::Error(Failure::OutcomeUnknown),
+                        reply = client.while_connected(replying) => reply?,
+                        () = &mut grace_over => Reply::Error(Failure::OutcomeUnknown),
                     };
                     self.count(&command, &reply);
                     (reply, command == "quit")
                 }
                 Err(why) => {
-                    member.activity.leave_unread();
+                    handle.activity.note_unread_input();
                     (Reply::Error(Failure::General(format!("Protocol error: {why}"))), true)
                 }
             };
-            member.activity.leave_request();
+            handle.activity.enter_idle();
             reply.write(session.version, &mut output);
             let writing = async { stream.write_all(&output).await.and(stream.flush().await) };
             tokio::select! {
                 biased;
                 written = timeout(config.idle_timeout, writing) => written??,
                 // Its client does not read, and the room is needed.
-                () = member.close.cancelled() => return Ok(()),
+                () = handle.close.cancelled() => return Ok(()),
             }
             if is_last {
                 return stream.shutdown().await;
@@ -117,7 +117,7 @@ impl<N: Node> Redis<N> {
         input: &mut Vec<u8>,
         is_admitted: bool,
     ) -> io::Result<Result<Parts, &'static str>> {
-        let mut ends = (!is_admitted).then(|| Instant::now() + self.config.header_timeout);
+        let mut deadline = (!is_admitted).then(|| Instant::now() + self.config.header_timeout);
         loop {
             match resp::parse(input) {
                 Ok(Some((parts, bytes))) => {
@@ -125,13 +125,14 @@ impl<N: Node> Redis<N> {
                     return Ok(Ok(parts));
                 }
                 Ok(None) if !input.is_empty() => {
-                    ends.get_or_insert(Instant::now() + self.config.body_timeout);
+                    deadline.get_or_insert(Instant::now() + self.config.body_timeout);
                 }
                 Ok(None) => {}
                 Err(why) => return Ok(Err(why)),
             }
             let reading = stream.read_buf(input);
-            let bytes = if let Some(ends) = ends { timeout_at(ends, reading).await? } else { reading.await };
+            let bytes =
+                if let Some(deadline) = deadline { timeout_at(deadline, reading).await? } else { reading.await };
             if bytes? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }

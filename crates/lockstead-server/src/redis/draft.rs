@@ -27,12 +27,12 @@ pub(super) struct Ttls {
 /// The keys of a command or a script, and what has become of them so far.
 #[derive(Clone, Debug)]
 pub(super) struct Draft {
-    entries: Vec<Entry>,
+    states: Vec<KeyState>,
     ttls: Ttls,
 }
 
 #[derive(Clone, Debug)]
-struct Entry {
+struct KeyState {
     key: Vec<u8>,
     lock: LockKey,
     found: Standing,
@@ -70,40 +70,40 @@ pub(super) fn integer(text: &[u8]) -> Result<i64, Failure> {
 impl Draft {
     /// These keys of a database, as if none of them existed.
     pub(super) fn new(database: u8, keys: &[Vec<u8>], ttls: Ttls) -> Result<Self, Failure> {
-        let mut entries = Vec::<Entry>::new();
+        let mut states = Vec::<KeyState>::new();
         for key in keys {
-            if entries.iter().any(|entry| entry.key == *key) {
+            if states.iter().any(|state| state.key == *key) {
                 continue;
             }
-            if entries.len() == STEPS_MAX {
+            if states.len() == STEPS_MAX {
                 return Err(Failure::General(format!("more than {STEPS_MAX} keys")));
             }
             let text = str::from_utf8(key).ok().filter(|text| !text.is_empty());
             let name = text.and_then(|text| LockName::parse(&(prefix_of(database) + text)).ok());
             let name = name.ok_or_else(|| Failure::General(format!("a key must be {}", LockName::ALLOWED)))?;
-            entries.push(Entry::new(key.clone(), LockKey::in_default(&name), Found::free()));
+            states.push(KeyState::new(key.clone(), LockKey::in_default(&name), Found::free()));
         }
-        Ok(Self { entries, ttls })
+        Ok(Self { states, ttls })
     }
 
     pub(super) fn has_keys(&self) -> bool {
-        !self.entries.is_empty()
+        !self.states.is_empty()
     }
 
     /// The same keys, as the leader has found them.
     pub(super) fn as_found(&self, found: Vec<Found>) -> Self {
-        let entry = |(entry, found): (&Entry, Found)| Entry::new(entry.key.clone(), entry.lock.clone(), found);
-        Self { entries: self.entries.iter().zip(found).map(entry).collect(), ttls: self.ttls }
+        let state = |(state, found): (&KeyState, Found)| KeyState::new(state.key.clone(), state.lock.clone(), found);
+        Self { states: self.states.iter().zip(found).map(state).collect(), ttls: self.ttls }
     }
 
     /// What is expected of each lock, and what is to become of it.
     pub(super) fn steps(&self) -> Result<Vec<Step>, Failure> {
-        self.entries.iter().map(|entry| Ok(entry.step(entry.change(self.ttls)?))).collect()
+        self.states.iter().map(|state| Ok(state.step(state.change(self.ttls)?))).collect()
     }
 
     /// What is expected of each lock, if nothing is changed.
-    pub(super) fn looks(&self) -> Vec<Step> {
-        self.entries.iter().map(|entry| entry.step(None)).collect()
+    pub(super) fn read_only_steps(&self) -> Vec<Step> {
+        self.states.iter().map(|state| state.step(None)).collect()
     }
 
     /// Carries out a command, whose name is in lower case.
@@ -116,22 +116,22 @@ impl Draft {
                 let ttl_ms = self.ttl_ms(time, unit_ms)?.ok_or_else(|| invalid_time(command))?;
                 self.set(key, value, Some(ttl_ms), None).map(|_| Reply::ok())
             }
-            ("get", [key]) => Ok(self.entry(key)?.value.clone().map_or(Reply::Nil, Reply::Bulk)),
-            ("exists", [_, ..]) => self.count(arguments, |entry| Ok(entry.value.is_some())),
-            ("del" | "unlink", [_, ..]) => self.count(arguments, Entry::delete),
-            ("ttl" | "pttl", [key]) => Ok(match self.entry(key)? {
-                Entry { value: None, .. } => Reply::Integer(-2),
-                Entry { left_ms: None, .. } => Reply::Integer(-1),
-                Entry { left_ms: Some(left_ms), .. } => Reply::number((*left_ms + unit_ms / 2) / unit_ms),
+            ("get", [key]) => Ok(self.state(key)?.value.clone().map_or(Reply::Nil, Reply::Bulk)),
+            ("exists", [_, ..]) => self.count(arguments, |state| Ok(state.value.is_some())),
+            ("del" | "unlink", [_, ..]) => self.count(arguments, KeyState::delete),
+            ("ttl" | "pttl", [key]) => Ok(match self.state(key)? {
+                KeyState { value: None, .. } => Reply::Integer(-2),
+                KeyState { left_ms: None, .. } => Reply::Integer(-1),
+                KeyState { left_ms: Some(left_ms), .. } => Reply::number((*left_ms + unit_ms / 2) / unit_ms),
             }),
             ("expire" | "pexpire", [key, time]) => {
                 let ttl_ms = self.ttl_ms(time, unit_ms)?;
-                let entry = self.entry(key)?;
-                Ok(Reply::number(if let Some(ttl_ms) = ttl_ms { entry.expire(ttl_ms) } else { entry.delete() }?))
+                let state = self.state(key)?;
+                Ok(Reply::number(if let Some(ttl_ms) = ttl_ms { state.expire(ttl_ms) } else { state.delete() }?))
             }
             ("expire" | "pexpire", [_, _, ..]) => Err(Failure::syntax_error()),
-            ("lockstead.fence", [key, value]) => Ok(match self.entry(key)? {
-                Entry { found: Standing::Open { fence, .. }, value: Some(own), is_replaced: false, .. }
+            ("lockstead.fence", [key, value]) => Ok(match self.state(key)? {
+                KeyState { found: Standing::Open { fence, .. }, value: Some(own), is_replaced: false, .. }
                     if own == value =>
                 {
                     Reply::number(fence.0)
@@ -143,15 +143,15 @@ impl Draft {
         }
     }
 
-    fn entry(&mut self, key: &[u8]) -> Result<&mut Entry, Failure> {
-        let entry = self.entries.iter_mut().find(|entry| entry.key == key);
-        entry.ok_or_else(|| Failure::general("a script may only use the keys that it is given"))
+    fn state(&mut self, key: &[u8]) -> Result<&mut KeyState, Failure> {
+        let state = self.states.iter_mut().find(|state| state.key == key);
+        state.ok_or_else(|| Failure::general("a script may only use the keys that it is given"))
     }
 
     /// Does something to each key, or to none; for how many that was true.
-    fn count(&mut self, keys: &[Vec<u8>], each: fn(&mut Entry) -> Result<bool, Failure>) -> Result<Reply, Failure> {
+    fn count(&mut self, keys: &[Vec<u8>], each: fn(&mut KeyState) -> Result<bool, Failure>) -> Result<Reply, Failure> {
         let mut changed = self.clone();
-        let count = keys.iter().map(|key| each(changed.entry(key)?).map(i64::from)).sum::<Result<_, _>>()?;
+        let count = keys.iter().map(|key| each(changed.state(key)?).map(i64::from)).sum::<Result<_, _>>()?;
         *self = changed;
         Ok(Reply::Integer(count))
     }
@@ -186,18 +186,18 @@ impl Draft {
         if value.len() > VALUE_BYTES_MAX {
             return Err(Failure::General(format!("value is longer than {VALUE_BYTES_MAX} bytes")));
         }
-        let entry = self.entry(key)?;
-        if if_exists.is_some_and(|wanted| wanted != entry.value.is_some()) {
+        let state = self.state(key)?;
+        if if_exists.is_some_and(|wanted| wanted != state.value.is_some()) {
             return Ok(false);
         }
-        entry.must_be_changeable()?;
-        entry.is_replaced |= entry.value.as_deref() != Some(value);
-        (entry.value, entry.left_ms, entry.is_timed) = (Some(value.to_vec()), ttl_ms, true);
+        state.must_be_changeable()?;
+        state.is_replaced |= state.value.as_deref() != Some(value);
+        (state.value, state.left_ms, state.is_timed) = (Some(value.to_vec()), ttl_ms, true);
         Ok(true)
     }
 }
 
-impl Entry {
+impl KeyState {
     fn new(key: Vec<u8>, lock: LockKey, Found { standing, left_ms, metadata }: Found) -> Self {
         let labels = metadata.labels();
         let label = |wanted| labels.iter().find(|(name, _)| *name == wanted).map(|(_, text)| *text);

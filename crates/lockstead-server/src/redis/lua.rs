@@ -21,7 +21,7 @@ const CHECK_EVERY: u32 = 10;
 /// The most bytes of the arguments of one command, and of an answer.
 const BYTES_MAX: usize = 128 * 1_024;
 /// The most letters of an error.
-const ERROR_LETTERS_MAX: usize = 300;
+const ERROR_CHARS_MAX: usize = 300;
 /// What python-redis-lock's scripts push to, to wake their waiters.
 pub(super) const SIGNAL_PREFIX: &[u8] = b"lock-signal:";
 
@@ -103,7 +103,7 @@ pub(super) fn evaluate(
             from_lua(&script.call(())?, &mut { BYTES_MAX }, false)
         })
     });
-    evaluated.map_err(|error| stopper.0.take().unwrap_or_else(|| why(&error)))
+    evaluated.map_err(|error| stopper.0.take().unwrap_or_else(|| stop_of(&error)))
 }
 
 fn environment(lua: &Lua, call: Function, pcall: Function) -> mlua::Result<Table> {
@@ -143,12 +143,12 @@ fn insert(_: &Lua, (table, rest): (Table, Variadic<Value>)) -> mlua::Result<()> 
 
 fn set_limits(lua: &Lua, budget: Budget, stopper: Stopper) -> mlua::Result<()> {
     lua.set_memory_limit(budget.memory_bytes)?;
-    let (ends, instructions) = (cpu_time() + budget.cpu_time, Cell::new(0));
+    let (deadline, instructions) = (cpu_time() + budget.cpu_time, Cell::new(0));
     lua.set_hook(HookTriggers::new().every_nth_instruction(CHECK_EVERY), move |_, _| {
         instructions.update(|so_far| so_far + CHECK_EVERY);
         if instructions.get() > INSTRUCTIONS_MAX {
             Err(mlua::Error::runtime(format!("it takes more than {INSTRUCTIONS_MAX} instructions")))
-        } else if cpu_time() > ends {
+        } else if cpu_time() > deadline {
             Err(stopper.stop(Stop::OutOfTime))
         } else {
             Ok(VmState::Continue)
@@ -163,11 +163,10 @@ fn cpu_time() -> Duration {
 
 /// Carries out what a script has given to `redis.call`.
 fn run(draft: &mut Draft, parts: &[Value]) -> Result<Reply, Failure> {
-    let mut room = BYTES_MAX;
+    let mut bytes_left = BYTES_MAX;
     let text = |part: &Value| match part {
-        Value::String(text) => {
-            copy_within(&text.as_bytes(), &mut room).ok_or_else(|| Failure::general("script: a command is too long"))
-        }
+        Value::String(text) => copy_within(&text.as_bytes(), &mut bytes_left)
+            .ok_or_else(|| Failure::general("script: a command is too long")),
         Value::Integer(number) => Ok(number.to_string().into_bytes()),
         // A whole float has no decimals here, as in Lua 5.1.
         Value::Number(number) => Ok(number.to_string().into_bytes()),
@@ -182,8 +181,8 @@ fn run(draft: &mut Draft, parts: &[Value]) -> Result<Reply, Failure> {
     }
 }
 
-fn copy_within(bytes: &[u8], room: &mut usize) -> Option<Vec<u8>> {
-    *room = room.checked_sub(bytes.len())?;
+fn copy_within(bytes: &[u8], bytes_left: &mut usize) -> Option<Vec<u8>> {
+    *bytes_left = bytes_left.checked_sub(bytes.len())?;
     Some(bytes.to_vec())
 }
 
@@ -199,9 +198,10 @@ fn to_lua(lua: &Lua, reply: Reply) -> mlua::Result<Value> {
 }
 
 /// `room` counts down the bytes of the answer: a list can name one long string many times.
-fn from_lua(value: &Value, room: &mut usize, is_in_list: bool) -> mlua::Result<Reply> {
+fn from_lua(value: &Value, bytes_left: &mut usize, is_in_list: bool) -> mlua::Result<Reply> {
     let mut copy = |text: &mlua::LuaString| {
-        copy_within(&text.as_bytes(), room).ok_or_else(|| mlua::Error::runtime("its answer has more than 128 KiB"))
+        copy_within(&text.as_bytes(), bytes_left)
+            .ok_or_else(|| mlua::Error::runtime("its answer has more than 128 KiB"))
     };
     let line = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
     Ok(match value {
@@ -215,20 +215,20 @@ fn from_lua(value: &Value, room: &mut usize, is_in_list: bool) -> mlua::Result<R
             (_, Value::String(text)) => Reply::Status(line(copy(&text)?)),
             _ if is_in_list => return Err(mlua::Error::runtime("its answer is nested")),
             _ => Reply::Array(
-                table.sequence_values().map(|item| from_lua(&item?, room, true)).collect::<Result<_, _>>()?,
+                table.sequence_values().map(|item| from_lua(&item?, bytes_left, true)).collect::<Result<_, _>>()?,
             ),
         },
         _ => Reply::Nil,
     })
 }
 
-fn why(error: &mlua::Error) -> Stop {
+fn stop_of(error: &mlua::Error) -> Stop {
     let text = match error {
-        mlua::Error::CallbackError { cause, .. } => return why(cause),
+        mlua::Error::CallbackError { cause, .. } => return stop_of(cause),
         mlua::Error::MemoryError(_) => return Stop::OutOfMemory,
         mlua::Error::RuntimeError(text) | mlua::Error::SyntaxError { message: text, .. } => text,
         other => &other.to_string(),
     };
     // Without the stack trace.
-    Stop::Failed(Failure::General(format!("script: {:.ERROR_LETTERS_MAX$}", text.lines().next().unwrap_or_default())))
+    Stop::Failed(Failure::General(format!("script: {:.ERROR_CHARS_MAX$}", text.lines().next().unwrap_or_default())))
 }

@@ -39,7 +39,7 @@ pub(super) struct Invocation {
     pub(super) arguments: Vec<Vec<u8>>,
 }
 
-struct Job {
+struct Evaluation {
     invocation: Arc<Invocation>,
     draft: Draft,
     budget: Budget,
@@ -53,7 +53,7 @@ type Kept = HashMap<Vec<u8>, (Arc<Script>, Instant)>;
 pub(super) struct Scripts {
     kept: Mutex<Kept>,
     /// A connection has one job at most.
-    jobs: Sender<Job>,
+    evaluations: Sender<Evaluation>,
     /// The turn for a full budget.
     full_budget: Arc<Semaphore>,
 }
@@ -61,13 +61,13 @@ pub(super) struct Scripts {
 impl Scripts {
     /// The threads end when this is dropped.
     pub(super) fn start() -> io::Result<Self> {
-        let (jobs, queue) = channel();
+        let (evaluations, queue) = channel();
         let queue = Arc::new(Mutex::new(queue));
         for _ in 0..THREADS {
             let queue = Arc::clone(&queue);
             std::thread::Builder::new().name("redis-script".to_owned()).spawn(move || work(&queue))?;
         }
-        Ok(Self { kept: Mutex::default(), jobs, full_budget: Arc::new(Semaphore::new(1)) })
+        Ok(Self { kept: Mutex::default(), evaluations, full_budget: Arc::new(Semaphore::new(1)) })
     }
 
     /// Keeps a script, and gives it with its SHA-1.
@@ -112,7 +112,8 @@ impl Scripts {
     ) -> Result<(Reply, Draft), Failure> {
         let run = async |budget, turn| {
             let (invocation, (done, result)) = (Arc::clone(invocation), oneshot::channel());
-            let _shows_below = self.jobs.send(Job { invocation, draft: draft.clone(), budget, done, _turn: turn });
+            let _reported_by_result =
+                self.evaluations.send(Evaluation { invocation, draft: draft.clone(), budget, done, _turn: turn });
             result.await.ok()
         };
         let evaluating = async {
@@ -132,11 +133,11 @@ impl Scripts {
     }
 }
 
-fn work(queue: &Mutex<Receiver<Job>>) {
+fn work(queue: &Mutex<Receiver<Evaluation>>) {
     let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).recv().ok();
-    for mut job in std::iter::from_fn(next).filter(|job| !job.done.is_closed()) {
-        let Invocation { script, keys, arguments } = &*job.invocation;
-        let reply = lua::evaluate(&script.source, (keys, arguments), &mut job.draft, job.budget);
-        let _client_has_left = job.done.send(reply.map(|reply| (reply, job.draft)));
+    for mut evaluation in std::iter::from_fn(next).filter(|evaluation| !evaluation.done.is_closed()) {
+        let Invocation { script, keys, arguments } = &*evaluation.invocation;
+        let reply = lua::evaluate(&script.source, (keys, arguments), &mut evaluation.draft, evaluation.budget);
+        let _client_has_left = evaluation.done.send(reply.map(|reply| (reply, evaluation.draft)));
     }
 }

@@ -21,7 +21,7 @@ use crate::node::{Node, READ_TIME_MAX};
 const REDIS_VERSION: &str = "7.0.0";
 const DATABASES: u8 = 16;
 /// How often `BLPOP` looks at its lock.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// `KEYS` and the flushes look at so many locks at a time, and then pause.
 const PAGE_LOCKS: usize = 500;
 const PAGE_PAUSE: Duration = Duration::from_millis(2);
@@ -74,7 +74,7 @@ impl<'a, N: Node> Session<'a, N> {
     }
 
     /// Answers a command, whose name is in lower case.
-    pub(super) async fn answer(&mut self, command: &str, arguments: &[Vec<u8>]) -> Reply {
+    pub(super) async fn reply(&mut self, command: &str, arguments: &[Vec<u8>]) -> Reply {
         // What a script says is a reply, whatever its words are.
         let reply = self.run(command, arguments).await;
         if let (Err(Failure::Forbidden(_)), Some(by)) = (&reply, &self.by) {
@@ -105,7 +105,7 @@ impl<'a, N: Node> Session<'a, N> {
             }
             ("script" | "client", [action, rest @ ..]) => {
                 let command = format!("{command} {}", String::from_utf8_lossy(action).to_ascii_lowercase());
-                Box::pin(self.run_of_two_words(by, &command, rest)).await
+                Box::pin(self.run_subcommand(by, &command, rest)).await
             }
             ("keys", [pattern]) => Box::pin(self.keys(by, pattern)).await,
             ("flushdb" | "flushall", [mode]) if !matches!(&mode.to_ascii_lowercase()[..], b"sync" | b"async") => {
@@ -143,7 +143,7 @@ impl<'a, N: Node> Session<'a, N> {
         }
     }
 
-    async fn run_of_two_words(&self, by: &Caller, command: &str, arguments: &[Vec<u8>]) -> Result<Reply, Failure> {
+    async fn run_subcommand(&self, by: &Caller, command: &str, arguments: &[Vec<u8>]) -> Result<Reply, Failure> {
         match (command, arguments) {
             ("client setname" | "client setinfo", _) => Ok(Reply::ok()),
             ("script load", [source]) => Ok(Reply::Bulk(self.scripts.load(source)?.1)),
@@ -164,7 +164,7 @@ impl<'a, N: Node> Session<'a, N> {
     fn caller(&self) -> Result<Caller, Failure> {
         let no_key = || Failure::Unauthenticated("a key is needed: give it as the password".to_owned());
         let by = self.by.clone().ok_or_else(no_key)?;
-        self.gate.must_be_in_force(&by).map_err(Failure::refused)?;
+        self.gate.check_in_force(&by).map_err(Failure::refused)?;
         Ok(by)
     }
 
@@ -172,7 +172,7 @@ impl<'a, N: Node> Session<'a, N> {
     async fn log_in(&mut self, password: &[u8]) -> Result<Reply, Failure> {
         let by = self.gate.identify(self.sender, Some(&String::from_utf8_lossy(password)));
         if let Some(by) = &by {
-            let admitted = self.gate.admit(by).await.and_then(|()| self.gate.must_be_in_force(by));
+            let admitted = self.gate.admit(by).await.and_then(|()| self.gate.check_in_force(by));
             admitted.map_err(|refused| match Failure::refused(refused) {
                 Failure::Unauthenticated(message) => Failure::WrongPassword(message),
                 other => other,
@@ -230,12 +230,12 @@ impl<'a, N: Node> Session<'a, N> {
         let length = str::from_utf8(seconds).ok().and_then(|text| Duration::try_from_secs_f64(text.parse().ok()?).ok());
         let length = length.ok_or_else(|| Failure::general("timeout is not a float or out of range"))?;
         let (key, begun) = ([[b"lock:", &list[SIGNAL_PREFIX.len()..]].concat()], Instant::now());
-        let _place = self.gate.wait(by, 1).map_err(Failure::refused)?;
+        let _permit = self.gate.wait(by, 1).map_err(Failure::refused)?;
         loop {
             match self.decide(by, self.database, &key, Work::Command("exists", &key)).await? {
                 Reply::Integer(0) => return Ok(Reply::Array(vec![Reply::bulk(list), Reply::bulk("1")])),
                 _ if !length.is_zero() && begun.elapsed() >= length => return Ok(Reply::NilArray),
-                _ => sleep(LOOK_EVERY).await,
+                _ => sleep(POLL_INTERVAL).await,
             }
         }
     }
@@ -261,15 +261,15 @@ impl<'a, N: Node> Session<'a, N> {
 
     /// Deletes each key. Like `DEL`, it leaves the locks of other API keys alone.
     async fn flush(&self, by: &Caller, command: &str) -> Result<Reply, Failure> {
-        let is_of_all = command == "flushall";
-        let prefix = if is_of_all { String::new() } else { prefix_of(self.database) };
+        let is_flushall = command == "flushall";
+        let prefix = if is_flushall { String::new() } else { prefix_of(self.database) };
         self.gate.check(by, Verb::Admin, Target::Prefix(&prefix)).await.map_err(Failure::refused)?;
-        let mut line = self.gate.begin_line(by, self.sender, format!("Redis {}", command.to_ascii_uppercase()));
+        let mut line = self.gate.begin_audit_line(by, self.sender, format!("Redis {}", command.to_ascii_uppercase()));
         let (mut pages, mut last_refusal) = (self.pages(&prefix).await?, None);
         // From here on some keys may be gone.
         let unknown = |_| Failure::OutcomeUnknown;
         while let Some(names) = pages.next(self.node).await.map_err(unknown)? {
-            for name in names.into_iter().filter(|name| is_of_all || key_in(self.database, name).is_some()) {
+            for name in names.into_iter().filter(|name| is_flushall || key_in(self.database, name).is_some()) {
                 let key = [name.into_bytes()];
                 match self.decide(by, 0, &key, Work::Command("del", &key)).await {
                     Err(failure @ Failure::Forbidden(_)) => last_refusal = Some(failure),
@@ -291,8 +291,8 @@ impl<'a, N: Node> Session<'a, N> {
 
 /// The key that a lock is in a database.
 fn key_in(database: u8, name: &str) -> Option<&str> {
-    let is_of_another = database == 0 && (1..DATABASES).any(|other| name.starts_with(&prefix_of(other)));
-    name.strip_prefix(&prefix_of(database)).filter(|_| !is_of_another)
+    let is_in_other_database = database == 0 && (1..DATABASES).any(|other| name.starts_with(&prefix_of(other)));
+    name.strip_prefix(&prefix_of(database)).filter(|_| !is_in_other_database)
 }
 
 /// The names of the locks that Redis clients hold.

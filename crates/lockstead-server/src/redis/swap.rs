@@ -21,9 +21,9 @@ use super::failure::Failure;
 use super::resp::Reply;
 use super::scripts::{Invocation, Scripts};
 use crate::node::Locks;
-use crate::outcome::{Asked, body_of};
+use crate::outcome::{RequestEcho, body_of};
 
-const ROUNDS_MAX: usize = 8;
+const ATTEMPTS_MAX: usize = 8;
 /// The pause before a swap is sent again.
 const PAUSE: Duration = Duration::from_millis(20);
 
@@ -44,7 +44,7 @@ impl Work<'_> {
             Self::Script(scripts, invocation) => scripts.evaluate(invocation, draft).await,
         };
         let changed = evaluated.and_then(|(reply, changed)| Ok((reply, changed.steps()?)));
-        let (reply, steps) = changed.unwrap_or_else(|failure| (Reply::Error(failure), draft.looks()));
+        let (reply, steps) = changed.unwrap_or_else(|failure| (Reply::Error(failure), draft.read_only_steps()));
         if let Self::Script(_, invocation) = self
             && steps.iter().any(|step| matches!(step.change, Some(Change::Take(..))))
         {
@@ -60,10 +60,10 @@ impl Work<'_> {
 
     /// Carries it out on the locks of `draft`.
     pub(super) async fn decide(&self, node: &impl Locks, by: &Caller, mut draft: Draft) -> Result<Reply, Failure> {
-        for round in 0..ROUNDS_MAX {
-            let is_guess = round == 0 && draft.has_keys();
+        for attempt in 0..ATTEMPTS_MAX {
+            let is_guess = attempt == 0 && draft.has_keys();
             let (reply, steps) = if is_guess && self.only_changes_held_locks() {
-                (None, draft.looks())
+                (None, draft.read_only_steps())
             } else {
                 let (reply, steps) = self.evaluate(&draft).await;
                 if !is_guess && steps.iter().all(|step| step.change.is_none()) {
@@ -85,7 +85,7 @@ impl Work<'_> {
                 Outcome::OtherKey => return Err(Failure::Forbidden("the lock was taken with another key".to_owned())),
                 Outcome::LimitExceeded { .. } => return Err(Failure::TooManyLocks),
                 outcome => {
-                    let refused = body_of(Asked::about(""), lockstead_raft::Reply { outcome, waited_ms: 0 });
+                    let refused = body_of(RequestEcho::about(""), lockstead_raft::Reply { outcome, waited_ms: 0 });
                     return Err(refused.err().map_or(Failure::OutcomeUnknown, Failure::refused));
                 }
             }
@@ -97,16 +97,16 @@ impl Work<'_> {
 /// Sends a swap until it is answered.
 async fn send(node: &impl Locks, by: &Caller, swap: &Swap) -> Result<Outcome, Failure> {
     let (begun, mut may_be_done) = (Instant::now(), false);
-    let ends = begun + Duration::from_millis(REQUEST_GRACE_MS);
+    let deadline = begun + Duration::from_millis(REQUEST_GRACE_MS);
     loop {
-        let time_left = ends.saturating_duration_since(Instant::now());
+        let time_left = deadline.saturating_duration_since(Instant::now());
         match node.submit(by.clone(), Op::Swap(swap.clone()), time_left).await.map(|reply| reply.outcome) {
             Ok(Outcome::Swapped) if shortest_ttl(swap).is_some_and(|ttl| begun.elapsed() >= ttl) => break,
             Ok(outcome) if outcome == Outcome::Swapped || !may_be_done => return Ok(outcome),
             Ok(_) => break,
             Err(why) => may_be_done |= why == SubmitError::OutcomeUnknown && swap.writes(),
         }
-        if Instant::now() + PAUSE >= ends {
+        if Instant::now() + PAUSE >= deadline {
             return Err(if may_be_done { Failure::OutcomeUnknown } else { Failure::NoLeader });
         }
         sleep(PAUSE).await;

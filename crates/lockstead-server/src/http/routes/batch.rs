@@ -21,16 +21,16 @@ use tokio::sync::SemaphorePermit;
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, timeout_at};
 
-use super::locks::{TOKEN, check_acquire};
+use super::locks::{EXAMPLE_TOKEN, check_acquire};
 use crate::http::access::Need;
 use crate::http::body::read;
-use crate::http::response::{self, Answer};
-use crate::http::router::Calls;
+use crate::http::response::{self, HttpResult};
+use crate::http::router::Routes;
 use crate::http::state::Shared;
 use crate::jobs::Scheduled;
 use crate::net::Sender;
 use crate::node::Node;
-use crate::outcome::{Asked, body_of};
+use crate::outcome::{RequestEcho, body_of};
 use crate::refused::Refused;
 
 /// A response that has so many bytes takes no further list of holders.
@@ -42,17 +42,17 @@ enum Checked {
     Scheduled(Box<Scheduled>, Acquire),
 }
 
-pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
+pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let about = "Acquire without a wait, renew or release up to 256 locks in one request. Each operation has its own answer. It is no transaction, and the operations are decided in any order.";
-    calls
+    routes
         .add(Need::Key, Method::POST, BATCH_PATH, about, post(batch::<N>))
         .takes::<BatchBody>(&json!({"operations": [
             {"acquire": {"name": "accounts/7", "ttl_ms": 30_000}},
-            {"release": {"name": "accounts/9", "token": TOKEN}},
+            {"release": {"name": "accounts/9", "token": EXAMPLE_TOKEN}},
         ]}))
-        .answers::<BatchAnswer<'_>>(&json!({"answers": [
+        .responds::<BatchAnswer<'_>>(&json!({"answers": [
             {"status": 200, "body": {
-                "name": "accounts/7", "token": TOKEN, "fence": 42, "ttl_ms": 30_000, "expires_in_ms": 29_998,
+                "name": "accounts/7", "token": EXAMPLE_TOKEN, "fence": 42, "ttl_ms": 30_000, "expires_in_ms": 29_998,
                 "waited_ms": 0, "renewed": false,
             }},
             {"status": 409, "body": Refusal::from(ErrorCode::NotHolder)},
@@ -65,13 +65,13 @@ async fn batch<N: Node>(
     Extension(by): Extension<Caller>,
     Extension(sender): Extension<Sender>,
     request: Request,
-) -> Answer {
-    shared.gate.must_be_in_force(&by)?;
+) -> HttpResult {
+    shared.gate.check_in_force(&by)?;
     let operations = read(&shared.config, request, |body: BatchBody| Ok(body.operations)).await?;
     let arrived = Instant::now();
-    let ends = arrived + Duration::from_millis(REQUEST_GRACE_MS);
-    let _room = room_for(&shared, operations.len(), ends).await?;
-    let time_left = ends.saturating_duration_since(Instant::now());
+    let deadline = arrived + Duration::from_millis(REQUEST_GRACE_MS);
+    let _permits = take_permits(&shared, operations.len(), deadline).await?;
+    let time_left = deadline.saturating_duration_since(Instant::now());
     // Unconstrained, all operations reach the leader's queue in one turn of this task.
     let decided = unconstrained(join_all(operations.iter().map(|text| decide(&shared, &by, text, time_left)))).await;
 
@@ -80,13 +80,13 @@ async fn batch<N: Node>(
     let mut body = Vec::with_capacity(16 + 192 * decided.len());
     body.extend_from_slice(br#"{"answers":["#);
     for (number, (route, decided)) in decided.into_iter().enumerate() {
-        let (status, answer) = match decided.and_then(|(asked, reply)| deliver(asked, reply, body.len())) {
-            Ok(answer) => (StatusCode::OK, answer),
+        let (status, part) = match decided.and_then(|(echo, reply)| deliver(echo, reply, body.len())) {
+            Ok(part) => (StatusCode::OK, part),
             Err(refused) => response::error_parts(&refused.into()),
         };
         let comma = if number == 0 { "" } else { "," };
         let _infallible = write!(body, r#"{comma}{{"status":{},"body":"#, status.as_str());
-        body.extend_from_slice(&answer);
+        body.extend_from_slice(&part);
         body.push(b'}');
         shared.metrics.requests.count_http(route, status, took);
         if status == StatusCode::FORBIDDEN {
@@ -94,18 +94,22 @@ async fn batch<N: Node>(
         }
     }
     body.extend_from_slice(b"]}");
-    Ok(response::response(StatusCode::OK, body))
+    Ok(response::json_bytes(StatusCode::OK, body))
 }
 
-async fn room_for<N>(shared: &Shared<N>, operations: usize, ends: Instant) -> Result<SemaphorePermit<'_>, ErrorBody> {
+async fn take_permits<N>(
+    shared: &Shared<N>,
+    operations: usize,
+    deadline: Instant,
+) -> Result<SemaphorePermit<'_>, ErrorBody> {
     let Some(operations) = u32::try_from(operations).ok().filter(|_| operations <= BATCH_OPERATIONS_MAX) else {
         let message = format!("a batch has at most {BATCH_OPERATIONS_MAX} operations, not {operations}: split it");
         let mut body = ErrorBody::new(ErrorCode::TooLarge, message);
         (body.error.field, body.error.limit) = (Some("operations".to_owned()), Some(BATCH_OPERATIONS_MAX as u64));
         return Err(body);
     };
-    let room = timeout_at(ends, shared.batch_room.acquire_many(operations)).await;
-    room.ok().and_then(Result::ok).ok_or_else(|| {
+    let permits = timeout_at(deadline, shared.batch_permits.acquire_many(operations)).await;
+    permits.ok().and_then(Result::ok).ok_or_else(|| {
         let message = "too many batches wait at this node: try another node, or try later";
         ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000)
     })
@@ -117,51 +121,51 @@ async fn decide<'a, N: Node>(
     by: &Caller,
     text: &RawValue,
     time_left: Duration,
-) -> (&'static str, Result<(Asked, Undelivered<'a>), Refused>) {
-    let (route, mut asked, checked) = match check(text, shared.config.ttl_ms_max) {
-        (route, Ok((asked, checked))) => (route, asked, checked),
-        (route, Err(wrong)) => return (route, Err(wrong.into())),
+) -> (&'static str, Result<(RequestEcho, Undelivered<'a>), Refused>) {
+    let (route, mut echo, checked) = match check(text, shared.config.ttl_ms_max) {
+        (route, Ok((echo, checked))) => (route, echo, checked),
+        (route, Err(error)) => return (route, Err(error.into())),
     };
     let reply = match checked {
         Checked::Plain(op) => shared.node.submit_undelivered(by.clone(), op, time_left).await.map_err(Refused::from),
         Checked::Scheduled(scheduled, acquire) => {
             Box::pin(scheduled.acquire(&shared.node, by.clone(), acquire)).await.map(|(reply, run)| {
-                asked.run = Some(run);
+                echo.run = Some(run);
                 reply
             })
         }
     };
-    (route, reply.map(|reply| (asked, reply)))
+    (route, reply.map(|reply| (echo, reply)))
 }
 
-fn check(text: &RawValue, ttl_ms_max: u64) -> (&'static str, Result<(Asked, Checked), ErrorBody>) {
+fn check(text: &RawValue, ttl_ms_max: u64) -> (&'static str, Result<(RequestEcho, Checked), ErrorBody>) {
     match Operation::parse(text) {
         Ok(Operation::Acquire(body)) => {
             let acquire = parse(body.get().as_bytes(), ttl_ms_max, |body: AcquireRequest| {
                 if body.wait_ms > Some(0) { Err("wait_ms of a batch") } else { check_acquire(body, ttl_ms_max) }
             });
-            let checked = acquire.map(|(asked, scheduled, acquire)| match scheduled {
-                Some(scheduled) => (asked, Checked::Scheduled(scheduled, acquire)),
-                None => (asked, Checked::Plain(Op::Acquire(acquire))),
+            let checked = acquire.map(|(echo, scheduled, acquire)| match scheduled {
+                Some(scheduled) => (echo, Checked::Scheduled(scheduled, acquire)),
+                None => (echo, Checked::Plain(Op::Acquire(acquire))),
             });
             (ACQUIRE_PATH, checked)
         }
         Ok(Operation::Renew(body)) => {
             let renew = parse(body.get().as_bytes(), ttl_ms_max, |body: RenewBody| body.check(ttl_ms_max));
-            (RENEW_PATH, renew.map(|renew| (Asked::about(renew.lock.name()), Checked::Plain(Op::Renew(renew)))))
+            (RENEW_PATH, renew.map(|renew| (RequestEcho::about(renew.lock.name()), Checked::Plain(Op::Renew(renew)))))
         }
         Ok(Operation::Release(body)) => {
             let release = parse(body.get().as_bytes(), ttl_ms_max, ReleaseRequest::check);
-            (RELEASE_PATH, release.map(|it| (Asked::about(it.lock.name()), Checked::Plain(Op::Release(it)))))
+            (RELEASE_PATH, release.map(|it| (RequestEcho::about(it.lock.name()), Checked::Plain(Op::Release(it)))))
         }
-        Err(wrong) => (BATCH_PATH, Err(wrong)),
+        Err(error) => (BATCH_PATH, Err(error)),
     }
 }
 
-fn deliver(asked: Asked, reply: Undelivered<'_>, response_bytes: usize) -> Result<Vec<u8>, Refused> {
+fn deliver(echo: RequestEcho, reply: Undelivered<'_>, response_bytes: usize) -> Result<Vec<u8>, Refused> {
     if response_bytes >= RESPONSE_FULL_BYTES && matches!(reply.peek().outcome, Outcome::Held(_)) {
         let message = "the response has no room left for the holders of this lock: send this acquire alone";
         return Err(ErrorBody::new(ErrorCode::TooLarge, message).into());
     }
-    body_of(asked, reply.deliver()?)
+    body_of(echo, reply.deliver()?)
 }

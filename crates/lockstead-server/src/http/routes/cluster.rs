@@ -21,8 +21,8 @@ use serde_json::json;
 use super::members::with_etag;
 use crate::http::access::Need;
 use crate::http::body::{read, refuse_query};
-use crate::http::response::{self, Answer};
-use crate::http::router::Calls;
+use crate::http::response::{self, HttpResult};
+use crate::http::router::Routes;
 use crate::http::state::Shared;
 use crate::node::{Admin, Node};
 
@@ -31,12 +31,12 @@ const OCTETS: &str = "application/octet-stream";
 const SNAPSHOT_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// The calls of this file.
-pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
+pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let member = json!({
         "id": 1, "role": "leader", "api": "10.0.0.1:7401", "peer": "10.0.0.1:7501", "incarnation": "6c9d01f2a3b4c5d6",
         "version": ANNOUNCED_VERSION, "starts": 1, "reachable": true, "last_contact_ms": 0, "matched": 40, "lag": 0,
     });
-    calls
+    routes
         .add(
             Need::ReadCluster,
             Method::GET,
@@ -44,7 +44,7 @@ pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
             "Show the cluster as this node sees it. It needs no leader.",
             get(cluster::<N>),
         )
-        .answers::<View>(&json!({
+        .responds::<View>(&json!({
             "cluster_id": "7b0d3f2a9d184e6fb7c05d21e8a94c63", "node_id": 1, "peer": "10.0.0.1:7501", "founder": null,
             "leader": 1, "term": 3, "last_log": 40, "committed": 40, "applied": 40, "lease_ms": 6_690,
             "failures_tolerated": 0, "snapshot": null, "tail": {"entries": 40, "bytes": 3_391}, "live_records": 1,
@@ -55,13 +55,13 @@ pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
         }))
         .fails_with(&[]);
     let about = "Make this node take a snapshot now and delete the log before it, whatever the limits say.";
-    calls
+    routes
         .add(Need::Admin, Method::POST, SNAPSHOT_PATH, about, post(snapshot::<N>))
         .takes::<Nothing>(&json!({}))
-        .answers::<SnapshotAnswer>(&json!({"index": 39, "built_at": 40, "purged_to": 39, "bytes": 122}))
+        .responds::<SnapshotAnswer>(&json!({"index": 39, "built_at": 40, "purged_to": 39, "bytes": 122}))
         .fails_with(&[]);
     let about = "Get a backup: the highest fence and similar data, but no locks. See `lockstead backup save`.";
-    calls
+    routes
         .add(Need::Backup, Method::GET, BACKUP_PATH, about, get(backup::<N>))
         .takes_parameter(
             "query",
@@ -69,7 +69,7 @@ pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
             "The highest level that you can read. Without it the backup is of level 1, and restores a cluster at level 1.",
             &json!({"type": "integer", "minimum": 1, "maximum": u8::MAX}),
         )
-        .answers_as(OCTETS, &json!({}))
+        .responds_as(OCTETS, &json!({}))
         .fails_with(&[]);
 }
 
@@ -93,7 +93,7 @@ struct View {
     vitals: Vec<MemberVitals>,
 }
 
-async fn cluster<N: Admin>(State(shared): State<Arc<Shared<N>>>, request: Request) -> Answer {
+async fn cluster<N: Admin>(State(shared): State<Arc<Shared<N>>>, request: Request) -> HttpResult {
     refuse_query(request.uri())?;
     // In this order, so that a node that has just founded a cluster never looks empty and idle.
     let (bootstrapping, cluster) = (shared.node.is_bootstrapping(), shared.node.view());
@@ -101,7 +101,7 @@ async fn cluster<N: Admin>(State(shared): State<Arc<Shared<N>>>, request: Reques
     Ok(with_etag(response::ok(&view), view.cluster.membership))
 }
 
-async fn snapshot<N: Admin>(State(shared): State<Arc<Shared<N>>>, request: Request) -> Answer {
+async fn snapshot<N: Admin>(State(shared): State<Arc<Shared<N>>>, request: Request) -> HttpResult {
     read(&shared.config, request, |Nothing {}| Ok(())).await?;
     let code = |reason| match reason {
         SnapshotError::NoLeader => ErrorCode::NoLeader,
@@ -114,7 +114,7 @@ async fn snapshot<N: Admin>(State(shared): State<Arc<Shared<N>>>, request: Reque
     }
 }
 
-async fn backup<N: Admin>(State(shared): State<Arc<Shared<N>>>, request: Request) -> Answer {
+async fn backup<N: Admin>(State(shared): State<Arc<Shared<N>>>, request: Request) -> HttpResult {
     let bytes = shared.node.back_up_for(level_max(request.uri())?)?;
     Ok(([(CONTENT_TYPE, OCTETS)], bytes).into_response())
 }

@@ -12,27 +12,27 @@ use serde_json::json;
 
 use crate::http::access::Need;
 use crate::http::response;
-use crate::http::router::Calls;
+use crate::http::router::Routes;
 use crate::http::state::Shared;
 use crate::node::{Admin, Node, not_ready_reason};
 
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// The calls of this file.
-pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
-    calls
+pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
+    routes
         .add(Need::Nothing, Method::GET, "/livez", "Say whether the process answers, nothing more.", get(livez))
-        .answers::<HealthAnswer>(&json!({"status": "live"}))
+        .responds::<HealthAnswer>(&json!({"status": "live"}))
         .fails_with(&[]);
     let about = "Say whether this node is ready: it has a vote, its data is complete, and it reaches a leader that has a \
                  majority. If not, the answer is 503 with the reason.";
-    calls
+    routes
         .add(Need::Nothing, Method::GET, "/readyz", about, get(readyz::<N>))
-        .answers::<HealthAnswer>(&json!({"status": "ready"}))
-        .answers_unready();
-    calls
+        .responds::<HealthAnswer>(&json!({"status": "ready"}))
+        .responds_unready();
+    routes
         .add(Need::ReadCluster, Method::GET, "/metrics", "Show the metrics of this node.", get(metrics::<N>))
-        .answers_as(OPENMETRICS, &json!({}))
+        .responds_as(OPENMETRICS, &json!({}))
         .fails_with(&[]);
 }
 

@@ -15,11 +15,11 @@ use lockstead_core::jobs::{Job, JobAction};
 use lockstead_core::{Caller, Op, Table, Target};
 use serde_json::json;
 
-use crate::gate::Object;
+use crate::gate::AuditObject;
 use crate::http::access::Need;
 use crate::http::body::read;
-use crate::http::response::{self, Answer};
-use crate::http::router::Calls;
+use crate::http::response::{self, HttpResult};
+use crate::http::router::Routes;
 use crate::http::state::Shared;
 use crate::jobs::timetable::Timetable;
 use crate::node::{Locks, Node};
@@ -28,7 +28,7 @@ use crate::node::{Locks, Node};
 const PAGE_JOBS_MAX: usize = 128;
 
 /// The calls of this file.
-pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
+pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let run = json!({
         "fence": 42, "period": "2026-11-29T02:00:00.000Z", "started_at": "2026-11-29T02:00:01.007Z",
         "duration_ms": 754_000, "host": "web-3",
@@ -44,7 +44,7 @@ pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
     let after = "A job is overdue this long after a period began, in milliseconds. The default is the node's \
                  `--overdue-after`.";
     let after_ms = json!({"type": "integer", "minimum": 0, "maximum": OVERDUE_AFTER_MS_MAX});
-    calls
+    routes
         .add(Need::Key, Method::GET, JOB_PATH, "Say when a scheduled job last ran, and when it is due.", get(show::<N>))
         .needs_parameter(
             "query",
@@ -53,26 +53,26 @@ pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
             &json!({"type": "string", "minLength": 1, "maxLength": 1_024}),
         )
         .takes_parameter("query", "overdue_after_ms", after, &after_ms)
-        .answers::<JobBody>(&job)
+        .responds::<JobBody>(&job)
         .also_fails_with(&[NewerCode::UnknownJob])
         .fails_with(&[ErrorCode::InvalidName]);
-    calls
+    routes
         .add(Need::Key, Method::GET, JOBS_PATH, "List the scheduled jobs, in the order of their names.", get(list::<N>))
         .takes_parameter("query", "prefix", "Only jobs whose names begin with this.", &text)
         .takes_parameter("query", "after", "Only jobs after this name: `next` of the page before.", &text)
         .takes_parameter("query", "limit", "The most jobs per page. Go on until `next` is null.", &limit)
         .takes_parameter("query", "overdue_after_ms", after, &after_ms)
-        .answers::<JobPage>(&json!({"jobs": [job], "next": null}))
+        .responds::<JobPage>(&json!({"jobs": [job], "next": null}))
         .fails_with(&[ErrorCode::Overloaded]);
     for (path, action, about) in [
         (RESET_JOB_PATH, JobAction::Reset, "Clear the last successful period of a job, so that it can run again."),
         (FORGET_JOB_PATH, JobAction::Forget, "Delete the record of a job. Its next run makes a new one."),
     ] {
         let handler = move |shared, by, object, request| change::<N>(action, shared, by, object, request);
-        calls
+        routes
             .add(Need::Key, Method::POST, path, about, post(handler))
             .takes::<ChangeJobBody>(&json!({"name": "jobs/nightly", "fence": 42}))
-            .answers::<ChangeJobAnswer>(&json!({"name": "jobs/nightly"}))
+            .responds::<ChangeJobAnswer>(&json!({"name": "jobs/nightly"}))
             .also_fails_with(&[
                 NewerCode::UnknownJob,
                 NewerCode::JobRunning,
@@ -83,7 +83,7 @@ pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
     }
 }
 
-async fn show<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+async fn show<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
     let JobQuery { lock, overdue_after, .. } = JobQuery::parse(request.uri().query().unwrap_or_default())?;
     let copy = |table: &Table| table.jobs().get(&lock).map(|job| (job.clone(), table.is_running(job)));
     let found = shared.read_table(&by, Target::Lock(lock.name()), copy).await?;
@@ -92,7 +92,7 @@ async fn show<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
 }
 
 /// A page is copied first, so that no change of a lock waits for the searches and the encoding.
-async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
     let JobsQuery { page: query, overdue_after, .. } = JobsQuery::parse(request.uri().query().unwrap_or_default())?;
     shared.read_table(&by, Target::Prefix(&query.prefix), |_| ()).await?;
     let make = || {
@@ -118,9 +118,9 @@ async fn change<N: Locks>(
     action: JobAction,
     State(shared): State<Arc<Shared<N>>>,
     by: Extension<Caller>,
-    object: Extension<Object>,
+    object: Extension<AuditObject>,
     request: Request,
-) -> Answer {
+) -> HttpResult {
     let change = read(&shared.config, request, |body: ChangeJobBody| body.check(action)).await?;
     object.set(format!("job {:?} with fence {}", change.lock.name(), change.fence.0));
     shared.submit(by.0, change.lock.clone(), Op::Job(change)).await

@@ -14,25 +14,25 @@ use lockstead_core::{Caller, Denied, KeyAction, KeyChange, KeyName, Op, Target};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use crate::gate::Object;
+use crate::gate::AuditObject;
 use crate::http::access::Need;
 use crate::http::body::{read, refuse_query};
-use crate::http::response::{self, Answer};
-use crate::http::router::Calls;
+use crate::http::response::{self, HttpResult};
+use crate::http::router::Routes;
 use crate::http::state::Shared;
 use crate::node::{Locks, Node, READ_TIME_MAX};
-use crate::outcome::Asked;
+use crate::outcome::RequestEcho;
 
 /// The calls of this file.
-pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
+pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let sha256 = "5f70bf18a086007016e948b04aed3b82103a36bea41755b6cddfaf10ace3c6ef";
     let key = json!({"key": "billing-worker"});
     let about = "Say which API key the caller has, and what it allows. It needs no leader, unless the key is new.";
-    calls
+    routes
         .add(Need::Key, Method::GET, WHOAMI_PATH, about, get(whoami::<N>))
-        .answers::<CallerAnswer>(&json!({"key": "billing-worker", "allow": ["acquire:billing/*"]}))
+        .responds::<CallerAnswer>(&json!({"key": "billing-worker", "allow": ["acquire:billing/*"]}))
         .fails_with(&[]);
-    calls
+    routes
         .add(
             Need::Admin,
             Method::GET,
@@ -40,33 +40,33 @@ pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
             "List the API keys. Their secrets are not stored, only hashes.",
             get(list::<N>),
         )
-        .answers::<KeysAnswer>(&json!({"keys": [{
+        .responds::<KeysAnswer>(&json!({"keys": [{
             "key": "billing-worker", "allow": ["acquire:billing/*"], "changed_at": "2026-11-29T03:00:01.007Z",
             "expires_at": null, "old_until": null, "locks_max": null,
         }]}))
         .fails_with(&[]);
     let about = "Make an API key. The cluster gets only the hash of its secret, so this can be repeated. `lockstead key new` makes \
                  up the secret, too.";
-    calls
+    routes
         .add(Need::Admin, Method::POST, NEW_KEY_PATH, about, post(change::<N, NewKeyBody>))
         .takes::<NewKeyBody>(&json!({"key": "billing-worker", "sha256": sha256, "allow": ["acquire:billing/*"]}))
-        .answers::<KeyAnswer>(&key)
+        .responds::<KeyAnswer>(&key)
         .fails_with(&[ErrorCode::KeyExists, ErrorCode::LimitExceeded]);
     let about = "Give an API key a new secret. The old one can go on working for a while.";
-    calls
+    routes
         .add(Need::Admin, Method::POST, ROTATE_KEY_PATH, about, post(change::<N, RotateKeyBody>))
         .takes::<RotateKeyBody>(&json!({"key": "billing-worker", "sha256": sha256, "overlap_ms": 86_400_000}))
-        .answers::<KeyAnswer>(&key)
+        .responds::<KeyAnswer>(&key)
         .fails_with(&[ErrorCode::UnknownKey, ErrorCode::KeyExists]);
     let about = "Revoke an API key. After the response no lock is taken or renewed with it. Locks that it holds end with their TTLs.";
-    calls
+    routes
         .add(Need::Admin, Method::POST, REVOKE_KEY_PATH, about, post(change::<N, RevokeKeyBody>))
         .takes::<RevokeKeyBody>(&key)
-        .answers::<KeyAnswer>(&key)
+        .responds::<KeyAnswer>(&key)
         .fails_with(&[ErrorCode::UnknownKey]);
 }
 
-async fn whoami<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+async fn whoami<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
     refuse_query(request.uri())?;
     let caller = match by.0 {
         Caller::Trusted => CallerAnswer::new(None, None),
@@ -81,7 +81,7 @@ async fn whoami<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Ca
     Ok(response::ok(&caller))
 }
 
-async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, request: Request) -> Answer {
+async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, request: Request) -> HttpResult {
     refuse_query(request.uri())?;
     let keys = shared.node.read(|table| table.keys().clone(), READ_TIME_MAX).await?;
     Ok(response::ok(&KeysAnswer::new(&keys, shared.node.cluster_time())))
@@ -90,16 +90,16 @@ async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, request: Request) 
 async fn change<N: Locks, B: DeserializeOwned>(
     State(shared): State<Arc<Shared<N>>>,
     Extension(by): Extension<Caller>,
-    Extension(object): Extension<Object>,
+    Extension(object): Extension<AuditObject>,
     request: Request,
-) -> Answer
+) -> HttpResult
 where
     KeyChange: TryFrom<B, Error = &'static str>,
 {
     let change = read(&shared.config, request, |body: B| KeyChange::try_from(body)).await?;
     let name = change.name.as_str().to_owned();
     object.set(audited(&change));
-    response::decided(Asked::about(&name), shared.node.submit(by, Op::Key(change), READ_TIME_MAX).await?)
+    response::decided(RequestEcho::about(&name), shared.node.submit(by, Op::Key(change), READ_TIME_MAX).await?)
 }
 
 /// A change as its audit line shows it: all but the hash. Scopes are quoted, because they may contain line breaks.

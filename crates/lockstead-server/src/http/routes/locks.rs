@@ -19,27 +19,27 @@ use lockstead_core::{
 };
 use serde_json::json;
 
-use crate::gate::Object;
+use crate::gate::AuditObject;
 use crate::http::access::Need;
 use crate::http::body::read;
 use crate::http::pager::PAGE_BYTES;
-use crate::http::response::{self, Answer};
-use crate::http::router::Calls;
+use crate::http::response::{self, HttpResult};
+use crate::http::router::Routes;
 use crate::http::state::Shared;
 use crate::jobs::Scheduled;
 use crate::node::{Locks, Node, READ_TIME_MAX};
-use crate::outcome::Asked;
+use crate::outcome::RequestEcho;
 
-pub(super) const TOKEN: &str = "5b0c3f2a9d184e6fb7c05d21e8a94c63";
+pub(super) const EXAMPLE_TOKEN: &str = "5b0c3f2a9d184e6fb7c05d21e8a94c63";
 
 /// The calls of this file.
-pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
+pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let about = "Take a lock: alone, shared, as a semaphore, or several at once. It stays yours until you release it, or until its TTL runs out without a renewal.";
-    calls
+    routes
         .add(Need::Key, Method::POST, ACQUIRE_PATH, about, post(acquire::<N>))
         .takes::<AcquireRequest>(&json!({"name": "jobs/nightly", "ttl_ms": 30_000, "wait_ms": 10_000}))
-        .answers::<Granted>(&json!({
-            "name": "jobs/nightly", "token": TOKEN, "fence": 42, "ttl_ms": 30_000, "expires_in_ms": 29_998,
+        .responds::<Granted>(&json!({
+            "name": "jobs/nightly", "token": EXAMPLE_TOKEN, "fence": 42, "ttl_ms": 30_000, "expires_in_ms": 29_998,
             "waited_ms": 3, "renewed": false,
         }))
         .also_fails_with(&[
@@ -63,10 +63,10 @@ pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
             ErrorCode::InvalidMetadata,
             ErrorCode::Overloaded,
         ]);
-    calls
+    routes
         .add(Need::Key, Method::POST, RENEW_PATH, "Renew a lock, by its token or by its owner.", post(renew::<N>))
-        .takes::<RenewBody>(&json!({"name": "jobs/nightly", "token": TOKEN, "ttl_ms": 30_000}))
-        .answers::<RenewAnswer>(
+        .takes::<RenewBody>(&json!({"name": "jobs/nightly", "token": EXAMPLE_TOKEN, "ttl_ms": 30_000}))
+        .responds::<RenewAnswer>(
             &json!({"name": "jobs/nightly", "fence": 42, "ttl_ms": 30_000, "expires_in_ms": 29_999}),
         )
         .fails_with(&[
@@ -76,25 +76,25 @@ pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
             ErrorCode::InvalidOwner,
             ErrorCode::InvalidTtl,
         ]);
-    calls
+    routes
         .add(Need::Key, Method::POST, RELEASE_PATH, "Release a lock. The next waiter gets it.", post(release::<N>))
-        .takes::<ReleaseRequest>(&json!({"name": "jobs/nightly", "token": TOKEN}))
-        .answers::<ReleaseAnswer>(&json!({"name": "jobs/nightly"}))
+        .takes::<ReleaseRequest>(&json!({"name": "jobs/nightly", "token": EXAMPLE_TOKEN}))
+        .responds::<ReleaseAnswer>(&json!({"name": "jobs/nightly"}))
         .also_fails_with(&[NewerCode::NeedsUpgrade])
         .fails_with(&[ErrorCode::NotHolder, ErrorCode::InvalidName, ErrorCode::InvalidToken]);
-    add_reads(calls);
+    add_reads(routes);
     let about = "Break a lock whose holder does not release it. The holder can't renew it any more, and the lock is free once \
                  the holder can't count on it.";
-    calls
+    routes
         .add(Need::Key, Method::POST, BREAK_PATH, about, post(break_hold::<N>))
         .takes::<BreakBody>(&json!({"name": "jobs/nightly", "fence": 42, "reason": "web-3 is gone"}))
-        .answers::<BrokenHold>(
+        .responds::<BrokenHold>(
             &json!({"name": "jobs/nightly", "names": ["jobs/nightly"], "fence": 42, "free_in_ms": 21_400}),
         )
         .fails_with(&[ErrorCode::NotHolder, ErrorCode::InvalidName]);
 }
 
-fn add_reads<N: Node>(calls: &mut Calls<N>) {
+fn add_reads<N: Node>(routes: &mut Routes<N>) {
     let name = json!({"type": "string", "minLength": 1, "maxLength": 1_024});
     let holder = json!({
         "fence": 42, "owner": null, "key": null, "mode": "exclusive", "acquired_at": "2026-11-29T03:00:01.007Z",
@@ -103,11 +103,11 @@ fn add_reads<N: Node>(calls: &mut Calls<N>) {
     });
     let about = "`stale` asks this node only: it needs no leader, and the answer may be old. With a key, the node \
                  must have reached a leader in the last minute.";
-    calls
+    routes
         .add(Need::Key, Method::GET, GET_PATH, "Say who holds a lock and who waits for it.", get_route(get::<N>))
         .needs_parameter("query", "name", "The lock.", &name)
         .takes_parameter("query", "consistency", about, &json!({"type": "string", "enum": ["linearizable", "stale"]}))
-        .answers::<LockState>(&json!({
+        .responds::<LockState>(&json!({
             "name": "jobs/nightly",
             "holders": [holder], "holder_count": 1, "permits_taken": 1,
             "waiters": [{
@@ -118,7 +118,7 @@ fn add_reads<N: Node>(calls: &mut Calls<N>) {
         .fails_with(&[ErrorCode::NotHeld, ErrorCode::InvalidName, ErrorCode::InvalidConsistency]);
     let limit = json!({"type": "integer", "minimum": 1, "maximum": LISTED_MAX, "default": 100});
     let text = json!({"type": "string"});
-    calls
+    routes
         .add(
             Need::Key,
             Method::GET,
@@ -134,20 +134,20 @@ fn add_reads<N: Node>(calls: &mut Calls<N>) {
             "The maximum number of locks per page. A page may have fewer: go on until `next` is null.",
             &limit,
         )
-        .answers::<LockPage>(&json!({
+        .responds::<LockPage>(&json!({
             "locks": [{"name": "jobs/nightly", "holders": [holder], "holder_count": 1, "permits_taken": 1}], "next": null,
         }))
         .fails_with(&[]);
     let about =
         "Check whether a fencing token is current. For systems that locks protect, where they can't compare them.";
     let fence = json!({"type": "integer", "minimum": 1, "maximum": FENCE_MAX.0});
-    calls
+    routes
         .add(Need::Key, Method::GET, CHECK_PATH, about, get_route(check::<N>))
         .needs_parameter("query", "name", "The lock.", &name)
         .needs_parameter("query", "fence", "The fencing token that the caller sent.", &fence)
-        .answers::<CheckAnswer>(&json!({"current": true}))
+        .responds::<CheckAnswer>(&json!({"current": true}))
         .fails_with(&[ErrorCode::InvalidName]);
-    calls
+    routes
         .add(
             Need::ReadCluster,
             Method::GET,
@@ -156,52 +156,60 @@ fn add_reads<N: Node>(calls: &mut Calls<N>) {
             get_route(waiting::<N>),
         )
         .takes_parameter("query", "limit", "The most locks shown.", &limit)
-        .answers::<WaitingAnswer>(&json!({
+        .responds::<WaitingAnswer>(&json!({
             "waiting": 20, "locks_waited_for": 1, "longest_wait_ms": 240_000,
             "locks": [{"name": "jobs/nightly", "waiting": 20, "longest_wait_ms": 240_000}],
         }))
         .fails_with(&[]);
 }
 
-async fn acquire<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+async fn acquire<N: Locks>(
+    State(shared): State<Arc<Shared<N>>>,
+    by: Extension<Caller>,
+    request: Request,
+) -> HttpResult {
     let ttl_ms_max = shared.config.ttl_ms_max;
-    let (mut asked, scheduled, acquire) = read(&shared.config, request, |body| check_acquire(body, ttl_ms_max)).await?;
-    let _places = match acquire.wait_ms {
+    let (mut echo, scheduled, acquire) = read(&shared.config, request, |body| check_acquire(body, ttl_ms_max)).await?;
+    let _permit = match acquire.wait_ms {
         0 => None,
         _ => Some(shared.gate.wait(&by, acquire.terms().locks().count())?),
     };
     let reply = if let Some(scheduled) = scheduled {
         let (reply, run) = Box::pin(scheduled.acquire(&shared.node, by.0, acquire)).await?;
-        asked.run = Some(run);
+        echo.run = Some(run);
         reply.deliver()?
     } else {
         let time_left = Duration::from_millis(acquire.wait_ms + REQUEST_GRACE_MS);
         shared.node.submit(by.0, Op::Acquire(acquire), time_left).await?
     };
     // Nothing may be awaited between the node's answer and the response (invariant 1).
-    response::decided(asked, reply)
+    response::decided(echo, reply)
 }
 
 /// Checks an acquire, and keeps what the leader is not sent.
 pub(super) fn check_acquire(
     body: AcquireRequest,
     ttl_ms_max: u64,
-) -> Result<(Asked, Option<Box<Scheduled>>, Acquire), &'static str> {
-    Ok((Asked::of_an_acquire(&body), Scheduled::of(&body), body.check(ttl_ms_max)?))
+) -> Result<(RequestEcho, Option<Box<Scheduled>>, Acquire), &'static str> {
+    Ok((RequestEcho::of_acquire(&body), Scheduled::of(&body), body.check(ttl_ms_max)?))
 }
 
-async fn release<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+async fn release<N: Locks>(
+    State(shared): State<Arc<Shared<N>>>,
+    by: Extension<Caller>,
+    request: Request,
+) -> HttpResult {
     let release = read(&shared.config, request, ReleaseRequest::check).await?;
     shared.submit(by.0, release.lock.clone(), Op::Release(release)).await
 }
 
-async fn renew<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+async fn renew<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
     let ttl_ms_max = shared.config.ttl_ms_max;
     let renew = read(&shared.config, request, |body: RenewBody| body.check(ttl_ms_max)).await?;
     shared.submit(by.0, renew.lock.clone(), Op::Renew(renew)).await
 }
 
-async fn get<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+async fn get<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
     let query = GetQuery::parse(request.uri().query().unwrap_or_default())?;
     match query.consistency {
         Consistency::Linearizable => shared.submit(by.0, query.lock(), Op::Get(Get { lock: query.lock() })).await,
@@ -213,9 +221,9 @@ async fn get<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Calle
 async fn break_hold<N: Locks>(
     State(shared): State<Arc<Shared<N>>>,
     by: Extension<Caller>,
-    object: Extension<Object>,
+    object: Extension<AuditObject>,
     request: Request,
-) -> Answer {
+) -> HttpResult {
     let breaking = read(&shared.config, request, BreakBody::check).await?;
     let (name, fence, reason) = (breaking.lock.name(), breaking.fence.0, breaking.reason.as_str());
     let holder = if breaking.holder_is_dead { " (its holder is said to be dead)" } else { "" };
@@ -224,7 +232,7 @@ async fn break_hold<N: Locks>(
 }
 
 /// A page is copied first and encoded afterwards, so that no change of a lock waits for the encoding.
-async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
     let query = ListQuery::parse(request.uri().query().unwrap_or_default())?;
     shared.read_table(&by, Target::Prefix(&query.prefix), |_| ()).await?;
     let make = || {
@@ -254,7 +262,7 @@ fn copy_page(table: &Table, query: &ListQuery, may_read: MayRead<'_>) -> (Vec<Co
     (page, false)
 }
 
-async fn check<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+async fn check<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
     let CheckQuery { lock, fence } = CheckQuery::parse(request.uri().query().unwrap_or_default())?;
     let is_held = |table: &Table| {
         table.holders(&lock).and_then(|holders| holders.get(fence)).is_some_and(|hold| hold.cooldown.is_none())
@@ -263,13 +271,13 @@ async fn check<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Cal
     Ok(response::ok(&CheckAnswer { current }))
 }
 
-async fn waiting<N: Locks>(State(shared): State<Arc<Shared<N>>>, request: Request) -> Answer {
+async fn waiting<N: Locks>(State(shared): State<Arc<Shared<N>>>, request: Request) -> HttpResult {
     let query = WaitingQuery::parse(request.uri().query().unwrap_or_default())?;
     let waits = shared.node.waits(query.limit, READ_TIME_MAX).await?;
     Ok(response::ok(&WaitingAnswer::from(waits)))
 }
 
-fn get_stale<N: Locks>(node: &N, by: &Caller, query: &GetQuery) -> Answer {
+fn get_stale<N: Locks>(node: &N, by: &Caller, query: &GetQuery) -> HttpResult {
     if matches!(by, Caller::Key(_)) && node.is_cut_off() {
         let message =
             "this node can't reach a leader, so it can't tell whether the key is still valid: try another node";

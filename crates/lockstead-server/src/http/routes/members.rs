@@ -20,22 +20,22 @@ use serde_json::json;
 
 use crate::http::access::Need;
 use crate::http::body::read;
-use crate::http::response::{self, Answer};
-use crate::http::router::{Calls, Operation};
+use crate::http::response::{self, HttpResult};
+use crate::http::router::{Operation, Routes};
 use crate::http::state::Shared;
 use crate::node::Node;
 use crate::refused::Refused;
 
 /// The calls of this file.
-pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
+pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let (peer, api) = ("10.0.0.4:7501", "10.0.0.4:7401");
     let about = "Add a node as a learner. Start it first, with an empty directory and --standby.";
-    let call = calls.add(Need::Admin, Method::POST, MEMBERS_PATH, about, post(add_member::<N>));
+    let call = routes.add(Need::Admin, Method::POST, MEMBERS_PATH, about, post(add_member::<N>));
     describe(call.takes::<AddMemberBody>(&json!({"id": 4, "peer": peer, "api": api, "wait_ms": 60_000})));
     let about = "Change a member's addresses. Afterwards, start the node there.";
-    let call = calls.add(Need::Admin, Method::PUT, MEMBER_PATH, about, put(move_member::<N>));
+    let call = routes.add(Need::Admin, Method::PUT, MEMBER_PATH, about, put(move_member::<N>));
     describe(call.takes::<AddressesBody>(&json!({"peer": peer, "api": api})));
-    let call = calls.add(Need::Admin, Method::POST, LEADER_PATH, "Hand leadership over.", post(lead::<N>));
+    let call = routes.add(Need::Admin, Method::POST, LEADER_PATH, "Hand leadership over.", post(lead::<N>));
     describe(call.takes::<LeaderBody>(&json!({})));
     let with_terms = |make: fn(NodeId) -> MemberChange| {
         move |State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, MemberId(id): MemberId, request: Request| async move {
@@ -44,18 +44,18 @@ pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
     };
     let about = "Remove a node for good. Its id is never used again.";
     let route = delete(with_terms(|id| MemberChange::Remove { id }));
-    describe(calls.add(Need::Admin, Method::DELETE, MEMBER_PATH, about, route).takes::<TermsBody>(&json!({})));
+    describe(routes.add(Need::Admin, Method::DELETE, MEMBER_PATH, about, route).takes::<TermsBody>(&json!({})));
     let route = post(with_terms(|id| MemberChange::Promote { id }));
     describe(
-        calls
+        routes
             .add(Need::Admin, Method::POST, PROMOTE_PATH, "Give a learner a vote.", route)
             .takes::<TermsBody>(&json!({})),
     );
     let about = "Take away a node's vote. The node stays in the cluster as a learner.";
     let route = post(with_terms(|id| MemberChange::Demote { id }));
-    describe(calls.add(Need::Admin, Method::POST, DEMOTE_PATH, about, route).takes::<TermsBody>(&json!({})));
+    describe(routes.add(Need::Admin, Method::POST, DEMOTE_PATH, about, route).takes::<TermsBody>(&json!({})));
     let about = "Grant locks again after a restore. Only if all old holders are dead.";
-    let call = calls.add(Need::Admin, Method::POST, HOLD_OFF_END_PATH, about, post(end_hold_off::<N>));
+    let call = routes.add(Need::Admin, Method::POST, HOLD_OFF_END_PATH, about, post(end_hold_off::<N>));
     describe(call.takes::<EndHoldOffBody>(&json!({"force": "7b0d3f2a9d184e6fb7c05d21e8a94c63"})));
 }
 
@@ -68,7 +68,7 @@ fn describe(operation: Operation<'_>) {
     });
     operation
         .takes_parameter("header", "if-match", about, &json!({"type": "string"}))
-        .answers::<MemberAnswer>(&example)
+        .responds::<MemberAnswer>(&example)
         .fails_with(&[
             ErrorCode::InvalidWait,
             ErrorCode::UnknownNode,
@@ -96,7 +96,11 @@ impl<S: Send + Sync> FromRequestParts<S> for MemberId {
     }
 }
 
-async fn add_member<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+async fn add_member<N: Node>(
+    State(shared): State<Arc<Shared<N>>>,
+    by: Extension<Caller>,
+    request: Request,
+) -> HttpResult {
     change(&shared, by, request, AddMemberBody::check).await
 }
 
@@ -105,11 +109,11 @@ async fn move_member<N: Node>(
     by: Extension<Caller>,
     MemberId(id): MemberId,
     request: Request,
-) -> Answer {
+) -> HttpResult {
     change(&shared, by, request, |body: AddressesBody| body.check(id)).await
 }
 
-async fn lead<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+async fn lead<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
     change(&shared, by, request, LeaderBody::check).await
 }
 
@@ -117,7 +121,7 @@ async fn end_hold_off<N: Node>(
     State(shared): State<Arc<Shared<N>>>,
     by: Extension<Caller>,
     request: Request,
-) -> Answer {
+) -> HttpResult {
     change(&shared, by, request, EndHoldOffBody::check).await
 }
 
@@ -126,7 +130,7 @@ async fn change<N: Node, B: DeserializeOwned>(
     Extension(by): Extension<Caller>,
     request: Request,
     check: impl FnOnce(B) -> Result<MemberRequest, &'static str>,
-) -> Answer {
+) -> HttpResult {
     let if_match = if_match(request.headers())?;
     let request = MemberRequest { if_match, ..read(&shared.config, request, check).await? };
     // The body may have been long in coming.

@@ -19,23 +19,23 @@ use std::sync::Arc;
 
 use axum::Router;
 
-use super::router::Calls;
+use super::router::Routes;
 use super::state::Shared;
 use crate::node::Node;
 
 /// The router with all routes. The `OpenAPI` document lists them in this order.
 pub(super) fn router<N: Node>(shared: Arc<Shared<N>>) -> Router {
-    let mut calls = Calls::new(shared);
-    locks::add(&mut calls);
-    batch::add(&mut calls);
-    terraform::add(&mut calls);
-    watch::add(&mut calls);
-    jobs::add(&mut calls);
-    cluster::add(&mut calls);
-    members::add(&mut calls);
-    upgrade::add(&mut calls);
-    keys::add(&mut calls);
-    health::add(&mut calls);
-    ui::add(&mut calls);
-    calls.finish()
+    let mut routes = Routes::new(shared);
+    locks::add(&mut routes);
+    batch::add(&mut routes);
+    terraform::add(&mut routes);
+    watch::add(&mut routes);
+    jobs::add(&mut routes);
+    cluster::add(&mut routes);
+    members::add(&mut routes);
+    upgrade::add(&mut routes);
+    keys::add(&mut routes);
+    health::add(&mut routes);
+    ui::add(&mut routes);
+    routes.finish()
 }

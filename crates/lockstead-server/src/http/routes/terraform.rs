@@ -23,12 +23,12 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::http::body::bytes_of;
-use crate::http::response::{self, Answer};
-use crate::http::router::Calls;
+use crate::http::response::{self, HttpResult};
+use crate::http::router::Routes;
 use crate::http::state::Shared;
 use crate::net::Sender;
 use crate::node::Node;
-use crate::outcome::Asked;
+use crate::outcome::RequestEcho;
 use crate::refused::Refused;
 
 /// The label with what a run says of itself.
@@ -45,15 +45,15 @@ struct Run {
 }
 
 /// A request of a run.
-struct Call<'a, N> {
+struct RunRequest<'a, N> {
     shared: &'a Shared<N>,
     by: Caller,
     sender: Sender,
     lock: LockKey,
 }
 
-pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
-    calls.add_for_terraform(TERRAFORM_PATH, any(terraform::<N>));
+pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
+    routes.add_for_terraform(TERRAFORM_PATH, any(terraform::<N>));
 }
 
 async fn terraform<N: Node>(
@@ -68,17 +68,17 @@ async fn terraform<N: Node>(
         let refused = Refused::from(ErrorBody::new(ErrorCode::MethodNotAllowed, message));
         return ([(ALLOW, "LOCK, UNLOCK")], logged(&shared, "a request", refused)).into_response();
     }
-    let answer = async {
+    let handling = async {
         let query = TerraformQuery::parse(request.uri().query().unwrap_or_default())?;
         let body = bytes_of(&shared.config, request).await?;
-        let call = Call { shared: &shared, by, sender, lock: query.lock.clone() };
+        let call = RunRequest { shared: &shared, by, sender, lock: query.lock.clone() };
         match method.as_str() {
             "LOCK" => call.lock(&Run::parse(&body)?, &query).await,
             _ if body.trim_ascii().is_empty() => call.unlock(None).await,
             _ => call.unlock(Some(&Run::parse(&body)?)).await,
         }
     };
-    answer.await.unwrap_or_else(|refused| logged(&shared, method.as_str(), refused))
+    handling.await.unwrap_or_else(|refused| logged(&shared, method.as_str(), refused))
 }
 
 /// Terraform prints only the status, so the reason goes to the log.
@@ -125,9 +125,9 @@ fn info_of(holder: &HolderView) -> Option<&str> {
 }
 
 /// Says who is in the way, in the form that Terraform prints.
-fn in_the_way(status: StatusCode, holder: Option<&HolderView>, hold_off_ms: u64) -> Response {
+fn held_by(status: StatusCode, holder: Option<&HolderView>, hold_off_ms: u64) -> Response {
     if let Some(info) = holder.and_then(info_of) {
-        return response::response(status, info.into());
+        return response::json_bytes(status, info.into());
     }
     let why = match holder {
         Some(HolderView { cooldown: Some(_), left_ms, .. }) => {
@@ -137,10 +137,10 @@ fn in_the_way(status: StatusCode, holder: Option<&HolderView>, hold_off_ms: u64)
         None if hold_off_ms > 0 => HoldOff::notice(hold_off_ms),
         None => "others wait for the lock".to_owned(),
     };
-    made_up_info(status, holder, &why)
+    synthetic_info(status, holder, &why)
 }
 
-fn made_up_info(status: StatusCode, holder: Option<&HolderView>, why: &str) -> Response {
+fn synthetic_info(status: StatusCode, holder: Option<&HolderView>, why: &str) -> Response {
     let who = holder.and_then(|holder| holder.owner.as_ref()).map_or("", |owner| owner.as_str());
     let id = format!("lockstead-{}", holder.map_or(0, |holder| holder.fence.0));
     response::json(status, &json!({"ID": id, "Who": who, "Info": why}))
@@ -150,26 +150,26 @@ fn done() -> Response {
     response::ok(&serde_json::Map::new())
 }
 
-impl<N: Node> Call<'_, N> {
-    async fn lock(&self, run: &Run, query: &TerraformQuery) -> Answer {
+impl<N: Node> RunRequest<'_, N> {
+    async fn lock(&self, run: &Run, query: &TerraformQuery) -> HttpResult {
         let ttl = query.ttl(self.shared.config.ttl_ms_max)?;
-        let _place = (query.wait_ms > 0).then(|| self.shared.gate.wait(&self.by, 1)).transpose()?;
+        let _permit = (query.wait_ms > 0).then(|| self.shared.gate.wait(&self.by, 1)).transpose()?;
         match self.acquire(run, ttl, query.wait_ms).await? {
             Outcome::Granted(grant) => Ok(response::ok(&json!({"fence": grant.fence.0}))),
-            Outcome::Held(held) => Ok(in_the_way(StatusCode::LOCKED, held.holders.first(), held.hold_off_ms)),
+            Outcome::Held(held) => Ok(held_by(StatusCode::LOCKED, held.holders.first(), held.hold_off_ms)),
             // Terraform takes a 409 for a held lock too, and then prints no reason.
             Outcome::NeedsUpgrade => {
-                Ok(made_up_info(StatusCode::LOCKED, None, &Refusal::needs_upgrade().body.error.message))
+                Ok(synthetic_info(StatusCode::LOCKED, None, &Refusal::needs_upgrade().body.error.message))
             }
             Outcome::RequestIdReused => {
-                Ok(made_up_info(StatusCode::LOCKED, None, "another key has the lock with this ID"))
+                Ok(synthetic_info(StatusCode::LOCKED, None, "another key has the lock with this ID"))
             }
             refusal => self.refuse(refusal),
         }
     }
 
     /// Without a run, this is Terraform's `force-unlock`.
-    async fn unlock(&self, run: Option<&Run>) -> Answer {
+    async fn unlock(&self, run: Option<&Run>) -> HttpResult {
         let holder = match self.submit(Op::Get(Get { lock: self.lock.clone() }), 0).await? {
             Outcome::Got(view) | Outcome::GotPart(view, _) => view.holders.into_iter().next(),
             Outcome::NotHeld => None,
@@ -188,7 +188,7 @@ impl<N: Node> Call<'_, N> {
         }
     }
 
-    async fn release(&self, run: &Run, holder: &HolderView) -> Answer {
+    async fn release(&self, run: &Run, holder: &HolderView) -> HttpResult {
         let ttl = Ttl::from_request(Some(FETCH_TTL_MS), u64::MAX).unwrap_or(Ttl::DEFAULT);
         let outcome = match self.acquire(run, ttl, 0).await? {
             Outcome::Granted(grant) => {
@@ -212,10 +212,10 @@ impl<N: Node> Call<'_, N> {
 
     async fn force(&self, holder: &HolderView) -> Result<Outcome, SubmitError> {
         // A refusal gets its audit line from the route.
-        if self.shared.gate.check_here(&self.by, Verb::Admin, Target::Lock(self.lock.name())).is_err() {
+        if self.shared.gate.check_locally(&self.by, Verb::Admin, Target::Lock(self.lock.name())).is_err() {
             return Ok(Outcome::Denied(Denied::Lacks(Verb::Admin)));
         }
-        let mut line = self.shared.gate.begin_line(&self.by, self.sender, format!("UNLOCK {TERRAFORM_PATH}"));
+        let mut line = self.shared.gate.begin_audit_line(&self.by, self.sender, format!("UNLOCK {TERRAFORM_PATH}"));
         let reason = BreakReason::parse("terraform force-unlock").expect("it is within the bounds of a reason");
         if let Some(line) = &line {
             line.object.set(format!("lock {:?} with fence {}: {reason:?}", self.lock.name(), holder.fence.0));
@@ -259,10 +259,10 @@ impl<N: Node> Call<'_, N> {
         if self.shared.gate.may_log_refusal() {
             tracing::warn!(target: "lockstead_server::terraform", status = 409, "Terraform: UNLOCK was refused: the lock is not surely held by that run");
         }
-        in_the_way(StatusCode::CONFLICT, Some(holder), 0)
+        held_by(StatusCode::CONFLICT, Some(holder), 0)
     }
 
-    fn refuse(&self, outcome: Outcome) -> Answer {
-        response::decided(Asked::about(self.lock.name()), Reply { outcome, waited_ms: 0 })
+    fn refuse(&self, outcome: Outcome) -> HttpResult {
+        response::decided(RequestEcho::about(self.lock.name()), Reply { outcome, waited_ms: 0 })
     }
 }

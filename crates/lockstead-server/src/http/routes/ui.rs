@@ -4,7 +4,7 @@ use axum::http::header::{self, HeaderName};
 use axum::response::Redirect;
 use axum::routing::get;
 
-use crate::http::router::Calls;
+use crate::http::router::Routes;
 use crate::node::Node;
 
 /// The page may load its own files and call its own node. Nothing may frame it, and no string may become HTML.
@@ -48,12 +48,12 @@ const FILES: &[(&str, &str)] = files![
 ];
 
 /// The files of the page.
-pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
+pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     for &(path, text) in FILES.iter().chain([&INDEX]) {
-        calls.add_file(path, get(async move || (headers(path), text)));
+        routes.add_file(path, get(async move || (headers(path), text)));
     }
     // The page names its files and the API by relative URLs, so that it works behind a proxy with a path prefix.
-    calls.add_file("/ui/", get(async || Redirect::temporary("../ui")));
+    routes.add_file("/ui/", get(async || Redirect::temporary("../ui")));
 }
 
 fn headers(path: &str) -> [(HeaderName, &'static str); 5] {

@@ -13,34 +13,34 @@ use serde_json::json;
 use super::cluster::Nothing;
 use crate::http::access::Need;
 use crate::http::body::{read, refuse_query};
-use crate::http::response::{self, Answer};
-use crate::http::router::Calls;
+use crate::http::response::{self, HttpResult};
+use crate::http::router::Routes;
 use crate::http::state::Shared;
 use crate::node::Node;
 
 /// The calls of this file.
-pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
+pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let about = "Show the level of the cluster, and the version that each member runs now. It needs no leader.";
     let member = json!({"id": 1, "version": "0.3.0+level.3", "level_max": 3});
-    calls
+    routes
         .add(Need::ReadCluster, Method::GET, UPGRADE_PATH, about, get(status::<N>))
-        .answers::<UpgradeAnswer>(&json!({"level": 2, "level_max": 3, "members": [member]}))
+        .responds::<UpgradeAnswer>(&json!({"level": 2, "level_max": 3, "members": [member]}))
         .fails_with(&[]);
     let about = "Raise the cluster to the newest level. This can't be undone; repeating it is harmless. If a member is \
                  down or too old, the error is `node_unreachable` and its message names the member.";
-    calls
+    routes
         .add(Need::Admin, Method::POST, UPGRADE_FINISH_PATH, about, post(finish::<N>))
         .takes::<Nothing>(&json!({}))
-        .answers::<FinishUpgradeAnswer>(&json!({"level": 2, "changed": true}))
+        .responds::<FinishUpgradeAnswer>(&json!({"level": 2, "changed": true}))
         .fails_with(&[ErrorCode::NodeUnreachable, ErrorCode::ChangeInProgress]);
 }
 
-async fn status<N: Node>(State(shared): State<Arc<Shared<N>>>, request: Request) -> Answer {
+async fn status<N: Node>(State(shared): State<Arc<Shared<N>>>, request: Request) -> HttpResult {
     refuse_query(request.uri())?;
     Ok(response::ok(&shared.node.upgrade_status().await))
 }
 
-async fn finish<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+async fn finish<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
     read(&shared.config, request, |Nothing {}| Ok(())).await?;
     // The key may have been revoked while the body arrived.
     shared.gate.check(&by, Verb::Admin, Target::Cluster).await?;

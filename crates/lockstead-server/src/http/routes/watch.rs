@@ -17,8 +17,8 @@ use lockstead_core::{Caller, Target};
 use serde_json::json;
 
 use crate::http::access::Need;
-use crate::http::response::{self, Answer};
-use crate::http::router::Calls;
+use crate::http::response::{self, HttpResult};
+use crate::http::router::Routes;
 use crate::http::state::Shared;
 use crate::http::streams::Watcher;
 use crate::node::Node;
@@ -29,28 +29,28 @@ const LAST_EVENT_ID: &str = "last-event-id";
 const HISTORY_BYTES_MAX: usize = 1 << 20;
 
 /// The calls of this file.
-pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
+pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let name = json!({"type": "string", "minLength": 1, "maxLength": 1_024});
     let text = json!({"type": "string"});
     let about = "Follow one lock, or all locks with a prefix, as server-sent events. The stream begins with `state`, unless \
                  it resumes.";
-    let data = [calls.schema_of::<WatchState>(), calls.schema_of::<WatchedHold>()];
-    calls
+    let data = [routes.schema_of::<WatchState>(), routes.schema_of::<WatchedHold>()];
+    routes
         .add(Need::Key, Method::GET, WATCH_PATH, about, get(watch::<N>))
         .takes_parameter("query", "name", "The lock. Give either this or `prefix`.", &name)
         .takes_parameter("query", "prefix", "All locks whose names begin with this. It may be empty.", &text)
         .takes_parameter("query", "renewals", "Send `renewed` too.", &json!({"type": "boolean", "default": false}))
         .takes_parameter("query", "after", "Resume after the event with this id.", &text)
         .takes_parameter("header", LAST_EVENT_ID, "The same as `after`, and it wins over it.", &text)
-        .answers_as(EVENT_STREAM, &json!({"schema": text, "x-event-data": data}))
+        .responds_as(EVENT_STREAM, &json!({"schema": text, "x-event-data": data}))
         .also_fails_with(&[NewerCode::InvalidPrefix])
         .fails_with(&[ErrorCode::InvalidName, ErrorCode::Overloaded]);
     let limit = json!({"type": "integer", "minimum": 1, "maximum": LISTED_MAX, "default": 100});
-    calls
+    routes
         .add(Need::Key, Method::GET, HISTORY_PATH, "Say who held a lock, and how each hold ended.", get(history::<N>))
         .needs_parameter("query", "name", "The lock.", &name)
         .takes_parameter("query", "limit", "The most holds shown.", &limit)
-        .answers::<LockHistory>(&json!({
+        .responds::<LockHistory>(&json!({
             "name": "deploy/prod",
             "holds": [{
                 "fence": 42, "owner": null, "key": null, "mode": "exclusive", "names": ["deploy/prod"], "permits": 1,
@@ -62,7 +62,7 @@ pub(super) fn add<N: Node>(calls: &mut Calls<N>) {
         .fails_with(&[ErrorCode::InvalidName, ErrorCode::Overloaded]);
 }
 
-async fn watch<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+async fn watch<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
     let last_id = request.headers().get(LAST_EVENT_ID).map(|id| String::from_utf8_lossy(id.as_bytes()).into_owned());
     let query = WatchQuery::parse(request.uri().query().unwrap_or_default(), last_id)?;
     let watcher = Box::pin(Watcher::begin(shared, by.0, query)).await?;
@@ -75,7 +75,7 @@ async fn watch<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
     Ok((headers, Body::from_stream(chunks)).into_response())
 }
 
-async fn history<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> Answer {
+async fn history<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
     let HistoryQuery { lock, limit, .. } = HistoryQuery::parse(request.uri().query().unwrap_or_default())?;
     shared.read_table(&by, Target::Lock(lock.name()), |_| ()).await?;
     let make = || {

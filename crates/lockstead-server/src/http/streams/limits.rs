@@ -21,9 +21,9 @@ pub(in crate::http) struct Streams {
     /// A stream takes a turn for each chunk.
     pub(super) pager: Pager,
     /// One permit for each open stream.
-    pub(super) places: Arc<Semaphore>,
+    pub(super) stream_permits: Arc<Semaphore>,
     /// One permit for each large state that is not sent yet.
-    room: Arc<Semaphore>,
+    large_state_permits: Arc<Semaphore>,
     large_states: Mutex<Vec<Weak<Mutex<State>>>>,
 }
 
@@ -34,7 +34,7 @@ pub(super) struct State {
     pub(super) time: LeaseTime,
     /// Set while the client has yet to take what was sent.
     pub(super) stalled_since: Option<Instant>,
-    room: Option<OwnedSemaphorePermit>,
+    permit: Option<OwnedSemaphorePermit>,
 }
 
 /// A stream's state. Others can take it away, because a stream whose client doesn't read is not polled.
@@ -51,22 +51,22 @@ impl Streams {
     pub(in crate::http) fn new(waits_max: usize) -> Self {
         Self {
             pager: Pager::new(BYTES_PER_SECOND),
-            places: Arc::new(Semaphore::new(waits_max - waits_max / 3)),
-            room: Arc::new(Semaphore::new(LARGE_STATES_MAX)),
+            stream_permits: Arc::new(Semaphore::new(waits_max - waits_max / 3)),
+            large_state_permits: Arc::new(Semaphore::new(LARGE_STATES_MAX)),
             large_states: Mutex::default(),
         }
     }
 
     /// Waits for room for a large state.
-    pub(super) async fn room(&self) -> OwnedSemaphorePermit {
-        let mut room = std::pin::pin!(Arc::clone(&self.room).acquire_owned());
-        let mut patience = Duration::ZERO;
+    pub(super) async fn large_state_permit(&self) -> OwnedSemaphorePermit {
+        let mut permit = std::pin::pin!(Arc::clone(&self.large_state_permits).acquire_owned());
+        let mut wait_max = Duration::ZERO;
         loop {
-            if let Ok(room) = timeout(patience, &mut room).await {
-                return room.expect("nothing closes the semaphore");
+            if let Ok(permit) = timeout(wait_max, &mut permit).await {
+                return permit.expect("nothing closes the semaphore");
             }
             self.give_up_a_stalled_state();
-            patience = STALL_MAX / 4;
+            wait_max = STALL_MAX / 4;
         }
     }
 
@@ -75,10 +75,10 @@ impl Streams {
         &self,
         holds: VecDeque<(LockKey, Hold)>,
         time: LeaseTime,
-        room: Option<OwnedSemaphorePermit>,
+        permit: Option<OwnedSemaphorePermit>,
     ) -> KeptState {
-        let is_large = room.is_some();
-        let state = Arc::new(Mutex::new(State { holds: Some(holds), time, stalled_since: None, room }));
+        let is_large = permit.is_some();
+        let state = Arc::new(Mutex::new(State { holds: Some(holds), time, stalled_since: None, permit }));
         if is_large {
             let mut large_states = lock(&self.large_states);
             large_states.retain(|kept| kept.strong_count() > 0);
@@ -91,8 +91,8 @@ impl Streams {
         let kept: Vec<_> = lock(&self.large_states).iter().filter_map(Weak::upgrade).collect();
         for state in kept {
             let mut state = lock(&state);
-            if state.room.is_some() && state.stalled_since.is_some_and(|since| since.elapsed() >= STALL_MAX) {
-                (state.holds, state.room) = (None, None);
+            if state.permit.is_some() && state.stalled_since.is_some_and(|since| since.elapsed() >= STALL_MAX) {
+                (state.holds, state.permit) = (None, None);
                 return;
             }
         }
@@ -111,11 +111,11 @@ mod tests {
     async fn only_a_state_whose_client_has_stalled_makes_room_for_another() {
         let (streams, mut states) = (Streams::new(100), Vec::new());
         for _ in 0..LARGE_STATES_MAX {
-            states.push(streams.keep(VecDeque::new(), LeaseTime(0), Some(streams.room().await)));
+            states.push(streams.keep(VecDeque::new(), LeaseTime(0), Some(streams.large_state_permit().await)));
         }
-        assert!(timeout(STALL_MAX * 5, streams.room()).await.is_err());
+        assert!(timeout(STALL_MAX * 5, streams.large_state_permit()).await.is_err());
         states[7].lock().stalled_since = Some(Instant::now());
-        assert!(timeout(STALL_MAX * 2, streams.room()).await.is_ok());
+        assert!(timeout(STALL_MAX * 2, streams.large_state_permit()).await.is_ok());
         let lost: Vec<_> = (0..states.len()).filter(|number| states[*number].lock().holds.is_none()).collect();
         assert_eq!(lost, [7]);
     }

@@ -22,13 +22,13 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::limits::KeptState;
-use crate::gate::Place;
+use crate::gate::WaitPermit;
 use crate::http::state::Shared;
 use crate::node::{Node, READ_TIME_MAX};
 use crate::refused::Refused;
 
 /// The time between two checks that the node is up to date. After each, the client gets a sign of life.
-const BEAT: Duration = Duration::from_millis(WATCH_BEAT_MS);
+const HEARTBEAT: Duration = Duration::from_millis(WATCH_BEAT_MS);
 /// Streams share a read point that is at most this old.
 const READ_POINT_AGE_MAX: Duration = Duration::from_secs(1);
 /// A chunk ends once it has this many bytes.
@@ -43,9 +43,9 @@ pub(in crate::http) struct Watcher<N> {
     cluster: ClusterId,
     cursor: Cursor,
     step: Step,
-    next_beat: Instant,
-    is_beat_due: bool,
-    _places: (OwnedSemaphorePermit, Place),
+    next_heartbeat: Instant,
+    is_heartbeat_due: bool,
+    _permits: (OwnedSemaphorePermit, WaitPermit),
 }
 
 /// The next thing that a stream does.
@@ -53,7 +53,7 @@ enum Step {
     /// It reads events, or copies a state if it can't go on. The permit lets that be a large one.
     Read(Option<OwnedSemaphorePermit>),
     /// It waits until it may copy a large state.
-    AwaitRoom,
+    AwaitPermit,
     /// It sends the rest of a state.
     SendState(KeptState),
     /// It has sent `end`.
@@ -64,8 +64,8 @@ impl<N: Node> Watcher<N> {
     /// Checks the request, at a read point. So the node has applied every event that the client can have seen.
     pub(in crate::http) async fn begin(shared: Arc<Shared<N>>, by: Caller, query: WatchQuery) -> Result<Self, Refused> {
         let WatchQuery { watched, has_renewals, after, .. } = query;
-        let stream_place = Arc::clone(&shared.streams.places).try_acquire_owned().map_err(|_| overloaded())?;
-        let place = shared.gate.wait(&by, 1).map_err(|_| overloaded())?;
+        let stream_permit = Arc::clone(&shared.streams.stream_permits).try_acquire_owned().map_err(|_| overloaded())?;
+        let wait_permit = shared.gate.wait(&by, 1).map_err(|_| overloaded())?;
         shared.read_table(&by, target_of(&watched), |_| ()).await?;
         let cluster = shared.node.cluster_id().ok_or(SubmitError::CatchingUp)?;
 
@@ -84,9 +84,9 @@ impl<N: Node> Watcher<N> {
             cluster,
             cursor,
             step: Step::Read(None),
-            next_beat: Instant::now() + BEAT,
-            is_beat_due: true,
-            _places: (stream_place, place),
+            next_heartbeat: Instant::now() + HEARTBEAT,
+            is_heartbeat_due: true,
+            _permits: (stream_permit, wait_permit),
         })
     }
 
@@ -95,7 +95,7 @@ impl<N: Node> Watcher<N> {
         match &self.step {
             Step::Closed => return None,
             Step::SendState(state) => state.lock().stalled_since = None,
-            Step::Read(_) | Step::AwaitRoom => {}
+            Step::Read(_) | Step::AwaitPermit => {}
         }
         let shutdown = self.shared.shutdown.clone();
         let stopping = || Err(ErrorBody::new(ErrorCode::NoLeader, "this node is stopping: try another node").into());
@@ -120,12 +120,12 @@ impl<N: Node> Watcher<N> {
             self.until_there_is_work().await?;
             let turn = shared.streams.pager.turn(&self.by).await;
             let made = match &mut self.step {
-                Step::Read(room) => {
-                    let room = room.take();
-                    self.read(room, &mut chunk)
+                Step::Read(permit) => {
+                    let permit = permit.take();
+                    self.read(permit, &mut chunk)
                 }
                 Step::SendState(_) => self.write_state(&mut chunk),
-                Step::AwaitRoom | Step::Closed => Ok(()),
+                Step::AwaitPermit | Step::Closed => Ok(()),
             };
             turn.spend(chunk.len() as u64);
             made?;
@@ -136,28 +136,29 @@ impl<N: Node> Watcher<N> {
     /// Waits for an event, for room, or for the next beat. Fails if the node can't show that it is up to date.
     async fn until_there_is_work(&mut self) -> Result<(), Refused> {
         match &self.step {
-            Step::Read(_) if !self.is_beat_due => {
+            Step::Read(_) if !self.is_heartbeat_due => {
                 tokio::select! {
                     () = self.cursor.readable() => {}
-                    () = sleep_until(self.next_beat) => {}
+                    () = sleep_until(self.next_heartbeat) => {}
                 }
             }
-            Step::AwaitRoom => {
-                let room = timeout(BEAT, self.shared.streams.room()).await.map_err(|_| overloaded())?;
-                self.step = Step::Read(Some(room));
+            Step::AwaitPermit => {
+                let permit =
+                    timeout(HEARTBEAT, self.shared.streams.large_state_permit()).await.map_err(|_| overloaded())?;
+                self.step = Step::Read(Some(permit));
             }
             Step::Read(_) | Step::SendState(_) | Step::Closed => {}
         }
         // After a snapshot was installed, the table may not be complete yet.
-        if Instant::now() >= self.next_beat || self.shared.node.read_now(|_| ()).is_err() {
+        if Instant::now() >= self.next_heartbeat || self.shared.node.read_now(|_| ()).is_err() {
             self.shared.node.catch_up(READ_POINT_AGE_MAX, READ_TIME_MAX).await?;
-            (self.next_beat, self.is_beat_due) = (Instant::now() + BEAT, true);
+            (self.next_heartbeat, self.is_heartbeat_due) = (Instant::now() + HEARTBEAT, true);
         }
         Ok(())
     }
 
     /// Writes the next events. If the cursor can't go on, it begins a state instead.
-    fn read(&mut self, room: Option<OwnedSemaphorePermit>, chunk: &mut Vec<u8>) -> Result<(), Refused> {
+    fn read(&mut self, permit: Option<OwnedSemaphorePermit>, chunk: &mut Vec<u8>) -> Result<(), Refused> {
         let shared = Arc::clone(&self.shared);
         let now = shared.node.cluster_time();
         let (seen, time) = shared.node.with_feed(|table, feed| {
@@ -168,7 +169,7 @@ impl<N: Node> Watcher<N> {
                 .map_err(|denied| ErrorBody::denied(denied, target))?;
             let seen = feed.read(&mut self.cursor, CHUNK_BYTES);
             if seen.is_none() {
-                self.step = self.copy_state(table, feed, room)?;
+                self.step = self.copy_state(table, feed, permit)?;
             }
             Ok::<_, Refused>((seen, table.time()))
         })??;
@@ -186,7 +187,7 @@ impl<N: Node> Watcher<N> {
             write_json(chunk, &WatchedHold::new(event.lock.name(), &holder, Some(event.change)));
             self.end_event(chunk, event.position);
         }
-        if std::mem::take(&mut self.is_beat_due) {
+        if std::mem::take(&mut self.is_heartbeat_due) {
             // With this id, a client of a quiet lock can still resume after many events of other locks.
             chunk.extend(b": alive");
             self.end_event(chunk, self.cursor.position());
@@ -194,15 +195,20 @@ impl<N: Node> Watcher<N> {
         Ok(())
     }
 
-    fn copy_state(&mut self, table: &Table, feed: &Feed, room: Option<OwnedSemaphorePermit>) -> Result<Step, Refusal> {
+    fn copy_state(
+        &mut self,
+        table: &Table,
+        feed: &Feed,
+        permit: Option<OwnedSemaphorePermit>,
+    ) -> Result<Step, Refusal> {
         let watched = self.cursor.watched();
-        if room.is_none() && watched.holds(table).nth(SMALL_STATE_MAX).is_some() {
-            return Ok(Step::AwaitRoom);
+        if permit.is_none() && watched.holds(table).nth(SMALL_STATE_MAX).is_some() {
+            return Ok(Step::AwaitPermit);
         }
         let mut holds = VecDeque::with_capacity(count_holds(watched, table)?);
         holds.extend(watched.holds(table).map(|(lock, hold)| (lock.clone(), hold.clone())));
         feed.place_now(&mut self.cursor);
-        Ok(Step::SendState(self.shared.streams.keep(holds, table.time(), room)))
+        Ok(Step::SendState(self.shared.streams.keep(holds, table.time(), permit)))
     }
 
     /// Writes the next part of the state, unless it was given up.
@@ -224,7 +230,7 @@ impl<N: Node> Watcher<N> {
         }
         chunk.extend(b"]}");
         self.end_event(chunk, self.cursor.position());
-        (self.step, self.is_beat_due) = (Step::Read(None), false);
+        (self.step, self.is_heartbeat_due) = (Step::Read(None), false);
         Ok(())
     }
 
