@@ -1,4 +1,4 @@
-//! The bounds of the HTTP interface.
+//! The limits and settings of the servers.
 
 use std::time::Duration;
 
@@ -8,38 +8,38 @@ use rustix::process::{Resource, getrlimit};
 
 use crate::metrics::LogLines;
 
-/// Half of the descriptors, but no more than this, are kept for the log, the peers and whatever else is opened.
+/// Half of the file descriptors, but no more than this, are reserved for the log, the peers and other files.
 const RESERVED_DESCRIPTORS_MAX: u64 = 128;
 
-/// The bounds of the HTTP interface. [`Default`] is what production runs with.
+/// The limits and settings of the HTTP and Redis servers. [`Default`] has the values for production.
 #[derive(Clone, Debug)]
 pub struct ServerConfig {
     /// The longest TTL granted, in milliseconds (86,400,000: a day). Raising it lets a dead holder block for longer.
     pub ttl_ms_max: u64,
-    /// The names of this machine. A node that listens on loopback is called by no others, but for `localhost`.
+    /// The host names of this machine. A node that listens on loopback refuses all other names, except `localhost`.
     pub names: Vec<String>,
     /// The largest request body, in bytes (64 KiB). Raising it lets each connection take more memory.
     pub body_bytes_max: usize,
-    /// The most connections at once (10,000), further lowered so that the process keeps file descriptors for its log
-    /// and its peers. At the bound the connection that was idle for longest makes room; while none is idle, new ones
-    /// wait until one is.
+    /// The most connections at once (10,000). It is lowered if the process would lack file descriptors for its log and
+    /// its peers. At the limit, the connection that was idle for longest is closed for a new one. While none is idle,
+    /// new connections wait.
     pub connections_max: usize,
-    /// The most time from a connection's begin to its first complete request head, and from the first byte of a later
-    /// head to its last (10 s).
+    /// The time limit for a request's headers (10 s). It counts from the start of the connection for the first request,
+    /// and from the first byte for later ones.
     pub header_timeout: Duration,
-    /// The most time from a complete request head to the last byte of its body (30 s).
+    /// The time limit for a request's body, from the end of its headers (30 s).
     pub body_timeout: Duration,
-    /// How long a connection is kept without a request, or with an answer that its client does not read (75 s).
+    /// How long a connection is kept without a request, or with a response that its client does not read (75 s).
     pub idle_timeout: Duration,
-    /// How long requests in flight may go on after the shutdown began (5 s); then they are answered `outcome_unknown`.
+    /// How long requests in flight may continue after the shutdown began (5 s). Then they get `outcome_unknown`.
     pub drain_grace: Duration,
     /// A job is overdue this long after a period began. `None`: the period's length, at most 6 h.
     pub overdue_after: Option<Duration>,
-    /// The TTL of a key that a Redis client gives none, in milliseconds. `None`: such a key is refused.
+    /// The TTL of a key that a Redis client sets without one, in milliseconds. `None`: such a key is refused.
     pub redis_default_ttl_ms: Option<u64>,
     /// The node's certificates. `None`: plain HTTP, without keys.
     pub tls: Option<Tls>,
-    /// No bound: what `/metrics` shows of the log of this process.
+    /// The metrics of this process's logging, for `/metrics` to show.
     pub log_lines: LogLines,
 }
 
@@ -62,15 +62,17 @@ impl Default for ServerConfig {
     }
 }
 
-/// How many requests may wait for locks at a time. A quarter of the connections is kept for requests that are answered at
-/// once, so that waiters lock out neither holders nor whoever looks after the node. Each waiting client has two: by the
-/// second it asks whether the node still answers.
+/// How many requests may wait for locks at a time.
+///
+/// A quarter of the connections is reserved for requests that don't wait, so that waiters can't lock out holders or
+/// operators. Each waiting client counts as two connections, because it uses a second one to check that the node is
+/// alive.
 pub(crate) fn waits_max(connections_max: usize) -> usize {
     let connections = within_descriptor_limit(connections_max);
     ((connections - connections.div_ceil(4)) / 2).max(1)
 }
 
-/// What the limit of file descriptors allows of `connections_max`.
+/// `connections_max`, lowered to fit the process's limit of file descriptors.
 pub(crate) fn within_descriptor_limit(connections_max: usize) -> usize {
     let Some(descriptors) = getrlimit(Resource::Nofile).current else { return connections_max };
     let reserved = (descriptors / 2).min(RESERVED_DESCRIPTORS_MAX);

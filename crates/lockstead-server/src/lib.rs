@@ -1,21 +1,30 @@
-//! What clients reach of a node: HTTP, and the protocol of Redis.
+//! The servers through which clients reach a node: HTTP, and the protocol of Redis.
 //!
-//! [`serve`] accepts connections (`serve`, `socket`), drives each under its timeouts (`connection`), passes requests through one
-//! service (`service`: adds headers, metrics, the log line) and the checks of their route (`access`: refuses pages of other
-//! sites, and asks the `gate` about keys) to the handlers (`locks`, `batch`, `terraform`, `watch`, `jobs`, `cluster`,
-//! `members`, `upgrade`, `keys`, `health`, `page`). Each of these files adds its calls to `calls`, with what they say of
-//! themselves in `GET /openapi.json`. `redis` serves its own connections, behind the same gate.
+//! [`serve()`] wires these folders together:
+//! - `net` limits and opens client connections, for both protocols.
+//! - `gate` decides who may do what, for both protocols.
+//! - `http` is the HTTP server. The API, Terraform's state locks and the web page are in `http/routes`.
+//! - `redis` is the Redis server.
+//! - `jobs` computes the periods of scheduled jobs.
+//! - `metrics` has all that `/metrics` shows.
 //!
-//! This crate is internal to the `lockstead` program. Its public names stay, but its types may gain fields and variants.
+//! Both servers use the node through the traits in `node`. `outcome` and `refused` turn its replies into the API's
+//! bodies and errors.
+//!
+//! A node prints the target of each log line, and operators filter by it. So a log line whose file has moved names the
+//! target that it was released with.
+//!
+//! This crate is internal to the `lockstead` program. Its public names stay, but its types may gain fields and
+//! variants.
 //!
 //! Invariants:
-//! 1. What a node answered to a submitted request is turned into bytes and handed to the connection without an await in
-//!    between: the time left of a hold is that of its writing.
-//! 2. A client that leaves drops the future of its request, which withdraws a waiter. What would change something is
-//!    not begun, nor gone on with, once its client has left.
-//! 3. Every route says what its caller needs, and `calls` wraps it in its checks as it is added.
-//! 4. No token, owner or secret of a key reaches a log line of this crate or a metric's label. Lines of what operators did name keys,
-//!    and the locks that they broke, with the reason.
+//! 1. Nothing is awaited between the node's reply to a request and the handover of the response to the connection. So
+//!    the time that a response says a hold has left is still true when it is written.
+//! 2. When a client leaves, the future of its request is dropped, which withdraws a waiter. A request that could change
+//!    something is neither started nor continued after its client has left.
+//! 3. Every route names the permission that it needs, and `http/router.rs` wraps it in that check when it is added.
+//! 4. No lock token, owner or secret of an API key reaches a log line of this crate or a metric's label. Audit lines
+//!    name keys, and the locks that operators broke, with the reason.
 
 mod config;
 mod gate;

@@ -1,4 +1,4 @@
-//! What the HTTP interface needs of a node.
+//! The traits through which the servers use a node, so that tests can replace the real one.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use prometheus_client::registry::Registry;
 /// The time limit for a linearizable read.
 pub(crate) const READ_TIME_MAX: Duration = Duration::from_millis(REQUEST_GRACE_MS);
 
-/// What clients ask of a node.
+/// The part of a node that serves clients.
 pub trait Locks: Clone + Send + Sync + 'static {
     /// As [`Replica::submit`]: dropping the future withdraws the request.
     fn submit(
@@ -85,15 +85,15 @@ pub trait Locks: Clone + Send + Sync + 'static {
     fn waits(&self, shown_max: usize, time_left: Duration) -> impl Future<Output = Result<Waits, SubmitError>> + Send;
 }
 
-/// What operators ask of a node, and every answer tells of it.
+/// The part of a node that serves operators, and reports its status.
 pub trait Admin: Clone + Send + Sync + 'static {
     /// As [`Replica::change_members`].
     fn change_members(&self, request: MemberRequest) -> impl Future<Output = Result<MemberAnswer, MemberError>> + Send;
 
-    /// As [`Replica::snapshot`]: dropping the future leaves what was begun going on.
+    /// As [`Replica::snapshot`]: a snapshot that has begun continues if the future is dropped.
     fn snapshot(&self, time_max: Duration) -> impl Future<Output = Result<SnapshotAnswer, SnapshotError>> + Send;
 
-    /// The bytes of a backup of level 1, as of [`Replica::back_up`].
+    /// As [`Replica::back_up`], encoded at level 1.
     ///
     /// # Errors
     /// [`SubmitError::CatchingUp`].
@@ -136,22 +136,22 @@ pub trait Admin: Clone + Send + Sync + 'static {
     /// [`NotReady`] with the first reason that applies.
     fn readiness(&self) -> Result<(), NotReady>;
 
-    /// As [`Replica::leader`]; asked for every answer.
+    /// As [`Replica::leader`]. It is called for every response.
     fn leader(&self) -> Option<LeaderView>;
 
-    /// As [`Replica::cluster_id`]; asked for every answer.
+    /// As [`Replica::cluster_id`]. It is called for every response.
     fn cluster_id(&self) -> Option<ClusterId>;
 
     /// As [`Replica::register_metrics`]; called once.
     fn register_metrics(&self, registry: &mut Registry);
 }
 
-/// A node as the HTTP interface sees it: a [`Replica`], or a stand-in in tests. All clones are one node.
+/// A node as the servers see it: a [`Replica`], or a fake in tests. All clones are the same node.
 pub trait Node: Locks + Admin {}
 
 impl<N: Locks + Admin> Node for N {}
 
-/// Why a node is not ready in one word, as programs read it.
+/// The machine-readable reason why a node is not ready, for `/readyz` and the metrics.
 pub(crate) fn not_ready_reason(not_ready: &NotReady) -> &'static str {
     match not_ready {
         NotReady::NotJoined => "not_joined",

@@ -13,7 +13,7 @@ use crate::jobs::Run;
 use crate::jobs::timetable::Period;
 use crate::refused::Refused;
 
-/// The parts of a request that its answer repeats.
+/// The parts of a request that its response repeats.
 pub(crate) struct RequestEcho {
     /// The lock, the job or the key.
     name: String,
@@ -34,13 +34,13 @@ impl RequestEcho {
     }
 }
 
-/// The body of the 200 for a request that was decided.
+/// The JSON body for a successful outcome, or the error for a refusal.
 pub(crate) fn body_of(RequestEcho { name, names, run }: RequestEcho, reply: Reply) -> Result<Vec<u8>, Refused> {
     let Reply { outcome, waited_ms } = reply;
     let waited_ms = waited_ms + run.as_ref().map_or(0, |run| run.waited_before_ms);
     let (name, run) = (name.as_str(), run.as_ref().map(|run| (&run.due, run.period)));
     let refused = match outcome {
-        // A hold that may be over by now is nothing to be told of as held.
+        // A hold with no time left may be over already, so the client must not be told that it has the lock.
         Outcome::Granted(grant) if grant.left_ms == 0 => return Err(SubmitError::OutcomeUnknown.into()),
         Outcome::Renewed(renewal) if renewal.left_ms == 0 => return Err(SubmitError::OutcomeUnknown.into()),
         Outcome::Granted(grant) => {
@@ -143,7 +143,7 @@ fn request_id_reused() -> ErrorBody {
     body
 }
 
-/// The types of the API have text keys only, so that writing them cannot fail.
+/// Encodes a body as JSON. This can't fail, because the API's types have only strings as keys.
 pub(crate) fn encoded(body: &impl Serialize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(256);
     let written = serde_json::to_writer(&mut bytes, body);

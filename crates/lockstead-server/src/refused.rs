@@ -3,7 +3,7 @@
 use lockstead_api::{ErrorBody, ErrorCode, MemberError, Refusal};
 use lockstead_raft::SubmitError;
 
-/// An error as its client reads it, with the status of its code.
+/// An error of the API. It wraps [`Refusal`], so that this crate can implement conversions for it.
 pub(crate) struct Refused(Refusal);
 
 impl From<ErrorBody> for Refused {
@@ -24,7 +24,7 @@ impl From<Refused> for Refusal {
     }
 }
 
-/// The outcome of the request was not found out.
+/// The error for a request that got no outcome from the leader.
 impl From<SubmitError> for Refused {
     fn from(reason: SubmitError) -> Self {
         let (code, retry_after_ms) = match reason {

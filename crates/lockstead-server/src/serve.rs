@@ -1,4 +1,4 @@
-//! Accepts connections until told to stop.
+//! The entry point of the crate: it wires the parts together, and accepts connections until the shutdown.
 
 use std::io;
 use std::sync::Arc;
@@ -21,19 +21,21 @@ use crate::net::{ConnectionHandle, Connections};
 use crate::node::Node;
 use crate::redis::Redis;
 
-/// How long to wait after a failed accept: without it a lack of file descriptors would spin.
+/// The pause after a failed accept. Without it, the loop would spin while there are no file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
-/// How long a lack of file descriptors, which clients can bring about, is not said again.
+/// The least time between two warnings about failed accepts. Clients can cause those by using up the file descriptors.
 const WARN_INTERVAL: Duration = Duration::from_mins(1);
 
-/// Serves the HTTP interface of `node` on `listener` until `shutdown` is cancelled, then drains: nothing more is
-/// accepted, idle connections are closed, requests in flight may go on for [`ServerConfig::drain_grace`] and are
-/// answered `outcome_unknown` after it. Returns when every connection has ended, at most about a second after that.
+/// Serves the HTTP interface of `node` on `listener` until `shutdown` is cancelled.
 ///
-/// The listener may be bound to any address; this function does not ask whether the callers are trusted.
+/// Then it stops accepting, and closes idle connections. Requests in flight may continue for
+/// [`ServerConfig::drain_grace`], and get `outcome_unknown` after that. It returns when every connection has ended, at
+/// most about a second later.
+///
+/// The listener may be bound to any address. This function does not check whether that is safe.
 ///
 /// # Errors
-/// When the listener can't be used at all. A failure to accept is none: it is waited out and logged.
+/// The listener can't be used at all. A failed accept is no error: it is logged and tried again.
 pub async fn serve<N: Node>(
     listener: TcpListener,
     node: N,
@@ -43,10 +45,10 @@ pub async fn serve<N: Node>(
     serve_with_redis(listener, None, node, config, shutdown).await
 }
 
-/// As [`serve`], and serves Redis clients on a second listener, if there is one. Both share one budget of connections.
+/// As [`serve`], and serves Redis clients on a second listener, if there is one. Both share one limit of connections.
 ///
 /// # Errors
-/// As of [`serve`], or the threads for scripts can't be started.
+/// As for [`serve`], or the threads for scripts can't be started.
 pub async fn serve_with_redis<N: Node>(
     listener: TcpListener,
     redis_listener: Option<TcpListener>,
@@ -96,8 +98,8 @@ pub fn spawn(
     spawn_with_redis(listener, None, replica, config, shutdown)
 }
 
-/// Runs [`serve_with_redis`] for a real node in a task. It is not generic, so the server is compiled here and not in each
-/// caller.
+/// Runs [`serve_with_redis`] for a real node in a task. It is not generic, so the server is compiled here and not in
+/// each caller.
 #[inline(never)]
 pub fn spawn_with_redis(
     listener: TcpListener,
@@ -118,9 +120,10 @@ async fn accept_all(
     loop {
         match listener.accept().await {
             Ok((stream, client)) => {
-                // Only now: room is made for a connection that is there, not for one that may come.
+                // Take the slot after the accept, so that an idle connection is closed only for a client that has
+                // really arrived.
                 let slot = connections.slot().await;
-                // Only costs latency if it fails, and it fails only if the connection is gone already.
+                // This fails only if the connection is gone already.
                 let _gone = stream.set_nodelay(true);
                 serve(stream, connections.add(client.ip(), slot));
             }
@@ -137,7 +140,7 @@ async fn accept_all(
     }
 }
 
-/// The connection failed before it was accepted; the listener is well.
+/// Whether only this one connection failed before it was accepted, so that the listener still works.
 fn is_connection_error(error: &io::Error) -> bool {
     matches!(
         error.kind(),

@@ -1,11 +1,11 @@
-//! The log lines of what operators did, and of what keys did not allow.
+//! Audit lines: the log of operators' requests, and of requests that an API key did not allow.
 
 use std::sync::{Arc, OnceLock};
 
 use super::rate_limit::RateLimit;
 use crate::net::Sender;
 
-/// What an operator's call is about, once its body was read.
+/// The lock, job or key that an audited request is about. The handler sets it after it has read the body.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AuditObject(Arc<OnceLock<String>>);
 
@@ -15,13 +15,13 @@ impl AuditObject {
     }
 }
 
-/// The log line of an operator's call, or of one that a key did not allow. It is written when it is dropped.
+/// The audit line of one request. It is written when it is dropped, so also if the client leaves early.
 pub(crate) struct AuditLine {
     by: String,
     sender: Sender,
     call: String,
     pub(crate) object: AuditObject,
-    /// None without an answer.
+    /// The HTTP status. `None` if the request got no response.
     pub(crate) status: Option<u16>,
     refusals: Arc<RateLimit>,
 }

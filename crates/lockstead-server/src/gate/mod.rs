@@ -1,7 +1,9 @@
-//! Who may come in, whatever protocol they speak: the budget of connections, keys, room to wait, and audit lines.
+//! Access control for all protocols: who the caller is, what it may do, and whether it may wait.
 //!
-//! A node without TLS knows nobody and refuses nobody. What is about single locks is judged where the lock is known: by
-//! the leader, with the decision, so that nothing is granted or renewed once a key was revoked.
+//! The protocols ask the [`Gate`]. It also begins their `audit` lines, and keeps the `waiting_room`.
+//!
+//! A node without TLS trusts every caller. The gate does not decide whether a key may take or renew a lock. The leader
+//! checks that together with the request itself, so that nothing is granted or renewed after a key was revoked.
 
 mod audit;
 mod rate_limit;
@@ -28,10 +30,10 @@ use crate::refused::Refused;
 const KEY_CHECK_TIME_MAX: Duration = Duration::from_secs(5);
 /// For how many unknown keys a node asks the leader per second.
 const UNKNOWN_KEYS_PER_SECOND: u32 = 100;
-/// How many refused calls leave a log line per second.
+/// How many refused requests are logged per second.
 const REFUSALS_PER_SECOND: u32 = 10;
 
-/// The gate of a node.
+/// The access control of a node.
 pub(crate) struct Gate<N> {
     node: N,
     requires_keys: bool,
@@ -51,7 +53,8 @@ impl<N: Locks> Gate<N> {
         }
     }
 
-    /// Who somebody is by their certificate or key, whether or not that is in force. `None` if a key is missing.
+    /// Identifies the caller by its certificate or API key, without checking the key. `None` if a key is needed and
+    /// missing.
     pub(crate) fn identify(&self, sender: Sender, key: Option<&str>) -> Option<Caller> {
         match sender.role {
             _ if !self.requires_keys => Some(Caller::Trusted),
@@ -60,10 +63,10 @@ impl<N: Locks> Gate<N> {
         }
     }
 
-    /// Refuses a key that the cluster has never had, before anybody else has work with it.
+    /// Refuses an API key that the cluster doesn't know, before the request causes any further work.
     pub(crate) async fn admit(&self, by: &Caller) -> Result<(), Refused> {
         let Caller::Key(hash) = by else { return Ok(()) };
-        // What few requests need is boxed: each would carry it about.
+        // Box these two futures, which rarely have work to do, to keep the future of every request small.
         if !self.node.with_keys(|keys| keys.name_of(*hash).is_some()) {
             Box::pin(self.confirm_new_key(*hash)).await?;
         }
@@ -71,7 +74,7 @@ impl<N: Locks> Gate<N> {
         Ok(())
     }
 
-    /// A key that was just made may be new to this node.
+    /// Checks an unknown key with a linearizable read, because this node may not have applied a new key yet.
     async fn confirm_new_key(&self, hash: KeyHash) -> Result<(), Refused> {
         if !self.unknown_keys.allow() {
             let message = "too many requests with unknown keys: try again in a second";
@@ -93,12 +96,12 @@ impl<N: Locks> Gate<N> {
         Err(ErrorBody::denied(Denied::UnknownKey, Target::Cluster).into())
     }
 
-    /// Checks that somebody may do this, by what this node knows. It may be a moment behind.
+    /// Checks that the caller may do this, by this node's own table. That table may be a moment behind.
     pub(crate) fn check_locally(&self, by: &Caller, verb: Verb, target: Target<'_>) -> Result<(), Refused> {
         self.node.with_keys(|keys| self.judge(keys, by, verb, target))
     }
 
-    /// Checks that somebody may do this, at a moment after this call.
+    /// Checks that the caller may do this, with a linearizable read.
     pub(crate) async fn check(&self, by: &Caller, verb: Verb, target: Target<'_>) -> Result<(), Refused> {
         if !matches!(by, Caller::Key(_)) {
             return Ok(());
@@ -111,12 +114,13 @@ impl<N: Locks> Gate<N> {
         judged.map(drop).map_err(|denied| ErrorBody::denied(denied, target).into())
     }
 
-    /// Room to wait for so many locks, or what the caller is told.
+    /// Lets the caller wait for this many locks, or refuses it if the waiting room is full.
     pub(crate) fn wait(&self, by: &Caller, locks: usize) -> Result<WaitPermit, ErrorBody> {
         self.waiting_room.enter(self.node.with_keys(|keys| keys.of_caller(by).cloned()), locks)
     }
 
-    /// Begins the audit line of a call. `None` if the sender has no valid key, because strangers could fill the log.
+    /// Begins the audit line of a request. `None` if the caller has no valid key, because anybody could fill the log
+    /// otherwise.
     pub(crate) fn begin_audit_line(&self, by: &Caller, sender: Sender, call: String) -> Option<AuditLine> {
         let by = match by {
             Caller::Admin => "the admin certificate".to_owned(),
@@ -129,14 +133,14 @@ impl<N: Locks> Gate<N> {
         Some(AuditLine::new(by, sender, call, Arc::clone(&self.refusals)))
     }
 
-    /// Writes the audit line of a call that a key did not allow.
+    /// Writes the audit line of a request that a key did not allow.
     pub(crate) fn log_forbidden(&self, by: &Caller, sender: Sender, call: String) {
         if let Some(mut line) = self.begin_audit_line(by, sender, call) {
             line.status = Some(ErrorCode::Forbidden.http_status());
         }
     }
 
-    /// Whether the log has room for a line about a refused call.
+    /// Whether the rate limit allows one more log line about a refused request.
     pub(crate) fn may_log_refusal(&self) -> bool {
         self.refusals.allow()
     }

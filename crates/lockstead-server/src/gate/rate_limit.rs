@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Room for so many of something in each second.
+/// A limit of `max` events in each window of one second.
 #[derive(Debug)]
 pub(super) struct RateLimit {
     max: u32,
-    /// When the second began, and how many came in it.
+    /// The start of the current window, and the number of events in it.
     window: Mutex<(Instant, u32)>,
 }
 

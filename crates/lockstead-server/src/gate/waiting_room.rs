@@ -1,4 +1,4 @@
-//! Room for requests that keep their connection for long: those that wait for a lock, and watches.
+//! The limit on requests that keep their connection busy for long: waiters and watches.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -7,16 +7,17 @@ use lockstead_api::{ErrorBody, ErrorCode};
 use lockstead_core::KeyName;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Room for requests that wait, with one place for each of their locks. One key gets half of it at most, so that one program does not keep out all others.
+/// The permits for requests that wait. A request needs one for each of its locks. One API key gets at most half of
+/// them, so that one program can't keep out all others.
 #[derive(Debug)]
 pub(super) struct WaitingRoom {
     permits: Arc<Semaphore>,
     per_key_max: usize,
-    /// How many places each key has taken.
+    /// How many permits each key has taken.
     taken_by_key: Mutex<HashMap<KeyName, usize>>,
 }
 
-/// The places of one request, until it is dropped.
+/// The permits of one request. Dropping this returns them.
 #[derive(Debug)]
 pub(crate) struct WaitPermit {
     room: Arc<WaitingRoom>,
@@ -33,13 +34,13 @@ impl WaitingRoom {
         }
     }
 
-    /// Places for a request with this key for so many locks, or what its sender is told. Nothing was changed then.
+    /// Takes the permits for a request with this key and this many locks. If it refuses the request, it takes none.
     pub(super) fn enter(self: &Arc<Self>, key: Option<KeyName>, locks: usize) -> Result<WaitPermit, ErrorBody> {
         let full = |what| {
             let message = format!("too many {what} wait at this node: try another node, try later, or send wait_ms 0");
             ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000)
         };
-        // However small the room is, an empty one takes any request.
+        // Cap the permits, so that any request fits into an empty waiting room, however small that is.
         let permits = locks.min(self.per_key_max).max(1);
         let permit = Arc::clone(&self.permits)
             .try_acquire_many_owned(u32::try_from(permits).unwrap_or(u32::MAX))
@@ -55,7 +56,7 @@ impl WaitingRoom {
         Ok(WaitPermit { room: Arc::clone(self), key, permit })
     }
 
-    /// The map is whole between any two statements, so a poisoned lock is as good as any.
+    /// A poisoned mutex is safe to use here, because the map is consistent after each statement.
     fn taken_by_key(&self) -> MutexGuard<'_, HashMap<KeyName, usize>> {
         self.taken_by_key.lock().unwrap_or_else(PoisonError::into_inner)
     }

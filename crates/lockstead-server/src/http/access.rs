@@ -1,6 +1,6 @@
-//! What each HTTP route needs of its caller, and the layer that asks the gate for it.
+//! The access rules of HTTP routes, and the middleware that checks them with the gate.
 //!
-//! The layer is around the handler itself, so no path reaches a handler without it, whatever its pattern is.
+//! The middleware wraps the handler itself, so no path reaches a handler without it, whatever the route's pattern is.
 
 use std::sync::Arc;
 
@@ -23,29 +23,30 @@ use crate::net::Sender;
 use crate::node::Node;
 use crate::refused::Refused;
 
-/// An audit line shows so much of a path.
+/// An audit line shows this many characters of a path.
 const PATH_CHARS_MAX: usize = 100;
 
-/// What a route needs of whoever calls it.
+/// The permission that a route requires of its caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Need {
-    /// Nothing: whoever asks for this has no key.
+    /// No permission. Callers such as probes have no key.
     Nothing,
-    /// Nothing, and a link on another site may lead here: a file of the web page, which holds no data.
+    /// No permission, and a link on another site may lead here. This is for the web page's files, which hold no data.
     Link,
-    /// To read the whole cluster. Nodes find each other by it, and need no key.
+    /// Permission to read the whole cluster. A node's certificate is enough, because nodes find each other this way.
     ReadCluster,
-    /// To read the whole cluster, with a key that the leader confirms: a backup has the hashes of all keys.
+    /// Permission to read the whole cluster, checked with a linearizable read, because a backup has the hashes of all
+    /// keys.
     Backup,
-    /// To change the cluster.
+    /// Permission to change the cluster.
     Admin,
-    /// A key. The leader checks what it allows.
+    /// Any API key. The leader or the handler checks what it allows.
     Key,
-    /// The same, also as the password of basic authentication: Terraform sends that.
+    /// As `Key`, but the key may also be the password of basic authentication, which is how Terraform sends it.
     Password,
 }
 
-/// A call of the interface, and who may make it.
+/// The path of a route, and the permission that it requires.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Route {
     /// The pattern, as axum reads it.
@@ -54,14 +55,15 @@ pub(super) struct Route {
 }
 
 impl Route {
-    /// Whether each call leaves an audit line, and not only those that are forbidden.
+    /// Whether every request gets an audit line, and not only the forbidden ones.
     fn is_audited(self) -> bool {
         matches!(self.need, Need::Admin | Need::Backup)
             || [BREAK_PATH, RESET_JOB_PATH, FORGET_JOB_PATH].contains(&self.path)
     }
 }
 
-/// The pattern that a request matched, for metrics: an extension of its response. Never a path that a client made up.
+/// The pattern that a request matched, as an extension of its response. Metrics use it instead of the client's own
+/// path.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct MatchedRoute(pub(super) &'static str);
 
@@ -108,7 +110,7 @@ async fn pass<N: Node>(shared: &Shared<N>, route: Route, mut request: Request, n
     let admitted = admit(shared, route.need, &by).await;
     let mut line = None;
     if route.is_audited() {
-        // Begun now, so that it is also written if the client leaves. The handler fills the object in.
+        // Begin the line now, so that it is written even if the client leaves. The handler fills in the object.
         line = shared.gate.begin_audit_line(&by, sender, format!("{method} {:.PATH_CHARS_MAX$}", request.uri().path()));
         request.extensions_mut().insert(line.as_ref().map(|line| line.object.clone()).unwrap_or_default());
     }
@@ -145,7 +147,7 @@ fn identify<N: Node>(shared: &Shared<N>, need: Need, sender: Sender, headers: &H
     }
 }
 
-/// RFC 7617, section 2.
+/// The password in the credentials of basic authentication (RFC 7617, section 2).
 fn password_in(credentials: &str) -> Option<String> {
     let text = String::from_utf8(BASE64_STANDARD.decode(credentials.trim()).ok()?).ok()?;
     text.split_once(':').map(|(_, password)| password.to_owned())

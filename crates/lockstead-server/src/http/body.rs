@@ -1,4 +1,4 @@
-//! Reads request bodies within their bounds, and refuses what stands where nothing may stand.
+//! Request bodies, read within their limits of size and time.
 
 use axum::body::{Bytes, HttpBody};
 use axum::extract::Request;
@@ -36,7 +36,7 @@ pub(super) async fn bytes_of(config: &ServerConfig, request: Request) -> Result<
     }
 }
 
-/// Refuses any query: a field that stands there would be ignored otherwise.
+/// Refuses any query string, because a field in it would be ignored silently otherwise.
 pub(super) fn refuse_query(uri: &Uri) -> Result<(), ErrorBody> {
     let Some(query) = uri.query().filter(|query| !query.is_empty()) else { return Ok(()) };
     let field = query.split(['=', '&']).next().unwrap_or(query);

@@ -1,14 +1,14 @@
-//! Keeps web pages out. A browser runs pages of strangers beside the nodes that only listen on loopback, and sends what
-//! such a page asks for. One check stands before every route:
+//! Protection against requests from web pages. A browser on a node's machine runs pages of any site, and can reach even
+//! a node that listens only on loopback. So every route has these checks:
 //!
-//! 1. A request comes from no other site: a browser says so itself, by `Sec-Fetch-Site` or `Origin`.
-//! 2. A node on loopback is addressed as `localhost`, by an IP address, or by a name of its own. A name that a stranger
-//!    pointed at 127.0.0.1 (DNS rebinding) is none of these, while to the browser the page and the node are one site.
-//! 3. What changes something is declared as JSON, which no HTML form can do.
+//! 1. The request is not cross-site. A browser says so itself, by `Sec-Fetch-Site` or `Origin`.
+//! 2. A node on loopback is addressed as `localhost`, by an IP address, or by one of its own names. This stops DNS
+//!    rebinding, where an attacker's name points at 127.0.0.1, so that the browser sees page and node as one site.
+//! 3. A POST, and any request with a body, has the content type JSON, which no HTML form can send.
 //!
-//! The files of the web page are checked by the second rule alone, so that a link on another site opens it.
+//! The files of the web page get only the second check, so that a link on another site can open the page.
 //!
-//! Curl, the command line, the client libraries and probes send none of these headers and pass.
+//! Curl, the command line, the client libraries and probes send neither `Sec-Fetch-Site` nor `Origin`, and pass.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -20,7 +20,8 @@ use lockstead_api::{ErrorBody, ErrorCode};
 
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
-/// Refuses a request that a page of another site may have caused. A node that listens on loopback only gives its names.
+/// Refuses a request that a page of another site may have caused. `names` are the node's own, if it listens only on
+/// loopback.
 pub(super) fn refuse<B: HttpBody>(request: &Request<B>, names: Option<&[String]>) -> Result<(), ErrorBody> {
     let headers = request.headers();
     if is_from_another_site(headers, host(headers, request.version())?) {
@@ -30,7 +31,7 @@ pub(super) fn refuse<B: HttpBody>(request: &Request<B>, names: Option<&[String]>
     if request.method() == Method::POST || !request.body().is_end_stream() { require_json(headers) } else { Ok(()) }
 }
 
-/// Refuses a request that calls a node on loopback by a stranger's name.
+/// Refuses a request that addresses a node on loopback by a name that is not its own.
 pub(super) fn refuse_other_names<B>(request: &Request<B>, names: Option<&[String]>) -> Result<(), ErrorBody> {
     if let (Some(names), Some(host)) = (names, host(request.headers(), request.version())?)
         && !is_of_this_machine(host, names)
@@ -42,7 +43,7 @@ pub(super) fn refuse_other_names<B>(request: &Request<B>, names: Option<&[String
     Ok(())
 }
 
-/// The one `Host` (RFC 9112, section 3.2); HTTP/1.0 knows none.
+/// The `Host` header, which must be sent exactly once (RFC 9112, section 3.2). HTTP/1.0 may leave it out.
 fn host(headers: &HeaderMap, version: Version) -> Result<Option<&str>, ErrorBody> {
     let mut values = headers.get_all(HOST).iter();
     match (values.next().map(|value| value.to_str()), values.next()) {

@@ -1,8 +1,8 @@
-//! One HTTP connection, driven under its timeouts.
+//! One HTTP connection and its timeouts.
 //!
-//! hyper's own timeout for heads also runs while a connection is idle, so it cannot tell a slow head (10 s) from an
-//! idle connection (75 s). Here both come from what the connection was seen to do last, and one timer, which is set
-//! anew only when it fires or a deadline comes nearer: a request that arrives whole touches no timer.
+//! hyper's own header timeout also runs while a connection is idle, so it can't tell slow headers (10 s) from an idle
+//! connection (75 s). So both deadlines come from the connection's [`Activity`] instead. They share one timer, which is
+//! reset only when it fires or the deadline moves closer. A request that arrives in one piece does not touch it.
 
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
@@ -25,14 +25,16 @@ use crate::config::ServerConfig;
 use crate::net::{Activity, ConnectionHandle, close_socket, open_socket};
 use crate::node::Node;
 
-/// The most of a head that is buffered, in bytes; past it hyper answers 431. A get with the longest name, every byte of
-/// it percent-encoded, takes a tenth of it.
+/// The size limit for a request's line and headers. Above it, hyper responds with 431. A get of the longest lock name,
+/// fully percent-encoded, takes a tenth of it.
 const HEAD_BYTES_MAX: usize = 32 * 1_024;
-/// How long the last answer may take to be written once the shutdown does not wait any longer.
+/// The time to write the last response, after the shutdown's grace period is over.
 const LAST_RESPONSE_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// Serves a connection to its end. The member's `close` ends it once no whole request is in flight. The shutdown, of which
-/// that is a child, gives the request in flight its grace period as well.
+/// Serves a connection to its end.
+///
+/// `handle.close` ends the connection as soon as no complete request is in flight. A shutdown cancels that token too,
+/// and gives the request in flight only its grace period.
 pub(crate) async fn serve_connection<N: Node>(
     mut stream: TcpStream,
     service: HttpService<N>,
@@ -51,11 +53,12 @@ pub(crate) async fn serve_connection<N: Node>(
     close_socket(stream, &handle).await;
 }
 
-/// hyper's timeout for heads is off (see above). `half_close` stays off: a client that closes while it waits is gone,
-/// and its request is dropped at once. hyper sees that only while it has no unread bytes, hence [`crate::net::Client`].
-/// `pipeline_flush` stays off: it holds back an answer while unread bytes are
-/// buffered, and hyper 1.12 then closes a connection whose body is broken or unwanted without having written the
-/// answer.
+/// The settings of hyper:
+/// - Its header timeout is off, for the reason in this module's doc.
+/// - `half_close` stays off, so that a client that closes while it waits counts as gone, and its request is dropped at
+///   once. hyper notices the close only if there is no unread input, so [`crate::net::Client`] checks too.
+/// - `pipeline_flush` stays off. It holds back a response while there is unread input, and hyper 1.12 then closes a
+///   connection with a broken or unwanted body before it has written the response.
 fn http1_builder() -> http1::Builder {
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(None).half_close(false).max_buf_size(HEAD_BYTES_MAX);
@@ -83,14 +86,14 @@ async fn drive<T, S>(
             }
             if !is_closing && closing.as_mut().poll(cx).is_ready() {
                 is_closing = true;
-                // Half a request makes room for others at once; only a shutdown lets it go on.
+                // If the slot is needed, drop a partly received request at once. Only a shutdown lets it finish.
                 if !shutdown.is_cancelled() && timeouts.activity.is_receiving() {
                     return Poll::Ready(());
                 }
                 Pin::new(&mut *connection).graceful_shutdown();
                 continue;
             }
-            // Asked only after `closing`: polling one token shared by all connections costs a lock that they share.
+            // Poll the shutdown only after `closing`, because all connections share that token and its mutex.
             if is_closing && !is_stopping && stopping.as_mut().poll(cx).is_ready() {
                 is_stopping = true;
                 timeouts.grace_end = Some(Instant::now() + timeouts.config.drain_grace);
@@ -104,11 +107,11 @@ async fn drive<T, S>(
     .await;
 }
 
-/// What a connection's clock can say.
+/// The result of a timeout.
 enum Event {
-    /// The request in flight was told to end: poll it.
+    /// The request in flight was told to end. Poll the connection again, so that it responds.
     Aborted,
-    /// The connection is to be dropped.
+    /// The connection must be dropped.
     TimedOut,
 }
 

@@ -1,4 +1,4 @@
-//! The headers of every answer: who leads, and which cluster this is.
+//! The headers that name the leader and the cluster in every response.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -11,7 +11,7 @@ use crate::node::Admin;
 const LEADER: HeaderName = HeaderName::from_static(lockstead_api::LEADER_HEADER);
 pub(super) const CLUSTER: HeaderName = HeaderName::from_static(lockstead_api::CLUSTER_HEADER);
 
-/// The headers, made anew only when what they say has changed.
+/// A cache of the headers. They are rebuilt only when the leader or the cluster id changes.
 #[derive(Debug, Default)]
 pub(super) struct LeaderHeaders(Mutex<Cached>);
 
@@ -22,7 +22,7 @@ struct Cached {
 }
 
 impl LeaderHeaders {
-    /// Adds what the node knows now.
+    /// Adds the leader and the cluster id, if the node knows them.
     pub(super) fn add<N: Admin>(&self, node: &N, scheme: &str, headers: &mut HeaderMap) {
         let known = (node.leader(), node.cluster_id());
         let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);

@@ -2,8 +2,8 @@
 //!
 //! A request takes this path:
 //! 1. `connection` drives hyper under the connection's timeouts, and `observed` tracks the phase that it is in.
-//! 2. `service` passes the request to the router that `router` has built. Afterwards it adds `leader_headers`, counts the
-//!    response and logs it.
+//! 2. `service` passes the request to the router that `router` has built. Afterwards it adds `leader_headers`, counts
+//!    the response and logs it.
 //! 3. `access` refuses web pages of other sites (`browser`), and asks the gate whether the caller may use the route.
 //! 4. The handler reads the `body`, asks the node, and makes its `response`.
 //!

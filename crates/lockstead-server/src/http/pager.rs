@@ -1,7 +1,7 @@
-//! A budget for long answers, so that they don't take the CPU from those who renew locks.
+//! A CPU budget for long responses, so that they don't delay renewals.
 //!
-//! A node makes one page at a time, and so many bytes per second. Keys take turns, so a crowd with one key does not hold
-//! up the others.
+//! A node makes one page at a time, and a limited number of bytes per second. API keys take turns, so many clients with
+//! one key don't hold up the others.
 
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError};
@@ -20,22 +20,23 @@ use super::response::HttpResult;
 pub(super) const PAGE_BYTES: u64 = 256 << 10;
 /// Even an empty page costs as much as this many bytes.
 const EMPTY_PAGE_BYTES: u64 = 2 << 10;
-/// The usual CPU time of a byte. A page that takes longer, because it has to search, costs as many bytes as fit its time.
+/// The usual CPU time per byte. A page that takes longer, because it has to search, is charged for its time instead.
 const NANOS_PER_BYTE: u128 = 12;
 /// The budget of this much time can be spent at once.
 const BURST: Duration = Duration::from_millis(100);
 
 /// Decides when a node makes its next page.
 pub(super) struct Pager {
-    /// The budget.
+    /// The budget, as the time that one byte uses up.
     time_per_byte: Duration,
-    /// A client first queues with the others of its key.
+    /// One queue for each API key. Only the first client of each queue waits for `spent_until`.
     queues: std::sync::Mutex<HashMap<Caller, Arc<Mutex<()>>>>,
-    /// The pages so far have spent the budget until then.
+    /// The time up to which earlier pages have used the budget.
     spent_until: Mutex<Instant>,
 }
 
-/// The right to make the next page, without an await. Dropping it spends nothing.
+/// The right to make the next page. Don't await while holding it, since it measures this thread's CPU time. Dropping it
+/// spends nothing.
 pub(super) struct Turn<'a> {
     begun: Duration,
     time_per_byte: Duration,
@@ -49,7 +50,7 @@ impl Pager {
         Self { time_per_byte, queues: HashMap::new().into(), spent_until: Mutex::new(Instant::now()) }
     }
 
-    /// Waits for its turn, but not for long, and then calls `make`.
+    /// Waits for the caller's turn, and then calls `make`. Refuses the request if the wait is too long.
     pub(super) async fn page(&self, by: &Caller, make: impl FnOnce() -> HttpResult) -> HttpResult {
         let Ok(turn) = timeout(Duration::from_millis(REQUEST_GRACE_MS), self.turn(by)).await else {
             let message = "too many clients list locks at this node: try another node, or try later";

@@ -1,4 +1,4 @@
-//! From outcomes and errors to HTTP: the only place that does so.
+//! HTTP responses for outcomes and errors. This is the only place that turns a [`Refused`] into HTTP.
 
 use axum::body::Body;
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
@@ -13,7 +13,7 @@ use crate::refused::Refused;
 
 pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
-/// What a call is answered.
+/// The result of a handler.
 pub(super) type HttpResult = Result<Response, Refused>;
 
 /// The status and the body of an error.
@@ -26,24 +26,24 @@ impl IntoResponse for Refused {
         let refusal = Refusal::from(self);
         let (status, body) = error_parts(&refusal);
         let retry_after = refusal.body.error.retry_after_ms.map(|ms| [(RETRY_AFTER, ms.div_ceil(1_000).max(1))]);
-        // RFC 9110, 15.5.2 demands it, and some HTTP clients fail at a 401 without it.
+        // RFC 9110, section 15.5.2 requires this header, and some HTTP clients fail on a 401 without it.
         let challenge =
             (status == StatusCode::UNAUTHORIZED).then_some([(WWW_AUTHENTICATE, r#"Bearer realm="lockstead""#)]);
         (retry_after, challenge, json_bytes(status, body)).into_response()
     }
 }
 
-/// The answer to a request that was decided.
+/// The response to a request that the leader has decided.
 pub(super) fn decided(echo: RequestEcho, reply: Reply) -> HttpResult {
     Ok(json_bytes(StatusCode::OK, body_of(echo, reply)?))
 }
 
-/// 200 with a body.
+/// A 200 response with a JSON body.
 pub(super) fn ok(body: &impl Serialize) -> Response {
     json(StatusCode::OK, body)
 }
 
-/// A response with a body of JSON.
+/// A response with a JSON body.
 pub(super) fn json(status: StatusCode, body: &impl Serialize) -> Response {
     json_bytes(status, encoded(body))
 }

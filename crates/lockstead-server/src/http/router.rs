@@ -1,4 +1,4 @@
-//! The calls of the HTTP interface: each is one route, and one operation in `openapi.json`.
+//! The builder of the router and of the `OpenAPI` document. Each route of the API is one operation in that document.
 
 use std::sync::Arc;
 
@@ -18,10 +18,10 @@ use super::state::Shared;
 use crate::node::Node;
 use crate::refused::Refused;
 
-/// Where the description of all calls is.
+/// The path of the `OpenAPI` document.
 const DOCUMENT_PATH: &str = "/openapi.json";
 
-/// What any call may be answered.
+/// The errors that any route may return.
 const COMMON_ERRORS: [ErrorCode; 13] = [
     ErrorCode::Unauthenticated,
     ErrorCode::Forbidden,
@@ -38,7 +38,7 @@ const COMMON_ERRORS: [ErrorCode; 13] = [
     ErrorCode::CatchingUp,
 ];
 
-/// All calls, with what they say of themselves.
+/// The routes that were added so far, with their descriptions.
 pub(super) struct Routes<N> {
     router: Router<Arc<Shared<N>>>,
     shared: Arc<Shared<N>>,
@@ -47,7 +47,7 @@ pub(super) struct Routes<N> {
     schemas: SchemaGenerator,
 }
 
-/// What the document says of one call.
+/// The description of one route in the `OpenAPI` document.
 pub(super) struct Operation<'a> {
     spec: &'a mut Value,
     schemas: &'a mut SchemaGenerator,
@@ -67,7 +67,7 @@ impl<N: Node> Routes<N> {
         }
     }
 
-    /// Adds a call, and what its caller needs. `route` has to answer this method.
+    /// Adds a route, and says what its caller needs. `route` must handle `method`.
     #[expect(clippy::needless_pass_by_value, reason = "callers name a constant")]
     pub(super) fn add(
         &mut self,
@@ -86,7 +86,7 @@ impl<N: Node> Routes<N> {
         if path.contains("{id}") { operation.needs_parameter("path", "id", "The node's id.", &id) } else { operation }
     }
 
-    /// Adds a file of the web page. It is no call of the API.
+    /// Adds a file of the web page, which the document leaves out.
     pub(super) fn add_file(&mut self, path: &'static str, route: MethodRouter<Arc<Shared<N>>>) {
         self.mount(Route { path, need: Need::Link }, route);
     }
@@ -96,18 +96,18 @@ impl<N: Node> Routes<N> {
         self.mount(Route { path, need: Need::Password }, route);
     }
 
-    /// Adds the schema of a type to the document, and gives a reference to it.
+    /// Adds the schema of a type to the document, and returns a reference to it.
     pub(super) fn schema_of<T: JsonSchema>(&mut self) -> Value {
         json!(self.schemas.subschema_for::<T>())
     }
 
-    /// The only way into the router.
+    /// Wraps a handler in its access checks and adds it. This is the only way into the router, so no route lacks them.
     fn mount(&mut self, route: Route, handler: MethodRouter<Arc<Shared<N>>>) {
         self.patterns.push(route.path);
         self.router = std::mem::take(&mut self.router).route(route.path, gated(&self.shared, route, handler));
     }
 
-    /// The router of all calls and of the document. Anything else gets 404 or 405, with or without a key.
+    /// The finished router, which also serves the document. Any other request gets 404 or 405, with or without a key.
     pub(super) fn finish(mut self) -> Router {
         let document = json!({
             "openapi": "3.1.0",
@@ -140,14 +140,14 @@ impl<N: Node> Routes<N> {
 }
 
 impl Operation<'_> {
-    /// Needs a parameter of the path, the query or the head.
+    /// Describes a required parameter. `location` is `path`, `query` or `header`.
     pub(super) fn needs_parameter(self, location: &str, name: &str, about: &str, schema: &Value) -> Self {
         let parameter = json!({"in": location, "name": name, "description": about, "required": true, "schema": schema});
         self.spec["parameters"].as_array_mut().into_iter().for_each(|known| known.push(parameter.clone()));
         self
     }
 
-    /// Takes a parameter that may be left out.
+    /// Describes an optional parameter.
     pub(super) fn takes_parameter(self, location: &str, name: &str, about: &str, schema: &Value) -> Self {
         let operation = self.needs_parameter(location, name, about, schema);
         if let Some(parameter) = operation.spec["parameters"].as_array_mut().and_then(|all| all.last_mut()) {
@@ -156,7 +156,7 @@ impl Operation<'_> {
         operation
     }
 
-    /// Takes a body of JSON, which may be left out if it may be empty.
+    /// Describes a JSON body. It is optional if the example is empty.
     pub(super) fn takes<B: JsonSchema>(self, example: &Value) -> Self {
         let is_required = example.as_object().is_some_and(|fields| !fields.is_empty());
         let content = json!({"schema": self.schemas.subschema_for::<B>(), "example": example});
@@ -164,31 +164,31 @@ impl Operation<'_> {
         self
     }
 
-    /// Answers 200 with a body of JSON.
+    /// Describes a 200 response with a JSON body.
     pub(super) fn responds<A: JsonSchema>(self, example: &Value) -> Self {
         let schema = json!(self.schemas.subschema_for::<A>());
         self.responds_as("application/json", &json!({"schema": schema, "example": example}))
     }
 
-    /// Answers 200 with something else.
+    /// Describes a 200 response of any media type.
     pub(super) fn responds_as(self, media_type: &str, content: &Value) -> Self {
         self.spec["responses"]["200"] = json!({"description": "Done.", "content": {media_type: content}});
         self
     }
 
-    /// Answers 503 as it answers 200.
+    /// Describes a 503 response with the same body as the 200.
     pub(super) fn responds_unready(self) {
         let mut response = self.spec["responses"]["200"].clone();
         response["description"] = json!("The node is not ready: see `reason`.");
         self.spec["responses"]["503"] = response;
     }
 
-    /// May be answered with these errors, and with those that any call may get.
+    /// Describes these errors, and those that any route may return.
     pub(super) fn fails_with(self, codes: &[ErrorCode]) {
         self.may_fail_with(codes.iter().chain(&COMMON_ERRORS).map(|code| Refusal::from(*code)));
     }
 
-    /// May be answered with these newer errors too.
+    /// Describes errors with newer codes.
     pub(super) fn also_fails_with(self, codes: &[NewerCode]) -> Self {
         self.may_fail_with(codes.iter().map(|code| Refusal::from(*code)))
     }

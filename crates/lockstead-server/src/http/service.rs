@@ -1,4 +1,4 @@
-//! What every request passes through, once.
+//! The steps that every HTTP request goes through, before and after its route.
 
 use std::convert::Infallible;
 use std::future::{Future, poll_fn};
@@ -30,7 +30,7 @@ use crate::net::{Activity, Client};
 use crate::node::Node;
 use crate::refused::Refused;
 
-/// The router, and what each answer gets on top of it.
+/// The HTTP server of a node: its router and its state.
 #[derive(Clone)]
 pub(crate) struct HttpService<N> {
     router: Router,
@@ -38,7 +38,7 @@ pub(crate) struct HttpService<N> {
 }
 
 impl<N: Node> HttpService<N> {
-    /// `address` is the one that the server listens on.
+    /// Builds the server. `address` is the one that it listens on.
     pub(crate) fn new(
         node: N,
         config: ServerConfig,
@@ -51,17 +51,17 @@ impl<N: Node> HttpService<N> {
         Self { router: routes::router(Arc::clone(&shared)), shared }
     }
 
-    /// Answers one request of the connection whose activity is given.
+    /// Handles one request of the connection that `activity` belongs to.
     ///
     /// # Errors
-    /// The client has left: what would have changed something is not begun any more.
+    /// The client has left, so a request that could change something was dropped.
     pub(super) fn respond(
         mut self,
         activity: Arc<Activity>,
         client: Client<'_>,
         request: Request<Incoming>,
     ) -> impl Future<Output = io::Result<Response>> {
-        // Outside of the future, which would keep room for the request, and be copied with it.
+        // Do this outside the async block. Otherwise the future would contain the request, and be larger to move.
         let mut request = request.map(|body| observed::request_body(body, &activity));
         request.extensions_mut().insert(client.sender);
         let started = tokio::time::Instant::now();
@@ -83,17 +83,17 @@ impl<N: Node> HttpService<N> {
         let scheme = if self.shared.config.tls.is_some() { "https" } else { "http" };
         self.shared.leader_headers.add(&self.shared.node, scheme, response.headers_mut());
         if matches!(status, StatusCode::REQUEST_TIMEOUT | StatusCode::PAYLOAD_TOO_LARGE) {
-            // The rest of the body is not wanted.
+            // Close the connection instead of reading the rest of the body.
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             activity.note_unread_input();
         }
         self.shared.metrics.requests.count_http(route, status, took);
-        // Whatever the answer is, a client could fill the log with it. Failures are counted by code.
+        // Log even errors only at debug level, because a client could fill the log with them. The metrics count them.
         debug!(target: "lockstead_server::service", route, status = status.as_u16(), ?took, "request answered");
     }
 }
 
-/// The answer, or `outcome_unknown` once the shutdown does not wait any longer.
+/// The handler's response, or `outcome_unknown` once the shutdown's grace period is over.
 async fn unless_aborted(
     activity: &Activity,
     mut handling: Pin<&mut impl Future<Output = Result<Response, Infallible>>>,

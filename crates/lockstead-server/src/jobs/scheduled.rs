@@ -1,4 +1,4 @@
-//! An acquire with a schedule: the called node works out the period, and the leader decides.
+//! An acquire with a schedule. The node that gets the request computes the period, and the leader decides.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use super::timetable::{Period, ScheduleError, Timetable, parse_time};
 use crate::node::Locks;
 use crate::refused::Refused;
 
-/// A request is decided anew for at most this many other zones, which the record has had while it waited.
+/// A job's time zone can change while a request waits. The request is sent again for at most this many other zones.
 const OTHER_ZONES_MAX: usize = 8;
 
 /// The fields of an acquire that name a run, as they were sent.
@@ -26,7 +26,7 @@ pub(crate) struct Scheduled {
 pub(crate) struct Run {
     pub(crate) due: Due,
     pub(crate) period: Period,
-    /// How long it had waited before it was decided for the last time.
+    /// The time that the request waited in earlier attempts.
     pub(crate) waited_before_ms: u64,
 }
 
@@ -36,8 +36,10 @@ impl Scheduled {
         Some(Box::new(Self { expression: body.schedule.clone()?, zone: body.zone.clone(), at: body.at.clone() }))
     }
 
-    /// Asks for the run. The leader can't read schedules, so it names the record's zone if that is another one. If the
-    /// period is the same there, it is asked again.
+    /// Acquires the job's lock for the requested period.
+    ///
+    /// The leader can't read schedules. If the job last ran in another time zone, the leader refuses and names that
+    /// zone. If the period is the same in that zone, this function says so in a second request.
     pub(crate) async fn acquire<'a>(
         &self,
         node: &'a impl Locks,

@@ -16,7 +16,7 @@ use lockstead_core::name::{CronExpression, ZoneName};
 const EARLY_MS: u64 = 100;
 /// How many years a search covers in each direction. A 29th of February can be this far away.
 const YEARS_SEARCHED: i16 = 8;
-/// A job is overdue this long after a period began, unless the period is shorter or the operator says otherwise.
+/// By default, a job is overdue one period's length after the period began, but at most this long.
 const OVERDUE_AFTER_MS_MAX: u64 = 6 * 3_600_000;
 
 /// A schedule that can't be used.
@@ -83,7 +83,7 @@ impl Timetable {
             // Either day field may match, unless one of them begins with a star.
             .dom_and_dow(fields[3].starts_with('*') || fields[5].starts_with('*'))
             .build();
-        // Each field by itself, because the parser's errors don't say which is wrong.
+        // Parse each field alone, because the parser's errors don't say which field is wrong.
         for (at, name) in ["second", "minute", "hour", "day", "month", "weekday"].into_iter().enumerate() {
             let mut alone = ["*"; 7];
             alone[at] = &fields[at];
@@ -97,7 +97,7 @@ impl Timetable {
         Ok(Self { schedule: Schedule { expression, zone: name }, fields: fields.join(" "), parser, zone })
     }
 
-    /// The timetable of a record. `None` if another version wrote what this one can't read.
+    /// The timetable of a job's stored schedule. `None` if another version wrote a schedule that this one can't read.
     pub(crate) fn of(schedule: &Schedule) -> Option<Self> {
         Self::new(schedule.expression.as_str(), schedule.zone.as_str()).ok()
     }
@@ -124,7 +124,8 @@ impl Timetable {
         self.search(time, Search::After)
     }
 
-    /// From when on a job is overdue unless it succeeds: `after` from the start of the first period that it owes.
+    /// The time at which a job becomes overdue unless it succeeds: `after` past the start of its first unfinished
+    /// period.
     pub(crate) fn overdue_at(&self, job: &Job, after: Option<Duration>) -> Option<WallTime> {
         let owed = job.done_period.map_or(Some(job.due_since), |done| self.next_after(done))?;
         let Period { begins, ends } = self.period_at(owed).ok()?;

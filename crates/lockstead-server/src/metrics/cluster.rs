@@ -1,5 +1,7 @@
-//! What `/readyz` and `/v1/admin/cluster` show, as gauges. Each scrape asks the node afresh, which never blocks and
-//! costs no log entry; so a member that was removed has no series any more.
+//! Gauges of the data that `/readyz` and `/v1/admin/cluster` show.
+//!
+//! Each scrape reads them from the node, which never blocks and writes no log entry. So the series of a removed member
+//! disappear.
 
 use std::fmt;
 use std::time::Duration;
@@ -13,7 +15,7 @@ use prometheus_client::registry::Unit;
 
 use crate::node::{Node, not_ready_reason};
 
-/// The gauges of what a node knows of itself and its cluster.
+/// The collector of the gauges about a node and its cluster.
 pub(super) struct ClusterMetrics<N> {
     pub(super) node: N,
     pub(super) tls: Option<Tls>,
@@ -27,7 +29,8 @@ impl<N> fmt::Debug for ClusterMetrics<N> {
 
 impl<N: Node> Collector for ClusterMetrics<N> {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        // In this order: a node that is not ready for want of a leader does not show beside it that it leads.
+        // Read the readiness first, so that one scrape doesn't show a node as leading and as unready for lack of a
+        // leader.
         let (readiness, view) = (self.node.readiness(), self.node.view());
         let mut gauges = Gauges(encoder);
         gauges.readiness(&readiness)?;
@@ -112,7 +115,7 @@ impl Gauges<'_> {
         self.0.encode_descriptor(name, help, None, MetricType::Gauge)?.encode_gauge(&value)
     }
 
-    /// One series per pair of a label's value and the gauge's; nothing at all without any.
+    /// Writes one series for each pair of label value and gauge value. Without any pair, it leaves the family out.
     fn family<L: EncodeLabelValue, V: EncodeGaugeValue>(
         &mut self,
         name: &str,

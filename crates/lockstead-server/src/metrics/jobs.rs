@@ -15,16 +15,16 @@ use tokio::time::Instant;
 use crate::jobs::timetable::Timetable;
 use crate::node::Locks;
 
-/// One scrape searches schedules for about this long. The jobs that are left count from a later scrape on.
+/// The time that one scrape may spend on searching schedules. Jobs that it doesn't reach are counted by a later scrape.
 const SEARCH_TIME_MAX: Duration = Duration::from_millis(100);
 
-/// All that decides when a job becomes overdue: its schedule, its last successful period, or else its first start.
+/// The inputs that decide when a job becomes overdue: its schedule, and its `done_period` or else its `due_since`.
 type Basis = (Schedule, Result<WallTime, WallTime>);
 
 pub(super) struct JobMetrics<N> {
     node: N,
     overdue_after: Option<Duration>,
-    /// What the last scrape has worked out. Most records don't change between two.
+    /// The results of the last scrape, as a cache. Most jobs don't change between two scrapes.
     overdue_at: Mutex<HashMap<Basis, Option<WallTime>>>,
 }
 
@@ -60,7 +60,7 @@ impl<N> fmt::Debug for JobMetrics<N> {
 
 impl<N: Locks> Collector for JobMetrics<N> {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        // A node that is catching up has nothing true to say.
+        // A node that is catching up shows no values, because its table is incomplete.
         let Ok(jobs) = self.node.read_now(|table| table.jobs().clone()) else { return Ok(()) };
         let overdue = self.count_overdue(jobs.list("", "").map(AsRef::as_ref), self.node.cluster_time());
         for (name, help, value) in [

@@ -4,12 +4,12 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
 
-/// What becomes of the log lines of this process, which nobody waits for.
+/// The metrics of this process's log lines. Nothing waits for a line to be written, so lines can queue up or be lost.
 #[derive(Clone, Debug, Default)]
 pub struct LogLines {
-    /// Lines that could not be written, or found no room to wait.
+    /// Lines that could not be written, or did not fit into the queue.
     pub lost: Counter,
-    /// What waits to be written, in bytes.
+    /// The size of the queued lines, in bytes.
     pub waiting_bytes: Gauge,
 }
 

@@ -1,8 +1,8 @@
 //! The metrics that `GET /metrics` shows, and their registry.
 //!
-//! `requests` counts the responses of both protocols, and `log_lines` the lines that the process could not log. `cluster`
-//! and `jobs` are gauges that are read from the node at each scrape. The metrics of Raft and of the store belong to
-//! `lockstead-raft`, and the node registers them here.
+//! `requests` counts the responses of both protocols, and `log_lines` the lines that the process could not log.
+//! `cluster` and `jobs` are gauges that are read from the node at each scrape. The metrics of Raft and of the store
+//! belong to `lockstead-raft`, and the node registers them here.
 //!
 //! To add a metric, put it into the file of its subject. A gauge that another folder sets is a field of [`Metrics`].
 

@@ -1,4 +1,4 @@
-//! What is counted.
+//! The counters and latencies of HTTP requests and Redis commands.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ struct CommandLabels {
     result: &'static str,
 }
 
-/// The metrics of what clients ask.
+/// The metrics of clients' requests.
 #[derive(Debug)]
 pub(crate) struct RequestMetrics {
     http_requests: Family<RequestLabels, Counter>,
@@ -56,7 +56,7 @@ impl RequestMetrics {
             Unit::Seconds,
             metrics.request_seconds.clone(),
         );
-        // An alert needs the 0 before the first failure.
+        // Create this series at 0, because an alert on its increase would miss the first failure otherwise.
         drop(metrics.redis_commands.get_or_create(&CommandLabels { command: "set".to_owned(), result: "unavailable" }));
         let text = "Replies to Redis clients, by command and result";
         registry.register("lockstead_redis_commands", text, metrics.redis_commands.clone());
@@ -68,7 +68,7 @@ impl RequestMetrics {
         self.request_seconds.get_or_create(&RouteLabels { route }).observe(took.as_secs_f64());
     }
 
-    /// `command` is never one that a client made up.
+    /// Counts a reply. `command` must come from a fixed set, or clients could create any number of series.
     pub(crate) fn count_redis(&self, command: &str, result: &'static str) {
         self.redis_commands.get_or_create(&CommandLabels { command: command.to_owned(), result }).inc();
     }

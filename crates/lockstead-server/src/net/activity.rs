@@ -7,26 +7,27 @@ use tokio::time::Instant;
 
 use crate::config::ServerConfig;
 
-/// What a connection does, seen by its task, its socket, its service and the search for one to close.
+/// The phase of one connection. Its task, its socket and its requests update it. `Connections` reads it to find idle
+/// connections.
 #[derive(Debug)]
 pub(crate) struct Activity {
-    /// The begin of the phases' milliseconds: one for the whole server.
+    /// The time from which `phase_since` counts. All connections have the same epoch, so their times can be compared.
     epoch: Instant,
-    /// Milliseconds since the epoch, shifted left by 3, and the phase that began then.
+    /// The phase in the low 3 bits. The other bits say when it began, in milliseconds since the epoch.
     phase_since: AtomicU64,
     aborted: AtomicBool,
     unread: AtomicBool,
 }
 
-/// Waiting for the first head, or in the middle of a later one.
+/// The connection waits for its first request, or is receiving the headers of a request.
 const HEAD: u64 = 0;
-/// Between an answer and the next head.
+/// The connection is between a response and the next request.
 const IDLE: u64 = 1;
-/// In the middle of a request's body, which has a deadline of its own.
+/// The connection is receiving a request's body. The reader of the body has its own timeout.
 const BODY: u64 = 2;
-/// In a whole request, or in a stream that has nothing to send: their own deadlines hold.
+/// A complete request is being handled, or a stream has nothing to send. Both have their own time limits.
 const BUSY: u64 = 3;
-/// In a stream whose client has yet to take what was sent.
+/// A stream waits for its client to read what was sent.
 const SENDING: u64 = 4;
 
 impl Activity {
@@ -41,27 +42,27 @@ impl Activity {
         activity
     }
 
-    /// A request has begun, and its body has not arrived yet.
+    /// Notes that a request has begun, and that its body has not arrived yet.
     pub(crate) fn enter_body(&self) {
         self.enter(BODY);
     }
 
-    /// A whole request is being answered.
+    /// Notes that a complete request is being handled.
     pub(crate) fn enter_busy(&self) {
         self.enter(BUSY);
     }
 
-    /// A stream has sent a chunk, which its client has yet to read.
+    /// Notes that a stream has sent a chunk, which its client has yet to read.
     pub(crate) fn enter_sending(&self) {
         self.enter(SENDING);
     }
 
-    /// It has its answer.
+    /// Notes that the request has its response.
     pub(crate) fn enter_idle(&self) {
         self.enter(IDLE);
     }
 
-    /// The answer leaves some of the request's body unread.
+    /// Notes that a part of the request stays unread, so that the socket needs a lingering close.
     pub(crate) fn note_unread_input(&self) {
         self.unread.store(true, Ordering::Relaxed);
     }
@@ -70,17 +71,17 @@ impl Activity {
         self.unread.load(Ordering::Relaxed)
     }
 
-    /// Tells the request in flight to end. False if it was told before.
+    /// Tells the request in flight to end. Returns false if it was told before.
     pub(crate) fn abort(&self) -> bool {
         !self.aborted.swap(true, Ordering::Relaxed)
     }
 
-    /// The request in flight has to be answered now.
+    /// Whether the request in flight has to end now.
     pub(crate) fn is_aborted(&self) -> bool {
         self.aborted.load(Ordering::Relaxed)
     }
 
-    /// Since when no whole request is in flight, in milliseconds since the epoch.
+    /// The start of the current phase, in milliseconds since the epoch. `None` while a complete request is in flight.
     pub(super) fn idle_since_ms(&self) -> Option<u64> {
         match self.phase() {
             (BUSY | SENDING, _) => None,
@@ -88,7 +89,8 @@ impl Activity {
         }
     }
 
-    /// Nothing of a request or its answer is lost if the connection ends here, but what its client has yet to finish.
+    /// Whether the client has yet to finish sending its request. Closing the connection now loses no work and no
+    /// response.
     pub(crate) fn is_receiving(&self) -> bool {
         matches!(self.phase().0, HEAD | BODY)
     }

@@ -1,4 +1,4 @@
-//! The open connections, bounded.
+//! The limit on open connections.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::activity::Activity;
 use crate::config::within_descriptor_limit;
 
-/// While every connection has a request in flight: how often to look for one that is free.
+/// The time between two searches for an idle connection, while all slots are taken.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The open connections.
@@ -21,7 +21,7 @@ pub(crate) struct Connections {
     epoch: Instant,
     shutdown: CancellationToken,
     slots: Arc<Semaphore>,
-    /// By their numbers.
+    /// The connections by their numbers.
     open: Mutex<BTreeMap<u64, Connection>>,
     gauge: Gauge,
 }
@@ -32,7 +32,7 @@ struct Connection {
     close: CancellationToken,
 }
 
-/// A connection among the open ones; dropping it makes room for another.
+/// The handle that a connection's task holds. Dropping it frees the connection's slot.
 pub(crate) struct ConnectionHandle {
     connections: Arc<Connections>,
     number: u64,
@@ -47,7 +47,8 @@ impl Connections {
         Self { epoch: Instant::now(), shutdown, slots, open: Mutex::default(), gauge }
     }
 
-    /// Room for one more connection. At the bound the connection that was free for longest is closed for it.
+    /// Waits for a slot for one more connection. If all are taken, it closes the connections that were idle for
+    /// longest.
     pub(crate) async fn slot(&self) -> OwnedSemaphorePermit {
         loop {
             if let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() {
@@ -60,9 +61,11 @@ impl Connections {
         }
     }
 
-    /// Closes the connections that have been without a whole request for longest, one of a hundred: to look for each alone
-    /// would cost more than it brings. An address with more than a quarter of all such connections gives way first, so that
-    /// one client does not push out all others.
+    /// Closes the 1% of idle connections that were idle for longest, because a search for each one would cost too much.
+    /// A connection counts as idle until it has a complete request.
+    ///
+    /// An address that has more than a quarter of the idle connections loses its own first, so that one client can't
+    /// push out all others.
     pub(crate) fn close_longest_idle(&self) {
         let open = self.open();
         let open = open.values().filter(|connection| !connection.close.is_cancelled());

@@ -1,8 +1,8 @@
 //! Client connections, whatever protocol they speak.
 //!
-//! [`Connections`] limits how many are open, and closes idle ones when new ones need their slots. Each has an [`Activity`],
-//! which records the phase that it is in. [`open_socket`] does the TLS handshake, and returns a [`Client`] that notices
-//! when the other side leaves.
+//! [`Connections`] limits how many are open, and closes idle ones when new ones need their slots. Each has an
+//! [`Activity`], which records the phase that it is in. [`open_socket`] does the TLS handshake, and returns a
+//! [`Client`] that notices when the other side leaves.
 
 mod activity;
 mod connections;

@@ -1,4 +1,4 @@
-//! A client's socket under any protocol: TLS, whether the client is still there, and how it is closed.
+//! A client's socket: the TLS handshake, the detection of a client that has left, and the lingering close.
 
 use std::future::{Future, poll_fn};
 use std::io;
@@ -22,18 +22,19 @@ use super::activity::Activity;
 use super::connections::ConnectionHandle;
 use crate::config::ServerConfig;
 
-/// How long, and for how many bytes, a connection is read on after an answer that left its body unread: closing it at
-/// once would reset it, and the reset can overtake the answer (RFC 9112, section 9.6).
+/// The limits of a lingering close, in time and in bytes. Closing a socket with unread input resets the connection, and
+/// the reset can overtake the response (RFC 9112, section 9.6).
 const LINGER: Duration = Duration::from_secs(1);
 const LINGER_BYTES_MAX: u64 = 16 * 1_024 * 1_024;
-/// For how long the kernel's word that a client is there counts. The end of a connection takes as long to travel.
+/// The least time between two system calls that check whether a client is still connected. Checking more often would
+/// gain little, because the client's close takes about as long to cross the network.
 const PROBE_INTERVAL: Duration = Duration::from_millis(1);
 
-/// The other end of a connection. The default is a stranger.
+/// The address and the certificate of a client. The default has neither.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Sender {
     pub(crate) address: Option<SocketAddr>,
-    /// Whom its certificate names.
+    /// The role that the client's certificate names.
     pub(crate) role: Option<Role>,
 }
 
@@ -45,16 +46,16 @@ pub(crate) struct Client<'a> {
 }
 
 impl Client<'_> {
-    /// Goes on with `call` only while the client is there, whatever it has sent that nobody has read.
+    /// Runs `call` as long as the client stays connected. It notices a close even behind input that nobody has read.
     ///
     /// # Errors
-    /// The client has closed or reset the connection, or closed its half of it. `call` is to be dropped.
+    /// The client has closed or reset the connection, or shut down its sending half. The caller must drop `call`.
     pub(crate) async fn while_connected<T>(self, mut call: Pin<&mut impl Future<Output = T>>) -> io::Result<T> {
-        // Unread bytes make a socket readable as well; no other sign than the end counts as urgent.
+        // Wait for priority readiness, which a close sets. Read readiness would also fire on unread input.
         let mut leaving = pin!(self.socket.ready(Interest::PRIORITY));
         let mut probe_at = Instant::now();
         poll_fn(|cx| {
-            // After a stall, `call` may be woken before the runtime has heard of the end: the kernel knows it.
+            // After a stall, the runtime may wake `call` before it has seen the close. So ask the kernel directly.
             let now = Instant::now();
             let is_probe_due = now >= probe_at;
             if is_probe_due {
@@ -74,7 +75,7 @@ impl Client<'_> {
     }
 }
 
-/// A socket that notes when bytes arrive, and that its [`Client`] shares.
+/// A socket that tells its [`Activity`] when bytes arrive. It only borrows the socket, because [`Client`] needs it too.
 struct ObservedSocket<'a> {
     reader: ReadHalf<'a>,
     socket: &'a TcpStream,
@@ -145,7 +146,7 @@ pub(crate) async fn open_socket<'a>(
     let (stream, role) = match &config.tls {
         None => (Either::Left(observed), None),
         Some(tls) => {
-            // The handshake is part of the time for the first head.
+            // The handshake counts towards the timeout for the first request's headers.
             let handshake = Box::pin(timeout(config.header_timeout, tls.accept(observed)));
             let ended = handle.close.run_until_cancelled(handshake).await?.ok()?;
             let (stream, role) = ended
@@ -157,10 +158,10 @@ pub(crate) async fn open_socket<'a>(
     Some((stream, Client { socket, sender: Sender { address: socket.peer_addr().ok(), role } }))
 }
 
-/// If a request was left unread, reads on for a while, so that its answer is not overtaken by a reset.
+/// Closes a socket. If it has unread input, that is discarded first, so that no reset overtakes the last response.
 pub(crate) async fn close_socket(stream: TcpStream, handle: &ConnectionHandle) {
     if handle.activity.has_unread_input() {
-        // Neither an error nor the end of the time changes anything: the socket is closed next.
+        // An error or a timeout doesn't matter here, because the socket is closed next.
         let _ended = timeout(LINGER, tokio::io::copy(&mut stream.take(LINGER_BYTES_MAX), &mut tokio::io::sink())).await;
     }
 }

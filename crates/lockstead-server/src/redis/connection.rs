@@ -1,7 +1,7 @@
 //! One connection of a Redis client.
 //!
-//! Invariant: a command is dropped once its client has left. Else a command that lay in a stopped node could shorten a
-//! hold that its client has renewed elsewhere since.
+//! Invariant: a command is dropped once its client has left. Otherwise a command that waited in a paused node could
+//! shorten a hold that its client has since renewed through another node.
 
 use std::io;
 use std::pin::pin;
@@ -24,12 +24,12 @@ use crate::metrics::Metrics;
 use crate::net::{Client, ConnectionHandle, close_socket, open_socket};
 use crate::node::Node;
 
-/// Redis clients keep idle connections for ever. After this time the kernel finds out whether their hosts are still there.
+/// Redis clients keep idle connections for ever. After this time, TCP keepalive checks whether their hosts still exist.
 const KEEPALIVE: Duration = Duration::from_mins(5);
 /// A connection keeps buffers of this size between commands.
 const BUFFER_BYTES: usize = 4_096;
 
-/// What all Redis connections of a node share.
+/// The Redis server of a node: the state that all its connections share.
 pub(crate) struct Redis<N> {
     node: N,
     config: ServerConfig,
@@ -98,7 +98,8 @@ impl<N: Node> Redis<N> {
             tokio::select! {
                 biased;
                 written = timeout(config.idle_timeout, writing) => written??,
-                // Its client does not read, and the room is needed.
+                // The client is not reading, and the connection has to close: its slot is needed, or the node is
+                // stopping.
                 () = handle.close.cancelled() => return Ok(()),
             }
             if is_last {
@@ -110,7 +111,7 @@ impl<N: Node> Redis<N> {
         }
     }
 
-    /// Takes the next command out of `input`, or says why there is none. Only a client that is admitted may be idle.
+    /// Reads the next command, or says why the input is none. Only an admitted client may stay idle without a timeout.
     async fn read(
         &self,
         stream: &mut (impl AsyncRead + Unpin),

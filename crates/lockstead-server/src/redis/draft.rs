@@ -1,4 +1,4 @@
-//! The commands about keys, carried out on a copy of their locks.
+//! The commands about keys. They run on a draft: a local copy of the keys' locks.
 
 use lockstead_core::swap::{Change, Found, STEPS_MAX, Standing, Step};
 use lockstead_core::{LockKey, LockName, Metadata, Ttl};
@@ -16,15 +16,15 @@ const VALUE_BYTES_MAX: usize = 1_024;
 /// The value of a lock that no Redis client holds.
 const TAKEN_VALUE: &str = "(held in Lockstead)";
 
-/// How long keys last.
+/// The TTL settings of the node.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ttls {
     pub(super) max_ms: u64,
-    /// For a key that is given none.
+    /// The TTL of a key that is set without one.
     pub(super) default_ms: Option<u64>,
 }
 
-/// The keys of a command or a script, and what has become of them so far.
+/// The keys of a command or a script, with the changes that it has made to them so far.
 #[derive(Clone, Debug)]
 pub(super) struct Draft {
     states: Vec<KeyState>,
@@ -40,18 +40,18 @@ struct KeyState {
     value: Option<Vec<u8>>,
     /// `None` if it has no TTL.
     left_ms: Option<u64>,
-    /// Its time was set.
+    /// The command or script has set the key's TTL.
     is_timed: bool,
-    /// It was deleted, or got another value.
+    /// The command or script has deleted the key, or changed its value.
     is_replaced: bool,
 }
 
-/// What the names of the locks of a database begin with.
+/// The prefix of the lock names of a database.
 pub(super) fn prefix_of(database: u8) -> String {
     if database == 0 { String::new() } else { format!("db{database}/") }
 }
 
-/// The keys among the arguments of a command; `None` if it is no command about keys.
+/// The keys among the arguments of a command. `None` if the command is not about keys.
 pub(super) fn keys_of<'a>(command: &str, arguments: &'a [Vec<u8>]) -> Option<&'a [Vec<u8>]> {
     match command {
         "del" | "unlink" | "exists" => Some(arguments),
@@ -68,7 +68,7 @@ pub(super) fn integer(text: &[u8]) -> Result<i64, Failure> {
 }
 
 impl Draft {
-    /// These keys of a database, as if none of them existed.
+    /// A draft of these keys of a database, which assumes that none of them exists.
     pub(super) fn new(database: u8, keys: &[Vec<u8>], ttls: Ttls) -> Result<Self, Failure> {
         let mut states = Vec::<KeyState>::new();
         for key in keys {
@@ -96,12 +96,12 @@ impl Draft {
         Self { states: self.states.iter().zip(found).map(state).collect(), ttls: self.ttls }
     }
 
-    /// What is expected of each lock, and what is to become of it.
+    /// The steps of a swap: the expected state of each lock, and its change.
     pub(super) fn steps(&self) -> Result<Vec<Step>, Failure> {
         self.states.iter().map(|state| Ok(state.step(state.change(self.ttls)?))).collect()
     }
 
-    /// What is expected of each lock, if nothing is changed.
+    /// The steps of a swap that only checks the expected states, and changes nothing.
     pub(super) fn read_only_steps(&self) -> Vec<Step> {
         self.states.iter().map(|state| state.step(None)).collect()
     }
@@ -148,7 +148,7 @@ impl Draft {
         state.ok_or_else(|| Failure::general("a script may only use the keys that it is given"))
     }
 
-    /// Does something to each key, or to none; for how many that was true.
+    /// Applies `each` to all keys, and counts for how many it returned true. After an error, no key is changed.
     fn count(&mut self, keys: &[Vec<u8>], each: fn(&mut KeyState) -> Result<bool, Failure>) -> Result<Reply, Failure> {
         let mut changed = self.clone();
         let count = keys.iter().map(|key| each(changed.state(key)?).map(i64::from)).sum::<Result<_, _>>()?;
@@ -156,7 +156,7 @@ impl Draft {
         Ok(Reply::Integer(count))
     }
 
-    /// A time that a command names, in milliseconds; `None` if it is 0 or less.
+    /// Parses a command's expire time into milliseconds. `None` if it is 0 or less.
     fn ttl_ms(&self, time: &[u8], unit_ms: u64) -> Result<Option<u64>, Failure> {
         let ms = u64::try_from(integer(time)?).unwrap_or(0).saturating_mul(unit_ms);
         if ms > self.ttls.max_ms {
@@ -181,7 +181,7 @@ impl Draft {
         Ok(if self.set(key, value, ttl_ms, if_exists)? { Reply::ok() } else { Reply::Nil })
     }
 
-    /// Whether the key was set.
+    /// Sets a key if `if_exists` allows it, and returns whether it did.
     fn set(&mut self, key: &[u8], value: &[u8], ttl_ms: Option<u64>, if_exists: Option<bool>) -> Result<bool, Failure> {
         if value.len() > VALUE_BYTES_MAX {
             return Err(Failure::General(format!("value is longer than {VALUE_BYTES_MAX} bytes")));
@@ -218,14 +218,14 @@ impl KeyState {
         }
     }
 
-    /// Whether it existed.
+    /// Deletes the key, and returns whether it existed.
     fn delete(&mut self) -> Result<bool, Failure> {
         self.must_be_changeable()?;
         self.is_replaced = true;
         Ok(self.value.take().is_some())
     }
 
-    /// Whether it exists.
+    /// Sets the key's TTL, and returns whether the key exists.
     fn expire(&mut self, ttl_ms: u64) -> Result<bool, Failure> {
         self.must_be_changeable()?;
         (self.left_ms, self.is_timed) = (Some(ttl_ms), true);

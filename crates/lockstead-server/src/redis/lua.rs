@@ -1,7 +1,7 @@
-//! One evaluation of a script, in a fresh state that can reach nothing but its draft.
+//! One evaluation of a script, in a fresh Lua state that can reach nothing but its draft.
 //!
-//! Invariant: no function of the environment runs for long without an instruction of Lua in between, and none catches an
-//! error. So the limits hold.
+//! Invariant: a script can't escape its limits. They are checked between Lua instructions, no function of the
+//! environment runs for long, and none catches an error.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -16,16 +16,17 @@ use super::failure::Failure;
 use super::resp::Reply;
 
 const INSTRUCTIONS_MAX: u32 = 10_000;
-/// The limits are checked after so many instructions. To compare two long strings can take milliseconds.
+/// The limits are checked after this many instructions. It is low, because comparing two long strings can take
+/// milliseconds.
 const CHECK_EVERY: u32 = 10;
-/// The most bytes of the arguments of one command, and of an answer.
+/// The size limit for the arguments of one command, and for a script's reply.
 const BYTES_MAX: usize = 128 * 1_024;
-/// The most letters of an error.
+/// The length limit for the message of a Lua error.
 const ERROR_CHARS_MAX: usize = 300;
-/// What python-redis-lock's scripts push to, to wake their waiters.
+/// The prefix of the lists that python-redis-lock's scripts push to, to wake their waiters.
 pub(super) const SIGNAL_PREFIX: &[u8] = b"lock-signal:";
 
-/// What an evaluation may take.
+/// The memory and the CPU time that an evaluation may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Budget {
     memory_bytes: usize,
@@ -38,7 +39,7 @@ impl Budget {
     pub(super) const FULL: Self = Self { memory_bytes: 1 << 20, cpu_time: Duration::from_millis(20) };
 }
 
-/// Why a script has no answer. Nothing of its draft counts.
+/// The reason why a script ended without a reply. Its draft is discarded.
 #[derive(Debug)]
 pub(super) enum Stop {
     Failed(Failure),
@@ -56,7 +57,7 @@ impl From<Stop> for Failure {
     }
 }
 
-/// Notes why a script ends, and gives the error that ends it.
+/// Records why a script is stopped, and makes the Lua error that stops it.
 #[derive(Clone, Default)]
 struct Stopper(Rc<Cell<Option<Stop>>>);
 
@@ -117,7 +118,7 @@ fn environment(lua: &Lua, call: Function, pcall: Function) -> mlua::Result<Table
     environment.raw_set("unpack", globals.raw_get::<Table>("table")?.raw_get::<Value>("unpack")?)?;
     environment.raw_set("table", lua.create_table_from([("insert", lua.create_function(insert)?)])?)?;
 
-    // Methods of strings reach the real table.
+    // Empty the real `string` table too, because a method call on a string reaches it.
     let real: Table = globals.raw_get("string")?;
     let string = part_of(&real, &["sub", "len", "lower", "upper"])?;
     real.clear()?;
@@ -131,7 +132,7 @@ fn environment(lua: &Lua, call: Function, pcall: Function) -> mlua::Result<Table
     Ok(environment)
 }
 
-/// Lua's own would move the elements up to a length that a few keys can make as high as 2^62.
+/// A bounded `table.insert`. Lua's own shifts all elements up to the table's length, and a few keys can make that 2^62.
 fn insert(_: &Lua, (table, rest): (Table, Variadic<Value>)) -> mlua::Result<()> {
     match &rest[..] {
         _ if table.raw_len() > INSTRUCTIONS_MAX as usize => Err(mlua::Error::runtime("the table is too long")),
@@ -161,7 +162,7 @@ fn cpu_time() -> Duration {
     clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
 }
 
-/// Carries out what a script has given to `redis.call`.
+/// Runs the command that a script has passed to `redis.call` or `redis.pcall`.
 fn run(draft: &mut Draft, parts: &[Value]) -> Result<Reply, Failure> {
     let mut bytes_left = BYTES_MAX;
     let text = |part: &Value| match part {
@@ -192,12 +193,12 @@ fn to_lua(lua: &Lua, reply: Reply) -> mlua::Result<Value> {
         Reply::Error(failure) => Value::Table(lua.create_table_from([("err", failure.to_string())])?),
         Reply::Integer(number) => Value::Integer(number),
         Reply::Bulk(bytes) => Value::String(lua.create_string(bytes)?),
-        // No command of a script answers with a list.
+        // No command that a script can call returns a list.
         Reply::Nil | Reply::NilArray | Reply::Array(_) | Reply::Map(_) => Value::Boolean(false),
     })
 }
 
-/// `room` counts down the bytes of the answer: a list can name one long string many times.
+/// Converts a Lua value to a reply. `bytes_left` bounds its size, because a list can repeat one long string many times.
 fn from_lua(value: &Value, bytes_left: &mut usize, is_in_list: bool) -> mlua::Result<Reply> {
     let mut copy = |text: &mlua::LuaString| {
         copy_within(&text.as_bytes(), bytes_left)
@@ -229,6 +230,6 @@ fn stop_of(error: &mlua::Error) -> Stop {
         mlua::Error::RuntimeError(text) | mlua::Error::SyntaxError { message: text, .. } => text,
         other => &other.to_string(),
     };
-    // Without the stack trace.
+    // Keep only the first line, to leave out the stack trace.
     Stop::Failed(Failure::General(format!("script: {:.ERROR_CHARS_MAX$}", text.lines().next().unwrap_or_default())))
 }

@@ -1,7 +1,8 @@
-//! Locks for Redis clients: each key is a hold.
+//! The Redis server, for lock libraries that were written for Redis. Each key is a hold.
 //!
-//! `connection` serves a client, `resp` reads and writes its bytes, and `session` has its commands. Those about keys are
-//! evaluated on a `draft`, scripts by `lua` on the threads of `scripts`, and `rounds` has the leader confirm the result.
+//! `connection` serves a client, `resp` reads and writes the protocol, and `session` dispatches the commands. A command
+//! about keys runs on a `draft`, and so does a script (`lua`, on the threads of `scripts`). Then `swap` asks the leader
+//! to confirm the result. `failure` has the error replies.
 
 mod connection;
 mod draft;

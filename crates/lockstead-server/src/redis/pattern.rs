@@ -1,14 +1,15 @@
 //! The patterns of `KEYS`: `*`, `?`, `[a-c]`, `[^a]`, and `\` before a byte that stands for itself.
 
-/// What every key that matches begins with.
+/// The prefix that all matching keys have.
 pub(super) fn literal_start(pattern: &[u8]) -> &str {
     let end = pattern.iter().position(|byte| b"*?[\\".contains(byte)).unwrap_or(pattern.len());
     pattern[..end].utf8_chunks().next().map_or("", |chunk| chunk.valid())
 }
 
-/// Takes at most as many steps as the product of the two lengths.
+/// Whether a key matches a pattern. The number of steps is at most the product of the two lengths.
 pub(super) fn matches(mut pattern: &[u8], mut key: &[u8]) -> bool {
-    // What follows the last star, and the part of the key that it has not taken.
+    // The point to backtrack to: the pattern after the last star, and the part of the key that the star has not
+    // matched.
     let mut after_star = None;
     while let Some((byte, rest)) = key.split_first() {
         if let [b'*', after @ ..] = pattern {

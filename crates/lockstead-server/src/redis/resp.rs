@@ -1,7 +1,7 @@
-//! The bytes of Redis's protocol, versions 2 and 3.
+//! RESP, the wire format of Redis, in versions 2 and 3.
 //!
-//! A command is a flat array of bulk strings, and nothing else is read. That keeps browsers out, which could send inline
-//! commands in the body of a POST.
+//! A command must be a flat array of bulk strings. Inline commands are refused, because a browser could send them in
+//! the body of a POST.
 
 use std::io::Write as _;
 
@@ -19,7 +19,7 @@ const NO_COMMAND: &str = "a command must be an array of bulk strings";
 /// A command's name and its arguments: at least one part.
 pub(super) type Parts = Vec<Vec<u8>>;
 
-/// What a command is answered.
+/// The reply to a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Reply {
     Status(String),
@@ -27,7 +27,7 @@ pub(super) enum Reply {
     Integer(i64),
     Bulk(Vec<u8>),
     Nil,
-    /// What stands for a missing array.
+    /// The null array, which version 2 writes differently from the null string.
     NilArray,
     Array(Vec<Reply>),
     Map(Vec<(&'static str, Reply)>),
@@ -40,10 +40,10 @@ pub(super) enum Version {
     Three = 3,
 }
 
-/// The first command in `input` and how many bytes it takes; `None` until it is all there.
+/// The first command in `input`, and its length in bytes. `None` until it has arrived completely.
 ///
 /// # Errors
-/// Why this is no command, as soon as that shows.
+/// The reason why the input is no command, as soon as enough of it has arrived to tell.
 pub(super) fn parse(input: &[u8]) -> Result<Option<(Parts, usize)>, &'static str> {
     let Some((count, mut at)) = length(input, b'*')? else { return Ok(None) };
     if !(1..=PARTS_MAX).contains(&count) {

@@ -21,14 +21,14 @@ use super::resp::Reply;
 
 const THREADS: usize = 2;
 const SOURCE_BYTES_MAX: usize = 8 * 1_024;
-/// How many of the scripts that were used last are kept.
+/// The size of the script cache. The script that was used least recently is dropped first.
 const KEPT_MAX: usize = 1_000;
 /// How long an evaluation may wait for a thread.
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
 pub(super) struct Script {
     source: Vec<u8>,
-    /// It has taken a lock before. Only then is it worth evaluating on the guess that its locks are free.
+    /// Whether the script has ever taken a lock. Only then is it worth evaluating on the guess that its locks are free.
     pub(super) takes_locks: AtomicBool,
 }
 
@@ -52,14 +52,14 @@ type Kept = HashMap<Vec<u8>, (Arc<Script>, Instant)>;
 
 pub(super) struct Scripts {
     kept: Mutex<Kept>,
-    /// A connection has one job at most.
+    /// The queue of the threads. It needs no bound, because a connection waits for one evaluation at a time.
     evaluations: Sender<Evaluation>,
-    /// The turn for a full budget.
+    /// The one permit to run with the full budget.
     full_budget: Arc<Semaphore>,
 }
 
 impl Scripts {
-    /// The threads end when this is dropped.
+    /// Starts the threads. They end when the result is dropped.
     pub(super) fn start() -> io::Result<Self> {
         let (evaluations, queue) = channel();
         let queue = Arc::new(Mutex::new(queue));
@@ -70,7 +70,7 @@ impl Scripts {
         Ok(Self { kept: Mutex::default(), evaluations, full_budget: Arc::new(Semaphore::new(1)) })
     }
 
-    /// Keeps a script, and gives it with its SHA-1.
+    /// Caches a script, and returns it with its SHA-1.
     pub(super) fn load(&self, source: &[u8]) -> Result<(Arc<Script>, Vec<u8>), Failure> {
         if source.len() > SOURCE_BYTES_MAX {
             return Err(Failure::general("script: it is longer than 8 KiB"));
@@ -104,7 +104,7 @@ impl Scripts {
         self.kept().clear();
     }
 
-    /// What a script answers, and makes of a draft.
+    /// Evaluates a script on a copy of `draft`, and returns its reply with the changed copy.
     pub(super) async fn evaluate(
         &self,
         invocation: &Arc<Invocation>,

@@ -17,12 +17,12 @@ use crate::gate::Gate;
 use crate::net::Sender;
 use crate::node::{Node, READ_TIME_MAX};
 
-/// The version of Redis whose commands these are.
+/// The version of Redis that the server claims to be.
 const REDIS_VERSION: &str = "7.0.0";
 const DATABASES: u8 = 16;
 /// How often `BLPOP` looks at its lock.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// `KEYS` and the flushes look at so many locks at a time, and then pause.
+/// `KEYS` and the flush commands read this many locks at a time, and then pause.
 const PAGE_LOCKS: usize = 500;
 const PAGE_PAUSE: Duration = Duration::from_millis(2);
 const LISTED_KEYS_MAX: usize = 10_000;
@@ -34,14 +34,14 @@ const OTHER_COMMANDS: [&str; 14] = [
     "client", "info",
 ];
 
-/// What a connection has been told.
+/// The state of one connection.
 pub(super) struct Session<'a, N> {
     node: &'a N,
     gate: &'a Gate<N>,
     scripts: &'a Scripts,
     ttls: Ttls,
     sender: Sender,
-    /// `None` until it has given a key, if one is needed.
+    /// The caller. `None` while an API key is needed and the client has not given one.
     by: Option<Caller>,
     database: u8,
     /// Clients send a whole transaction at once. If only `MULTI` were refused, the commands behind it would run.
@@ -73,9 +73,9 @@ impl<'a, N: Node> Session<'a, N> {
         self.by.is_some()
     }
 
-    /// Answers a command, whose name is in lower case.
+    /// Runs a command, whose name is in lower case, and returns its reply.
     pub(super) async fn reply(&mut self, command: &str, arguments: &[Vec<u8>]) -> Reply {
-        // What a script says is a reply, whatever its words are.
+        // A script's own error arrives as `Ok`, so a script can't cause an audit line.
         let reply = self.run(command, arguments).await;
         if let (Err(Failure::Forbidden(_)), Some(by)) = (&reply, &self.by) {
             self.gate.log_forbidden(by, self.sender, format!("Redis {}", command.to_ascii_uppercase()));
@@ -133,7 +133,7 @@ impl<'a, N: Node> Session<'a, N> {
         }
     }
 
-    /// As Redis does if the commands of a transaction are wrong, so that every client gets out of it.
+    /// Refuses a transaction as Redis does if its commands are invalid, because every client can recover from that.
     fn refuse_transaction(&mut self, command: &str) -> Result<Reply, Failure> {
         self.is_in_transaction = !matches!(command, "exec" | "discard");
         match command {
@@ -160,7 +160,7 @@ impl<'a, N: Node> Session<'a, N> {
         }
     }
 
-    /// Who calls, if their key is still in force as far as this node knows. The leader judges each lock.
+    /// The caller, if its key is still in force as far as this node knows. The leader checks the key for each lock.
     fn caller(&self) -> Result<Caller, Failure> {
         let no_key = || Failure::Unauthenticated("a key is needed: give it as the password".to_owned());
         let by = self.by.clone().ok_or_else(no_key)?;
@@ -168,7 +168,8 @@ impl<'a, N: Node> Session<'a, N> {
         Ok(by)
     }
 
-    /// Without TLS any password will do, so that only the address has to change.
+    /// Checks the password as an API key. A node without TLS accepts any password, so a client only has to change its
+    /// address.
     async fn log_in(&mut self, password: &[u8]) -> Result<Reply, Failure> {
         let by = self.gate.identify(self.sender, Some(&String::from_utf8_lossy(password)));
         if let Some(by) = &by {
@@ -225,7 +226,7 @@ impl<'a, N: Node> Session<'a, N> {
         self.decide(by, self.database, keys, Work::Script(self.scripts, invocation)).await
     }
 
-    /// The wait of python-redis-lock for the signal that its lock is free.
+    /// `BLPOP` as python-redis-lock uses it: waits until a lock is free.
     async fn wait(&self, by: &Caller, list: &[u8], seconds: &[u8]) -> Result<Reply, Failure> {
         let length = str::from_utf8(seconds).ok().and_then(|text| Duration::try_from_secs_f64(text.parse().ok()?).ok());
         let length = length.ok_or_else(|| Failure::general("timeout is not a float or out of range"))?;
@@ -266,7 +267,7 @@ impl<'a, N: Node> Session<'a, N> {
         self.gate.check(by, Verb::Admin, Target::Prefix(&prefix)).await.map_err(Failure::refused)?;
         let mut line = self.gate.begin_audit_line(by, self.sender, format!("Redis {}", command.to_ascii_uppercase()));
         let (mut pages, mut last_refusal) = (self.pages(&prefix).await?, None);
-        // From here on some keys may be gone.
+        // From here on some keys may be deleted already, so any error means that the outcome is unknown.
         let unknown = |_| Failure::OutcomeUnknown;
         while let Some(names) = pages.next(self.node).await.map_err(unknown)? {
             for name in names.into_iter().filter(|name| is_flushall || key_in(self.database, name).is_some()) {
@@ -289,13 +290,13 @@ impl<'a, N: Node> Session<'a, N> {
     }
 }
 
-/// The key that a lock is in a database.
+/// The Redis key of a lock in this database. `None` if the lock belongs to another database.
 fn key_in(database: u8, name: &str) -> Option<&str> {
     let is_in_other_database = database == 0 && (1..DATABASES).any(|other| name.starts_with(&prefix_of(other)));
     name.strip_prefix(&prefix_of(database)).filter(|_| !is_in_other_database)
 }
 
-/// The names of the locks that Redis clients hold.
+/// A paged scan of the names of the locks that Redis clients hold.
 struct Pages<'a> {
     prefix: &'a str,
     /// `None` after the last page.

@@ -1,9 +1,11 @@
-//! The one path of every command and script about keys: guess that they are free, evaluate, swap, and evaluate again on
-//! what the leader has found.
+//! The compare-and-swap loop that every command and script about keys goes through.
+//!
+//! It guesses that the locks are free, evaluates the work on that guess, and sends the result to the leader as a swap.
+//! If the leader finds the locks in another state, it evaluates the work again on that state.
 //!
 //! Invariants:
-//! 1. After a change whose outcome is unknown, nothing is evaluated again: that could take the caller's own change for a
-//!    stranger's, and say no to a client that has the lock.
+//! 1. Nothing is evaluated again after a change whose outcome is unknown. That could mistake the caller's own change
+//!    for another client's, and refuse a client that has the lock.
 //! 2. No client is told of a hold whose TTL may be over.
 
 use std::sync::Arc;
@@ -27,14 +29,14 @@ const ATTEMPTS_MAX: usize = 8;
 /// The pause before a swap is sent again.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// What is evaluated.
+/// A command about keys, or a script.
 pub(super) enum Work<'a> {
     Command(&'a str, &'a [Vec<u8>]),
     Script(&'a Scripts, Arc<Invocation>),
 }
 
 impl Work<'_> {
-    /// Its reply if the locks are as in `draft`, and the steps that make that true.
+    /// The reply if the locks are as in `draft`, and the steps of the swap that makes this reply true.
     async fn evaluate(&self, draft: &Draft) -> (Reply, Vec<Step>) {
         let evaluated = match self {
             Self::Command(command, arguments) => {
@@ -53,12 +55,12 @@ impl Work<'_> {
         (reply, steps)
     }
 
-    /// Whether it is a script like those that renew and release, as far as is known.
+    /// Whether this is a script that has never taken a lock, so that it probably renews or releases one.
     fn only_changes_held_locks(&self) -> bool {
         matches!(self, Self::Script(_, invocation) if !invocation.script.takes_locks.load(Ordering::Relaxed))
     }
 
-    /// Carries it out on the locks of `draft`.
+    /// Runs the work on the locks of `draft`, until the leader confirms its result.
     pub(super) async fn decide(&self, node: &impl Locks, by: &Caller, mut draft: Draft) -> Result<Reply, Failure> {
         for attempt in 0..ATTEMPTS_MAX {
             let is_guess = attempt == 0 && draft.has_keys();
@@ -94,7 +96,7 @@ impl Work<'_> {
     }
 }
 
-/// Sends a swap until it is answered.
+/// Sends a swap until the leader decides it, or the time is up.
 async fn send(node: &impl Locks, by: &Caller, swap: &Swap) -> Result<Outcome, Failure> {
     let (begun, mut may_be_done) = (Instant::now(), false);
     let deadline = begun + Duration::from_millis(REQUEST_GRACE_MS);

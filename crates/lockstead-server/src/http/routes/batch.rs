@@ -1,4 +1,4 @@
-//! Several independent operations in one request. Each is read, judged, answered and counted as it is alone.
+//! The route for batches. Each operation is parsed, decided and counted as if it were a request of its own.
 
 use std::io::Write as _;
 use std::sync::Arc;
@@ -33,10 +33,10 @@ use crate::node::Node;
 use crate::outcome::{RequestEcho, body_of};
 use crate::refused::Refused;
 
-/// A response that has so many bytes takes no further list of holders.
+/// Once a response has this many bytes, no further list of holders is added to it.
 const RESPONSE_FULL_BYTES: usize = 256 * 1_024;
 
-/// An operation whose fields are in order.
+/// An operation whose fields are valid.
 enum Checked {
     Plain(Op),
     Scheduled(Box<Scheduled>, Acquire),
@@ -72,10 +72,10 @@ async fn batch<N: Node>(
     let deadline = arrived + Duration::from_millis(REQUEST_GRACE_MS);
     let _permits = take_permits(&shared, operations.len(), deadline).await?;
     let time_left = deadline.saturating_duration_since(Instant::now());
-    // Unconstrained, all operations reach the leader's queue in one turn of this task.
+    // Turn off tokio's cooperative yielding, so that all operations reach the leader's queue in one poll of this task.
     let decided = unconstrained(join_all(operations.iter().map(|text| decide(&shared, &by, text, time_left)))).await;
 
-    // Nothing may be awaited from here on (invariant 1).
+    // Nothing may be awaited from here on (invariant 1 of the crate).
     let took = arrived.elapsed();
     let mut body = Vec::with_capacity(16 + 192 * decided.len());
     body.extend_from_slice(br#"{"answers":["#);
@@ -115,7 +115,7 @@ async fn take_permits<N>(
     })
 }
 
-/// The route that an operation has alone, and what became of it.
+/// Submits one operation. Returns the route that it would have as a request of its own, and its result.
 async fn decide<'a, N: Node>(
     shared: &'a Shared<N>,
     by: &Caller,

@@ -1,4 +1,4 @@
-//! What operators ask of a node: its view of the cluster, a snapshot, a backup.
+//! The routes for a node's view of the cluster, for snapshots and for backups.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,10 +27,9 @@ use crate::http::state::Shared;
 use crate::node::{Admin, Node};
 
 const OCTETS: &str = "application/octet-stream";
-/// How long a snapshot may take; what was begun goes on, and the next call waits for it.
+/// How long a request waits for its snapshot. The snapshot continues after that, and the next request waits for it.
 const SNAPSHOT_TIME_MAX: Duration = Duration::from_secs(30);
 
-/// The calls of this file.
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let member = json!({
         "id": 1, "role": "leader", "api": "10.0.0.1:7401", "peer": "10.0.0.1:7501", "incarnation": "6c9d01f2a3b4c5d6",
@@ -95,7 +94,7 @@ struct View {
 
 async fn cluster<N: Admin>(State(shared): State<Arc<Shared<N>>>, request: Request) -> HttpResult {
     refuse_query(request.uri())?;
-    // In this order, so that a node that has just founded a cluster never looks empty and idle.
+    // Read in this order, so that a node that has just founded a cluster never looks empty and idle.
     let (bootstrapping, cluster) = (shared.node.is_bootstrapping(), shared.node.view());
     let view = View { vitals: shared.node.vitals(&cluster), cluster, bootstrapping };
     Ok(with_etag(response::ok(&view), view.cluster.membership))

@@ -1,4 +1,4 @@
-//! What an orchestrator asks.
+//! The routes for probes and for Prometheus.
 
 use std::sync::Arc;
 
@@ -18,7 +18,6 @@ use crate::node::{Admin, Node, not_ready_reason};
 
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// The calls of this file.
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     routes
         .add(Need::Nothing, Method::GET, "/livez", "Say whether the process answers, nothing more.", get(livez))

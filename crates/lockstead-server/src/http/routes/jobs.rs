@@ -1,4 +1,4 @@
-//! The calls about the records of scheduled jobs.
+//! The routes that show, reset and forget scheduled jobs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,10 +24,9 @@ use crate::http::state::Shared;
 use crate::jobs::timetable::Timetable;
 use crate::node::{Locks, Node};
 
-/// The most jobs on a page. To show one takes as long as to show several locks, because its periods have to be searched.
+/// The most jobs on a page. A job takes longer to show than a lock, because its periods have to be searched.
 const PAGE_JOBS_MAX: usize = 128;
 
-/// The calls of this file.
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let run = json!({
         "fence": 42, "period": "2026-11-29T02:00:00.000Z", "started_at": "2026-11-29T02:00:01.007Z",
@@ -91,7 +90,7 @@ async fn show<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
     Ok(response::ok(&shown(&shared, &job, is_running, overdue_after)))
 }
 
-/// A page is copied first, so that no change of a lock waits for the searches and the encoding.
+/// Lists jobs. The page is copied first, so that the table is not locked during the searches and the encoding.
 async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
     let JobsQuery { page: query, overdue_after, .. } = JobsQuery::parse(request.uri().query().unwrap_or_default())?;
     shared.read_table(&by, Target::Prefix(&query.prefix), |_| ()).await?;

@@ -1,4 +1,4 @@
-//! The calls about keys.
+//! The routes for API keys.
 
 use std::sync::Arc;
 
@@ -23,7 +23,6 @@ use crate::http::state::Shared;
 use crate::node::{Locks, Node, READ_TIME_MAX};
 use crate::outcome::RequestEcho;
 
-/// The calls of this file.
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let sha256 = "5f70bf18a086007016e948b04aed3b82103a36bea41755b6cddfaf10ace3c6ef";
     let key = json!({"key": "billing-worker"});

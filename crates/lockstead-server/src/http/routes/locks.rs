@@ -1,4 +1,4 @@
-//! The calls about locks.
+//! The routes that acquire, renew, release, break and read locks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +32,6 @@ use crate::outcome::RequestEcho;
 
 pub(super) const EXAMPLE_TOKEN: &str = "5b0c3f2a9d184e6fb7c05d21e8a94c63";
 
-/// The calls of this file.
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let about = "Take a lock: alone, shared, as a semaphore, or several at once. It stays yours until you release it, or until its TTL runs out without a renewal.";
     routes
@@ -182,11 +181,11 @@ async fn acquire<N: Locks>(
         let time_left = Duration::from_millis(acquire.wait_ms + REQUEST_GRACE_MS);
         shared.node.submit(by.0, Op::Acquire(acquire), time_left).await?
     };
-    // Nothing may be awaited between the node's answer and the response (invariant 1).
+    // Nothing may be awaited between the node's reply and the response (invariant 1 of the crate).
     response::decided(echo, reply)
 }
 
-/// Checks an acquire, and keeps what the leader is not sent.
+/// Validates an acquire. Returns the parts that stay on this node, and the operation for the leader.
 pub(super) fn check_acquire(
     body: AcquireRequest,
     ttl_ms_max: u64,
@@ -217,7 +216,7 @@ async fn get<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Calle
     }
 }
 
-/// The line in the log says why, whatever comes of it: it may cost a holder its work.
+/// Breaks a hold. The audit line gives the reason whatever the outcome is, because a break may cost a holder its work.
 async fn break_hold<N: Locks>(
     State(shared): State<Arc<Shared<N>>>,
     by: Extension<Caller>,
@@ -231,7 +230,7 @@ async fn break_hold<N: Locks>(
     shared.submit(by.0, breaking.lock.clone(), Op::Break(breaking)).await
 }
 
-/// A page is copied first and encoded afterwards, so that no change of a lock waits for the encoding.
+/// Lists locks. The page is copied first, so that the table is not locked during the encoding.
 async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
     let query = ListQuery::parse(request.uri().query().unwrap_or_default())?;
     shared.read_table(&by, Target::Prefix(&query.prefix), |_| ()).await?;

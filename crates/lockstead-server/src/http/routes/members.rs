@@ -1,4 +1,4 @@
-//! What operators change: members, who leads, and whether locks are granted after a restore.
+//! The routes that change the members or the leader, and the one that ends the hold-off after a restore.
 
 use std::sync::Arc;
 
@@ -26,7 +26,6 @@ use crate::http::state::Shared;
 use crate::node::Node;
 use crate::refused::Refused;
 
-/// The calls of this file.
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let (peer, api) = ("10.0.0.4:7501", "10.0.0.4:7401");
     let about = "Add a node as a learner. Start it first, with an empty directory and --standby.";
@@ -59,7 +58,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     describe(call.takes::<EndHoldOffBody>(&json!({"force": "7b0d3f2a9d184e6fb7c05d21e8a94c63"})));
 }
 
-/// What all of them have in common.
+/// Describes the header, the response and the errors that all these routes have in common.
 fn describe(operation: Operation<'_>) {
     let about = "Make the change only if the membership is still this one: an `etag` of an earlier answer.";
     let example = json!({
@@ -90,7 +89,7 @@ impl<S: Send + Sync> FromRequestParts<S> for MemberId {
     type Rejection = Refused;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Refused> {
-        // What is no text is no number either.
+        // An id that is not UTF-8 gets the same error as any other id that is not a number.
         let Path(id) = Path::<String>::from_request_parts(parts, state).await.unwrap_or_else(|_| Path(String::new()));
         Ok(Self(parse_member_id(&id)?))
     }
@@ -133,7 +132,7 @@ async fn change<N: Node, B: DeserializeOwned>(
 ) -> HttpResult {
     let if_match = if_match(request.headers())?;
     let request = MemberRequest { if_match, ..read(&shared.config, request, check).await? };
-    // The body may have been long in coming.
+    // Check the key again, because it may have been revoked while the body arrived.
     shared.gate.check(&by, Verb::Admin, Target::Cluster).await?;
     let reply = shared.node.change_members(request).await?;
     Ok(with_etag(response::ok(&reply), Some(reply.membership)))
@@ -142,12 +141,12 @@ async fn change<N: Node, B: DeserializeOwned>(
 fn if_match(headers: &HeaderMap) -> Result<Option<MembershipId>, ErrorBody> {
     let mut values = headers.get_all(IF_MATCH).iter();
     let (value, more) = (values.next(), values.next());
-    // Several lines are one list, and a list is more than one tag.
+    // Several header lines form a list of tags, but only one tag is allowed. The empty string is refused.
     let text = value.map(|value| if more.is_some() { "" } else { value.to_str().unwrap_or_default() });
     Ok(text.map(parse_if_match).transpose()?.flatten())
 }
 
-/// Names the membership that an answer tells of.
+/// Adds the membership's id to a response, as its `etag` header.
 pub(super) fn with_etag(response: Response, membership: Option<MembershipId>) -> Response {
     let tag = membership.map(|membership| [(ETAG, format!("\"{membership}\""))]);
     (tag, response).into_response()

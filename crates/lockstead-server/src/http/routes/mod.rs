@@ -1,7 +1,7 @@
 //! The HTTP routes, with one file for each subject.
 //!
-//! To add a route, write its handler in the file of its subject, and name it in that file's `add`. There it says what its
-//! caller needs, and describes itself for `GET /openapi.json`. A new file needs a line in [`router`].
+//! To add a route, write its handler in the file of its subject, and name it in that file's `add`. There it says what
+//! its caller needs, and describes itself for `GET /openapi.json`. A new file needs a line in [`router`].
 
 mod batch;
 mod cluster;

@@ -1,7 +1,7 @@
 //! State locks for the `http` backend of Terraform and `OpenTofu`. The state itself is kept elsewhere.
 //!
-//! A run has no token. Its lock ID becomes the request id, so a repeated acquire finds the token. The ID is no secret, but
-//! only this route can repeat such a request, and only with the key that took the lock.
+//! A run has no token. Its lock ID becomes the request id, so a repeated acquire finds the token. The ID is no secret,
+//! but only this route can repeat such a request, and only with the key that took the lock.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,13 +31,13 @@ use crate::node::Node;
 use crate::outcome::RequestEcho;
 use crate::refused::Refused;
 
-/// The label with what a run says of itself.
+/// The label that holds a run's lock info.
 const LABEL: &str = "lockstead.terraform";
 const REQUEST_ID_PREFIX: &str = "terraform-lock-id:";
-/// The TTL of the acquire that only fetches the token. It counts if the lock has just become free.
+/// The TTL of the acquire that only fetches the token. It matters only if the lock has just become free.
 const FETCH_TTL_MS: i64 = 1_000;
 
-/// What a run says of itself.
+/// A run of Terraform, as its lock info describes it.
 struct Run {
     id: String,
     request_id: RequestId,
@@ -118,13 +118,13 @@ fn id_in(info: &str) -> Option<String> {
     serde_json::from_str::<Info>(info).ok().filter(|_| info.trim_start().starts_with('{')).map(|info| info.id)
 }
 
-/// What a run has said of itself, if this holder is one.
+/// The lock info of a holder, if that is a run of Terraform.
 fn info_of(holder: &HolderView) -> Option<&str> {
     let is_run = holder.terms.via == Via::Terraform && holder.cooldown.is_none();
     holder.metadata.labels().into_iter().find(|(name, _)| is_run && *name == LABEL).map(|(_, info)| info)
 }
 
-/// Says who is in the way, in the form that Terraform prints.
+/// A response that says who has the lock, as the lock info that Terraform prints.
 fn held_by(status: StatusCode, holder: Option<&HolderView>, hold_off_ms: u64) -> Response {
     if let Some(info) = holder.and_then(info_of) {
         return response::json_bytes(status, info.into());
@@ -168,7 +168,7 @@ impl<N: Node> RunRequest<'_, N> {
         }
     }
 
-    /// Without a run, this is Terraform's `force-unlock`.
+    /// Releases the run's lock. Without a run, this is Terraform's `force-unlock`.
     async fn unlock(&self, run: Option<&Run>) -> HttpResult {
         let holder = match self.submit(Op::Get(Get { lock: self.lock.clone() }), 0).await? {
             Outcome::Got(view) | Outcome::GotPart(view, _) => view.holders.into_iter().next(),
@@ -200,7 +200,7 @@ impl<N: Node> RunRequest<'_, N> {
             other => other,
         };
         match outcome {
-            // The last three mean that the hold has just ended otherwise.
+            // The last three outcomes mean that the hold has just ended in another way.
             Outcome::Released
             | Outcome::Broken(_)
             | Outcome::NotHolder

@@ -1,4 +1,5 @@
-//! The web page at `/ui`. Its files are built into the program, and hold no data: the page calls the API as any client does.
+//! The web page at `/ui`. Its files are in the crate's `ui/` folder, and are built into the program. They hold no data:
+//! the page uses the API like any other client.
 
 use axum::http::header::{self, HeaderName};
 use axum::response::Redirect;
@@ -47,7 +48,6 @@ const FILES: &[(&str, &str)] = files![
     "widgets.js",
 ];
 
-/// The files of the page.
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     for &(path, text) in FILES.iter().chain([&INDEX]) {
         routes.add_file(path, get(async move || (headers(path), text)));
@@ -68,7 +68,7 @@ fn headers(path: &str) -> [(HeaderName, &'static str); 5] {
         (header::CONTENT_SECURITY_POLICY, POLICY),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::REFERRER_POLICY, "no-referrer"),
-        // An upgrade brings new files.
+        // Browsers must revalidate the files, because an upgrade changes them.
         (header::CACHE_CONTROL, "no-cache"),
     ]
 }

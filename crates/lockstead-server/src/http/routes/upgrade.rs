@@ -1,4 +1,4 @@
-//! Calls that show and raise the level of the cluster.
+//! The routes that show and raise the level of the cluster.
 
 use std::sync::Arc;
 
@@ -18,7 +18,6 @@ use crate::http::router::Routes;
 use crate::http::state::Shared;
 use crate::node::Node;
 
-/// The calls of this file.
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let about = "Show the level of the cluster, and the version that each member runs now. It needs no leader.";
     let member = json!({"id": 1, "version": "0.3.0+level.3", "level_max": 3});

@@ -1,4 +1,4 @@
-//! The calls that show locks over time: watch and history.
+//! The routes that show locks over time: watch and history.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -28,7 +28,6 @@ const LAST_EVENT_ID: &str = "last-event-id";
 /// A history ends once its holds take this much memory.
 const HISTORY_BYTES_MAX: usize = 1 << 20;
 
-/// The calls of this file.
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let name = json!({"type": "string", "minLength": 1, "maxLength": 1_024});
     let text = json!({"type": "string"});
@@ -70,7 +69,7 @@ async fn watch<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
         let chunk = watcher.next_chunk().await?;
         Some((Ok::<_, Infallible>(chunk), watcher))
     });
-    // Without the last two, caches and nginx hold events back.
+    // Without the last two headers, caches and nginx hold events back.
     let headers = [("content-type", EVENT_STREAM), ("cache-control", "no-store"), ("x-accel-buffering", "no")];
     Ok((headers, Body::from_stream(chunks)).into_response())
 }

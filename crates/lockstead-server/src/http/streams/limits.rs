@@ -1,4 +1,6 @@
-//! The limits that all streams of a node share, and the states that are on their way to clients.
+//! The limits that all streams of a node share.
+//!
+//! A state is the first event of a stream: a copy of all watched holds. It takes memory until its client has read it.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -14,7 +16,7 @@ use crate::http::pager::Pager;
 const BYTES_PER_SECOND: u32 = 20_000_000;
 /// The most large states that a node keeps at a time.
 const LARGE_STATES_MAX: usize = 32;
-/// If others wait for room, a large state is given up once its client has taken nothing for this long.
+/// If other streams wait for a permit, a large state is dropped once its client has read nothing for this long.
 const STALL_MAX: Duration = Duration::from_secs(2);
 
 pub(in crate::http) struct Streams {
@@ -29,15 +31,15 @@ pub(in crate::http) struct Streams {
 
 /// The holds of one moment that are yet to be sent.
 pub(super) struct State {
-    /// `None` once the state was given up.
+    /// `None` once the state was dropped to free its permit.
     pub(super) holds: Option<VecDeque<(LockKey, Hold)>>,
     pub(super) time: LeaseTime,
-    /// Set while the client has yet to take what was sent.
+    /// Set while the client has yet to read what was sent.
     pub(super) stalled_since: Option<Instant>,
     permit: Option<OwnedSemaphorePermit>,
 }
 
-/// A stream's state. Others can take it away, because a stream whose client doesn't read is not polled.
+/// A stream's state. Other streams must be able to drop it, because a stream whose client doesn't read is not polled.
 pub(super) struct KeptState(Arc<Mutex<State>>);
 
 impl KeptState {
@@ -47,7 +49,8 @@ impl KeptState {
 }
 
 impl Streams {
-    /// Streams take places in the waiting room, but they leave a third of it to those who wait for locks.
+    /// Streams also take permits of the waiting room. They get at most two thirds of them, to leave the rest to
+    /// waiters.
     pub(in crate::http) fn new(waits_max: usize) -> Self {
         Self {
             pager: Pager::new(BYTES_PER_SECOND),
@@ -57,7 +60,7 @@ impl Streams {
         }
     }
 
-    /// Waits for room for a large state.
+    /// Waits for the permit to keep a large state. While it waits, it drops the states of stalled clients.
     pub(super) async fn large_state_permit(&self) -> OwnedSemaphorePermit {
         let mut permit = std::pin::pin!(Arc::clone(&self.large_state_permits).acquire_owned());
         let mut wait_max = Duration::ZERO;
@@ -70,7 +73,7 @@ impl Streams {
         }
     }
 
-    /// Keeps a state until it is sent. A large one comes with its room.
+    /// Keeps a state until it is sent. A large one comes with its permit.
     pub(super) fn keep(
         &self,
         holds: VecDeque<(LockKey, Hold)>,

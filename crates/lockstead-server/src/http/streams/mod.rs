@@ -1,7 +1,7 @@
 //! The streams of server-sent events that `watch` responds with.
 //!
-//! A [`Watcher`] makes the chunks of one stream. [`Streams`] limits the number, the CPU time and the memory of all streams
-//! of a node.
+//! A [`Watcher`] makes the chunks of one stream. [`Streams`] limits the number, the CPU time and the memory of all
+//! streams of a node.
 
 mod limits;
 mod watcher;

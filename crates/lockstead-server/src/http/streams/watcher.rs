@@ -1,7 +1,7 @@
 //! One stream of server-sent events.
 //!
 //! Invariants:
-//! 1. Nothing is read from the feed before the chunk before it was taken, so a slow client costs no memory.
+//! 1. The feed is read only after the connection has taken the previous chunk, so a slow client costs no memory.
 //! 2. Each read checks the caller's key against the same table, so no event from after a revocation is sent.
 //! 3. An id is sent only once the client has everything up to it.
 
@@ -27,7 +27,7 @@ use crate::http::state::Shared;
 use crate::node::{Node, READ_TIME_MAX};
 use crate::refused::Refused;
 
-/// The time between two checks that the node is up to date. After each, the client gets a sign of life.
+/// The time between two checks that the node is up to date. After each, the client gets a heartbeat.
 const HEARTBEAT: Duration = Duration::from_millis(WATCH_BEAT_MS);
 /// Streams share a read point that is at most this old.
 const READ_POINT_AGE_MAX: Duration = Duration::from_secs(1);
@@ -50,7 +50,7 @@ pub(in crate::http) struct Watcher<N> {
 
 /// The next thing that a stream does.
 enum Step {
-    /// It reads events, or copies a state if it can't go on. The permit lets that be a large one.
+    /// It reads events. If the cursor can't continue, it copies a state instead. A large state needs the permit.
     Read(Option<OwnedSemaphorePermit>),
     /// It waits until it may copy a large state.
     AwaitPermit,
@@ -61,7 +61,8 @@ enum Step {
 }
 
 impl<N: Node> Watcher<N> {
-    /// Checks the request, at a read point. So the node has applied every event that the client can have seen.
+    /// Checks the request and opens the stream. The check is a linearizable read, so afterwards this node has applied
+    /// every event that the client can have seen elsewhere.
     pub(in crate::http) async fn begin(shared: Arc<Shared<N>>, by: Caller, query: WatchQuery) -> Result<Self, Refused> {
         let WatchQuery { watched, has_renewals, after, .. } = query;
         let stream_permit = Arc::clone(&shared.streams.stream_permits).try_acquire_owned().map_err(|_| overloaded())?;
@@ -103,7 +104,7 @@ impl<N: Node> Watcher<N> {
             Ok(chunk) => return Some(chunk),
             Err(refused) => refused,
         };
-        // Half a state can't be taken back. A client drops an event that the end of the stream cuts off.
+        // In the middle of a state, just end the stream. The client discards an event that is cut off.
         if matches!(std::mem::replace(&mut self.step, Step::Closed), Step::SendState(_)) {
             return None;
         }
@@ -133,7 +134,7 @@ impl<N: Node> Watcher<N> {
         Ok(chunk)
     }
 
-    /// Waits for an event, for room, or for the next beat. Fails if the node can't show that it is up to date.
+    /// Waits for an event, a permit or the next heartbeat. Fails if the node can't confirm that it is up to date.
     async fn until_there_is_work(&mut self) -> Result<(), Refused> {
         match &self.step {
             Step::Read(_) if !self.is_heartbeat_due => {
@@ -157,7 +158,7 @@ impl<N: Node> Watcher<N> {
         Ok(())
     }
 
-    /// Writes the next events. If the cursor can't go on, it begins a state instead.
+    /// Writes the next events. If the cursor can't continue, it begins a state instead.
     fn read(&mut self, permit: Option<OwnedSemaphorePermit>, chunk: &mut Vec<u8>) -> Result<(), Refused> {
         let shared = Arc::clone(&self.shared);
         let now = shared.node.cluster_time();
@@ -211,7 +212,7 @@ impl<N: Node> Watcher<N> {
         Ok(Step::SendState(self.shared.streams.keep(holds, table.time(), permit)))
     }
 
-    /// Writes the next part of the state, unless it was given up.
+    /// Writes the next part of the state. Fails if the state was dropped because the client had stalled.
     fn write_state(&mut self, chunk: &mut Vec<u8>) -> Result<(), Refused> {
         if let Step::SendState(state) = &self.step {
             let (state, may_read) = (&mut *state.lock(), self.shared.readable_by(&self.by));
@@ -257,7 +258,7 @@ fn target_of(watched: &Watched) -> Target<'_> {
     }
 }
 
-/// The number of holds in a state, unless that would be too large.
+/// The number of holds in a state. Fails if the state would be too large.
 fn count_holds(watched: &Watched, table: &Table) -> Result<usize, Refusal> {
     let (mut count, mut bytes) = (0, 0);
     for (_, hold) in watched.holds(table) {
