@@ -1,7 +1,5 @@
 //! What the commands that call a cluster have in common.
 
-pub(crate) mod endpoints;
-
 use std::env;
 use std::ffi::OsString;
 use std::future::Future;
@@ -16,9 +14,10 @@ use nix::sys::signal::Signal::{SIGINT, SIGTERM};
 use rustix::process::{Signal, getppid};
 use tokio::sync::watch;
 
-use crate::exec::inbox::{Inbox, Received, Sender, end_by_interrupt};
-use crate::exit::{Exit, Failure};
-use crate::{duration, logging, text};
+use crate::options::{duration, endpoints};
+use crate::output::exit::{Exit, Failure};
+use crate::output::{logging, text};
+use crate::system::inbox::{Inbox, Received, Sender, end_by_interrupt};
 
 tokio::task_local! {
     /// The first signal that asked for the end. One that comes between two calls ends the next one.

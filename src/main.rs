@@ -1,50 +1,24 @@
 //! Lockstead: a replicated consensus lock store, in one binary.
 
-mod acquire;
-mod args;
-mod backup;
-mod bench;
 mod calls;
-mod cert;
-mod config;
-mod dev;
-mod duration;
-mod exec;
-mod exit;
-mod file_locks;
-mod get;
-mod help;
-mod input;
-mod job;
-mod key;
-mod labels;
-mod lineage;
-mod lines;
-mod list;
-mod logging;
-mod mark;
-mod member;
+mod command_line;
+mod commands;
+mod holders;
 #[cfg(test)]
 #[path = "../tests/harness/mutations.rs"]
 mod mutations;
-mod node_id;
-mod place;
-mod processes;
-mod recover;
-mod renew;
+mod options;
+mod output;
 mod serve;
-mod sharing;
-mod signals;
-mod status;
-mod stdout;
-mod terms;
-mod text;
-mod upgrade;
-mod watch;
+mod system;
 
-use crate::args::Command;
-use crate::exit::Failure;
-use crate::member::HoldOffCommand;
+use crate::command_line::args::Command;
+use crate::command_line::{help, input};
+use crate::commands::member::{self, HoldOffCommand};
+use crate::commands::{
+    acquire, backup, bench, cert, dev, exec, get, job, key, list, recover, renew, status, upgrade, watch,
+};
+use crate::output::exit::{self, Failure};
 
 fn main() {
     run().unwrap_or_else(Failure::report).now()

@@ -7,8 +7,8 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 use super::{Addresses, found, join, restore};
-use crate::config::{Entry, NodeConfig};
-use crate::exit::{Exit, Failure};
+use crate::output::exit::{Exit, Failure};
+use crate::serve::config::{Entry, NodeConfig};
 
 const POLL: Duration = Duration::from_millis(50);
 

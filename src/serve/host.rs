@@ -14,8 +14,8 @@ use tokio::time::sleep;
 use tracing::warn;
 
 use super::own_name::{POLL, check_local, is_name};
-use crate::config::ServeOptions;
-use crate::exit::{Exit, Failure};
+use crate::output::exit::{Exit, Failure};
+use crate::serve::config::ServeOptions;
 
 /// All clients connect at once after a failover, and a dropped SYN costs a second. The kernel cuts this down to
 /// `net.core.somaxconn`.
@@ -108,7 +108,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::text::read_lossy;
+    use crate::output::text::read_lossy;
 
     #[tokio::test]
     async fn hundreds_of_clients_connect_while_none_is_accepted() {

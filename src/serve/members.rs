@@ -16,8 +16,8 @@ use tracing::warn;
 
 use super::own_name::Names;
 use super::{ASK, Addresses};
-use crate::config::ServeOptions;
-use crate::logging::STDERR;
+use crate::output::logging::STDERR;
+use crate::serve::config::ServeOptions;
 
 const POLL: Duration = Duration::from_secs(1);
 

@@ -1,11 +1,13 @@
 //! `lockstead serve`: one node, from its directory to its end.
 
+pub(crate) mod config;
 mod enter;
 mod found;
 mod founder;
 pub(crate) mod guard;
 mod host;
 mod join;
+pub(crate) mod lineage;
 mod members;
 mod own_name;
 mod ready;
@@ -26,11 +28,11 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::config::{Entry, NodeConfig, ServeOptions};
-use crate::exit::{Exit, Failure, say};
-use crate::logging::{self, STDERR};
-use crate::signals::{self, Signals};
-use crate::text;
+use crate::output::exit::{Exit, Failure, say};
+use crate::output::logging::{self, STDERR};
+use crate::output::text;
+use crate::serve::config::{Entry, NodeConfig, ServeOptions};
+use crate::system::signals::{self, Signals};
 use own_name::Names;
 
 /// How long the leader may take to hand over. That is about eight round trips and three syncs: 2.5 s if these take 200 ms

@@ -15,7 +15,7 @@ fn every_option_and_variable_of_each_release_is_still_known() {
         // Nothing runs, even if the option takes the first --help as its value.
         let said = run(&[], &[command, &[rest[0], "--help", "--help"]].concat()).stderr;
         let is_unknown = said.contains("unexpected argument") || said.contains("unrecognized subcommand");
-        // Every option of `serve` has a variable and a key in the file: see the tests of src/config.
+        // Every option of `serve` has a variable and a key in the file: see the tests of src/serve/config.
         let variable = rest.get(1).filter(|_| command != ["serve"]);
         is_unknown || variable.is_some_and(|name| !run(&[], &[command, &["--help"]].concat()).stdout.contains(name))
     };

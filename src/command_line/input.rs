@@ -1,0 +1,153 @@
+//! Reads the command line and the environment, and points out input that probably doesn't mean what was intended.
+
+use std::env;
+use std::ffi::OsStr;
+
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{Arg, ArgMatches, Command, FromArgMatches};
+use lockstead_raft::has_node;
+
+use crate::command_line::args::{self, Cli};
+use crate::command_line::help;
+use crate::options::duration;
+use crate::output::exit::Failure;
+use crate::output::text::plain;
+use crate::serve::config::{self, ServeOptions};
+
+const PREFIX: &str = "LOCKSTEAD_";
+/// Variables that clients read, and that belong to no option.
+const SECRETS: [&str; 2] = ["LOCKSTEAD_KEY", "LOCKSTEAD_TOKEN"];
+/// `exec` sets it for its command. It is no misspelling of `LOCKSTEAD_FENCE_FLOOR`.
+const FENCE: &str = "LOCKSTEAD_FENCE";
+
+/// The command to run, and warnings about its input. Ends the process after the help, or a mistake that clap finds.
+pub(crate) fn read() -> Result<(args::Command, Vec<String>), Failure> {
+    let mut all = help::command();
+    let known = variables(&all);
+    if let Some(serve) = all.find_subcommand_mut("serve") {
+        // Compose and Helm leave a variable empty if it has no value.
+        let unset_if_empty =
+            |option: Arg| if option.get_env().is_some_and(is_empty) { option.env(None) } else { option };
+        *serve = std::mem::take(serve).mut_args(unset_if_empty);
+    }
+    let mut all = config::with_file(all, env::args_os())?;
+    let given = all.try_get_matches_from_mut(env::args_os()).unwrap_or_else(|error| with_variable(error).exit());
+    let command = Cli::from_arg_matches(&given).unwrap_or_else(|error| error.exit()).command;
+    if let args::Command::Serve(options) = &command {
+        check_empty_variables(options).map_err(Failure::usage)?;
+    }
+    Ok((command, warnings(&all, &given, &known)))
+}
+
+/// Refuses an empty variable if it would be dangerous to take it as unset. A template may have lost its value.
+fn check_empty_variables(options: &ServeOptions) -> Result<(), &'static str> {
+    if is_empty("LOCKSTEAD_JOIN") && options.bootstrap && options.join.is_empty() {
+        // Each node would create a cluster, and all of these would grant the same locks.
+        return Err("LOCKSTEAD_JOIN is empty: list all nodes, or unset it for a cluster of one");
+    }
+    if is_empty("LOCKSTEAD_RESTORE") && options.bootstrap && options.restore.is_none() && !has_node(&options.data_dir) {
+        // A new cluster has no hold-off, so it would grant locks that the old holders still count on.
+        return Err("LOCKSTEAD_RESTORE is empty: name the backup, or unset it to start without one");
+    }
+    if is_empty("LOCKSTEAD_TLS_DIR") && options.tls_dir.is_none() {
+        return Err("LOCKSTEAD_TLS_DIR is empty: name the directory, or unset it to run without TLS");
+    }
+    Ok(())
+}
+
+fn is_empty(variable: impl AsRef<OsStr>) -> bool {
+    env::var_os(variable).is_some_and(|value| value.is_empty())
+}
+
+/// The variables of a command and its subcommands.
+fn variables(command: &Command) -> Vec<String> {
+    let own = command.get_arguments().filter_map(Arg::get_env).map(|name| name.to_string_lossy().into_owned());
+    own.chain(command.get_subcommands().flat_map(variables)).collect()
+}
+
+/// clap names the option, even if the wrong value came from a variable.
+fn with_variable(mut error: clap::Error) -> clap::Error {
+    let shown = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
+    let option = shown.split([' ', '[', '=']).next().unwrap_or_default();
+    let variable = format!("{PREFIX}{}", option.trim_start_matches('-').replace('-', "_").to_uppercase());
+    if matches!(error.kind(), ErrorKind::InvalidValue | ErrorKind::ValueValidation)
+        && env::var_os(&variable).is_some()
+        && !env::args_os().any(|word| word.to_string_lossy().split('=').next() == Some(option))
+    {
+        error.insert(ContextKind::InvalidArg, ContextValue::String(format!("{variable} ({option})")));
+    }
+    error
+}
+
+fn warnings(command: &Command, given: &ArgMatches, known: &[String]) -> Vec<String> {
+    if let Some((name, given)) = given.subcommand() {
+        // The hidden parts of `exec` get its input again.
+        let shown = command.find_subcommand(name).filter(|sub| !sub.is_hide_set());
+        return shown.map(|sub| warnings(sub, given, known)).unwrap_or_default();
+    }
+    let months = command.get_arguments().filter_map(|option| {
+        option.get_value_names().filter(|names| names.iter().any(|name| name == "DURATION"))?;
+        let text = given.get_raw(option.get_id().as_str())?.next()?.to_str()?;
+        Some(format!("--{}: {}", option.get_long()?, duration::warning(text)?))
+    });
+    months.chain(misspelt_variables(command, known)).collect()
+}
+
+/// Only near misses get a warning: Kubernetes sets `LOCKSTEAD_PORT` and more for a service of that name.
+fn misspelt_variables(command: &Command, known: &[String]) -> Vec<String> {
+    let mut wanted = variables(command);
+    if command.get_arguments().any(|option| option.get_id() == "endpoints") {
+        wanted.extend(SECRETS.map(str::to_owned));
+    }
+    wanted.retain(|name| env::var_os(name).is_none());
+    let set = env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    let unknown = set.filter(|name| !known.contains(name) && !SECRETS.contains(&name.as_str()) && name != FENCE);
+    let warning = |name: String| {
+        let meant: Vec<_> = wanted.iter().map(String::as_str).filter(|wanted| is_near(&name, wanted)).collect();
+        (!meant.is_empty()).then(|| format!("{} is ignored: did you mean {}?", plain(&name), meant.join(" or ")))
+    };
+    unknown.filter_map(warning).collect()
+}
+
+/// Whether two names differ only in case and separators, and in one typo, the order of words, or a last word.
+fn is_near(given: &str, wanted: &str) -> bool {
+    let given = given.to_ascii_uppercase();
+    let (Some(given), Some(wanted)) = (given.strip_prefix(PREFIX), wanted.strip_prefix(PREFIX)) else { return false };
+    let [given, wanted] = [given, wanted].map(|name| name.split(['_', '-', '.']).collect::<Vec<_>>());
+    let stem = given.split_last().filter(|(last, _)| ["FILE", "PATH", "DIR", "ADDR", "ADDRESS"].contains(last));
+    let stem = stem.map_or(&given[..], |(_, stem)| stem);
+    is_within_one_typo(given.concat().as_bytes(), wanted.concat().as_bytes())
+        || (given.len() == wanted.len() && wanted.iter().all(|word| given.contains(word)))
+        || (!stem.is_empty() && wanted.starts_with(stem) && wanted.len() <= stem.len() + 1)
+}
+
+/// A typo is a letter that is wrong, missing, added, or swapped with the next.
+fn is_within_one_typo(given: &[u8], wanted: &[u8]) -> bool {
+    match (given, wanted) {
+        ([a, given @ ..], [b, wanted @ ..]) | ([given @ .., a], [wanted @ .., b]) if a == b => {
+            is_within_one_typo(given, wanted)
+        }
+        ([a, b], _) => wanted == [*b, *a],
+        _ => given.len() <= 1 && wanted.len() <= 1,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_misspelt_variable_is_near_its_option() {
+        for given in ["TLSDIR", "tls-dir", "TSL_DIR", "TLS_DIRS", "TLS_DR", "TLS_DOR", "DIR_TLS", "TLS", "TLS_PATH"] {
+            assert!(is_near(&format!("{PREFIX}{given}"), "LOCKSTEAD_TLS_DIR"), "{given}");
+        }
+    }
+
+    #[test]
+    fn variables_of_kubernetes_and_of_exec_are_near_no_option() {
+        let known = variables(&help::command());
+        for given in ["PORT", "SERVICE_HOST", "PORT_7401_TCP_ADDR", "PEER_PORT", "NAME", "EXEC", "TIMEOUT", "DIR", ""] {
+            assert_eq!(known.iter().find(|wanted| is_near(&format!("{PREFIX}{given}"), wanted)), None, "{given}");
+        }
+    }
+}

@@ -1,0 +1,5 @@
+//! The command line as a whole.
+
+pub(crate) mod args;
+pub(crate) mod help;
+pub(crate) mod input;

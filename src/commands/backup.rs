@@ -1,0 +1,210 @@
+//! `lockstead backup`.
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::Path;
+
+use lockstead_client::CallError;
+use lockstead_client::api::rfc3339;
+use lockstead_core::{Fence, HoldOff, Level};
+use lockstead_raft::{Backup, BackupMember};
+use serde_json::{Value, json};
+
+use crate::calls::{ask, block_on, client, print};
+use crate::command_line::args::{BackupCommand, BackupInspectArgs, BackupSaveArgs};
+use crate::output::exit::{Exit, Failure};
+use crate::output::text::{length_ms, plain, read_file};
+use crate::serve::config::TTL_MAX_MS_DEFAULT;
+
+/// A backup has some hundred bytes, and more for each key, each job, and each node that was ever removed.
+const BYTES_MAX: u64 = 25 * 1_024 * 1_024;
+
+/// Takes a backup, or shows what one holds.
+pub(crate) fn run(command: BackupCommand) -> Result<Exit, Failure> {
+    match command {
+        BackupCommand::Save(args) => block_on(save(args)),
+        BackupCommand::Inspect(args) => block_on(inspect(args)),
+    }
+}
+
+/// Reads a backup from a file.
+pub(crate) fn read(file: &Path) -> Result<Backup, String> {
+    let bytes = read_file(file, BYTES_MAX).map_err(|error| format!("{}: {error}", file.display()))?;
+    Backup::decode(&bytes).map_err(|error| format!("{}: {error}", file.display()))
+}
+
+async fn save(args: BackupSaveArgs) -> Result<Exit, Failure> {
+    let BackupSaveArgs { file, force, reach } = args;
+    may_be_written(&file, force)?;
+    let bytes = ask(&reach, client(&reach.nodes)?.backup_up_to(Level::NEWEST.0)).await?;
+    let backup = Backup::decode(&bytes).map_err(|error| {
+        let endpoint = reach.nodes.endpoints.first().map(ToString::to_string).unwrap_or_default();
+        Failure::from(CallError::NotUnderstood { endpoint, why: error.to_string() })
+    })?;
+    write(&file, &bytes, force).map_err(|error| not_written(&file, &error))?;
+    show(&backup, reach.json).await
+}
+
+/// The file is written under another name and renamed, which would put it in the place of a device.
+fn may_be_written(file: &Path, force: bool) -> Result<(), Failure> {
+    if file == Path::new("-") {
+        return Err(Failure::usage("a backup is written to a file, not to stdout; ./- is a file"));
+    }
+    match file.metadata() {
+        Ok(there) if !there.is_file() => Err(Failure::usage(format!("{} is not a regular file", file.display()))),
+        Ok(_) if !force => Err(exists(file)),
+        Ok(_) | Err(_) => Ok(()),
+    }
+}
+
+/// Writes a file whole and durably, under a temporary name first. One that is there is replaced only by force.
+fn write(file: &Path, bytes: &[u8], force: bool) -> io::Result<()> {
+    let dir = file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let mut temporary = tempfile::Builder::new().prefix(".lockstead-backup-").tempfile_in(dir)?;
+    temporary.write_all(bytes)?;
+    temporary.as_file().sync_all()?;
+    let persisted = if force { temporary.persist(file) } else { temporary.persist_noclobber(file) };
+    persisted?;
+    File::open(dir)?.sync_all()
+}
+
+fn not_written(file: &Path, error: &io::Error) -> Failure {
+    let message = format!("{}: {error}", file.display());
+    match error.kind() {
+        io::ErrorKind::AlreadyExists => exists(file),
+        io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied | io::ErrorKind::NotADirectory => {
+            Failure::usage(message)
+        }
+        _ => Failure::new(Exit::Internal, message),
+    }
+}
+
+fn exists(file: &Path) -> Failure {
+    Failure::usage(format!("{} is there already; --force overwrites it", file.display()))
+}
+
+async fn inspect(args: BackupInspectArgs) -> Result<Exit, Failure> {
+    let backup = read(&args.file).map_err(Failure::usage)?;
+    show(&backup, args.json).await
+}
+
+async fn show(backup: &Backup, as_json: bool) -> Result<Exit, Failure> {
+    let text = if as_json { json_of(backup).to_string() } else { description(backup) };
+    print(text.as_bytes()).await?;
+    Ok(Exit::Done)
+}
+
+fn json_of(backup: &Backup) -> Value {
+    let residue = &backup.residue;
+    let member = |member: &BackupMember| {
+        let role = role(member);
+        json!({"id": member.id, "role": role, "api": member.api, "peer": member.peer})
+    };
+    json!({
+        "cluster_id": backup.cluster_id.to_string(),
+        "taken_at": rfc3339(backup.taken_at),
+        "index": backup.index,
+        "term": backup.term,
+        "built_at": backup.built_at,
+        "lease_ms": residue.time.0,
+        "last_fence": residue.last_fence.0,
+        "ttl_max_ms": residue.ttl_max_ms,
+        "delay_max_ms": residue.delay_max_ms,
+        "hold_off_ms": residue.no_grant_before.ms_since(residue.time),
+        "restore_hold_off_ms": restore_hold_off_ms(backup),
+        "retired": residue.retired,
+        "keys": keys(backup).collect::<Vec<_>>(),
+        "jobs": residue.jobs.count(),
+        "members": backup.members.iter().map(member).collect::<Vec<_>>(),
+    })
+}
+
+fn description(backup: &Backup) -> String {
+    let residue = &backup.residue;
+    let members = backup.members.iter().map(|member| {
+        let (api, peer) = (plain(&member.api), plain(&member.peer));
+        format!("node {} ({}), {api}, peers {peer}", member.id, role(member))
+    });
+    let hold_off = match restore_hold_off_ms(backup) {
+        Some(ms) => format!("{} without grants after a restore with the default options", length_ms(ms)),
+        None => "none: it can't be restored, because the fencing tokens are used up".to_owned(),
+    };
+    let rows = [
+        ("cluster", backup.cluster_id.to_string()),
+        ("taken at", rfc3339(backup.taken_at)),
+        ("log", format!("index {} of term {}, built at {}", backup.index, backup.term, backup.built_at)),
+        ("lease time", length_ms(residue.time.0)),
+        ("last fence", residue.last_fence.0.to_string()),
+        ("longest ttl", length_ms(residue.ttl_max_ms)),
+        ("longest delay", length_ms(residue.delay_max_ms)),
+        ("hold-off", hold_off),
+        ("retired", residue.retired.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")),
+        ("keys", keys(backup).collect::<Vec<_>>().join(", ")),
+        ("jobs", residue.jobs.count().to_string()),
+    ];
+    let rows = rows.into_iter().chain(members.map(|member| ("member", member)));
+    let lines: Vec<String> = rows.map(|(name, value)| format!("{name:14} {value}").trim_end().to_owned()).collect();
+    lines.join("\n")
+}
+
+/// For how long a restore with the default options grants nothing; `None` if the backup can't be restored.
+fn restore_hold_off_ms(backup: &Backup) -> Option<u64> {
+    let restored = backup.residue.reborn(Fence(0), HoldOff::Standard { ttl_max_ms: TTL_MAX_MS_DEFAULT }).ok()?;
+    Some(restored.no_grant_before.ms_since(restored.time))
+}
+
+/// The names of those that were not revoked.
+fn keys(backup: &Backup) -> impl Iterator<Item = &str> {
+    backup.residue.keys.iter().filter(|key| !key.is_revoked()).map(|key| key.name.as_str())
+}
+
+fn role(member: &BackupMember) -> &'static str {
+    if member.is_voter { "voter" } else { "learner" }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_is_replaced_only_if_that_was_said_and_leaves_nothing_beside_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("b");
+        write(&file, b"one", false).unwrap();
+        let refused = write(&file, b"two", false).unwrap_err();
+        assert_eq!(not_written(&file, &refused).exit, Exit::Usage);
+        assert_eq!(std::fs::read(&file).unwrap(), b"one");
+        write(&file, b"three", true).unwrap();
+        assert_eq!(std::fs::read(&file).unwrap(), b"three");
+        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn a_backup_takes_the_place_of_no_device_and_no_directory() {
+        for (file, expected) in [("-", "stdout"), ("/dev/null", "regular file"), ("/", "regular file")] {
+            let refused = may_be_written(Path::new(file), true).unwrap_err();
+            assert!(refused.exit == Exit::Usage && refused.message.contains(expected), "{refused:?}");
+        }
+    }
+
+    #[test]
+    fn a_backup_is_shown_with_all_it_holds() {
+        let backup = Backup {
+            cluster_id: lockstead_core::ClusterId(0x2a),
+            taken_at: lockstead_core::WallTime(1_709_210_096_007),
+            index: 5,
+            term: 6,
+            built_at: 7,
+            residue: lockstead_core::Residue { retired: [4, 9].into(), ..Default::default() },
+            members: vec![BackupMember { id: 1, api: "a:1".into(), peer: "p\u{1b}:2".into(), is_voter: true }],
+        };
+        let text = description(&backup);
+        assert!(text.contains("cluster        0000000000000000000000000000002a\n"), "{text}");
+        assert!(text.contains("taken at       2024-02-29T12:34:56.007Z\n"), "{text}");
+        assert!(text.contains("retired        4, 9\n"), "{text}");
+        assert!(text.ends_with("member         node 1 (voter), a:1, peers p\\u{1b}:2"), "{text}");
+        assert!(text.contains("hold-off       1day without grants after a restore"), "{text}");
+        assert_eq!(json_of(&backup)["restore_hold_off_ms"], 86_400_000);
+        assert_eq!(json_of(&backup)["members"][0]["role"], "voter");
+    }
+}

@@ -1,0 +1,295 @@
+//! `lockstead bench`: how fast a cluster is for its clients.
+
+use std::convert::Infallible;
+use std::fmt::Write as _;
+use std::future::pending;
+use std::io::IsTerminal as _;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use hdrhistogram::Histogram;
+use lockstead_client::api::Secret;
+use lockstead_client::{
+    Acquire, AcquireOutcome, AcquireTerms, CallError, Claim, Client, Freshness, Granted, Renew, RenewOutcome, Wait,
+};
+use serde_json::json;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use crate::calls::{Nodes, block_on, client, print, until_signal};
+use crate::commands::acquire::refused_line;
+use crate::options::terms::TermsArgs;
+use crate::output::exit::{Exit, Failure, say};
+
+/// How long a lock lasts that is held throughout, if nothing renews or releases it any more.
+const HOLD: Duration = Duration::from_mins(1);
+/// How long a client pauses after a failure.
+const PAUSE: Duration = Duration::from_millis(100);
+/// How many hold the lock of the `share` workload throughout.
+const READERS: usize = 10_000;
+/// How many of the locks that are held throughout are taken or released at a time.
+const AT_ONCE: usize = 64;
+const BAR_WIDTH: u64 = 40;
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct BenchArgs {
+    /// What the clients do.
+    #[arg(value_enum, default_value_t = Workload::Acquire)]
+    pub(crate) workload: Workload,
+    /// The number of clients.
+    #[arg(long, value_name = "N", default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=10_000))]
+    pub(crate) clients: u16,
+    /// How long to measure.
+    #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600))]
+    pub(crate) seconds: u64,
+    /// All callers share one client, which sends calls that are made at the same time in one request.
+    #[arg(long)]
+    pub(crate) combined: bool,
+    /// Print JSON.
+    #[arg(long)]
+    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) nodes: Nodes,
+}
+
+/// What is measured.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Workload {
+    /// Each client takes and releases a lock of its own.
+    Acquire,
+    /// All clients wait for the same lock, and release it when they have it.
+    HandOver,
+    /// Each client renews a lock that it holds.
+    Renew,
+    /// All clients ask for a lock that somebody else holds.
+    Refuse,
+    /// All clients take and release a shared lock that has 10,000 other holders.
+    Share,
+}
+
+/// Measures, and prints what came out.
+pub(crate) fn run(args: &BenchArgs) -> Result<Exit, Failure> {
+    block_on(async {
+        let measured = until_signal(measure(args)).await?;
+        if measured.took.is_empty() {
+            let why = measured.why.unwrap_or_else(|| "nothing was done in time".to_owned());
+            return Err(Failure::new(Exit::Unavailable, why));
+        }
+        if let Some(why) = &measured.why {
+            say(&format!("{} failed. The last error: {why}", measured.failed));
+        }
+        let text = if args.json { measured.as_json(args) } else { measured.description(args) };
+        print(text.as_bytes()).await?;
+        Ok(Exit::Done)
+    })
+}
+
+/// What one client does again and again.
+enum Job {
+    /// Take a lock and release it.
+    Cycle(Acquire, AcquireTerms),
+    Renew(Renew),
+    /// Be refused a lock.
+    Refusal(Acquire),
+}
+
+impl Job {
+    async fn once(&self, client: &Client) -> Result<(), String> {
+        let text = |error: CallError| error.to_string();
+        match self {
+            Self::Cycle(acquire, terms) => {
+                let token = take(client, acquire, terms).await?;
+                client.release(&acquire.name, token).await.map(drop).map_err(text)
+            }
+            Self::Renew(renew) => match client.renew(renew).await.map_err(text)?.outcome {
+                RenewOutcome::Renewed(_) => Ok(()),
+                RenewOutcome::NotHolder => Err("a lock was lost".to_owned()),
+            },
+            Self::Refusal(acquire) => match client.acquire(acquire).await.map_err(text)?.outcome {
+                AcquireOutcome::Held(_) => Ok(()),
+                _ => Err("a lock that was held was given away".to_owned()),
+            },
+        }
+    }
+}
+
+async fn take(client: &Client, acquire: &Acquire, terms: &AcquireTerms) -> Result<Secret, String> {
+    let reply = client.acquire_with(acquire, terms).await.map_err(|error| error.to_string())?;
+    reply
+        .granted(acquire)
+        .map(Granted::token)
+        .map_err(|refused| refused_line(&acquire.name, &TermsArgs::default(), &refused))
+}
+
+async fn measure(args: &BenchArgs) -> Result<Measured, Failure> {
+    let (clients, length) = (0..args.clients, Duration::from_secs(args.seconds));
+    let host = rustix::system::uname();
+    let base = format!("lockstead-bench/{}/{}", host.nodename().to_string_lossy(), std::process::id());
+    let own = |number| Acquire { name: format!("{base}/{number}"), ..Acquire::default() };
+    let common = || Acquire { name: base.clone(), ..Acquire::default() };
+    let mut terms = AcquireTerms::default();
+    terms.shared = args.workload == Workload::Share;
+    // What is held throughout: by whom, and under which token.
+    let holds: Vec<_> = match args.workload {
+        Workload::Acquire | Workload::HandOver => Vec::new(),
+        Workload::Renew => clients.clone().map(|number| Acquire { ttl: Some(HOLD), ..own(number) }).collect(),
+        Workload::Refuse => vec![Acquire { ttl: Some(length + HOLD), ..common() }],
+        Workload::Share => vec![Acquire { ttl: Some(length + HOLD), ..common() }; READERS],
+    };
+    let holder = client(&args.nodes)?;
+    // If no node answers, one client says so and not all of them.
+    holder.get(&own(0).name, Freshness::Linearizable).await?;
+    let taken = stream::iter(&holds).map(|hold| take(&holder, hold, &terms)).buffered(AT_ONCE);
+    let tokens: Vec<_> = taken.try_collect().await.map_err(|why| Failure::new(Exit::Unavailable, why))?;
+    let jobs = clients.map(|number| match args.workload {
+        Workload::Acquire => Job::Cycle(own(number), terms.clone()),
+        Workload::Share => Job::Cycle(common(), terms.clone()),
+        Workload::HandOver => Job::Cycle(Acquire { wait: Wait::UpTo(length), ..common() }, terms.clone()),
+        Workload::Renew => {
+            let (name, claim) = (own(number).name, Claim::Token(tokens[usize::from(number)].clone()));
+            Job::Renew(Renew { name, claim, ttl: None, done: false })
+        }
+        Workload::Refuse => Job::Refusal(common()),
+    });
+    let caller = |_| if args.combined { Ok(holder.clone()) } else { client(&args.nodes) };
+    let callers = (0..args.clients).map(caller).collect::<Result<Vec<_>, _>>()?;
+    let (begun, measured) = (Instant::now(), Arc::new(Mutex::default()));
+    let repeating = |(client, job)| repeat(client, job, begun + length, Arc::clone(&measured));
+    let tasks: JoinSet<_> = callers.into_iter().zip(jobs).map(repeating).collect();
+    tokio::select! {
+        _ended = tasks.join_all() => {}
+        never = show_progress(&measured) => match never {},
+    }
+    let measured = Measured { elapsed: begun.elapsed(), ..std::mem::take(&mut lock(&measured)) };
+    // What can't be released ends with its TTL.
+    let releases = stream::iter(holds.iter().zip(tokens)).map(|(hold, token)| holder.release(&hold.name, token));
+    releases.buffer_unordered(AT_ONCE).count().await;
+    Ok(measured)
+}
+
+/// What the clients have measured.
+struct Measured {
+    /// How long the operations took, in microseconds, to three digits.
+    took: Histogram<u64>,
+    failed: u64,
+    /// Why the last one failed.
+    why: Option<String>,
+    elapsed: Duration,
+}
+
+/// Says every second how many operations were done in it, if somebody looks.
+async fn show_progress(measured: &Mutex<Measured>) -> Infallible {
+    let mut before = 0;
+    while std::io::stderr().is_terminal() {
+        sleep(Duration::from_secs(1)).await;
+        let done = lock(measured).took.len();
+        say(&format!("{} per second", done - std::mem::replace(&mut before, done)));
+    }
+    pending().await
+}
+
+async fn repeat(client: Client, job: Job, ends: Instant, measured: Arc<Mutex<Measured>>) {
+    let mut begun = Instant::now();
+    while begun < ends {
+        if let Err(why) = job.once(&client).await {
+            lock(&measured).fail(why);
+            sleep(PAUSE).await;
+        } else {
+            lock(&measured).record(begun.elapsed());
+        }
+        begun = Instant::now();
+    }
+}
+
+fn lock(measured: &Mutex<Measured>) -> MutexGuard<'_, Measured> {
+    measured.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Default for Measured {
+    fn default() -> Self {
+        let took = Histogram::new(3).expect("up to five digits are allowed");
+        Self { took, failed: 0, why: None, elapsed: Duration::ZERO }
+    }
+}
+
+impl Measured {
+    fn record(&mut self, took: Duration) {
+        let _beyond_any_run = self.took.record(u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
+    }
+
+    fn fail(&mut self, why: String) {
+        self.failed += 1;
+        self.why = Some(why);
+    }
+
+    fn per_second(&self) -> f64 {
+        f64::from(u32::try_from(self.took.len()).unwrap_or(u32::MAX)) / self.elapsed.as_secs_f64()
+    }
+
+    /// The time within which so many of 100 operations were done, in milliseconds.
+    fn ms_of(&self, percent: u8) -> f64 {
+        Duration::from_micros(self.took.value_at_percentile(percent.into())).as_secs_f64() * 1_000.0
+    }
+
+    fn as_json(&self, args: &BenchArgs) -> String {
+        json!({
+            "workload": args.workload.to_possible_value().map(|workload| workload.get_name().to_owned()),
+            "clients": args.clients,
+            "combined": args.combined,
+            "seconds": self.elapsed.as_secs_f64(),
+            "operations": self.took.len(),
+            "failed": self.failed,
+            "per_second": self.per_second(),
+            "ms": {"median": self.ms_of(50), "p99": self.ms_of(99), "longest": self.ms_of(100)},
+        })
+        .to_string()
+    }
+
+    fn description(&self, args: &BenchArgs) -> String {
+        let workload = args.workload.to_possible_value();
+        let about = workload.and_then(|workload| workload.get_help().map(ToString::to_string)).unwrap_or_default();
+        let combined = if args.combined { " with combined calls" } else { "" };
+        let mut text = format!(
+            "{about}: {} clients{combined} for {} s\n{:.0} per second. Latency: p50 {:.1} ms, p99 {:.1} ms, max {:.1} ms\n",
+            args.clients,
+            args.seconds,
+            self.per_second(),
+            self.ms_of(50),
+            self.ms_of(99),
+            self.ms_of(100),
+        );
+        let rows = self.histogram();
+        let most = rows.iter().map(|(_, count)| *count).max().unwrap_or(1);
+        for (up_to_ms, count) in rows {
+            let bar = "█".repeat(usize::try_from((count * BAR_WIDTH).div_ceil(most)).unwrap_or(0));
+            // Writing to a String does not fail.
+            let _infallible = write!(text, "\nup to {up_to_ms:>6} ms {count:>9} {bar}");
+        }
+        text
+    }
+
+    /// How many operations took up to 1, 2, 4, … milliseconds, and more than the row before.
+    fn histogram(&self) -> Vec<(u64, u64)> {
+        let rows = self.took.iter_log(1_000, 2.0);
+        let rows = rows.map(|row| (row.value_iterated_to().div_ceil(1_000), row.count_since_last_iteration()));
+        rows.skip_while(|(_, count)| *count == 0).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_was_measured_is_summed_up() {
+        let mut measured = Measured { elapsed: Duration::from_secs(2), ..Measured::default() };
+        for us in [3_000, 5_000, 3_000, 40_000, 3_990] {
+            measured.record(Duration::from_micros(us));
+        }
+        assert!((measured.per_second() - 2.5).abs() < 1e-9);
+        assert_eq!([50, 99, 100].map(|percent| format!("{:.1}", measured.ms_of(percent))), ["4.0", "40.0", "40.0"]);
+        assert_eq!(measured.histogram(), [(4, 3), (8, 1), (16, 0), (32, 0), (64, 1)]);
+    }
+}

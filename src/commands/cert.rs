@@ -1,0 +1,342 @@
+//! `lockstead cert`: the certificates of a cluster, in one directory.
+
+use std::collections::BTreeSet;
+use std::fs::{self, DirBuilder, OpenOptions};
+use std::io::{self, Write as _};
+use std::net::IpAddr;
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use clap::{Args, Subcommand};
+use lockstead_client::api::rfc3339;
+use lockstead_core::{WallTime, saved_text};
+use lockstead_raft::{ADMIN_NAME, NODE_NAME, certificates_in};
+use rcgen::{
+    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
+    PKCS_ECDSA_P256_SHA256,
+};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
+
+use crate::commands::status::table;
+use crate::output::exit::{Exit, Failure};
+use crate::output::text::{print_line, shell_word};
+
+/// Long, because a forgotten renewal stops the cluster.
+const NODE_LIFE: Duration = Duration::from_hours(5 * 365 * 24);
+const CA_LIFE: Duration = Duration::from_hours(10 * 365 * 24);
+/// Clocks differ.
+const BEFORE: Duration = Duration::from_hours(24);
+/// In front of the certificates of a node, where readers of PEM skip it: a renewal needs the names again.
+const NAMES: &str = "names: ";
+/// The files with certificates in the directory of a CA or of a node.
+const FILES: [&str; 6] = ["ca.pem", "ca.crt", "admin.pem", "node.pem", "tls.crt", "public.pem"];
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum CertCommand {
+    /// Make a CA, a certificate for each node, and one for the administrator.
+    New(CertArgs),
+    /// Make certificates for more nodes.
+    Add(CertArgs),
+    /// Make all certificates anew, with new keys. The CA's own key stays.
+    Renew(DirArgs),
+    /// Show all certificates, and when they expire.
+    Show(DirArgs),
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct CertArgs {
+    /// The directory with the CA. Keep `ca.key` away from the nodes: whoever has it can do everything.
+    pub(crate) dir: PathBuf,
+    /// The names and IP addresses by which clients reach one node, separated by commas. Give it once for each node.
+    #[arg(long = "node", value_name = "NAME,…", required = true, value_parser = parse_names)]
+    pub(crate) nodes: Vec<Names>,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct DirArgs {
+    /// The directory with the CA.
+    pub(crate) dir: PathBuf,
+}
+
+/// What one node is called. The first one names its directory.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Names(Vec<String>);
+
+impl Names {
+    /// Those of all nodes of `lockstead dev`.
+    pub(crate) fn of_this_machine(address: IpAddr) -> Self {
+        Self(vec!["localhost".to_owned(), address.to_string()])
+    }
+
+    /// The name of the node's directory. A shell would expand a star.
+    fn dir_name(&self) -> String {
+        self.0[0].replace('*', "_wildcard")
+    }
+}
+
+fn parse_names(text: &str) -> Result<Names, String> {
+    let names: Vec<_> = text.split(',').map(|name| name.trim().to_owned()).collect();
+    let is_name = |name: &String| {
+        let is_dns = |byte: u8| byte.is_ascii_alphanumeric() || b"-.".contains(&byte);
+        let host = wildcard_domain(name).unwrap_or(name);
+        name.parse::<IpAddr>().is_ok()
+            || (!host.starts_with(['.', '-']) && !host.is_empty() && host.bytes().all(is_dns))
+    };
+    match names.iter().find(|name| !is_name(name)) {
+        Some(wrong) if wrong.contains('*') => {
+            Err(format!("{wrong:?} is not a valid wildcard: write it as in *.example.com, without a port"))
+        }
+        Some(wrong) => Err(format!("{wrong:?} is neither a host name nor an IP address; leave the port out")),
+        None => Ok(Names(names)),
+    }
+}
+
+/// What follows the `*.` of a wildcard. TLS clients accept one only in front of two labels or more.
+fn wildcard_domain(name: &str) -> Option<&str> {
+    name.strip_prefix("*.").filter(|domain| domain.contains('.') && !domain.split('.').any(str::is_empty))
+}
+
+/// Runs the command.
+pub(crate) fn run(command: CertCommand) -> Result<Exit, Failure> {
+    match command {
+        CertCommand::New(CertArgs { dir, nodes }) => {
+            new(&dir, &nodes)?;
+            print(&format!(
+                "{}\nTo see the cluster:\n  lockstead status --endpoints https://{}:7401 --ca {} --cert {}",
+                what_to_copy(&dir, &nodes),
+                in_url(&nodes[0].0[0]),
+                shell_word(&dir.join("ca.pem")),
+                shell_word(&dir.join("admin.pem")),
+            ))
+        }
+        CertCommand::Add(CertArgs { dir, nodes }) => {
+            let ca = Ca::open(&dir)?;
+            check_new(&dir, &nodes)?;
+            nodes.iter().try_for_each(|names| ca.add_node(names))?;
+            print(&what_to_copy(&dir, &nodes))
+        }
+        CertCommand::Renew(DirArgs { dir }) => renew(&dir),
+        CertCommand::Show(DirArgs { dir }) => show(&dir),
+    }
+}
+
+/// Makes all that a cluster needs.
+pub(crate) fn new(dir: &Path, nodes: &[Names]) -> Result<(), Failure> {
+    if fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some()) {
+        let advice = "To add nodes to a cluster, use `lockstead cert add`";
+        return Err(Failure::usage(format!("{} is not empty. {advice}", dir.display())));
+    }
+    check_new(dir, nodes)?;
+    make_dir(dir).map_err(|error| failed(dir, &error))?;
+    let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(internal)?;
+    write(&dir.join("ca.key"), &key.serialize_pem(), Readers::Owner)?;
+    let ca = Ca::of(dir, key);
+    ca.write_own()?;
+    nodes.iter().try_for_each(|names| ca.add_node(names))
+}
+
+/// Refuses nodes that would get one directory, or that of another.
+fn check_new(dir: &Path, nodes: &[Names]) -> Result<(), Failure> {
+    let mut firsts = BTreeSet::new();
+    for names in nodes {
+        if !firsts.insert(&names.0[0]) {
+            let advice = "begin each --node with a name of its own, as in n1,10.0.0.1";
+            return Err(Failure::usage(format!("two nodes have the same first name: {advice}")));
+        }
+        let there = dir.join(names.dir_name());
+        if there.exists() {
+            let advice = "To change the names in its certificate, delete it first";
+            return Err(Failure::usage(format!("{} exists already. {advice}", there.display())));
+        }
+    }
+    Ok(())
+}
+
+fn in_url(name: &str) -> String {
+    if name.contains(':') { format!("[{name}]") } else { name.replace('*', "HOST") }
+}
+
+fn what_to_copy(dir: &Path, nodes: &[Names]) -> String {
+    let dirs: Vec<_> = nodes.iter().map(|names| shell_word(&dir.join(names.dir_name()))).collect();
+    format!("Copy each of these to its node, and start the node with it as --tls-dir: {}", dirs.join(", "))
+}
+
+fn renew(dir: &Path) -> Result<Exit, Failure> {
+    let ca = Ca::open(dir)?;
+    ca.write_own()?;
+    for node in nodes(dir)? {
+        let pem = read(&node)?;
+        let names = pem.lines().find_map(|line| line.strip_prefix(NAMES)).ok_or_else(|| {
+            Failure::usage(format!("{}: its first line does not say `{NAMES}…`; use `cert add`", node.display()))
+        })?;
+        ca.add_node(&parse_names(names).map_err(Failure::usage)?)?;
+    }
+    print("Copy the files to their nodes, which read them every 10 s. No restart is needed.")
+}
+
+/// Shows the directory of a CA or of a node, whichever tool made it, or one file.
+fn show(path: &Path) -> Result<Exit, Failure> {
+    let files = if path.is_dir() {
+        FILES.iter().map(|name| path.join(name)).filter(|file| file.exists()).chain(nodes(path)?).collect()
+    } else {
+        vec![path.to_owned()]
+    };
+    if files.is_empty() {
+        return Err(Failure::usage(format!("{} has none of these files: {}", path.display(), FILES.join(", "))));
+    }
+    let mut rows = vec![["file", "expires", "names"].map(str::to_owned)];
+    for file in files {
+        for certificate in certificates_in(&file).map_err(Failure::usage)? {
+            let date = rfc3339(WallTime(certificate.not_after_unix_s * 1_000)).chars().take(10).collect();
+            let names = if certificate.names.is_empty() { certificate.subject } else { certificate.names.join(",") };
+            rows.push([file.display().to_string(), date, names.replace(char::is_control, "?")]);
+        }
+    }
+    print(&table(&rows))
+}
+
+/// The certificates of all nodes.
+fn nodes(dir: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let entries = fs::read_dir(dir).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+    let entries = entries.map_err(|error| failed(dir, &error))?;
+    let mut nodes: Vec<_> = entries.into_iter().map(|entry| entry.path().join("node.pem")).collect();
+    nodes.retain(|node| node.exists());
+    nodes.sort();
+    Ok(nodes)
+}
+
+/// Who can read a file.
+#[derive(Clone, Copy)]
+enum Readers {
+    Owner = 0o600,
+    All = 0o644,
+}
+
+/// The CA of a cluster.
+struct Ca<'a> {
+    dir: &'a Path,
+    params: CertificateParams,
+    issuer: Issuer<'static, KeyPair>,
+}
+
+impl<'a> Ca<'a> {
+    fn open(dir: &'a Path) -> Result<Self, Failure> {
+        let file = dir.join("ca.key");
+        let pem = read(&file)?;
+        let key = KeyPair::from_pem(&pem).map_err(|error| Failure::usage(format!("{}: {error}", file.display())))?;
+        let own = CertificateDer::from_pem_slice(read(&dir.join("ca.pem"))?.as_bytes());
+        let own = own.map_err(|error| Failure::usage(format!("{}: {error}", dir.join("ca.pem").display())))?;
+        if !own.windows(key.public_key_raw().len()).any(|part| part == key.public_key_raw()) {
+            return Err(Failure::usage(format!("{} is not the key of the ca.pem beside it", file.display())));
+        }
+        Ok(Self::of(dir, key))
+    }
+
+    /// All that its certificate says follows from its key, so that nothing else has to be read.
+    fn of(dir: &'a Path, key: KeyPair) -> Self {
+        let mut params = CertificateParams::default();
+        let id = params.key_identifier(&key).iter().take(4).fold(0, |id, byte| id << 8 | u32::from(*byte));
+        params.distinguished_name.push(DnType::CommonName, format!("Lockstead CA {id:08x}"));
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+        last(&mut params, CA_LIFE);
+        Self { dir, params: params.clone(), issuer: Issuer::new(params, key) }
+    }
+
+    /// Writes its own certificate, and that of the administrator.
+    fn write_own(&self) -> Result<(), Failure> {
+        let own = self.params.self_signed(self.issuer.key()).map_err(internal)?.pem();
+        write(&self.dir.join("ca.pem"), &own, Readers::All)?;
+        let admin = self.sign(&[ADMIN_NAME.to_owned()], &[ExtendedKeyUsagePurpose::ClientAuth])?;
+        write(&self.dir.join("admin.pem"), &admin, Readers::Owner)
+    }
+
+    fn add_node(&self, names: &Names) -> Result<(), Failure> {
+        let dir = self.dir.join(names.dir_name());
+        make_dir(&dir).map_err(|error| failed(&dir, &error))?;
+        let usages = [ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        // Whoever looks after a node calls it on its own machine, too.
+        let mut all = names.0.clone();
+        for more in ["127.0.0.1", "localhost", NODE_NAME] {
+            if !all.iter().any(|name| name == more) {
+                all.push(more.to_owned());
+            }
+        }
+        let signed = self.sign(&all, &usages)?;
+        write(&dir.join("node.pem"), &format!("{NAMES}{}\n{signed}", names.0.join(",")), Readers::Owner)?;
+        let ca = read(&self.dir.join("ca.pem"))?;
+        write(&dir.join("ca.pem"), &ca, Readers::All)
+    }
+
+    /// A new key, and the certificate for it.
+    fn sign(&self, names: &[String], usages: &[ExtendedKeyUsagePurpose]) -> Result<String, Failure> {
+        let mut params = CertificateParams::new(names).map_err(Failure::usage)?;
+        params.distinguished_name.push(DnType::CommonName, names[0].as_str());
+        params.use_authority_key_identifier_extension = true;
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        params.extended_key_usages = usages.to_vec();
+        last(&mut params, NODE_LIFE);
+        let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(internal)?;
+        let certificate = params.signed_by(&key, &self.issuer).map_err(internal)?;
+        Ok(key.serialize_pem() + &certificate.pem())
+    }
+}
+
+fn last(params: &mut CertificateParams, life: Duration) {
+    let now = SystemTime::now();
+    params.not_before = (now - BEFORE).into();
+    params.not_after = (now + life).into();
+}
+
+fn make_dir(dir: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(dir)
+}
+
+fn read(file: &Path) -> Result<String, Failure> {
+    let bytes = fs::read(file).map_err(|error| failed(file, &error))?;
+    saved_text::pem(&bytes).map_err(|why| Failure::usage(format!("{}: {why}", file.display())))
+}
+
+/// Writes a file whole or not at all.
+fn write(file: &Path, text: &str, readers: Readers) -> Result<(), Failure> {
+    let new = file.with_extension("new");
+    let written = OpenOptions::new().create(true).truncate(true).write(true).mode(readers as u32).open(&new);
+    let written = written.and_then(|mut out| out.write_all(text.as_bytes()).and_then(|()| out.sync_all()));
+    written.and_then(|()| fs::rename(&new, file)).map_err(|error| failed(file, &error))
+}
+
+fn failed(file: &Path, error: &io::Error) -> Failure {
+    Failure::usage(format!("{}: {error}", file.display()))
+}
+
+fn internal(error: rcgen::Error) -> Failure {
+    Failure::new(Exit::Internal, error)
+}
+
+fn print(text: &str) -> Result<Exit, Failure> {
+    print_line(text.as_bytes()).map_err(|error| Failure::new(Exit::Internal, error))?;
+    Ok(Exit::Done)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wildcard_is_the_whole_first_label_of_three_or_more() {
+        assert_eq!(parse_names("*.locks.svc,n1").unwrap().dir_name(), "_wildcard.locks.svc");
+        for wrong in ["*", "*.", "*.lockstead", "*.com.", "n*.a.b", "a.*.b.c", "*.*.a.b", "*.a.b:7401", "*.a.b/c"] {
+            assert!(parse_names(wrong).unwrap_err().contains("not a valid wildcard"), "{wrong:?}");
+        }
+    }
+
+    #[test]
+    fn a_node_has_host_names_and_addresses_without_ports() {
+        assert_eq!(parse_names("n1.example, 10.0.0.1,::1").unwrap().0, ["n1.example", "10.0.0.1", "::1"]);
+        for wrong in ["", "n1:7401", "n1,", "../n1", "-n1", "n 1", "http://n1"] {
+            assert!(parse_names(wrong).unwrap_err().contains("neither"), "{wrong:?}");
+        }
+    }
+}

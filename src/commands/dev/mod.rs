@@ -1,0 +1,246 @@
+//! `lockstead dev`: a cluster on this machine. It says in plain lines what happens to it.
+
+mod commands;
+mod node;
+
+use std::fs;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use futures::future::join_all;
+use lockstead_client::api::ClusterAnswer;
+use lockstead_client::{Client, ClientConfig, Credentials, Endpoint};
+use tokio::time::{Instant, sleep};
+
+use crate::calls::on_this_thread;
+use crate::command_line::args::DevArgs;
+use crate::commands::{cert, status};
+use crate::output::exit::{Exit, Failure};
+use crate::output::lines::Lines;
+use crate::output::text::shell_word;
+use crate::system::signals::Signals;
+use node::Node;
+
+/// The nodes talk to each other on ports that are so much higher than those for clients.
+const PEER_PORT_OFFSET: u16 = 100;
+/// How long to wait between two looks at the nodes.
+const LOOK_AGAIN: Duration = Duration::from_millis(250);
+/// How long a node may take to answer.
+const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
+/// How long to wait for a leader.
+const START_TIME_MAX: Duration = Duration::from_secs(30);
+/// How long to wait until all nodes are ready, if one leads. One that lost its vote in an earlier run never is.
+const READY_TIME_MAX: Duration = Duration::from_secs(10);
+/// So many looks in a row have to find no majority: on a busy machine nodes may be slow to answer.
+const LOOKS: u32 = 4;
+
+/// The nodes go on, and signals are heeded, whether anybody reads or not.
+static STDOUT: LazyLock<Lines> = LazyLock::new(|| Lines::to(io::stdout()));
+
+/// Runs a cluster until it is told to stop.
+pub(crate) fn run(args: &DevArgs) -> Result<Exit, Failure> {
+    let exit = on_this_thread(run_until_signal(args));
+    STDOUT.flush();
+    exit
+}
+
+async fn run_until_signal(args: &DevArgs) -> Result<Exit, Failure> {
+    // First of all: no signal may end this process before it has cleaned up.
+    let mut signals = Signals::catch_with_hangup()?;
+    let no_directory = |error| Failure::usage(format!("the data directory can't be made: {error}"));
+    let (data_dir, _temporary) = if let Some(dir) = &args.data_dir {
+        (fs::create_dir_all(dir).and_then(|()| fs::canonicalize(dir)).map_err(no_directory)?, None)
+    } else {
+        let dir = tempfile::Builder::new().prefix("lockstead-dev-").tempdir().map_err(no_directory)?;
+        (dir.path().to_owned(), Some(dir))
+    };
+    // Dropping it kills the nodes, before the directory is deleted.
+    let mut cluster = Cluster::start(args, &data_dir)?;
+    tokio::select! {
+        failed = cluster.watch() => failed,
+        _ = signals.next() => {
+            print("stopping all nodes");
+            Ok(Exit::Done)
+        }
+    }
+}
+
+/// The nodes, and a client that knows them in the same order.
+struct Cluster<'a> {
+    nodes: Vec<Node<'a>>,
+    client: Client,
+    /// Where the certificates are, with `--secure`.
+    certs: Option<PathBuf>,
+}
+
+impl<'a> Cluster<'a> {
+    fn start(args: &'a DevArgs, data_dir: &Path) -> Result<Self, Failure> {
+        let ports = args.port..args.port + args.nodes;
+        let addresses = |port| [(args.listen, port), (Ipv4Addr::LOCALHOST.into(), port + PEER_PORT_OFFSET)];
+        ports.clone().flat_map(addresses).map(SocketAddr::from).try_for_each(check_free)?;
+        let redis: Vec<_> = (1..=args.nodes).filter_map(|id| redis_address(args, id)).collect();
+        redis.iter().copied().try_for_each(check_free_for_redis)?;
+        let host = reached_at(args.listen);
+        let certs = args.secure.then(|| data_dir.join("certs"));
+        let scheme = if certs.is_some() { "https" } else { "http" };
+        let endpoints: Vec<_> = ports.map(|port| format!("{scheme}://{}", SocketAddr::new(host, port))).collect();
+        let endpoints = endpoints.join(",");
+        let client = client(&endpoints, host, certs.as_deref())?;
+        if let Some(ip) = unguarded_address(args) {
+            print(&format!("anyone who can reach {ip} can take every lock: add --secure to prevent that"));
+        }
+        if !redis.is_empty() {
+            let addresses: Vec<_> = redis.iter().map(ToString::to_string).collect();
+            print(&format!("give a Redis client one of these addresses: {}", addresses.join(", ")));
+        }
+        print(&format!("the nodes write their logs to {}/node-*.log", shell_word(data_dir)));
+        let nodes = (1..=args.nodes).map(|id| Node::start(id, args, data_dir, &endpoints)).collect::<Result<_, _>>()?;
+        Ok(Self { nodes, client, certs })
+    }
+
+    /// Says what happens. Ends only with a failure.
+    async fn watch(&mut self) -> Result<Exit, Failure> {
+        let (id, pid) = self.first_leader().await?;
+        let nodes: Vec<_> = self.running().map(|(node, endpoint)| (node.id, endpoint.to_string())).collect();
+        print(&commands::to_try(&nodes, id, pid, self.certs.as_deref()));
+        let (mut said, mut missed) = (Some((id, pid)), 0);
+        loop {
+            sleep(LOOK_AGAIN).await;
+            let views = self.views().await;
+            for node in &mut self.nodes {
+                if let Err(failure) = node.look_after() {
+                    let log = shell_word(&node.log_path);
+                    print(&format!("{}. It is not started again; its log is {log}", failure.message));
+                }
+            }
+            let leader = self.leader(&views);
+            // Without a leader there may just be an election.
+            let is_election = views.iter().any(|view| status::missing(view) == 0);
+            missed = if leader.is_some() || is_election { 0 } else { missed + 1 };
+            match leader {
+                _ if leader == said => continue,
+                Some((id, pid)) => print(&format!("node {id} leads now; to kill it: kill -9 {pid}")),
+                None if missed < LOOKS => continue,
+                None => {
+                    let is_starting = self.nodes.iter().any(Node::is_to_start);
+                    let advice = if is_starting { "wait for the restart" } else { "press Ctrl-C and start over" };
+                    print(&format!("there is no majority of nodes, so nobody can take or release a lock: {advice}"));
+                }
+            }
+            said = leader;
+        }
+    }
+
+    /// Waits until all nodes are ready. A node that fails before that is a reason to give up.
+    async fn first_leader(&mut self) -> Result<(u16, u32), Failure> {
+        let begun = Instant::now();
+        loop {
+            self.nodes.iter_mut().try_for_each(Node::look_after)?;
+            match self.leader(&self.views().await) {
+                Some(leader) if begun.elapsed() >= READY_TIME_MAX || self.are_ready().await => return Ok(leader),
+                None if begun.elapsed() >= START_TIME_MAX => {
+                    return Err(Failure::new(
+                        Exit::Unavailable,
+                        "the nodes found no leader within 30 s. If the cluster in this directory had more nodes, start \
+                         as many with --nodes",
+                    ));
+                }
+                _ => sleep(LOOK_AGAIN).await,
+            }
+        }
+    }
+
+    /// Whether all nodes that run are ready.
+    async fn are_ready(&self) -> bool {
+        let asking = self.running().map(|(_, endpoint)| self.client.unready_at(endpoint, ANSWER_TIME_MAX));
+        join_all(asking).await.into_iter().all(|said| said.is_ok_and(|reply| reply.outcome.is_none()))
+    }
+
+    /// The nodes that run, and where clients reach them.
+    fn running(&self) -> impl Iterator<Item = (&Node<'a>, &Endpoint)> {
+        self.nodes.iter().zip(self.client.endpoints()).filter(|(node, _)| node.pid().is_some())
+    }
+
+    /// The cluster as each node sees it that answers.
+    async fn views(&self) -> Vec<ClusterAnswer> {
+        let asking = self.client.endpoints().iter().map(|endpoint| self.client.cluster_at(endpoint, ANSWER_TIME_MAX));
+        join_all(asking).await.into_iter().flatten().map(|reply| reply.outcome).collect()
+    }
+
+    /// The id and the process id of the node that says that it leads. It says so only while a majority follows it.
+    fn leader(&self, views: &[ClusterAnswer]) -> Option<(u16, u32)> {
+        let leaders = views.iter().filter(|view| view.leader == Some(view.node_id));
+        let leader = leaders.max_by_key(|view| view.term)?.node_id;
+        let node = self.nodes.iter().find(|node| u64::from(node.id) == leader)?;
+        Some((node.id, node.pid()?))
+    }
+}
+
+/// A client that may look at all nodes. Makes the certificates if there are none yet.
+fn client(endpoints: &str, host: IpAddr, certs: Option<&Path>) -> Result<Client, Failure> {
+    let endpoints: Vec<_> = endpoints.split(',').map(str::parse).collect::<Result<_, _>>().map_err(Failure::usage)?;
+    let Some(certs) = certs else { return Ok(Client::new(endpoints, ClientConfig::default())) };
+    if !certs.exists() {
+        cert::new(certs, &[cert::Names::of_this_machine(host)])?;
+    }
+    let credentials = Credentials::read(&endpoints, Some(&certs.join("ca.pem")), Some(&certs.join("admin.pem")), None);
+    let credentials = credentials.map_err(Failure::usage)?;
+    Ok(Client::new(endpoints, ClientConfig { credentials, ..ClientConfig::default() }))
+}
+
+/// Checked before any node starts: if a node of another cluster had one of the ports, the nodes would join that cluster.
+fn check_free(address: SocketAddr) -> Result<(), Failure> {
+    let taken = |error: io::Error| {
+        if error.kind() == io::ErrorKind::AddrNotAvailable {
+            return Failure::usage(format!("--listen: this host does not have the address {}", address.ip()));
+        }
+        let advice = "Is another `lockstead dev` running? Choose other ports, as in --port 9000";
+        Failure::usage(format!("port {} can't be used: {error}. {advice}", address.port()))
+    };
+    TcpListener::bind(address).map(drop).map_err(taken)
+}
+
+fn check_free_for_redis(address: SocketAddr) -> Result<(), Failure> {
+    let unusable = |error| Failure::usage(format!("--redis-listen: {address} can't be used: {error}"));
+    TcpListener::bind(address).map(drop).map_err(unusable)
+}
+
+/// Where a node serves Redis clients.
+fn redis_address(args: &DevArgs, id: u16) -> Option<SocketAddr> {
+    args.redis_listen.map(|first| SocketAddr::new(first.ip(), first.port() + id - 1))
+}
+
+/// An address at which other hosts could take locks without a key.
+fn unguarded_address(args: &DevArgs) -> Option<IpAddr> {
+    let mut addresses = [args.listen].into_iter().chain(args.redis_listen.map(|address| address.ip()));
+    addresses.find(|ip| !args.secure && !ip.is_loopback())
+}
+
+/// Reads the value of `--redis-listen`.
+pub(crate) fn parse_redis_address(text: &str) -> Result<SocketAddr, &'static str> {
+    let address = text.parse().ok().filter(|address: &SocketAddr| (1..=65_400).contains(&address.port()));
+    address.ok_or("allowed: an IP address and a port from 1 to 65400, as in 127.0.0.1:6379")
+}
+
+/// Reads the value of `--listen`.
+pub(crate) fn parse_ip(text: &str) -> Result<IpAddr, &'static str> {
+    let bare = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
+    bare.parse().map_err(|_| "allowed: an IP address without a port, as in 0.0.0.0. The port is --port")
+}
+
+/// The address that the nodes advertise. Loopback also works through a container's published ports.
+fn reached_at(listen: IpAddr) -> IpAddr {
+    match listen {
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
+        one => one,
+    }
+}
+
+/// Writes a line to stdout.
+fn print(line: &str) {
+    STDOUT.put(format!("{line}\n").into_bytes());
+}

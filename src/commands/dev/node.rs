@@ -1,0 +1,175 @@
+//! One node of the cluster: its process and its log.
+
+use std::env;
+use std::fs::{File, OpenOptions};
+use std::io::{self, BufRead, BufReader, Seek, SeekFrom};
+use std::mem::take;
+use std::net::SocketAddr;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::{PEER_PORT_OFFSET, print, reached_at, redis_address, unguarded_address};
+use crate::command_line::args::DevArgs;
+use crate::output::exit::{Exit, Failure};
+use crate::output::text::plain;
+
+const RESTART_AFTER: Duration = Duration::from_secs(3);
+
+/// A node. Dropping it kills its process.
+pub(super) struct Node<'a> {
+    pub(super) id: u16,
+    args: &'a DevArgs,
+    command: Command,
+    process: Process,
+    pub(super) log_path: PathBuf,
+    /// Read as far as it was written when it was looked at last.
+    log: BufReader<File>,
+    last_line: String,
+    /// What there is of the line after that.
+    next_line: Vec<u8>,
+}
+
+enum Process {
+    Runs(Child),
+    StartsAt(Instant),
+    Ended,
+}
+
+impl<'a> Node<'a> {
+    /// Starts a node. All nodes found the cluster together, unless it is there already.
+    pub(super) fn start(id: u16, args: &'a DevArgs, data_dir: &Path, endpoints: &str) -> Result<Self, Failure> {
+        let started = Self::new(id, args, data_dir, endpoints).and_then(|mut node| node.run("runs").map(|()| node));
+        started.map_err(|error| not_started(id, &error))
+    }
+
+    fn new(id: u16, args: &'a DevArgs, data_dir: &Path, endpoints: &str) -> io::Result<Self> {
+        let log_path = data_dir.join(format!("node-{id}.log"));
+        let log_end = OpenOptions::new().create(true).append(true).open(&log_path)?;
+        let mut log = BufReader::new(File::open(&log_path)?);
+        log.seek(SeekFrom::End(0))?;
+        let port = args.port + id - 1;
+        let mut command = Command::new(env::current_exe()?);
+        for (name, _) in env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("LOCKSTEAD_")) {
+            command.env_remove(name);
+        }
+        command.env("LOCKSTEAD_EXIT_WITH_PARENT", std::process::id().to_string());
+        command.args(["serve", "--bootstrap", "--node-id", &id.to_string()]);
+        command.args(["--listen", &SocketAddr::new(args.listen, port).to_string()]);
+        command.args(["--advertise", &SocketAddr::new(reached_at(args.listen), port).to_string()]);
+        command.args(["--peer-listen", &format!("127.0.0.1:{}", port + PEER_PORT_OFFSET)]);
+        if args.nodes > 1 {
+            command.args(["--join", endpoints]);
+        }
+        if let Some(address) = redis_address(args, id) {
+            command.args(["--redis-listen", &address.to_string()]);
+        }
+        if let Some(ttl) = args.redis_default_ttl {
+            command.args(["--redis-default-ttl", &format!("{}ms", ttl.as_millis())]);
+        }
+        command.arg("--data-dir").arg(data_dir.join(format!("node-{id}")));
+        if args.secure {
+            command.arg("--tls-dir").arg(data_dir.join("certs/localhost"));
+        } else if unguarded_address(args).is_some() {
+            command.arg("--allow-unauthenticated");
+        }
+        command.stdin(Stdio::null()).stdout(log_end.try_clone()?).stderr(log_end);
+        // Ctrl-C is for this process alone.
+        command.process_group(0);
+        let (last_line, next_line) = (String::new(), Vec::new());
+        Ok(Self { id, args, command, process: Process::Ended, log_path, log, last_line, next_line })
+    }
+
+    fn run(&mut self, news: &str) -> io::Result<()> {
+        let child = self.command.spawn()?;
+        print(&format!("node {} {news}, pid {}", self.id, child.id()));
+        self.process = Process::Runs(child);
+        Ok(())
+    }
+
+    /// Its process id, if it runs.
+    pub(super) fn pid(&self) -> Option<u32> {
+        if let Process::Runs(child) = &self.process { Some(child.id()) } else { None }
+    }
+
+    /// Whether it will be started again.
+    pub(super) fn is_to_start(&self) -> bool {
+        matches!(self.process, Process::StartsAt(_))
+    }
+
+    /// Says if its process has ended, and starts it again when it is time.
+    ///
+    /// # Errors
+    /// Why the node failed by itself. It is not started again: it would only fail again.
+    pub(super) fn look_after(&mut self) -> Result<(), Failure> {
+        let ended = match &mut self.process {
+            // It fails only for a process that is gone.
+            Process::Runs(child) => child.try_wait().unwrap_or_default(),
+            Process::StartsAt(_) | Process::Ended => None,
+        };
+        self.read_log();
+        match (ended, &self.process) {
+            (Some(status), _) => self.end(status),
+            (None, Process::StartsAt(moment)) if *moment <= Instant::now() => {
+                self.process = Process::Ended;
+                self.run("runs again").map_err(|error| not_started(self.id, &error))
+            }
+            (None, _) => Ok(()),
+        }
+    }
+
+    fn end(&mut self, status: ExitStatus) -> Result<(), Failure> {
+        self.process = Process::Ended;
+        let id = self.id;
+        let how = match status.code() {
+            None => "was killed",
+            Some(0) => "was stopped",
+            Some(code) if code == i32::from(Exit::Removed.code()) => {
+                print(&format!("node {id} was removed from the cluster; it is not started again"));
+                return Ok(());
+            }
+            Some(_) => {
+                let why = self.last_line.trim_start_matches("lockstead: ");
+                return Err(Failure::new(Exit::Unavailable, format!("node {id} failed ({status}): {why}")));
+            }
+        };
+        if self.args.no_restart {
+            print(&format!("node {id} {how}; it is not started again"));
+        } else {
+            print(&format!("node {id} {how}, starting it again in {} s", RESTART_AFTER.as_secs()));
+            self.process = Process::StartsAt(Instant::now() + RESTART_AFTER);
+        }
+        Ok(())
+    }
+
+    /// Reads its log up to the last whole line, and shows that if asked to.
+    fn read_log(&mut self) {
+        while let Ok(1..) = self.log.read_until(b'\n', &mut self.next_line) {
+            if !self.next_line.ends_with(b"\n") {
+                return;
+            }
+            self.last_line = plain(String::from_utf8_lossy(&take(&mut self.next_line)).trim_end());
+            if self.args.verbose {
+                print(&format!("node {} | {}", self.id, self.last_line));
+            }
+        }
+    }
+}
+
+impl Drop for Node<'_> {
+    /// Nothing that was acknowledged is lost by it, and it takes no time.
+    fn drop(&mut self) {
+        if let Process::Runs(child) = &mut self.process {
+            // It fails only for a process that is gone.
+            let _gone = (child.kill(), child.wait());
+        }
+        self.read_log();
+    }
+}
+
+fn not_started(id: u16, error: &io::Error) -> Failure {
+    Failure::new(Exit::Internal, format!("node {id} can't be started: {error}"))
+}

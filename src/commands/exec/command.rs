@@ -1,0 +1,56 @@
+//! The start of the command, in a process group of its own.
+
+use std::io;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+use lockstead_client::Lease;
+use nix::sys::signal::{SigSet, Signal as Maskable};
+use rustix::process::{Pid, Signal, getpid, getppid, kill_process};
+
+use super::args::{ExecArgs, ExecRunArgs};
+use super::children::{Children, Started, this_program};
+use super::lock::Lock;
+use super::schedule::period_text;
+use crate::output::exit::{Exit, Failure};
+use crate::system::mark;
+use crate::system::signals::end_with_parent;
+
+/// Starts the process that becomes the command at SIGCONT. Until then the holder can learn its group, and the group can get
+/// the terminal.
+pub(super) async fn prepare(
+    args: &ExecArgs,
+    lock: &Lock,
+    mask: SigSet,
+    children: &Children,
+) -> Result<Started, Failure> {
+    let mut command = this_program("exec-run");
+    command.args([getpid().as_raw_pid().to_string(), serde_json::to_string(&lock.lease()).unwrap_or_default()]);
+    command.args(mask.iter().map(|signal| format!("--blocked={signal}"))).arg("--").args(&args.command);
+    // Not the token: CI jobs print their environment, and a command that takes another lock would use the wrong one.
+    command.env("LOCKSTEAD_FENCE", lock.fence.to_string()).env("LOCKSTEAD_NAME", &args.name);
+    command.envs(lock.period.map(|period| ("LOCKSTEAD_PERIOD", period_text(period))));
+    command.env(mark::VARIABLE, mark::for_job(lock.fence)).process_group(0);
+    let (started, _) = children
+        .spawn(&mut command)
+        .map_err(|error| Failure::new(Exit::Internal, format!("the command can't be started: {error}")))?;
+    children.until(|| (started.status().is_some() || started.stopped_by().is_some()).then_some(())).await;
+    Ok(started)
+}
+
+/// The last step of the start: this process becomes the command. From now on the kernel kills it if exec dies.
+pub(crate) fn become_command(args: &ExecRunArgs) -> Failure {
+    let is_supervised = end_with_parent(Signal::KILL).is_ok()
+        && getppid().map(Pid::as_raw_pid) == Some(args.parent)
+        && kill_process(getpid(), Signal::STOP).is_ok();
+    let is_valid = |lease: Option<Lease>| lease.is_none_or(|lease| !lease.valid_for().is_zero());
+    if !is_supervised || !serde_json::from_str(&args.lease).is_ok_and(is_valid) {
+        return Failure::new(Exit::Lost, "the command never started: the lock was lost first");
+    }
+    let (blocked, unblocked): (Vec<_>, Vec<_>) = Maskable::iterator().partition(|signal| args.blocked.contains(signal));
+    let _valid_sets = (SigSet::from_iter(blocked).thread_block(), SigSet::from_iter(unblocked).thread_unblock());
+    let (program, arguments) = (&args.command[0], &args.command[1..]);
+    let error = Command::new(program).args(arguments).exec();
+    let exit = if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 };
+    Failure::new(Exit::Command(exit), format!("can't run {}: {error}", program.display()))
+}

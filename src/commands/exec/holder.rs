@@ -1,0 +1,245 @@
+//! The process that holds the lock for exec, and stops the command if exec can't.
+
+use std::os::fd::RawFd;
+use std::path::Path;
+use std::time::Duration;
+
+use lockstead_client::api::{CooldownBody, CooldownWhy, HolderBody};
+use lockstead_client::{Client, Guard, Lease, NotAcquired, ReleaseError, Wait};
+use rustix::process::{Pid, getppid, setsid};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::args::{ExecArgs, ExecHoldArgs};
+use super::in_the_way;
+use super::job::Job;
+use super::messages::{ExecMessage, HolderMessage, Messages};
+use super::refusal;
+use super::schedule::Turn;
+use super::times::Times;
+use crate::calls::{client, on_this_thread};
+use crate::holders::labels;
+use crate::options::place::Place;
+use crate::output::exit::{Exit, Failure, say};
+use crate::output::logging;
+use crate::output::text::{plain, quoted};
+use crate::system::mark;
+use crate::system::signals::Signals;
+
+/// How often the holder looks for a renewal that exec waits for.
+const POLL: Duration = Duration::from_millis(20);
+/// How long the release of a lost lock may take.
+const LAST_CALL_TIME_MAX: Duration = Duration::from_secs(2);
+/// How long the holder may take to end after [`ExecMessage::GiveUp`].
+pub(super) const GIVE_UP_TIME_MAX: Duration = Duration::from_secs(6);
+
+/// Why the holder has no lock.
+enum Unacquired {
+    ExecHasEnded,
+    /// An exec around this one leaves no room on the lock of this name.
+    Nested(String),
+    Refused(NotAcquired),
+}
+
+/// Holds the lock until exec says that the job has ended. The signals that are meant for exec stay blocked here.
+pub(crate) fn run(ExecHoldArgs { turn, exec: args }: &ExecHoldArgs) -> Result<Exit, Failure> {
+    // No signal of the terminal comes here, and no stop for writing to it.
+    let _leads_already = setsid();
+    let _only_a_name = std::fs::write("/proc/self/comm", mark::HOLDER_NAME);
+    let times = Times::of(args)?;
+    let Some(exec) = getppid() else { return Err(Failure::usage("this is a part of `lockstead exec`")) };
+    let place = args.place.resolve()?;
+    if let Place::Directory(directory) = &place {
+        close_descriptors_outside(directory);
+    }
+    logging::start_for_a_call();
+    on_this_thread(async move {
+        let _without_effect = Signals::catch()?;
+        let mut messages = Messages::of_standard_streams()
+            .map_err(|error| Failure::usage(format!("this is a part of `lockstead exec`: {error}")))?;
+        let Place::Cluster(nodes) = place else {
+            hold_file(&mut messages, times, exec).await;
+            return Ok(Exit::Done);
+        };
+        let client = client(&nodes)?;
+        let acquired = tokio::select! {
+            biased;
+            acquired = acquire(args, turn.as_ref(), &client, &mut messages) => acquired,
+            never = in_the_way::announce(args, &client) => never,
+        };
+        let guard = match acquired {
+            Ok(guard) => guard,
+            Err(Unacquired::ExecHasEnded) => return Ok(Exit::Done),
+            Err(Unacquired::Nested(name)) => return Err(refusal::nested(&name)),
+            Err(Unacquired::Refused(error)) => return refusal::of_a_cluster(args, error),
+        };
+        messages.send(&held(&guard, guard.lease())).await;
+        match hold(&mut messages, &guard, times, exec).await {
+            ExecMessage::GiveUp => Ok(give_up(&args.name, guard, &client).await),
+            ExecMessage::Unused => released(&args.name, guard.release().await),
+            order => give_back(args, &order, guard, &client).await,
+        }
+    })
+}
+
+/// The holder of a file lock may outlive exec, and must not keep the caller's pipes and other locks open then. This runs
+/// before the process opens anything itself.
+fn close_descriptors_outside(directory: &Path) {
+    let (Ok(directory), Ok(open)) = (directory.canonicalize(), std::fs::read_dir("/proc/self/fd")) else { return };
+    let open: Vec<RawFd> = open.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
+    for descriptor in open.into_iter().filter(|descriptor| *descriptor > 2) {
+        let file = std::fs::read_link(format!("/proc/self/fd/{descriptor}"));
+        if file.is_ok_and(|file| file.parent() != Some(&directory)) {
+            let _closed = nix::unistd::close(descriptor);
+        }
+    }
+}
+
+/// This process has inherited the locked files, so it holds the lock for as long as it runs, also for processes of the
+/// job that have closed them.
+async fn hold_file(messages: &mut Messages, times: Times, exec: Pid) {
+    messages.send(&HolderMessage::Ready).await;
+    let Some(ExecMessage::Started { group, fence }) = messages.receive().await else { return };
+    let mut job = Job::of_other_exec(exec, Pid::from_raw(group), fence);
+    match messages.receive().await {
+        Some(ExecMessage::Linger) => {}
+        Some(_) => return,
+        None => job.stop(times, None).await,
+    }
+    job.until_gone().await;
+}
+
+async fn acquire(
+    args: &ExecArgs,
+    turn: Option<&Turn>,
+    client: &Client,
+    messages: &mut Messages,
+) -> Result<Guard, Unacquired> {
+    let lock = args.terms.apply_to(client.lock(&args.name).ttl(args.ttl).delay(args.delay));
+    let lock = if let Some(keep) = args.keep { lock.will_keep(keep) } else { lock };
+    let lock = if let Some(turn) = turn { turn.apply_to(lock) } else { lock };
+    let labels = labels::of_the_command(&args.command, args.labels.clone());
+    let lock = labels.into_iter().fold(lock, |lock, (key, value)| lock.label(key, value));
+    let mut attempt = async |wait: Wait| {
+        let exec_has_ended = async {
+            messages.receive::<ExecMessage>().await;
+        };
+        let acquired = lock.clone().wait(wait).acquire_explained_unless(exec_has_ended).await;
+        acquired.map_err(Unacquired::Refused)?.ok_or(Unacquired::ExecHasEnded)
+    };
+    // Inside another exec, a first try without a wait shows whether that one is in the way.
+    if !mark::enclosing_fences().is_empty() {
+        let tried = attempt(Wait::No).await;
+        let Err(Unacquired::Refused(NotAcquired::Held(refusal))) = &tried else { return tried };
+        if let Some(name) = in_the_way::enclosing_lock(args, refusal, client).await {
+            return Err(Unacquired::Nested(name));
+        }
+    }
+    attempt(turn.map_or(args.wait, |turn| turn.wait(args.wait))).await
+}
+
+fn held(guard: &Guard, lease: Lease) -> HolderMessage {
+    HolderMessage::Held { fence: guard.fence(), lease, period: guard.period() }
+}
+
+/// Holds the lock until the command has ended; what to do with the lock then.
+async fn hold(messages: &mut Messages, guard: &Guard, times: Times, exec: Pid) -> ExecMessage {
+    let mut job = None;
+    let mut lease = guard.lease();
+    let (mut is_started, mut is_asked, mut is_lost, mut is_stopped) = (false, false, false, false);
+    // An exec that was stopped before it started the command must not keep the lock from others.
+    let start_by = Instant::now() + times.ttl / 2;
+    loop {
+        tokio::select! {
+            biased;
+            message = messages.receive() => match message {
+                Some(ExecMessage::GetLease) => (is_asked, is_started) = (true, true),
+                Some(ExecMessage::Started { group, fence }) => {
+                    job = Some(Job::of_other_exec(exec, Pid::from_raw(group), fence));
+                }
+                Some(message) => return message,
+                None => {
+                    // Exec has died.
+                    let Some(mut job) = job else { return ExecMessage::Unused };
+                    job.stop(times, Some(guard.lease())).await;
+                    job.until_gone().await;
+                    return ExecMessage::Release;
+                }
+            },
+            () = sleep_until(start_by), if !is_started => return ExecMessage::Unused,
+            () = guard.lost(), if !is_lost => {
+                is_lost = true;
+                messages.send(&HolderMessage::Lost).await;
+            }
+            () = until_renewed(guard, times), if is_asked && !is_lost => {
+                (is_asked, lease) = (false, guard.lease());
+                messages.send(&held(guard, lease)).await;
+            }
+            // Exec would have killed the command by now, unless it is stopped itself.
+            () = lease.until_left(times.reserve / 2), if job.is_some() && !is_stopped => {
+                let newest = guard.lease();
+                if newest.valid_for() > lease.valid_for() {
+                    lease = newest;
+                } else if let Some(job) = &mut job {
+                    is_stopped = true;
+                    job.kill().await;
+                }
+            }
+        }
+    }
+}
+
+async fn until_renewed(guard: &Guard, times: Times) {
+    while guard.lease().valid_for() <= times.ttl / 2 {
+        sleep(POLL).await;
+    }
+}
+
+/// Ends the hold after the command has ended, as exec has ordered.
+async fn give_back(args: &ExecArgs, order: &ExecMessage, guard: Guard, client: &Client) -> Result<Exit, Failure> {
+    let (name, shown) = (&args.name, quoted(&args.name));
+    if !guard.is_held() {
+        say(&format!("the lock {shown} was over before the command ended: another may have run at the same time"));
+        return Ok(give_up(name, guard, client).await);
+    }
+    let recorded = match (order, args.keep) {
+        (ExecMessage::Keep, Some(keep)) => guard
+            .keep(keep)
+            .await
+            .map_err(|error| format!("{shown} can't be kept, and the command may run again: {error}")),
+        (ExecMessage::Done, _) => guard.done().await.map_err(|error| format!("{shown}: {error}")),
+        // Without a schedule, this is a plain release.
+        _ => return released(name, guard.failed().await),
+    };
+    recorded.map(|()| Exit::Done).map_err(|message| Failure::new(Exit::Lost, message))
+}
+
+/// A release that fails does no harm if the lock was held until then.
+fn released(name: &str, outcome: Result<(), ReleaseError>) -> Result<Exit, Failure> {
+    match outcome {
+        Ok(()) | Err(ReleaseError::NotHolder) => Ok(Exit::Done),
+        Err(ReleaseError::Call(error)) => {
+            let message = format!("{} can't be released, and expires by itself: {error}", quoted(name));
+            Err(Failure::new(Exit::Unavailable, message))
+        }
+    }
+}
+
+/// Releases a lock that was lost, in case it is still held, and says how it was lost.
+async fn give_up(name: &str, guard: Guard, client: &Client) -> Exit {
+    let (shown, fence) = (quoted(name), guard.fence());
+    match timeout(LAST_CALL_TIME_MAX, guard.failed()).await {
+        Ok(Ok(())) => say(&format!("no node had answered in time to renew {shown}")),
+        Ok(Err(ReleaseError::NotHolder)) => match in_the_way::after_loss(name, fence, client).await {
+            Some(HolderBody { cooldown: Some(CooldownBody { why, reason: Some(reason) }), .. }) => {
+                let how = if why == CooldownWhy::Broken { "broken" } else { "lost" };
+                say(&format!("{shown} was {how}: {}", plain(&reason)));
+            }
+            Some(HolderBody { cooldown: Some(_), .. }) => say(&format!("{shown} had expired")),
+            None => say(&format!("{shown} had expired, or was broken")),
+            Some(holder) => say(&format!("{shown} is held by {}", labels::holder_since(&holder))),
+        },
+        Ok(Err(ReleaseError::Call(error))) => say(&format!("no node can renew {shown}: {error}")),
+        Err(_) => say(&format!("no node answers, so {shown} can't be renewed")),
+    }
+    Exit::Lost
+}

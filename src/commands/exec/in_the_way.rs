@@ -1,0 +1,92 @@
+//! Look-ups of who holds the locks of an exec: for its messages, and to see that it would wait for itself.
+
+use std::future::pending;
+use std::iter::once;
+use std::time::Duration;
+
+use futures::future::join_all;
+use lockstead_client::api::{Holder, HolderBody, Holders, LockMode, LockState, Waiter};
+use lockstead_client::{Client, Freshness, InTheWay};
+use tokio::time::{sleep, timeout};
+
+use super::args::ExecArgs;
+use super::refusal::SAY_AFTER;
+use crate::holders::{labels, sharing};
+use crate::output::exit::say;
+use crate::output::text::quoted;
+use crate::system::mark;
+
+/// Nothing depends on a look-up, so it gets little time.
+const LOOK_UP_TIME_MAX: Duration = Duration::from_secs(2);
+
+/// Somebody at a terminal wants to know what exec waits for.
+pub(super) async fn announce<T>(args: &ExecArgs, client: &Client) -> T {
+    sleep(SAY_AFTER).await;
+    if !args.quiet
+        && let Some(line) = waiting_line(args, client).await
+    {
+        say(&line);
+    }
+    pending().await
+}
+
+async fn waiting_line(args: &ExecArgs, client: &Client) -> Option<String> {
+    let locks = states(&args.terms.names(&args.name), client).await;
+    match locks.iter().find(|lock| !args.terms.has_room_beside(&lock.held)) {
+        Some(full) => behind_holders(full),
+        None => behind_waiter(args, &locks),
+    }
+}
+
+fn behind_holders(lock: &LockState) -> Option<String> {
+    let (name, oldest) = (quoted(&lock.name), labels::holder_since(&lock.held.holders.first()?.body));
+    Some(match sharing::summary(&lock.held) {
+        Some(summary) => format!("waiting for {name}, {summary}; the oldest is {oldest}"),
+        None => format!("waiting for {name}, held by {oldest}"),
+    })
+}
+
+/// All locks have room, so a request that came earlier is in the way: best one that excludes this one.
+fn behind_waiter(args: &ExecArgs, locks: &[LockState]) -> Option<String> {
+    let own = labels::of_the_command(&args.command, args.labels.clone());
+    let is_own = |waiter: &Waiter| own.iter().all(|(key, value)| waiter.body.metadata.get(key) == Some(value));
+    let earlier = locks.iter().flat_map(|lock| {
+        lock.waiters.iter().take_while(|waiter| !is_own(waiter)).map(move |waiter| (&lock.name, waiter))
+    });
+    let (name, waiter) = earlier.min_by_key(|(_, waiter)| args.terms.fits_beside(once(&waiter.terms)))?;
+    let who = labels::in_short(waiter.body.owner.as_deref(), &waiter.body.metadata);
+    Some(format!(
+        "waiting for {}, behind an earlier request by {who}{}",
+        quoted(name),
+        sharing::terms(name, &waiter.terms)
+    ))
+}
+
+/// The lock that this exec can't get because of the execs around it, if there is one. A refusal shows only one lock, so
+/// the others are looked up.
+pub(super) async fn enclosing_lock(args: &ExecArgs, refusal: &InTheWay, client: &Client) -> Option<String> {
+    let fences = mark::enclosing_fences();
+    let encloses = |holder: &&Holder| !holder.body.done && fences.contains(&holder.body.fence.0);
+    let has_no_room =
+        |held: &Holders| !args.terms.fits_beside(held.holders.iter().filter(encloses).map(|holder| &holder.terms));
+    if has_no_room(&refusal.held) {
+        return Some(refusal.name.clone());
+    }
+    let mut others = args.terms.names(&args.name);
+    others.retain(|name| *name != refusal.name);
+    states(&others, client).await.into_iter().find(|lock| has_no_room(&lock.held)).map(|lock| lock.name)
+}
+
+/// What is left of a hold that was lost, or else who has its lock now. Shared holders say nothing about the loss.
+pub(super) async fn after_loss(name: &str, fence: u64, client: &Client) -> Option<HolderBody> {
+    let holders = state(name, client).await?.held.into_bodies();
+    holders.into_iter().find(|holder| holder.fence.0 == fence || holder.mode == LockMode::Exclusive)
+}
+
+async fn states(names: &[&str], client: &Client) -> Vec<LockState> {
+    join_all(names.iter().map(|name| state(name, client))).await.into_iter().flatten().collect()
+}
+
+async fn state(name: &str, client: &Client) -> Option<LockState> {
+    timeout(LOOK_UP_TIME_MAX, client.lock_state(name, Freshness::Linearizable)).await.ok()?.ok()?.outcome
+}

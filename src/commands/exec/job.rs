@@ -1,0 +1,196 @@
+//! The job: the command and all that it has started.
+//!
+//! Invariants:
+//! 1. The command's process group is signalled whatever `/proc` shows. `/proc` only adds the processes that have left the
+//!    group, as `timeout`, `su` and `setsid` do.
+//! 2. For exec, the job is gone once the group is empty and every orphan is reaped.
+//! 3. When exec stops the job, it sends no second SIGTERM to any process: many tools abort their clean-up at that.
+
+use std::collections::HashSet;
+use std::future::pending;
+use std::time::Duration;
+
+use lockstead_client::Lease;
+use rustix::io::Errno;
+use rustix::process::{
+    Pid, PidfdFlags, Signal, getpid, kill_process, kill_process_group, pidfd_open, test_kill_process_group,
+};
+use tokio::io::unix::AsyncFd;
+use tokio::time::{sleep, timeout};
+
+use super::children::{Children, Started};
+use super::times::Times;
+use crate::output::exit::say;
+use crate::system::mark::{self, HOLDER_NAME};
+use crate::system::processes::Process;
+
+const POLL_MIN: Duration = Duration::from_millis(2);
+const POLL_MAX: Duration = Duration::from_millis(100);
+/// How long killed processes may take to be gone. One that waits for a broken disk may never be.
+const KILL_TIME_MAX: Duration = Duration::from_secs(1);
+
+pub(super) struct Job<'a> {
+    exec: Pid,
+    fence: u64,
+    /// `None` once it was seen empty: the kernel may reuse its id.
+    group: Option<Pid>,
+    /// Exec's children and the command among them. The holder has none, and goes by the job's mark.
+    family: Option<(&'a Children, Started)>,
+    /// The processes that have had a SIGTERM, once the group has had one.
+    terminated: Option<HashSet<Pid>>,
+}
+
+impl<'a> Job<'a> {
+    pub(super) fn of_this_exec(children: &'a Children, command: Started, fence: u64) -> Self {
+        Self { exec: getpid(), fence, group: Some(command.id), family: Some((children, command)), terminated: None }
+    }
+
+    pub(super) fn of_other_exec(exec: Pid, group: Option<Pid>, fence: u64) -> Self {
+        Self { exec, fence, group, family: None, terminated: None }
+    }
+
+    pub(super) fn signal_group(&self, signal: Signal) {
+        if self.group.is_some_and(|group| kill_process_group(group, signal) == Err(Errno::PERM)) {
+            say("the command runs as another user and gets no signals from here: run `lockstead exec` as that user");
+        }
+    }
+
+    /// Sends one SIGTERM to each process.
+    pub(super) fn terminate(&mut self) {
+        self.terminated = None;
+        self.terminate_the_rest();
+    }
+
+    /// Sends SIGTERM, and SIGKILL to what is left after the grace or at the end of the lease.
+    pub(super) async fn stop(&mut self, times: Times, lease: Option<Lease>) {
+        self.terminate_the_rest();
+        let lease_ends = async {
+            match lease {
+                Some(lease) => lease.until_left(times.reserve).await,
+                None => pending().await,
+            }
+        };
+        tokio::select! {
+            biased;
+            () = lease_ends => {}
+            () = sleep(times.grace) => {}
+            () = self.until_gone() => return,
+        }
+        self.kill().await;
+    }
+
+    /// Sends SIGKILL. Processes of other users survive it.
+    pub(super) async fn kill(&mut self) {
+        self.signal_group(Signal::KILL);
+        let all_killed = async {
+            while !self.is_gone() {
+                for process in self.running() {
+                    let _gone = kill_process(process.id, Signal::KILL);
+                }
+                sleep(POLL_MIN).await;
+            }
+        };
+        let _some_survive = timeout(KILL_TIME_MAX, all_killed).await;
+    }
+
+    pub(super) fn is_gone(&mut self) -> bool {
+        let children = self.children();
+        self.group = self.group.filter(|group| test_kill_process_group(*group) != Err(Errno::SRCH));
+        if self.family.is_some() {
+            return self.group.is_none() && children.is_empty();
+        }
+        // Without exec, init reaps the job. In a container it may never do so, and zombies keep their group alive.
+        let is_seen = |group| Process::all().iter().any(|process| process.group == Some(group));
+        // A process that forks and ends during one reading of /proc hides its child from that reading.
+        self.running().is_empty() && self.group.is_none_or(is_seen) && self.running().is_empty()
+    }
+
+    #[expect(deprecated, reason = "`AsyncFd::new` is sound for an owned descriptor, and its successor is unsafe")]
+    pub(super) async fn until_gone(&mut self) {
+        let mut pause = POLL_MIN;
+        while !self.is_gone() {
+            // The holder may wait for days, and each of its checks reads all of /proc. It sleeps on one process instead.
+            let watched = if self.family.is_none() { self.running().pop() } else { None };
+            let end = watched.and_then(|process| AsyncFd::new(pidfd_open(process.id, PidfdFlags::empty()).ok()?).ok());
+            match end {
+                Some(end) => drop(end.readable().await),
+                None => sleep(pause).await,
+            }
+            pause = POLL_MAX.min(pause * 2);
+        }
+    }
+
+    /// The processes that can be found.
+    pub(super) fn running(&self) -> Vec<Process> {
+        let (children, mut all) = (self.children(), Process::all());
+        for id in &children {
+            if all.iter().all(|process| process.id != *id) {
+                all.push(hidden_child(*id));
+            }
+        }
+        let roots = all.iter().filter(|process| {
+            self.is_in_group(process)
+                || children.contains(&process.id)
+                || self.family.is_none() && mark::is_of_job(process.id, self.exec, self.fence) == Some(true)
+        });
+        let roots: HashSet<Pid> = roots.map(|process| process.id).collect();
+        let below = descendants(&all, &roots);
+        all.retain(|process| !process.is_zombie && (roots.contains(&process.id) || below.contains(&process.id)));
+        all
+    }
+
+    fn terminate_the_rest(&mut self) {
+        // Read before the signal: what a trap starts to clean up must not get it.
+        let running = self.running();
+        let is_first = self.terminated.is_none();
+        let mut terminated = self.terminated.take().unwrap_or_default();
+        if is_first {
+            self.signal_group(Signal::TERM);
+            terminated.extend(running.iter().filter(|process| self.is_in_group(process)).map(|process| process.id));
+        }
+        // A nested exec passes the signal on to its own job.
+        let holders = running.iter().filter(|process| process.name == HOLDER_NAME);
+        let nested = holders.filter_map(|holder| holder.parent).filter(|exec| running.iter().any(|it| it.id == *exec));
+        terminated.extend(descendants(&running, &nested.collect()));
+        for process in &running {
+            if terminated.insert(process.id) {
+                let _gone = kill_process(process.id, Signal::TERM);
+                // A stopped process does not react to SIGTERM.
+                let _gone = kill_process(process.id, Signal::CONT);
+            }
+        }
+        let _gone = self.group.map(|group| kill_process_group(group, Signal::CONT));
+        self.terminated = Some(terminated);
+    }
+
+    fn is_in_group(&self, process: &Process) -> bool {
+        self.group.is_some() && process.group == self.group
+    }
+
+    /// The job's processes that exec has yet to reap. Every other one descends from them.
+    fn children(&self) -> Vec<Pid> {
+        let Some((children, command)) = &self.family else { return Vec::new() };
+        let mut found = children.adopted(command.id);
+        if children.has_inherited() {
+            // Exec adopts the orphans of inherited children too.
+            found.retain(|orphan| mark::is_of_job(*orphan, self.exec, self.fence) != Some(false));
+        }
+        found.extend(command.status().is_none().then_some(command.id));
+        found
+    }
+}
+
+fn hidden_child(id: Pid) -> Process {
+    let group = nix::unistd::getpgid(Some(nix::unistd::Pid::from_raw(id.as_raw_pid()))).ok();
+    let group = group.and_then(|group| Pid::from_raw(group.as_raw()));
+    Process { id, name: "a process".to_owned(), parent: Some(getpid()), group, is_zombie: false }
+}
+
+fn descendants(all: &[Process], roots: &HashSet<Pid>) -> HashSet<Pid> {
+    let (mut found, mut generation) = (HashSet::new(), roots.clone());
+    while !generation.is_empty() {
+        let children = all.iter().filter(|process| process.parent.is_some_and(|parent| generation.contains(&parent)));
+        generation = children.map(|child| child.id).filter(|child| found.insert(*child)).collect();
+    }
+    found
+}

@@ -1,0 +1,181 @@
+//! The lock as exec sees it: one interface over a cluster's lease and a locked file.
+
+use std::io;
+use std::ops::ControlFlow;
+use std::pin::pin;
+use std::process::Stdio;
+use std::time::{Duration, SystemTime};
+
+use lockstead_client::Lease;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use super::args::ExecArgs;
+use super::children::{Children, Started, this_program};
+use super::messages::{ExecMessage, HolderMessage, Messages};
+use super::on_file::HeldFile;
+use super::schedule::Turn;
+use super::times::Times;
+use crate::options::place::Place;
+use crate::output::exit::{Exit, Failure};
+
+/// The holder has at least this long to answer, even if the lease seems to be over: exec may have been stopped alone.
+const ANSWER_TIME_MIN: Duration = Duration::from_millis(50);
+/// How long the holder may take to withdraw a request.
+const WITHDRAW_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// A lock that was granted. If this is dropped, the holder stops the job and releases the lock.
+pub(super) struct Lock {
+    pub(super) fence: u64,
+    /// The start of the period of a scheduled job.
+    pub(super) period: Option<SystemTime>,
+    pub(super) holder: Started,
+    messages: Messages,
+    kind: Kind,
+}
+
+enum Kind {
+    Cluster(KnownLease),
+    File(HeldFile),
+}
+
+/// The newest lease that exec has heard of.
+struct KnownLease {
+    times: Times,
+    lease: Lease,
+    /// Since when the holder has been asked for a newer one.
+    asked: Option<Instant>,
+}
+
+impl Lock {
+    /// Takes the lock. Breaks with an exit code if it is refused, or if `interrupted` ends first.
+    pub(super) async fn take(
+        args: &ExecArgs,
+        turn: Option<&Turn>,
+        times: Times,
+        children: &Children,
+        interrupted: impl Future<Output = Exit>,
+    ) -> Result<ControlFlow<Exit, Self>, Failure> {
+        let mut interrupted = pin!(interrupted);
+        if let Place::Directory(directory) = args.place.resolve()? {
+            let file = tokio::select! {
+                taken = HeldFile::take(args, &directory) => taken?,
+                exit = &mut interrupted => ControlFlow::Break(exit),
+            };
+            let file = match file {
+                ControlFlow::Continue(file) => file,
+                ControlFlow::Break(exit) => return Ok(ControlFlow::Break(exit)),
+            };
+            // This holder may outlive exec, and must not keep the caller's pipe open then.
+            let (holder, mut messages) = start_holder(children, None, Stdio::null())?;
+            // An enclosing exec knows this one by its holder's name. Until then it would signal the command itself.
+            tokio::select! {
+                _ready_or_gone = messages.receive::<HolderMessage>() => {}
+                exit = interrupted => return Ok(ControlFlow::Break(exit)),
+            }
+            let (fence, kind) = (file.fence(), Kind::File(file));
+            return Ok(ControlFlow::Continue(Self { fence, period: None, holder, messages, kind }));
+        }
+        let (holder, mut messages) = start_holder(children, turn, Stdio::inherit())?;
+        let message = tokio::select! {
+            biased;
+            exit = interrupted => {
+                drop(messages);
+                let _it_goes_on_alone = timeout(WITHDRAW_TIME_MAX, children.until_ended(&holder)).await;
+                return Ok(ControlFlow::Break(exit));
+            }
+            message = messages.receive() => message,
+        };
+        if let Some(HolderMessage::Held { fence, lease, period }) = message {
+            let kind = Kind::Cluster(KnownLease { times, lease, asked: None });
+            return Ok(ControlFlow::Continue(Self { fence, period, holder, messages, kind }));
+        }
+        match Exit::of(children.until_ended(&holder).await) {
+            exit @ Exit::Signal(number) => {
+                Err(Failure::new(exit, format!("the command never started: signal {number} ended the lock's holder")))
+            }
+            // The holder has said why.
+            exit => Ok(ControlFlow::Break(exit)),
+        }
+    }
+
+    /// `None` for a file lock, which does not expire.
+    pub(super) fn lease(&self) -> Option<Lease> {
+        match &self.kind {
+            Kind::Cluster(known) => Some(known.lease),
+            Kind::File(_) => None,
+        }
+    }
+
+    pub(super) fn is_file(&self) -> bool {
+        matches!(self.kind, Kind::File(_))
+    }
+
+    pub(super) async fn tell_holder(&mut self, message: &ExecMessage) {
+        self.messages.send(message).await;
+    }
+
+    /// Whether the lock is held with time to spare. After a pause of any length, what exec knows is out of date.
+    pub(super) async fn confirm(&mut self) -> bool {
+        let known = match &mut self.kind {
+            Kind::Cluster(known) => known,
+            Kind::File(file) => return file.check(),
+        };
+        self.messages.send(&ExecMessage::GetLease).await;
+        while let Ok(Some(HolderMessage::Held { lease, .. })) = timeout(known.times.ttl, self.messages.receive()).await
+        {
+            (known.lease, known.asked) = (lease, None);
+            if !lease.valid_for().is_zero() {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Waits until the job has to be stopped. Nothing is lost if this is cancelled.
+    pub(super) async fn until_lost(&mut self) {
+        let known = match &mut self.kind {
+            Kind::Cluster(known) => known,
+            Kind::File(file) => return file.until_lost().await,
+        };
+        loop {
+            tokio::select! {
+                biased;
+                message = self.messages.receive() => match message {
+                    Some(HolderMessage::Held { lease, .. }) => (known.lease, known.asked) = (lease, None),
+                    Some(HolderMessage::Ready) => {}
+                    Some(HolderMessage::Lost) | None => return,
+                },
+                () = known.until_due() => {
+                    if known.asked.is_some() {
+                        return;
+                    }
+                    self.messages.send(&ExecMessage::GetLease).await;
+                    known.asked = Some(Instant::now());
+                }
+            }
+        }
+    }
+}
+
+impl KnownLease {
+    /// Waits until half of it is over, when it should have been renewed. Once the holder is asked, waits until there is just
+    /// enough time to stop the job.
+    async fn until_due(&self) {
+        let Some(asked) = self.asked else { return self.lease.until_left(self.times.ttl / 2).await };
+        self.lease.until_left(self.times.grace + self.times.reserve).await;
+        sleep_until(asked + ANSWER_TIME_MIN).await;
+    }
+}
+
+fn start_holder(children: &Children, turn: Option<&Turn>, stderr: Stdio) -> Result<(Started, Messages), Failure> {
+    let mut command = this_program("exec-hold");
+    command.args(turn.map(|turn| format!("--turn={}", serde_json::json!(turn))));
+    command.args(std::env::args_os().skip(2)).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(stderr);
+    let started = children.spawn(&mut command).and_then(|(holder, child)| {
+        let (to_holder, from_holder) = child.stdin.zip(child.stdout).ok_or(io::ErrorKind::BrokenPipe)?;
+        Ok((holder, Messages::new(from_holder.into(), to_holder.into())?))
+    });
+    started.map_err(|error| {
+        Failure::new(Exit::Internal, format!("the process that holds the lock can't be started: {error}"))
+    })
+}

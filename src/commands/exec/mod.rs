@@ -1,0 +1,86 @@
+//! `lockstead exec`: runs a command while a lock is held, in a cluster or in a file.
+//!
+//! Three processes take part. If any one of them dies or hangs, the others stop the job before its lock expires:
+//! - *exec* ([`supervisor`]) starts the command, passes signals on, and stops the job if the lock is lost. It calls no
+//!   node.
+//! - *the holder* ([`holder`]) keeps the lock. If exec dies, it stops the job.
+//! - *the command* runs in a process group of its own. If exec dies, the kernel kills it. Together with all that it
+//!   starts, it is *the job* ([`job`]).
+//!
+//! In a terminal, a fourth process ([`mod@relay`]) passes Ctrl-C on to the caller.
+//!
+//! Invariants:
+//! 1. While the job runs, exec knows a lease that is not over, or is about to stop the job.
+//! 2. The lock is released only once the whole job is gone.
+
+pub(crate) mod args;
+mod children;
+mod command;
+mod holder;
+mod in_the_way;
+mod job;
+mod lock;
+mod messages;
+mod on_file;
+mod refusal;
+mod relay;
+mod schedule;
+mod supervisor;
+mod terminal;
+mod times;
+
+use std::env;
+use std::time::Duration;
+
+use crate::calls::{client, on_this_thread};
+use crate::options::place::Place;
+use crate::output::exit::{Exit, Failure, say};
+use crate::output::text::{length, quoted};
+use args::ExecArgs;
+use children::Children;
+use schedule::Schedule;
+use supervisor::Supervisor;
+use times::Times;
+
+pub(crate) use command::become_command;
+pub(crate) use holder::run as hold;
+pub(crate) use relay::run as relay;
+
+/// No TTL is shorter.
+const KEEP_MIN: Duration = Duration::from_millis(100);
+
+/// Runs a command while holding a lock.
+pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
+    warn_if_the_name_is_missing(args);
+    let times = Times::of(args)?;
+    args.terms.check(&args.name)?;
+    if args.keep.is_some_and(|keep| keep < KEEP_MIN) {
+        return Err(Failure::usage(format!("--keep must be at least {}", length(KEEP_MIN))));
+    }
+    if args.keep.is_some_and(|keep| args.wait.length().is_none_or(|wait| wait >= keep)) {
+        return Err(Failure::usage("--wait must be shorter than --keep, or the command runs twice in one period"));
+    }
+    let schedule = Schedule::of(args)?;
+    if schedule.is_some() {
+        // With `--repeat`, these mistakes would else stay hidden until the first period.
+        match args.place.resolve()? {
+            Place::Cluster(nodes) => drop(client(&nodes)?),
+            Place::Directory(_) => {
+                return Err(Failure::usage("--schedule needs a cluster: a file lock keeps no record of runs"));
+            }
+        }
+    }
+    on_this_thread(async { Supervisor::new(args, times, &Children::watch()?)?.run(schedule).await })
+}
+
+/// If `$LOCK` is empty, `exec $LOCK -- sh job.sh` takes a lock named `sh`. Only a name with a leading dash needs to stand
+/// behind `--`.
+fn warn_if_the_name_is_missing(args: &ExecArgs) {
+    let behind_dashes = env::args_os().skip_while(|word| word != "--").skip(1).count();
+    if behind_dashes > args.command.len() && !args.name.starts_with('-') {
+        let (name, command) = (quoted(&args.name), quoted(&args.command[0].to_string_lossy()));
+        say(&format!(
+            "no lock name stands before `--`, so the lock is {name} and the command is {command}. Is a variable empty?"
+        ));
+    }
+}

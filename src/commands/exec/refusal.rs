@@ -1,0 +1,76 @@
+//! Exec's answers to a lock that is taken, alike for clusters and files.
+
+use std::time::Duration;
+
+use lockstead_client::{AlreadyDone, InTheWay, NotAcquired};
+use lockstead_core::units::in_words;
+
+use super::args::ExecArgs;
+use super::schedule::period_text;
+use crate::commands::acquire::refused_line;
+use crate::output::exit::{Exit, Failure, say};
+use crate::output::text::quoted;
+
+/// How long exec waits for a lock before it says who has it.
+pub(super) const SAY_AFTER: Duration = Duration::from_secs(1);
+
+/// Somebody else has the job.
+pub(super) fn busy(args: &ExecArgs, message: &str) -> Exit {
+    if !args.quiet {
+        say(message);
+    }
+    if args.skip_ok { Exit::Done } else { Exit::Busy }
+}
+
+/// The end of an exec that a cluster has not granted the lock.
+pub(super) fn of_a_cluster(args: &ExecArgs, error: NotAcquired) -> Result<Exit, Failure> {
+    let line = refused_line(&args.name, &args.terms, &error);
+    match error {
+        NotAcquired::Held(lock) if lock.hold_off_ms == 0 => held(args, &lock, &line),
+        NotAcquired::Call(error) => Err(error.into()),
+        // A hold-off ends, and a full cluster may have room for the next period.
+        _ if args.schedule.is_some() && args.repeat => Err(Failure::new(Exit::Unavailable, line)),
+        _ => Err(Failure::new(Exit::Refused, line)),
+    }
+}
+
+/// `--skip-ok` and `--quiet` apply only if somebody else has the job.
+fn held(args: &ExecArgs, lock: &InTheWay, line: &str) -> Result<Exit, Failure> {
+    if let Some(done) = lock.already_done() {
+        let exit = busy(args, &lock.to_string());
+        warn_of_mistakes(args, done);
+        return Ok(exit);
+    }
+    // The holder of a lock in its cooldown has died or was stopped: it does not have the job.
+    let has_live_holder = lock.held.holders.iter().any(|holder| holder.body.cooldown.is_none());
+    let why = match lock.job.as_deref().map(|job| (job.holder_period, job.earlier_period())) {
+        None if has_live_holder || lock.is_done || lock.queue_len > 0 => return Ok(busy(args, line)),
+        Some((Some(_), None)) if has_live_holder => return Ok(busy(args, line)),
+        Some((_, Some(earlier))) if has_live_holder => {
+            format!(". The holder still runs an earlier period, {}", period_text(earlier))
+        }
+        Some(_) => ". Nobody runs this period".to_owned(),
+        None => String::new(),
+    };
+    Err(Failure::new(Exit::Busy, format!("{line}{why}")))
+}
+
+/// A job whose schedule is wrong would else be skipped in silence.
+fn warn_of_mistakes(args: &ExecArgs, done: &AlreadyDone) {
+    let name = quoted(&args.name);
+    if let Some(other) = &done.other_schedule {
+        say(&format!("warning: {name} last ran with another schedule, {}: give all hosts the same one", quoted(other)));
+    }
+    if done.is_late() && !args.catch_up {
+        let late = in_words(u64::try_from(done.late.as_millis()).unwrap_or(u64::MAX));
+        say(&format!(
+            "warning: {name} was started {late} into its period: check that the crontab and --schedule agree, or add \
+             --catch-up if this is intended"
+        ));
+    }
+}
+
+/// An exec around this one has the lock.
+pub(super) fn nested(name: &str) -> Failure {
+    Failure::usage(format!("this runs under the lock {} already, and would wait for itself", quoted(name)))
+}

@@ -1,0 +1,403 @@
+//! The life of a job: take the lock, run the command, wait for what it started, give the lock back.
+
+use std::ops::ControlFlow;
+use std::pin::pin;
+use std::time::Duration;
+
+use lockstead_client::Wait;
+use lockstead_client::api::rfc3339;
+use nix::sys::signal::Signal::{
+    SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGTSTP, SIGTTIN, SIGTTOU, SIGURG, SIGUSR1, SIGUSR2, SIGWINCH,
+};
+use rustix::process::{Signal, getpid, getppid};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::args::ExecArgs;
+use super::children::{Children, Started};
+use super::command;
+use super::holder::GIVE_UP_TIME_MAX;
+use super::job::Job;
+use super::lock::Lock;
+use super::messages::ExecMessage;
+use super::relay::Relay;
+use super::schedule::{Schedule, Turn};
+use super::terminal::{Terminal, suspend};
+use super::times::Times;
+use crate::output::exit::{Exit, Failure, say};
+use crate::output::text::{length, quoted};
+use crate::system::inbox::{Inbox, Received, Sender, end_by_interrupt};
+use crate::system::processes::named;
+use crate::system::signals::is_ignored;
+
+const DRAIN_DEFAULT: Duration = Duration::from_secs(30);
+/// How long exec waits for what the command has left before it names it.
+const SAY_DRAIN_AFTER: Duration = Duration::from_secs(2);
+/// With `--repeat`, the command is started at most this often: one that fails at once must not keep the cluster busy.
+const START_INTERVAL_MIN: Duration = Duration::from_secs(1);
+/// How much longer than `--timeout` the holder may take to release the lock.
+const RELEASE_TIME_MORE: Duration = Duration::from_secs(10);
+
+pub(super) struct Supervisor<'a> {
+    args: &'a ExecArgs,
+    times: Times,
+    children: &'a Children,
+    inbox: Inbox,
+    terminal: Option<Terminal>,
+    /// The last signal that asked for the end.
+    interruption: Option<Received>,
+}
+
+/// One run of the command.
+struct Run<'a> {
+    lock: Lock,
+    command: Started,
+    job: Job<'a>,
+    relay: Option<Relay>,
+}
+
+/// The job has to be stopped.
+struct LockLost;
+
+impl<'a> Supervisor<'a> {
+    pub(super) fn new(args: &'a ExecArgs, times: Times, children: &'a Children) -> Result<Self, Failure> {
+        let terminal = Terminal::of_this_process();
+        let passed_on = [SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGURG, SIGUSR1, SIGUSR2, SIGWINCH];
+        let job_control = terminal.iter().flat_map(|_| [SIGTSTP, SIGTTIN, SIGTTOU]);
+        let inbox = Inbox::open(passed_on.into_iter().chain(job_control))?;
+        Ok(Self { args, times, children, inbox, terminal, interruption: None })
+    }
+
+    pub(super) async fn run(mut self, schedule: Option<Schedule>) -> Result<Exit, Failure> {
+        let exit = match schedule {
+            Some(schedule) if self.args.repeat => self.run_each_period(schedule).await?,
+            _ => self.run_now(schedule.as_ref().map(Schedule::present_turn).as_ref()).await?,
+        };
+        // Outside a terminal, a caller that has sent the signal itself gets the exit code.
+        let is_news_to_caller = self.interruption.is_some_and(|it| it.sender != Sender::Process(getppid()));
+        let had_terminal = self.terminal.as_ref().is_some_and(|terminal| terminal.was_lent.get());
+        if exit == Signal::INT.into() && (is_news_to_caller || had_terminal) {
+            end_by_interrupt();
+        }
+        Ok(exit)
+    }
+
+    /// Runs the command once, or with `--repeat` again and again.
+    async fn run_now(&mut self, turn: Option<&Turn>) -> Result<Exit, Failure> {
+        Ok(loop {
+            let started = Instant::now();
+            let exit = match self.take_lock(turn).await? {
+                ControlFlow::Continue(lock) => self.run_job(lock).await?,
+                ControlFlow::Break(exit) => break exit,
+            };
+            // A command that can't be run now can't be run a second later.
+            if !self.args.repeat || self.interruption.is_some() || matches!(exit.code(), 126 | 127 | 129..=131) {
+                break exit;
+            }
+            tokio::select! {
+                () = sleep_until(started + START_INTERVAL_MIN) => {}
+                exit = self.until_interrupted() => break exit,
+            }
+        })
+    }
+
+    /// Tries each period once. Only a signal ends this, or a mistake that the next period would meet too.
+    async fn run_each_period(&mut self, mut schedule: Schedule) -> Result<Exit, Failure> {
+        // A service manager takes exit code 143 for a failure, and nothing has failed if no command was running.
+        let stopped = |exit: Exit| if exit == Signal::TERM.into() { Exit::Done } else { exit };
+        loop {
+            let turn = tokio::select! {
+                biased;
+                exit = self.until_interrupted() => return Ok(stopped(exit)),
+                turn = schedule.next_turn() => turn?,
+            };
+            let taken =
+                self.take_lock(Some(&turn)).await.unwrap_or_else(|failure| ControlFlow::Break(failure.report()));
+            let exit = match taken {
+                ControlFlow::Continue(lock) => self.run_job(lock).await.unwrap_or_else(Failure::report),
+                ControlFlow::Break(exit) if self.interruption.is_some() => return Ok(stopped(exit)),
+                ControlFlow::Break(exit) if [Exit::Usage, Exit::Refused].map(Exit::code).contains(&exit.code()) => {
+                    return Ok(exit);
+                }
+                ControlFlow::Break(exit) if exit.code() == Exit::Busy.code() => continue,
+                ControlFlow::Break(exit) => exit,
+            };
+            if self.interruption.is_some() {
+                return Ok(exit);
+            }
+            if exit.code() != 0 {
+                let (period, code) = (rfc3339(turn.at), exit.code());
+                say(&format!(
+                    "the try for the period {period} ended with exit code {code}: going on with the next period"
+                ));
+            }
+        }
+    }
+
+    /// Takes the lock. A grant that has too little time left, and can't be renewed, is given back and asked for again.
+    async fn take_lock(&mut self, turn: Option<&Turn>) -> Result<ControlFlow<Exit, Lock>, Failure> {
+        let mut is_retry = false;
+        loop {
+            let mut lock =
+                match Lock::take(self.args, turn, self.times, self.children, self.until_interrupted()).await? {
+                    ControlFlow::Continue(lock) => lock,
+                    refused @ ControlFlow::Break(_) => return Ok(refused),
+                };
+            tokio::select! {
+                biased;
+                _ = self.until_interrupted() => {}
+                is_held = lock.confirm() => if is_held {
+                    return Ok(ControlFlow::Continue(lock));
+                },
+            }
+            let is_given_back = self.dismiss_holder(lock, ExecMessage::Unused).await == Some(Exit::Done.code());
+            if let Some(interruption) = self.interruption {
+                return Ok(ControlFlow::Break(interruption.signal.into()));
+            }
+            let (name, ttl) = (quoted(&self.args.name), length(self.times.ttl));
+            let late = format!("the grant of {name} arrived too late for --ttl {ttl}");
+            // A grant that is still in force would look like somebody else's to the next try.
+            if self.args.wait != Wait::Forever && (is_retry || !is_given_back) {
+                let message = format!("the command never started: {late}. On a slow link, raise --ttl");
+                return Err(Failure::new(Exit::Unavailable, message));
+            }
+            say(&format!("{late}, and the command has not started: trying again"));
+            is_retry = true;
+        }
+    }
+
+    async fn run_job(&mut self, lock: Lock) -> Result<Exit, Failure> {
+        let mut run = self.start(lock).await?;
+        let end = match self.until_command_ends(&mut run).await {
+            Ok(exit) => {
+                self.drain(&mut run).await.map(|cut_short| cut_short.filter(|_| exit.code() == 0).unwrap_or(exit))
+            }
+            Err(lost) => Err(lost),
+        };
+        let name = quoted(&self.args.name);
+        let Ok(mut exit) = end else {
+            run.relay.iter().for_each(|relay| relay.process.send(Signal::KILL));
+            self.stop(&mut run, &format!("The lock {name} was lost, so another job may run at the same time")).await;
+            self.take_terminal_back(&run);
+            say(&format!("the lock {name} was lost, so the command was stopped"));
+            self.dismiss_holder(run.lock, ExecMessage::GiveUp).await;
+            return Ok(Exit::Lost);
+        };
+        if !run.job.is_gone() {
+            if self.leaves_processes_running(&run) {
+                run.lock.tell_holder(&ExecMessage::Linger).await;
+                return Ok(exit);
+            }
+            let left = named(&run.job.running());
+            say(&format!("stopping what the command left running: {left}. --drain sets how long exec waits for it"));
+            self.stop(&mut run, &format!("The lock {name} stays held until they end")).await;
+            if run.lock.period.is_some() && exit.code() == 0 {
+                say("the run has failed, because a part of it had to be stopped");
+                exit = Signal::TERM.into();
+            }
+        }
+        Ok(self.give_back(run.lock, exit).await)
+    }
+
+    /// Ends the hold after a job that has ended with `exit`, and returns the exit of exec.
+    async fn give_back(&mut self, lock: Lock, exit: Exit) -> Exit {
+        // A command that was interrupted may end with 0, too.
+        let has_succeeded = exit.code() == 0 && self.interruption.is_none();
+        if has_succeeded && lock.period.is_some() {
+            return match self.dismiss_holder(lock, ExecMessage::Done).await {
+                Some(0) => exit,
+                // The holder has said why.
+                Some(code) if code == Exit::Lost.code() => Exit::Lost,
+                _ => {
+                    say(&format!(
+                        "{}: the success is not confirmed, so the job may run again",
+                        quoted(&self.args.name)
+                    ));
+                    Exit::Lost
+                }
+            };
+        }
+        if exit.code() == 0 && lock.period.is_some() {
+            say(&format!("{}: the command was interrupted, so this run counts as failed", quoted(&self.args.name)));
+        }
+        let order = if has_succeeded && self.args.keep.is_some() { ExecMessage::Keep } else { ExecMessage::Release };
+        if self.dismiss_holder(lock, order).await == Some(Exit::Lost.code()) { Exit::Lost } else { exit }
+    }
+
+    async fn start(&self, mut lock: Lock) -> Result<Run<'a>, Failure> {
+        let command = command::prepare(self.args, &lock, self.inbox.inherited_mask, self.children).await?;
+        lock.tell_holder(&ExecMessage::Started { group: command.id.as_raw_pid(), fence: lock.fence }).await;
+        let mut relay = None;
+        if let Some(terminal) = &self.terminal {
+            relay = Some(Relay::start(self.children, command.id, terminal.own_group)?);
+            terminal.lend_unless_shared(command.id);
+        }
+        command.send(Signal::CONT);
+        Ok(Run { job: Job::of_this_exec(self.children, command.clone(), lock.fence), lock, command, relay })
+    }
+
+    async fn until_command_ends(&mut self, run: &mut Run<'_>) -> Result<Exit, LockLost> {
+        let status = loop {
+            let stopped_by = || run.command.stopped_by().or_else(|| run.relay.as_ref()?.process.stopped_by());
+            tokio::select! {
+                biased;
+                () = run.lock.until_lost() => return Err(LockLost),
+                received = self.inbox.next() => self.pass_on(run, received),
+                signal = self.children.until(stopped_by) => self.resume(run, signal).await?,
+                status = self.children.until_ended(&run.command) => break status,
+            }
+        };
+        self.take_terminal_back(run);
+        if let Some(relay) = &mut run.relay {
+            relay.finish(self.children).await;
+        }
+        while let Some(received) = self.inbox.take() {
+            self.pass_on(run, received);
+        }
+        Ok(Exit::of(status))
+    }
+
+    /// Waits for what the command has left, as long as `--drain` allows. Returns the signal that interrupted it, if any.
+    async fn drain(&mut self, run: &mut Run<'_>) -> Result<Option<Exit>, LockLost> {
+        let default = if self.leaves_processes_running(run) { Wait::No } else { Wait::UpTo(DRAIN_DEFAULT) };
+        let limit = self.args.drain.unwrap_or(default).length();
+        let (mut over, mut slow) = (pin!(sleep(limit.unwrap_or(Duration::MAX))), pin!(sleep(SAY_DRAIN_AFTER)));
+        let (mut is_announced, mut cut_short) = (false, None);
+        loop {
+            tokio::select! {
+                biased;
+                () = run.lock.until_lost() => return Err(LockLost),
+                () = run.job.until_gone() => return Ok(cut_short),
+                () = &mut over => return Ok(cut_short),
+                () = &mut slow, if !is_announced && !self.args.quiet => {
+                    is_announced = true;
+                    let limit = limit.map_or_else(String::new, |limit| format!(" up to {}", length(limit)));
+                    let left = named(&run.job.running());
+                    if !run.job.is_gone() {
+                        say(&format!("the command has ended; waiting{limit} for {left}"));
+                    }
+                }
+                received = self.inbox.next() => {
+                    if self.interrupts(received) {
+                        cut_short = Some(received.signal.into());
+                        // A shell's background steps ignore these two, so passing them on would end nothing.
+                        if matches!(received.signal, Signal::INT | Signal::QUIT) {
+                            self.interruption = Some(received);
+                            return Ok(cut_short);
+                        }
+                    }
+                    self.pass_on(run, received);
+                }
+            }
+        }
+    }
+
+    /// What outlives a finished command keeps a file lock. Not under PID 1: at its end the kernel kills all that is left.
+    fn leaves_processes_running(&self, run: &Run<'_>) -> bool {
+        run.lock.is_file() && self.interruption.is_none() && !getpid().is_init()
+    }
+
+    /// Stops the job, and waits for what can't be stopped.
+    async fn stop(&mut self, run: &mut Run<'_>, consequence: &str) {
+        run.job.stop(self.times, run.lock.lease()).await;
+        if !run.job.is_gone() {
+            say(&format!(
+                "{} can't be stopped (do they run as another user?). {consequence}",
+                named(&run.job.running())
+            ));
+            run.job.until_gone().await;
+        }
+        while let Some(received) = self.inbox.take() {
+            self.pass_on(run, received);
+        }
+    }
+
+    /// Gives the holder its last order, and returns its exit code. A signal ends the wait, and the holder goes on alone.
+    async fn dismiss_holder(&mut self, mut lock: Lock, order: ExecMessage) -> Option<u8> {
+        lock.tell_holder(&order).await;
+        let time_max = match order {
+            ExecMessage::GiveUp => GIVE_UP_TIME_MAX,
+            // The release is tried until the lease ends. Then the job's record is read.
+            ExecMessage::Done => {
+                self.times.ttl.saturating_add(self.args.place.timeout).saturating_add(RELEASE_TIME_MORE * 2)
+            }
+            _ => self.args.place.timeout.max(self.times.ttl).saturating_add(RELEASE_TIME_MORE),
+        };
+        tokio::select! {
+            status = self.children.end_within(&lock.holder, time_max) => status.map(|status| Exit::of(status).code()),
+            _ = self.until_interrupted() => None,
+        }
+    }
+
+    fn pass_on(&mut self, run: &mut Run<'_>, received: Received) {
+        let is_interruption = self.interrupts(received);
+        if is_interruption {
+            self.interruption = Some(received);
+        }
+        let is_relayed = run.relay.as_ref().is_some_and(|it| received.sender == Sender::Process(Some(it.process.id)));
+        match received.signal {
+            // The command's group has had it.
+            _ if is_relayed => {}
+            Signal::TERM => run.job.terminate(),
+            Signal::TTIN | Signal::TTOU if received.sender == Sender::Terminal => {
+                if !self.terminal.as_ref().is_some_and(|terminal| terminal.yield_to_caller(run.command.id)) {
+                    run.job.signal_group(Signal::TSTP);
+                }
+            }
+            Signal::TSTP if run.command.status().is_some() => suspend(),
+            signal @ (Signal::INT | Signal::QUIT | Signal::TSTP) => run.job.signal_group(signal),
+            signal if is_interruption || received.sender == Sender::Terminal => run.job.signal_group(signal),
+            signal => run.command.send(signal),
+        }
+    }
+
+    /// Whether a signal asks for the end. SIGHUP means "reload", unless the terminal was closed.
+    fn interrupts(&self, Received { signal, sender }: Received) -> bool {
+        let asks = match signal {
+            Signal::INT | Signal::QUIT | Signal::TERM => true,
+            Signal::HUP => sender == Sender::Terminal || self.terminal.as_ref().is_some_and(Terminal::is_closed),
+            _ => false,
+        };
+        asks && !is_ignored(signal)
+    }
+
+    /// Waits for a signal that ends exec while no command runs.
+    async fn until_interrupted(&mut self) -> Exit {
+        loop {
+            let received = self.inbox.next().await;
+            let is_reload = matches!(received.signal, Signal::HUP | Signal::USR1 | Signal::USR2);
+            if self.interrupts(received) || is_reload && !self.args.repeat && !is_ignored(received.signal) {
+                self.interruption = Some(received);
+                return received.signal.into();
+            }
+            if matches!(received.signal, Signal::TSTP | Signal::TTIN | Signal::TTOU) {
+                suspend();
+            }
+        }
+    }
+
+    /// The command was stopped by Ctrl-Z, or because it needs the terminal. On Ctrl-Z, exec stops too. After `fg`, the
+    /// command continues only if the lock is still held.
+    async fn resume(&self, run: &mut Run<'_>, stopped_by: Signal) -> Result<(), LockLost> {
+        let Some(terminal) = &self.terminal else { return Ok(()) };
+        // `top` answers Ctrl-Z with SIGSTOP. In the background, whoever sends that also sends SIGCONT.
+        if stopped_by == Signal::STOP && !terminal.is_with(run.command.id) {
+            return Ok(());
+        }
+        if matches!(stopped_by, Signal::TSTP | Signal::STOP) || !terminal.lend(run.command.id) {
+            terminal.take_back(run.command.id);
+            suspend();
+            if !run.lock.confirm().await {
+                return Err(LockLost);
+            }
+            terminal.lend_unless_shared(run.command.id);
+        }
+        run.job.signal_group(Signal::CONT);
+        Ok(())
+    }
+
+    fn take_terminal_back(&self, run: &Run<'_>) {
+        if let Some(terminal) = &self.terminal {
+            terminal.take_back(run.command.id);
+        }
+    }
+}

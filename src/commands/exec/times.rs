@@ -1,0 +1,60 @@
+//! The times by which a job is stopped before its lease ends.
+
+use std::time::Duration;
+
+use super::args::ExecArgs;
+use crate::output::exit::Failure;
+use crate::output::text::length;
+
+/// What a node takes for a TTL of zero.
+const TTL_DEFAULT: Duration = Duration::from_secs(30);
+const GRACE_MAX: Duration = Duration::from_secs(5);
+/// On an overloaded machine, half a second can pass between the time for a SIGKILL and the end of the process. The reserve
+/// is a twelfth of the TTL up to this length, and a fiftieth of longer TTLs.
+const RESERVE_FOR_LOAD: Duration = Duration::from_secs(1);
+
+/// How long before the end of its lease a command is stopped.
+#[derive(Clone, Copy)]
+pub(super) struct Times {
+    pub(super) ttl: Duration,
+    /// From SIGTERM to SIGKILL.
+    pub(super) grace: Duration,
+    /// From SIGKILL to the end of the lease.
+    pub(super) reserve: Duration,
+}
+
+impl Times {
+    pub(super) fn of(args: &ExecArgs) -> Result<Self, Failure> {
+        let ttl = if args.ttl.is_zero() { TTL_DEFAULT } else { args.ttl };
+        let grace_max = ttl / 6;
+        let grace = args.grace.unwrap_or(GRACE_MAX.min(grace_max));
+        if grace > grace_max {
+            let (grace_max, ttl) = (length(grace_max), length(ttl));
+            return Err(Failure::usage(format!(
+                "--grace can be at most {grace_max} with --ttl {ttl}, a sixth of it: lower --grace or raise --ttl"
+            )));
+        }
+        let reserve = (ttl / 12).min(RESERVE_FOR_LOAD).max(ttl / 50).max(Duration::from_millis(10));
+        Ok(Self { ttl, grace, reserve })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command_line::args::tests::exec;
+
+    #[test]
+    fn a_command_has_a_sixth_of_the_ttl_to_end_and_five_seconds_at_most_unless_told_otherwise() {
+        let check = |line: &[&str], grace_ms: Option<u64>| {
+            let times = Times::of(&exec(&[&["l"], line, &["--", "true"]].concat()));
+            assert_eq!(times.ok().map(|times| times.grace), grace_ms.map(Duration::from_millis), "{line:?}");
+        };
+        check(&[], Some(5_000));
+        check(&["--ttl", "6s"], Some(1_000));
+        check(&["--ttl", "0"], Some(5_000));
+        check(&["--ttl", "10m"], Some(5_000));
+        check(&["--ttl", "10m", "--grace", "1m"], Some(60_000));
+        check(&["--grace", "6s"], None);
+    }
+}

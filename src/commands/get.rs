@@ -1,0 +1,75 @@
+//! `lockstead get`.
+
+use lockstead_client::Freshness;
+use lockstead_client::api::{Holder, LockState};
+use serde_json::Value;
+
+use crate::calls::{Reach, ask, block_on, client, print};
+use crate::command_line::args::GetArgs;
+use crate::holders::{file_locks, labels, sharing};
+use crate::options::place::Place;
+use crate::output::exit::{Exit, Failure, say};
+use crate::output::text::{length_ms, plain, quoted};
+
+/// Shows who holds a lock and who waits.
+pub(crate) fn run(args: &GetArgs) -> Result<Exit, Failure> {
+    block_on(async {
+        let reach = match args.place.resolve()? {
+            Place::Cluster(nodes) => Reach { nodes, json: args.json },
+            Place::Directory(directory) => return file_locks::get(&directory, &args.name, args.json).await,
+        };
+        let freshness = if args.stale { Freshness::Stale } else { Freshness::Linearizable };
+        let reply = ask(&reach, client(&reach.nodes)?.lock_state(&args.name, freshness)).await?;
+        match (&reply.outcome, args.json) {
+            (_, true) => print(&reply.body).await?,
+            (Some(answer), false) => print(description(answer, &reply.body).as_bytes()).await?,
+            (None, false) => say(&format!("{} is not held", quoted(&args.name))),
+        }
+        let is_held = reply.outcome.is_some_and(|answer| answer.held.holder_count > 0);
+        Ok(if is_held { Exit::Done } else { Exit::NothingHeld })
+    })
+}
+
+fn description(answer: &LockState, body: &[u8]) -> String {
+    // The mode is shown as the node says it: a newer one may have more than `answer` can hold.
+    let said: Value = serde_json::from_slice(body).unwrap_or_default();
+    let LockState { name, held, waiters, .. } = answer;
+    let stale = if answer.stale { " (perhaps out of date)" } else { "" };
+    let mut lines = vec![format!("{}{stale}", quoted(name))];
+    lines.extend(sharing::summary(held));
+    for (at, holder) in held.holders.iter().enumerate() {
+        lines.push(holder_line(name, holder, &plain(said["holders"][at]["mode"].as_str().unwrap_or_default())));
+    }
+    lines.extend(sharing::unshown(held));
+    for (position, waiter) in waiters.iter().enumerate() {
+        let who = labels::in_short(waiter.body.owner.as_deref(), &waiter.body.metadata);
+        let (waited, terms) = (length_ms(waiter.body.waiting_ms), sharing::terms(name, &waiter.terms));
+        lines.push(format!("waiting {}: {who} for {waited}{terms}", position + 1));
+    }
+    lines.join("\n  ")
+}
+
+fn holder_line(name: &str, Holder { body, terms, .. }: &Holder, mode: &str) -> String {
+    let mode = if terms.limit == Some(1) { format!(", {mode}") } else { String::new() };
+    let (fence, terms) = (body.fence.0, sharing::terms(name, terms));
+    if body.cooldown.is_some() {
+        return format!("{}, fence {fence}{terms}", labels::cooldown(body));
+    }
+    if let Some(done) = labels::done(body) {
+        return format!("{done}, fence {fence}{terms}");
+    }
+    let left = length_ms(body.expires_in_ms);
+    format!("held by {}, fence {fence}{mode}{terms}, for {left} more", labels::holder_since(body))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lock_is_described_in_lines() {
+        let answer = r#"{"name":"l","holders":[{"fence":6,"owner":null,"mode":"exclusive","acquired_at":"2026-01-02T03:04:05.006Z","expires_in_ms":1500,"metadata":{"k":"v"}}],"waiters":[{"owner":"w","waiting_ms":20,"metadata":{"host":"h"}}]}"#;
+        let expected = "\"l\"\n  held by an unnamed client (k=\"v\") since 2026-01-02T03:04:05.006Z, fence 6, exclusive, for 1s 500ms more\n  waiting 1: \"w\" on h for 20ms";
+        assert_eq!(description(&serde_json::from_str(answer).unwrap(), answer.as_bytes()), expected);
+    }
+}

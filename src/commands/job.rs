@@ -1,0 +1,209 @@
+//! `lockstead job`: the records of scheduled jobs.
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use lockstead_client::api::{JobBody, OVERDUE_AFTER_MS_MAX, RunBody};
+use lockstead_client::{CallError, Client, Reply};
+use lockstead_core::units::in_words;
+use serde_json::{Value, json};
+
+use crate::calls::{Reach, ask, block_on, client, print};
+use crate::commands::status::table;
+use crate::options::duration;
+use crate::output::exit::{Exit, Failure, say};
+use crate::output::text::{plain, quoted};
+
+const CHANGE_EXIT_CODES: &str = "\
+Exit codes:
+  0   done
+  1   there is no such job
+  69  no node answers, there is no quorum, or the outcome is unknown
+  75  the job is running
+  76  the job's last start has another fence";
+
+#[derive(Clone, Debug, Subcommand)]
+pub(crate) enum JobCommand {
+    /// List the scheduled jobs with their last success, last failure and next run. Times are in UTC.
+    List(ListArgs),
+    /// Show one job. The exit code is 1 if there is no such job.
+    Show(ShowArgs),
+    /// Clear a job's last successful period, so that it can run again.
+    #[command(after_help = CHANGE_EXIT_CODES)]
+    Reset(ChangeArgs),
+    /// Delete a job's record: for a job that is retired, or moves to another time zone.
+    #[command(after_help = CHANGE_EXIT_CODES)]
+    Forget(ChangeArgs),
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct ListArgs {
+    /// Only jobs whose names begin with this.
+    #[arg(default_value = "")]
+    prefix: String,
+    /// Show only the overdue jobs, and exit with 1 if there is one.
+    #[arg(long)]
+    overdue: bool,
+    #[command(flatten)]
+    read: ReadArgs,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct ShowArgs {
+    /// The job's lock.
+    name: String,
+    #[command(flatten)]
+    read: ReadArgs,
+}
+
+#[derive(Args, Clone, Debug)]
+struct ReadArgs {
+    /// A job is overdue if a period began this long ago and has not succeeded [default: the node's setting, or else the
+    /// period's length, at most 6h].
+    #[arg(long, value_name = "DURATION", value_parser = parse_overdue_after)]
+    overdue_after: Option<Duration>,
+    #[command(flatten)]
+    reach: Reach,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct ChangeArgs {
+    /// The job's lock.
+    name: String,
+    /// Do it only if the job's last start has this fencing token, as `lockstead job show` shows it [default: that of the
+    /// last start now].
+    #[arg(long, value_name = "N")]
+    fence: Option<u64>,
+    #[command(flatten)]
+    reach: Reach,
+}
+
+pub(crate) fn run(command: JobCommand) -> Result<Exit, Failure> {
+    match command {
+        JobCommand::List(args) => block_on(list(&args)),
+        JobCommand::Show(args) => block_on(show(&args)),
+        JobCommand::Reset(args) => block_on(change(&args, Client::reset_job, "is reset, and can run again")),
+        JobCommand::Forget(args) => block_on(change(&args, Client::forget_job, "is forgotten")),
+    }
+}
+
+fn parse_overdue_after(text: &str) -> Result<Duration, String> {
+    let length = duration::parse(text)?;
+    if length > Duration::from_millis(OVERDUE_AFTER_MS_MAX) {
+        Err("at most 3650d is allowed".to_owned())
+    } else {
+        Ok(length)
+    }
+}
+
+async fn list(args: &ListArgs) -> Result<Exit, Failure> {
+    let reach = &args.read.reach;
+    let client = client(&reach.nodes)?;
+    let (mut jobs, mut said, mut after) = (Vec::new(), Vec::new(), Some(String::new()));
+    while let Some(last) = after {
+        let page = ask(reach, client.job_page(&args.prefix, &last, args.read.overdue_after)).await?;
+        // The JSON keeps the fields that only a newer node knows.
+        if let Ok(Value::Array(page)) = serde_json::from_slice(&page.body).map(|mut page: Value| page["jobs"].take()) {
+            said.extend(page.into_iter().filter(|job| !args.overdue || job["overdue"] == true));
+        }
+        jobs.extend(page.outcome.jobs.into_iter().filter(|job| !args.overdue || job.overdue));
+        after = page.outcome.next;
+    }
+    let text = match &jobs[..] {
+        _ if reach.json => json!({"jobs": said, "next": null}).to_string(),
+        [] if args.overdue => "no job is overdue".to_owned(),
+        [] if args.prefix.is_empty() => "no scheduled job has run yet".to_owned(),
+        [] => format!("there is no job whose name begins with {}", quoted(&args.prefix)),
+        jobs => overview(jobs),
+    };
+    print(text.as_bytes()).await?;
+    Ok(if args.overdue && !jobs.is_empty() { Exit::Overdue } else { Exit::Done })
+}
+
+fn overview(jobs: &[JobBody]) -> String {
+    let headings = ["last success", "last failure", "next run", "state", "job"].map(str::to_owned);
+    let rows = jobs.iter().map(|job| {
+        let [success, failure] =
+            [&job.last_success, &job.last_failure].map(|run| run.as_ref().map(|run| &*run.started_at));
+        [time(success), time(failure), time(job.next_period.as_deref()), state(job).to_owned(), plain(&job.name)]
+    });
+    table(&std::iter::once(headings).chain(rows).collect::<Vec<_>>())
+}
+
+fn state(job: &JobBody) -> &'static str {
+    let has_failed = job.last_failure.as_ref().is_some_and(|run| run.fence == job.last_start.fence);
+    match (job.overdue, job.running) {
+        (true, true) => "overdue, running",
+        (true, false) => "overdue",
+        (false, true) => "running",
+        (false, false) if has_failed => "failed",
+        (false, false) => "ok",
+    }
+}
+
+/// A time of an answer, cut to seconds.
+fn time(time: Option<&str>) -> String {
+    let Some(time) = time else { return "-".to_owned() };
+    plain(&time.split_once('.').map_or_else(|| time.to_owned(), |(seconds, _)| format!("{seconds}Z")))
+}
+
+async fn show(args: &ShowArgs) -> Result<Exit, Failure> {
+    let reach = &args.read.reach;
+    let (job, said) = read(&client(&reach.nodes)?, &args.name, args.read.overdue_after, reach).await?;
+    print(&if reach.json { said } else { description(&job).into_bytes() }).await.map(|()| Exit::Done)
+}
+
+/// A job that must exist, and its JSON.
+async fn read(
+    client: &Client,
+    name: &str,
+    overdue_after: Option<Duration>,
+    reach: &Reach,
+) -> Result<(JobBody, Vec<u8>), Failure> {
+    let Reply { outcome, body } = ask(reach, client.job(name, overdue_after)).await?;
+    if outcome.is_none() && reach.json {
+        print(&body).await?;
+    }
+    let unknown = || Failure::new(Exit::UnknownJob, format!("there is no scheduled job {}", quoted(name)));
+    Ok((outcome.ok_or_else(unknown)?, body.into()))
+}
+
+fn description(job: &JobBody) -> String {
+    let rows = [
+        ["job", &plain(&job.name)],
+        ["schedule", &plain(&format!("{} ({})", job.schedule, job.zone))],
+        ["state", state(job)],
+        ["done period", &time(job.done_period.as_deref())],
+        ["last start", &run_line(Some(&job.last_start))],
+        ["last success", &run_line(job.last_success.as_ref())],
+        ["last failure", &run_line(job.last_failure.as_ref())],
+        ["next run", &time(job.next_period.as_deref())],
+        ["overdue from", &time(job.overdue_at.as_deref())],
+    ];
+    table(&rows.map(|row| row.map(str::to_owned)))
+}
+
+fn run_line(run: Option<&RunBody>) -> String {
+    let Some(run) = run else { return time(None) };
+    let host = run.host.as_ref().map(|host| format!(" on {}", plain(host))).unwrap_or_default();
+    let took = run.duration_ms.map(|ms| format!(", took {}", in_words(ms))).unwrap_or_default();
+    format!("{}{host}{took}, period {}, fence {}", time(Some(&run.started_at)), time(Some(&run.period)), run.fence.0)
+}
+
+async fn change(
+    ChangeArgs { name, fence, reach }: &ChangeArgs,
+    call: impl AsyncFn(&Client, &str, u64) -> Result<Reply<()>, CallError>,
+    outcome: &str,
+) -> Result<Exit, Failure> {
+    let client = client(&reach.nodes)?;
+    let fence = match fence {
+        Some(fence) => *fence,
+        None => read(&client, name, None, reach).await?.0.last_start.fence.0,
+    };
+    let reply = ask(reach, call(&client, name, fence)).await?;
+    say(&format!("the job {} {outcome}", quoted(name)));
+    if reach.json {
+        print(&reply.body).await?;
+    }
+    Ok(Exit::Done)
+}

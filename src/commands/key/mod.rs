@@ -1,0 +1,161 @@
+//! `lockstead key`: what each program may do.
+
+mod apply;
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use lockstead_client::NewKey;
+use lockstead_client::api::KeyBody;
+
+use crate::calls::{Nodes, Reach, ask, block_on, client, print, until_signal};
+use crate::commands::status::table;
+use crate::options::duration;
+use crate::output::exit::{Exit, Failure, say};
+use crate::output::text::plain;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum KeyCommand {
+    /// Make an API key for a program, and print it. It is shown only once.
+    New(NewKeyArgs),
+    /// Make an API key with the secret in a file, or give the key that secret. Repeating it changes nothing.
+    Apply(apply::ApplyKeyArgs),
+    /// List the API keys.
+    List(KeyListArgs),
+    /// Replace the secret of an API key, and print the new one.
+    Rotate(RotateKeyArgs),
+    /// Revoke an API key. It can no longer take or renew locks. Those that it holds expire with their TTLs.
+    Revoke(RevokeKeyArgs),
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct NewKeyArgs {
+    /// Its name: the program that uses it.
+    pub(crate) name: String,
+    /// What it allows: read, acquire or admin, and which locks. `acquire:jobs/*` is for all locks whose names begin with
+    /// jobs/. `read:*` includes the state of the cluster, its metrics and backups, `admin:*` is everything. Repeat it for more.
+    #[arg(long, value_name = "VERB:NAMES", required = true)]
+    pub(crate) allow: Vec<String>,
+    /// Refuse it after this time, as in 90days.
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    pub(crate) expires: Option<Duration>,
+    /// The most locks that can be held with it at once.
+    #[arg(long, value_name = "N")]
+    pub(crate) locks_max: Option<u64>,
+    #[command(flatten)]
+    pub(crate) nodes: Nodes,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct KeyListArgs {
+    #[command(flatten)]
+    pub(crate) reach: Reach,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct RotateKeyArgs {
+    /// Its name.
+    pub(crate) name: String,
+    /// How long the old secret still works.
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "24h")]
+    pub(crate) overlap: Duration,
+    #[command(flatten)]
+    pub(crate) nodes: Nodes,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct RevokeKeyArgs {
+    /// Its name.
+    pub(crate) name: String,
+    #[command(flatten)]
+    pub(crate) nodes: Nodes,
+}
+
+/// Runs the command.
+pub(crate) fn run(command: KeyCommand) -> Result<Exit, Failure> {
+    block_on(async {
+        match command {
+            KeyCommand::New(NewKeyArgs { name, allow, expires, locks_max, nodes }) => {
+                let new = NewKey { name, allow, expires_in: expires, locks_max };
+                let text = until_signal(client(&nodes)?.new_key(&new)).await?;
+                print(text.as_str().as_bytes()).await?;
+                warn_of_mistakes(&new, &nodes);
+            }
+            KeyCommand::Apply(args) => apply::run(args).await?,
+            KeyCommand::Rotate(RotateKeyArgs { name, overlap, nodes }) => {
+                let text = until_signal(client(&nodes)?.rotate_key(&name, overlap)).await?;
+                print(text.as_str().as_bytes()).await?;
+            }
+            KeyCommand::Revoke(RevokeKeyArgs { name, nodes }) => {
+                until_signal(client(&nodes)?.revoke_key(&name)).await?;
+                say(&format!("revoked {name}. Locks that it holds end with their TTLs: see `lockstead list --long`"));
+            }
+            KeyCommand::List(KeyListArgs { reach }) => {
+                let reply = ask(&reach, client(&reach.nodes)?.keys()).await?;
+                let text = if reach.json { reply.body.to_vec() } else { list(&reply.outcome.keys).into_bytes() };
+                print(&text).await?;
+            }
+        }
+        Ok(Exit::Done)
+    })
+}
+
+fn warn_of_mistakes(new: &NewKey, nodes: &Nodes) {
+    for warning in new.allow.iter().filter_map(|scope| scope_warning(scope)) {
+        say(&warning);
+    }
+    if !nodes.endpoints[0].is_tls() {
+        say("this cluster doesn't check keys, because it runs without --tls-dir");
+    }
+}
+
+/// Says how a scope is read if it looks like a list or a pattern. A lock's name may be any text, so it is valid anyway.
+fn scope_warning(scope: &str) -> Option<String> {
+    let (_, names) = scope.split_once(':')?;
+    let prefix = names.strip_suffix('*');
+    let literal = prefix.unwrap_or(names);
+    let has_verb = [" read:", " acquire:", " admin:"].iter().any(|verb| names.contains(verb));
+    let advice = if names.contains([',', ';', '|']) || has_verb {
+        "For several scopes, repeat --allow"
+    } else if names.trim() != names || names.contains(['"', '\'']) {
+        "Spaces and quotes are part of the name"
+    } else if literal.contains(['*', '?', '[', '{', '^', '$']) || names == ".*" || names.ends_with("/.*") {
+        "The only wildcard is one * at the end"
+    } else if names.ends_with('/') {
+        "Add * for all names that begin with it"
+    } else {
+        return None;
+    };
+    let locks = if prefix.is_some() { "locks whose names begin with" } else { "the lock named" };
+    Some(format!("--allow {scope:?} covers only {locks} {literal:?}. {advice}"))
+}
+
+fn list(keys: &[KeyBody]) -> String {
+    if keys.is_empty() {
+        return "there are no keys".to_owned();
+    }
+    let date = |moment: &str| moment.chars().take(10).collect::<String>();
+    let second = |moment: &str| moment.chars().take(19).chain(['Z']).collect::<String>();
+    let row = |key: &KeyBody| {
+        let expires = key.expires_at.as_deref().map_or_else(|| "never".to_owned(), date);
+        let old_until = key.old_until.as_deref().map_or_else(|| "-".to_owned(), second);
+        let locks_max = key.locks_max.map_or_else(|| "-".to_owned(), |max| max.to_string());
+        [key.key.clone(), date(&key.changed_at), old_until, expires, locks_max, plain(&key.allow.join(", "))]
+    };
+    let headings = ["key", "since", "old until", "expires", "most locks", "allows"].map(str::to_owned);
+    table(&std::iter::once(headings).chain(keys.iter().map(row)).collect::<Vec<_>>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_scopes_that_look_like_lists_or_patterns_are_warned_of() {
+        let warning = |names| scope_warning(&format!("acquire:{names}"));
+        for names in ["a/*,b/*", "a read:b", "a/**", "*/nightly", "a/* ", " a", "a/", "a/.*", "a?", "'a'"] {
+            assert!(warning(names).is_some(), "{names}");
+        }
+        assert_eq!(["*", "a/*", "a", "a b", "a.*", "thread:1"].into_iter().find_map(warning), None);
+    }
+}

@@ -1,0 +1,249 @@
+//! `lockstead list`, `waiting` and `break`: what operators ask about locks.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use lockstead_client::api::{
+    BreakBody, BrokenHold, CooldownBody, CooldownWhy, HeldLock, HolderBody, LockMode, LockPage, WaitingAnswer,
+};
+use lockstead_client::{BreakOutcome, CallError, Client, Freshness, Reply};
+use lockstead_core::units::in_words;
+use serde_json::{Value, json};
+use tokio::time::timeout;
+
+use crate::calls::{ask, block_on, client, print, until_signal};
+use crate::command_line::args::{BreakArgs, ListArgs, WaitingArgs};
+use crate::commands::status::table;
+use crate::holders::{file_locks, labels, sharing};
+use crate::options::place::Place;
+use crate::output::exit::{Exit, Failure, say};
+use crate::output::text::{plain, quoted};
+
+/// How long `break` waits to learn who else holds the lock. It only matters to the message.
+const LOOK_UP_TIME_MAX: Duration = Duration::from_secs(2);
+const FREE_IT_NOW: &str = "If its holder has stopped, repeat this with --holder-is-dead to free it now";
+
+/// Shows who holds which lock.
+pub(crate) fn run(args: &ListArgs) -> Result<Exit, Failure> {
+    block_on(async {
+        let client = match args.place.resolve()? {
+            Place::Cluster(nodes) => client(&nodes)?,
+            Place::Directory(directory) => return file_locks::list(&directory, &args.prefix, args.json).await,
+        };
+        let pages = until_signal(list(&client, &args.prefix)).await?;
+        if args.json {
+            return print(as_one_page(&pages).as_bytes()).await.map(|()| Exit::Done);
+        }
+        let mut locks: Vec<_> = pages.into_iter().flat_map(|page| page.outcome.locks).collect();
+        // The holders are shown even if nobody can say who waits.
+        let waiting = until_signal(async { Ok::<_, CallError>(client.waiting().await.ok()) }).await?;
+        let waiting = waiting.map(|reply| reply.outcome).unwrap_or_default();
+        if locks.is_empty() && !args.prefix.is_empty() {
+            let none = format!("no lock is held whose name begins with {}", quoted(&args.prefix));
+            return print(none.as_bytes()).await.map(|()| Exit::Done);
+        }
+        locks.sort_by(|one, other| since(one).cmp(since(other)));
+        let show = if args.long { held_in_full } else { held_in_short };
+        print(description(&locks, &waiting, show).as_bytes()).await.map(|()| Exit::Done)
+    })
+}
+
+/// All pages.
+async fn list(client: &Client, prefix: &str) -> Result<Vec<Reply<LockPage>>, CallError> {
+    let (mut pages, mut after) = (Vec::new(), Some(String::new()));
+    while let Some(last) = &after {
+        let page = client.lock_page(prefix, last).await?;
+        after.clone_from(&page.outcome.next);
+        pages.push(page);
+    }
+    Ok(pages)
+}
+
+/// The JSON of all pages, with the fields and values that only a newer node knows.
+fn as_one_page(pages: &[Reply<LockPage>]) -> String {
+    if let [page] = pages {
+        return String::from_utf8_lossy(&page.body).into_owned();
+    }
+    let locks =
+        pages.iter().filter_map(|page| match serde_json::from_slice::<Value>(&page.body).ok()?["locks"].take() {
+            Value::Array(locks) => Some(locks),
+            _ => None,
+        });
+    json!({"locks": locks.flatten().collect::<Vec<_>>(), "next": null}).to_string()
+}
+
+fn since(lock: &HeldLock) -> &str {
+    lock.held.holders.first().map_or("", |holder| &holder.body.acquired_at)
+}
+
+fn description(locks: &[HeldLock], waiting: &WaitingAnswer, show: fn(&HolderBody) -> String) -> String {
+    let waiting: HashMap<_, _> = waiting.locks.iter().map(|lock| (lock.name.as_str(), lock.waiting)).collect();
+    let head = match locks.len() {
+        0 => "no lock is held".to_owned(),
+        1 => "1 lock".to_owned(),
+        more => format!("{more} locks, the one held longest first"),
+    };
+    let blocks = locks.iter().map(|lock| block(lock, waiting.get(lock.name.as_str()).copied(), show));
+    std::iter::once(head).chain(blocks).collect::<Vec<_>>().join("\n\n")
+}
+
+/// The number of waiters stands once: in the summary of a shared lock, or else with the only holder.
+fn block(HeldLock { name, held, .. }: &HeldLock, waiting: Option<u64>, show: fn(&HolderBody) -> String) -> String {
+    let summary = sharing::summary(held).map(|summary| format!("  {summary}"));
+    let holders = held.holders.iter().map(|holder| lines(&holder.body, show) + &sharing::terms(name, &holder.terms));
+    let unshown = sharing::unshown(held).map(|unshown| format!("  {unshown}"));
+    let mut parts: Vec<_> = summary.into_iter().chain(holders).chain(unshown).collect();
+    if let (Some(first), Some(waiting)) = (parts.first_mut(), waiting) {
+        *first = format!("{first}, {waiting} waiting");
+    }
+    format!("{}\n{}", plain(name), parts.join("\n"))
+}
+
+fn lines(holder: &HolderBody, show: fn(&HolderBody) -> String) -> String {
+    let fence = holder.fence.0;
+    if let Some(cooldown @ CooldownBody { why, reason }) = &holder.cooldown {
+        let why = match why {
+            CooldownWhy::Broken => "broken",
+            CooldownWhy::Expired if cooldown.unknown_why().is_some() => "lost",
+            CooldownWhy::Expired => "expired",
+        };
+        let reason = reason.as_ref().map_or_else(String::new, |reason| format!("\n  reason: {}", plain(reason)));
+        let left = in_words(holder.expires_in_ms);
+        return format!("  free in {left}\n  {why} while held {}{reason}\n  fence {fence}", show(holder));
+    }
+    if let Some(done) = labels::done(holder) {
+        return format!("  {done}\n  fence {fence}");
+    }
+    format!("  held {}\n  fence {fence}, expires in {}", show(holder), in_words(holder.expires_in_ms))
+}
+
+fn held_in_full(holder: &HolderBody) -> String {
+    format!("by {}", labels::holder_since(holder))
+}
+
+fn held_in_short(holder: &HolderBody) -> String {
+    format!(
+        "for {} by {}",
+        in_words(labels::age_ms(holder)),
+        labels::in_short(holder.owner.as_deref(), &holder.metadata)
+    )
+}
+
+/// Shows who waits for what.
+pub(crate) fn waiting(args: &WaitingArgs) -> Result<Exit, Failure> {
+    block_on(async {
+        let reply = ask(&args.reach, client(&args.reach.nodes)?.waiting()).await?;
+        let text = if args.reach.json { reply.body.to_vec() } else { waits(&reply.outcome).into_bytes() };
+        print(&text).await.map(|()| Exit::Done)
+    })
+}
+
+fn waits(answer: &WaitingAnswer) -> String {
+    if answer.waiting == 0 {
+        return "nobody waits".to_owned();
+    }
+    let headings = ["waiting", "longest", "lock"].map(str::to_owned);
+    let rows =
+        answer.locks.iter().map(|lock| [lock.waiting.to_string(), in_words(lock.longest_wait_ms), plain(&lock.name)]);
+    let hidden = answer.locks_waited_for.saturating_sub(answer.locks.len() as u64);
+    let more = if hidden > 0 { format!("\nand {hidden} more") } else { String::new() };
+    table(&std::iter::once(headings).chain(rows).collect::<Vec<_>>()) + &more
+}
+
+/// Ends a hold from outside.
+pub(crate) fn break_lock(args: BreakArgs) -> Result<Exit, Failure> {
+    let BreakArgs { name, fence, reason, holder_is_dead, reach } = args;
+    let request = BreakBody { name, fence, reason, holder_is_dead };
+    block_on(async move {
+        let client = client(&reach.nodes)?;
+        let reply = ask(&reach, client.break_lock(&request)).await?;
+        let name = quoted(&request.name);
+        let (said, exit) = match &reply.outcome {
+            BreakOutcome::Broken(broken) => {
+                let names = serde_json::from_slice(&reply.body).map(|hold: BrokenHold| hold.names).unwrap_or_default();
+                let is_shared = has_other_sharers(&client, &request).await;
+                let line = if is_shared { broken_share_line } else { broken_line };
+                (line(&request, &sharing::together_with(&request.name, &names), broken.free_in_ms), Exit::Done)
+            }
+            BreakOutcome::Over => {
+                (format!("{name} is not held with fence {fence}: perhaps this command has freed it"), Exit::Done)
+            }
+            BreakOutcome::NotHolder => {
+                (format!("{name} is not held with fence {fence}: `lockstead list` shows the fences"), Exit::Lost)
+            }
+        };
+        say(&said);
+        if reach.json {
+            print(&reply.body).await?;
+        }
+        Ok(exit)
+    })
+}
+
+/// Whether a shared lock or a semaphore has holders beside the broken one. `false` if no node says so.
+async fn has_other_sharers(client: &Client, broken: &BreakBody) -> bool {
+    let state = timeout(LOOK_UP_TIME_MAX, client.lock_state(&broken.name, Freshness::Linearizable)).await;
+    let Ok(Ok(Reply { outcome: Some(state), .. })) = state else { return false };
+    state.held.into_bodies().iter().any(|holder| holder.mode == LockMode::Shared && holder.fence.0 != broken.fence)
+}
+
+fn broken_line(broken: &BreakBody, together_with: &str, free_in_ms: u64) -> String {
+    let name = quoted(&broken.name);
+    if free_in_ms == 0 {
+        return format!("{name} is free: its holder has lost it{together_with}");
+    }
+    format!("{name} is broken{together_with}: others can get it in {}. {FREE_IT_NOW}", in_words(free_in_ms))
+}
+
+fn broken_share_line(broken: &BreakBody, together_with: &str, free_in_ms: u64) -> String {
+    let lost = format!("the holder with fence {} has lost {}{together_with}", broken.fence, quoted(&broken.name));
+    if free_in_ms == 0 {
+        return format!("{lost}. The other holders keep the lock");
+    }
+    format!("{lost}. The other holders keep the lock. Its place is free in {}. {FREE_IT_NOW}", in_words(free_in_ms))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lock(holder: &str) -> HeldLock {
+        let holder = format!(
+            r#"{{"name":"jobs/nightly","holders":[{{"fence":42,"owner":null,"mode":"exclusive","expires_in_ms":21400,
+            "acquired_at":"2026-01-02T03:04:05.006Z","metadata":{{"host":"web-3","program":"backup.sh","pid":"7"}}{holder}}}]}}"#
+        );
+        serde_json::from_str(&holder).unwrap()
+    }
+
+    fn waiting() -> WaitingAnswer {
+        let waiting = r#"{"waiting":20,"locks_waited_for":3,"longest_wait_ms":240000,"locks":[
+            {"name":"jobs/nightly","waiting":19,"longest_wait_ms":240000},{"name":"b","waiting":1,"longest_wait_ms":900}]}"#;
+        serde_json::from_str(waiting).unwrap()
+    }
+
+    #[test]
+    fn a_lock_is_listed_with_who_holds_it_and_how_many_wait() {
+        assert_eq!(description(&[], &waiting(), held_in_short), "no lock is held");
+        let long = "1 lock\n\njobs/nightly\n  held by backup.sh on web-3 (pid 7) since 2026-01-02T03:04:05.006Z\n  \
+                    fence 42, expires in 21 s, 19 waiting";
+        assert_eq!(description(&[lock("")], &waiting(), held_in_full), long);
+        let short = description(&[lock("")], &waiting(), held_in_short);
+        assert!(short.contains(" by backup.sh on web-3\n"), "{short}");
+        assert!(short.lines().all(|line| line.len() <= 60), "{short}");
+    }
+
+    #[test]
+    fn a_lock_that_was_broken_says_why_and_when_it_is_free() {
+        let broken = lock(r#","cooldown":{"why":"broken","reason":"stuck"}"#);
+        let expected = "1 lock\n\njobs/nightly\n  free in 21 s\n  broken while held by backup.sh on web-3 \
+                        (pid 7) since 2026-01-02T03:04:05.006Z\n  reason: stuck\n  fence 42";
+        assert_eq!(description(&[broken], &WaitingAnswer::default(), held_in_full), expected);
+    }
+
+    #[test]
+    fn waits_are_a_table_with_the_names_last() {
+        let expected = "waiting  longest  lock\n19       4 min    jobs/nightly\n1        900 ms   b\nand 1 more";
+        assert_eq!(waits(&waiting()), expected);
+        assert_eq!(waits(&WaitingAnswer::default()), "nobody waits");
+    }
+}

@@ -1,0 +1,310 @@
+//! `lockstead member`: who belongs to the cluster, and who leads it.
+
+mod remove;
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use lockstead_client::api::{ErrorCode, MemberAnswer, MemberChange, MemberRequest, MemberRole, MembershipId};
+use lockstead_client::{CallError, Client, Endpoint};
+use lockstead_core::ClusterId;
+
+use crate::calls::{Reach, block_on, client, cluster_id, print, print_refusal, until_signal};
+use crate::commands::status;
+use crate::options::endpoints::member_address;
+use crate::options::{duration, node_id};
+use crate::output::exit::{Exit, Failure, say};
+use crate::output::text::plain;
+
+/// Of `member` and all below it.
+pub(crate) const EXIT_CODES: &str = "\
+Exit codes:
+  0   done, or nothing needed to change
+  2   wrong options, or a request that can't succeed: no such member, an id or
+      address that is taken, or the members have changed (--if-membership)
+  69  no node answers, there is no majority, or the outcome is unknown
+  75  try again later: the node doesn't answer or has not caught up, the
+      majority would be lost, or another change is being made";
+
+/// A change that waits for nothing.
+const NO_WAIT: Duration = Duration::ZERO;
+
+/// What is to be done. Each may be repeated: if nothing needs to change, it succeeds.
+#[derive(Clone, Debug, Subcommand)]
+pub(crate) enum MemberCommand {
+    /// Show the members.
+    List(ListArgs),
+    /// Add a node as a learner (no vote). Start it first with an empty directory: lockstead serve --standby.
+    #[command(after_help = EXIT_CODES)]
+    Add(AddArgs),
+    /// Tell the cluster a member's new addresses. Then start the node there, with its data directory.
+    #[command(after_help = EXIT_CODES)]
+    Move(MoveArgs),
+    /// Give a learner a vote, once it has caught up.
+    #[command(after_help = EXIT_CODES)]
+    Promote(PromoteArgs),
+    /// Take away a node's vote. The node stays in the cluster as a learner.
+    #[command(after_help = EXIT_CODES)]
+    Demote(OneArgs),
+    /// Remove a node for good. Its id is never used again, and its process exits with code 12.
+    #[command(after_help = EXIT_CODES)]
+    Remove(remove::RemoveArgs),
+    /// Make another node the leader.
+    #[command(after_help = EXIT_CODES)]
+    Transfer(TransferArgs),
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct ListArgs {
+    #[command(flatten)]
+    reach: Reach,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct AddArgs {
+    /// The node's id, never used before.
+    #[arg(value_parser = node_id::parse)]
+    id: u64,
+    #[command(flatten)]
+    addresses: AddressesArgs,
+    /// How long to wait until the node answers and has caught up.
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "10s")]
+    wait: Duration,
+    #[command(flatten)]
+    terms: TermsArgs,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct MoveArgs {
+    /// The node's id.
+    #[arg(value_parser = node_id::parse)]
+    id: u64,
+    #[command(flatten)]
+    addresses: AddressesArgs,
+    #[command(flatten)]
+    terms: TermsArgs,
+}
+
+#[derive(Args, Clone, Debug)]
+struct AddressesArgs {
+    /// Where the other nodes reach it.
+    #[arg(long, value_name = "HOST:PORT", value_parser = member_address)]
+    peer: Endpoint,
+    /// Where clients reach it.
+    #[arg(long, value_name = "HOST:PORT", value_parser = member_address)]
+    api: Endpoint,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct PromoteArgs {
+    /// The node's id.
+    #[arg(value_parser = node_id::parse)]
+    id: u64,
+    /// How long to wait until the node has caught up.
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "10s")]
+    wait: Duration,
+    #[command(flatten)]
+    terms: TermsArgs,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct OneArgs {
+    /// The node's id.
+    #[arg(value_parser = node_id::parse)]
+    id: u64,
+    #[command(flatten)]
+    terms: TermsArgs,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct TransferArgs {
+    /// Which node is to lead [default: the best one that doesn't lead now].
+    #[arg(value_parser = node_id::parse)]
+    to: Option<u64>,
+    #[command(flatten)]
+    terms: TermsArgs,
+}
+
+#[derive(Args, Clone, Debug)]
+struct TermsArgs {
+    /// Make the change only if the members are still the same: give the `membership` that `status` or `member list` showed.
+    #[arg(long, value_name = "MEMBERSHIP", value_parser = membership)]
+    if_membership: Option<MembershipId>,
+    /// Make the change even if the cluster loses its majority. Give the cluster's id to confirm.
+    #[arg(long, value_name = "CLUSTER_ID", value_parser = cluster_id)]
+    force: Option<ClusterId>,
+    #[command(flatten)]
+    reach: Reach,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum HoldOffCommand {
+    /// Grant locks from now on. Do this only if you are sure that all programs that held a lock before the restore are
+    /// dead.
+    ///
+    /// If one is still running, two programs will hold the same lock. Repeating the command is harmless.
+    #[command(after_help = "\
+Exit codes:
+  0   done, or nothing needed to change
+  2   wrong options, or this is another cluster
+  69  no node answers, there is no majority, or the outcome is unknown: repeat it
+
+Example:
+  lockstead hold-off end --confirm 7b0d…32 digits…")]
+    End(HoldOffEndArgs),
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct HoldOffEndArgs {
+    /// The id of the cluster, to confirm that it is the right one. `lockstead status` shows it.
+    #[arg(long, value_name = "CLUSTER_ID", value_parser = cluster_id)]
+    confirm: ClusterId,
+    #[command(flatten)]
+    reach: Reach,
+}
+
+/// Reads the id of a membership, without quotes as the commands show it, or with them as the header `etag` has it.
+fn membership(text: &str) -> Result<MembershipId, String> {
+    let id = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(text);
+    id.parse().map_err(|_| "allowed: TERM-INDEX as in 3-17, with or without quotes".to_owned())
+}
+
+/// Runs the command.
+pub(crate) fn run(command: MemberCommand) -> Result<Exit, Failure> {
+    match command {
+        MemberCommand::List(args) => status::list_members(&args.reach),
+        MemberCommand::Add(AddArgs { id, addresses: AddressesArgs { peer, api }, wait, terms }) => {
+            let (peer, api) = (peer.authority().to_owned(), api.authority().to_owned());
+            change(MemberChange::Add { id, peer, api }, format!("node {id} is a learner"), wait, terms)
+        }
+        MemberCommand::Move(MoveArgs { id, addresses: AddressesArgs { peer, api }, terms }) => {
+            let done = format!("node {id} is reached at {} and {} (peers)", api.authority(), peer.authority());
+            let (peer, api) = (peer.authority().to_owned(), api.authority().to_owned());
+            change(MemberChange::Move { id, peer, api }, done, NO_WAIT, terms)
+        }
+        MemberCommand::Promote(PromoteArgs { id, wait, terms }) => {
+            change(MemberChange::Promote { id }, format!("node {id} votes"), wait, terms)
+        }
+        MemberCommand::Demote(OneArgs { id, terms }) => {
+            change(MemberChange::Demote { id }, format!("node {id} is a learner"), NO_WAIT, terms)
+        }
+        MemberCommand::Remove(args) => remove::run(args),
+        MemberCommand::Transfer(TransferArgs { to, terms }) => {
+            change(MemberChange::Lead { to }, "leadership was handed over".to_owned(), NO_WAIT, terms)
+        }
+    }
+}
+
+/// Runs `lockstead hold-off end`, which goes the way of a change.
+pub(crate) fn end_hold_off(HoldOffEndArgs { confirm, reach }: HoldOffEndArgs) -> Result<Exit, Failure> {
+    let terms = TermsArgs { if_membership: None, force: Some(confirm), reach };
+    change(MemberChange::EndHoldOff, "locks are granted".to_owned(), NO_WAIT, terms)
+}
+
+fn change(change: MemberChange, done: String, wait: Duration, args: TermsArgs) -> Result<Exit, Failure> {
+    let TermsArgs { if_membership, force, reach } = args;
+    let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
+    let request = MemberRequest { change, if_match: if_membership, wait_ms, force };
+    block_on(async move { make(&client(&reach.nodes)?, &request, done, &reach).await.map(|_| Exit::Done) })
+}
+
+/// Makes one change and prints the answer. Returns the membership after it.
+async fn make(client: &Client, request: &MemberRequest, done: String, reach: &Reach) -> Result<MembershipId, Failure> {
+    let call = async {
+        let reply = client.change_members(request).await;
+        reply.map_err(|error| failure(print_refusal(error, reach), &request.change))
+    };
+    let reply = until_signal(call).await?;
+    if let Some(warning) = &reply.outcome.warning {
+        say(&format!("note: {}", plain(warning)));
+    }
+    if reach.json {
+        print(&reply.body).await?;
+    } else {
+        let done = match request.change {
+            MemberChange::Add { id, .. } if !reply.outcome.changed => what_it_is(client, id).await.unwrap_or(done),
+            _ => done,
+        };
+        print(line(&reply.outcome, &request.change, &done).as_bytes()).await?;
+    }
+    Ok(reply.outcome.membership)
+}
+
+/// A member that was to be added may have its vote already.
+async fn what_it_is(client: &Client, id: u64) -> Option<String> {
+    let cluster = client.cluster().await.ok()?.outcome;
+    let member = cluster.members.iter().find(|member| member.id == id)?;
+    Some(match member.role {
+        MemberRole::Leader | MemberRole::Follower => format!("node {id} is a voter"),
+        MemberRole::Learner => format!("node {id} is a learner"),
+    })
+}
+
+fn line(answer: &MemberAnswer, change: &MemberChange, done: &str) -> String {
+    let done = match change {
+        _ if answer.changed => done.to_owned(),
+        MemberChange::Lead { .. } => format!("node {} leads already", answer.leader),
+        _ => format!("{done} already"),
+    };
+    let to_go = match answer.to_go {
+        Some(to_go) if to_go.entries > 0 => {
+            format!(", {} entries (about {} bytes) to go", to_go.entries, to_go.bytes)
+        }
+        _ => String::new(),
+    };
+    format!("{done}{to_go}; leader node {}, membership {}", answer.leader, answer.membership)
+}
+
+/// What may be different in a while is worth another try; what is not is a mistake.
+fn failure(error: CallError, change: &MemberChange) -> Failure {
+    let exit = match &error {
+        CallError::BadRequest(refusal) => match refusal.code() {
+            ErrorCode::NotCaughtUp
+            | ErrorCode::ChangeInProgress
+            | ErrorCode::WouldLoseQuorum
+            | ErrorCode::Held
+            | ErrorCode::NodeUnreachable => Exit::Busy,
+            _ => return error.into(),
+        },
+        CallError::OutcomeUnknown { .. } => {
+            let way_out = match change {
+                MemberChange::EndHoldOff => "repeat the command, which is harmless",
+                _ => "`lockstead member list` shows whether it has; repeat it if not",
+            };
+            return Failure::new(Exit::Unavailable, format!("{error}; {way_out}"));
+        }
+        _ => return error.into(),
+    };
+    Failure::new(exit, error)
+}
+
+#[cfg(test)]
+mod tests {
+    use lockstead_client::api::ToGo;
+
+    use super::*;
+
+    #[test]
+    fn an_answer_is_one_line() {
+        let mut answer =
+            MemberAnswer { membership: "3-17".parse().unwrap(), changed: true, leader: 2, to_go: None, warning: None };
+        let (promote, lead) = (MemberChange::Promote { id: 4 }, MemberChange::Lead { to: Some(2) });
+        assert_eq!(line(&answer, &promote, "node 4 votes"), "node 4 votes; leader node 2, membership 3-17");
+        answer.changed = false;
+        assert_eq!(line(&answer, &lead, "handed over"), "node 2 leads already; leader node 2, membership 3-17");
+        answer.to_go = Some(ToGo { entries: 5, bytes: 600 });
+        assert_eq!(
+            line(&answer, &promote, "node 4 is a learner"),
+            "node 4 is a learner already, 5 entries (about 600 bytes) to go; leader node 2, membership 3-17"
+        );
+    }
+
+    #[test]
+    fn a_membership_is_taken_with_and_without_the_quotes_of_an_etag() {
+        let id = MembershipId { term: 3, index: 1062 };
+        assert_eq!((membership("3-1062"), membership("\"3-1062\"")), (Ok(id), Ok(id)));
+        for wrong in ["", "*", "\"3-1062", "\"\"3-1062\"\"", "3", "3-", "x-1"] {
+            assert!(membership(wrong).unwrap_err().contains("TERM-INDEX"), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,495 @@
+//! `lockstead status`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use clap::Args;
+use futures::future::join_all;
+use lockstead_client::api::{ClusterAnswer, MemberBody, MemberRole, MemberVitals};
+use lockstead_client::{CallError, Client, Endpoint, Reply};
+use lockstead_core::units::in_words;
+use serde::Deserialize;
+
+use crate::calls::{Reach, block_on, client, print, print_refusal, until_signal};
+use crate::output::exit::{Exit, Failure};
+use crate::output::text::plain;
+
+/// How long a node may take to say how it sees its cluster. It never waits for others.
+const ANSWER_TIME_MAX: Duration = Duration::from_secs(3);
+
+// Above these, `status` warns. They are the thresholds of deploy/prometheus/alerts.yml.
+const ROUND_TRIP_US_MAX: u64 = 200_000;
+const SYNC_US_MAX: u64 = 300_000;
+const SKEW_MS_MAX: u64 = 5_000;
+
+/// A column of a table of members: its heading and its cells.
+type Column = (&'static str, fn(&MemberBody, &NewRoles) -> String);
+
+/// The roles that only a newer node knows, by node id. Whether such a member votes is not known here.
+type NewRoles = BTreeMap<u64, String>;
+
+const NODE: Column = ("node", |member, _| member.id.to_string());
+const ROLE: Column = ("role", role);
+const ANSWERS: Column = ("answers", |member, _| answers(member));
+const LAG: Column = ("lag", |member, _| member.lag.map_or_else(|| "?".to_owned(), |lag| lag.to_string()));
+const API: Column = ("api", |member, _| plain(&member.api));
+const PEER: Column = ("peer", |member, _| plain(&member.peer));
+const VERSION: Column = ("version", |member, _| plain(&member.version));
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct StatusArgs {
+    /// Check only whether the node in --endpoints is ready: a health check for containers.
+    #[arg(long)]
+    pub(crate) ready: bool,
+    #[command(flatten)]
+    pub(crate) reach: Reach,
+}
+
+/// Shows the cluster, or with `--ready` whether one node is ready.
+pub(crate) fn run(args: &StatusArgs) -> Result<Exit, Failure> {
+    if args.ready {
+        return block_on(check_ready(&args.reach));
+    }
+    show(&args.reach, |views| {
+        let description = description(&views.best.outcome, &views.new_roles);
+        format!("{description}{}{}", measurements(&views.vitals), views.others())
+    })
+}
+
+/// Shows the members alone.
+pub(crate) fn list_members(reach: &Reach) -> Result<Exit, Failure> {
+    show(reach, |views| members(&views.best.outcome, &views.new_roles))
+}
+
+fn show(reach: &Reach, describe: fn(&Views) -> String) -> Result<Exit, Failure> {
+    block_on(async {
+        let views = until_signal(Views::ask(reach)).await?;
+        if reach.json {
+            print(&views.best.body).await?;
+        } else {
+            print(describe(&views).as_bytes()).await?;
+        }
+        let cluster = &views.best.outcome;
+        let grants =
+            cluster.leader.is_some() && surely_missing(cluster, &views.new_roles) == 0 && cluster.founders == 0;
+        Ok(if grants { Exit::Done } else { Exit::Unavailable })
+    })
+}
+
+async fn check_ready(reach: &Reach) -> Result<Exit, Failure> {
+    let [endpoint] = &reach.nodes.endpoints[..] else {
+        return Err(Failure::usage(
+            "--ready checks one node: add its address, as in --endpoints http://127.0.0.1:7401",
+        ));
+    };
+    let reply = until_signal(client(&reach.nodes)?.unready_at(endpoint, reach.nodes.timeout)).await?;
+    if reach.json {
+        print(&reply.body).await?;
+    }
+    match reply.outcome {
+        Some(why) => Err(Failure::new(Exit::Unavailable, format!("not ready: {why}"))),
+        None if reach.json => Ok(Exit::Done),
+        None => print(b"ready").await.map(|()| Exit::Done),
+    }
+}
+
+/// How the nodes see their cluster.
+struct Views {
+    /// The leader's view if it can be had: only the leader knows how far the others are.
+    best: Reply<ClusterAnswer>,
+    /// What the node of that view has measured.
+    vitals: Vec<MemberVitals>,
+    new_roles: NewRoles,
+    /// What each endpoint said.
+    all: Vec<(Endpoint, Result<Reply<ClusterAnswer>, CallError>)>,
+}
+
+/// The part of a view that nodes of earlier releases don't send.
+#[derive(Default, Deserialize)]
+struct Measured {
+    vitals: Vec<MemberVitals>,
+}
+
+impl Views {
+    /// Asks all endpoints at once; if none answers, one after the other for as long as `--timeout` says.
+    async fn ask(reach: &Reach) -> Result<Self, Failure> {
+        let (client, time_max) = (client(&reach.nodes)?, reach.nodes.timeout.min(ANSWER_TIME_MAX));
+        let asking = client.endpoints().iter().map(|endpoint| client.cluster_at(endpoint, time_max));
+        let all: Vec<_> = client.endpoints().iter().cloned().zip(join_all(asking).await).collect();
+        let answers = all.iter().filter_map(|(_, said)| said.as_ref().ok());
+        let best = match answers.max_by_key(|reply| worth(&reply.outcome)) {
+            Some(reply) => reply.clone(),
+            None => client.cluster().await.map_err(|error| print_refusal(error, reach))?,
+        };
+        let mut best = of_the_leader(&client, &best.outcome, time_max).await.unwrap_or(best);
+        let Measured { vitals } = serde_json::from_slice(&best.body).unwrap_or_default();
+        adopt_leaders_verdict(&mut best.outcome, &vitals);
+        Ok(Self { new_roles: new_roles(&best.body), best, vitals, all })
+    }
+
+    /// Who sees it differently, and who does not answer.
+    fn others(&self) -> String {
+        let lines = self.all.iter().filter_map(|(endpoint, said)| match said {
+            Ok(reply) => difference(&self.best.outcome, &reply.outcome),
+            Err(CallError::Unreachable { last }) => Some(format!("no answer from {}", plain(last))),
+            Err(error) => Some(format!("no answer from {endpoint}: {}", plain(&error.to_string()))),
+        });
+        let lines: Vec<_> = lines.collect();
+        if lines.is_empty() { String::new() } else { format!("\n\n{}", lines.join("\n")) }
+    }
+}
+
+fn new_roles(body: &[u8]) -> NewRoles {
+    let said: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
+    let members = said["members"].as_array().into_iter().flatten();
+    let roles = members.filter_map(|member| Some((member["id"].as_u64()?, plain(member["role"].as_str()?))));
+    roles.filter(|(_, role)| !matches!(role.as_str(), "leader" | "follower" | "learner")).collect()
+}
+
+/// Health depends on whom the leader reaches, also if only a follower could be asked.
+fn adopt_leaders_verdict(cluster: &mut ClusterAnswer, vitals: &[MemberVitals]) {
+    for member in &mut cluster.members {
+        let answers = vitals.iter().find(|vitals| vitals.id == member.id).and_then(|vitals| vitals.answers_leader);
+        if answers.is_some() && answers != member.reachable {
+            (member.reachable, member.last_contact_ms) = (answers, None);
+        }
+    }
+}
+
+/// Of two views the one of a leader counts more, then that of a node that knows one, then the newer one.
+fn worth(cluster: &ClusterAnswer) -> (bool, bool, u64, u64) {
+    (cluster.leader == Some(cluster.node_id), cluster.leader.is_some(), cluster.term, cluster.applied)
+}
+
+async fn of_the_leader(client: &Client, seen: &ClusterAnswer, time_max: Duration) -> Option<Reply<ClusterAnswer>> {
+    client.cluster_at(&leader_endpoint(seen, client.endpoints())?, time_max).await.ok()
+}
+
+/// Where a follower's leader answers. A member's address has no scheme, so it gets that of the `given` endpoints.
+fn leader_endpoint(seen: &ClusterAnswer, given: &[Endpoint]) -> Option<Endpoint> {
+    let leader = seen.leader.filter(|leader| *leader != seen.node_id)?;
+    let endpoint: Endpoint = seen.members.iter().find(|member| member.id == leader)?.api.parse().ok()?;
+    Some(if given.iter().any(Endpoint::is_tls) { endpoint.over_tls() } else { endpoint })
+}
+
+/// In what a node's view differs from the best one.
+fn difference(best: &ClusterAnswer, view: &ClusterAnswer) -> Option<String> {
+    let node = view.node_id;
+    if view.cluster_id != best.cluster_id {
+        let other = view
+            .cluster_id
+            .as_deref()
+            .map_or_else(|| "no cluster yet".to_owned(), |id| format!("cluster {}", plain(id)));
+        return Some(format!("node {node} at {} belongs to {other}", plain(&view.peer)));
+    }
+    let leader = (view.leader != best.leader).then(|| match view.leader {
+        Some(leader) => format!("takes node {leader} for the leader"),
+        None => "has not heard from a leader".to_owned(),
+    });
+    let lost: Vec<_> = silent(view).difference(&silent(best)).copied().collect();
+    let lost = (!lost.is_empty()).then(|| format!("gets no answer from {}", nodes(&lost)));
+    let differences: Vec<_> = leader.into_iter().chain(lost).collect();
+    (!differences.is_empty()).then(|| format!("node {node} {}", differences.join(", and ")))
+}
+
+fn description(cluster: &ClusterAnswer, new_roles: &NewRoles) -> String {
+    let Some(cluster_id) = &cluster.cluster_id else { return no_cluster(cluster) };
+    let snapshot = cluster.snapshot.map_or_else(
+        || "none".to_owned(),
+        |snapshot| format!("of the log up to {} ({})", snapshot.index, bytes(snapshot.bytes)),
+    );
+    let tail = format!("{} entries ({})", cluster.tail.entries, bytes(cluster.tail.bytes));
+    let facts = [
+        ("cluster", format!("{}, as node {} sees it", plain(cluster_id), cluster.node_id)),
+        ("leader", format!("{}, term {}", leader(cluster), cluster.term)),
+        ("membership", cluster.membership.map_or_else(|| "none known".to_owned(), |membership| membership.to_string())),
+        ("health", health(cluster, new_roles)),
+        ("locks", locks(cluster)),
+        ("log", format!("applied {} of {}, {tail} kept", cluster.applied, cluster.last_log)),
+        ("snapshot", snapshot),
+        ("disk", bytes(cluster.disk_bytes)),
+    ];
+    let facts: Vec<_> = facts.into_iter().map(|(name, fact)| [name.to_owned(), fact]).collect();
+    let hold_off = if cluster.hold_off_ms > 0 { after_a_restore(cluster_id) } else { String::new() };
+    let members = member_table(cluster, new_roles, [NODE, ROLE, ANSWERS, LAG, API, VERSION]);
+    format!("{}\n{hold_off}\n{members}", table(&facts))
+}
+
+/// The table of round trips, sync times and clock skews.
+fn measurements(vitals: &[MemberVitals]) -> String {
+    if vitals.is_empty() {
+        return String::new();
+    }
+    let time =
+        |us: u64, us_max| format!("{}.{} ms{}", us / 1_000, us % 1_000 / 100, if us > us_max { " (SLOW)" } else { "" });
+    let skew = |ms: i64| match ms.unsigned_abs() {
+        0..=SKEW_MS_MAX => format!("{ms:+} ms"),
+        length_ms => format!("{} {}", in_words(length_ms), if ms < 0 { "BEHIND" } else { "AHEAD" }),
+    };
+    let rows = vitals.iter().map(|member| {
+        let round_trip = member.round_trip_us.map(|us| time(us, ROUND_TRIP_US_MAX));
+        let sync = member.sync_us.map(|us| time(us, SYNC_US_MAX));
+        let cells = [Some(member.id.to_string()), round_trip, sync, member.clock_skew_ms.map(skew)];
+        cells.map(|cell| cell.unwrap_or_else(|| "?".to_owned()))
+    });
+    let headings = ["node", "round trip", "sync", "clock skew"].map(str::to_owned);
+    format!("\n\n{}", table(&std::iter::once(headings).chain(rows).collect::<Vec<_>>()))
+}
+
+fn locks(cluster: &ClusterAnswer) -> String {
+    let held = cluster.live_records.saturating_sub(cluster.cooldowns);
+    let cooldowns = match cluster.cooldowns {
+        0 => String::new(),
+        some => format!(", {some} not free yet"),
+    };
+    let waits = match (cluster.waiting, cluster.longest_wait_ms) {
+        (Some(waiting @ 1..), Some(longest_ms)) => {
+            format!(", {waiting} waiting, the first for {}", in_words(longest_ms))
+        }
+        (Some(waiting), _) => format!(", {waiting} waiting"),
+        (None, _) => String::new(),
+    };
+    format!("{held} held{cooldowns}{waits}")
+}
+
+/// Why nothing is granted yet, and the way out.
+fn after_a_restore(cluster_id: &str) -> String {
+    format!(
+        "
+The cluster was restored, and old holders may still be running. If they are
+all dead, run
+  lockstead hold-off end --confirm {}
+",
+        plain(cluster_id)
+    )
+}
+
+fn members(cluster: &ClusterAnswer, new_roles: &NewRoles) -> String {
+    let Some(membership) = cluster.membership else { return no_cluster(cluster) };
+    let table = member_table(cluster, new_roles, [NODE, ROLE, ANSWERS, API, PEER]);
+    format!("membership {membership}, leader {}\n\n{table}", leader(cluster))
+}
+
+fn no_cluster(cluster: &ClusterAnswer) -> String {
+    format!("node {} belongs to no cluster yet", cluster.node_id)
+}
+
+fn leader(cluster: &ClusterAnswer) -> String {
+    cluster.leader.map_or_else(|| "none known".to_owned(), |id| format!("node {id}"))
+}
+
+/// The one line that an operator looks for first.
+fn health(cluster: &ClusterAnswer, new_roles: &NewRoles) -> String {
+    let silent: Vec<_> = silent(cluster).into_iter().collect();
+    let may_go = match cluster.failures_tolerated {
+        0 => "no more can be lost".to_owned(),
+        1 => "1 more can be lost".to_owned(),
+        more => format!("{more} more can be lost"),
+    };
+    match (surely_missing(cluster, new_roles), cluster.leader) {
+        (1, _) => "NO MAJORITY: no locks are granted until one more node is back".to_owned(),
+        (missing @ 2.., _) => format!("NO MAJORITY: no locks are granted until {missing} more nodes are back"),
+        (0, None) => "NO LEADER: no locks are granted or renewed".to_owned(),
+        (0, Some(_)) if cluster.founders > 0 => {
+            let needed = cluster.founders / 2 + 1;
+            format!("BEING CREATED: no locks are granted until {needed} of {} nodes have a vote", cluster.founders)
+        }
+        (0, Some(_)) if cluster.hold_off_ms > 0 => {
+            format!("NO LOCKS ARE GRANTED for another {}", in_words(cluster.hold_off_ms))
+        }
+        (0, Some(_)) if silent.is_empty() => format!("all nodes answer, {may_go}"),
+        (0, Some(_)) if silent.len() == 1 => format!("{} DOES NOT ANSWER, {may_go}", nodes(&silent)),
+        (0, Some(_)) => format!("{} DO NOT ANSWER, {may_go}", nodes(&silent)),
+    }
+}
+
+/// Members that do not answer the node whose view this is.
+fn silent(cluster: &ClusterAnswer) -> BTreeSet<u64> {
+    cluster.members.iter().filter(|member| member.reachable == Some(false)).map(|member| member.id).collect()
+}
+
+/// How many more voters have to answer for a majority.
+pub(crate) fn missing(cluster: &ClusterAnswer) -> usize {
+    let voters: Vec<_> = cluster.members.iter().filter(|member| member.role != MemberRole::Learner).collect();
+    let answering = voters.iter().filter(|voter| voter.reachable != Some(false)).count();
+    if voters.is_empty() { 0 } else { (voters.len() / 2 + 1).saturating_sub(answering) }
+}
+
+/// As [`missing`], but 0 if it is not known who votes.
+fn surely_missing(cluster: &ClusterAnswer, new_roles: &NewRoles) -> usize {
+    if new_roles.is_empty() { missing(cluster) } else { 0 }
+}
+
+fn nodes(ids: &[u64]) -> String {
+    let ids: Vec<_> = ids.iter().map(u64::to_string).collect();
+    match ids.split_last() {
+        Some((last, [])) => format!("node {last}"),
+        Some((last, others)) => format!("nodes {} and {last}", others.join(", ")),
+        None => "no node".to_owned(),
+    }
+}
+
+/// Bytes in the unit that leaves at most four digits.
+fn bytes(bytes: u64) -> String {
+    let (mut rest, mut units) = (bytes, ["KiB", "MiB", "GiB", "TiB"].iter());
+    let mut unit = "B";
+    while rest >= 10_240 {
+        let Some(next) = units.next() else { break };
+        (rest, unit) = (rest / 1_024, next);
+    }
+    format!("{rest} {unit}")
+}
+
+fn member_table<const N: usize>(cluster: &ClusterAnswer, new_roles: &NewRoles, columns: [Column; N]) -> String {
+    let headings = columns.map(|(heading, _)| heading.to_owned());
+    let rows = cluster.members.iter().map(|member| columns.map(|(_, cell)| cell(member, new_roles)));
+    table(&std::iter::once(headings).chain(rows).collect::<Vec<_>>())
+}
+
+fn role(member: &MemberBody, new_roles: &NewRoles) -> String {
+    if let Some(role) = new_roles.get(&member.id) {
+        return role.clone();
+    }
+    match member.role {
+        MemberRole::Leader => "leader".to_owned(),
+        MemberRole::Follower => "follower".to_owned(),
+        MemberRole::Learner => "learner".to_owned(),
+    }
+}
+
+fn answers(member: &MemberBody) -> String {
+    match (member.reachable, member.last_contact_ms) {
+        (Some(true), _) => "yes".to_owned(),
+        (Some(false), Some(ms)) => format!("not for {}", in_words(ms)),
+        (Some(false), None) => "no".to_owned(),
+        (None, _) => "?".to_owned(),
+    }
+}
+
+/// Columns as wide as their widest cell, two spaces apart.
+pub(crate) fn table<const N: usize>(rows: &[[String; N]]) -> String {
+    let widths: [usize; N] =
+        std::array::from_fn(|column| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0));
+    let line = |row: &[String; N]| {
+        let cells: Vec<_> = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}")).collect();
+        cells.join("  ").trim_end().to_owned()
+    };
+    rows.iter().map(line).collect::<Vec<_>>().join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_table_is_aligned() {
+        let rows = [["node", "role"], ["1", "leader"], ["12345", ""]].map(|row| row.map(str::to_owned));
+        assert_eq!(table(&rows), "node   role\n1      leader\n12345");
+    }
+
+    #[test]
+    fn sizes_have_units() {
+        let sizes = [0, 10_239, 10_240, 64 << 20, u64::MAX].map(bytes);
+        assert_eq!(sizes, ["0 B", "10239 B", "10 KiB", "64 MiB", "16777215 TiB"]);
+    }
+
+    /// As node 1 sees it: it leads, and node 2 has not answered for a minute.
+    fn two_nodes() -> ClusterAnswer {
+        serde_json::from_str(
+            r#"{"cluster_id":"c","node_id":1,"peer":"h1:2","leader":1,"term":3,"last_log":9,
+            "committed":9,"applied":9,"lease_ms":61000,"failures_tolerated":0,"snapshot":null,
+            "tail":{"entries":9,"bytes":900},"live_records":3,"cooldowns":1,"waiting":5,
+            "longest_wait_ms":250123,"hold_off_ms":0,"founders":0,"disk_bytes":20480,"membership":"3-7","members":[
+            {"id":1,"role":"leader","api":"h1:1","peer":"h1:2","incarnation":"i","version":"0.1.0","starts":1,"reachable":true,
+             "last_contact_ms":0,"matched":9,"lag":0},
+            {"id":2,"role":"follower","api":"h2:1","peer":"h2:2","incarnation":"i","version":"0.1.0","starts":1,"reachable":false,
+             "last_contact_ms":61234,"matched":4,"lag":5}]}"#,
+        )
+        .unwrap()
+    }
+
+    #[test]
+    fn the_state_of_a_cluster_is_read_at_a_glance() {
+        let mut cluster = two_nodes();
+        let expected = "\
+cluster     c, as node 1 sees it
+leader      node 1, term 3
+membership  3-7
+health      NO MAJORITY: no locks are granted until one more node is back
+locks       2 held, 1 not free yet, 5 waiting, the first for 4 min 10 s
+log         applied 9 of 9, 9 entries (900 B) kept
+snapshot    none
+disk        20 KiB
+
+node  role      answers            lag  api   version
+1     leader    yes                0    h1:1  0.1.0
+2     follower  not for 1 min 1 s  5    h2:1  0.1.0";
+        assert_eq!(description(&cluster, &NewRoles::new()), expected);
+        cluster.members[1].role = MemberRole::Learner;
+        assert_eq!(health(&cluster, &NewRoles::new()), "node 2 DOES NOT ANSWER, no more can be lost");
+        cluster.hold_off_ms = 86_399_000;
+        let held_off = description(&cluster, &NewRoles::new());
+        assert!(held_off.contains("NO LOCKS ARE GRANTED for another 23 h 59 min\n"), "{held_off}");
+        assert!(held_off.contains("\n  lockstead hold-off end --confirm c\n\nnode"), "{held_off}");
+        cluster.leader = None;
+        assert!(description(&cluster, &NewRoles::new()).contains("NO LEADER"));
+        assert!(members(&cluster, &NewRoles::new()).starts_with("membership 3-7, leader none known\n"));
+    }
+
+    #[test]
+    fn vitals_show_what_is_wrong_and_whom_the_leader_reaches() {
+        let Measured { vitals } = serde_json::from_str(
+            r#"{"vitals":[{"id":1,"round_trip_us":0,"sync_us":300100,"clock_skew_ms":2},
+            {"id":2,"answers_leader":true,"round_trip_us":250000,"sync_us":850,"clock_skew_ms":-61000},{"id":3}]}"#,
+        )
+        .unwrap();
+        let expected = "
+
+node  round trip       sync             clock skew
+1     0.0 ms           300.1 ms (SLOW)  +2 ms
+2     250.0 ms (SLOW)  0.8 ms           1 min 1 s BEHIND
+3     ?                ?                ?";
+        assert_eq!(measurements(&vitals), expected);
+        assert_eq!(measurements(&[]), "");
+        let mut cluster = two_nodes();
+        adopt_leaders_verdict(&mut cluster, &vitals);
+        assert_eq!(health(&cluster, &NewRoles::new()), "all nodes answer, no more can be lost");
+    }
+
+    #[test]
+    fn the_leader_is_asked_over_tls_if_the_follower_was() {
+        let seen = ClusterAnswer { node_id: 2, ..two_nodes() };
+        for (given, expected) in [("https://h2:1", "https://h1:1"), ("h2:1", "http://h1:1")] {
+            assert_eq!(leader_endpoint(&seen, &[given.parse().unwrap()]).unwrap().to_string(), expected);
+        }
+    }
+
+    #[test]
+    fn a_majority_is_more_than_half_of_the_voters() {
+        let mut cluster = two_nodes();
+        let (there, gone) = (cluster.members[0].clone(), cluster.members[1].clone());
+        let learner = MemberBody { role: MemberRole::Learner, ..gone.clone() };
+        for (answering, silent, expected) in
+            [(1, 0, 0), (1, 1, 1), (2, 1, 0), (1, 2, 1), (2, 2, 1), (3, 2, 0), (1, 4, 2)]
+        {
+            let voters = [vec![there.clone(); answering], vec![gone.clone(); silent], vec![learner.clone()]];
+            cluster.members = voters.concat();
+            assert_eq!(missing(&cluster), expected, "{answering} answer, {silent} do not");
+        }
+    }
+
+    #[test]
+    fn a_node_that_sees_it_differently_says_how() {
+        let best = two_nodes();
+        assert_eq!(difference(&best, &best), None);
+        let mut view = ClusterAnswer { node_id: 3, leader: None, ..two_nodes() };
+        view.members[0].reachable = Some(false);
+        assert_eq!(
+            difference(&best, &view).unwrap(),
+            "node 3 has not heard from a leader, and gets no answer from node 1"
+        );
+        let stranger = ClusterAnswer { node_id: 3, cluster_id: Some("d".into()), ..best.clone() };
+        assert_eq!(difference(&best, &stranger).unwrap(), "node 3 at h1:2 belongs to cluster d");
+        assert_eq!(nodes(&[2, 3, 4]), "nodes 2, 3 and 4");
+    }
+}

@@ -1,0 +1,95 @@
+//! `lockstead upgrade`: the level of a cluster.
+
+use clap::Subcommand;
+use lockstead_client::api::{ErrorCode, UpgradeAnswer};
+use lockstead_client::{CallError, Client};
+
+use crate::calls::{Nodes, Reach, block_on, client, print, print_refusal, until_signal};
+use crate::output::exit::{Exit, Failure};
+use crate::output::text::plain;
+
+#[derive(Clone, Debug, Subcommand)]
+pub(crate) enum UpgradeCommand {
+    /// Show the level of the cluster, and the version that each member runs.
+    Status(Reach),
+    /// Switch the new formats on. Afterwards no node can go back to an older version.
+    #[command(after_help = "\
+Exit codes:
+  0   done, or the cluster was at the newest level already
+  69  no node answers, there is no majority, or the outcome is unknown
+  75  a member is down or too old, or the members are being changed")]
+    Finish(Reach),
+}
+
+pub(crate) fn run(command: UpgradeCommand) -> Result<Exit, Failure> {
+    match command {
+        UpgradeCommand::Status(reach) => block_on(status(&reach)),
+        UpgradeCommand::Finish(reach) => block_on(finish(&reach)),
+    }
+}
+
+async fn status(reach: &Reach) -> Result<Exit, Failure> {
+    let reply = until_signal(ask_an_upgraded_node(reach, Client::upgrade_status)).await?;
+    let text = description(&reply.outcome);
+    print(if reach.json { &reply.body } else { text.as_bytes() }).await?;
+    Ok(Exit::Done)
+}
+
+async fn finish(reach: &Reach) -> Result<Exit, Failure> {
+    let reply = until_signal(ask_an_upgraded_node(reach, Client::finish_upgrade)).await?;
+    let when = if reply.outcome.changed { "now" } else { "already" };
+    let text = format!("The cluster is {when} at level {}.", reply.outcome.level);
+    print(if reach.json { &reply.body } else { text.as_bytes() }).await?;
+    Ok(Exit::Done)
+}
+
+/// Nodes of version 0.1.0 don't have these calls, so the endpoints are tried until one does.
+async fn ask_an_upgraded_node<T>(
+    reach: &Reach,
+    call: impl AsyncFn(&Client) -> Result<T, CallError>,
+) -> Result<T, Failure> {
+    let mut nodes: Nodes = reach.nodes.clone();
+    for _ in 0..nodes.endpoints.len() {
+        let error = match call(&client(&nodes)?).await {
+            Ok(answer) => return Ok(answer),
+            Err(error) => error,
+        };
+        let code = if let CallError::BadRequest(refusal) = &error { refusal.code() } else { ErrorCode::Unknown };
+        match code {
+            ErrorCode::NotFound => nodes.endpoints.rotate_left(1),
+            ErrorCode::NodeUnreachable | ErrorCode::ChangeInProgress => {
+                return Err(Failure::new(Exit::Busy, print_refusal(error, reach)));
+            }
+            _ => return Err(print_refusal(error, reach).into()),
+        }
+    }
+    let asked = client(&nodes)?.cluster().await?.outcome.node_id;
+    let message = format!(
+        "node {asked} runs a version without levels, so the cluster is at level 1. Upgrade that node, or name an upgraded \
+         one in --endpoints"
+    );
+    Err(Failure::new(Exit::Busy, message))
+}
+
+fn description(status: &UpgradeAnswer) -> String {
+    let (level, goal) = (status.level, status.level_max);
+    if status.members.is_empty() {
+        return format!("This node belongs to no cluster yet. It supports level {goal}.");
+    }
+    let mut lines = vec![format!("The cluster is at level {level}.")];
+    let mut is_ready = true;
+    for member in &status.members {
+        let obstacle = member.obstacle_to(goal);
+        is_ready &= obstacle.is_none();
+        let runs = || format!("node {} runs version {}", member.id, member.version.as_deref().unwrap_or_default());
+        lines.push(format!("  {}", plain(&obstacle.unwrap_or_else(runs))));
+    }
+    lines.push(if level >= goal {
+        "There is no upgrade to finish.".to_owned()
+    } else if is_ready {
+        format!("Run `lockstead upgrade finish` to raise it to level {goal}. This can't be undone.")
+    } else {
+        format!("Not every member is ready for level {goal}.")
+    });
+    lines.join("\n")
+}

@@ -1,0 +1,172 @@
+//! Who holds a lock, in words: what a command says of its caller, and how others are told.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::os::unix::process::parent_id;
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use clap::builder::{OsStringValueParser, TypedValueParser};
+use lockstead_client::api::{CooldownBody, CooldownWhy, HolderBody};
+use lockstead_core::units::in_words;
+
+use crate::output::text::{plain, quoted, read_lossy};
+
+/// A longer value is cut: what people read has to fit beside the others.
+const VALUE_BYTES_MAX: usize = 256;
+
+const HOST: &str = "host";
+const USER: &str = "user";
+pub(crate) const PID: &str = "pid";
+const PROGRAM: &str = "program";
+
+/// The labels of a lock that this command asks for: the machine, the user and the calling process, never its arguments,
+/// and what was added.
+pub(crate) fn of_the_caller(added: Vec<(String, String)>) -> BTreeMap<String, String> {
+    let caller = parent_id();
+    let program = read_lossy(&format!("/proc/{caller}/comm"));
+    let known = [
+        (HOST, rustix::system::uname().nodename().to_string_lossy().into_owned()),
+        (USER, user(rustix::process::getuid().as_raw())),
+        (PID, caller.to_string()),
+        (PROGRAM, program.trim_end().to_owned()),
+    ];
+    let known = known.into_iter().filter(|(_, value)| !value.is_empty()).map(|(key, value)| (key.to_owned(), value));
+    known.chain(added).map(|(key, value)| (key, cut(value))).collect()
+}
+
+/// The labels of a lock that is taken for a command, by a process whose parent watches over it.
+pub(crate) fn of_the_command(command: &[OsString], added: Vec<(String, String)>) -> BTreeMap<String, String> {
+    let program = command.first().and_then(|program| Path::new(program).file_name());
+    let program = program.map(|program| (PROGRAM.to_owned(), program.to_string_lossy().into_owned()));
+    of_the_caller(program.into_iter().chain(added).collect())
+}
+
+/// The name of a user, or the number where no file names it.
+fn user(uid: u32) -> String {
+    let users = read_lossy("/etc/passwd");
+    let mut users = users.lines().map(|line| line.split(':').collect::<Vec<_>>());
+    let uid = uid.to_string();
+    users.find(|user| user.get(2) == Some(&uid.as_str())).map_or(uid.clone(), |user| user[0].to_owned())
+}
+
+pub(crate) fn cut(mut value: String) -> String {
+    value.truncate(value.floor_char_boundary(VALUE_BYTES_MAX));
+    value
+}
+
+/// `--label key=value`.
+pub(crate) fn parser() -> impl TypedValueParser<Value = (String, String)> {
+    OsStringValueParser::new().try_map(|text| parse(&text.to_string_lossy()))
+}
+
+fn parse(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
+        _ => Err("a label is KEY=VALUE".to_owned()),
+    }
+}
+
+/// Clients that are known by a label. Like any label, it is a claim.
+const KINDS: [(&str, &str); 2] = [("lockstead.redis", "a Redis client"), ("lockstead.terraform", "Terraform")];
+
+type Labels = BTreeMap<String, String>;
+
+fn label(labels: &Labels, key: &str) -> Option<String> {
+    labels.get(key).filter(|value| !value.is_empty()).map(|value| plain(value))
+}
+
+/// Who holds or wants a lock, as in `backup.sh on web-3`.
+pub(crate) fn in_short(owner: Option<&str>, labels: &Labels) -> String {
+    let program = label(labels, PROGRAM).or_else(|| owner.map(quoted));
+    let place = label(labels, HOST).map_or_else(String::new, |host| format!(" on {host}"));
+    let kind = KINDS.iter().find(|(key, _)| labels.contains_key(*key)).map_or("an unnamed client", |(_, kind)| kind);
+    program.unwrap_or_else(|| kind.to_owned()) + &place
+}
+
+/// As in `backup.sh on web-3 (pid 311, user root, team="db")`.
+pub(crate) fn holder(holder: &HolderBody) -> String {
+    in_full(holder.owner.as_deref(), holder.key.as_deref(), &holder.metadata)
+}
+
+/// As [`holder`], from its parts.
+pub(crate) fn in_full(owner: Option<&str>, key: Option<&str>, labels: &Labels) -> String {
+    // Without a program the owner stands in its place.
+    let named_owner = owner.filter(|_| label(labels, PROGRAM).is_some()).map(quoted);
+    let [pid, user] = [PID, USER].map(|key| label(labels, key));
+    let named = [(PID, pid), (USER, user), ("owner", named_owner), ("key", key.map(plain))];
+    let named = named.into_iter().filter_map(|(key, value)| Some(format!("{key} {}", value?)));
+    let others = labels.iter().filter(|(key, _)| ![HOST, USER, PID, PROGRAM].contains(&key.as_str()));
+    let others = others.map(|(key, value)| format!("{}={}", plain(key), quoted(value)));
+    let details: Vec<_> = named.chain(others).collect();
+    let details = if details.is_empty() { String::new() } else { format!(" ({})", details.join(", ")) };
+    in_short(owner, labels) + &details
+}
+
+/// Who has lost the lock, and when it is free.
+pub(crate) fn cooldown(body: &HolderBody) -> String {
+    let why = match &body.cooldown {
+        Some(CooldownBody { why: CooldownWhy::Broken, reason }) => {
+            format!("broken ({})", quoted(reason.as_deref().unwrap_or_default()))
+        }
+        cooldown => match cooldown.as_ref().and_then(CooldownBody::unknown_why) {
+            Some(why) => format!("lost ({})", quoted(why)),
+            None => "expired".to_owned(),
+        },
+    };
+    format!("free in {}; {why} while held by {}", in_words(body.expires_in_ms), holder(body))
+}
+
+/// Who has done the work that the lock is for, and when it can be done again.
+pub(crate) fn done(body: &HolderBody) -> Option<String> {
+    let (who, started_at) = (holder(body), plain(&body.acquired_at));
+    body.done.then(|| format!("done by {who}, started at {started_at}; free in {}", in_words(body.expires_in_ms)))
+}
+
+/// For how long a lock has been held. By two wall clocks: it is for people.
+pub(crate) fn age_ms(holder: &HolderBody) -> u64 {
+    let acquired_at = humantime::parse_rfc3339(&holder.acquired_at).ok();
+    let age = acquired_at.and_then(|acquired_at| SystemTime::now().duration_since(acquired_at).ok());
+    u64::try_from(age.unwrap_or(Duration::ZERO).as_millis()).unwrap_or(u64::MAX)
+}
+
+/// As of [`holder`], and since when by the leader's wall clock.
+pub(crate) fn holder_since(body: &HolderBody) -> String {
+    format!("{} since {}", holder(body), plain(&body.acquired_at))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check_holder(owner: &str, metadata: &str, expected: &str) {
+        let json = format!(
+            r#"{{"fence":6,"owner":{owner},"mode":"exclusive","acquired_at":"","expires_in_ms":0,"metadata":{metadata}}}"#
+        );
+        assert_eq!(holder(&serde_json::from_str(&json).unwrap()), expected);
+    }
+
+    #[test]
+    fn a_holder_is_named_by_what_is_known_of_it() {
+        check_holder("null", "{}", "an unnamed client");
+        check_holder("null", r#"{"lockstead.redis":"1"}"#, r#"a Redis client (lockstead.redis="1")"#);
+        check_holder(r#""o\u001b""#, "{}", r#""o\u{1b}""#);
+        let caller = r#"{"host":"web-3","pid":"311","program":"backup.sh","user":"root","team":"db"}"#;
+        check_holder("null", caller, r#"backup.sh on web-3 (pid 311, user root, team="db")"#);
+        check_holder(r#""o""#, r#"{"program":"a\nb"}"#, r#"a\nb (owner "o")"#);
+    }
+
+    #[test]
+    fn a_command_says_who_called_it_and_what_was_added() {
+        let labels = of_the_caller(vec![("why".into(), "é".repeat(200)), (USER.into(), "me".into())]);
+        assert_eq!(labels[PID], parent_id().to_string());
+        assert!(!labels[HOST].is_empty() && !labels[PROGRAM].contains('/'));
+        assert_eq!((labels[USER].as_str(), labels["why"].len()), ("me", 256));
+    }
+
+    #[test]
+    fn a_label_is_a_key_and_a_value() {
+        assert_eq!(parse("a=b=c"), Ok(("a".to_owned(), "b=c".to_owned())));
+        assert!(parse("=b").is_err() && parse("a").is_err());
+    }
+}

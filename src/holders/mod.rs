@@ -1,0 +1,5 @@
+//! The holders of locks, in words.
+
+pub(crate) mod file_locks;
+pub(crate) mod labels;
+pub(crate) mod sharing;

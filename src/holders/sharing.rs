@@ -1,0 +1,49 @@
+//! Shared locks, semaphores and holds of several locks, in words. A single, exclusive lock needs none.
+
+use lockstead_client::api::{Holders, Terms};
+
+use crate::output::text::quoted;
+
+/// The most names in one line. `--json` has them all.
+const NAMES_SHOWN_MAX: usize = 8;
+
+/// As in `3 holders, 5 of 8 permits taken`; `None` for a lock that is free or held exclusively.
+pub(crate) fn summary(held: &Holders) -> Option<String> {
+    let holders = match held.holder_count {
+        0 => return None,
+        1 => "1 holder".to_owned(),
+        count => format!("{count} holders"),
+    };
+    // The lowest limit is the one that counts.
+    match held.holders.iter().filter_map(|holder| holder.terms.limit).min() {
+        Some(1) => None,
+        Some(limit) => Some(format!("{holders}, {} of {limit} permits taken", held.permits_taken)),
+        None => Some(format!("shared by {holders}")),
+    }
+}
+
+/// As in `and 20 more`, if the node has left holders out.
+pub(crate) fn unshown(held: &Holders) -> Option<String> {
+    let count = held.holder_count.saturating_sub(held.holders.len() as u64);
+    (count > 0).then(|| format!("and {count} more"))
+}
+
+/// As in `, 2 of 8 permits, together with "b"`, for a holder or waiter of the lock `name`.
+pub(crate) fn terms(name: &str, terms: &Terms) -> String {
+    let share = match terms.limit {
+        Some(1) => String::new(),
+        Some(limit) => format!(", {} of {limit} permits", terms.permits),
+        None => ", shared".to_owned(),
+    };
+    share + &together_with(name, &terms.names)
+}
+
+/// As in `, together with "b", "c"`: those of `names` that are not `name`.
+pub(crate) fn together_with(name: &str, names: &[String]) -> String {
+    let others: Vec<_> = names.iter().filter(|other| *other != name).map(|other| quoted(other)).collect();
+    match others.split_at(others.len().min(NAMES_SHOWN_MAX)) {
+        ([], _) => String::new(),
+        (shown, []) => format!(", together with {}", shown.join(", ")),
+        (shown, rest) => format!(", together with {} and {} more", shown.join(", "), rest.len()),
+    }
+}

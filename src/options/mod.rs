@@ -1,0 +1,7 @@
+//! Options that several commands share.
+
+pub(crate) mod duration;
+pub(crate) mod endpoints;
+pub(crate) mod node_id;
+pub(crate) mod place;
+pub(crate) mod terms;

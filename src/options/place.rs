@@ -1,0 +1,74 @@
+//! The `--endpoints` of commands that work with file locks too.
+
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use lockstead_client::{Endpoint, EndpointError, directory_of};
+
+use crate::calls::{Access, Nodes};
+use crate::options::{duration, endpoints};
+use crate::output::exit::Failure;
+
+/// A cluster or a directory, as given.
+#[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "Cluster")]
+pub(crate) struct PlaceArgs {
+    /// Nodes of one cluster, separated by commas. Or, for programs of this machine only, a directory for file locks, as in
+    /// `file:///var/lock/app`.
+    #[arg(
+        long,
+        env = "LOCKSTEAD_ENDPOINTS",
+        value_name = "URLS",
+        value_parser = endpoints::Parser(Address::parse),
+        default_value = endpoints::DEFAULT
+    )]
+    endpoints: Vec<Address>,
+    #[command(flatten)]
+    access: Access,
+    /// Start no new request after this time, not counting the wait for a lock. If a request is still unanswered at that
+    /// moment, wait up to 6s longer for its answer.
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "10s")]
+    pub(crate) timeout: Duration,
+}
+
+/// The place where locks are kept.
+pub(crate) enum Place {
+    Cluster(Nodes),
+    Directory(PathBuf),
+}
+
+#[derive(Clone, Debug)]
+enum Address {
+    Nodes(Vec<Endpoint>),
+    Directory(PathBuf),
+}
+
+impl PlaceArgs {
+    pub(crate) fn resolve(&self) -> Result<Place, Failure> {
+        let mut endpoints = Vec::new();
+        for address in &self.endpoints {
+            match address {
+                Address::Nodes(nodes) => endpoints.extend_from_slice(nodes),
+                Address::Directory(path) if self.endpoints.len() == 1 => return Ok(Place::Directory(path.clone())),
+                Address::Directory(_) => return Err(Failure::usage("a file:// address must be the only endpoint")),
+            }
+        }
+        Ok(Place::Cluster(Nodes { endpoints, access: self.access.clone(), timeout: self.timeout }))
+    }
+}
+
+impl Address {
+    fn parse(given: &OsStr) -> Result<Self, EndpointError> {
+        let text = given.to_string_lossy();
+        let Some(directory) = directory_of(&text)? else {
+            return Endpoint::parse_list(&text).map(Self::Nodes);
+        };
+        // A path that is not UTF-8 has lost bytes in `text`.
+        let bytes = given.as_bytes().trim_ascii().strip_prefix(b"file:").filter(|_| given.to_str().is_none());
+        let exact = bytes.map(|path| OsStr::from_bytes(path.strip_prefix(b"//").unwrap_or(path)).into());
+        Ok(Self::Directory(exact.unwrap_or(directory)))
+    }
+}

@@ -1,0 +1,116 @@
+//! The options of `exec` and `acquire` for shared locks, semaphores and several locks at once.
+
+use std::iter::once;
+
+use clap::{Args, value_parser};
+use lockstead_client::api::{Holders, Terms};
+use lockstead_client::{AcquireTerms, Lock};
+use lockstead_core::name::NAME_BYTES_MAX;
+use lockstead_core::terms::{LIMIT_MAX, NAMES_BYTES_MAX, NAMES_MAX};
+
+use crate::output::exit::Failure;
+use crate::output::text::quoted;
+
+/// How much of a name that is too long is shown.
+const START_BYTES: usize = 32;
+
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct TermsArgs {
+    /// Hold the lock beside any number of other shared holders, and never beside an exclusive one.
+    #[arg(long, conflicts_with_all = ["limit", "permits"])]
+    shared: bool,
+    /// Use the lock as a semaphore: its holders take at most N permits together, one each by default.
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=i64::from(LIMIT_MAX)), allow_negative_numbers = true)]
+    limit: Option<u32>,
+    /// How many permits of --limit to take [default: 1].
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=i64::from(LIMIT_MAX)), allow_negative_numbers = true, requires = "limit")]
+    permits: Option<u32>,
+    /// Take this lock too: all or none, with one token and one fence. Repeat it for up to 64 locks in all.
+    #[arg(long, value_name = "NAME")]
+    also: Vec<String>,
+}
+
+impl TermsArgs {
+    /// Checks what clap can't. `name` is the first lock.
+    pub(crate) fn check(&self, name: &str) -> Result<(), Failure> {
+        if let Some((permits, limit)) = self.permits.zip(self.limit).filter(|(permits, limit)| permits > limit) {
+            return Err(Failure::usage(format!("--permits {permits} is more than --limit {limit}")));
+        }
+        let mut names = self.names(name);
+        if names.len() > NAMES_MAX {
+            return Err(Failure::usage(format!("--also: at most {NAMES_MAX} locks can be taken at once")));
+        }
+        // The node's answer would be about the field `names`, and not say which of them is wrong.
+        if !self.also.is_empty() {
+            check_names(&names).map_err(Failure::usage)?;
+        }
+        names.sort_unstable();
+        match names.windows(2).find(|pair| pair[0] == pair[1]) {
+            Some(pair) => Err(Failure::usage(format!("--also: the name {} is given twice", quoted(pair[0])))),
+            None => Ok(()),
+        }
+    }
+
+    /// All locks, in the order given.
+    pub(crate) fn names<'a>(&'a self, first: &'a str) -> Vec<&'a str> {
+        once(first).chain(self.also.iter().map(String::as_str)).collect()
+    }
+
+    /// One of these options, if any is given.
+    pub(crate) fn any_given(&self) -> Option<&'static str> {
+        let options = [("--shared", self.shared), ("--limit", self.limit.is_some()), ("--also", !self.also.is_empty())];
+        options.into_iter().find_map(|(option, is_given)| is_given.then_some(option))
+    }
+
+    /// Whether a lock has room for this request beside these holds or waiters.
+    pub(crate) fn fits_beside<'a>(&self, others: impl Iterator<Item = &'a Terms> + Clone) -> bool {
+        self.fits(others.clone().map(|other| u64::from(other.permits)).sum(), others)
+    }
+
+    /// Whether a lock has room for this request beside its holders, also those that the node does not show.
+    pub(crate) fn has_room_beside(&self, held: &Holders) -> bool {
+        self.fits(held.permits_taken, held.holders.iter().map(|holder| &holder.terms))
+    }
+
+    fn fits<'a>(&self, taken: u64, others: impl Iterator<Item = &'a Terms>) -> bool {
+        let taken = taken + u64::from(self.permits.unwrap_or(1));
+        let limit = if self.shared { None } else { self.limit.or(Some(1)) };
+        others.filter_map(|other| other.limit).chain(limit).all(|limit| taken <= limit.into())
+    }
+
+    /// The same lock on these terms.
+    pub(crate) fn apply_to(&self, lock: Lock) -> Lock {
+        let lock = if self.shared { lock.shared() } else { lock };
+        let lock = self.limit.into_iter().fold(lock, Lock::limit);
+        let lock = self.permits.into_iter().fold(lock, Lock::permits);
+        self.also.iter().fold(lock, Lock::also)
+    }
+}
+
+/// Checks the lengths of the first name and those of `--also`.
+fn check_names(names: &[&str]) -> Result<(), String> {
+    for (number, name) in names.iter().enumerate() {
+        let which =
+            if number == 0 { "the lock's name".to_owned() } else { format!("the name of --also number {number}") };
+        if name.is_empty() {
+            return Err(format!("{which} is empty"));
+        }
+        if name.len() > NAME_BYTES_MAX {
+            let (start, bytes) = (quoted(&name[..name.floor_char_boundary(START_BYTES)]), name.len());
+            return Err(format!("{which}, {start}..., has {bytes} bytes: at most {NAME_BYTES_MAX} are allowed"));
+        }
+    }
+    let bytes: usize = names.iter().map(|name| name.len()).sum();
+    if bytes > NAMES_BYTES_MAX {
+        return Err(format!("--also: the names have {bytes} bytes together: at most {NAMES_BYTES_MAX} are allowed"));
+    }
+    Ok(())
+}
+
+impl From<TermsArgs> for AcquireTerms {
+    fn from(TermsArgs { shared, limit, permits, also }: TermsArgs) -> Self {
+        let mut terms = Self::default();
+        (terms.shared, terms.limit, terms.permits, terms.also) = (shared, limit, permits, also);
+        terms
+    }
+}

@@ -1,0 +1,220 @@
+//! How the process ends: one code per kind of end, so that scripts need not read messages.
+
+use std::fmt::Display;
+use std::io;
+
+use lockstead_client::CallError;
+use lockstead_client::api::{ErrorCode, NewerCode};
+use lockstead_raft::{OpenError, StopReason};
+use rustix::process::{Signal, WaitStatus};
+
+use crate::output::logging::STDERR;
+use crate::output::text::plain;
+
+/// A kind of end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Exit {
+    /// Done as asked.
+    Done,
+    /// `get`: nobody holds the lock.
+    NothingHeld,
+    /// `job`: no job has this name.
+    UnknownJob,
+    /// `job list --overdue`: a job is overdue.
+    Overdue,
+    /// The command line, the configuration or the request is wrong.
+    Usage,
+    /// `serve`: acknowledged data is damaged or missing.
+    Damage,
+    /// `serve`: the disk refuses.
+    DiskFailure,
+    /// `serve`: the cluster has removed this node.
+    Removed,
+    /// `serve`: the cluster or the directory refuses this node's identity.
+    IdentityRefused,
+    /// `serve`: another process uses the data directory.
+    DirectoryInUse,
+    /// Nobody who could decide was reached, or it may or may not have taken effect; `serve`: this host does not have
+    /// the address to listen on, or not yet (`EX_UNAVAILABLE`).
+    Unavailable,
+    /// A fault of this program or of its surroundings (`EX_SOFTWARE`).
+    Internal,
+    /// Somebody else has it, and the wait is over (`EX_TEMPFAIL`).
+    Busy,
+    /// Not the holder, or no longer.
+    Lost,
+    /// Refused though nobody holds it: after a restore, at a limit, before an upgrade is finished, for want of a key,
+    /// or because the clock or zone of a scheduled job is wrong (`EX_NOPERM`).
+    Refused,
+    /// `exec`: as the command did.
+    Command(u8),
+    /// Ended by this signal.
+    Signal(u8),
+}
+
+impl Exit {
+    /// The number that the shell sees.
+    pub(crate) fn code(self) -> u8 {
+        match self {
+            Self::Done => 0,
+            Self::NothingHeld | Self::UnknownJob | Self::Overdue => 1,
+            Self::Usage => 2,
+            Self::Damage => 10,
+            Self::DiskFailure => 11,
+            Self::Removed => 12,
+            Self::IdentityRefused => 13,
+            Self::DirectoryInUse => 14,
+            Self::Unavailable => 69,
+            Self::Internal => 70,
+            Self::Busy => 75,
+            Self::Lost => 76,
+            Self::Refused => 77,
+            Self::Command(code) => code,
+            Self::Signal(number) => 128 + number,
+        }
+    }
+
+    /// As a child did.
+    pub(crate) fn of(status: WaitStatus) -> Self {
+        let number = |number: i32| u8::try_from(number).unwrap_or(u8::MAX);
+        match (status.exit_status(), status.terminating_signal()) {
+            (Some(code), _) => Self::Command(number(code)),
+            (None, Some(signal)) => Self::Signal(number(signal)),
+            (None, None) => Self::Internal,
+        }
+    }
+
+    /// Ends the process here: nothing is dropped, so nothing is written any more but the last lines.
+    pub(crate) fn now(self) -> ! {
+        STDERR.flush();
+        std::process::exit(self.code().into())
+    }
+}
+
+/// An end with a message for people.
+#[derive(Debug)]
+pub(crate) struct Failure {
+    pub(crate) exit: Exit,
+    pub(crate) message: String,
+}
+
+impl Failure {
+    pub(crate) fn new(exit: Exit, message: impl Display) -> Self {
+        Self { exit, message: message.to_string() }
+    }
+
+    pub(crate) fn usage(message: impl Display) -> Self {
+        Self::new(Exit::Usage, message)
+    }
+
+    /// Writes the message to stderr.
+    pub(crate) fn report(self) -> Exit {
+        say(&self.message);
+        self.exit
+    }
+}
+
+/// Ended by this signal.
+impl From<Signal> for Exit {
+    fn from(signal: Signal) -> Self {
+        Self::Signal(u8::try_from(signal.as_raw()).unwrap_or(u8::MAX))
+    }
+}
+
+impl From<CallError> for Failure {
+    fn from(error: CallError) -> Self {
+        let exit = match &error {
+            CallError::BadRequest(refusal) => match refusal.newer_code() {
+                Some(NewerCode::NeedsUpgrade | NewerCode::ClockAhead | NewerCode::JobAhead | NewerCode::OtherZone) => {
+                    Exit::Refused
+                }
+                Some(NewerCode::UnknownJob) => Exit::UnknownJob,
+                Some(NewerCode::JobRunning) => Exit::Busy,
+                Some(NewerCode::JobStarted) => Exit::Lost,
+                _ if matches!(refusal.code(), ErrorCode::Unauthenticated | ErrorCode::Forbidden) => Exit::Refused,
+                _ => Exit::Usage,
+            },
+            CallError::OtherCluster { .. } | CallError::File(_) => Exit::Usage,
+            CallError::Unreachable { .. }
+            | CallError::NoQuorum { .. }
+            | CallError::OutcomeUnknown { .. }
+            | CallError::NotUnderstood { .. } => Exit::Unavailable,
+            CallError::NoRandomness(_) => Exit::Internal,
+        };
+        Self::new(exit, error)
+    }
+}
+
+impl From<OpenError> for Failure {
+    fn from(error: OpenError) -> Self {
+        let exit = match &error {
+            OpenError::InUse { .. } => Exit::DirectoryInUse,
+            OpenError::Damaged { .. } => Exit::Damage,
+            OpenError::OtherNode { .. } => Exit::IdentityRefused,
+            OpenError::Newer { .. } | OpenError::Unsafe { .. } | OpenError::Moved { .. } | OpenError::Bug { .. } => {
+                Exit::Usage
+            }
+            OpenError::Io { source, .. } if is_of_the_path(source.kind()) => Exit::Usage,
+            OpenError::Io { .. } => Exit::DiskFailure,
+        };
+        Self::new(exit, error)
+    }
+}
+
+/// The path is wrong, or of another user: the disk is well.
+fn is_of_the_path(kind: io::ErrorKind) -> bool {
+    matches!(kind, io::ErrorKind::PermissionDenied | io::ErrorKind::AlreadyExists | io::ErrorKind::NotADirectory)
+}
+
+impl From<&StopReason> for Exit {
+    fn from(reason: &StopReason) -> Self {
+        match reason {
+            StopReason::Storage(_) => Self::DiskFailure,
+            StopReason::Removed(_) => Self::Removed,
+            StopReason::Moved(_) => Self::Usage,
+            StopReason::Identity(_) => Self::IdentityRefused,
+            StopReason::Fatal(_) => Self::Internal,
+        }
+    }
+}
+
+/// Writes one line to stderr. What others wrote, names above all, cannot steer the terminal.
+pub(crate) fn say(message: &str) {
+    STDERR.put(format!("lockstead: {}\n", plain(message)).into_bytes());
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::PathBuf;
+
+    use super::*;
+
+    #[test]
+    fn each_end_of_a_node_has_its_code() {
+        let path = PathBuf::from("d1");
+        let in_use = OpenError::InUse { path: path.clone(), holder: "pid 7".into() };
+        assert_eq!(Failure::from(in_use).exit.code(), 14);
+        let damaged = OpenError::Damaged { file: path.clone(), why: "w".into() };
+        assert_eq!(Failure::from(OpenError::Unsafe { path: path.clone(), why: "w".into() }).exit.code(), 2);
+        assert_eq!(Failure::from(damaged).exit.code(), 10);
+        for (kind, code) in [(io::ErrorKind::PermissionDenied, 2), (io::ErrorKind::StorageFull, 11)] {
+            assert_eq!(Failure::from(OpenError::Io { path: path.clone(), source: kind.into() }).exit.code(), code);
+        }
+        assert_eq!(Failure::from(OpenError::OtherNode { path, found: 1, asked: 2 }).exit.code(), 13);
+        assert_eq!(Exit::from(&StopReason::Storage("s".into())).code(), 11);
+        assert_eq!(Exit::from(&StopReason::Removed("r".into())).code(), 12);
+        assert_eq!(Exit::from(&StopReason::Identity("i".into())).code(), 13);
+        assert_eq!(Exit::from(&StopReason::Fatal("f".into())).code(), 70);
+    }
+
+    #[test]
+    fn what_could_not_be_found_out_is_69() {
+        let last = "l".to_owned();
+        let unknown = CallError::OutcomeUnknown { request_id: None, last: last.clone() };
+        assert_eq!(Failure::from(unknown).exit.code(), 69);
+        assert_eq!(Failure::from(CallError::NoQuorum { last: last.clone() }).exit.code(), 69);
+        assert_eq!(Failure::from(CallError::Unreachable { last }).exit.code(), 69);
+        let codes = [Exit::Busy, Exit::Lost, Exit::Refused, Exit::Signal(2)].map(Exit::code);
+        assert_eq!(codes, [75, 76, 77, 130]);
+    }
+}

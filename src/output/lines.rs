@@ -1,0 +1,188 @@
+//! Lines for people, written by a thread of their own: nobody waits for whoever reads them, and nobody ends because they
+//! cannot be written.
+//!
+//! `tracing-appender` has such a writer too. It does not count the lines that it fails to write, and prints by itself at
+//! its end; what it takes to get around both is longer than this.
+
+use std::io::{self, Write};
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread;
+use std::time::Duration;
+
+use lockstead_server::LogLines;
+
+/// At most this many bytes wait to be written. Further lines are dropped.
+const WAITING_BYTES_MAX: i64 = 4 * 1024 * 1024;
+/// How long an end waits for the last lines.
+const FLUSH: Duration = Duration::from_millis(100);
+
+/// A queue of lines and the thread that writes them. Dropping it lets the thread write what is left and end.
+pub(crate) struct Lines {
+    queue: Sender<Item>,
+    counts: LogLines,
+    /// Set if no thread could be started, as at the user's limit of processes. Callers then write by themselves.
+    direct: Option<Arc<Mutex<dyn Write + Send>>>,
+}
+
+enum Item {
+    /// With its end.
+    Line(Vec<u8>),
+    /// Dropped when its turn comes.
+    Mark(Sender<()>),
+}
+
+impl Lines {
+    /// Lines that go to `out`.
+    pub(crate) fn to(out: impl Write + Send + 'static) -> Self {
+        let (queue, items) = mpsc::channel();
+        let counts = LogLines::default();
+        let seen = counts.clone();
+        let out: Arc<Mutex<dyn Write + Send>> = Arc::new(Mutex::new(out));
+        let shared = Arc::clone(&out);
+        let write = move || write_all(&mut *shared.lock().unwrap_or_else(PoisonError::into_inner), &items, &seen);
+        let direct = thread::Builder::new().name("lines".to_owned()).spawn(write).is_err().then_some(out);
+        Self { queue, counts, direct }
+    }
+
+    /// What became of them.
+    pub(crate) fn counts(&self) -> &LogLines {
+        &self.counts
+    }
+
+    /// Hands a line over, and waits for nothing.
+    pub(crate) fn put(&self, line: Vec<u8>) {
+        if self.direct.as_ref().is_some_and(|out| out.lock().is_ok_and(|mut out| out.write_all(&line).is_ok())) {
+            return;
+        }
+        let bytes = bytes_of(&line);
+        let has_room = self.counts.waiting_bytes.inc_by(bytes) + bytes <= WAITING_BYTES_MAX;
+        if !has_room || self.queue.send(Item::Line(line)).is_err() {
+            self.counts.waiting_bytes.dec_by(bytes);
+            self.counts.lost.inc();
+        }
+    }
+
+    /// Waits until what was handed over is written, but not for long.
+    pub(crate) fn flush(&self) {
+        let (mark, passed) = mpsc::channel();
+        if self.queue.send(Item::Mark(mark)).is_ok() {
+            let _passed_or_late = passed.recv_timeout(FLUSH);
+        }
+    }
+}
+
+fn bytes_of(line: &[u8]) -> i64 {
+    i64::try_from(line.len()).unwrap_or(i64::MAX)
+}
+
+fn write_all(mut out: impl Write, items: &Receiver<Item>, counts: &LogLines) {
+    let (mut is_torn, mut told) = (false, 0);
+    for item in items {
+        let line = match item {
+            Item::Line(line) => line,
+            Item::Mark(_dropped) => continue,
+        };
+        // What was written of a line before the disk was full must not run into the next one.
+        let begun = if is_torn { out.write_all(b"\n") } else { Ok(()) };
+        is_torn = begun.and_then(|()| out.write_all(&line)).and_then(|()| out.flush()).is_err();
+        let bytes = bytes_of(&line);
+        let is_last = counts.waiting_bytes.dec_by(bytes) == bytes;
+        if is_torn {
+            counts.lost.inc();
+        } else if is_last && counts.lost.get() > told {
+            let lost = counts.lost.get() - told;
+            told += lost;
+            tracing::warn!(target: "lockstead::lines", lost, "log lines were dropped because they could not be written");
+        }
+    }
+}
+
+/// A log's line goes to the queue in one piece.
+impl Write for &Lines {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        self.put(line.to_owned());
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{PipeReader, Read, pipe};
+
+    use super::*;
+
+    /// Takes so many bytes, then none until it is asked again.
+    struct Disk {
+        room: Vec<usize>,
+        written: mpsc::Sender<Vec<u8>>,
+    }
+
+    impl Write for Disk {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+            match self.room.pop() {
+                Some(0) => Err(io::ErrorKind::StorageFull.into()),
+                Some(room) => {
+                    let taken = bytes.len().min(room);
+                    self.written.send(bytes[..taken].to_owned()).map_err(io::Error::other)?;
+                    Ok(taken)
+                }
+                None => {
+                    self.written.send(bytes.to_owned()).map_err(io::Error::other)?;
+                    Ok(bytes.len())
+                }
+            }
+        }
+
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+
+    fn unread() -> (PipeReader, Lines) {
+        let (reader, writer) = pipe().unwrap();
+        (reader, Lines::to(writer))
+    }
+
+    #[test]
+    fn a_line_that_a_full_disk_cut_off_is_lost_and_does_not_run_into_the_next() {
+        let (written, disk) = mpsc::channel();
+        let lines = Lines::to(Disk { room: vec![0, 2], written });
+        lines.put(b"one\n".to_vec());
+        lines.put(b"two\n".to_vec());
+        lines.flush();
+        assert_eq!(lines.counts().lost.get(), 1);
+        drop(lines);
+        assert_eq!(disk.iter().flatten().collect::<Vec<u8>>(), b"on\ntwo\n");
+    }
+
+    #[test]
+    fn nobody_waits_for_a_reader_that_does_not_read_and_what_found_no_room_is_counted() {
+        let (mut reader, lines) = unread();
+        let line = [&[b'x'; 1_023][..], b"\n"].concat();
+        for _ in 0..5_000 {
+            lines.put(line.clone());
+        }
+        lines.flush();
+        let lost = lines.counts().lost.get();
+        assert!((800..5_000 - 4_096 + 1).contains(&lost), "{lost}: a pipe holds some, and 4 MiB wait");
+        assert!(lines.counts().waiting_bytes.get() > 0);
+        drop(lines);
+        let mut read = Vec::new();
+        reader.read_to_end(&mut read).unwrap();
+        assert_eq!(read.len() as u64, (5_000 - lost) * 1_024);
+    }
+
+    #[test]
+    fn a_reader_that_went_away_costs_lines_and_nothing_else() {
+        let (reader, lines) = unread();
+        drop(reader);
+        lines.put(b"one\n".to_vec());
+        lines.flush();
+        assert_eq!((lines.counts().lost.get(), lines.counts().waiting_bytes.get()), (1, 0));
+    }
+}

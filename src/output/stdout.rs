@@ -1,0 +1,51 @@
+//! Whether what is printed reaches anybody.
+
+use std::io;
+use std::os::unix::fs::MetadataExt;
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::fs::{OFlags, fcntl_getfl, fstat};
+
+use crate::output::exit::Failure;
+
+/// Refuses to go on if a token could not be printed: nobody could ever release its lock.
+pub(crate) fn must_take_a_token() -> Result<(), Failure> {
+    fault().map_err(|why| {
+        let way_out = "to discard the token on purpose, use >/dev/null";
+        Failure::usage(format!("the token can't be printed ({why}), so the lock was not requested; {way_out}"))
+    })
+}
+
+/// Resolves once stdout is a pipe or a terminal whose other end is gone.
+pub(crate) async fn is_abandoned() {
+    let stdout = io::stdout();
+    let waiting = move || rustix::io::retry_on_intr(|| poll(&mut [PollFd::new(&stdout, PollFlags::empty())], None));
+    if !matches!(tokio::task::spawn_blocking(waiting).await, Ok(Ok(_))) {
+        // The next write tells.
+        std::future::pending::<()>().await;
+    }
+}
+
+fn fault() -> Result<(), String> {
+    let stdout = io::stdout();
+    let access = fcntl_getfl(&stdout).map_err(|error| format!("stdout cannot be used: {error}"))? & OFlags::RWMODE;
+    if access == OFlags::RDONLY {
+        return Err("stdout is open for reading only".to_owned());
+    }
+    // Before `main` a closed stdout is replaced by /dev/null, open for reading and writing. A shell opens it for writing.
+    if access == OFlags::RDWR && is_dev_null() {
+        return Err("stdout is closed".to_owned());
+    }
+    let mut polled = [PollFd::new(&stdout, PollFlags::empty())];
+    let at_once = Timespec { tv_sec: 0, tv_nsec: 0 };
+    if poll(&mut polled, Some(&at_once)).is_ok() && polled[0].revents().intersects(PollFlags::ERR | PollFlags::HUP) {
+        return Err("nobody reads stdout any more".to_owned());
+    }
+    // Some devices refuse even nothing.
+    rustix::io::write(&stdout, &[]).map(drop).map_err(|error| format!("stdout cannot be written to: {error}"))
+}
+
+fn is_dev_null() -> bool {
+    let null = std::fs::metadata("/dev/null").map(|null| null.rdev());
+    fstat(io::stdout()).is_ok_and(|stdout| null.is_ok_and(|null| null == stdout.st_rdev))
+}

@@ -1,0 +1,181 @@
+//! What several options say together: whether they fit, and how the node comes to its cluster.
+
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::path::Path;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use lockstead_client::Endpoint;
+use lockstead_client::api::rfc3339;
+use lockstead_core::{Fence, HoldOff, Key, Keys, Ttl, WallTime};
+use lockstead_raft::{Backup, JoinAs, NewLineage, has_node};
+
+use super::{BackupKeys, ServeOptions};
+use crate::commands::backup;
+use crate::serve::lineage;
+
+/// Options that fit together, and what follows from them.
+#[derive(Debug)]
+pub(crate) struct NodeConfig {
+    pub(crate) options: ServeOptions,
+    pub(crate) listen: SocketAddr,
+    pub(crate) peer_listen: SocketAddr,
+    pub(crate) redis_listen: Option<SocketAddr>,
+    pub(crate) redis_default_ttl_ms: Option<u64>,
+    pub(crate) entry: Entry,
+}
+
+/// How a node that belongs to no cluster comes to one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Entry {
+    /// It founds one together with these, itself among them.
+    Found(Vec<Endpoint>),
+    /// It founds one from a backup, after these have said that they belong to none.
+    Restore(Vec<Endpoint>, Box<Restoring>),
+    /// It joins the one of these.
+    Join(Vec<Endpoint>, JoinAs),
+    /// It waits until it is added.
+    Standby,
+    /// Nothing was said: only a node that belongs to one can run.
+    Unsaid,
+}
+
+/// A backup, and how to go on from it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Restoring {
+    /// Or what is wrong with it. That does not matter to a node that was restored from it already.
+    pub(crate) backup: Result<Backup, String>,
+    pub(crate) lineage: NewLineage,
+}
+
+impl NodeConfig {
+    /// Checks what one option alone does not show.
+    pub(crate) fn new(options: ServeOptions) -> Result<Self, String> {
+        let listen = listen("--listen", &options.listen, &options)?;
+        let peer_listen = self::listen("--peer-listen", &options.peer_listen, &options)?;
+        if listen == peer_listen && listen.port() != 0 {
+            return Err(format!("--peer-listen: another port is needed, because clients are served at {listen}"));
+        }
+        let api = advertised("--advertise", options.advertise.as_ref(), listen, &options)?;
+        let peer = advertised("--advertise-peer", options.advertise_peer.as_ref(), peer_listen, &options)?;
+        if api == peer && !api.ends_with(":0") {
+            return Err(format!(
+                "--peer-listen or --advertise-peer: another port is needed, because clients reach this node at {api}"
+            ));
+        }
+        let redis_listen = options.redis_listen.as_ref().map(|text| self::listen("--redis-listen", text, &options));
+        let redis_listen = redis_listen.transpose()?;
+        if let Some(taken) = redis_listen.filter(|redis| redis.port() != 0 && [listen, peer_listen].contains(redis)) {
+            return Err(format!(
+                "--redis-listen: another port is needed, because --listen or --peer-listen is {taken}"
+            ));
+        }
+        let redis_default_ttl_ms =
+            options.redis_default_ttl.map(|ttl| default_ttl_ms(ttl, options.ttl_max_ms)).transpose()?;
+        Ok(Self { listen, peer_listen, redis_listen, redis_default_ttl_ms, entry: entry(&options)?, options })
+    }
+}
+
+fn default_ttl_ms(ttl: Duration, max_ms: u64) -> Result<u64, String> {
+    let ms = u64::try_from(ttl.as_millis()).ok().filter(|ms| (Ttl::MIN_MS..=max_ms).contains(ms));
+    ms.ok_or_else(|| format!("--redis-default-ttl: allowed: {} ms to {max_ms} ms (--ttl-max-ms)", Ttl::MIN_MS))
+}
+
+fn listen(option: &str, text: &str, options: &ServeOptions) -> Result<SocketAddr, String> {
+    let mut addresses =
+        text.to_socket_addrs().map_err(|error| format!("{option}: {text:?} is no HOST:PORT: {error}"))?;
+    let address = addresses.next().ok_or_else(|| format!("{option}: {text:?} has no address"))?;
+    if address.ip().is_loopback() || options.tls_dir.is_some() || options.allow_unauthenticated {
+        return Ok(address);
+    }
+    Err(format!(
+        "{option}: {address} is not loopback. Anyone who can reach it can take every lock or destroy the cluster. Add \
+         --tls-dir, or --allow-unauthenticated if you accept that"
+    ))
+}
+
+/// Where others reach the node, as far as it is known before it has looked for its own name in `--join`.
+fn advertised(
+    option: &str,
+    said: Option<&String>,
+    listen: SocketAddr,
+    options: &ServeOptions,
+) -> Result<String, String> {
+    let finds_its_name = options.bootstrap && !options.join.is_empty();
+    match said {
+        Some(said) => Ok(said.clone()),
+        None if listen.ip().is_unspecified() && !finds_its_name => {
+            Err(format!("{option}: required, because nobody can be reached at {listen}"))
+        }
+        None => Ok(listen.to_string()),
+    }
+}
+
+fn entry(options: &ServeOptions) -> Result<Entry, String> {
+    let &ServeOptions { bootstrap, standby, learner, .. } = options;
+    let (join, restoring) = (options.join_endpoints(), restoring(options)?);
+    match (restoring, join.is_empty()) {
+        (None, true) if standby && !bootstrap => Ok(Entry::Standby),
+        _ if standby => Err("--standby: not together with --bootstrap, --join or --restore".to_owned()),
+        _ if bootstrap && learner => Err("--learner: a node that creates a cluster can't be a learner".to_owned()),
+        (Some(restoring), _) if bootstrap => Ok(Entry::Restore(join, Box::new(restoring))),
+        (Some(_), _) => Err("--restore: only with --bootstrap".to_owned()),
+        (None, _) if bootstrap => Ok(Entry::Found(join)),
+        (None, true) => Ok(Entry::Unsaid),
+        (None, false) => Ok(Entry::Join(join, if learner { JoinAs::Learner } else { JoinAs::Voter })),
+    }
+}
+
+/// Reads the backup. A bad one is refused before anything is written, unless the directory has been a node's: that node
+/// may need no backup any more.
+fn restoring(options: &ServeOptions) -> Result<Option<Restoring>, String> {
+    let &ServeOptions { holders_are_dead, hold_off, fence_floor, ttl_max_ms, .. } = options;
+    let Some(file) = &options.restore else {
+        return match () {
+            () if holders_are_dead => Err("--holders-are-dead: only with --restore".to_owned()),
+            () if hold_off.is_some() => Err("--hold-off: only with --restore".to_owned()),
+            () if fence_floor.is_some() => Err("--fence-floor: only with --restore".to_owned()),
+            () if options.keys.is_some() => Err("--keys: only with --restore".to_owned()),
+            () => Ok(None),
+        };
+    };
+    let hold_off = match hold_off {
+        Some(_) if holders_are_dead => return Err("--hold-off: not together with --holders-are-dead".to_owned()),
+        Some(length) => lineage::length(length),
+        None if holders_are_dead => HoldOff::HoldersAreDead,
+        None => HoldOff::Standard { ttl_max_ms },
+    };
+    let lineage = NewLineage { hold_off, fence_floor: fence_floor.map(Fence) };
+    let usable = usable(file, lineage).map_err(|error| format!("--restore: {error}"));
+    match usable.and_then(|backup| with_keys(backup, options.keys)) {
+        Err(why) if !has_node(&options.data_dir) => Err(why),
+        backup => Ok(Some(Restoring { backup, lineage })),
+    }
+}
+
+/// Keys that were revoked after the backup was made would work again, so somebody has to say that this is right.
+fn with_keys(mut backup: Backup, keys: Option<BackupKeys>) -> Result<Backup, String> {
+    let live: Vec<_> = backup.residue.keys.iter().filter(|key| !key.is_revoked()).collect();
+    match keys {
+        None if !live.is_empty() => {
+            let show = |key: &&Key| format!("{} (of {})", key.name.as_str(), &rfc3339(key.changed_at)[..10]);
+            let names: Vec<_> = live.iter().map(show).collect();
+            Err(format!(
+                "add --keys keep or --keys drop: these keys may have been revoked since the backup: {}",
+                names.join(", ")
+            ))
+        }
+        Some(BackupKeys::Drop) => {
+            backup.residue.keys = Keys::default();
+            Ok(backup)
+        }
+        Some(BackupKeys::Keep) | None => Ok(backup),
+    }
+}
+
+fn usable(file: &Path, lineage: NewLineage) -> Result<Backup, String> {
+    let backup = backup::read(file)?;
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let now = WallTime(u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX));
+    lineage.residue(&backup.residue, backup.taken_at, now).map_err(|error| lineage::refusal(&error))?;
+    Ok(backup)
+}

@@ -1,0 +1,349 @@
+//! The options of `serve`, in one list: flags, environment variables, keys of the file, help and the table in
+//! docs/configuration.md all come from it.
+
+mod check;
+mod log_level;
+mod old_timing;
+
+use std::ffi::OsString;
+use std::ops::RangeInclusive;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::builder::BoolishValueParser;
+use clap::{Arg, ArgAction, Args, Command, ValueEnum};
+use lockstead_client::Endpoint;
+use lockstead_client::api::is_every_address;
+use lockstead_core::history::HISTORY_BYTES_DEFAULT;
+use lockstead_core::jobs::JOBS_MAX_DEFAULT;
+use lockstead_core::name::NAME_BYTES_MAX;
+use toml::{Table, Value};
+
+use crate::options::endpoints::member_address;
+use crate::options::{duration, node_id};
+use crate::output::exit::Failure;
+use crate::output::text::read_file;
+use crate::serve::lineage;
+
+pub(crate) use check::{Entry, NodeConfig};
+use log_level::LogLevel;
+use old_timing::OldTiming;
+
+const DAY_MS: u64 = 86_400_000;
+/// The default of `--ttl-max-ms`.
+pub(crate) const TTL_MAX_MS_DEFAULT: u64 = DAY_MS;
+const ELECTION_MS_MIN: u64 = 60;
+const TIB: u64 = 1 << 40;
+
+/// What one value shows by itself is checked here, the rest by [`NodeConfig::new`]. See [`alike`] for what all have.
+#[derive(Args, Clone, Debug)]
+#[command(mut_args = alike())]
+#[expect(clippy::struct_excessive_bools, reason = "each is an option")]
+pub(crate) struct ServeOptions {
+    /// This node's id, a number. Never use the id of another node again, even if that node is gone [default: a random
+    /// number, kept in the data directory].
+    #[arg(long, help_heading = "This node", value_name = "N", value_parser = node_id::parse)]
+    pub(crate) node_id: Option<u64>,
+    /// The directory for the node's data, on a local disk. It is created if missing.
+    #[arg(long, value_name = "DIR")]
+    pub(crate) data_dir: PathBuf,
+    /// The node serves clients at this address.
+    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7401")]
+    pub(crate) listen: String,
+    /// The node serves the other nodes at this address.
+    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7501")]
+    pub(crate) peer_listen: String,
+    /// Clients reach the node at this address. Needed if --listen is 0.0.0.0 or ::. With --bootstrap it isn't needed:
+    /// the node finds its own address in --join [default: the address in --listen].
+    #[arg(long, value_name = "HOST:PORT", value_parser = reachable)]
+    pub(crate) advertise: Option<String>,
+    /// The other nodes reach the node at this address. Needed if --peer-listen is 0.0.0.0 or ::. With --bootstrap it
+    /// isn't needed: the node uses its host from --join [default: the address in --peer-listen].
+    #[arg(long, value_name = "HOST:PORT", value_parser = reachable)]
+    pub(crate) advertise_peer: Option<String>,
+    /// Use TLS, with the certificates in this directory. Clients then need an API key. See `lockstead cert --help`.
+    #[arg(long, value_name = "DIR")]
+    pub(crate) tls_dir: Option<PathBuf>,
+    /// Without --tls-dir: serve on addresses that are not loopback, although there is no authentication. Anyone who can
+    /// reach them can take every lock, and destroy the cluster through the peer port.
+    #[arg(long)]
+    pub(crate) allow_unauthenticated: bool,
+    /// Read options from this TOML file. Their names have underscores there: `election_ms = 300`.
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+
+    /// Create a cluster with all nodes in --join. Start them all with the same list, which includes this node. If
+    /// another node in the list belongs to a cluster already, this node joins that cluster.
+    #[arg(long, help_heading = "Create or join a cluster")]
+    pub(crate) bootstrap: bool,
+    /// The addresses at which nodes serve clients, separated by commas. With --bootstrap: all nodes of the new cluster.
+    /// Without: any members of the cluster to join.
+    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',')]
+    pub(crate) join: Vec<Endpoint>,
+    /// Join as a learner: it gets all data, but has no vote until it is promoted.
+    #[arg(long)]
+    pub(crate) learner: bool,
+    /// Wait until an operator adds this node with `lockstead member add`.
+    #[arg(long)]
+    pub(crate) standby: bool,
+    /// Let a new node replace the member that had its addresses, once that member has been silent for 30 s. The leader
+    /// decides this, so set it on all nodes.
+    #[arg(long)]
+    pub(crate) replace_lost: bool,
+
+    /// With --bootstrap: create the cluster from this backup. Once that is done, the option is ignored.
+    #[arg(long, help_heading = "Restore a backup", value_name = "FILE")]
+    pub(crate) restore: Option<PathBuf>,
+    /// With --restore: grant locks immediately. Use this only if you are sure that all programs that held a lock are
+    /// dead.
+    #[arg(long)]
+    pub(crate) holders_are_dead: bool,
+    /// With --restore: grant no locks for this long, as in 30s or '1h 30m' [default: --ttl-max-ms or the
+    /// longest TTL ever granted, whichever is longer].
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    pub(crate) hold_off: Option<Duration>,
+    /// With --restore, if the backup has API keys: keep them, or drop them. A key that was revoked after the backup
+    /// was made works again if you keep it.
+    #[arg(long, value_name = "WHAT", value_enum)]
+    pub(crate) keys: Option<BackupKeys>,
+    /// With --restore: begin the fencing tokens above N. Needed only if this machine's
+    /// clock is slow and can't be set, because they normally begin at the current time in microseconds since 1970. Give
+    /// the right time in that unit, or the highest fencing token ever given out if that is larger.
+    #[arg(long, value_name = "N", value_parser = whole(0..=lineage::FENCE_FLOOR_MAX - 1))]
+    pub(crate) fence_floor: Option<u64>,
+
+    /// Serve Redis lock clients at this address. TLS and API keys apply as for --listen [default: off].
+    #[arg(long, help_heading = "Redis clients", value_name = "HOST:PORT")]
+    pub(crate) redis_listen: Option<String>,
+    /// The TTL of a key that a Redis client sets without one, as in 10m. Such a lock ends after this time, and its holder
+    /// is not told [default: such keys are refused].
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    pub(crate) redis_default_ttl: Option<Duration>,
+
+    /// The longest TTL that a client can ask for, in milliseconds. With a higher value, a dead holder can block a lock
+    /// for longer.
+    #[arg(long, help_heading = "Limits, the same on all nodes", value_name = "MS", default_value_t = TTL_MAX_MS_DEFAULT,
+        value_parser = whole(30_000..=30 * DAY_MS))]
+    pub(crate) ttl_max_ms: u64,
+    /// The most locks that can be held at once. Each takes about 400 bytes of memory on every node, plus its name, owner
+    /// and labels.
+    #[arg(long, value_name = "N", default_value_t = 1_000_000, value_parser = whole(1..=100_000_000))]
+    pub(crate) locks_max: u64,
+    /// The most bytes that all held locks can take, with their names, owners and labels. Every node needs memory for
+    /// them.
+    #[arg(long, value_name = "BYTES", default_value_t = 1 << 30, value_parser = whole(4_096..=TIB))]
+    pub(crate) bytes_max: u64,
+    /// The most scheduled jobs. Their records also have to fit into 8 MiB, of which each takes about 400 bytes and its
+    /// name.
+    #[arg(long, value_name = "N", default_value_t = JOBS_MAX_DEFAULT, value_parser = whole(0..=20_000))]
+    pub(crate) jobs_max: u64,
+    /// A scheduled job is overdue if it has not succeeded this long after a period began. This only decides what
+    /// `job list` and the metrics show [default: the period's length, at most 6h].
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    pub(crate) overdue_after: Option<Duration>,
+
+    /// About how long followers wait for a silent leader on a fast network, in milliseconds. Nodes add the delays that
+    /// they measure. The default works up to round trips of 200 ms and syncs of 300 ms. Only values above 3000 lengthen
+    /// Raft's timeouts, for slower networks and disks [default: 300].
+    #[arg(long, help_heading = "Timing, the same on all nodes", value_name = "MS",
+        value_parser = whole(ELECTION_MS_MIN..=120_000))]
+    election_ms: Option<u64>,
+    #[command(flatten)]
+    old_timing: OldTiming,
+    /// While a lock is held, the leader writes to the log at least this often, in milliseconds. A higher value saves
+    /// writes, but when the leader changes, locks may expire later, by up to this time.
+    #[arg(long, value_name = "MS", default_value_t = 250, value_parser = whole(10..=60_000))]
+    pub(crate) tick_ms: u64,
+
+    /// Take a snapshot when it can replace this many log entries, which are then deleted. A higher value lets the log get
+    /// longer.
+    #[arg(long, help_heading = "Log on disk, the same on all nodes", value_name = "N", default_value_t = 100_000,
+        value_parser = whole(10..=100_000_000))]
+    pub(crate) snapshot_entries: u64,
+    /// Take a snapshot when it can replace this many bytes of the log. The leader also keeps up to this much extra log so
+    /// that slow followers can catch up without a snapshot.
+    #[arg(long, value_name = "BYTES", default_value_t = 4 << 20, value_parser = whole(4_096..=TIB))]
+    pub(crate) snapshot_bytes: u64,
+    /// Take a snapshot after this many milliseconds if it can replace any part of the log. A higher value saves writes on a quiet
+    /// cluster.
+    #[arg(long, value_name = "MS", default_value_t = 600_000, value_parser = whole(100..=30 * DAY_MS))]
+    pub(crate) snapshot_age_ms: u64,
+    /// The longest that the log may get because of held locks, in bytes, or twice the size of all held locks if that is more.
+    /// Snapshots don't contain held locks, so the log must keep their entries. When the log gets longer, the leader copies
+    /// the oldest of these entries to its end, and deletes its beginning. A higher value saves writes, but a restart reads
+    /// more.
+    #[arg(long, value_name = "BYTES", default_value_t = 64 << 20, value_parser = whole(4_096..=TIB))]
+    pub(crate) tail_bytes_max: u64,
+
+    /// The number of worker threads. More threads answer more requests per second if cores are idle, but each request takes
+    /// longer, because threads have to wake each other [default: half of the cores, 1 to 4].
+    #[arg(long, help_heading = "This process", value_name = "N", value_parser = whole(1..=1_024))]
+    pub(crate) workers: Option<u64>,
+    /// Write log lines for people (text) or for programs (json).
+    #[arg(long, value_name = "FORMAT", value_enum, default_value_t = LogFormat::Text)]
+    pub(crate) log_format: LogFormat,
+    /// What to log: off, error, warn, info, debug or trace, also by target as in `info,lockstead_raft=debug`. Audit
+    /// lines are always logged.
+    #[arg(long, value_name = "FILTER", default_value = log_level::DEFAULT, value_parser = log_level::parse)]
+    pub(crate) log_level: LogLevel,
+    /// Log each grant and each end of the locks whose names begin with one of these prefixes, at every log level. `*`
+    /// stands for all locks.
+    #[arg(long, value_name = "PREFIX,…", value_delimiter = ',', value_parser = logged_prefix)]
+    pub(crate) log_locks: Vec<String>,
+    /// The memory for past holds, in bytes. Each takes about 250 bytes, plus its name, owner and labels. With a higher
+    /// value, `lockstead history` reaches further back.
+    #[arg(long, value_name = "BYTES", default_value_t = HISTORY_BYTES_DEFAULT, value_parser = whole(0..=256 << 20))]
+    pub(crate) history_bytes: u64,
+    /// For tests: reach the node with this id at this address, whatever it advertises.
+    #[arg(long, value_name = "N=HOST:PORT,…", value_delimiter = ',', value_parser = peer_route)]
+    pub(crate) peer_route: Vec<(u64, String)>,
+}
+
+impl ServeOptions {
+    /// The election timeout: `--election-ms`, or else what the options of the first release come to.
+    pub(crate) fn election_ms(&self) -> u64 {
+        self.election_ms.or(self.old_timing.election_ms()).unwrap_or(300)
+    }
+
+    /// The addresses in `--join`, with the scheme that this node speaks.
+    pub(crate) fn join_endpoints(&self) -> Vec<Endpoint> {
+        let over_tls = |endpoint: Endpoint| if self.tls_dir.is_some() { endpoint.over_tls() } else { endpoint };
+        self.join.iter().cloned().map(over_tls).collect()
+    }
+
+    /// A warning for the log, if options are set that have no effect.
+    pub(crate) fn warning(&self) -> Option<&'static str> {
+        let both = self.election_ms.and(self.old_timing.election_ms());
+        both.map(
+            |_| "--heartbeat-ms, --election-min-ms and --election-max-ms are ignored, because --election-ms is set",
+        )
+    }
+}
+
+/// What becomes of the keys in a backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum BackupKeys {
+    /// They go on.
+    Keep,
+    /// They are gone.
+    Drop,
+}
+
+/// For whom log lines are written.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(crate) enum LogFormat {
+    /// People.
+    Text,
+    /// Programs.
+    Json,
+}
+
+/// What all options have: an environment variable, and the heading of the option before if they name none. A flag may
+/// be given a value, so that `--bootstrap=false` wins over the file.
+fn alike() -> impl FnMut(Arg) -> Arg {
+    let mut heading = String::new();
+    move |mut option| {
+        heading = option.get_help_heading().unwrap_or(&heading).to_owned();
+        if matches!(option.get_action(), ArgAction::SetTrue) {
+            option = option.action(ArgAction::Set).value_name("BOOL").value_parser(BoolishValueParser::new());
+            option = option.num_args(0..=1).require_equals(true).default_missing_value("true").default_value("false");
+            option = option.hide_default_value(true);
+        }
+        let variable = format!("LOCKSTEAD_{}", option.get_id().as_str().to_uppercase());
+        option = option.help_heading(heading.clone()).env(variable).hide_env_values(true).hide_possible_values(true);
+        // So that `--election-ms -1` is told the range, and not that there is no option -1.
+        option.allow_negative_numbers(true)
+    }
+}
+
+/// Reads a whole number in this range.
+fn whole(allowed: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, String> + Clone + Send + Sync + 'static {
+    move |text: &str| {
+        let number = text.parse().ok().filter(|number| allowed.contains(number));
+        number.ok_or_else(|| format!("allowed: {} to {}", allowed.start(), allowed.end()))
+    }
+}
+
+fn reachable(text: &str) -> Result<String, String> {
+    let endpoint = member_address(text)?;
+    if is_every_address(endpoint.host()) {
+        return Err("nobody can be reached there; allowed: HOST:PORT of this host".to_owned());
+    }
+    Ok(endpoint.authority().to_owned())
+}
+
+/// A prefix, which may end in `*` as in the scope of a key. An empty one may be a slip, and would log all locks.
+fn logged_prefix(text: &str) -> Result<String, String> {
+    if text.is_empty() || text.len() > NAME_BYTES_MAX {
+        return Err(format!("allowed: the start of lock names, 1 to {NAME_BYTES_MAX} bytes, or * for all locks"));
+    }
+    Ok(text.strip_suffix('*').unwrap_or(text).to_owned())
+}
+
+fn peer_route(text: &str) -> Result<(u64, String), String> {
+    let (id, address) = text.split_once('=').ok_or("allowed: N=HOST:PORT")?;
+    Ok((node_id::parse(id)?, reachable(address)?))
+}
+
+/// Nobody writes a longer file of options.
+const FILE_BYTES_MAX: u64 = 1_024 * 1_024;
+
+/// Reads the file that `--config` names on this command line. What it says becomes the default of the options of
+/// `serve`, so that a flag wins over a variable, and a variable over the file.
+pub(crate) fn with_file<T: Into<OsString> + Clone>(
+    mut command: Command,
+    line: impl IntoIterator<Item = T>,
+) -> Result<Command, Failure> {
+    // Mistakes are reported when the line is read again: what it lacks may be in the file.
+    let given = command.clone().ignore_errors(true).try_get_matches_from(line);
+    let file = given.ok().and_then(|given| given.subcommand_matches("serve")?.get_one::<PathBuf>("config").cloned());
+    if let (Some(file), Some(serve)) = (file, command.find_subcommand_mut("serve")) {
+        let with_keys = read(&file).and_then(|text| with_keys(serve.clone(), &text));
+        *serve = with_keys.map_err(|error| Failure::usage(format!("{}: {error}", file.display())))?;
+    }
+    Ok(command)
+}
+
+fn read(file: &Path) -> Result<String, String> {
+    let bytes = read_file(file, FILE_BYTES_MAX).map_err(|error| error.to_string())?;
+    String::from_utf8(bytes).map_err(|error| error.to_string())
+}
+
+fn with_keys(mut serve: Command, text: &str) -> Result<Command, String> {
+    let keys: Table = text.parse().map_err(|error: toml::de::Error| {
+        let line = error.span().map_or(1, |span| text[..span.start].matches('\n').count() + 1);
+        format!("line {line}: {}", error.message())
+    })?;
+    for (key, value) in &keys {
+        let option = serve.get_arguments().find(|option| option.get_id() == key && key != "config");
+        let option = option.ok_or_else(|| format!("{key}: `lockstead serve` has no such option"))?.clone();
+        let (is_list, is_flag) =
+            (option.get_value_delimiter().is_some(), option.get_num_args() == Some((0..=1).into()));
+        let values = match value {
+            Value::Array(values) if is_list => values.iter().map(plain).collect(),
+            Value::Array(_) => return Err(format!("{key}: one value is needed, not a list")),
+            Value::Boolean(_) if !is_flag => return Err(format!("{key}: true and false are for switches")),
+            value => vec![plain(value)],
+        };
+        // Each is first read alone, as if it stood on the command line, so that the message can name the file.
+        let line = values.iter().map(|value| format!("--{}={value}", key.replace('_', "-")));
+        let alone = Command::new("serve").no_binary_name(true).arg(option.required(false)).try_get_matches_from(line);
+        alone.map_err(|error| format!("{key}: {}", first_paragraph(&error)))?;
+        serve = serve.mut_arg(key, |option| option.required(false).default_values(values));
+    }
+    Ok(serve)
+}
+
+fn plain(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
+/// What is wrong, without the hints about the command line.
+fn first_paragraph(error: &clap::Error) -> String {
+    let text = error.to_string();
+    let first = text.split("\n\n").next().unwrap_or_default();
+    first.trim_start_matches("error: ").replace("\n  ", " ")
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,41 @@
+//! The mark that `exec` puts into the environment of a job: `PID:FENCE` for each `exec` around it, outermost first.
+//!
+//! The fence identifies a hold however its cluster or directory was spelled. Fences begin at the wall clock in
+//! microseconds, so those of different clusters differ too.
+
+use rustix::process::Pid;
+
+use crate::system::processes;
+
+pub(crate) const VARIABLE: &str = "LOCKSTEAD_EXEC";
+/// The name of the process that holds a lock for `exec`. With `lockstead`, one `killall` would hit both.
+pub(crate) const HOLDER_NAME: &str = "lockstead-hold";
+
+/// The mark for a job that this process starts.
+pub(crate) fn for_job(fence: u64) -> String {
+    format!("{} {}:{fence}", own(), std::process::id()).trim_start().to_owned()
+}
+
+/// The fences of the locks under which this process runs.
+pub(crate) fn enclosing_fences() -> Vec<u64> {
+    fences(&own())
+}
+
+/// Whether a process runs under the lock with this fence; `None` if its environment can't be read.
+pub(crate) fn is_on(process: Pid, fence: u64) -> Option<bool> {
+    processes::variable(process, VARIABLE).map(|mark| fences(&mark).contains(&fence))
+}
+
+/// Whether a process belongs to the job that this `exec` started; `None` if its environment can't be read.
+pub(crate) fn is_of_job(process: Pid, exec: Pid, fence: u64) -> Option<bool> {
+    let wanted = format!("{}:{fence}", exec.as_raw_pid());
+    processes::variable(process, VARIABLE).map(|mark| mark.split(' ').any(|part| part == wanted))
+}
+
+fn own() -> String {
+    std::env::var(VARIABLE).unwrap_or_default()
+}
+
+fn fences(mark: &str) -> Vec<u64> {
+    mark.split(' ').filter_map(|part| part.split_once(':')?.1.parse().ok()).collect()
+}

@@ -1,0 +1,6 @@
+//! Signals and processes.
+
+pub(crate) mod inbox;
+pub(crate) mod mark;
+pub(crate) mod processes;
+pub(crate) mod signals;

@@ -1,0 +1,92 @@
+//! Signals that this process does not leave to the kernel.
+
+use std::future::poll_fn;
+use std::io;
+use std::task::Poll;
+
+use lockstead_raft::Tls;
+use rustix::process::Signal as Number;
+
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
+use crate::output::exit::{Exit, Failure};
+use crate::output::text::read_lossy;
+
+/// Signals that are caught from the moment this is made.
+pub(crate) struct Signals(Vec<(Number, Signal)>);
+
+impl Signals {
+    /// SIGINT and SIGTERM.
+    pub(crate) fn catch() -> Result<Self, Failure> {
+        Self::catch_all([Number::INT, Number::TERM])
+    }
+
+    /// SIGHUP too, which comes when a terminal is closed.
+    pub(crate) fn catch_with_hangup() -> Result<Self, Failure> {
+        let (mut signals, mut hangup) = (Self::catch()?, Self::catch_unless_ignored(&[Number::HUP])?);
+        signals.0.append(&mut hangup.0);
+        Ok(signals)
+    }
+
+    /// These, but for those that were to be ignored from the start, as SIGHUP is by `nohup`.
+    fn catch_unless_ignored(numbers: &[Number]) -> Result<Self, Failure> {
+        Self::catch_all(numbers.iter().copied().filter(|number| !is_ignored(*number)))
+    }
+
+    fn catch_all(numbers: impl IntoIterator<Item = Number>) -> Result<Self, Failure> {
+        let caught = numbers.into_iter().map(|number| Ok((number, listen(SignalKind::from_raw(number.as_raw()))?)));
+        caught.collect::<Result<_, _>>().map(Self)
+    }
+
+    /// Waits for the next one.
+    pub(crate) async fn next(&mut self) -> Number {
+        poll_fn(|context| {
+            let came =
+                |(number, signal): &mut (Number, Signal)| signal.poll_recv(context).is_ready().then_some(*number);
+            self.0.iter_mut().find_map(came).map_or(Poll::Pending, Poll::Ready)
+        })
+        .await
+    }
+
+    /// Ends the process at the next signal, whatever it is doing.
+    pub(crate) fn end_at_next(mut self) {
+        tokio::spawn(async move { Exit::from(self.next().await).now() });
+    }
+}
+
+/// Lets the kernel send this process a signal once its parent is gone, or rather the thread that started it.
+pub(crate) fn end_with_parent(by: Number) -> io::Result<()> {
+    Ok(rustix::process::set_parent_process_death_signal(Some(by))?)
+}
+
+/// Catches the signals that must not end a node. SIGHUP reloads its certificates. A file that has reached its size limit
+/// is an error for whoever writes to it.
+pub(crate) fn outlive(tls: Option<Tls>) -> Result<(), Failure> {
+    let _caught_from_now_on = listen(SignalKind::from_raw(Number::XFSZ.as_raw()))?;
+    let mut hangup = listen(SignalKind::hangup())?;
+    tokio::spawn(async move {
+        while hangup.recv().await.is_some() {
+            if let Some(tls) = &tls {
+                tls.reload();
+                let result = if tls.has_refused_files() { "can't be used, see the last error" } else { "are in use" };
+                tracing::info!(target: "lockstead::signals", "SIGHUP: the certificates on disk {result}. New options need a restart");
+            } else {
+                tracing::info!(target: "lockstead::signals", "SIGHUP is ignored: new options need a restart");
+            }
+        }
+    });
+    Ok(())
+}
+
+pub(crate) fn listen(kind: SignalKind) -> Result<Signal, Failure> {
+    signal(kind).map_err(|error| Failure::new(Exit::Internal, format!("signals cannot be caught: {error}")))
+}
+
+/// Whether this process was started with the signal ignored. Where it cannot be found out, it was not.
+pub(crate) fn is_ignored(signal: Number) -> bool {
+    let status = read_lossy("/proc/self/status");
+    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    // The lowest bit is that of signal 1.
+    let bit = 1 << (signal.as_raw() - 1);
+    ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask & bit != 0)
+}
