@@ -12,11 +12,13 @@ mod output;
 mod serve;
 mod system;
 
-use crate::command_line::args::Command;
+use clap::CommandFactory;
+
+use crate::command_line::args::{Cli, Command};
 use crate::command_line::{help, input};
-use crate::commands::member::{self, HoldOffCommand};
 use crate::commands::{
-    acquire, backup, bench, cert, dev, exec, get, job, key, list, recover, renew, status, upgrade, watch,
+    acquire, backup, bench, break_lock, cert, completion, dev, exec, get, history, hold_off, job, key, list, man,
+    member, recover, release, renew, status, upgrade, waiting, watch,
 };
 use crate::output::exit::{self, Failure};
 
@@ -39,25 +41,25 @@ fn run() -> Result<exit::Exit, Failure> {
         Command::ExecRelay { group } => exec::relay(group),
         Command::ExecRun(args) => Err(exec::become_command(&args)),
         Command::Acquire(args) => acquire::run(args),
-        Command::Release(args) => renew::release(args),
+        Command::Release(args) => release::run(args),
         Command::Renew(args) => renew::run(args),
         Command::Get(args) => get::run(&args),
         Command::List(args) => list::run(&args),
-        Command::Waiting(args) => list::waiting(&args),
+        Command::Waiting(args) => waiting::run(&args),
         Command::Watch(args) => watch::run(&args),
-        Command::History(args) => watch::history(&args),
-        Command::Break(args) => list::break_lock(args),
+        Command::History(args) => history::run(&args),
+        Command::Break(args) => break_lock::run(args),
         Command::Job(command) => job::run(command),
         Command::Status(args) => status::run(&args),
         Command::Member(command) => member::run(command),
-        Command::HoldOff(HoldOffCommand::End(args)) => member::end_hold_off(args),
+        Command::HoldOff(command) => hold_off::run(command),
         Command::Upgrade(command) => upgrade::run(command),
         Command::Cert(command) => cert::run(command),
         Command::Key(command) => key::run(command),
         Command::Backup(args) => backup::run(args),
         Command::Recover(args) => recover::run(&args),
         Command::Bench(args) => bench::run(&args),
-        Command::Completion(args) => help::complete(&args),
-        Command::Man(args) => help::write_manual(&args),
+        Command::Completion(args) => completion::run(&args, &help::command()),
+        Command::Man(args) => man::run(&args, Cli::command()),
     }
 }

@@ -1,11 +1,8 @@
-//! Help that is ordered by what somebody wants to do, completions for shells, and manual pages.
+//! The first page of the help, which groups the subcommands by purpose.
 
 use clap::CommandFactory;
-use clap_complete::Shell as Generated;
 
-use crate::command_line::args::{Cli, CompletionArgs, ManArgs, Shell};
-use crate::output::exit::{Exit, Failure};
-use crate::output::text::print_line;
+use crate::command_line::args::Cli;
 
 /// The commands by purpose.
 const COMMANDS: [(&str, &[&str]); 3] = [
@@ -34,28 +31,6 @@ fn by_purpose(command: &clap::Command) -> String {
     let group =
         |(purpose, names): &(&str, &[&str])| format!("\n{purpose}:\n{}", names.iter().map(line).collect::<String>());
     COMMANDS.iter().map(group).collect()
-}
-
-/// Prints what a shell has to know to complete commands and options.
-pub(crate) fn complete(args: &CompletionArgs) -> Result<Exit, Failure> {
-    let shell = match args.shell {
-        Shell::Bash => Generated::Bash,
-        Shell::Zsh => Generated::Zsh,
-        Shell::Fish => Generated::Fish,
-    };
-    let (all, mut script) = (command(), Vec::new());
-    let shown = all.get_subcommands().filter(|sub| !sub.is_hide_set());
-    let mut command = clap::Command::new("lockstead").subcommands(shown.cloned());
-    clap_complete::generate(shell, &mut command, "lockstead", &mut script);
-    print_line(&script).map_err(|error| Failure::new(Exit::Internal, error))?;
-    Ok(Exit::Done)
-}
-
-/// Writes a manual page for each command.
-pub(crate) fn write_manual(args: &ManArgs) -> Result<Exit, Failure> {
-    let written = std::fs::create_dir_all(&args.dir).and_then(|()| clap_mangen::generate_to(Cli::command(), &args.dir));
-    written.map_err(|error| Failure::usage(format!("{}: {error}", args.dir.display())))?;
-    Ok(Exit::Done)
 }
 
 #[cfg(test)]

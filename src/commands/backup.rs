@@ -2,22 +2,54 @@
 
 use std::fs::File;
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use clap::{Args, Subcommand};
 use lockstead_client::CallError;
 use lockstead_client::api::rfc3339;
 use lockstead_core::{Fence, HoldOff, Level};
 use lockstead_raft::{Backup, BackupMember};
 use serde_json::{Value, json};
 
-use crate::calls::{ask, block_on, client, print};
-use crate::command_line::args::{BackupCommand, BackupInspectArgs, BackupSaveArgs};
+use crate::calls::{ask, block_on, print};
+use crate::options::cluster::{Reach, client};
 use crate::output::exit::{Exit, Failure};
-use crate::output::text::{length_ms, plain, read_file};
+use crate::output::text::{length_ms, plain};
 use crate::serve::config::TTL_MAX_MS_DEFAULT;
+use crate::serve::lineage::read_backup;
 
-/// A backup has some hundred bytes, and more for each key, each job, and each node that was ever removed.
-const BYTES_MAX: u64 = 25 * 1_024 * 1_024;
+pub(crate) const AFTER_HELP: &str = "Examples:
+  lockstead backup save /var/backups/locks --force
+  lockstead backup inspect /var/backups/locks
+To restore it, see the options of `lockstead serve`.";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum BackupCommand {
+    /// Get a backup from the first node that can give one, and save it to a file.
+    Save(BackupSaveArgs),
+    /// Show what is in a backup.
+    Inspect(BackupInspectArgs),
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct BackupSaveArgs {
+    /// The file. It is written whole or not at all.
+    file: PathBuf,
+    /// Overwrite the file if it exists.
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    reach: Reach,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct BackupInspectArgs {
+    /// The file.
+    file: PathBuf,
+    /// Print JSON.
+    #[arg(long)]
+    json: bool,
+}
 
 /// Takes a backup, or shows what one holds.
 pub(crate) fn run(command: BackupCommand) -> Result<Exit, Failure> {
@@ -25,12 +57,6 @@ pub(crate) fn run(command: BackupCommand) -> Result<Exit, Failure> {
         BackupCommand::Save(args) => block_on(save(args)),
         BackupCommand::Inspect(args) => block_on(inspect(args)),
     }
-}
-
-/// Reads a backup from a file.
-pub(crate) fn read(file: &Path) -> Result<Backup, String> {
-    let bytes = read_file(file, BYTES_MAX).map_err(|error| format!("{}: {error}", file.display()))?;
-    Backup::decode(&bytes).map_err(|error| format!("{}: {error}", file.display()))
 }
 
 async fn save(args: BackupSaveArgs) -> Result<Exit, Failure> {
@@ -84,7 +110,7 @@ fn exists(file: &Path) -> Failure {
 }
 
 async fn inspect(args: BackupInspectArgs) -> Result<Exit, Failure> {
-    let backup = read(&args.file).map_err(Failure::usage)?;
+    let backup = read_backup(&args.file).map_err(Failure::usage)?;
     show(&backup, args.json).await
 }
 

@@ -18,10 +18,18 @@ use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::calls::{Nodes, block_on, client, print, until_signal};
-use crate::commands::acquire::refused_line;
+use crate::calls::{block_on, print, until_signal};
+use crate::holders::refusal::refused_line;
+use crate::options::cluster::{Nodes, client};
 use crate::options::terms::TermsArgs;
 use crate::output::exit::{Exit, Failure, say};
+
+pub(crate) const AFTER_HELP: &str = "\
+The clients run in this one process. To find the limit of a large cluster, run `lockstead bench` on several machines.
+
+Examples:
+  lockstead bench
+  lockstead bench hand-over --clients 64 --seconds 30";
 
 /// How long a lock lasts that is held throughout, if nothing renews or releases it any more.
 const HOLD: Duration = Duration::from_mins(1);

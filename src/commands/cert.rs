@@ -19,9 +19,13 @@ use rcgen::{
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
-use crate::commands::status::table;
 use crate::output::exit::{Exit, Failure};
-use crate::output::text::{print_line, shell_word};
+use crate::output::stdout::print_line;
+use crate::output::table::table;
+use crate::output::text::shell_word;
+
+pub(crate) const AFTER_HELP: &str = "Example: all that a cluster of three needs
+  lockstead cert new certs --node 10.0.0.1 --node 10.0.0.2 --node 10.0.0.3";
 
 /// Long, because a forgotten renewal stops the cluster.
 const NODE_LIFE: Duration = Duration::from_hours(5 * 365 * 24);

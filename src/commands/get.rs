@@ -1,22 +1,43 @@
 //! `lockstead get`.
 
+use std::path::Path;
+
+use clap::Args;
 use lockstead_client::Freshness;
-use lockstead_client::api::{Holder, LockState};
+use lockstead_client::api::{GetAnswer, Holder, LockState};
 use serde_json::Value;
 
-use crate::calls::{Reach, ask, block_on, client, print};
-use crate::command_line::args::GetArgs;
+use crate::calls::{ask, block_on, print, print_json};
 use crate::holders::{file_locks, labels, sharing};
-use crate::options::place::Place;
+use crate::options::cluster::{Reach, client};
+use crate::options::place::{Place, PlaceArgs};
 use crate::output::exit::{Exit, Failure, say};
 use crate::output::text::{length_ms, plain, quoted};
+
+pub(crate) const AFTER_HELP: &str = "Examples:
+  lockstead get jobs/nightly
+  lockstead get jobs/nightly --json";
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct GetArgs {
+    /// The lock.
+    name: String,
+    /// Accept an answer that may be out of date. It needs no leader.
+    #[arg(long)]
+    stale: bool,
+    #[command(flatten)]
+    place: PlaceArgs,
+    /// Print the server's JSON answer unchanged, also when it is an error.
+    #[arg(long, help_heading = "Cluster")]
+    json: bool,
+}
 
 /// Shows who holds a lock and who waits.
 pub(crate) fn run(args: &GetArgs) -> Result<Exit, Failure> {
     block_on(async {
         let reach = match args.place.resolve()? {
             Place::Cluster(nodes) => Reach { nodes, json: args.json },
-            Place::Directory(directory) => return file_locks::get(&directory, &args.name, args.json).await,
+            Place::Directory(directory) => return get_on_file(&directory, &args.name, args.json).await,
         };
         let freshness = if args.stale { Freshness::Stale } else { Freshness::Linearizable };
         let reply = ask(&reach, client(&reach.nodes)?.lock_state(&args.name, freshness)).await?;
@@ -28,6 +49,22 @@ pub(crate) fn run(args: &GetArgs) -> Result<Exit, Failure> {
         let is_held = reply.outcome.is_some_and(|answer| answer.held.holder_count > 0);
         Ok(if is_held { Exit::Done } else { Exit::NothingHeld })
     })
+}
+
+async fn get_on_file(directory: &Path, name: &str, json: bool) -> Result<Exit, Failure> {
+    let hold =
+        file_locks::open(directory)?.map(|locks| locks.inspect(name)).transpose().map_err(Failure::usage)?.flatten();
+    let not_held = format!("{} is not held", quoted(name));
+    match (&hold, json) {
+        (Some(hold), false) => print(format!("{}\n  {}", quoted(name), file_locks::held_line(hold)).as_bytes()).await?,
+        (Some(hold), true) => {
+            let holders = vec![file_locks::holder_body(hold)];
+            print_json(&GetAnswer { name: name.to_owned(), holders, waiters: Vec::new(), stale: false }).await?;
+        }
+        (None, false) => say(&not_held),
+        (None, true) => print_json(&serde_json::json!({"error": {"code": "not_held", "message": not_held}})).await?,
+    }
+    Ok(if hold.is_some() { Exit::Done } else { Exit::NothingHeld })
 }
 
 fn description(answer: &LockState, body: &[u8]) -> String {

@@ -8,11 +8,18 @@ use lockstead_client::{CallError, Client, Reply};
 use lockstead_core::units::in_words;
 use serde_json::{Value, json};
 
-use crate::calls::{Reach, ask, block_on, client, print};
-use crate::commands::status::table;
+use crate::calls::{ask, block_on, print};
+use crate::options::cluster::{Reach, client};
 use crate::options::duration;
 use crate::output::exit::{Exit, Failure, say};
+use crate::output::table::table;
 use crate::output::text::{plain, quoted};
+
+pub(crate) const AFTER_HELP: &str = "Examples:
+  lockstead job list
+  lockstead job list jobs/ --overdue --overdue-after 3h
+  lockstead job show jobs/nightly
+  lockstead job reset jobs/nightly               # lets this period run again";
 
 const CHANGE_EXIT_CODES: &str = "\
 Exit codes:

@@ -1,34 +1,49 @@
-//! `lockstead list`, `waiting` and `break`: what operators ask about locks.
+//! `lockstead list`: the locks that are held.
 
 use std::collections::HashMap;
-use std::time::Duration;
+use std::path::Path;
 
+use clap::Args;
 use lockstead_client::api::{
-    BreakBody, BrokenHold, CooldownBody, CooldownWhy, HeldLock, HolderBody, LockMode, LockPage, WaitingAnswer,
+    CooldownBody, CooldownWhy, HeldLock, HolderBody, ListAnswer, ListedLock, LockPage, WaitingAnswer,
 };
-use lockstead_client::{BreakOutcome, CallError, Client, Freshness, Reply};
+use lockstead_client::{CallError, Client, Reply};
 use lockstead_core::units::in_words;
 use serde_json::{Value, json};
-use tokio::time::timeout;
 
-use crate::calls::{ask, block_on, client, print, until_signal};
-use crate::command_line::args::{BreakArgs, ListArgs, WaitingArgs};
-use crate::commands::status::table;
+use crate::calls::{block_on, print, print_json, until_signal};
 use crate::holders::{file_locks, labels, sharing};
-use crate::options::place::Place;
-use crate::output::exit::{Exit, Failure, say};
+use crate::options::cluster::client;
+use crate::options::place::{Place, PlaceArgs};
+use crate::output::exit::{Exit, Failure};
 use crate::output::text::{plain, quoted};
 
-/// How long `break` waits to learn who else holds the lock. It only matters to the message.
-const LOOK_UP_TIME_MAX: Duration = Duration::from_secs(2);
-const FREE_IT_NOW: &str = "If its holder has stopped, repeat this with --holder-is-dead to free it now";
+pub(crate) const AFTER_HELP: &str = "Examples:
+  lockstead list
+  lockstead list jobs/ --long
+  lockstead list --json";
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct ListArgs {
+    /// Only locks whose names begin with this.
+    #[arg(default_value = "")]
+    prefix: String,
+    /// Show all that is known of the holders.
+    #[arg(long)]
+    long: bool,
+    #[command(flatten)]
+    place: PlaceArgs,
+    /// Print JSON.
+    #[arg(long, help_heading = "Cluster")]
+    json: bool,
+}
 
 /// Shows who holds which lock.
 pub(crate) fn run(args: &ListArgs) -> Result<Exit, Failure> {
     block_on(async {
         let client = match args.place.resolve()? {
             Place::Cluster(nodes) => client(&nodes)?,
-            Place::Directory(directory) => return file_locks::list(&directory, &args.prefix, args.json).await,
+            Place::Directory(directory) => return list_on_file(&directory, &args.prefix, args.json).await,
         };
         let pages = until_signal(list(&client, &args.prefix)).await?;
         if args.json {
@@ -46,6 +61,25 @@ pub(crate) fn run(args: &ListArgs) -> Result<Exit, Failure> {
         let show = if args.long { held_in_full } else { held_in_short };
         print(description(&locks, &waiting, show).as_bytes()).await.map(|()| Exit::Done)
     })
+}
+
+async fn list_on_file(directory: &Path, prefix: &str, json: bool) -> Result<Exit, Failure> {
+    let mut holds =
+        file_locks::open(directory)?.map_or(Ok(Vec::new()), |locks| locks.holds()).map_err(Failure::usage)?;
+    holds.retain(|hold| hold.name.starts_with(prefix));
+    if json {
+        let locks = holds
+            .iter()
+            .map(|hold| ListedLock { name: hold.name.clone(), holders: vec![file_locks::holder_body(hold)] });
+        print_json(&ListAnswer { locks: locks.collect(), next: None }).await?;
+    } else {
+        holds.sort_by_key(|hold| hold.fence);
+        let locks: Vec<_> =
+            holds.iter().map(|hold| format!("{}\n  {}", plain(&hold.name), file_locks::held_line(hold))).collect();
+        let text = if locks.is_empty() { "no lock is held".to_owned() } else { locks.join("\n\n") };
+        print(text.as_bytes()).await?;
+    }
+    Ok(Exit::Done)
 }
 
 /// All pages.
@@ -129,80 +163,6 @@ fn held_in_short(holder: &HolderBody) -> String {
     )
 }
 
-/// Shows who waits for what.
-pub(crate) fn waiting(args: &WaitingArgs) -> Result<Exit, Failure> {
-    block_on(async {
-        let reply = ask(&args.reach, client(&args.reach.nodes)?.waiting()).await?;
-        let text = if args.reach.json { reply.body.to_vec() } else { waits(&reply.outcome).into_bytes() };
-        print(&text).await.map(|()| Exit::Done)
-    })
-}
-
-fn waits(answer: &WaitingAnswer) -> String {
-    if answer.waiting == 0 {
-        return "nobody waits".to_owned();
-    }
-    let headings = ["waiting", "longest", "lock"].map(str::to_owned);
-    let rows =
-        answer.locks.iter().map(|lock| [lock.waiting.to_string(), in_words(lock.longest_wait_ms), plain(&lock.name)]);
-    let hidden = answer.locks_waited_for.saturating_sub(answer.locks.len() as u64);
-    let more = if hidden > 0 { format!("\nand {hidden} more") } else { String::new() };
-    table(&std::iter::once(headings).chain(rows).collect::<Vec<_>>()) + &more
-}
-
-/// Ends a hold from outside.
-pub(crate) fn break_lock(args: BreakArgs) -> Result<Exit, Failure> {
-    let BreakArgs { name, fence, reason, holder_is_dead, reach } = args;
-    let request = BreakBody { name, fence, reason, holder_is_dead };
-    block_on(async move {
-        let client = client(&reach.nodes)?;
-        let reply = ask(&reach, client.break_lock(&request)).await?;
-        let name = quoted(&request.name);
-        let (said, exit) = match &reply.outcome {
-            BreakOutcome::Broken(broken) => {
-                let names = serde_json::from_slice(&reply.body).map(|hold: BrokenHold| hold.names).unwrap_or_default();
-                let is_shared = has_other_sharers(&client, &request).await;
-                let line = if is_shared { broken_share_line } else { broken_line };
-                (line(&request, &sharing::together_with(&request.name, &names), broken.free_in_ms), Exit::Done)
-            }
-            BreakOutcome::Over => {
-                (format!("{name} is not held with fence {fence}: perhaps this command has freed it"), Exit::Done)
-            }
-            BreakOutcome::NotHolder => {
-                (format!("{name} is not held with fence {fence}: `lockstead list` shows the fences"), Exit::Lost)
-            }
-        };
-        say(&said);
-        if reach.json {
-            print(&reply.body).await?;
-        }
-        Ok(exit)
-    })
-}
-
-/// Whether a shared lock or a semaphore has holders beside the broken one. `false` if no node says so.
-async fn has_other_sharers(client: &Client, broken: &BreakBody) -> bool {
-    let state = timeout(LOOK_UP_TIME_MAX, client.lock_state(&broken.name, Freshness::Linearizable)).await;
-    let Ok(Ok(Reply { outcome: Some(state), .. })) = state else { return false };
-    state.held.into_bodies().iter().any(|holder| holder.mode == LockMode::Shared && holder.fence.0 != broken.fence)
-}
-
-fn broken_line(broken: &BreakBody, together_with: &str, free_in_ms: u64) -> String {
-    let name = quoted(&broken.name);
-    if free_in_ms == 0 {
-        return format!("{name} is free: its holder has lost it{together_with}");
-    }
-    format!("{name} is broken{together_with}: others can get it in {}. {FREE_IT_NOW}", in_words(free_in_ms))
-}
-
-fn broken_share_line(broken: &BreakBody, together_with: &str, free_in_ms: u64) -> String {
-    let lost = format!("the holder with fence {} has lost {}{together_with}", broken.fence, quoted(&broken.name));
-    if free_in_ms == 0 {
-        return format!("{lost}. The other holders keep the lock");
-    }
-    format!("{lost}. The other holders keep the lock. Its place is free in {}. {FREE_IT_NOW}", in_words(free_in_ms))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -238,12 +198,5 @@ mod tests {
         let expected = "1 lock\n\njobs/nightly\n  free in 21 s\n  broken while held by backup.sh on web-3 \
                         (pid 7) since 2026-01-02T03:04:05.006Z\n  reason: stuck\n  fence 42";
         assert_eq!(description(&[broken], &WaitingAnswer::default(), held_in_full), expected);
-    }
-
-    #[test]
-    fn waits_are_a_table_with_the_names_last() {
-        let expected = "waiting  longest  lock\n19       4 min    jobs/nightly\n1        900 ms   b\nand 1 more";
-        assert_eq!(waits(&waiting()), expected);
-        assert_eq!(waits(&WaitingAnswer::default()), "nobody waits");
     }
 }

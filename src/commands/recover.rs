@@ -1,13 +1,45 @@
 //! `lockstead recover`.
 
-use lockstead_core::{Fence, HoldOff};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use lockstead_core::{ClusterId, Fence, HoldOff};
 use lockstead_raft::{NewLineage, RecoverError, Recovered};
 
 use crate::calls::{block_on, print};
-use crate::command_line::args::RecoverArgs;
+use crate::options::cluster_id::cluster_id;
+use crate::options::duration;
 use crate::output::exit::{Exit, Failure};
 use crate::output::text::plain;
 use crate::serve::{guard, lineage};
+
+pub(crate) const AFTER_HELP: &str = "Example:
+  lockstead recover --data-dir d2 --confirm 7b0d…32 digits…";
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct RecoverArgs {
+    /// The data directory of the node that is left.
+    #[arg(long, value_name = "DIR")]
+    data_dir: PathBuf,
+    /// The id of its cluster, to confirm that it is the right one. It is in node/identity.json in the data directory.
+    #[arg(long, value_name = "CLUSTER_ID", value_parser = cluster_id)]
+    confirm: ClusterId,
+    /// Grant locks immediately. Use this only if you are sure that all programs that held a lock are dead.
+    #[arg(long, conflicts_with = "hold_off")]
+    holders_are_dead: bool,
+    /// Grant no locks for this long [default: --ttl-max-ms or the longest TTL ever granted, whichever is longer].
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    hold_off: Option<Duration>,
+    /// Begin the fencing tokens above N. Needed only if this machine's clock is slow
+    /// and can't be set, because fences normally begin at the current time in microseconds since 1970. Give the right time
+    /// in that unit, or the highest fence ever given out if that is larger.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(..lineage::FENCE_FLOOR_MAX))]
+    fence_floor: Option<u64>,
+    /// The --ttl-max-ms of the lost cluster, in milliseconds.
+    #[arg(long, value_name = "MS", default_value_t = 86_400_000, value_parser = clap::value_parser!(u64).range(30_000..))]
+    ttl_max_ms: u64,
+}
 
 /// Makes a surviving node a cluster of its own.
 pub(crate) fn run(args: &RecoverArgs) -> Result<Exit, Failure> {

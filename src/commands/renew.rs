@@ -1,17 +1,40 @@
-//! `lockstead renew` and `lockstead release`: what takes the token of a hold.
+//! `lockstead renew`.
 
-use std::io::{IsTerminal, Read};
+use std::time::Duration;
 
-use lockstead_client::api::Secret;
-use lockstead_client::{Claim, ReleaseOutcome, Renew, RenewOutcome};
+use clap::Args;
+use lockstead_client::{Claim, Renew, RenewOutcome};
 
-use crate::calls::{ask, block_on, client, print};
-use crate::command_line::args::{ReleaseArgs, RenewArgs};
+use crate::calls::{ask, block_on, print};
+use crate::options::cluster::{Reach, client};
+use crate::options::duration;
+use crate::options::token::find_token;
 use crate::output::exit::{Exit, Failure, say};
 use crate::output::text::{length, length_ms, quoted};
 
-const VARIABLE: &str = "LOCKSTEAD_TOKEN";
-const STDIN_BYTES_MAX: u64 = 4_096;
+pub(crate) const AFTER_HELP: &str =
+    "The token comes from --token, else from LOCKSTEAD_TOKEN, else from stdin. --owner needs no token.
+
+Examples:
+  lockstead renew jobs/nightly --ttl 5m          # the token in LOCKSTEAD_TOKEN
+  lockstead renew jobs/nightly --ttl 5m --owner worker-7";
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct RenewArgs {
+    /// The lock.
+    name: String,
+    /// The token that acquire printed.
+    #[arg(long)]
+    token: Option<String>,
+    /// The owner who holds the lock, instead of the token.
+    #[arg(long, conflicts_with = "token")]
+    owner: Option<String>,
+    /// The new TTL, counted from now. Renewing never shortens the lock [default: its current TTL].
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse_ttl, allow_hyphen_values = true)]
+    ttl: Option<Duration>,
+    #[command(flatten)]
+    reach: Reach,
+}
 
 /// Prolongs a hold.
 pub(crate) fn run(args: RenewArgs) -> Result<Exit, Failure> {
@@ -40,63 +63,4 @@ fn report(name: &str, outcome: &RenewOutcome) -> Exit {
     let (fence, ttl, valid_for) = (renewed.answer.fence.0, length_ms(renewed.answer.ttl_ms), renewed.valid_for());
     say(&format!("renewed {name}: fence {fence}, ttl {ttl}, valid for {}", length(valid_for)));
     if valid_for.is_zero() { Exit::Lost } else { Exit::Done }
-}
-
-/// Ends a hold.
-pub(crate) fn release(args: ReleaseArgs) -> Result<Exit, Failure> {
-    let ReleaseArgs { name, token, reach } = args;
-    let token = find_token(token)?;
-    block_on(async move {
-        let reply = ask(&reach, client(&reach.nodes)?.release(&name, token)).await?;
-        let (said, exit) = match reply.outcome {
-            ReleaseOutcome::Released => (format!("released {}", quoted(&name)), Exit::Done),
-            ReleaseOutcome::NotHolder => (format!("{} is not held with this token", quoted(&name)), Exit::Lost),
-        };
-        say(&said);
-        if reach.json {
-            print(&reply.body).await?;
-        }
-        Ok(exit)
-    })
-}
-
-/// The token given by `--token`, else by `LOCKSTEAD_TOKEN`, else on stdin.
-fn find_token(flag: Option<String>) -> Result<Secret, Failure> {
-    match flag.or_else(|| std::env::var(VARIABLE).ok()) {
-        Some(token) if token.is_empty() => Err(no_token("it is empty: the acquire was probably refused")),
-        Some(token) => Ok(token.into()),
-        None if std::io::stdin().is_terminal() => Err(no_token("stdin is a terminal")),
-        None => from_reader(std::io::stdin().lock()),
-    }
-}
-
-fn from_reader(reader: impl Read) -> Result<Secret, Failure> {
-    let mut text = String::new();
-    reader.take(STDIN_BYTES_MAX).read_to_string(&mut text).map_err(|error| no_token(&error.to_string()))?;
-    let token = text.strip_suffix('\n').map_or(text.as_str(), |line| line.strip_suffix('\r').unwrap_or(line));
-    if token.is_empty() { Err(no_token("stdin is empty")) } else { Ok(token.into()) }
-}
-
-fn no_token(why: &str) -> Failure {
-    Failure::usage(format!("no token: give --token, {VARIABLE}, or the token on stdin ({why})"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_line_end_is_no_part_of_a_token_on_stdin() {
-        for text in ["abc", "abc\n", "abc\r\n"] {
-            assert_eq!(from_reader(text.as_bytes()).unwrap().as_str(), "abc");
-        }
-        assert_eq!(from_reader(&b"abc \n\n"[..]).unwrap().as_str(), "abc \n");
-    }
-
-    #[test]
-    fn an_empty_stdin_is_a_mistake_of_usage() {
-        for text in ["", "\n"] {
-            assert_eq!(from_reader(text.as_bytes()).unwrap_err().exit.code(), 2);
-        }
-    }
 }

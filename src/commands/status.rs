@@ -10,9 +10,20 @@ use lockstead_client::{CallError, Client, Endpoint, Reply};
 use lockstead_core::units::in_words;
 use serde::Deserialize;
 
-use crate::calls::{Reach, block_on, client, print, print_refusal, until_signal};
+use crate::calls::{block_on, print, print_refusal, until_signal};
+use crate::options::cluster::{Reach, client};
 use crate::output::exit::{Exit, Failure};
+use crate::output::table::table;
 use crate::output::text::plain;
+
+pub(crate) const AFTER_HELP: &str = "\
+Exit codes: 0 the cluster has a leader and a quorum; 69 it doesn't, or nobody answers.
+With --ready: 0 the node is ready; 69 it isn't, or doesn't answer.
+
+Examples:
+  lockstead status
+  lockstead status --endpoints http://10.0.0.1:7401,http://10.0.0.2:7401
+  lockstead status --ready --timeout 2s";
 
 /// How long a node may take to say how it sees its cluster. It never waits for others.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(3);
@@ -366,26 +377,9 @@ fn answers(member: &MemberBody) -> String {
     }
 }
 
-/// Columns as wide as their widest cell, two spaces apart.
-pub(crate) fn table<const N: usize>(rows: &[[String; N]]) -> String {
-    let widths: [usize; N] =
-        std::array::from_fn(|column| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0));
-    let line = |row: &[String; N]| {
-        let cells: Vec<_> = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}")).collect();
-        cells.join("  ").trim_end().to_owned()
-    };
-    rows.iter().map(line).collect::<Vec<_>>().join("\n")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_table_is_aligned() {
-        let rows = [["node", "role"], ["1", "leader"], ["12345", ""]].map(|row| row.map(str::to_owned));
-        assert_eq!(table(&rows), "node   role\n1      leader\n12345");
-    }
 
     #[test]
     fn sizes_have_units() {

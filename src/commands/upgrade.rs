@@ -4,9 +4,14 @@ use clap::Subcommand;
 use lockstead_client::api::{ErrorCode, UpgradeAnswer};
 use lockstead_client::{CallError, Client};
 
-use crate::calls::{Nodes, Reach, block_on, client, print, print_refusal, until_signal};
+use crate::calls::{block_on, print, print_refusal, until_signal};
+use crate::options::cluster::{Nodes, Reach, client};
 use crate::output::exit::{Exit, Failure};
 use crate::output::text::plain;
+
+pub(crate) const AFTER_HELP: &str = "Example: restart each node with the new version, one at a time. Then:
+  lockstead upgrade status
+  lockstead upgrade finish";
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum UpgradeCommand {

@@ -1,21 +1,30 @@
-//! `lockstead watch` and `history`: locks over time.
+//! `lockstead watch`: the changes of locks, as they happen.
 
 use std::io;
 use std::pin::pin;
 use std::time::SystemTime;
 
 use clap::{ArgGroup, Args};
-use lockstead_client::api::{LockHistory, PastHold, WatchedHold};
+use lockstead_client::api::WatchedHold;
 use lockstead_client::{EventKind, WatchEvent};
 use lockstead_core::units::in_words;
 use serde_json::json;
 
-use crate::calls::{Nodes, Reach, ask, block_on, client, print, unprinted, until_signal};
-use crate::commands::status::table;
-use crate::holders::{labels, sharing};
+use crate::calls::{block_on, print, unprinted, until_signal};
+use crate::holders::labels::{self, in_plain_words};
+use crate::holders::sharing;
+use crate::options::cluster::{Nodes, client};
 use crate::output::exit::{Exit, Failure};
 use crate::output::stdout;
 use crate::output::text::{plain, quoted};
+
+pub(crate) const AFTER_HELP: &str = "\
+It begins with the state, which comes again whenever changes were missed. If its node fails, it goes on at another one. \
+--timeout applies only until the first node has answered.
+
+Examples:
+  lockstead watch leader
+  lockstead watch --prefix jobs/ --json";
 
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("locks").required(true))]
@@ -40,17 +49,6 @@ pub(crate) struct WatchArgs {
     json: bool,
     #[command(flatten)]
     nodes: Nodes,
-}
-
-#[derive(Args, Clone, Debug)]
-pub(crate) struct HistoryArgs {
-    /// The lock.
-    name: String,
-    /// The most holds to show.
-    #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1_000))]
-    limit: u32,
-    #[command(flatten)]
-    reach: Reach,
 }
 
 /// Prints events until a signal comes.
@@ -112,39 +110,4 @@ fn hold_line(kind: EventKind, WatchedHold { name, holder, why, .. }: &WatchedHol
         _ => format!("held by {}, expires in {}", labels::holder(body), in_words(body.expires_in_ms)),
     };
     format!("{} fence {}: {what}{}", quoted(name), body.fence.0, sharing::terms(name, &holder.terms))
-}
-
-fn in_plain_words(why: &str) -> String {
-    plain(why).replace('_', " ")
-}
-
-/// Shows the past holds of a lock.
-pub(crate) fn history(args: &HistoryArgs) -> Result<Exit, Failure> {
-    block_on(async {
-        let reply = ask(&args.reach, client(&args.reach.nodes)?.history(&args.name, args.limit)).await?;
-        let text = if args.reach.json { reply.body.to_vec() } else { past_holds(&reply.outcome).into_bytes() };
-        print(&text).await.map(|()| Exit::Done)
-    })
-}
-
-fn past_holds(LockHistory { name, holds, has_more, since, .. }: &LockHistory) -> String {
-    let (name, since) = (quoted(name), plain(since));
-    if holds.is_empty() {
-        return format!("no hold of {name} has ended since {since}. The node that answered knows nothing earlier");
-    }
-    let headings = ["granted", "held for", "end", "fence", "holder"].map(str::to_owned);
-    let rows: Vec<_> = std::iter::once(headings).chain(holds.iter().map(row)).collect();
-    let rest = if *has_more {
-        "There are older holds: raise --limit.".to_owned()
-    } else {
-        format!("The node that answered knows all holds that ended since {since}.")
-    };
-    format!("{}\n{rest}", table(&rows))
-}
-
-fn row(hold: &PastHold) -> [String; 5] {
-    let who = labels::in_full(hold.owner.as_deref(), hold.key.as_deref(), &hold.metadata);
-    let reason = hold.reason.as_ref().map(|reason| format!("; reason: {}", quoted(reason))).unwrap_or_default();
-    let (granted, end) = (plain(&hold.acquired_at), in_plain_words(&hold.why));
-    [granted, in_words(hold.held_ms), end, hold.fence.0.to_string(), who + &reason]
 }

@@ -10,7 +10,8 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use lockstead_client::api::{CooldownBody, CooldownWhy, HolderBody};
 use lockstead_core::units::in_words;
 
-use crate::output::text::{plain, quoted, read_lossy};
+use crate::output::text::{plain, quoted};
+use crate::system::files::read_lossy;
 
 /// A longer value is cut: what people read has to fit beside the others.
 const VALUE_BYTES_MAX: usize = 256;
@@ -133,6 +134,11 @@ pub(crate) fn age_ms(holder: &HolderBody) -> u64 {
 /// As of [`holder`], and since when by the leader's wall clock.
 pub(crate) fn holder_since(body: &HolderBody) -> String {
     format!("{} since {}", holder(body), plain(&body.acquired_at))
+}
+
+/// The API's reason for the end of a hold, with spaces for its underscores.
+pub(crate) fn in_plain_words(why: &str) -> String {
+    plain(why).replace('_', " ")
 }
 
 #[cfg(test)]

@@ -2,4 +2,5 @@
 
 pub(crate) mod file_locks;
 pub(crate) mod labels;
+pub(crate) mod refusal;
 pub(crate) mod sharing;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::Args;
 use lockstead_client::{Endpoint, EndpointError, directory_of};
 
-use crate::calls::{Access, Nodes};
+use crate::options::cluster::{Access, Nodes};
 use crate::options::{duration, endpoints};
 use crate::output::exit::Failure;
 

@@ -3,15 +3,24 @@
 use std::io::{self, IsTerminal};
 use std::sync::LazyLock;
 
+use clap::ValueEnum;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::SubscriberBuilder;
 use tracing_subscriber::fmt::format::{DefaultFields, Format};
 
 use crate::output::lines::Lines;
-use crate::serve::config::LogFormat;
 
 /// All that this process writes to stderr goes through here: whoever writes there directly may wait for ever.
 pub(crate) static STDERR: LazyLock<Lines> = LazyLock::new(|| Lines::to(io::stderr()));
+
+/// For whom log lines are written.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(crate) enum LogFormat {
+    /// People.
+    Text,
+    /// Programs.
+    Json,
+}
 
 /// A node logs to stderr.
 pub(crate) fn start_for_a_node(format: LogFormat, filter: EnvFilter) {

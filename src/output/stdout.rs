@@ -1,6 +1,6 @@
 //! Whether what is printed reaches anybody.
 
-use std::io;
+use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -48,4 +48,12 @@ fn fault() -> Result<(), String> {
 fn is_dev_null() -> bool {
     let null = std::fs::metadata("/dev/null").map(|null| null.rdev());
     fstat(io::stdout()).is_ok_and(|stdout| null.is_ok_and(|null| null == stdout.st_rdev))
+}
+
+/// Writes a line to stdout, at once.
+pub(crate) fn print_line(line: &[u8]) -> io::Result<()> {
+    let mut stdout = io::stdout().lock();
+    stdout.write_all(line)?;
+    stdout.write_all(b"\n")?;
+    stdout.flush()
 }

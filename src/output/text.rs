@@ -1,7 +1,5 @@
 //! Texts for people.
 
-use std::fs::File;
-use std::io::{self, Read, Write};
 use std::path::Path;
 use std::time::Duration;
 
@@ -38,29 +36,6 @@ pub(crate) fn shell_word(path: &Path) -> String {
     let text = path.display().to_string();
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"/._-+".contains(&byte);
     if text.bytes().all(is_plain) { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
-}
-
-/// Reads a file of at most `bytes_max`: a wrong path may lead to a disk.
-pub(crate) fn read_file(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    File::open(path)?.take(bytes_max + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 <= bytes_max {
-        return Ok(bytes);
-    }
-    Err(io::Error::new(io::ErrorKind::FileTooLarge, format!("it is larger than {bytes_max} bytes")))
-}
-
-/// A file of the system, in which names may be any bytes. Empty if it can't be read.
-pub(crate) fn read_lossy(path: &str) -> String {
-    String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned()
-}
-
-/// Writes a line to stdout, at once.
-pub(crate) fn print_line(line: &[u8]) -> io::Result<()> {
-    let mut stdout = io::stdout().lock();
-    stdout.write_all(line)?;
-    stdout.write_all(b"\n")?;
-    stdout.flush()
 }
 
 #[cfg(test)]

@@ -108,7 +108,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::output::text::read_lossy;
+    use crate::system::files::read_lossy;
 
     #[tokio::test]
     async fn hundreds_of_clients_connect_while_none_is_accepted() {

@@ -1,13 +1,18 @@
 //! How a new lineage is to begin, as the command line says it.
 
+use std::path::Path;
 use std::time::Duration;
 
 use lockstead_core::HoldOff;
 use lockstead_core::units::{FENCE_MAX, in_words};
-use lockstead_raft::{Begun, LineageError};
+use lockstead_raft::{Backup, Begun, LineageError};
+
+use crate::system::files::read_file;
 
 /// A fence floor lies below this.
 pub(crate) const FENCE_FLOOR_MAX: u64 = FENCE_MAX.0;
+/// A backup has some hundred bytes, and more for each key, each job, and each node that was ever removed.
+const BACKUP_BYTES_MAX: u64 = 25 * 1_024 * 1_024;
 
 /// A length in whole milliseconds.
 pub(crate) fn length(length: Duration) -> HoldOff {
@@ -36,4 +41,10 @@ pub(crate) fn announcement(begun: &Begun) -> String {
             in_words(hold_off_ms)
         ),
     }
+}
+
+/// Reads a backup from a file.
+pub(crate) fn read_backup(file: &Path) -> Result<Backup, String> {
+    let bytes = read_file(file, BACKUP_BYTES_MAX).map_err(|error| format!("{}: {error}", file.display()))?;
+    Backup::decode(&bytes).map_err(|error| format!("{}: {error}", file.display()))
 }

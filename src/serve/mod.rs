@@ -31,9 +31,11 @@ use tracing::{info, warn};
 use crate::output::exit::{Exit, Failure, say};
 use crate::output::logging::{self, STDERR};
 use crate::output::text;
-use crate::serve::config::{Entry, NodeConfig, ServeOptions};
 use crate::system::signals::{self, Signals};
+use config::{Entry, NodeConfig};
 use own_name::Names;
+
+pub(crate) use config::{AFTER_HELP, ServeOptions};
 
 /// How long the leader may take to hand over. That is about eight round trips and three syncs: 2.5 s if these take 200 ms
 /// and 300 ms.

@@ -1,5 +1,6 @@
 //! Signals and processes.
 
+pub(crate) mod files;
 pub(crate) mod inbox;
 pub(crate) mod mark;
 pub(crate) mod processes;

@@ -10,7 +10,7 @@ use rustix::process::Signal as Number;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::output::exit::{Exit, Failure};
-use crate::output::text::read_lossy;
+use crate::system::files::read_lossy;
 
 /// Signals that are caught from the moment this is made.
 pub(crate) struct Signals(Vec<(Number, Signal)>);

@@ -8,7 +8,7 @@ use std::path::Path;
 use clap::{Arg, Args, Command};
 
 use super::{COMMANDS, command};
-use crate::calls::Nodes;
+use crate::options::cluster::Nodes;
 
 const UPDATE: &str = "UPDATE_DOCS=1 cargo test -p lockstead --bin lockstead reference";
 const END: &str = "<!-- end of generated text -->\n";

@@ -10,19 +10,24 @@ use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use clap::Args;
 use futures::future::join_all;
 use lockstead_client::api::ClusterAnswer;
 use lockstead_client::{Client, ClientConfig, Credentials, Endpoint};
 use tokio::time::{Instant, sleep};
 
 use crate::calls::on_this_thread;
-use crate::command_line::args::DevArgs;
 use crate::commands::{cert, status};
+use crate::options::duration;
 use crate::output::exit::{Exit, Failure};
 use crate::output::lines::Lines;
 use crate::output::text::shell_word;
 use crate::system::signals::Signals;
 use node::Node;
+
+pub(crate) const AFTER_HELP: &str = "Examples:
+  lockstead dev
+  lockstead dev --nodes 5 --data-dir ./cluster --port 9000";
 
 /// The nodes talk to each other on ports that are so much higher than those for clients.
 const PEER_PORT_OFFSET: u16 = 100;
@@ -39,6 +44,39 @@ const LOOKS: u32 = 4;
 
 /// The nodes go on, and signals are heeded, whether anybody reads or not.
 static STDOUT: LazyLock<Lines> = LazyLock::new(|| Lines::to(io::stdout()));
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct DevArgs {
+    /// The number of nodes. A cluster of 3 keeps working if one is lost, a cluster of 5 if two are.
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=7))]
+    nodes: u16,
+    /// Where to keep the data and the nodes' logs [default: a temporary directory, deleted at the end].
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// The first node's port for clients. The other nodes use the next ports. To talk to each other, each node uses its
+    /// client port + 100.
+    #[arg(long, default_value_t = 7401, value_parser = clap::value_parser!(u16).range(1..=65_400))]
+    port: u16,
+    /// The IP address on which the nodes serve clients. In a container, use 0.0.0.0. Without --secure, anyone who can
+    /// reach it can take every lock.
+    #[arg(long, value_name = "IP", default_value = "127.0.0.1", value_parser = parse_ip)]
+    listen: IpAddr,
+    /// Serve Redis lock clients at this address, as in 127.0.0.1:6379. The other nodes use the next ports.
+    #[arg(long, value_name = "IP:PORT", value_parser = parse_redis_address)]
+    redis_listen: Option<SocketAddr>,
+    /// The TTL of a key that a Redis client sets without one, as in 10m [default: such keys are refused].
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse, requires = "redis_listen")]
+    redis_default_ttl: Option<Duration>,
+    /// Don't start a killed node again. By default it starts after 3 s.
+    #[arg(long)]
+    no_restart: bool,
+    /// Show the nodes' logs here, too.
+    #[arg(long)]
+    verbose: bool,
+    /// Use TLS and keys, with new certificates in the data directory.
+    #[arg(long)]
+    secure: bool,
+}
 
 /// Runs a cluster until it is told to stop.
 pub(crate) fn run(args: &DevArgs) -> Result<Exit, Failure> {
@@ -220,13 +258,13 @@ fn unguarded_address(args: &DevArgs) -> Option<IpAddr> {
 }
 
 /// Reads the value of `--redis-listen`.
-pub(crate) fn parse_redis_address(text: &str) -> Result<SocketAddr, &'static str> {
+fn parse_redis_address(text: &str) -> Result<SocketAddr, &'static str> {
     let address = text.parse().ok().filter(|address: &SocketAddr| (1..=65_400).contains(&address.port()));
     address.ok_or("allowed: an IP address and a port from 1 to 65400, as in 127.0.0.1:6379")
 }
 
 /// Reads the value of `--listen`.
-pub(crate) fn parse_ip(text: &str) -> Result<IpAddr, &'static str> {
+fn parse_ip(text: &str) -> Result<IpAddr, &'static str> {
     let bare = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
     bare.parse().map_err(|_| "allowed: an IP address without a port, as in 0.0.0.0. The port is --port")
 }

@@ -12,8 +12,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{PEER_PORT_OFFSET, print, reached_at, redis_address, unguarded_address};
-use crate::command_line::args::DevArgs;
+use super::{DevArgs, PEER_PORT_OFFSET, print, reached_at, redis_address, unguarded_address};
 use crate::output::exit::{Exit, Failure};
 use crate::output::text::plain;
 

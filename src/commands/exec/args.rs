@@ -13,6 +13,39 @@ use crate::options::duration;
 use crate::options::place::PlaceArgs;
 use crate::options::terms::TermsArgs;
 
+pub(crate) const AFTER_HELP: &str = "\
+The command gets LOCKSTEAD_FENCE, a fencing token that rises with each grant. Send it with every write. The system \
+that receives the writes should refuse any number lower than the highest it has seen. When the command ends, the \
+processes that it started may finish under the lock: see --drain.
+
+With --schedule it also gets LOCKSTEAD_PERIOD, the start of its period in UTC. Exit code 0 marks that period as done, \
+unless the command was interrupted or its processes had to be stopped.
+
+SIGTERM goes to each process of the job, once. SIGINT and SIGQUIT go to the command's process group, and SIGHUP, \
+SIGUSR1 and SIGUSR2 to the command alone.
+
+Exit codes, in addition to the command's own:
+  2    wrong options
+  69   the cluster is unreachable, has no quorum, or is too slow for --ttl
+  75   somebody else has the lock, too few permits are left, or the period
+       is done
+  76   the lock was lost and the command was stopped, or its success is not
+       confirmed
+  77   refused: restored cluster, cluster full, key not allowed, upgrade not
+       finished, or wrong clock or time zone for --schedule
+  126  the command can't be run
+  127  there is no such command
+  128+n  signal n ended it
+
+Examples:
+  lockstead exec deploy/web -- ./deploy.sh
+  lockstead exec jobs/nightly --schedule '0 3 * * *' --skip-ok -- ./backup.sh
+  lockstead exec jobs/nightly --schedule '0 3 * * *' --repeat -- ./backup.sh
+  lockstead exec alerts/disk --keep 1h --skip-ok --quiet -- ./notify.sh
+  lockstead exec leader --wait forever --repeat -- ./scheduler   # election
+  lockstead exec encoders --limit 4 --wait 1h -- ./encode.sh     # 4 at a time
+  lockstead exec accounts/7 --also accounts/9 -- ./transfer.sh";
+
 #[derive(Args, Clone, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
 pub(crate) struct ExecArgs {

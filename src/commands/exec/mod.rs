@@ -13,7 +13,7 @@
 //! 1. While the job runs, exec knows a lease that is not over, or is about to stop the job.
 //! 2. The lock is released only once the whole job is gone.
 
-pub(crate) mod args;
+mod args;
 mod children;
 mod command;
 mod holder;
@@ -32,16 +32,17 @@ mod times;
 use std::env;
 use std::time::Duration;
 
-use crate::calls::{client, on_this_thread};
+use crate::calls::on_this_thread;
+use crate::options::cluster::client;
 use crate::options::place::Place;
 use crate::output::exit::{Exit, Failure, say};
 use crate::output::text::{length, quoted};
-use args::ExecArgs;
 use children::Children;
 use schedule::Schedule;
 use supervisor::Supervisor;
 use times::Times;
 
+pub(crate) use args::{AFTER_HELP, ExecArgs, ExecHoldArgs, ExecRunArgs};
 pub(crate) use command::become_command;
 pub(crate) use holder::run as hold;
 pub(crate) use relay::run as relay;

@@ -7,7 +7,7 @@ use lockstead_core::units::in_words;
 
 use super::args::ExecArgs;
 use super::schedule::period_text;
-use crate::commands::acquire::refused_line;
+use crate::holders::refusal::refused_line;
 use crate::output::exit::{Exit, Failure, say};
 use crate::output::text::quoted;
 

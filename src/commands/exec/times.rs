@@ -42,7 +42,14 @@ impl Times {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command_line::args::tests::exec;
+    use crate::command_line::args::{Command, parse};
+
+    fn exec(line: &[&str]) -> ExecArgs {
+        match parse(&[&["exec"], line].concat()) {
+            Command::Exec(args) => args,
+            other => panic!("{other:?}"),
+        }
+    }
 
     #[test]
     fn a_command_has_a_sixth_of_the_ttl_to_end_and_five_seconds_at_most_unless_told_otherwise() {

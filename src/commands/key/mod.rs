@@ -8,11 +8,17 @@ use clap::{Args, Subcommand};
 use lockstead_client::NewKey;
 use lockstead_client::api::KeyBody;
 
-use crate::calls::{Nodes, Reach, ask, block_on, client, print, until_signal};
-use crate::commands::status::table;
+use crate::calls::{ask, block_on, print, until_signal};
+use crate::options::cluster::{Nodes, Reach, client};
 use crate::options::duration;
 use crate::output::exit::{Exit, Failure, say};
+use crate::output::table::table;
 use crate::output::text::plain;
+
+pub(crate) const AFTER_HELP: &str = "Examples:
+  export LOCKSTEAD_CA=certs/ca.pem
+  lockstead key new web --allow 'acquire:web/*' --cert certs/admin.pem
+  lockstead key revoke web --cert certs/admin.pem";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {

@@ -9,15 +9,17 @@ use lockstead_client::api::{ErrorCode, MemberAnswer, MemberChange, MemberRequest
 use lockstead_client::{CallError, Client, Endpoint};
 use lockstead_core::ClusterId;
 
-use crate::calls::{Reach, block_on, client, cluster_id, print, print_refusal, until_signal};
+use crate::calls::{block_on, print, print_refusal, until_signal};
 use crate::commands::status;
+use crate::options::cluster::{Reach, client};
+use crate::options::cluster_id::cluster_id;
 use crate::options::endpoints::member_address;
 use crate::options::{duration, node_id};
 use crate::output::exit::{Exit, Failure, say};
 use crate::output::text::plain;
 
 /// Of `member` and all below it.
-pub(crate) const EXIT_CODES: &str = "\
+const EXIT_CODES: &str = "\
 Exit codes:
   0   done, or nothing needed to change
   2   wrong options, or a request that can't succeed: no such member, an id or
@@ -28,6 +30,19 @@ Exit codes:
 
 /// A change that waits for nothing.
 const NO_WAIT: Duration = Duration::ZERO;
+
+pub(crate) fn after_help() -> String {
+    format!(
+        "{EXIT_CODES}
+
+Examples:
+  lockstead member list
+  lockstead member add 4 --peer 10.0.0.4:7501 --api 10.0.0.4:7401 --wait 1m
+  lockstead member promote 4 --wait 1m
+  lockstead member remove 2
+  lockstead member transfer 3"
+    )
+}
 
 /// What is to be done. Each may be repeated: if nothing needs to change, it succeeds.
 #[derive(Clone, Debug, Subcommand)]
@@ -137,32 +152,6 @@ struct TermsArgs {
     reach: Reach,
 }
 
-#[derive(Debug, Subcommand)]
-pub(crate) enum HoldOffCommand {
-    /// Grant locks from now on. Do this only if you are sure that all programs that held a lock before the restore are
-    /// dead.
-    ///
-    /// If one is still running, two programs will hold the same lock. Repeating the command is harmless.
-    #[command(after_help = "\
-Exit codes:
-  0   done, or nothing needed to change
-  2   wrong options, or this is another cluster
-  69  no node answers, there is no majority, or the outcome is unknown: repeat it
-
-Example:
-  lockstead hold-off end --confirm 7b0d…32 digits…")]
-    End(HoldOffEndArgs),
-}
-
-#[derive(Args, Clone, Debug)]
-pub(crate) struct HoldOffEndArgs {
-    /// The id of the cluster, to confirm that it is the right one. `lockstead status` shows it.
-    #[arg(long, value_name = "CLUSTER_ID", value_parser = cluster_id)]
-    confirm: ClusterId,
-    #[command(flatten)]
-    reach: Reach,
-}
-
 /// Reads the id of a membership, without quotes as the commands show it, or with them as the header `etag` has it.
 fn membership(text: &str) -> Result<MembershipId, String> {
     let id = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(text);
@@ -196,7 +185,7 @@ pub(crate) fn run(command: MemberCommand) -> Result<Exit, Failure> {
 }
 
 /// Runs `lockstead hold-off end`, which goes the way of a change.
-pub(crate) fn end_hold_off(HoldOffEndArgs { confirm, reach }: HoldOffEndArgs) -> Result<Exit, Failure> {
+pub(super) fn end_hold_off(confirm: ClusterId, reach: Reach) -> Result<Exit, Failure> {
     let terms = TermsArgs { if_membership: None, force: Some(confirm), reach };
     change(MemberChange::EndHoldOff, "locks are granted".to_owned(), NO_WAIT, terms)
 }

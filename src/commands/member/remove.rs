@@ -13,7 +13,8 @@ use lockstead_core::ClusterId;
 use tokio::time::{Instant, sleep};
 
 use super::{TermsArgs, make};
-use crate::calls::{block_on, client, until_signal};
+use crate::calls::{block_on, until_signal};
+use crate::options::cluster::client;
 use crate::options::endpoints::member_address;
 use crate::options::node_id;
 use crate::output::exit::{Exit, Failure, say};

@@ -10,7 +10,6 @@ use lockstead_core::{Fence, HoldOff, Key, Keys, Ttl, WallTime};
 use lockstead_raft::{Backup, JoinAs, NewLineage, has_node};
 
 use super::{BackupKeys, ServeOptions};
-use crate::commands::backup;
 use crate::serve::lineage;
 
 /// Options that fit together, and what follows from them.
@@ -173,7 +172,7 @@ fn with_keys(mut backup: Backup, keys: Option<BackupKeys>) -> Result<Backup, Str
 }
 
 fn usable(file: &Path, lineage: NewLineage) -> Result<Backup, String> {
-    let backup = backup::read(file)?;
+    let backup = lineage::read_backup(file)?;
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let now = WallTime(u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX));
     lineage.residue(&backup.residue, backup.taken_at, now).map_err(|error| lineage::refusal(&error))?;

@@ -22,12 +22,35 @@ use toml::{Table, Value};
 use crate::options::endpoints::member_address;
 use crate::options::{duration, node_id};
 use crate::output::exit::Failure;
-use crate::output::text::read_file;
+use crate::output::logging::LogFormat;
 use crate::serve::lineage;
+use crate::system::files::read_file;
 
 pub(crate) use check::{Entry, NodeConfig};
 use log_level::LogLevel;
 use old_timing::OldTiming;
+
+pub(crate) const AFTER_HELP: &str = "\
+An option on the command line wins over its environment variable, and that over the file given by --config.
+
+Example: run the same command on each of three hosts. For the certificates, see `lockstead cert --help`.
+  lockstead serve --tls-dir /etc/lockstead/tls --data-dir /var/lib/lockstead \\
+    --listen 0.0.0.0:7401 --peer-listen 0.0.0.0:7501 \\
+    --bootstrap --join 10.0.0.1:7401,10.0.0.2:7401,10.0.0.3:7401
+To restart a node, run the same command again: a node that belongs to a cluster \
+doesn't create or join another one.
+
+Exit codes:
+  0   stopped as asked
+  2   wrong options, or another process uses the address
+  10  damaged data
+  11  the disk is full, or has failed
+  12  the node was removed from its cluster
+  13  the cluster refuses this node: its data is old or another node's, or its
+      --node-id was used before
+  14  another process uses the data directory
+  69  the address to listen on isn't this host's (perhaps the network is not up)
+  70  internal error";
 
 const DAY_MS: u64 = 86_400_000;
 /// The default of `--ttl-max-ms`.
@@ -227,15 +250,6 @@ pub(crate) enum BackupKeys {
     Keep,
     /// They are gone.
     Drop,
-}
-
-/// For whom log lines are written.
-#[derive(Clone, Copy, Debug, ValueEnum)]
-pub(crate) enum LogFormat {
-    /// People.
-    Text,
-    /// Programs.
-    Json,
 }
 
 /// What all options have: an environment variable, and the heading of the option before if they name none. A flag may

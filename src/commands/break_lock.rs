@@ -1,0 +1,101 @@
+//! `lockstead break`: the end of a hold that its holder does not release.
+
+use std::time::Duration;
+
+use clap::Args;
+use lockstead_client::api::{BreakBody, BrokenHold, LockMode};
+use lockstead_client::{BreakOutcome, Client, Freshness, Reply};
+use lockstead_core::units::in_words;
+use tokio::time::timeout;
+
+use crate::calls::{ask, block_on, print};
+use crate::holders::sharing;
+use crate::options::cluster::{Reach, client};
+use crate::output::exit::{Exit, Failure, say};
+use crate::output::text::quoted;
+
+pub(crate) const AFTER_HELP: &str = "\
+The holder can't renew the lock any more. Nobody else gets it before the time is over for which the holder may still \
+count on it. Everyone who looks at the lock sees the reason, and so does the log.
+
+This ends the one hold that has the fence, on all its locks. Other holders of a shared lock or a semaphore keep theirs.
+
+Exit codes: 0 broken; 76 nobody holds the lock with this fence; 69 no answer.
+
+Examples:
+  lockstead list jobs/nightly                    # shows the fence
+  lockstead break jobs/nightly --fence 42 --reason 'web-3 hangs'";
+
+/// How long `break` waits to learn who else holds the lock. It only matters to the message.
+const LOOK_UP_TIME_MAX: Duration = Duration::from_secs(2);
+const FREE_IT_NOW: &str = "If its holder has stopped, repeat this with --holder-is-dead to free it now";
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct BreakArgs {
+    /// The lock.
+    name: String,
+    /// The fencing token of the holder, as `lockstead list` shows it: whoever gets the lock meanwhile keeps it.
+    #[arg(long, value_name = "N")]
+    fence: u64,
+    /// Why, in up to 256 bytes.
+    #[arg(long, value_name = "TEXT")]
+    reason: String,
+    /// Free the lock at once. Only if you are sure that the holder has stopped: else two programs have the lock.
+    #[arg(long)]
+    holder_is_dead: bool,
+    #[command(flatten)]
+    reach: Reach,
+}
+
+/// Ends a hold from outside.
+pub(crate) fn run(args: BreakArgs) -> Result<Exit, Failure> {
+    let BreakArgs { name, fence, reason, holder_is_dead, reach } = args;
+    let request = BreakBody { name, fence, reason, holder_is_dead };
+    block_on(async move {
+        let client = client(&reach.nodes)?;
+        let reply = ask(&reach, client.break_lock(&request)).await?;
+        let name = quoted(&request.name);
+        let (said, exit) = match &reply.outcome {
+            BreakOutcome::Broken(broken) => {
+                let names = serde_json::from_slice(&reply.body).map(|hold: BrokenHold| hold.names).unwrap_or_default();
+                let is_shared = has_other_sharers(&client, &request).await;
+                let line = if is_shared { broken_share_line } else { broken_line };
+                (line(&request, &sharing::together_with(&request.name, &names), broken.free_in_ms), Exit::Done)
+            }
+            BreakOutcome::Over => {
+                (format!("{name} is not held with fence {fence}: perhaps this command has freed it"), Exit::Done)
+            }
+            BreakOutcome::NotHolder => {
+                (format!("{name} is not held with fence {fence}: `lockstead list` shows the fences"), Exit::Lost)
+            }
+        };
+        say(&said);
+        if reach.json {
+            print(&reply.body).await?;
+        }
+        Ok(exit)
+    })
+}
+
+/// Whether a shared lock or a semaphore has holders beside the broken one. `false` if no node says so.
+async fn has_other_sharers(client: &Client, broken: &BreakBody) -> bool {
+    let state = timeout(LOOK_UP_TIME_MAX, client.lock_state(&broken.name, Freshness::Linearizable)).await;
+    let Ok(Ok(Reply { outcome: Some(state), .. })) = state else { return false };
+    state.held.into_bodies().iter().any(|holder| holder.mode == LockMode::Shared && holder.fence.0 != broken.fence)
+}
+
+fn broken_line(broken: &BreakBody, together_with: &str, free_in_ms: u64) -> String {
+    let name = quoted(&broken.name);
+    if free_in_ms == 0 {
+        return format!("{name} is free: its holder has lost it{together_with}");
+    }
+    format!("{name} is broken{together_with}: others can get it in {}. {FREE_IT_NOW}", in_words(free_in_ms))
+}
+
+fn broken_share_line(broken: &BreakBody, together_with: &str, free_in_ms: u64) -> String {
+    let lost = format!("the holder with fence {} has lost {}{together_with}", broken.fence, quoted(&broken.name));
+    if free_in_ms == 0 {
+        return format!("{lost}. The other holders keep the lock");
+    }
+    format!("{lost}. The other holders keep the lock. Its place is free in {}. {FREE_IT_NOW}", in_words(free_in_ms))
+}

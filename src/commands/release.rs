@@ -1,0 +1,45 @@
+//! `lockstead release`.
+
+use clap::Args;
+use lockstead_client::ReleaseOutcome;
+
+use crate::calls::{ask, block_on, print};
+use crate::options::cluster::{Reach, client};
+use crate::options::token::find_token;
+use crate::output::exit::{Exit, Failure, say};
+use crate::output::text::quoted;
+
+pub(crate) const AFTER_HELP: &str = "The token comes from --token, else from LOCKSTEAD_TOKEN, else from stdin.
+
+Examples:
+  lockstead release jobs/nightly                 # the token in LOCKSTEAD_TOKEN
+  LOCKSTEAD_TOKEN=$OTHER lockstead release jobs/other";
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct ReleaseArgs {
+    /// The lock.
+    name: String,
+    /// The token that acquire printed.
+    #[arg(long)]
+    token: Option<String>,
+    #[command(flatten)]
+    reach: Reach,
+}
+
+/// Ends a hold.
+pub(crate) fn run(args: ReleaseArgs) -> Result<Exit, Failure> {
+    let ReleaseArgs { name, token, reach } = args;
+    let token = find_token(token)?;
+    block_on(async move {
+        let reply = ask(&reach, client(&reach.nodes)?.release(&name, token)).await?;
+        let (said, exit) = match reply.outcome {
+            ReleaseOutcome::Released => (format!("released {}", quoted(&name)), Exit::Done),
+            ReleaseOutcome::NotHolder => (format!("{} is not held with this token", quoted(&name)), Exit::Lost),
+        };
+        say(&said);
+        if reach.json {
+            print(&reply.body).await?;
+        }
+        Ok(exit)
+    })
+}

@@ -1,0 +1,89 @@
+//! The line that says why a lock was not granted.
+
+use lockstead_client::api::Holder;
+use lockstead_client::{InTheWay, NotAcquired};
+use lockstead_core::HoldOff;
+
+use crate::holders::{labels, sharing};
+use crate::options::terms::TermsArgs;
+use crate::output::text::{length_ms, quoted};
+
+/// Why a lock was not granted.
+pub(crate) fn refused_line(name: &str, terms: &TermsArgs, refused: &NotAcquired) -> String {
+    match refused {
+        NotAcquired::Held(lock @ InTheWay { hold_off_ms: 0, queue_len: 1.., held, .. })
+            if held.holder_count > 0 && terms.has_room_beside(held) =>
+        {
+            let (name, summary) = (quoted(&lock.name), sharing::summary(held).unwrap_or_default());
+            format!("{name} is not free: an earlier request waits for it; {summary}; {} waiting", lock.queue_len)
+        }
+        NotAcquired::Held(lock) => held_line(lock),
+        other => format!("{} is refused: {other}", quoted(name)),
+    }
+}
+
+/// Who is in the way.
+fn held_line(InTheWay { name, held, queue_len, hold_off_ms, .. }: &InTheWay) -> String {
+    if *hold_off_ms > 0 {
+        return HoldOff::notice(*hold_off_ms);
+    }
+    let who = match (held.holders.first(), sharing::summary(held)) {
+        (None, _) => "others wait for it".to_owned(),
+        (Some(only), None) => holder_line(name, only),
+        (Some(oldest), Some(summary)) => format!("{summary}; the oldest: {}", holder_line(name, oldest)),
+    };
+    format!("{} is not free: {who}; {queue_len} waiting", quoted(name))
+}
+
+fn holder_line(name: &str, Holder { body, terms, .. }: &Holder) -> String {
+    let (fence, others) = (body.fence.0, sharing::together_with(name, &terms.names));
+    if body.cooldown.is_some() {
+        return format!("{}, fence {fence}{others}", labels::cooldown(body));
+    }
+    labels::done(body).unwrap_or_else(|| {
+        let (who, left) = (labels::holder_since(body), length_ms(body.expires_in_ms));
+        format!("held by {who}, fence {fence}{others}; it expires in {left} unless renewed")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use lockstead_client::{Acquire, AcquireOutcome, Held, Reply};
+
+    use super::*;
+
+    fn line(name: &str, held: &Held) -> String {
+        let reply = Reply { outcome: AcquireOutcome::Held(held.clone()), body: Vec::new().into() };
+        refused_line(
+            name,
+            &TermsArgs::default(),
+            &reply.granted(&Acquire { name: name.to_owned(), ..Acquire::default() }).unwrap_err(),
+        )
+    }
+
+    #[test]
+    fn a_refusal_says_who_is_in_the_way() {
+        let holder = r#"{"fence":6,"owner":"o\u001b","mode":"exclusive","acquired_at":"2026-01-02T03:04:05.006Z","expires_in_ms":1500,"metadata":{}}"#;
+        let held =
+            Held { holders: vec![serde_json::from_str(holder).unwrap()], queue_len: 2, hold_off_ms: 0, is_done: false };
+        assert_eq!(
+            line("l\n", &held),
+            r#""l\n" is not free: held by "o\u{1b}" since 2026-01-02T03:04:05.006Z, fence 6; it expires in 1s 500ms unless renewed; 2 waiting"#
+        );
+        let holder = r#"{"fence":6,"owner":null,"mode":"exclusive","acquired_at":"2026-01-02T03:04:05.006Z","expires_in_ms":71940000,"metadata":{"host":"web-3","program":"backup.sh"},"done":true}"#;
+        let held =
+            Held { holders: vec![serde_json::from_str(holder).unwrap()], queue_len: 0, hold_off_ms: 0, is_done: false };
+        assert_eq!(
+            line("l", &held),
+            r#""l" is not free: done by backup.sh on web-3, started at 2026-01-02T03:04:05.006Z; free in 19 h 59 min; 0 waiting"#
+        );
+        let held = Held { holders: Vec::new(), queue_len: 1, hold_off_ms: 0, is_done: false };
+        assert_eq!(line("l", &held), r#""l" is not free: others wait for it; 1 waiting"#);
+        let held = Held { hold_off_ms: 86_399_000, ..held };
+        assert_eq!(
+            line("l", &held),
+            "No locks are granted for another 23 h 59 min: the cluster was restored, and old holders may still be running. \
+             If they are all dead, `lockstead status` shows how to end this."
+        );
+    }
+}

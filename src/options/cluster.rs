@@ -1,0 +1,112 @@
+//! The options that say how to reach a cluster.
+
+use std::env;
+use std::ffi::OsString;
+use std::path::Path;
+use std::time::Duration;
+
+use clap::{ArgMatches, Args, Command, FromArgMatches};
+use lockstead_client::{Client, ClientConfig, Credentials, Endpoint, Key};
+
+use crate::options::{duration, endpoints};
+use crate::output::exit::Failure;
+
+/// How to reach a cluster.
+#[derive(Clone, Debug)]
+pub(crate) struct Nodes {
+    /// At least one.
+    pub(crate) endpoints: Vec<Endpoint>,
+    pub(crate) access: Access,
+    pub(crate) timeout: Duration,
+}
+
+/// How to reach a cluster, as given.
+#[derive(Args)]
+#[command(next_help_heading = "Cluster")]
+struct NodesArgs {
+    /// Nodes of one cluster, separated by commas. Any of them finds the leader.
+    #[arg(
+        long,
+        env = "LOCKSTEAD_ENDPOINTS",
+        value_name = "URLS",
+        value_parser = endpoints::Parser(|text| Endpoint::parse_list(&text.to_string_lossy())),
+        default_value = endpoints::DEFAULT
+    )]
+    endpoints: Vec<EndpointList>,
+    #[command(flatten)]
+    access: Access,
+    /// Start no new request after this time, not counting the wait for a lock. If a request is still unanswered at that
+    /// moment, wait up to 6s longer for its answer.
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "10s")]
+    timeout: Duration,
+}
+
+/// One value of `--endpoints`. With this name clap takes it for one value, not for a group of them.
+type EndpointList = Vec<Endpoint>;
+
+impl Args for Nodes {
+    fn augment_args(command: Command) -> Command {
+        NodesArgs::augment_args(command)
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        NodesArgs::augment_args_for_update(command)
+    }
+}
+
+impl FromArgMatches for Nodes {
+    fn from_arg_matches(given: &ArgMatches) -> Result<Self, clap::Error> {
+        let NodesArgs { endpoints, access, timeout } = NodesArgs::from_arg_matches(given)?;
+        Ok(Self { endpoints: endpoints.concat(), access, timeout })
+    }
+
+    fn update_from_arg_matches(&mut self, given: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(given).map(|nodes| *self = nodes)
+    }
+}
+
+/// What a cluster with TLS wants to see. The key itself is no option: every user of the machine could read it there.
+#[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "Cluster")]
+pub(crate) struct Access {
+    /// For https:// addresses: the file with the certificate of the cluster's CA [default: what the system trusts].
+    #[arg(long, env = "LOCKSTEAD_CA", value_name = "FILE")]
+    ca: Option<OsString>,
+    /// The file with the key of this program. It is read again when the key is refused [default: the key in the variable `LOCKSTEAD_KEY`].
+    #[arg(long, env = "LOCKSTEAD_KEY_FILE", value_name = "FILE")]
+    key_file: Option<OsString>,
+    /// The file with the administrator's certificate, instead of a key.
+    #[arg(long, env = "LOCKSTEAD_CERT", hide_env_values = true, value_name = "FILE")]
+    cert: Option<OsString>,
+}
+
+impl Access {
+    /// What a client of these nodes needs.
+    pub(crate) fn credentials(&self, nodes: &[Endpoint]) -> Result<Credentials, Failure> {
+        let [ca, cert, key_file] = [&self.ca, &self.cert, &self.key_file].map(|file| {
+            // An empty variable is as good as none.
+            file.as_deref().filter(|file| !file.is_empty()).map(Path::new)
+        });
+        let key = match key_file {
+            Some(file) => Some(Key::File(file.to_owned())),
+            None => env::var("LOCKSTEAD_KEY").ok().filter(|key| !key.is_empty()).map(|key| Key::Secret(key.into())),
+        };
+        Credentials::read(nodes, ca, cert, key).map_err(Failure::usage)
+    }
+}
+
+/// How to reach a cluster, and how to print what it answers.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct Reach {
+    #[command(flatten)]
+    pub(crate) nodes: Nodes,
+    /// Print the server's JSON answer unchanged, also when it is an error.
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
+/// A client of the endpoints given.
+pub(crate) fn client(nodes: &Nodes) -> Result<Client, Failure> {
+    let credentials = nodes.access.credentials(&nodes.endpoints)?;
+    Ok(Client::new(nodes.endpoints.clone(), ClientConfig { timeout: nodes.timeout, credentials }))
+}
