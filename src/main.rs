@@ -1,6 +1,5 @@
 //! Lockstead: a replicated consensus lock store, in one binary.
 
-mod calls;
 mod command_line;
 mod commands;
 mod holders;
@@ -9,6 +8,7 @@ mod holders;
 mod mutations;
 mod options;
 mod output;
+mod runtime;
 mod serve;
 mod system;
 

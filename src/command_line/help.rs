@@ -5,7 +5,7 @@ use clap::CommandFactory;
 use crate::command_line::args::Cli;
 
 /// The commands by purpose.
-const COMMANDS: [(&str, &[&str]); 3] = [
+pub(super) const COMMANDS: [(&str, &[&str]); 3] = [
     ("Locks", &["exec", "acquire", "renew", "release", "get", "list", "waiting", "watch", "history", "break", "job"]),
     (
         "Clusters",
@@ -32,9 +32,6 @@ fn by_purpose(command: &clap::Command) -> String {
         |(purpose, names): &(&str, &[&str])| format!("\n{purpose}:\n{}", names.iter().map(line).collect::<String>());
     COMMANDS.iter().map(group).collect()
 }
-
-#[cfg(test)]
-mod reference;
 
 #[cfg(test)]
 mod tests {

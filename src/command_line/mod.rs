@@ -3,3 +3,5 @@
 pub(crate) mod args;
 pub(crate) mod help;
 pub(crate) mod input;
+#[cfg(test)]
+mod reference;

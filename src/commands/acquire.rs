@@ -8,7 +8,6 @@ use lockstead_client::{
 };
 use tokio::time::sleep;
 
-use crate::calls::{block_on, print, print_refusal, signal};
 use crate::holders::refusal::refused_line;
 use crate::holders::{labels, sharing};
 use crate::options::cluster::{Nodes, Reach, client};
@@ -17,6 +16,7 @@ use crate::options::terms::TermsArgs;
 use crate::output::exit::{Exit, Failure, say};
 use crate::output::stdout;
 use crate::output::text::{length, length_ms, quoted};
+use crate::runtime::{block_on, print, print_refusal, signal};
 
 pub(crate) const AFTER_HELP: &str = "Examples:
   LOCKSTEAD_TOKEN=$(lockstead acquire jobs/nightly --ttl 5m --wait 10s) || exit

@@ -11,10 +11,10 @@ use lockstead_core::{Fence, HoldOff, Level};
 use lockstead_raft::{Backup, BackupMember};
 use serde_json::{Value, json};
 
-use crate::calls::{ask, block_on, print};
 use crate::options::cluster::{Reach, client};
 use crate::output::exit::{Exit, Failure};
 use crate::output::text::{length_ms, plain};
+use crate::runtime::{ask, block_on, print};
 use crate::serve::config::TTL_MAX_MS_DEFAULT;
 use crate::serve::lineage::read_backup;
 

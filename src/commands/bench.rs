@@ -18,11 +18,11 @@ use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::calls::{block_on, print, until_signal};
 use crate::holders::refusal::refused_line;
 use crate::options::cluster::{Nodes, client};
 use crate::options::terms::TermsArgs;
 use crate::output::exit::{Exit, Failure, say};
+use crate::runtime::{block_on, print, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "\
 The clients run in this one process. To find the limit of a large cluster, run `lockstead bench` on several machines.

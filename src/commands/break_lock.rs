@@ -8,11 +8,11 @@ use lockstead_client::{BreakOutcome, Client, Freshness, Reply};
 use lockstead_core::units::in_words;
 use tokio::time::timeout;
 
-use crate::calls::{ask, block_on, print};
 use crate::holders::sharing;
 use crate::options::cluster::{Reach, client};
 use crate::output::exit::{Exit, Failure, say};
 use crate::output::text::quoted;
+use crate::runtime::{ask, block_on, print};
 
 pub(crate) const AFTER_HELP: &str = "\
 The holder can't renew the lock any more. Nobody else gets it before the time is over for which the holder may still \

@@ -7,12 +7,12 @@ use lockstead_client::Freshness;
 use lockstead_client::api::{GetAnswer, Holder, LockState};
 use serde_json::Value;
 
-use crate::calls::{ask, block_on, print, print_json};
 use crate::holders::{file_locks, labels, sharing};
+use crate::options::backend::{Place, PlaceArgs};
 use crate::options::cluster::{Reach, client};
-use crate::options::place::{Place, PlaceArgs};
 use crate::output::exit::{Exit, Failure, say};
 use crate::output::text::{length_ms, plain, quoted};
+use crate::runtime::{ask, block_on, print, print_json};
 
 pub(crate) const AFTER_HELP: &str = "Examples:
   lockstead get jobs/nightly

@@ -4,12 +4,12 @@ use clap::Args;
 use lockstead_client::api::{LockHistory, PastHold};
 use lockstead_core::units::in_words;
 
-use crate::calls::{ask, block_on, print};
 use crate::holders::labels::{self, in_plain_words};
 use crate::options::cluster::{Reach, client};
 use crate::output::exit::{Exit, Failure};
 use crate::output::table::table;
 use crate::output::text::{plain, quoted};
+use crate::runtime::{ask, block_on, print};
 
 pub(crate) const AFTER_HELP: &str = "\
 Each node keeps its history in memory, from its start. For a lasting record, see --log-locks of `lockstead serve`.

@@ -11,12 +11,12 @@ use lockstead_client::{CallError, Client, Reply};
 use lockstead_core::units::in_words;
 use serde_json::{Value, json};
 
-use crate::calls::{block_on, print, print_json, until_signal};
 use crate::holders::{file_locks, labels, sharing};
+use crate::options::backend::{Place, PlaceArgs};
 use crate::options::cluster::client;
-use crate::options::place::{Place, PlaceArgs};
 use crate::output::exit::{Exit, Failure};
 use crate::output::text::{plain, quoted};
+use crate::runtime::{block_on, print, print_json, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "Examples:
   lockstead list

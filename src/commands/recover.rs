@@ -7,11 +7,11 @@ use clap::Args;
 use lockstead_core::{ClusterId, Fence, HoldOff};
 use lockstead_raft::{NewLineage, RecoverError, Recovered};
 
-use crate::calls::{block_on, print};
 use crate::options::cluster_id::cluster_id;
 use crate::options::duration;
 use crate::output::exit::{Exit, Failure};
 use crate::output::text::plain;
+use crate::runtime::{block_on, print};
 use crate::serve::{guard, lineage};
 
 pub(crate) const AFTER_HELP: &str = "Example:

@@ -5,12 +5,12 @@ use std::time::Duration;
 use clap::Args;
 use lockstead_client::{Claim, Renew, RenewOutcome};
 
-use crate::calls::{ask, block_on, print};
 use crate::options::cluster::{Reach, client};
 use crate::options::duration;
 use crate::options::token::find_token;
 use crate::output::exit::{Exit, Failure, say};
 use crate::output::text::{length, length_ms, quoted};
+use crate::runtime::{ask, block_on, print};
 
 pub(crate) const AFTER_HELP: &str =
     "The token comes from --token, else from LOCKSTEAD_TOKEN, else from stdin. --owner needs no token.

@@ -10,11 +10,11 @@ use lockstead_client::{CallError, Client, Endpoint, Reply};
 use lockstead_core::units::in_words;
 use serde::Deserialize;
 
-use crate::calls::{block_on, print, print_refusal, until_signal};
 use crate::options::cluster::{Reach, client};
 use crate::output::exit::{Exit, Failure};
 use crate::output::table::table;
 use crate::output::text::plain;
+use crate::runtime::{block_on, print, print_refusal, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "\
 Exit codes: 0 the cluster has a leader and a quorum; 69 it doesn't, or nobody answers.

@@ -4,10 +4,10 @@ use clap::Subcommand;
 use lockstead_client::api::{ErrorCode, UpgradeAnswer};
 use lockstead_client::{CallError, Client};
 
-use crate::calls::{block_on, print, print_refusal, until_signal};
 use crate::options::cluster::{Nodes, Reach, client};
 use crate::output::exit::{Exit, Failure};
 use crate::output::text::plain;
+use crate::runtime::{block_on, print, print_refusal, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "Example: restart each node with the new version, one at a time. Then:
   lockstead upgrade status

@@ -4,11 +4,11 @@ use clap::Args;
 use lockstead_client::api::WaitingAnswer;
 use lockstead_core::units::in_words;
 
-use crate::calls::{ask, block_on, print};
 use crate::options::cluster::{Reach, client};
 use crate::output::exit::{Exit, Failure};
 use crate::output::table::table;
 use crate::output::text::plain;
+use crate::runtime::{ask, block_on, print};
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct WaitingArgs {

@@ -10,13 +10,13 @@ use lockstead_client::{EventKind, WatchEvent};
 use lockstead_core::units::in_words;
 use serde_json::json;
 
-use crate::calls::{block_on, print, unprinted, until_signal};
 use crate::holders::labels::{self, in_plain_words};
 use crate::holders::sharing;
 use crate::options::cluster::{Nodes, client};
 use crate::output::exit::{Exit, Failure};
 use crate::output::stdout;
 use crate::output::text::{plain, quoted};
+use crate::runtime::{block_on, print, unprinted, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "\
 It begins with the state, which comes again whenever changes were missed. If its node fails, it goes on at another one. \

@@ -16,12 +16,12 @@ use lockstead_client::api::ClusterAnswer;
 use lockstead_client::{Client, ClientConfig, Credentials, Endpoint};
 use tokio::time::{Instant, sleep};
 
-use crate::calls::on_this_thread;
 use crate::commands::{cert, status};
 use crate::options::duration;
 use crate::output::exit::{Exit, Failure};
 use crate::output::lines::Lines;
 use crate::output::text::shell_word;
+use crate::runtime::on_this_thread;
 use crate::system::signals::Signals;
 use node::Node;
 

@@ -9,8 +9,8 @@ use nix::sys::signal::Signal;
 
 use super::schedule::Turn;
 use crate::holders::labels;
+use crate::options::backend::PlaceArgs;
 use crate::options::duration;
-use crate::options::place::PlaceArgs;
 use crate::options::terms::TermsArgs;
 
 pub(crate) const AFTER_HELP: &str = "\

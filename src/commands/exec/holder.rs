@@ -16,13 +16,13 @@ use super::messages::{ExecMessage, HolderMessage, Messages};
 use super::refusal;
 use super::schedule::Turn;
 use super::times::Times;
-use crate::calls::on_this_thread;
 use crate::holders::labels;
+use crate::options::backend::Place;
 use crate::options::cluster::client;
-use crate::options::place::Place;
 use crate::output::exit::{Exit, Failure, say};
 use crate::output::logging;
 use crate::output::text::{plain, quoted};
+use crate::runtime::on_this_thread;
 use crate::system::mark;
 use crate::system::signals::Signals;
 

@@ -32,11 +32,11 @@ mod times;
 use std::env;
 use std::time::Duration;
 
-use crate::calls::on_this_thread;
+use crate::options::backend::Place;
 use crate::options::cluster::client;
-use crate::options::place::Place;
 use crate::output::exit::{Exit, Failure, say};
 use crate::output::text::{length, quoted};
+use crate::runtime::on_this_thread;
 use children::Children;
 use schedule::Schedule;
 use supervisor::Supervisor;

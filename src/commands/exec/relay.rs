@@ -15,8 +15,8 @@ use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe::Receiver;
 
 use super::children::{Children, Started, this_program};
-use crate::calls::on_this_thread;
 use crate::output::exit::{Exit, Failure};
+use crate::runtime::on_this_thread;
 use crate::system::inbox::{Inbox, Received, Sender};
 
 const END_TIME_MAX: Duration = Duration::from_secs(1);

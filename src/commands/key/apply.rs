@@ -10,11 +10,11 @@ use lockstead_client::{CallError, Client, NewKey, Secret};
 use lockstead_core::saved_text;
 
 use super::warn_of_mistakes;
-use crate::calls::until_signal;
 use crate::options::cluster::{Nodes, client};
 use crate::options::duration;
 use crate::output::exit::{Failure, say};
 use crate::output::text::{length, plain};
+use crate::runtime::until_signal;
 use crate::system::files::read_file;
 
 const FILE_BYTES_MAX: u64 = 1_024;

@@ -8,12 +8,12 @@ use clap::{Args, Subcommand};
 use lockstead_client::NewKey;
 use lockstead_client::api::KeyBody;
 
-use crate::calls::{ask, block_on, print, until_signal};
 use crate::options::cluster::{Nodes, Reach, client};
 use crate::options::duration;
 use crate::output::exit::{Exit, Failure, say};
 use crate::output::table::table;
 use crate::output::text::plain;
+use crate::runtime::{ask, block_on, print, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "Examples:
   export LOCKSTEAD_CA=certs/ca.pem

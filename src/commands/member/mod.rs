@@ -9,7 +9,6 @@ use lockstead_client::api::{ErrorCode, MemberAnswer, MemberChange, MemberRequest
 use lockstead_client::{CallError, Client, Endpoint};
 use lockstead_core::ClusterId;
 
-use crate::calls::{block_on, print, print_refusal, until_signal};
 use crate::commands::status;
 use crate::options::cluster::{Reach, client};
 use crate::options::cluster_id::cluster_id;
@@ -17,6 +16,7 @@ use crate::options::endpoints::member_address;
 use crate::options::{duration, node_id};
 use crate::output::exit::{Exit, Failure, say};
 use crate::output::text::plain;
+use crate::runtime::{block_on, print, print_refusal, until_signal};
 
 /// Of `member` and all below it.
 const EXIT_CODES: &str = "\

@@ -13,11 +13,11 @@ use lockstead_core::ClusterId;
 use tokio::time::{Instant, sleep};
 
 use super::{TermsArgs, make};
-use crate::calls::{block_on, until_signal};
 use crate::options::cluster::client;
 use crate::options::endpoints::member_address;
 use crate::options::node_id;
 use crate::output::exit::{Exit, Failure, say};
+use crate::runtime::{block_on, until_signal};
 
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(3);
 const ASK_AGAIN: Duration = Duration::from_millis(250);

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use clap::{Arg, Args, Command};
 
-use super::{COMMANDS, command};
+use super::help::{COMMANDS, command};
 use crate::options::cluster::Nodes;
 
 const UPDATE: &str = "UPDATE_DOCS=1 cargo test -p lockstead --bin lockstead reference";
