@@ -1,4 +1,15 @@
 //! Lockstead: a replicated consensus lock store, in one binary.
+//!
+//! Each module uses only those that are listed after it:
+//!
+//! - [`command_line`] reads the arguments and the environment.
+//! - [`commands`] has the subcommands, each with its own options.
+//! - [`serve`] runs a node.
+//! - [`runtime`] runs a subcommand's requests, and ends them when a signal arrives.
+//! - [`holders`] describes the holders and waiters of locks.
+//! - [`options`] has the options that several subcommands share.
+//! - [`system`] deals with the signals, processes and files of this machine.
+//! - [`output`] has text, tables, log lines and exit codes.
 
 mod command_line;
 mod commands;
@@ -14,23 +25,22 @@ mod system;
 
 use clap::CommandFactory;
 
-use crate::command_line::args::{Cli, Command};
-use crate::command_line::{help, input};
+use crate::command_line::{Cli, Command};
 use crate::commands::{
     acquire, backup, bench, break_lock, cert, completion, dev, exec, get, history, hold_off, job, key, list, man,
     member, recover, release, renew, status, upgrade, waiting, watch,
 };
-use crate::output::exit::{self, Failure};
+use crate::output::{Exit, Failure, say};
 
 fn main() {
     run().unwrap_or_else(Failure::report).now()
 }
 
-fn run() -> Result<exit::Exit, Failure> {
-    let (command, warnings) = input::read()?;
+fn run() -> Result<Exit, Failure> {
+    let (command, warnings) = command_line::read()?;
     if !matches!(command, Command::Serve(_)) {
         for warning in &warnings {
-            exit::say(warning);
+            say(warning);
         }
     }
     match command {
@@ -59,7 +69,7 @@ fn run() -> Result<exit::Exit, Failure> {
         Command::Backup(args) => backup::run(args),
         Command::Recover(args) => recover::run(&args),
         Command::Bench(args) => bench::run(&args),
-        Command::Completion(args) => completion::run(&args, &help::command()),
+        Command::Completion(args) => completion::run(&args, &command_line::command()),
         Command::Man(args) => man::run(&args, Cli::command()),
     }
 }

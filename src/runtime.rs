@@ -9,10 +9,9 @@ use rustix::process::{Signal, getppid};
 use serde::Serialize;
 use tokio::sync::watch;
 
-use crate::options::cluster::Reach;
-use crate::output::exit::{Exit, Failure};
-use crate::output::{logging, stdout};
-use crate::system::inbox::{Inbox, Received, Sender, end_by_interrupt};
+use crate::options::Reach;
+use crate::output::{Exit, Failure, logging, stdout};
+use crate::system::{Inbox, Received, Sender, end_by_interrupt};
 
 tokio::task_local! {
     /// The first signal that asked for the end. One that comes between two calls ends the next one.

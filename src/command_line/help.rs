@@ -2,7 +2,7 @@
 
 use clap::CommandFactory;
 
-use crate::command_line::args::Cli;
+use super::args::Cli;
 
 /// The commands by purpose.
 pub(super) const COMMANDS: [(&str, &[&str]); 3] = [

@@ -7,12 +7,11 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgMatches, Command, FromArgMatches};
 use lockstead_raft::has_node;
 
-use crate::command_line::args::{self, Cli};
-use crate::command_line::help;
+use super::args::{self, Cli};
+use super::help;
 use crate::options::duration;
-use crate::output::exit::Failure;
-use crate::output::text::plain;
-use crate::serve::config::{self, ServeOptions};
+use crate::output::{Failure, plain};
+use crate::serve::{self, ServeOptions};
 
 const PREFIX: &str = "LOCKSTEAD_";
 /// Variables that clients read, and that belong to no option.
@@ -30,7 +29,7 @@ pub(crate) fn read() -> Result<(args::Command, Vec<String>), Failure> {
             |option: Arg| if option.get_env().is_some_and(is_empty) { option.env(None) } else { option };
         *serve = std::mem::take(serve).mut_args(unset_if_empty);
     }
-    let mut all = config::with_file(all, env::args_os())?;
+    let mut all = serve::with_file(all, env::args_os())?;
     let given = all.try_get_matches_from_mut(env::args_os()).unwrap_or_else(|error| with_variable(error).exit());
     let command = Cli::from_arg_matches(&given).unwrap_or_else(|error| error.exit()).command;
     if let args::Command::Serve(options) = &command {

@@ -1,7 +1,17 @@
 //! The command line as a whole.
+//!
+//! [`args`] lists the subcommands, and [`help`] groups them by purpose. [`read`] parses the arguments, the environment
+//! and the configuration file of `serve`, and warns of likely mistakes. The tests in `reference.rs` generate the
+//! reference pages in docs/ from the same definitions.
 
-pub(crate) mod args;
-pub(crate) mod help;
-pub(crate) mod input;
+mod args;
+mod help;
+mod input;
 #[cfg(test)]
 mod reference;
+
+#[cfg(test)]
+pub(crate) use args::parse;
+pub(crate) use args::{Cli, Command};
+pub(crate) use help::command;
+pub(crate) use input::read;

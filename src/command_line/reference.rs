@@ -8,7 +8,7 @@ use std::path::Path;
 use clap::{Arg, Args, Command};
 
 use super::help::{COMMANDS, command};
-use crate::options::cluster::Nodes;
+use crate::options::Nodes;
 
 const UPDATE: &str = "UPDATE_DOCS=1 cargo test -p lockstead --bin lockstead reference";
 const END: &str = "<!-- end of generated text -->\n";

@@ -8,14 +8,9 @@ use lockstead_client::{
 };
 use tokio::time::sleep;
 
-use crate::holders::refusal::refused_line;
-use crate::holders::{labels, sharing};
-use crate::options::cluster::{Nodes, Reach, client};
-use crate::options::duration;
-use crate::options::terms::TermsArgs;
-use crate::output::exit::{Exit, Failure, say};
-use crate::output::stdout;
-use crate::output::text::{length, length_ms, quoted};
+use crate::holders::{labels, refused_line, sharing};
+use crate::options::{Nodes, Reach, TermsArgs, client, duration};
+use crate::output::{Exit, Failure, length, length_ms, quoted, say, stdout};
 use crate::runtime::{block_on, print, print_refusal, signal};
 
 pub(crate) const AFTER_HELP: &str = "Examples:
@@ -187,7 +182,7 @@ fn granted_line(granted: &Granted, also: &[String]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command_line::args::{Command, parse};
+    use crate::command_line::{Command, parse};
 
     fn acquire(line: &[&str]) -> AcquireArgs {
         match parse(&[&["acquire"], line].concat()) {

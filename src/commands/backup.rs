@@ -11,11 +11,10 @@ use lockstead_core::{Fence, HoldOff, Level};
 use lockstead_raft::{Backup, BackupMember};
 use serde_json::{Value, json};
 
-use crate::options::cluster::{Reach, client};
-use crate::output::exit::{Exit, Failure};
-use crate::output::text::{length_ms, plain};
+use crate::options::{Reach, client};
+use crate::output::{Exit, Failure, length_ms, plain};
 use crate::runtime::{ask, block_on, print};
-use crate::serve::config::TTL_MAX_MS_DEFAULT;
+use crate::serve::TTL_MAX_MS_DEFAULT;
 use crate::serve::lineage::read_backup;
 
 pub(crate) const AFTER_HELP: &str = "Examples:

@@ -18,10 +18,9 @@ use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::holders::refusal::refused_line;
-use crate::options::cluster::{Nodes, client};
-use crate::options::terms::TermsArgs;
-use crate::output::exit::{Exit, Failure, say};
+use crate::holders::refused_line;
+use crate::options::{Nodes, TermsArgs, client};
+use crate::output::{Exit, Failure, say};
 use crate::runtime::{block_on, print, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "\
@@ -45,26 +44,26 @@ const BAR_WIDTH: u64 = 40;
 pub(crate) struct BenchArgs {
     /// What the clients do.
     #[arg(value_enum, default_value_t = Workload::Acquire)]
-    pub(crate) workload: Workload,
+    workload: Workload,
     /// The number of clients.
     #[arg(long, value_name = "N", default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=10_000))]
-    pub(crate) clients: u16,
+    clients: u16,
     /// How long to measure.
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600))]
-    pub(crate) seconds: u64,
+    seconds: u64,
     /// All callers share one client, which sends calls that are made at the same time in one request.
     #[arg(long)]
-    pub(crate) combined: bool,
+    combined: bool,
     /// Print JSON.
     #[arg(long)]
-    pub(crate) json: bool,
+    json: bool,
     #[command(flatten)]
-    pub(crate) nodes: Nodes,
+    nodes: Nodes,
 }
 
 /// What is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Workload {
+enum Workload {
     /// Each client takes and releases a lock of its own.
     Acquire,
     /// All clients wait for the same lock, and release it when they have it.

@@ -9,9 +9,8 @@ use lockstead_core::units::in_words;
 use tokio::time::timeout;
 
 use crate::holders::sharing;
-use crate::options::cluster::{Reach, client};
-use crate::output::exit::{Exit, Failure, say};
-use crate::output::text::quoted;
+use crate::options::{Reach, client};
+use crate::output::{Exit, Failure, quoted, say};
 use crate::runtime::{ask, block_on, print};
 
 pub(crate) const AFTER_HELP: &str = "\

@@ -19,10 +19,8 @@ use rcgen::{
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
-use crate::output::exit::{Exit, Failure};
 use crate::output::stdout::print_line;
-use crate::output::table::table;
-use crate::output::text::shell_word;
+use crate::output::{Exit, Failure, shell_word, table};
 
 pub(crate) const AFTER_HELP: &str = "Example: all that a cluster of three needs
   lockstead cert new certs --node 10.0.0.1 --node 10.0.0.2 --node 10.0.0.3";
@@ -52,25 +50,25 @@ pub(crate) enum CertCommand {
 #[derive(Args, Clone, Debug)]
 pub(crate) struct CertArgs {
     /// The directory with the CA. Keep `ca.key` away from the nodes: whoever has it can do everything.
-    pub(crate) dir: PathBuf,
+    dir: PathBuf,
     /// The names and IP addresses by which clients reach one node, separated by commas. Give it once for each node.
     #[arg(long = "node", value_name = "NAME,…", required = true, value_parser = parse_names)]
-    pub(crate) nodes: Vec<Names>,
+    nodes: Vec<Names>,
 }
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct DirArgs {
     /// The directory with the CA.
-    pub(crate) dir: PathBuf,
+    dir: PathBuf,
 }
 
 /// What one node is called. The first one names its directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Names(Vec<String>);
+pub(super) struct Names(Vec<String>);
 
 impl Names {
     /// Those of all nodes of `lockstead dev`.
-    pub(crate) fn of_this_machine(address: IpAddr) -> Self {
+    pub(super) fn of_this_machine(address: IpAddr) -> Self {
         Self(vec!["localhost".to_owned(), address.to_string()])
     }
 
@@ -127,7 +125,7 @@ pub(crate) fn run(command: CertCommand) -> Result<Exit, Failure> {
 }
 
 /// Makes all that a cluster needs.
-pub(crate) fn new(dir: &Path, nodes: &[Names]) -> Result<(), Failure> {
+pub(super) fn new(dir: &Path, nodes: &[Names]) -> Result<(), Failure> {
     if fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some()) {
         let advice = "To add nodes to a cluster, use `lockstead cert add`";
         return Err(Failure::usage(format!("{} is not empty. {advice}", dir.display())));

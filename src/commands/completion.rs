@@ -3,8 +3,8 @@
 use clap::{Args, ValueEnum};
 use clap_complete::Shell as Generated;
 
-use crate::output::exit::{Exit, Failure};
 use crate::output::stdout::print_line;
+use crate::output::{Exit, Failure};
 
 pub(crate) const AFTER_HELP: &str = "Examples:
   source <(lockstead completion bash)

@@ -8,10 +8,8 @@ use lockstead_client::api::{GetAnswer, Holder, LockState};
 use serde_json::Value;
 
 use crate::holders::{file_locks, labels, sharing};
-use crate::options::backend::{Place, PlaceArgs};
-use crate::options::cluster::{Reach, client};
-use crate::output::exit::{Exit, Failure, say};
-use crate::output::text::{length_ms, plain, quoted};
+use crate::options::{Place, PlaceArgs, Reach, client};
+use crate::output::{Exit, Failure, length_ms, plain, quoted, say};
 use crate::runtime::{ask, block_on, print, print_json};
 
 pub(crate) const AFTER_HELP: &str = "Examples:

@@ -5,10 +5,8 @@ use lockstead_client::api::{LockHistory, PastHold};
 use lockstead_core::units::in_words;
 
 use crate::holders::labels::{self, in_plain_words};
-use crate::options::cluster::{Reach, client};
-use crate::output::exit::{Exit, Failure};
-use crate::output::table::table;
-use crate::output::text::{plain, quoted};
+use crate::options::{Reach, client};
+use crate::output::{Exit, Failure, plain, quoted, table};
 use crate::runtime::{ask, block_on, print};
 
 pub(crate) const AFTER_HELP: &str = "\

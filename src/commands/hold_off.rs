@@ -4,9 +4,8 @@ use clap::{Args, Subcommand};
 use lockstead_core::ClusterId;
 
 use super::member;
-use crate::options::cluster::Reach;
-use crate::options::cluster_id::cluster_id;
-use crate::output::exit::{Exit, Failure};
+use crate::options::{Reach, cluster_id};
+use crate::output::{Exit, Failure};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum HoldOffCommand {
@@ -28,7 +27,7 @@ Example:
 #[derive(Args, Clone, Debug)]
 pub(crate) struct HoldOffEndArgs {
     /// The id of the cluster, to confirm that it is the right one. `lockstead status` shows it.
-    #[arg(long, value_name = "CLUSTER_ID", value_parser = cluster_id)]
+    #[arg(long, value_name = "CLUSTER_ID", value_parser = cluster_id::parse)]
     confirm: ClusterId,
     #[command(flatten)]
     reach: Reach,

@@ -8,11 +8,8 @@ use lockstead_client::{CallError, Client, Reply};
 use lockstead_core::units::in_words;
 use serde_json::{Value, json};
 
-use crate::options::cluster::{Reach, client};
-use crate::options::duration;
-use crate::output::exit::{Exit, Failure, say};
-use crate::output::table::table;
-use crate::output::text::{plain, quoted};
+use crate::options::{Reach, client, duration};
+use crate::output::{Exit, Failure, plain, quoted, say, table};
 use crate::runtime::{ask, block_on, print};
 
 pub(crate) const AFTER_HELP: &str = "Examples:

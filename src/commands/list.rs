@@ -12,10 +12,8 @@ use lockstead_core::units::in_words;
 use serde_json::{Value, json};
 
 use crate::holders::{file_locks, labels, sharing};
-use crate::options::backend::{Place, PlaceArgs};
-use crate::options::cluster::client;
-use crate::output::exit::{Exit, Failure};
-use crate::output::text::{plain, quoted};
+use crate::options::{Place, PlaceArgs, client};
+use crate::output::{Exit, Failure, plain, quoted};
 use crate::runtime::{block_on, print, print_json, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "Examples:

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::output::exit::{Exit, Failure};
+use crate::output::{Exit, Failure};
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ManArgs {

@@ -1,4 +1,9 @@
-//! The subcommands.
+//! The subcommands, one file or folder each. Only `serve` is elsewhere: see [`crate::serve`].
+//!
+//! Each module exports its options, the text that follows them in its help (`AFTER_HELP`), and a function `run`.
+//!
+//! To add a subcommand, write its module here, list it in `args.rs` and `help.rs` of [`crate::command_line`], and call
+//! it in `main.rs`.
 
 pub(crate) mod acquire;
 pub(crate) mod backup;

@@ -7,12 +7,10 @@ use clap::Args;
 use lockstead_core::{ClusterId, Fence, HoldOff};
 use lockstead_raft::{NewLineage, RecoverError, Recovered};
 
-use crate::options::cluster_id::cluster_id;
-use crate::options::duration;
-use crate::output::exit::{Exit, Failure};
-use crate::output::text::plain;
+use crate::options::{cluster_id, duration};
+use crate::output::{Exit, Failure, plain};
 use crate::runtime::{block_on, print};
-use crate::serve::{guard, lineage};
+use crate::serve::{self, lineage};
 
 pub(crate) const AFTER_HELP: &str = "Example:
   lockstead recover --data-dir d2 --confirm 7b0d…32 digits…";
@@ -23,7 +21,7 @@ pub(crate) struct RecoverArgs {
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
     /// The id of its cluster, to confirm that it is the right one. It is in node/identity.json in the data directory.
-    #[arg(long, value_name = "CLUSTER_ID", value_parser = cluster_id)]
+    #[arg(long, value_name = "CLUSTER_ID", value_parser = cluster_id::parse)]
     confirm: ClusterId,
     /// Grant locks immediately. Use this only if you are sure that all programs that held a lock are dead.
     #[arg(long, conflicts_with = "hold_off")]
@@ -43,10 +41,10 @@ pub(crate) struct RecoverArgs {
 
 /// Makes a surviving node a cluster of its own.
 pub(crate) fn run(args: &RecoverArgs) -> Result<Exit, Failure> {
-    guard::end_process_on_panic();
+    serve::end_process_on_panic();
     block_on(async {
         let recovering = lockstead_raft::recover(&args.data_dir, args.confirm, new_lineage(args));
-        let recovered = guard::while_opening(&args.data_dir, recovering).await.map_err(failure)?;
+        let recovered = serve::while_opening(&args.data_dir, recovering).await.map_err(failure)?;
         print(description(&recovered).as_bytes()).await?;
         Ok(Exit::Done)
     })

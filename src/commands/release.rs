@@ -3,10 +3,8 @@
 use clap::Args;
 use lockstead_client::ReleaseOutcome;
 
-use crate::options::cluster::{Reach, client};
-use crate::options::token::find_token;
-use crate::output::exit::{Exit, Failure, say};
-use crate::output::text::quoted;
+use crate::options::{Reach, client, find_token};
+use crate::output::{Exit, Failure, quoted, say};
 use crate::runtime::{ask, block_on, print};
 
 pub(crate) const AFTER_HELP: &str = "The token comes from --token, else from LOCKSTEAD_TOKEN, else from stdin.

@@ -5,11 +5,8 @@ use std::time::Duration;
 use clap::Args;
 use lockstead_client::{Claim, Renew, RenewOutcome};
 
-use crate::options::cluster::{Reach, client};
-use crate::options::duration;
-use crate::options::token::find_token;
-use crate::output::exit::{Exit, Failure, say};
-use crate::output::text::{length, length_ms, quoted};
+use crate::options::{Reach, client, duration, find_token};
+use crate::output::{Exit, Failure, length, length_ms, quoted, say};
 use crate::runtime::{ask, block_on, print};
 
 pub(crate) const AFTER_HELP: &str =

@@ -10,10 +10,8 @@ use lockstead_client::{CallError, Client, Endpoint, Reply};
 use lockstead_core::units::in_words;
 use serde::Deserialize;
 
-use crate::options::cluster::{Reach, client};
-use crate::output::exit::{Exit, Failure};
-use crate::output::table::table;
-use crate::output::text::plain;
+use crate::options::{Reach, client};
+use crate::output::{Exit, Failure, plain, table};
 use crate::runtime::{block_on, print, print_refusal, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "\
@@ -51,9 +49,9 @@ const VERSION: Column = ("version", |member, _| plain(&member.version));
 pub(crate) struct StatusArgs {
     /// Check only whether the node in --endpoints is ready: a health check for containers.
     #[arg(long)]
-    pub(crate) ready: bool,
+    ready: bool,
     #[command(flatten)]
-    pub(crate) reach: Reach,
+    reach: Reach,
 }
 
 /// Shows the cluster, or with `--ready` whether one node is ready.
@@ -68,7 +66,7 @@ pub(crate) fn run(args: &StatusArgs) -> Result<Exit, Failure> {
 }
 
 /// Shows the members alone.
-pub(crate) fn list_members(reach: &Reach) -> Result<Exit, Failure> {
+pub(super) fn list_members(reach: &Reach) -> Result<Exit, Failure> {
     show(reach, |views| members(&views.best.outcome, &views.new_roles))
 }
 
@@ -320,7 +318,7 @@ fn silent(cluster: &ClusterAnswer) -> BTreeSet<u64> {
 }
 
 /// How many more voters have to answer for a majority.
-pub(crate) fn missing(cluster: &ClusterAnswer) -> usize {
+pub(super) fn missing(cluster: &ClusterAnswer) -> usize {
     let voters: Vec<_> = cluster.members.iter().filter(|member| member.role != MemberRole::Learner).collect();
     let answering = voters.iter().filter(|voter| voter.reachable != Some(false)).count();
     if voters.is_empty() { 0 } else { (voters.len() / 2 + 1).saturating_sub(answering) }

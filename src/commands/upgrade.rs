@@ -4,9 +4,8 @@ use clap::Subcommand;
 use lockstead_client::api::{ErrorCode, UpgradeAnswer};
 use lockstead_client::{CallError, Client};
 
-use crate::options::cluster::{Nodes, Reach, client};
-use crate::output::exit::{Exit, Failure};
-use crate::output::text::plain;
+use crate::options::{Nodes, Reach, client};
+use crate::output::{Exit, Failure, plain};
 use crate::runtime::{block_on, print, print_refusal, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "Example: restart each node with the new version, one at a time. Then:

@@ -4,10 +4,8 @@ use clap::Args;
 use lockstead_client::api::WaitingAnswer;
 use lockstead_core::units::in_words;
 
-use crate::options::cluster::{Reach, client};
-use crate::output::exit::{Exit, Failure};
-use crate::output::table::table;
-use crate::output::text::plain;
+use crate::options::{Reach, client};
+use crate::output::{Exit, Failure, plain, table};
 use crate::runtime::{ask, block_on, print};
 
 #[derive(Args, Clone, Debug)]

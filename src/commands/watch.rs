@@ -12,10 +12,8 @@ use serde_json::json;
 
 use crate::holders::labels::{self, in_plain_words};
 use crate::holders::sharing;
-use crate::options::cluster::{Nodes, client};
-use crate::output::exit::{Exit, Failure};
-use crate::output::stdout;
-use crate::output::text::{plain, quoted};
+use crate::options::{Nodes, client};
+use crate::output::{Exit, Failure, plain, quoted, stdout};
 use crate::runtime::{block_on, print, unprinted, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "\

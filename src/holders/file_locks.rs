@@ -7,8 +7,7 @@ use lockstead_client::api::{HolderBody, LockMode};
 use lockstead_core::Fence;
 use lockstead_flock::{Hold, LockDir};
 
-use crate::output::exit::Failure;
-use crate::output::text::plain;
+use crate::output::{Failure, plain};
 use crate::system::mark::{self, HOLDER_NAME};
 use crate::system::processes::{Process, named};
 

@@ -10,8 +10,8 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use lockstead_client::api::{CooldownBody, CooldownWhy, HolderBody};
 use lockstead_core::units::in_words;
 
-use crate::output::text::{plain, quoted};
-use crate::system::files::read_lossy;
+use crate::output::{plain, quoted};
+use crate::system::read_lossy;
 
 /// A longer value is cut: what people read has to fit beside the others.
 const VALUE_BYTES_MAX: usize = 256;

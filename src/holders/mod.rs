@@ -1,6 +1,11 @@
-//! The holders of locks, in words.
+//! Descriptions of the holders and waiters of locks, worded alike in every subcommand.
+//!
+//! [`labels`] makes the labels that identify this program's own holds, and turns those of other holds into words.
+//! [`sharing`] describes the terms of a hold, [`file_locks`] the holder of a file lock, and [`refused_line`] a refusal.
 
 pub(crate) mod file_locks;
 pub(crate) mod labels;
-pub(crate) mod refusal;
+mod refusal;
 pub(crate) mod sharing;
+
+pub(crate) use refusal::refused_line;

@@ -4,9 +4,9 @@ use lockstead_client::api::Holder;
 use lockstead_client::{InTheWay, NotAcquired};
 use lockstead_core::HoldOff;
 
-use crate::holders::{labels, sharing};
-use crate::options::terms::TermsArgs;
-use crate::output::text::{length_ms, quoted};
+use super::{labels, sharing};
+use crate::options::TermsArgs;
+use crate::output::{length_ms, quoted};
 
 /// Why a lock was not granted.
 pub(crate) fn refused_line(name: &str, terms: &TermsArgs, refused: &NotAcquired) -> String {

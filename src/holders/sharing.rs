@@ -2,7 +2,7 @@
 
 use lockstead_client::api::{Holders, Terms};
 
-use crate::output::text::quoted;
+use crate::output::quoted;
 
 /// The most names in one line. `--json` has them all.
 const NAMES_SHOWN_MAX: usize = 8;

@@ -8,9 +8,9 @@ use std::time::Duration;
 use clap::Args;
 use lockstead_client::{Endpoint, EndpointError, directory_of};
 
-use crate::options::cluster::{Access, Nodes};
-use crate::options::{duration, endpoints};
-use crate::output::exit::Failure;
+use super::cluster::{Access, Nodes};
+use super::{duration, endpoints};
+use crate::output::Failure;
 
 /// A cluster or a directory, as given.
 #[derive(Args, Clone, Debug)]

@@ -8,8 +8,8 @@ use std::time::Duration;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use lockstead_client::{Client, ClientConfig, Credentials, Endpoint, Key};
 
-use crate::options::{duration, endpoints};
-use crate::output::exit::Failure;
+use super::{duration, endpoints};
+use crate::output::Failure;
 
 /// How to reach a cluster.
 #[derive(Clone, Debug)]
@@ -82,7 +82,7 @@ pub(crate) struct Access {
 
 impl Access {
     /// What a client of these nodes needs.
-    pub(crate) fn credentials(&self, nodes: &[Endpoint]) -> Result<Credentials, Failure> {
+    fn credentials(&self, nodes: &[Endpoint]) -> Result<Credentials, Failure> {
         let [ca, cert, key_file] = [&self.ca, &self.cert, &self.key_file].map(|file| {
             // An empty variable is as good as none.
             file.as_deref().filter(|file| !file.is_empty()).map(Path::new)

@@ -3,7 +3,7 @@
 use lockstead_core::ClusterId;
 
 /// Reads the id of a cluster.
-pub(crate) fn cluster_id(text: &str) -> Result<ClusterId, String> {
+pub(crate) fn parse(text: &str) -> Result<ClusterId, String> {
     text.to_ascii_lowercase().parse().map_err(|_| "allowed: 32 hex digits, as `lockstead status` shows them".to_owned())
 }
 
@@ -14,7 +14,7 @@ mod tests {
     #[test]
     fn a_cluster_id_is_taken_in_capitals_too() {
         let id = ClusterId(0x7b0d_00ff);
-        assert_eq!((cluster_id(&id.to_string()), cluster_id(&id.to_string().to_uppercase())), (Ok(id), Ok(id)));
-        assert!(cluster_id("7B0D").unwrap_err().contains("32 hex digits"));
+        assert_eq!((parse(&id.to_string()), parse(&id.to_string().to_uppercase())), (Ok(id), Ok(id)));
+        assert!(parse("7B0D").unwrap_err().contains("32 hex digits"));
     }
 }

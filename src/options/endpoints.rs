@@ -8,13 +8,13 @@ use clap::{Arg, Command, Error};
 use lockstead_client::{Endpoint, EndpointError};
 
 /// The node that is asked if none is given.
-pub(crate) const DEFAULT: &str = "http://127.0.0.1:7401";
+pub(super) const DEFAULT: &str = "http://127.0.0.1:7401";
 
 /// Reads the value with this function. An error never shows a password.
 ///
 /// An empty variable is an error, not the default: a node on this host may belong to another cluster.
 #[derive(Clone)]
-pub(crate) struct Parser<T>(pub(crate) fn(&OsStr) -> Result<T, EndpointError>);
+pub(super) struct Parser<T>(pub(super) fn(&OsStr) -> Result<T, EndpointError>);
 
 impl<T: Clone + Send + Sync + 'static> TypedValueParser for Parser<T> {
     type Value = T;

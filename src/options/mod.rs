@@ -1,10 +1,19 @@
-//! Options that several commands share.
+//! The options and value parsers that several subcommands share.
+//!
+//! An option that only one subcommand has is in the file of that subcommand. The doc comments on clap's types and
+//! fields are the text of `--help` and of docs/cli.md.
 
-pub(crate) mod backend;
-pub(crate) mod cluster;
+mod backend;
+mod cluster;
 pub(crate) mod cluster_id;
 pub(crate) mod duration;
-pub(crate) mod endpoints;
+mod endpoints;
 pub(crate) mod node_id;
-pub(crate) mod terms;
-pub(crate) mod token;
+mod terms;
+mod token;
+
+pub(crate) use backend::{Place, PlaceArgs};
+pub(crate) use cluster::{Nodes, Reach, client};
+pub(crate) use endpoints::member_address;
+pub(crate) use terms::TermsArgs;
+pub(crate) use token::find_token;

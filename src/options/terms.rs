@@ -8,8 +8,7 @@ use lockstead_client::{AcquireTerms, Lock};
 use lockstead_core::name::NAME_BYTES_MAX;
 use lockstead_core::terms::{LIMIT_MAX, NAMES_BYTES_MAX, NAMES_MAX};
 
-use crate::output::exit::Failure;
-use crate::output::text::quoted;
+use crate::output::{Failure, quoted};
 
 /// How much of a name that is too long is shown.
 const START_BYTES: usize = 32;

@@ -4,7 +4,7 @@ use std::io::{IsTerminal, Read};
 
 use lockstead_client::api::Secret;
 
-use crate::output::exit::Failure;
+use crate::output::Failure;
 
 const VARIABLE: &str = "LOCKSTEAD_TOKEN";
 const STDIN_BYTES_MAX: u64 = 4_096;

@@ -8,8 +8,8 @@ use lockstead_client::api::{ErrorCode, NewerCode};
 use lockstead_raft::{OpenError, StopReason};
 use rustix::process::{Signal, WaitStatus};
 
-use crate::output::logging::STDERR;
-use crate::output::text::plain;
+use super::logging::STDERR;
+use super::text::plain;
 
 /// A kind of end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

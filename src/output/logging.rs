@@ -8,7 +8,7 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::SubscriberBuilder;
 use tracing_subscriber::fmt::format::{DefaultFields, Format};
 
-use crate::output::lines::Lines;
+use super::lines::Lines;
 
 /// All that this process writes to stderr goes through here: whoever writes there directly may wait for ever.
 pub(crate) static STDERR: LazyLock<Lines> = LazyLock::new(|| Lines::to(io::stderr()));

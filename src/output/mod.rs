@@ -1,8 +1,17 @@
-//! Text, log lines and exit codes.
+//! Everything that the program tells its caller: text, tables, log lines and exit codes.
+//!
+//! Results go to stdout. Messages ([`say`]) and log lines go to stderr through one queue, so that a slow reader never
+//! blocks the program. Text that came from somebody else is escaped before it is shown. A subcommand ends with an
+//! [`Exit`], or with a [`Failure`] if it has a message for the user.
 
-pub(crate) mod exit;
-pub(crate) mod lines;
+mod exit;
+mod lines;
 pub(crate) mod logging;
 pub(crate) mod stdout;
-pub(crate) mod table;
-pub(crate) mod text;
+mod table;
+mod text;
+
+pub(crate) use exit::{Exit, Failure, say};
+pub(crate) use lines::Lines;
+pub(crate) use table::table;
+pub(crate) use text::{length, length_ms, plain, quoted, shell_word};

@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{OFlags, fcntl_getfl, fstat};
 
-use crate::output::exit::Failure;
+use super::exit::Failure;
 
 /// Refuses to go on if a token could not be printed: nobody could ever release its lock.
 pub(crate) fn must_take_a_token() -> Result<(), Failure> {

@@ -6,9 +6,9 @@ use lockstead_raft::{JoinError, Replica};
 use tokio::time::sleep;
 use tracing::{info, warn};
 
+use super::config::{Entry, NodeConfig};
 use super::{Addresses, found, join, restore};
-use crate::output::exit::{Exit, Failure};
-use crate::serve::config::{Entry, NodeConfig};
+use crate::output::{Exit, Failure};
 
 const POLL: Duration = Duration::from_millis(50);
 

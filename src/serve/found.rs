@@ -9,7 +9,7 @@ use tracing::info;
 
 use super::founder::{Next, ask_all, next, silent, why_not_restored};
 use super::{Addresses, join};
-use crate::output::exit::{Exit, Failure, say};
+use crate::output::{Exit, Failure, say};
 
 const POLL: Duration = Duration::from_millis(50);
 

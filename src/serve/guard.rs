@@ -9,8 +9,8 @@ use std::sync::{Mutex, PoisonError};
 use lockstead_raft::OpenError;
 use rustix::process::Signal;
 
-use crate::output::exit::{Exit, say};
-use crate::system::signals::end_with_parent;
+use crate::output::{Exit, say};
+use crate::system::end_with_parent;
 
 /// The data directory that is being opened: the storage engine panics there over damaged files.
 static OPENING: Mutex<Option<PathBuf>> = Mutex::new(None);

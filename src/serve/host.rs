@@ -13,9 +13,9 @@ use tokio::net::{TcpListener, TcpSocket, lookup_host};
 use tokio::time::sleep;
 use tracing::warn;
 
+use super::config::ServeOptions;
 use super::own_name::{POLL, check_local, is_name};
-use crate::output::exit::{Exit, Failure};
-use crate::serve::config::ServeOptions;
+use crate::output::{Exit, Failure};
 
 /// All clients connect at once after a failover, and a dropped SYN costs a second. The kernel cuts this down to
 /// `net.core.somaxconn`.
@@ -108,7 +108,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::system::files::read_lossy;
+    use crate::system::read_lossy;
 
     #[tokio::test]
     async fn hundreds_of_clients_connect_while_none_is_accepted() {

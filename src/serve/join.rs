@@ -12,7 +12,7 @@ use tracing::info;
 
 use super::founder::{ask_all, named_by_joiner};
 use super::{ASK, Addresses};
-use crate::output::exit::{Exit, Failure};
+use crate::output::{Exit, Failure};
 
 pub(super) const PAUSE_FIRST: Duration = Duration::from_millis(100);
 pub(super) const PAUSE_LONGEST: Duration = Duration::from_secs(2);

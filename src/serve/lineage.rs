@@ -7,7 +7,7 @@ use lockstead_core::HoldOff;
 use lockstead_core::units::{FENCE_MAX, in_words};
 use lockstead_raft::{Backup, Begun, LineageError};
 
-use crate::system::files::read_file;
+use crate::system::read_file;
 
 /// A fence floor lies below this.
 pub(crate) const FENCE_FLOOR_MAX: u64 = FENCE_MAX.0;

@@ -14,10 +14,10 @@ use tokio::net::lookup_host;
 use tokio::time::sleep;
 use tracing::warn;
 
+use super::config::ServeOptions;
 use super::own_name::Names;
 use super::{ASK, Addresses};
 use crate::output::logging::STDERR;
-use crate::serve::config::ServeOptions;
 
 const POLL: Duration = Duration::from_secs(1);
 

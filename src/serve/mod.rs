@@ -1,10 +1,17 @@
-//! `lockstead serve`: one node, from its directory to its end.
+//! `lockstead serve`: one node, from its start to its shutdown.
+//!
+//! [`config`] reads and checks the options. This file binds the sockets, opens the replica, starts the server, and
+//! stops them in order. [`enter`] brings a new node into a cluster: it founds one, restores one, or joins one.
+//! `recover` and `backup` borrow the parts that they share with a node.
+//!
+//! This folder is not in `commands/`, because its module paths are the targets of a node's log lines. Operators filter
+//! by them (`--log-level lockstead::serve=warn`), so a log call that moves to another module must name its old target.
 
-pub(crate) mod config;
+mod config;
 mod enter;
 mod found;
 mod founder;
-pub(crate) mod guard;
+mod guard;
 mod host;
 mod join;
 pub(crate) mod lineage;
@@ -28,14 +35,14 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::output::exit::{Exit, Failure, say};
 use crate::output::logging::{self, STDERR};
-use crate::output::text;
-use crate::system::signals::{self, Signals};
+use crate::output::{Exit, Failure, length_ms, say};
+use crate::system::{Signals, outlive};
 use config::{Entry, NodeConfig};
 use own_name::Names;
 
-pub(crate) use config::{AFTER_HELP, ServeOptions};
+pub(crate) use config::{AFTER_HELP, ServeOptions, TTL_MAX_MS_DEFAULT, with_file};
+pub(crate) use guard::{end_process_on_panic, while_opening};
 
 /// How long the leader may take to hand over. That is about eight round trips and three syncs: 2.5 s if these take 200 ms
 /// and 300 ms.
@@ -67,7 +74,7 @@ fn prepare(options: ServeOptions) -> Result<(NodeConfig, Option<Tls>), Failure> 
     let config = NodeConfig::new(options).map_err(Failure::usage)?;
     let options = &config.options;
     info!("lockstead {} starts, with its data in {}", env!("CARGO_PKG_VERSION"), options.data_dir.display());
-    let (election_ms, ttl_max) = (options.election_ms(), text::length_ms(options.ttl_max_ms));
+    let (election_ms, ttl_max) = (options.election_ms(), length_ms(options.ttl_max_ms));
     info!("up to {} locks, each for up to {ttl_max}; elections after {election_ms} ms", options.locks_max);
     if let Some(warning) = options.warning() {
         warn!("{warning}");
@@ -105,7 +112,7 @@ async fn serve(options: Box<ServeOptions>) -> Result<Exit, Failure> {
         _ = signals.next() => return Ok(Exit::Done),
     }
     let (config, tls) = prepare(*options)?;
-    signals::outlive(tls.clone())?;
+    outlive(tls.clone())?;
     let (node, addresses) = tokio::select! {
         started = start(&config, tls) => started?,
         _ = signals.next() => return Ok(Exit::Done),

@@ -19,7 +19,7 @@ use tokio::net::lookup_host;
 use tokio::time::sleep;
 use tracing::warn;
 
-use crate::output::exit::{Exit, Failure};
+use crate::output::{Exit, Failure};
 
 pub(super) const POLL: Duration = Duration::from_secs(1);
 

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::Addresses;
-use crate::output::lines::Lines;
+use crate::output::Lines;
 
 const POLL: Duration = Duration::from_millis(20);
 /// What a node waits for is worth a line only if it takes longer than an election.

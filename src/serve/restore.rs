@@ -3,8 +3,8 @@
 use lockstead_raft::{Backup, NewLineage, Replica, RestoreError};
 use tracing::{info, warn};
 
-use crate::output::exit::{Exit, Failure};
-use crate::serve::lineage;
+use super::lineage;
+use crate::output::{Exit, Failure};
 
 /// Founds a cluster that goes on from a backup.
 pub(super) async fn restore(replica: &Replica, backup: &Backup, lineage: NewLineage) -> Result<(), Failure> {

@@ -12,8 +12,8 @@ use nix::sys::signalfd::{SfdFlags, SignalFd};
 use rustix::process::{Pid, Signal};
 use tokio::io::unix::AsyncFd;
 
-use crate::output::exit::{Exit, Failure};
 use crate::output::logging::STDERR;
+use crate::output::{Exit, Failure};
 
 pub(crate) struct Inbox {
     signals: AsyncFd<SignalFd>,

@@ -5,7 +5,7 @@
 
 use rustix::process::Pid;
 
-use crate::system::processes;
+use super::processes;
 
 pub(crate) const VARIABLE: &str = "LOCKSTEAD_EXEC";
 /// The name of the process that holds a lock for `exec`. With `lockstead`, one `killall` would hit both.

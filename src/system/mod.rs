@@ -1,7 +1,15 @@
-//! Signals and processes.
+//! The signals, processes and files of this machine.
+//!
+//! Signals are received in two ways. [`Signals`] installs handlers, for `serve` and `dev`. [`Inbox`] blocks the signals
+//! and reads them from a signalfd, for subcommands that have to know the sender or that start the user's command.
+//! [`processes`] reads `/proc`, and [`mark`] tells which processes run under which `exec`.
 
-pub(crate) mod files;
-pub(crate) mod inbox;
+mod files;
+mod inbox;
 pub(crate) mod mark;
 pub(crate) mod processes;
-pub(crate) mod signals;
+mod signals;
+
+pub(crate) use files::{read_file, read_lossy};
+pub(crate) use inbox::{Inbox, Received, Sender, end_by_interrupt, let_through};
+pub(crate) use signals::{Signals, end_with_parent, is_ignored, listen, outlive};

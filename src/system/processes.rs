@@ -73,7 +73,7 @@ pub(crate) fn named(processes: &[Process]) -> String {
 }
 
 /// The value that a variable had when a process started: empty if it had none, `None` if that can't be read.
-pub(crate) fn variable(id: Pid, name: &str) -> Option<String> {
+pub(super) fn variable(id: Pid, name: &str) -> Option<String> {
     let environment = is_mounted().then(|| fs::read(file(id, "environ")).ok())??;
     let mut entries = environment.split(|byte| *byte == 0);
     let value = entries.find_map(|entry| entry.strip_prefix(name.as_bytes())?.strip_prefix(b"="));

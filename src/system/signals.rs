@@ -9,8 +9,11 @@ use rustix::process::Signal as Number;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::output::exit::{Exit, Failure};
-use crate::system::files::read_lossy;
+use super::files::read_lossy;
+use crate::output::{Exit, Failure};
+
+/// The target that released versions log, and that operators filter by.
+const LOG_TARGET: &str = "lockstead::signals";
 
 /// Signals that are caught from the moment this is made.
 pub(crate) struct Signals(Vec<(Number, Signal)>);
@@ -69,9 +72,9 @@ pub(crate) fn outlive(tls: Option<Tls>) -> Result<(), Failure> {
             if let Some(tls) = &tls {
                 tls.reload();
                 let result = if tls.has_refused_files() { "can't be used, see the last error" } else { "are in use" };
-                tracing::info!(target: "lockstead::signals", "SIGHUP: the certificates on disk {result}. New options need a restart");
+                tracing::info!(target: LOG_TARGET, "SIGHUP: the certificates on disk {result}. New options need a restart");
             } else {
-                tracing::info!(target: "lockstead::signals", "SIGHUP is ignored: new options need a restart");
+                tracing::info!(target: LOG_TARGET, "SIGHUP is ignored: new options need a restart");
             }
         }
     });

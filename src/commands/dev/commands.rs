@@ -3,7 +3,7 @@
 use std::env;
 use std::path::Path;
 
-use crate::output::text::shell_word;
+use crate::output::shell_word;
 
 /// Commands to paste into another shell. In bash all of them work, in this order. Nodes are given by id and URL.
 /// With `certs`, the administrator makes a key first that can do nothing but use the lock `demo`.

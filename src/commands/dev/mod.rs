@@ -18,11 +18,9 @@ use tokio::time::{Instant, sleep};
 
 use crate::commands::{cert, status};
 use crate::options::duration;
-use crate::output::exit::{Exit, Failure};
-use crate::output::lines::Lines;
-use crate::output::text::shell_word;
+use crate::output::{Exit, Failure, Lines, shell_word};
 use crate::runtime::on_this_thread;
-use crate::system::signals::Signals;
+use crate::system::Signals;
 use node::Node;
 
 pub(crate) const AFTER_HELP: &str = "Examples:

@@ -13,8 +13,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{DevArgs, PEER_PORT_OFFSET, print, reached_at, redis_address, unguarded_address};
-use crate::output::exit::{Exit, Failure};
-use crate::output::text::plain;
+use crate::output::{Exit, Failure, plain};
 
 const RESTART_AFTER: Duration = Duration::from_secs(3);
 

@@ -9,9 +9,7 @@ use nix::sys::signal::Signal;
 
 use super::schedule::Turn;
 use crate::holders::labels;
-use crate::options::backend::PlaceArgs;
-use crate::options::duration;
-use crate::options::terms::TermsArgs;
+use crate::options::{PlaceArgs, TermsArgs, duration};
 
 pub(crate) const AFTER_HELP: &str = "\
 The command gets LOCKSTEAD_FENCE, a fencing token that rises with each grant. Send it with every write. The system \
@@ -50,88 +48,88 @@ Examples:
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
 pub(crate) struct ExecArgs {
     /// The lock: 1 to 1024 bytes.
-    pub(crate) name: String,
+    pub(super) name: String,
     /// The command and its arguments. Its exit code becomes that of exec.
     #[arg(trailing_var_arg = true, required = true, value_name = "CMD", value_hint = ValueHint::CommandWithArguments)]
-    pub(crate) command: Vec<OsString>,
+    pub(super) command: Vec<OsString>,
     /// How long to wait if somebody else holds the lock: a time such as 10s, or `forever`.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_wait, default_value = "0")]
-    pub(crate) wait: Wait,
+    pub(super) wait: Wait,
     /// How long the lock stays taken if this machine dies. The lock is renewed automatically. If renewals keep failing,
     /// the command is stopped before this time is over. Zero or less means 30s.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_ttl, allow_hyphen_values = true, default_value = "30s")]
-    pub(crate) ttl: Duration,
+    pub(super) ttl: Duration,
     /// If the lock is lost, the command gets SIGTERM, and SIGKILL after this time. At most a sixth of --ttl
     /// [default: a sixth of --ttl, up to 5s].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
-    pub(crate) grace: Option<Duration>,
+    pub(super) grace: Option<Duration>,
     /// When the command has ended, wait this long for the processes that it started, or `forever`. The lock stays held.
     /// What is left then is stopped; under a file lock it goes on and keeps the lock [default: 30s; 0 for a finished
     /// command under a file lock].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_wait)]
-    pub(crate) drain: Option<Wait>,
+    pub(super) drain: Option<Wait>,
     /// If the lock expires or is broken, keep it taken for this much longer, up to 1m. When the command ends, the lock is
     /// free at once.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_delay, default_value = "0")]
-    pub(crate) delay: Duration,
+    pub(super) delay: Duration,
     /// Succeed at most once per period of this cron expression, such as '0 3 * * *', on whichever machine comes first. If
     /// the command fails, another machine can run it. A sixth field in front is the second. Start exec from cron with the
     /// same expression, or add --repeat.
     #[arg(long, value_name = "CRON", conflicts_with_all = ["keep", "shared", "limit", "permits", "also"])]
-    pub(crate) schedule: Option<String>,
+    pub(super) schedule: Option<String>,
     /// The time zone of --schedule, such as Europe/Berlin [default: this machine's].
     #[arg(long, value_name = "ZONE", requires = "schedule")]
-    pub(crate) zone: Option<String>,
+    pub(super) zone: Option<String>,
     /// With --schedule and --repeat, start with the present period instead of the next one. Without --repeat, don't warn
     /// that exec was started late in a period that is done.
     #[arg(long, requires = "schedule")]
-    pub(crate) catch_up: bool,
+    pub(super) catch_up: bool,
     /// Run the command no more often than this: if it succeeds, keep the lock until this long after it was taken, and for
     /// the rest of --ttl at least. This ignores the calendar, so a run by hand or an outage shifts or drops later runs, and it
     /// lasts a day at most by default. For a cron job, use --schedule.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     #[arg(conflicts_with_all = ["repeat", "shared", "limit", "permits"])]
-    pub(crate) keep: Option<Duration>,
+    pub(super) keep: Option<Duration>,
     /// Exit with 0 instead of 75 if somebody else has the lock: for a cron job on several machines. With --schedule, only
     /// if the period is done, or the holder runs this period or a later one.
     #[arg(long)]
-    pub(crate) skip_ok: bool,
+    pub(super) skip_ok: bool,
     /// Print nothing if somebody else has the lock, or has done the job. Signs of a mistake in --schedule are still printed.
     #[arg(long)]
-    pub(crate) quiet: bool,
+    pub(super) quiet: bool,
     /// Start again when the command has ended or the lock was lost. Use it with `--wait forever`: without that, exec ends
     /// as soon as somebody else has the lock. With --schedule: try each period once when it begins, and wait for the lock
     /// until the next one, or for --wait if that is above 0 and shorter.
     #[arg(long)]
-    pub(crate) repeat: bool,
+    pub(super) repeat: bool,
     /// Tell others why the lock is held, as in --label why=report. Host, user, process and program are added.
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = labels::parser())]
-    pub(crate) labels: Vec<(String, String)>,
+    pub(super) labels: Vec<(String, String)>,
     #[command(flatten)]
-    pub(crate) terms: TermsArgs,
+    pub(super) terms: TermsArgs,
     #[command(flatten)]
-    pub(crate) place: PlaceArgs,
+    pub(super) place: PlaceArgs,
 }
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ExecHoldArgs {
     /// With --schedule: the period to ask for, in JSON.
     #[arg(long, value_parser = Turn::parse)]
-    pub(crate) turn: Option<Turn>,
+    pub(super) turn: Option<Turn>,
     #[command(flatten)]
-    pub(crate) exec: ExecArgs,
+    pub(super) exec: ExecArgs,
 }
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ExecRunArgs {
     /// The process id of exec.
-    pub(crate) parent: i32,
+    pub(super) parent: i32,
     /// How long to count on the lock, in JSON; `null` for a file lock.
-    pub(crate) lease: String,
+    pub(super) lease: String,
     /// The signals that were blocked when exec started.
     #[arg(long)]
-    pub(crate) blocked: Vec<Signal>,
+    pub(super) blocked: Vec<Signal>,
     /// The command.
     #[arg(last = true, required = true)]
-    pub(crate) command: Vec<OsString>,
+    pub(super) command: Vec<OsString>,
 }

@@ -17,9 +17,9 @@ use tokio::signal::unix::SignalKind;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::output::exit::Failure;
+use crate::output::Failure;
+use crate::system::listen;
 use crate::system::processes::{Process, own_children};
-use crate::system::signals::listen;
 
 /// The kernel's default for the number of process ids.
 const PROBED_IDS: i32 = 32_768;

@@ -12,9 +12,8 @@ use super::args::{ExecArgs, ExecRunArgs};
 use super::children::{Children, Started, this_program};
 use super::lock::Lock;
 use super::schedule::period_text;
-use crate::output::exit::{Exit, Failure};
-use crate::system::mark;
-use crate::system::signals::end_with_parent;
+use crate::output::{Exit, Failure};
+use crate::system::{end_with_parent, mark};
 
 /// Starts the process that becomes the command at SIGCONT. Until then the holder can learn its group, and the group can get
 /// the terminal.

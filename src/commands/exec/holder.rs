@@ -17,14 +17,10 @@ use super::refusal;
 use super::schedule::Turn;
 use super::times::Times;
 use crate::holders::labels;
-use crate::options::backend::Place;
-use crate::options::cluster::client;
-use crate::output::exit::{Exit, Failure, say};
-use crate::output::logging;
-use crate::output::text::{plain, quoted};
+use crate::options::{Place, client};
+use crate::output::{Exit, Failure, logging, plain, quoted, say};
 use crate::runtime::on_this_thread;
-use crate::system::mark;
-use crate::system::signals::Signals;
+use crate::system::{Signals, mark};
 
 /// How often the holder looks for a renewal that exec waits for.
 const POLL: Duration = Duration::from_millis(20);

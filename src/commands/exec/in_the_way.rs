@@ -12,8 +12,7 @@ use tokio::time::{sleep, timeout};
 use super::args::ExecArgs;
 use super::refusal::SAY_AFTER;
 use crate::holders::{labels, sharing};
-use crate::output::exit::say;
-use crate::output::text::quoted;
+use crate::output::{quoted, say};
 use crate::system::mark;
 
 /// Nothing depends on a look-up, so it gets little time.

@@ -20,7 +20,7 @@ use tokio::time::{sleep, timeout};
 
 use super::children::{Children, Started};
 use super::times::Times;
-use crate::output::exit::say;
+use crate::output::say;
 use crate::system::mark::{self, HOLDER_NAME};
 use crate::system::processes::Process;
 

@@ -15,8 +15,8 @@ use super::messages::{ExecMessage, HolderMessage, Messages};
 use super::on_file::HeldFile;
 use super::schedule::Turn;
 use super::times::Times;
-use crate::options::backend::Place;
-use crate::output::exit::{Exit, Failure};
+use crate::options::Place;
+use crate::output::{Exit, Failure};
 
 /// The holder has at least this long to answer, even if the lease seems to be over: exec may have been stopped alone.
 const ANSWER_TIME_MIN: Duration = Duration::from_millis(50);

@@ -32,10 +32,8 @@ mod times;
 use std::env;
 use std::time::Duration;
 
-use crate::options::backend::Place;
-use crate::options::cluster::client;
-use crate::output::exit::{Exit, Failure, say};
-use crate::output::text::{length, quoted};
+use crate::options::{Place, client};
+use crate::output::{Exit, Failure, length, quoted, say};
 use crate::runtime::on_this_thread;
 use children::Children;
 use schedule::Schedule;

@@ -14,8 +14,7 @@ use super::args::ExecArgs;
 use super::refusal::{self, SAY_AFTER};
 use crate::holders::file_locks::held_line;
 use crate::holders::labels;
-use crate::output::exit::{Exit, Failure, say};
-use crate::output::text::quoted;
+use crate::output::{Exit, Failure, quoted, say};
 use crate::system::mark;
 
 /// How often exec checks that the locked files are in place.

@@ -7,9 +7,8 @@ use lockstead_core::units::in_words;
 
 use super::args::ExecArgs;
 use super::schedule::period_text;
-use crate::holders::refusal::refused_line;
-use crate::output::exit::{Exit, Failure, say};
-use crate::output::text::quoted;
+use crate::holders::refused_line;
+use crate::output::{Exit, Failure, quoted, say};
 
 /// How long exec waits for a lock before it says who has it.
 pub(super) const SAY_AFTER: Duration = Duration::from_secs(1);

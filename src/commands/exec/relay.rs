@@ -15,9 +15,9 @@ use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe::Receiver;
 
 use super::children::{Children, Started, this_program};
-use crate::output::exit::{Exit, Failure};
+use crate::output::{Exit, Failure};
 use crate::runtime::on_this_thread;
-use crate::system::inbox::{Inbox, Received, Sender};
+use crate::system::{Inbox, Received, Sender};
 
 const END_TIME_MAX: Duration = Duration::from_secs(1);
 

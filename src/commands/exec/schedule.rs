@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
 use super::args::ExecArgs;
-use crate::output::exit::Failure;
+use crate::output::Failure;
 
 /// The longest sleep. Timers stand still while the machine is suspended, and don't follow a clock that is set.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
@@ -25,7 +25,7 @@ pub(super) struct Schedule {
 
 /// One try at a period. Exec hands it to the holder, so that both go by the same time and zone.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Turn {
+pub(super) struct Turn {
     expression: String,
     zone: String,
     pub(super) at: WallTime,

@@ -23,11 +23,9 @@ use super::relay::Relay;
 use super::schedule::{Schedule, Turn};
 use super::terminal::{Terminal, suspend};
 use super::times::Times;
-use crate::output::exit::{Exit, Failure, say};
-use crate::output::text::{length, quoted};
-use crate::system::inbox::{Inbox, Received, Sender, end_by_interrupt};
+use crate::output::{Exit, Failure, length, quoted, say};
 use crate::system::processes::named;
-use crate::system::signals::is_ignored;
+use crate::system::{Inbox, Received, Sender, end_by_interrupt, is_ignored};
 
 const DRAIN_DEFAULT: Duration = Duration::from_secs(30);
 /// How long exec waits for what the command has left before it names it.

@@ -14,8 +14,7 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_current_process_group, test_kill_process_group};
 use rustix::termios::{tcgetpgrp, tcsetpgrp};
 
-use crate::system::inbox::let_through;
-use crate::system::signals::is_ignored;
+use crate::system::{is_ignored, let_through};
 
 pub(super) struct Terminal {
     device: File,

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use super::args::ExecArgs;
-use crate::output::exit::Failure;
-use crate::output::text::length;
+use crate::output::{Failure, length};
 
 /// What a node takes for a TTL of zero.
 const TTL_DEFAULT: Duration = Duration::from_secs(30);
@@ -42,7 +41,7 @@ impl Times {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command_line::args::{Command, parse};
+    use crate::command_line::{Command, parse};
 
     fn exec(line: &[&str]) -> ExecArgs {
         match parse(&[&["exec"], line].concat()) {

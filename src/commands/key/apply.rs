@@ -10,12 +10,10 @@ use lockstead_client::{CallError, Client, NewKey, Secret};
 use lockstead_core::saved_text;
 
 use super::warn_of_mistakes;
-use crate::options::cluster::{Nodes, client};
-use crate::options::duration;
-use crate::output::exit::{Failure, say};
-use crate::output::text::{length, plain};
+use crate::options::{Nodes, client, duration};
+use crate::output::{Failure, length, plain, say};
 use crate::runtime::until_signal;
-use crate::system::files::read_file;
+use crate::system::read_file;
 
 const FILE_BYTES_MAX: u64 = 1_024;
 /// The cluster stores a fast hash of the secret, so the secret must be too long to guess.

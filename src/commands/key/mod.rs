@@ -8,11 +8,8 @@ use clap::{Args, Subcommand};
 use lockstead_client::NewKey;
 use lockstead_client::api::KeyBody;
 
-use crate::options::cluster::{Nodes, Reach, client};
-use crate::options::duration;
-use crate::output::exit::{Exit, Failure, say};
-use crate::output::table::table;
-use crate::output::text::plain;
+use crate::options::{Nodes, Reach, client, duration};
+use crate::output::{Exit, Failure, plain, say, table};
 use crate::runtime::{ask, block_on, print, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "Examples:
@@ -37,44 +34,44 @@ pub(crate) enum KeyCommand {
 #[derive(Args, Clone, Debug)]
 pub(crate) struct NewKeyArgs {
     /// Its name: the program that uses it.
-    pub(crate) name: String,
+    name: String,
     /// What it allows: read, acquire or admin, and which locks. `acquire:jobs/*` is for all locks whose names begin with
     /// jobs/. `read:*` includes the state of the cluster, its metrics and backups, `admin:*` is everything. Repeat it for more.
     #[arg(long, value_name = "VERB:NAMES", required = true)]
-    pub(crate) allow: Vec<String>,
+    allow: Vec<String>,
     /// Refuse it after this time, as in 90days.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
-    pub(crate) expires: Option<Duration>,
+    expires: Option<Duration>,
     /// The most locks that can be held with it at once.
     #[arg(long, value_name = "N")]
-    pub(crate) locks_max: Option<u64>,
+    locks_max: Option<u64>,
     #[command(flatten)]
-    pub(crate) nodes: Nodes,
+    nodes: Nodes,
 }
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct KeyListArgs {
     #[command(flatten)]
-    pub(crate) reach: Reach,
+    reach: Reach,
 }
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct RotateKeyArgs {
     /// Its name.
-    pub(crate) name: String,
+    name: String,
     /// How long the old secret still works.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "24h")]
-    pub(crate) overlap: Duration,
+    overlap: Duration,
     #[command(flatten)]
-    pub(crate) nodes: Nodes,
+    nodes: Nodes,
 }
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct RevokeKeyArgs {
     /// Its name.
-    pub(crate) name: String,
+    name: String,
     #[command(flatten)]
-    pub(crate) nodes: Nodes,
+    nodes: Nodes,
 }
 
 /// Runs the command.

@@ -10,12 +10,8 @@ use lockstead_client::{CallError, Client, Endpoint};
 use lockstead_core::ClusterId;
 
 use crate::commands::status;
-use crate::options::cluster::{Reach, client};
-use crate::options::cluster_id::cluster_id;
-use crate::options::endpoints::member_address;
-use crate::options::{duration, node_id};
-use crate::output::exit::{Exit, Failure, say};
-use crate::output::text::plain;
+use crate::options::{Reach, client, cluster_id, duration, member_address, node_id};
+use crate::output::{Exit, Failure, plain, say};
 use crate::runtime::{block_on, print, print_refusal, until_signal};
 
 /// Of `member` and all below it.
@@ -146,7 +142,7 @@ struct TermsArgs {
     #[arg(long, value_name = "MEMBERSHIP", value_parser = membership)]
     if_membership: Option<MembershipId>,
     /// Make the change even if the cluster loses its majority. Give the cluster's id to confirm.
-    #[arg(long, value_name = "CLUSTER_ID", value_parser = cluster_id)]
+    #[arg(long, value_name = "CLUSTER_ID", value_parser = cluster_id::parse)]
     force: Option<ClusterId>,
     #[command(flatten)]
     reach: Reach,

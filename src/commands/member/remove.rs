@@ -13,10 +13,8 @@ use lockstead_core::ClusterId;
 use tokio::time::{Instant, sleep};
 
 use super::{TermsArgs, make};
-use crate::options::cluster::client;
-use crate::options::endpoints::member_address;
-use crate::options::node_id;
-use crate::output::exit::{Exit, Failure, say};
+use crate::options::{client, member_address, node_id};
+use crate::output::{Exit, Failure, say};
 use crate::runtime::{block_on, until_signal};
 
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(3);

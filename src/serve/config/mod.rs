@@ -19,14 +19,13 @@ use lockstead_core::jobs::JOBS_MAX_DEFAULT;
 use lockstead_core::name::NAME_BYTES_MAX;
 use toml::{Table, Value};
 
-use crate::options::endpoints::member_address;
-use crate::options::{duration, node_id};
-use crate::output::exit::Failure;
+use crate::options::{duration, member_address, node_id};
+use crate::output::Failure;
 use crate::output::logging::LogFormat;
 use crate::serve::lineage;
-use crate::system::files::read_file;
+use crate::system::read_file;
 
-pub(crate) use check::{Entry, NodeConfig};
+pub(super) use check::{Entry, NodeConfig};
 use log_level::LogLevel;
 use old_timing::OldTiming;
 

@@ -2,7 +2,7 @@ use clap::{CommandFactory, FromArgMatches};
 use lockstead_raft::JoinAs;
 
 use super::*;
-use crate::command_line::args::Cli;
+use crate::command_line::Cli;
 use crate::mutations::check_mutations;
 
 fn serve() -> Command {
