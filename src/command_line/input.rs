@@ -10,7 +10,7 @@ use lockstead_raft::has_node;
 use super::args::{self, Cli};
 use super::help;
 use crate::options::duration;
-use crate::output::{Failure, plain};
+use crate::output::{Failure, escaped};
 use crate::serve::{self, ServeOptions};
 
 const PREFIX: &str = "LOCKSTEAD_";
@@ -103,7 +103,7 @@ fn misspelt_variables(command: &Command, known: &[String]) -> Vec<String> {
     let unknown = set.filter(|name| !known.contains(name) && !SECRETS.contains(&name.as_str()) && name != FENCE);
     let warning = |name: String| {
         let meant: Vec<_> = wanted.iter().map(String::as_str).filter(|wanted| is_near(&name, wanted)).collect();
-        (!meant.is_empty()).then(|| format!("{} is ignored: did you mean {}?", plain(&name), meant.join(" or ")))
+        (!meant.is_empty()).then(|| format!("{} is ignored: did you mean {}?", escaped(&name), meant.join(" or ")))
     };
     unknown.filter_map(warning).collect()
 }

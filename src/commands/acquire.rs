@@ -9,9 +9,9 @@ use lockstead_client::{
 use tokio::time::sleep;
 
 use crate::holders::{labels, refused_line, sharing};
-use crate::options::{Nodes, Reach, TermsArgs, client, duration};
-use crate::output::{Exit, Failure, length, length_ms, quoted, say, stdout};
-use crate::runtime::{block_on, print, print_refusal, signal};
+use crate::options::{ApiArgs, Nodes, TermsArgs, client, duration};
+use crate::output::{Exit, Failure, format_duration, format_ms, quoted, say, stdout};
+use crate::runtime::{block_on, interrupted, print, print_refusal};
 
 pub(crate) const AFTER_HELP: &str = "Examples:
   LOCKSTEAD_TOKEN=$(lockstead acquire jobs/nightly --ttl 5m --wait 10s) || exit
@@ -19,7 +19,7 @@ pub(crate) const AFTER_HELP: &str = "Examples:
   lockstead acquire jobs/nightly --owner worker-7 --wait forever --print json
   lockstead acquire -- --a-name-that-begins-with-dashes";
 
-const GIVE_BACK: Duration = Duration::from_secs(2);
+const GIVE_BACK_TIME_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct AcquireArgs {
@@ -73,7 +73,7 @@ pub(crate) fn run(args: AcquireArgs) -> Result<Exit, Failure> {
     args.terms.check(&args.name)?;
     // With these the same command brings the token again.
     if args.owner.is_none() && args.request_id.is_none() {
-        stdout::must_take_a_token()?;
+        stdout::check_takes_a_token()?;
     }
     block_on(acquire(args))
 }
@@ -82,7 +82,7 @@ async fn acquire(args: AcquireArgs) -> Result<Exit, Failure> {
     let AcquireArgs { name, ttl, wait, delay, owner, labels, request_id, print: wanted, json, terms, nodes } = args;
     let (given_terms, terms) = (terms.clone(), AcquireTerms::from(terms));
     let wanted = if json { Print::Json } else { wanted };
-    let reach = Reach { nodes, json: wanted == Print::Json };
+    let api = ApiArgs { nodes, json: wanted == Print::Json };
     let request = Acquire {
         name,
         ttl,
@@ -93,9 +93,10 @@ async fn acquire(args: AcquireArgs) -> Result<Exit, Failure> {
         metadata: labels::of_the_caller(labels),
         ..Acquire::default()
     };
-    let client = client(&reach.nodes)?;
-    let reply =
-        unless_signal(&client, &request, &terms).await?.map_err(|error| with_way_out(print_refusal(error, &reach)))?;
+    let client = client(&api.nodes)?;
+    let reply = unless_signal(&client, &request, &terms)
+        .await?
+        .map_err(|error| with_retry_advice(print_refusal(error, &api)))?;
     match reply.granted(&request) {
         Ok(granted) => {
             let text = match wanted {
@@ -103,12 +104,12 @@ async fn acquire(args: AcquireArgs) -> Result<Exit, Failure> {
                 Print::Fence => granted.fence().to_string().into(),
                 Print::Json => reply.body.clone(),
             };
-            let Err(unprinted) = print(&text).await else { return Ok(report(granted, &terms.also)) };
-            let what_now = without_token(&request, granted, &reach.nodes).await;
-            Err(Failure { message: format!("{}; {what_now}", unprinted.message), ..unprinted })
+            let Err(failure) = print(&text).await else { return Ok(report(granted, &terms.also)) };
+            let lock_state = without_token(&request, granted, &api.nodes).await;
+            Err(Failure { message: format!("{}; {lock_state}", failure.message), ..failure })
         }
         Err(refused) => {
-            if reach.json {
+            if api.json {
                 print(&reply.body).await?;
             }
             say(&refused_line(&request.name, &given_terms, &refused));
@@ -127,25 +128,25 @@ async fn unless_signal(
     terms: &AcquireTerms,
 ) -> Result<Result<Reply<AcquireOutcome>, CallError>, Failure> {
     let too_late = async {
-        signal().await;
-        sleep(GIVE_BACK).await;
+        interrupted().await;
+        sleep(GIVE_BACK_TIME_MAX).await;
     };
     let answer = tokio::select! {
         biased;
-        answer = client.acquire_with_unless(request, terms, async { drop(signal().await) }) => answer.transpose(),
+        answer = client.acquire_with_unless(request, terms, async { drop(interrupted().await) }) => answer.transpose(),
         () = too_late => None,
     };
     match answer {
         Some(answer) => Ok(answer),
-        None => Err(signal().await),
+        None => Err(interrupted().await),
     }
 }
 
 /// What became unknown can be found out: the same request id brings the grant, if there is one.
-fn with_way_out(error: CallError) -> Failure {
+fn with_retry_advice(error: CallError) -> Failure {
     let CallError::OutcomeUnknown { request_id: Some(request_id), .. } = &error else { return error.into() };
-    let way_out = format!("the same command with --request-id {request_id} brings the grant, if there is one");
-    Failure::new(Exit::Unavailable, format!("{error}; {way_out}"))
+    let advice = format!("the same command with --request-id {request_id} brings the grant, if there is one");
+    Failure::new(Exit::Unavailable, format!("{error}; {advice}"))
 }
 
 fn report(granted: &Granted, also: &[String]) -> Exit {
@@ -164,7 +165,9 @@ async fn without_token(request: &Acquire, granted: &Granted, nodes: &Nodes) -> S
     if request.owner.is_some() || request.request_id.is_some() {
         return format!("{name} is held; run the same command again to get its token");
     }
-    let Ok(client) = client(&Nodes { timeout: GIVE_BACK, ..nodes.clone() }) else { return format!("{name} is held") };
+    let Ok(client) = client(&Nodes { timeout: GIVE_BACK_TIME_MAX, ..nodes.clone() }) else {
+        return format!("{name} is held");
+    };
     match client.release(&request.name, granted.token()).await {
         Ok(_) => format!("{name} was released again"),
         Err(error) => format!("{name} could not be released and is held until its TTL ends: {error}"),
@@ -174,7 +177,7 @@ async fn without_token(request: &Acquire, granted: &Granted, nodes: &Nodes) -> S
 fn granted_line(granted: &Granted, also: &[String]) -> String {
     let answer = &granted.answer;
     let verb = if answer.renewed { "renewed" } else { "granted" };
-    let (ttl, valid_for) = (length_ms(answer.ttl_ms), length(granted.valid_for()));
+    let (ttl, valid_for) = (format_ms(answer.ttl_ms), format_duration(granted.valid_for()));
     let others = sharing::together_with(&answer.name, also);
     format!("{verb} {}{others}: fence {}, ttl {ttl}, valid for {valid_for}", quoted(&answer.name), answer.fence.0)
 }

@@ -11,8 +11,8 @@ use lockstead_core::{Fence, HoldOff, Level};
 use lockstead_raft::{Backup, BackupMember};
 use serde_json::{Value, json};
 
-use crate::options::{Reach, client};
-use crate::output::{Exit, Failure, length_ms, plain};
+use crate::options::{ApiArgs, client};
+use crate::output::{Exit, Failure, escaped, format_ms};
 use crate::runtime::{ask, block_on, print};
 use crate::serve::TTL_MAX_MS_DEFAULT;
 use crate::serve::lineage::read_backup;
@@ -38,7 +38,7 @@ pub(crate) struct BackupSaveArgs {
     #[arg(long)]
     force: bool,
     #[command(flatten)]
-    reach: Reach,
+    api: ApiArgs,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -59,15 +59,15 @@ pub(crate) fn run(command: BackupCommand) -> Result<Exit, Failure> {
 }
 
 async fn save(args: BackupSaveArgs) -> Result<Exit, Failure> {
-    let BackupSaveArgs { file, force, reach } = args;
+    let BackupSaveArgs { file, force, api } = args;
     may_be_written(&file, force)?;
-    let bytes = ask(&reach, client(&reach.nodes)?.backup_up_to(Level::NEWEST.0)).await?;
+    let bytes = ask(&api, client(&api.nodes)?.backup_up_to(Level::NEWEST.0)).await?;
     let backup = Backup::decode(&bytes).map_err(|error| {
-        let endpoint = reach.nodes.endpoints.first().map(ToString::to_string).unwrap_or_default();
+        let endpoint = api.nodes.endpoints.first().map(ToString::to_string).unwrap_or_default();
         Failure::from(CallError::NotUnderstood { endpoint, why: error.to_string() })
     })?;
     write(&file, &bytes, force).map_err(|error| not_written(&file, &error))?;
-    show(&backup, reach.json).await
+    show(&backup, api.json).await
 }
 
 /// The file is written under another name and renamed, which would put it in the place of a device.
@@ -147,21 +147,21 @@ fn json_of(backup: &Backup) -> Value {
 fn description(backup: &Backup) -> String {
     let residue = &backup.residue;
     let members = backup.members.iter().map(|member| {
-        let (api, peer) = (plain(&member.api), plain(&member.peer));
+        let (api, peer) = (escaped(&member.api), escaped(&member.peer));
         format!("node {} ({}), {api}, peers {peer}", member.id, role(member))
     });
     let hold_off = match restore_hold_off_ms(backup) {
-        Some(ms) => format!("{} without grants after a restore with the default options", length_ms(ms)),
+        Some(ms) => format!("{} without grants after a restore with the default options", format_ms(ms)),
         None => "none: it can't be restored, because the fencing tokens are used up".to_owned(),
     };
     let rows = [
         ("cluster", backup.cluster_id.to_string()),
         ("taken at", rfc3339(backup.taken_at)),
         ("log", format!("index {} of term {}, built at {}", backup.index, backup.term, backup.built_at)),
-        ("lease time", length_ms(residue.time.0)),
+        ("lease time", format_ms(residue.time.0)),
         ("last fence", residue.last_fence.0.to_string()),
-        ("longest ttl", length_ms(residue.ttl_max_ms)),
-        ("longest delay", length_ms(residue.delay_max_ms)),
+        ("longest ttl", format_ms(residue.ttl_max_ms)),
+        ("longest delay", format_ms(residue.delay_max_ms)),
         ("hold-off", hold_off),
         ("retired", residue.retired.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")),
         ("keys", keys(backup).collect::<Vec<_>>().join(", ")),

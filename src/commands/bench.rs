@@ -31,7 +31,7 @@ Examples:
   lockstead bench hand-over --clients 64 --seconds 30";
 
 /// How long a lock lasts that is held throughout, if nothing renews or releases it any more.
-const HOLD: Duration = Duration::from_mins(1);
+const HOLD_TTL: Duration = Duration::from_mins(1);
 /// How long a client pauses after a failure.
 const PAUSE: Duration = Duration::from_millis(100);
 /// How many hold the lock of the `share` workload throughout.
@@ -80,7 +80,7 @@ enum Workload {
 pub(crate) fn run(args: &BenchArgs) -> Result<Exit, Failure> {
     block_on(async {
         let measured = until_signal(measure(args)).await?;
-        if measured.took.is_empty() {
+        if measured.latencies.is_empty() {
             let why = measured.why.unwrap_or_else(|| "nothing was done in time".to_owned());
             return Err(Failure::new(Exit::Unavailable, why));
         }
@@ -94,7 +94,7 @@ pub(crate) fn run(args: &BenchArgs) -> Result<Exit, Failure> {
 }
 
 /// What one client does again and again.
-enum Job {
+enum Operation {
     /// Take a lock and release it.
     Cycle(Acquire, AcquireTerms),
     Renew(Renew),
@@ -102,7 +102,7 @@ enum Job {
     Refusal(Acquire),
 }
 
-impl Job {
+impl Operation {
     async fn once(&self, client: &Client) -> Result<(), String> {
         let text = |error: CallError| error.to_string();
         match self {
@@ -141,30 +141,30 @@ async fn measure(args: &BenchArgs) -> Result<Measured, Failure> {
     // What is held throughout: by whom, and under which token.
     let holds: Vec<_> = match args.workload {
         Workload::Acquire | Workload::HandOver => Vec::new(),
-        Workload::Renew => clients.clone().map(|number| Acquire { ttl: Some(HOLD), ..own(number) }).collect(),
-        Workload::Refuse => vec![Acquire { ttl: Some(length + HOLD), ..common() }],
-        Workload::Share => vec![Acquire { ttl: Some(length + HOLD), ..common() }; READERS],
+        Workload::Renew => clients.clone().map(|number| Acquire { ttl: Some(HOLD_TTL), ..own(number) }).collect(),
+        Workload::Refuse => vec![Acquire { ttl: Some(length + HOLD_TTL), ..common() }],
+        Workload::Share => vec![Acquire { ttl: Some(length + HOLD_TTL), ..common() }; READERS],
     };
     let holder = client(&args.nodes)?;
     // If no node answers, one client says so and not all of them.
     holder.get(&own(0).name, Freshness::Linearizable).await?;
     let taken = stream::iter(&holds).map(|hold| take(&holder, hold, &terms)).buffered(AT_ONCE);
     let tokens: Vec<_> = taken.try_collect().await.map_err(|why| Failure::new(Exit::Unavailable, why))?;
-    let jobs = clients.map(|number| match args.workload {
-        Workload::Acquire => Job::Cycle(own(number), terms.clone()),
-        Workload::Share => Job::Cycle(common(), terms.clone()),
-        Workload::HandOver => Job::Cycle(Acquire { wait: Wait::UpTo(length), ..common() }, terms.clone()),
+    let operations = clients.map(|number| match args.workload {
+        Workload::Acquire => Operation::Cycle(own(number), terms.clone()),
+        Workload::Share => Operation::Cycle(common(), terms.clone()),
+        Workload::HandOver => Operation::Cycle(Acquire { wait: Wait::UpTo(length), ..common() }, terms.clone()),
         Workload::Renew => {
             let (name, claim) = (own(number).name, Claim::Token(tokens[usize::from(number)].clone()));
-            Job::Renew(Renew { name, claim, ttl: None, done: false })
+            Operation::Renew(Renew { name, claim, ttl: None, done: false })
         }
-        Workload::Refuse => Job::Refusal(common()),
+        Workload::Refuse => Operation::Refusal(common()),
     });
     let caller = |_| if args.combined { Ok(holder.clone()) } else { client(&args.nodes) };
     let callers = (0..args.clients).map(caller).collect::<Result<Vec<_>, _>>()?;
     let (begun, measured) = (Instant::now(), Arc::new(Mutex::default()));
-    let repeating = |(client, job)| repeat(client, job, begun + length, Arc::clone(&measured));
-    let tasks: JoinSet<_> = callers.into_iter().zip(jobs).map(repeating).collect();
+    let repeating = |(client, operation)| repeat(client, operation, begun + length, Arc::clone(&measured));
+    let tasks: JoinSet<_> = callers.into_iter().zip(operations).map(repeating).collect();
     tokio::select! {
         _ended = tasks.join_all() => {}
         never = show_progress(&measured) => match never {},
@@ -179,7 +179,7 @@ async fn measure(args: &BenchArgs) -> Result<Measured, Failure> {
 /// What the clients have measured.
 struct Measured {
     /// How long the operations took, in microseconds, to three digits.
-    took: Histogram<u64>,
+    latencies: Histogram<u64>,
     failed: u64,
     /// Why the last one failed.
     why: Option<String>,
@@ -191,16 +191,16 @@ async fn show_progress(measured: &Mutex<Measured>) -> Infallible {
     let mut before = 0;
     while std::io::stderr().is_terminal() {
         sleep(Duration::from_secs(1)).await;
-        let done = lock(measured).took.len();
+        let done = lock(measured).latencies.len();
         say(&format!("{} per second", done - std::mem::replace(&mut before, done)));
     }
     pending().await
 }
 
-async fn repeat(client: Client, job: Job, ends: Instant, measured: Arc<Mutex<Measured>>) {
+async fn repeat(client: Client, operation: Operation, ends: Instant, measured: Arc<Mutex<Measured>>) {
     let mut begun = Instant::now();
     while begun < ends {
-        if let Err(why) = job.once(&client).await {
+        if let Err(why) = operation.once(&client).await {
             lock(&measured).fail(why);
             sleep(PAUSE).await;
         } else {
@@ -216,14 +216,14 @@ fn lock(measured: &Mutex<Measured>) -> MutexGuard<'_, Measured> {
 
 impl Default for Measured {
     fn default() -> Self {
-        let took = Histogram::new(3).expect("up to five digits are allowed");
-        Self { took, failed: 0, why: None, elapsed: Duration::ZERO }
+        let latencies = Histogram::new(3).expect("up to five digits are allowed");
+        Self { latencies, failed: 0, why: None, elapsed: Duration::ZERO }
     }
 }
 
 impl Measured {
-    fn record(&mut self, took: Duration) {
-        let _beyond_any_run = self.took.record(u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
+    fn record(&mut self, latency: Duration) {
+        let _beyond_any_run = self.latencies.record(u64::try_from(latency.as_micros()).unwrap_or(u64::MAX));
     }
 
     fn fail(&mut self, why: String) {
@@ -232,12 +232,12 @@ impl Measured {
     }
 
     fn per_second(&self) -> f64 {
-        f64::from(u32::try_from(self.took.len()).unwrap_or(u32::MAX)) / self.elapsed.as_secs_f64()
+        f64::from(u32::try_from(self.latencies.len()).unwrap_or(u32::MAX)) / self.elapsed.as_secs_f64()
     }
 
     /// The time within which so many of 100 operations were done, in milliseconds.
-    fn ms_of(&self, percent: u8) -> f64 {
-        Duration::from_micros(self.took.value_at_percentile(percent.into())).as_secs_f64() * 1_000.0
+    fn percentile_ms(&self, percent: u8) -> f64 {
+        Duration::from_micros(self.latencies.value_at_percentile(percent.into())).as_secs_f64() * 1_000.0
     }
 
     fn as_json(&self, args: &BenchArgs) -> String {
@@ -246,10 +246,10 @@ impl Measured {
             "clients": args.clients,
             "combined": args.combined,
             "seconds": self.elapsed.as_secs_f64(),
-            "operations": self.took.len(),
+            "operations": self.latencies.len(),
             "failed": self.failed,
             "per_second": self.per_second(),
-            "ms": {"median": self.ms_of(50), "p99": self.ms_of(99), "longest": self.ms_of(100)},
+            "ms": {"median": self.percentile_ms(50), "p99": self.percentile_ms(99), "longest": self.percentile_ms(100)},
         })
         .to_string()
     }
@@ -263,9 +263,9 @@ impl Measured {
             args.clients,
             args.seconds,
             self.per_second(),
-            self.ms_of(50),
-            self.ms_of(99),
-            self.ms_of(100),
+            self.percentile_ms(50),
+            self.percentile_ms(99),
+            self.percentile_ms(100),
         );
         let rows = self.histogram();
         let most = rows.iter().map(|(_, count)| *count).max().unwrap_or(1);
@@ -279,7 +279,7 @@ impl Measured {
 
     /// How many operations took up to 1, 2, 4, … milliseconds, and more than the row before.
     fn histogram(&self) -> Vec<(u64, u64)> {
-        let rows = self.took.iter_log(1_000, 2.0);
+        let rows = self.latencies.iter_log(1_000, 2.0);
         let rows = rows.map(|row| (row.value_iterated_to().div_ceil(1_000), row.count_since_last_iteration()));
         rows.skip_while(|(_, count)| *count == 0).collect()
     }
@@ -296,7 +296,10 @@ mod tests {
             measured.record(Duration::from_micros(us));
         }
         assert!((measured.per_second() - 2.5).abs() < 1e-9);
-        assert_eq!([50, 99, 100].map(|percent| format!("{:.1}", measured.ms_of(percent))), ["4.0", "40.0", "40.0"]);
+        assert_eq!(
+            [50, 99, 100].map(|percent| format!("{:.1}", measured.percentile_ms(percent))),
+            ["4.0", "40.0", "40.0"]
+        );
         assert_eq!(measured.histogram(), [(4, 3), (8, 1), (16, 0), (32, 0), (64, 1)]);
     }
 }

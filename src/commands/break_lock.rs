@@ -9,7 +9,7 @@ use lockstead_core::units::in_words;
 use tokio::time::timeout;
 
 use crate::holders::sharing;
-use crate::options::{Reach, client};
+use crate::options::{ApiArgs, client};
 use crate::output::{Exit, Failure, quoted, say};
 use crate::runtime::{ask, block_on, print};
 
@@ -43,18 +43,18 @@ pub(crate) struct BreakArgs {
     #[arg(long)]
     holder_is_dead: bool,
     #[command(flatten)]
-    reach: Reach,
+    api: ApiArgs,
 }
 
 /// Ends a hold from outside.
 pub(crate) fn run(args: BreakArgs) -> Result<Exit, Failure> {
-    let BreakArgs { name, fence, reason, holder_is_dead, reach } = args;
+    let BreakArgs { name, fence, reason, holder_is_dead, api } = args;
     let request = BreakBody { name, fence, reason, holder_is_dead };
     block_on(async move {
-        let client = client(&reach.nodes)?;
-        let reply = ask(&reach, client.break_lock(&request)).await?;
+        let client = client(&api.nodes)?;
+        let reply = ask(&api, client.break_lock(&request)).await?;
         let name = quoted(&request.name);
-        let (said, exit) = match &reply.outcome {
+        let (message, exit) = match &reply.outcome {
             BreakOutcome::Broken(broken) => {
                 let names = serde_json::from_slice(&reply.body).map(|hold: BrokenHold| hold.names).unwrap_or_default();
                 let is_shared = has_other_sharers(&client, &request).await;
@@ -68,8 +68,8 @@ pub(crate) fn run(args: BreakArgs) -> Result<Exit, Failure> {
                 (format!("{name} is not held with fence {fence}: `lockstead list` shows the fences"), Exit::Lost)
             }
         };
-        say(&said);
-        if reach.json {
+        say(&message);
+        if api.json {
             print(&reply.body).await?;
         }
         Ok(exit)

@@ -26,12 +26,12 @@ pub(crate) const AFTER_HELP: &str = "Example: all that a cluster of three needs
   lockstead cert new certs --node 10.0.0.1 --node 10.0.0.2 --node 10.0.0.3";
 
 /// Long, because a forgotten renewal stops the cluster.
-const NODE_LIFE: Duration = Duration::from_hours(5 * 365 * 24);
-const CA_LIFE: Duration = Duration::from_hours(10 * 365 * 24);
+const NODE_VALIDITY: Duration = Duration::from_hours(5 * 365 * 24);
+const CA_VALIDITY: Duration = Duration::from_hours(10 * 365 * 24);
 /// Clocks differ.
-const BEFORE: Duration = Duration::from_hours(24);
+const BACKDATE: Duration = Duration::from_hours(24);
 /// In front of the certificates of a node, where readers of PEM skip it: a renewal needs the names again.
-const NAMES: &str = "names: ";
+const NAMES_PREFIX: &str = "names: ";
 /// The files with certificates in the directory of a CA or of a node.
 const FILES: [&str; 6] = ["ca.pem", "ca.crt", "admin.pem", "node.pem", "tls.crt", "public.pem"];
 
@@ -170,8 +170,8 @@ fn renew(dir: &Path) -> Result<Exit, Failure> {
     ca.write_own()?;
     for node in nodes(dir)? {
         let pem = read(&node)?;
-        let names = pem.lines().find_map(|line| line.strip_prefix(NAMES)).ok_or_else(|| {
-            Failure::usage(format!("{}: its first line does not say `{NAMES}…`; use `cert add`", node.display()))
+        let names = pem.lines().find_map(|line| line.strip_prefix(NAMES_PREFIX)).ok_or_else(|| {
+            Failure::usage(format!("{}: its first line does not say `{NAMES_PREFIX}…`; use `cert add`", node.display()))
         })?;
         ca.add_node(&parse_names(names).map_err(Failure::usage)?)?;
     }
@@ -243,7 +243,7 @@ impl<'a> Ca<'a> {
         params.distinguished_name.push(DnType::CommonName, format!("Lockstead CA {id:08x}"));
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        last(&mut params, CA_LIFE);
+        set_validity(&mut params, CA_VALIDITY);
         Self { dir, params: params.clone(), issuer: Issuer::new(params, key) }
     }
 
@@ -267,7 +267,7 @@ impl<'a> Ca<'a> {
             }
         }
         let signed = self.sign(&all, &usages)?;
-        write(&dir.join("node.pem"), &format!("{NAMES}{}\n{signed}", names.0.join(",")), Readers::Owner)?;
+        write(&dir.join("node.pem"), &format!("{NAMES_PREFIX}{}\n{signed}", names.0.join(",")), Readers::Owner)?;
         let ca = read(&self.dir.join("ca.pem"))?;
         write(&dir.join("ca.pem"), &ca, Readers::All)
     }
@@ -279,17 +279,17 @@ impl<'a> Ca<'a> {
         params.use_authority_key_identifier_extension = true;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = usages.to_vec();
-        last(&mut params, NODE_LIFE);
+        set_validity(&mut params, NODE_VALIDITY);
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(internal)?;
         let certificate = params.signed_by(&key, &self.issuer).map_err(internal)?;
         Ok(key.serialize_pem() + &certificate.pem())
     }
 }
 
-fn last(params: &mut CertificateParams, life: Duration) {
+fn set_validity(params: &mut CertificateParams, validity: Duration) {
     let now = SystemTime::now();
-    params.not_before = (now - BEFORE).into();
-    params.not_after = (now + life).into();
+    params.not_before = (now - BACKDATE).into();
+    params.not_after = (now + validity).into();
 }
 
 fn make_dir(dir: &Path) -> io::Result<()> {

@@ -8,8 +8,8 @@ use lockstead_client::api::{GetAnswer, Holder, LockState};
 use serde_json::Value;
 
 use crate::holders::{file_locks, labels, sharing};
-use crate::options::{Place, PlaceArgs, Reach, client};
-use crate::output::{Exit, Failure, length_ms, plain, quoted, say};
+use crate::options::{ApiArgs, Backend, BackendArgs, client};
+use crate::output::{Exit, Failure, escaped, format_ms, quoted, say};
 use crate::runtime::{ask, block_on, print, print_json};
 
 pub(crate) const AFTER_HELP: &str = "Examples:
@@ -24,7 +24,7 @@ pub(crate) struct GetArgs {
     #[arg(long)]
     stale: bool,
     #[command(flatten)]
-    place: PlaceArgs,
+    backend: BackendArgs,
     /// Print the server's JSON answer unchanged, also when it is an error.
     #[arg(long, help_heading = "Cluster")]
     json: bool,
@@ -33,12 +33,12 @@ pub(crate) struct GetArgs {
 /// Shows who holds a lock and who waits.
 pub(crate) fn run(args: &GetArgs) -> Result<Exit, Failure> {
     block_on(async {
-        let reach = match args.place.resolve()? {
-            Place::Cluster(nodes) => Reach { nodes, json: args.json },
-            Place::Directory(directory) => return get_on_file(&directory, &args.name, args.json).await,
+        let api = match args.backend.resolve()? {
+            Backend::Cluster(nodes) => ApiArgs { nodes, json: args.json },
+            Backend::Directory(directory) => return get_on_file(&directory, &args.name, args.json).await,
         };
         let freshness = if args.stale { Freshness::Stale } else { Freshness::Linearizable };
-        let reply = ask(&reach, client(&reach.nodes)?.lock_state(&args.name, freshness)).await?;
+        let reply = ask(&api, client(&api.nodes)?.lock_state(&args.name, freshness)).await?;
         match (&reply.outcome, args.json) {
             (_, true) => print(&reply.body).await?,
             (Some(answer), false) => print(description(answer, &reply.body).as_bytes()).await?,
@@ -67,18 +67,18 @@ async fn get_on_file(directory: &Path, name: &str, json: bool) -> Result<Exit, F
 
 fn description(answer: &LockState, body: &[u8]) -> String {
     // The mode is shown as the node says it: a newer one may have more than `answer` can hold.
-    let said: Value = serde_json::from_slice(body).unwrap_or_default();
+    let raw: Value = serde_json::from_slice(body).unwrap_or_default();
     let LockState { name, held, waiters, .. } = answer;
     let stale = if answer.stale { " (perhaps out of date)" } else { "" };
     let mut lines = vec![format!("{}{stale}", quoted(name))];
     lines.extend(sharing::summary(held));
     for (at, holder) in held.holders.iter().enumerate() {
-        lines.push(holder_line(name, holder, &plain(said["holders"][at]["mode"].as_str().unwrap_or_default())));
+        lines.push(holder_line(name, holder, &escaped(raw["holders"][at]["mode"].as_str().unwrap_or_default())));
     }
     lines.extend(sharing::unshown(held));
     for (position, waiter) in waiters.iter().enumerate() {
         let who = labels::in_short(waiter.body.owner.as_deref(), &waiter.body.metadata);
-        let (waited, terms) = (length_ms(waiter.body.waiting_ms), sharing::terms(name, &waiter.terms));
+        let (waited, terms) = (format_ms(waiter.body.waiting_ms), sharing::terms(name, &waiter.terms));
         lines.push(format!("waiting {}: {who} for {waited}{terms}", position + 1));
     }
     lines.join("\n  ")
@@ -93,7 +93,7 @@ fn holder_line(name: &str, Holder { body, terms, .. }: &Holder, mode: &str) -> S
     if let Some(done) = labels::done(body) {
         return format!("{done}, fence {fence}{terms}");
     }
-    let left = length_ms(body.expires_in_ms);
+    let left = format_ms(body.expires_in_ms);
     format!("held by {}, fence {fence}{mode}{terms}, for {left} more", labels::holder_since(body))
 }
 

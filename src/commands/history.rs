@@ -4,9 +4,9 @@ use clap::Args;
 use lockstead_client::api::{LockHistory, PastHold};
 use lockstead_core::units::in_words;
 
-use crate::holders::labels::{self, in_plain_words};
-use crate::options::{Reach, client};
-use crate::output::{Exit, Failure, plain, quoted, table};
+use crate::holders::labels::{self, end_reason};
+use crate::options::{ApiArgs, client};
+use crate::output::{Exit, Failure, escaped, quoted, table};
 use crate::runtime::{ask, block_on, print};
 
 pub(crate) const AFTER_HELP: &str = "\
@@ -24,20 +24,20 @@ pub(crate) struct HistoryArgs {
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     limit: u32,
     #[command(flatten)]
-    reach: Reach,
+    api: ApiArgs,
 }
 
 /// Shows the past holds of a lock.
 pub(crate) fn run(args: &HistoryArgs) -> Result<Exit, Failure> {
     block_on(async {
-        let reply = ask(&args.reach, client(&args.reach.nodes)?.history(&args.name, args.limit)).await?;
-        let text = if args.reach.json { reply.body.to_vec() } else { past_holds(&reply.outcome).into_bytes() };
+        let reply = ask(&args.api, client(&args.api.nodes)?.history(&args.name, args.limit)).await?;
+        let text = if args.api.json { reply.body.to_vec() } else { past_holds(&reply.outcome).into_bytes() };
         print(&text).await.map(|()| Exit::Done)
     })
 }
 
 fn past_holds(LockHistory { name, holds, has_more, since, .. }: &LockHistory) -> String {
-    let (name, since) = (quoted(name), plain(since));
+    let (name, since) = (quoted(name), escaped(since));
     if holds.is_empty() {
         return format!("no hold of {name} has ended since {since}. The node that answered knows nothing earlier");
     }
@@ -54,6 +54,6 @@ fn past_holds(LockHistory { name, holds, has_more, since, .. }: &LockHistory) ->
 fn row(hold: &PastHold) -> [String; 5] {
     let who = labels::in_full(hold.owner.as_deref(), hold.key.as_deref(), &hold.metadata);
     let reason = hold.reason.as_ref().map(|reason| format!("; reason: {}", quoted(reason))).unwrap_or_default();
-    let (granted, end) = (plain(&hold.acquired_at), in_plain_words(&hold.why));
+    let (granted, end) = (escaped(&hold.acquired_at), end_reason(&hold.why));
     [granted, in_words(hold.held_ms), end, hold.fence.0.to_string(), who + &reason]
 }

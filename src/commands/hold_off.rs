@@ -4,7 +4,7 @@ use clap::{Args, Subcommand};
 use lockstead_core::ClusterId;
 
 use super::member;
-use crate::options::{Reach, cluster_id};
+use crate::options::{ApiArgs, cluster_id};
 use crate::output::{Exit, Failure};
 
 #[derive(Debug, Subcommand)]
@@ -30,10 +30,10 @@ pub(crate) struct HoldOffEndArgs {
     #[arg(long, value_name = "CLUSTER_ID", value_parser = cluster_id::parse)]
     confirm: ClusterId,
     #[command(flatten)]
-    reach: Reach,
+    api: ApiArgs,
 }
 
 pub(crate) fn run(command: HoldOffCommand) -> Result<Exit, Failure> {
-    let HoldOffCommand::End(HoldOffEndArgs { confirm, reach }) = command;
-    member::end_hold_off(confirm, reach)
+    let HoldOffCommand::End(HoldOffEndArgs { confirm, api }) = command;
+    member::end_hold_off(confirm, api)
 }

@@ -8,8 +8,8 @@ use lockstead_client::{CallError, Client, Reply};
 use lockstead_core::units::in_words;
 use serde_json::{Value, json};
 
-use crate::options::{Reach, client, duration};
-use crate::output::{Exit, Failure, plain, quoted, say, table};
+use crate::options::{ApiArgs, client, duration};
+use crate::output::{Exit, Failure, escaped, quoted, say, table};
 use crate::runtime::{ask, block_on, print};
 
 pub(crate) const AFTER_HELP: &str = "Examples:
@@ -67,7 +67,7 @@ struct ReadArgs {
     #[arg(long, value_name = "DURATION", value_parser = parse_overdue_after)]
     overdue_after: Option<Duration>,
     #[command(flatten)]
-    reach: Reach,
+    api: ApiArgs,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -79,7 +79,7 @@ pub(crate) struct ChangeArgs {
     #[arg(long, value_name = "N")]
     fence: Option<u64>,
     #[command(flatten)]
-    reach: Reach,
+    api: ApiArgs,
 }
 
 pub(crate) fn run(command: JobCommand) -> Result<Exit, Failure> {
@@ -101,20 +101,20 @@ fn parse_overdue_after(text: &str) -> Result<Duration, String> {
 }
 
 async fn list(args: &ListArgs) -> Result<Exit, Failure> {
-    let reach = &args.read.reach;
-    let client = client(&reach.nodes)?;
-    let (mut jobs, mut said, mut after) = (Vec::new(), Vec::new(), Some(String::new()));
+    let api = &args.read.api;
+    let client = client(&api.nodes)?;
+    let (mut jobs, mut raw, mut after) = (Vec::new(), Vec::new(), Some(String::new()));
     while let Some(last) = after {
-        let page = ask(reach, client.job_page(&args.prefix, &last, args.read.overdue_after)).await?;
+        let page = ask(api, client.job_page(&args.prefix, &last, args.read.overdue_after)).await?;
         // The JSON keeps the fields that only a newer node knows.
         if let Ok(Value::Array(page)) = serde_json::from_slice(&page.body).map(|mut page: Value| page["jobs"].take()) {
-            said.extend(page.into_iter().filter(|job| !args.overdue || job["overdue"] == true));
+            raw.extend(page.into_iter().filter(|job| !args.overdue || job["overdue"] == true));
         }
         jobs.extend(page.outcome.jobs.into_iter().filter(|job| !args.overdue || job.overdue));
         after = page.outcome.next;
     }
     let text = match &jobs[..] {
-        _ if reach.json => json!({"jobs": said, "next": null}).to_string(),
+        _ if api.json => json!({"jobs": raw, "next": null}).to_string(),
         [] if args.overdue => "no job is overdue".to_owned(),
         [] if args.prefix.is_empty() => "no scheduled job has run yet".to_owned(),
         [] => format!("there is no job whose name begins with {}", quoted(&args.prefix)),
@@ -129,7 +129,7 @@ fn overview(jobs: &[JobBody]) -> String {
     let rows = jobs.iter().map(|job| {
         let [success, failure] =
             [&job.last_success, &job.last_failure].map(|run| run.as_ref().map(|run| &*run.started_at));
-        [time(success), time(failure), time(job.next_period.as_deref()), state(job).to_owned(), plain(&job.name)]
+        [time(success), time(failure), time(job.next_period.as_deref()), state(job).to_owned(), escaped(&job.name)]
     });
     table(&std::iter::once(headings).chain(rows).collect::<Vec<_>>())
 }
@@ -148,13 +148,13 @@ fn state(job: &JobBody) -> &'static str {
 /// A time of an answer, cut to seconds.
 fn time(time: Option<&str>) -> String {
     let Some(time) = time else { return "-".to_owned() };
-    plain(&time.split_once('.').map_or_else(|| time.to_owned(), |(seconds, _)| format!("{seconds}Z")))
+    escaped(&time.split_once('.').map_or_else(|| time.to_owned(), |(seconds, _)| format!("{seconds}Z")))
 }
 
 async fn show(args: &ShowArgs) -> Result<Exit, Failure> {
-    let reach = &args.read.reach;
-    let (job, said) = read(&client(&reach.nodes)?, &args.name, args.read.overdue_after, reach).await?;
-    print(&if reach.json { said } else { description(&job).into_bytes() }).await.map(|()| Exit::Done)
+    let api = &args.read.api;
+    let (job, raw) = read(&client(&api.nodes)?, &args.name, args.read.overdue_after, api).await?;
+    print(&if api.json { raw } else { description(&job).into_bytes() }).await.map(|()| Exit::Done)
 }
 
 /// A job that must exist, and its JSON.
@@ -162,10 +162,10 @@ async fn read(
     client: &Client,
     name: &str,
     overdue_after: Option<Duration>,
-    reach: &Reach,
+    api: &ApiArgs,
 ) -> Result<(JobBody, Vec<u8>), Failure> {
-    let Reply { outcome, body } = ask(reach, client.job(name, overdue_after)).await?;
-    if outcome.is_none() && reach.json {
+    let Reply { outcome, body } = ask(api, client.job(name, overdue_after)).await?;
+    if outcome.is_none() && api.json {
         print(&body).await?;
     }
     let unknown = || Failure::new(Exit::UnknownJob, format!("there is no scheduled job {}", quoted(name)));
@@ -174,8 +174,8 @@ async fn read(
 
 fn description(job: &JobBody) -> String {
     let rows = [
-        ["job", &plain(&job.name)],
-        ["schedule", &plain(&format!("{} ({})", job.schedule, job.zone))],
+        ["job", &escaped(&job.name)],
+        ["schedule", &escaped(&format!("{} ({})", job.schedule, job.zone))],
         ["state", state(job)],
         ["done period", &time(job.done_period.as_deref())],
         ["last start", &run_line(Some(&job.last_start))],
@@ -189,24 +189,24 @@ fn description(job: &JobBody) -> String {
 
 fn run_line(run: Option<&RunBody>) -> String {
     let Some(run) = run else { return time(None) };
-    let host = run.host.as_ref().map(|host| format!(" on {}", plain(host))).unwrap_or_default();
+    let host = run.host.as_ref().map(|host| format!(" on {}", escaped(host))).unwrap_or_default();
     let took = run.duration_ms.map(|ms| format!(", took {}", in_words(ms))).unwrap_or_default();
     format!("{}{host}{took}, period {}, fence {}", time(Some(&run.started_at)), time(Some(&run.period)), run.fence.0)
 }
 
 async fn change(
-    ChangeArgs { name, fence, reach }: &ChangeArgs,
+    ChangeArgs { name, fence, api }: &ChangeArgs,
     call: impl AsyncFn(&Client, &str, u64) -> Result<Reply<()>, CallError>,
     outcome: &str,
 ) -> Result<Exit, Failure> {
-    let client = client(&reach.nodes)?;
+    let client = client(&api.nodes)?;
     let fence = match fence {
         Some(fence) => *fence,
-        None => read(&client, name, None, reach).await?.0.last_start.fence.0,
+        None => read(&client, name, None, api).await?.0.last_start.fence.0,
     };
-    let reply = ask(reach, call(&client, name, fence)).await?;
+    let reply = ask(api, call(&client, name, fence)).await?;
     say(&format!("the job {} {outcome}", quoted(name)));
-    if reach.json {
+    if api.json {
         print(&reply.body).await?;
     }
     Ok(Exit::Done)

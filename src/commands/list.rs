@@ -12,8 +12,8 @@ use lockstead_core::units::in_words;
 use serde_json::{Value, json};
 
 use crate::holders::{file_locks, labels, sharing};
-use crate::options::{Place, PlaceArgs, client};
-use crate::output::{Exit, Failure, plain, quoted};
+use crate::options::{Backend, BackendArgs, client};
+use crate::output::{Exit, Failure, escaped, quoted};
 use crate::runtime::{block_on, print, print_json, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "Examples:
@@ -30,7 +30,7 @@ pub(crate) struct ListArgs {
     #[arg(long)]
     long: bool,
     #[command(flatten)]
-    place: PlaceArgs,
+    backend: BackendArgs,
     /// Print JSON.
     #[arg(long, help_heading = "Cluster")]
     json: bool,
@@ -39,9 +39,9 @@ pub(crate) struct ListArgs {
 /// Shows who holds which lock.
 pub(crate) fn run(args: &ListArgs) -> Result<Exit, Failure> {
     block_on(async {
-        let client = match args.place.resolve()? {
-            Place::Cluster(nodes) => client(&nodes)?,
-            Place::Directory(directory) => return list_on_file(&directory, &args.prefix, args.json).await,
+        let client = match args.backend.resolve()? {
+            Backend::Cluster(nodes) => client(&nodes)?,
+            Backend::Directory(directory) => return list_on_file(&directory, &args.prefix, args.json).await,
         };
         let pages = until_signal(list(&client, &args.prefix)).await?;
         if args.json {
@@ -73,7 +73,7 @@ async fn list_on_file(directory: &Path, prefix: &str, json: bool) -> Result<Exit
     } else {
         holds.sort_by_key(|hold| hold.fence);
         let locks: Vec<_> =
-            holds.iter().map(|hold| format!("{}\n  {}", plain(&hold.name), file_locks::held_line(hold))).collect();
+            holds.iter().map(|hold| format!("{}\n  {}", escaped(&hold.name), file_locks::held_line(hold))).collect();
         let text = if locks.is_empty() { "no lock is held".to_owned() } else { locks.join("\n\n") };
         print(text.as_bytes()).await?;
     }
@@ -128,7 +128,7 @@ fn block(HeldLock { name, held, .. }: &HeldLock, waiting: Option<u64>, show: fn(
     if let (Some(first), Some(waiting)) = (parts.first_mut(), waiting) {
         *first = format!("{first}, {waiting} waiting");
     }
-    format!("{}\n{}", plain(name), parts.join("\n"))
+    format!("{}\n{}", escaped(name), parts.join("\n"))
 }
 
 fn lines(holder: &HolderBody, show: fn(&HolderBody) -> String) -> String {
@@ -139,7 +139,7 @@ fn lines(holder: &HolderBody, show: fn(&HolderBody) -> String) -> String {
             CooldownWhy::Expired if cooldown.unknown_why().is_some() => "lost",
             CooldownWhy::Expired => "expired",
         };
-        let reason = reason.as_ref().map_or_else(String::new, |reason| format!("\n  reason: {}", plain(reason)));
+        let reason = reason.as_ref().map_or_else(String::new, |reason| format!("\n  reason: {}", escaped(reason)));
         let left = in_words(holder.expires_in_ms);
         return format!("  free in {left}\n  {why} while held {}{reason}\n  fence {fence}", show(holder));
     }

@@ -8,7 +8,7 @@ use lockstead_core::{ClusterId, Fence, HoldOff};
 use lockstead_raft::{NewLineage, RecoverError, Recovered};
 
 use crate::options::{cluster_id, duration};
-use crate::output::{Exit, Failure, plain};
+use crate::output::{Exit, Failure, escaped};
 use crate::runtime::{block_on, print};
 use crate::serve::{self, lineage};
 
@@ -51,18 +51,19 @@ pub(crate) fn run(args: &RecoverArgs) -> Result<Exit, Failure> {
 }
 
 fn new_lineage(args: &RecoverArgs) -> NewLineage {
-    let said = if args.holders_are_dead { Some(HoldOff::HoldersAreDead) } else { args.hold_off.map(lineage::length) };
-    let hold_off = said.unwrap_or(HoldOff::Standard { ttl_max_ms: args.ttl_max_ms });
+    let given =
+        if args.holders_are_dead { Some(HoldOff::HoldersAreDead) } else { args.hold_off.map(lineage::hold_off_of) };
+    let hold_off = given.unwrap_or(HoldOff::Standard { ttl_max_ms: args.ttl_max_ms });
     NewLineage { hold_off, fence_floor: args.fence_floor.map(Fence) }
 }
 
 fn description(recovered: &Recovered) -> String {
     let Recovered { node_id, api, begun, applied, left_behind } = recovered;
-    let old: Vec<String> = left_behind.iter().map(|path| plain(&path.display().to_string())).collect();
+    let old: Vec<String> = left_behind.iter().map(|path| escaped(&path.display().to_string())).collect();
     format!(
         "node {node_id} ({}) is the only member of the new cluster {}, from all {applied} entries of its log\n{}\nthe old \
          log is kept and not needed any more: {}",
-        plain(api),
+        escaped(api),
         begun.cluster_id,
         lineage::announcement(begun),
         old.join(", ")

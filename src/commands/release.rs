@@ -3,7 +3,7 @@
 use clap::Args;
 use lockstead_client::ReleaseOutcome;
 
-use crate::options::{Reach, client, find_token};
+use crate::options::{ApiArgs, client, find_token};
 use crate::output::{Exit, Failure, quoted, say};
 use crate::runtime::{ask, block_on, print};
 
@@ -21,21 +21,21 @@ pub(crate) struct ReleaseArgs {
     #[arg(long)]
     token: Option<String>,
     #[command(flatten)]
-    reach: Reach,
+    api: ApiArgs,
 }
 
 /// Ends a hold.
 pub(crate) fn run(args: ReleaseArgs) -> Result<Exit, Failure> {
-    let ReleaseArgs { name, token, reach } = args;
+    let ReleaseArgs { name, token, api } = args;
     let token = find_token(token)?;
     block_on(async move {
-        let reply = ask(&reach, client(&reach.nodes)?.release(&name, token)).await?;
-        let (said, exit) = match reply.outcome {
+        let reply = ask(&api, client(&api.nodes)?.release(&name, token)).await?;
+        let (message, exit) = match reply.outcome {
             ReleaseOutcome::Released => (format!("released {}", quoted(&name)), Exit::Done),
             ReleaseOutcome::NotHolder => (format!("{} is not held with this token", quoted(&name)), Exit::Lost),
         };
-        say(&said);
-        if reach.json {
+        say(&message);
+        if api.json {
             print(&reply.body).await?;
         }
         Ok(exit)

@@ -5,8 +5,8 @@ use std::time::Duration;
 use clap::Args;
 use lockstead_client::{Claim, Renew, RenewOutcome};
 
-use crate::options::{Reach, client, duration, find_token};
-use crate::output::{Exit, Failure, length, length_ms, quoted, say};
+use crate::options::{ApiArgs, client, duration, find_token};
+use crate::output::{Exit, Failure, format_duration, format_ms, quoted, say};
 use crate::runtime::{ask, block_on, print};
 
 pub(crate) const AFTER_HELP: &str =
@@ -30,21 +30,21 @@ pub(crate) struct RenewArgs {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_ttl, allow_hyphen_values = true)]
     ttl: Option<Duration>,
     #[command(flatten)]
-    reach: Reach,
+    api: ApiArgs,
 }
 
 /// Prolongs a hold.
 pub(crate) fn run(args: RenewArgs) -> Result<Exit, Failure> {
-    let RenewArgs { name, token, owner, ttl, reach } = args;
+    let RenewArgs { name, token, owner, ttl, api } = args;
     let claim = match owner {
         Some(owner) => Claim::Owner(owner),
         None => Claim::Token(find_token(token)?),
     };
     let request = Renew { name, claim, ttl, done: false };
     block_on(async move {
-        let reply = ask(&reach, client(&reach.nodes)?.renew(&request)).await?;
+        let reply = ask(&api, client(&api.nodes)?.renew(&request)).await?;
         let exit = report(&request.name, &reply.outcome);
-        if reach.json {
+        if api.json {
             print(&reply.body).await?;
         }
         Ok(exit)
@@ -57,7 +57,7 @@ fn report(name: &str, outcome: &RenewOutcome) -> Exit {
         say(&format!("{name} is not held with this token or owner"));
         return Exit::Lost;
     };
-    let (fence, ttl, valid_for) = (renewed.answer.fence.0, length_ms(renewed.answer.ttl_ms), renewed.valid_for());
-    say(&format!("renewed {name}: fence {fence}, ttl {ttl}, valid for {}", length(valid_for)));
+    let (fence, ttl, valid_for) = (renewed.answer.fence.0, format_ms(renewed.answer.ttl_ms), renewed.valid_for());
+    say(&format!("renewed {name}: fence {fence}, ttl {ttl}, valid for {}", format_duration(valid_for)));
     if valid_for.is_zero() { Exit::Lost } else { Exit::Done }
 }

@@ -10,8 +10,8 @@ use lockstead_client::{CallError, Client, Endpoint, Reply};
 use lockstead_core::units::in_words;
 use serde::Deserialize;
 
-use crate::options::{Reach, client};
-use crate::output::{Exit, Failure, plain, table};
+use crate::options::{ApiArgs, client};
+use crate::output::{Exit, Failure, escaped, table};
 use crate::runtime::{block_on, print, print_refusal, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "\
@@ -41,9 +41,9 @@ const NODE: Column = ("node", |member, _| member.id.to_string());
 const ROLE: Column = ("role", role);
 const ANSWERS: Column = ("answers", |member, _| answers(member));
 const LAG: Column = ("lag", |member, _| member.lag.map_or_else(|| "?".to_owned(), |lag| lag.to_string()));
-const API: Column = ("api", |member, _| plain(&member.api));
-const PEER: Column = ("peer", |member, _| plain(&member.peer));
-const VERSION: Column = ("version", |member, _| plain(&member.version));
+const API: Column = ("api", |member, _| escaped(&member.api));
+const PEER: Column = ("peer", |member, _| escaped(&member.peer));
+const VERSION: Column = ("version", |member, _| escaped(&member.version));
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct StatusArgs {
@@ -51,53 +51,53 @@ pub(crate) struct StatusArgs {
     #[arg(long)]
     ready: bool,
     #[command(flatten)]
-    reach: Reach,
+    api: ApiArgs,
 }
 
 /// Shows the cluster, or with `--ready` whether one node is ready.
 pub(crate) fn run(args: &StatusArgs) -> Result<Exit, Failure> {
     if args.ready {
-        return block_on(check_ready(&args.reach));
+        return block_on(check_ready(&args.api));
     }
-    show(&args.reach, |views| {
+    show(&args.api, |views| {
         let description = description(&views.best.outcome, &views.new_roles);
         format!("{description}{}{}", measurements(&views.vitals), views.others())
     })
 }
 
 /// Shows the members alone.
-pub(super) fn list_members(reach: &Reach) -> Result<Exit, Failure> {
-    show(reach, |views| members(&views.best.outcome, &views.new_roles))
+pub(super) fn list_members(api: &ApiArgs) -> Result<Exit, Failure> {
+    show(api, |views| members(&views.best.outcome, &views.new_roles))
 }
 
-fn show(reach: &Reach, describe: fn(&Views) -> String) -> Result<Exit, Failure> {
+fn show(api: &ApiArgs, describe: fn(&Views) -> String) -> Result<Exit, Failure> {
     block_on(async {
-        let views = until_signal(Views::ask(reach)).await?;
-        if reach.json {
+        let views = until_signal(Views::ask(api)).await?;
+        if api.json {
             print(&views.best.body).await?;
         } else {
             print(describe(&views).as_bytes()).await?;
         }
         let cluster = &views.best.outcome;
         let grants =
-            cluster.leader.is_some() && surely_missing(cluster, &views.new_roles) == 0 && cluster.founders == 0;
+            cluster.leader.is_some() && voters_surely_missing(cluster, &views.new_roles) == 0 && cluster.founders == 0;
         Ok(if grants { Exit::Done } else { Exit::Unavailable })
     })
 }
 
-async fn check_ready(reach: &Reach) -> Result<Exit, Failure> {
-    let [endpoint] = &reach.nodes.endpoints[..] else {
+async fn check_ready(api: &ApiArgs) -> Result<Exit, Failure> {
+    let [endpoint] = &api.nodes.endpoints[..] else {
         return Err(Failure::usage(
             "--ready checks one node: add its address, as in --endpoints http://127.0.0.1:7401",
         ));
     };
-    let reply = until_signal(client(&reach.nodes)?.unready_at(endpoint, reach.nodes.timeout)).await?;
-    if reach.json {
+    let reply = until_signal(client(&api.nodes)?.unready_at(endpoint, api.nodes.timeout)).await?;
+    if api.json {
         print(&reply.body).await?;
     }
     match reply.outcome {
         Some(why) => Err(Failure::new(Exit::Unavailable, format!("not ready: {why}"))),
-        None if reach.json => Ok(Exit::Done),
+        None if api.json => Ok(Exit::Done),
         None => print(b"ready").await.map(|()| Exit::Done),
     }
 }
@@ -121,14 +121,14 @@ struct Measured {
 
 impl Views {
     /// Asks all endpoints at once; if none answers, one after the other for as long as `--timeout` says.
-    async fn ask(reach: &Reach) -> Result<Self, Failure> {
-        let (client, time_max) = (client(&reach.nodes)?, reach.nodes.timeout.min(ANSWER_TIME_MAX));
+    async fn ask(api: &ApiArgs) -> Result<Self, Failure> {
+        let (client, time_max) = (client(&api.nodes)?, api.nodes.timeout.min(ANSWER_TIME_MAX));
         let asking = client.endpoints().iter().map(|endpoint| client.cluster_at(endpoint, time_max));
         let all: Vec<_> = client.endpoints().iter().cloned().zip(join_all(asking).await).collect();
-        let answers = all.iter().filter_map(|(_, said)| said.as_ref().ok());
-        let best = match answers.max_by_key(|reply| worth(&reply.outcome)) {
+        let answers = all.iter().filter_map(|(_, response)| response.as_ref().ok());
+        let best = match answers.max_by_key(|reply| rank(&reply.outcome)) {
             Some(reply) => reply.clone(),
-            None => client.cluster().await.map_err(|error| print_refusal(error, reach))?,
+            None => client.cluster().await.map_err(|error| print_refusal(error, api))?,
         };
         let mut best = of_the_leader(&client, &best.outcome, time_max).await.unwrap_or(best);
         let Measured { vitals } = serde_json::from_slice(&best.body).unwrap_or_default();
@@ -138,10 +138,10 @@ impl Views {
 
     /// Who sees it differently, and who does not answer.
     fn others(&self) -> String {
-        let lines = self.all.iter().filter_map(|(endpoint, said)| match said {
+        let lines = self.all.iter().filter_map(|(endpoint, response)| match response {
             Ok(reply) => difference(&self.best.outcome, &reply.outcome),
-            Err(CallError::Unreachable { last }) => Some(format!("no answer from {}", plain(last))),
-            Err(error) => Some(format!("no answer from {endpoint}: {}", plain(&error.to_string()))),
+            Err(CallError::Unreachable { last }) => Some(format!("no answer from {}", escaped(last))),
+            Err(error) => Some(format!("no answer from {endpoint}: {}", escaped(&error.to_string()))),
         });
         let lines: Vec<_> = lines.collect();
         if lines.is_empty() { String::new() } else { format!("\n\n{}", lines.join("\n")) }
@@ -149,9 +149,9 @@ impl Views {
 }
 
 fn new_roles(body: &[u8]) -> NewRoles {
-    let said: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
-    let members = said["members"].as_array().into_iter().flatten();
-    let roles = members.filter_map(|member| Some((member["id"].as_u64()?, plain(member["role"].as_str()?))));
+    let json: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
+    let members = json["members"].as_array().into_iter().flatten();
+    let roles = members.filter_map(|member| Some((member["id"].as_u64()?, escaped(member["role"].as_str()?))));
     roles.filter(|(_, role)| !matches!(role.as_str(), "leader" | "follower" | "learner")).collect()
 }
 
@@ -166,7 +166,7 @@ fn adopt_leaders_verdict(cluster: &mut ClusterAnswer, vitals: &[MemberVitals]) {
 }
 
 /// Of two views the one of a leader counts more, then that of a node that knows one, then the newer one.
-fn worth(cluster: &ClusterAnswer) -> (bool, bool, u64, u64) {
+fn rank(cluster: &ClusterAnswer) -> (bool, bool, u64, u64) {
     (cluster.leader == Some(cluster.node_id), cluster.leader.is_some(), cluster.term, cluster.applied)
 }
 
@@ -188,8 +188,8 @@ fn difference(best: &ClusterAnswer, view: &ClusterAnswer) -> Option<String> {
         let other = view
             .cluster_id
             .as_deref()
-            .map_or_else(|| "no cluster yet".to_owned(), |id| format!("cluster {}", plain(id)));
-        return Some(format!("node {node} at {} belongs to {other}", plain(&view.peer)));
+            .map_or_else(|| "no cluster yet".to_owned(), |id| format!("cluster {}", escaped(id)));
+        return Some(format!("node {node} at {} belongs to {other}", escaped(&view.peer)));
     }
     let leader = (view.leader != best.leader).then(|| match view.leader {
         Some(leader) => format!("takes node {leader} for the leader"),
@@ -209,7 +209,7 @@ fn description(cluster: &ClusterAnswer, new_roles: &NewRoles) -> String {
     );
     let tail = format!("{} entries ({})", cluster.tail.entries, bytes(cluster.tail.bytes));
     let facts = [
-        ("cluster", format!("{}, as node {} sees it", plain(cluster_id), cluster.node_id)),
+        ("cluster", format!("{}, as node {} sees it", escaped(cluster_id), cluster.node_id)),
         ("leader", format!("{}, term {}", leader(cluster), cluster.term)),
         ("membership", cluster.membership.map_or_else(|| "none known".to_owned(), |membership| membership.to_string())),
         ("health", health(cluster, new_roles)),
@@ -269,7 +269,7 @@ The cluster was restored, and old holders may still be running. If they are
 all dead, run
   lockstead hold-off end --confirm {}
 ",
-        plain(cluster_id)
+        escaped(cluster_id)
     )
 }
 
@@ -295,7 +295,7 @@ fn health(cluster: &ClusterAnswer, new_roles: &NewRoles) -> String {
         1 => "1 more can be lost".to_owned(),
         more => format!("{more} more can be lost"),
     };
-    match (surely_missing(cluster, new_roles), cluster.leader) {
+    match (voters_surely_missing(cluster, new_roles), cluster.leader) {
         (1, _) => "NO MAJORITY: no locks are granted until one more node is back".to_owned(),
         (missing @ 2.., _) => format!("NO MAJORITY: no locks are granted until {missing} more nodes are back"),
         (0, None) => "NO LEADER: no locks are granted or renewed".to_owned(),
@@ -318,15 +318,15 @@ fn silent(cluster: &ClusterAnswer) -> BTreeSet<u64> {
 }
 
 /// How many more voters have to answer for a majority.
-pub(super) fn missing(cluster: &ClusterAnswer) -> usize {
+pub(super) fn voters_missing(cluster: &ClusterAnswer) -> usize {
     let voters: Vec<_> = cluster.members.iter().filter(|member| member.role != MemberRole::Learner).collect();
     let answering = voters.iter().filter(|voter| voter.reachable != Some(false)).count();
     if voters.is_empty() { 0 } else { (voters.len() / 2 + 1).saturating_sub(answering) }
 }
 
-/// As [`missing`], but 0 if it is not known who votes.
-fn surely_missing(cluster: &ClusterAnswer, new_roles: &NewRoles) -> usize {
-    if new_roles.is_empty() { missing(cluster) } else { 0 }
+/// As [`voters_missing`], but 0 if it is not known who votes.
+fn voters_surely_missing(cluster: &ClusterAnswer, new_roles: &NewRoles) -> usize {
+    if new_roles.is_empty() { voters_missing(cluster) } else { 0 }
 }
 
 fn nodes(ids: &[u64]) -> String {
@@ -466,7 +466,7 @@ node  round trip       sync             clock skew
         {
             let voters = [vec![there.clone(); answering], vec![gone.clone(); silent], vec![learner.clone()]];
             cluster.members = voters.concat();
-            assert_eq!(missing(&cluster), expected, "{answering} answer, {silent} do not");
+            assert_eq!(voters_missing(&cluster), expected, "{answering} answer, {silent} do not");
         }
     }
 

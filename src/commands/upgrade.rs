@@ -4,8 +4,8 @@ use clap::Subcommand;
 use lockstead_client::api::{ErrorCode, UpgradeAnswer};
 use lockstead_client::{CallError, Client};
 
-use crate::options::{Nodes, Reach, client};
-use crate::output::{Exit, Failure, plain};
+use crate::options::{ApiArgs, Nodes, client};
+use crate::output::{Exit, Failure, escaped};
 use crate::runtime::{block_on, print, print_refusal, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "Example: restart each node with the new version, one at a time. Then:
@@ -15,44 +15,44 @@ pub(crate) const AFTER_HELP: &str = "Example: restart each node with the new ver
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum UpgradeCommand {
     /// Show the level of the cluster, and the version that each member runs.
-    Status(Reach),
+    Status(ApiArgs),
     /// Switch the new formats on. Afterwards no node can go back to an older version.
     #[command(after_help = "\
 Exit codes:
   0   done, or the cluster was at the newest level already
   69  no node answers, there is no majority, or the outcome is unknown
   75  a member is down or too old, or the members are being changed")]
-    Finish(Reach),
+    Finish(ApiArgs),
 }
 
 pub(crate) fn run(command: UpgradeCommand) -> Result<Exit, Failure> {
     match command {
-        UpgradeCommand::Status(reach) => block_on(status(&reach)),
-        UpgradeCommand::Finish(reach) => block_on(finish(&reach)),
+        UpgradeCommand::Status(api) => block_on(status(&api)),
+        UpgradeCommand::Finish(api) => block_on(finish(&api)),
     }
 }
 
-async fn status(reach: &Reach) -> Result<Exit, Failure> {
-    let reply = until_signal(ask_an_upgraded_node(reach, Client::upgrade_status)).await?;
+async fn status(api: &ApiArgs) -> Result<Exit, Failure> {
+    let reply = until_signal(ask_an_upgraded_node(api, Client::upgrade_status)).await?;
     let text = description(&reply.outcome);
-    print(if reach.json { &reply.body } else { text.as_bytes() }).await?;
+    print(if api.json { &reply.body } else { text.as_bytes() }).await?;
     Ok(Exit::Done)
 }
 
-async fn finish(reach: &Reach) -> Result<Exit, Failure> {
-    let reply = until_signal(ask_an_upgraded_node(reach, Client::finish_upgrade)).await?;
+async fn finish(api: &ApiArgs) -> Result<Exit, Failure> {
+    let reply = until_signal(ask_an_upgraded_node(api, Client::finish_upgrade)).await?;
     let when = if reply.outcome.changed { "now" } else { "already" };
     let text = format!("The cluster is {when} at level {}.", reply.outcome.level);
-    print(if reach.json { &reply.body } else { text.as_bytes() }).await?;
+    print(if api.json { &reply.body } else { text.as_bytes() }).await?;
     Ok(Exit::Done)
 }
 
 /// Nodes of version 0.1.0 don't have these calls, so the endpoints are tried until one does.
 async fn ask_an_upgraded_node<T>(
-    reach: &Reach,
+    api: &ApiArgs,
     call: impl AsyncFn(&Client) -> Result<T, CallError>,
 ) -> Result<T, Failure> {
-    let mut nodes: Nodes = reach.nodes.clone();
+    let mut nodes: Nodes = api.nodes.clone();
     for _ in 0..nodes.endpoints.len() {
         let error = match call(&client(&nodes)?).await {
             Ok(answer) => return Ok(answer),
@@ -62,9 +62,9 @@ async fn ask_an_upgraded_node<T>(
         match code {
             ErrorCode::NotFound => nodes.endpoints.rotate_left(1),
             ErrorCode::NodeUnreachable | ErrorCode::ChangeInProgress => {
-                return Err(Failure::new(Exit::Busy, print_refusal(error, reach)));
+                return Err(Failure::new(Exit::Busy, print_refusal(error, api)));
             }
-            _ => return Err(print_refusal(error, reach).into()),
+            _ => return Err(print_refusal(error, api).into()),
         }
     }
     let asked = client(&nodes)?.cluster().await?.outcome.node_id;
@@ -86,7 +86,7 @@ fn description(status: &UpgradeAnswer) -> String {
         let obstacle = member.obstacle_to(goal);
         is_ready &= obstacle.is_none();
         let runs = || format!("node {} runs version {}", member.id, member.version.as_deref().unwrap_or_default());
-        lines.push(format!("  {}", plain(&obstacle.unwrap_or_else(runs))));
+        lines.push(format!("  {}", escaped(&obstacle.unwrap_or_else(runs))));
     }
     lines.push(if level >= goal {
         "There is no upgrade to finish.".to_owned()

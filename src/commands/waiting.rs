@@ -4,21 +4,21 @@ use clap::Args;
 use lockstead_client::api::WaitingAnswer;
 use lockstead_core::units::in_words;
 
-use crate::options::{Reach, client};
-use crate::output::{Exit, Failure, plain, table};
+use crate::options::{ApiArgs, client};
+use crate::output::{Exit, Failure, escaped, table};
 use crate::runtime::{ask, block_on, print};
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct WaitingArgs {
     #[command(flatten)]
-    reach: Reach,
+    api: ApiArgs,
 }
 
 /// Shows who waits for what.
 pub(crate) fn run(args: &WaitingArgs) -> Result<Exit, Failure> {
     block_on(async {
-        let reply = ask(&args.reach, client(&args.reach.nodes)?.waiting()).await?;
-        let text = if args.reach.json { reply.body.to_vec() } else { waits(&reply.outcome).into_bytes() };
+        let reply = ask(&args.api, client(&args.api.nodes)?.waiting()).await?;
+        let text = if args.api.json { reply.body.to_vec() } else { waits(&reply.outcome).into_bytes() };
         print(&text).await.map(|()| Exit::Done)
     })
 }
@@ -29,7 +29,7 @@ fn waits(answer: &WaitingAnswer) -> String {
     }
     let headings = ["waiting", "longest", "lock"].map(str::to_owned);
     let rows =
-        answer.locks.iter().map(|lock| [lock.waiting.to_string(), in_words(lock.longest_wait_ms), plain(&lock.name)]);
+        answer.locks.iter().map(|lock| [lock.waiting.to_string(), in_words(lock.longest_wait_ms), escaped(&lock.name)]);
     let hidden = answer.locks_waited_for.saturating_sub(answer.locks.len() as u64);
     let more = if hidden > 0 { format!("\nand {hidden} more") } else { String::new() };
     table(&std::iter::once(headings).chain(rows).collect::<Vec<_>>()) + &more

@@ -10,11 +10,11 @@ use lockstead_client::{EventKind, WatchEvent};
 use lockstead_core::units::in_words;
 use serde_json::json;
 
-use crate::holders::labels::{self, in_plain_words};
+use crate::holders::labels::{self, end_reason};
 use crate::holders::sharing;
 use crate::options::{Nodes, client};
-use crate::output::{Exit, Failure, plain, quoted, stdout};
-use crate::runtime::{block_on, print, unprinted, until_signal};
+use crate::output::{Exit, Failure, escaped, quoted, stdout};
+use crate::runtime::{block_on, print, print_failure, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "\
 It begins with the state, which comes again whenever changes were missed. If its node fails, it goes on at another one. \
@@ -67,11 +67,11 @@ pub(crate) fn run(args: &WatchArgs) -> Result<Exit, Failure> {
             watch = watch.after(id);
         }
         // So that `watch | grep -m1 ended` ends, though the next event may be far off.
-        let mut abandoned = pin!(stdout::is_abandoned());
+        let mut abandoned = pin!(stdout::until_abandoned());
         loop {
             let event = tokio::select! {
                 event = until_signal(watch.next()) => event?,
-                () = &mut abandoned => return Err(unprinted(&io::ErrorKind::BrokenPipe.into())),
+                () = &mut abandoned => return Err(print_failure(&io::ErrorKind::BrokenPipe.into())),
             };
             let text = if args.json { as_json(&event) } else { description(&event, SystemTime::now()) };
             print(text.as_bytes()).await?;
@@ -89,7 +89,7 @@ fn as_json(event: &WatchEvent) -> String {
 fn description(event: &WatchEvent, now: SystemTime) -> String {
     let start = format!("{} {:8}", humantime::format_rfc3339_seconds(now), event.kind.as_str());
     match event.kind {
-        EventKind::Disconnected => return format!("{start} {}", plain(&event.message)),
+        EventKind::Disconnected => return format!("{start} {}", escaped(&event.message)),
         EventKind::Reconnected => return start,
         _ if event.holds.is_empty() => return format!("{start} nothing is held"),
         _ => {}
@@ -101,7 +101,7 @@ fn description(event: &WatchEvent, now: SystemTime) -> String {
 fn hold_line(kind: EventKind, WatchedHold { name, holder, why, .. }: &WatchedHold) -> String {
     let body = &holder.body;
     let what = match (why, labels::done(body)) {
-        (Some(why), _) => format!("{}; was held by {}", in_plain_words(why), labels::holder(body)),
+        (Some(why), _) => format!("{}; was held by {}", end_reason(why), labels::holder(body)),
         _ if body.cooldown.is_some() => labels::cooldown(body),
         (None, Some(done)) => done,
         _ if kind == EventKind::State => format!("held by {}", labels::holder_since(body)),

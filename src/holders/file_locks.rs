@@ -7,14 +7,14 @@ use lockstead_client::api::{HolderBody, LockMode};
 use lockstead_core::Fence;
 use lockstead_flock::{Hold, LockDir};
 
-use crate::output::{Failure, plain};
+use crate::output::{Failure, escaped};
 use crate::system::mark::{self, HOLDER_NAME};
 use crate::system::processes::{Process, named};
 
 /// As in `held by pid 311 (host=web-3 program=backup.sh), since …, fence 7`.
 pub(crate) fn held_line(hold: &Hold) -> String {
-    let heirs = heirs(hold);
-    if heirs.is_empty() {
+    let inheritors = inheritors(hold);
+    if inheritors.is_empty() {
         return format!("held by {}, fence {}", hold.metadata, hold.fence);
     }
     let last = if hold.metadata.is_empty() {
@@ -22,11 +22,11 @@ pub(crate) fn held_line(hold: &Hold) -> String {
     } else {
         format!("; last taken at {} by a job that has ended ({})", hold.metadata.acquired_at, hold.metadata.owner_id)
     };
-    plain(&format!("held by {}, fence {}{last}", named(&heirs), hold.fence))
+    escaped(&format!("held by {}, fence {}{last}", named(&inheritors), hold.fence))
 }
 
 /// The processes that keep a lock after the one named in its metadata has ended.
-fn heirs(hold: &Hold) -> Vec<Process> {
+fn inheritors(hold: &Hold) -> Vec<Process> {
     let (owner, mut others): (Vec<_>, Vec<_>) = Process::all()
         .into_iter()
         .partition(|process| process.id.as_raw_pid().cast_unsigned() == hold.metadata.owner_pid);
@@ -41,8 +41,8 @@ fn heirs(hold: &Hold) -> Vec<Process> {
 }
 
 pub(crate) fn holder_body(hold: &Hold) -> HolderBody {
-    let heir = heirs(hold).first().map(|heir| heir.id.as_raw_pid().cast_unsigned());
-    let pid = heir.unwrap_or(hold.metadata.owner_pid).to_string();
+    let inheritor = inheritors(hold).first().map(|inheritor| inheritor.id.as_raw_pid().cast_unsigned());
+    let pid = inheritor.unwrap_or(hold.metadata.owner_pid).to_string();
     HolderBody {
         fence: Fence(hold.fence),
         owner: None,

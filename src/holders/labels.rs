@@ -10,7 +10,7 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use lockstead_client::api::{CooldownBody, CooldownWhy, HolderBody};
 use lockstead_core::units::in_words;
 
-use crate::output::{plain, quoted};
+use crate::output::{escaped, quoted};
 use crate::system::read_lossy;
 
 /// A longer value is cut: what people read has to fit beside the others.
@@ -74,15 +74,15 @@ const KINDS: [(&str, &str); 2] = [("lockstead.redis", "a Redis client"), ("locks
 type Labels = BTreeMap<String, String>;
 
 fn label(labels: &Labels, key: &str) -> Option<String> {
-    labels.get(key).filter(|value| !value.is_empty()).map(|value| plain(value))
+    labels.get(key).filter(|value| !value.is_empty()).map(|value| escaped(value))
 }
 
 /// Who holds or wants a lock, as in `backup.sh on web-3`.
 pub(crate) fn in_short(owner: Option<&str>, labels: &Labels) -> String {
     let program = label(labels, PROGRAM).or_else(|| owner.map(quoted));
-    let place = label(labels, HOST).map_or_else(String::new, |host| format!(" on {host}"));
+    let on_host = label(labels, HOST).map_or_else(String::new, |host| format!(" on {host}"));
     let kind = KINDS.iter().find(|(key, _)| labels.contains_key(*key)).map_or("an unnamed client", |(_, kind)| kind);
-    program.unwrap_or_else(|| kind.to_owned()) + &place
+    program.unwrap_or_else(|| kind.to_owned()) + &on_host
 }
 
 /// As in `backup.sh on web-3 (pid 311, user root, team="db")`.
@@ -95,10 +95,10 @@ pub(crate) fn in_full(owner: Option<&str>, key: Option<&str>, labels: &Labels) -
     // Without a program the owner stands in its place.
     let named_owner = owner.filter(|_| label(labels, PROGRAM).is_some()).map(quoted);
     let [pid, user] = [PID, USER].map(|key| label(labels, key));
-    let named = [(PID, pid), (USER, user), ("owner", named_owner), ("key", key.map(plain))];
+    let named = [(PID, pid), (USER, user), ("owner", named_owner), ("key", key.map(escaped))];
     let named = named.into_iter().filter_map(|(key, value)| Some(format!("{key} {}", value?)));
     let others = labels.iter().filter(|(key, _)| ![HOST, USER, PID, PROGRAM].contains(&key.as_str()));
-    let others = others.map(|(key, value)| format!("{}={}", plain(key), quoted(value)));
+    let others = others.map(|(key, value)| format!("{}={}", escaped(key), quoted(value)));
     let details: Vec<_> = named.chain(others).collect();
     let details = if details.is_empty() { String::new() } else { format!(" ({})", details.join(", ")) };
     in_short(owner, labels) + &details
@@ -120,7 +120,7 @@ pub(crate) fn cooldown(body: &HolderBody) -> String {
 
 /// Who has done the work that the lock is for, and when it can be done again.
 pub(crate) fn done(body: &HolderBody) -> Option<String> {
-    let (who, started_at) = (holder(body), plain(&body.acquired_at));
+    let (who, started_at) = (holder(body), escaped(&body.acquired_at));
     body.done.then(|| format!("done by {who}, started at {started_at}; free in {}", in_words(body.expires_in_ms)))
 }
 
@@ -133,12 +133,12 @@ pub(crate) fn age_ms(holder: &HolderBody) -> u64 {
 
 /// As of [`holder`], and since when by the leader's wall clock.
 pub(crate) fn holder_since(body: &HolderBody) -> String {
-    format!("{} since {}", holder(body), plain(&body.acquired_at))
+    format!("{} since {}", holder(body), escaped(&body.acquired_at))
 }
 
 /// The API's reason for the end of a hold, with spaces for its underscores.
-pub(crate) fn in_plain_words(why: &str) -> String {
-    plain(why).replace('_', " ")
+pub(crate) fn end_reason(why: &str) -> String {
+    escaped(why).replace('_', " ")
 }
 
 #[cfg(test)]

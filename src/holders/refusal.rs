@@ -6,7 +6,7 @@ use lockstead_core::HoldOff;
 
 use super::{labels, sharing};
 use crate::options::TermsArgs;
-use crate::output::{length_ms, quoted};
+use crate::output::{format_ms, quoted};
 
 /// Why a lock was not granted.
 pub(crate) fn refused_line(name: &str, terms: &TermsArgs, refused: &NotAcquired) -> String {
@@ -41,7 +41,7 @@ fn holder_line(name: &str, Holder { body, terms, .. }: &Holder) -> String {
         return format!("{}, fence {fence}{others}", labels::cooldown(body));
     }
     labels::done(body).unwrap_or_else(|| {
-        let (who, left) = (labels::holder_since(body), length_ms(body.expires_in_ms));
+        let (who, left) = (labels::holder_since(body), format_ms(body.expires_in_ms));
         format!("held by {who}, fence {fence}{others}; it expires in {left} unless renewed")
     })
 }

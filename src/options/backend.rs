@@ -15,7 +15,7 @@ use crate::output::Failure;
 /// A cluster or a directory, as given.
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Cluster")]
-pub(crate) struct PlaceArgs {
+pub(crate) struct BackendArgs {
     /// Nodes of one cluster, separated by commas. Or, for programs of this machine only, a directory for file locks, as in
     /// `file:///var/lock/app`.
     #[arg(
@@ -35,7 +35,7 @@ pub(crate) struct PlaceArgs {
 }
 
 /// The place where locks are kept.
-pub(crate) enum Place {
+pub(crate) enum Backend {
     Cluster(Nodes),
     Directory(PathBuf),
 }
@@ -46,17 +46,17 @@ enum Address {
     Directory(PathBuf),
 }
 
-impl PlaceArgs {
-    pub(crate) fn resolve(&self) -> Result<Place, Failure> {
+impl BackendArgs {
+    pub(crate) fn resolve(&self) -> Result<Backend, Failure> {
         let mut endpoints = Vec::new();
         for address in &self.endpoints {
             match address {
                 Address::Nodes(nodes) => endpoints.extend_from_slice(nodes),
-                Address::Directory(path) if self.endpoints.len() == 1 => return Ok(Place::Directory(path.clone())),
+                Address::Directory(path) if self.endpoints.len() == 1 => return Ok(Backend::Directory(path.clone())),
                 Address::Directory(_) => return Err(Failure::usage("a file:// address must be the only endpoint")),
             }
         }
-        Ok(Place::Cluster(Nodes { endpoints, access: self.access.clone(), timeout: self.timeout }))
+        Ok(Backend::Cluster(Nodes { endpoints, access: self.access.clone(), timeout: self.timeout }))
     }
 }
 

@@ -97,7 +97,7 @@ impl Access {
 
 /// How to reach a cluster, and how to print what it answers.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Reach {
+pub(crate) struct ApiArgs {
     #[command(flatten)]
     pub(crate) nodes: Nodes,
     /// Print the server's JSON answer unchanged, also when it is an error.

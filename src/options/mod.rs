@@ -12,8 +12,8 @@ pub(crate) mod node_id;
 mod terms;
 mod token;
 
-pub(crate) use backend::{Place, PlaceArgs};
-pub(crate) use cluster::{Nodes, Reach, client};
+pub(crate) use backend::{Backend, BackendArgs};
+pub(crate) use cluster::{ApiArgs, Nodes, client};
 pub(crate) use endpoints::member_address;
 pub(crate) use terms::TermsArgs;
 pub(crate) use token::find_token;

@@ -9,7 +9,7 @@ use lockstead_raft::{OpenError, StopReason};
 use rustix::process::{Signal, WaitStatus};
 
 use super::logging::STDERR;
-use super::text::plain;
+use super::text::escaped;
 
 /// A kind of end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -154,7 +154,7 @@ impl From<OpenError> for Failure {
             OpenError::Newer { .. } | OpenError::Unsafe { .. } | OpenError::Moved { .. } | OpenError::Bug { .. } => {
                 Exit::Usage
             }
-            OpenError::Io { source, .. } if is_of_the_path(source.kind()) => Exit::Usage,
+            OpenError::Io { source, .. } if is_wrong_path(source.kind()) => Exit::Usage,
             OpenError::Io { .. } => Exit::DiskFailure,
         };
         Self::new(exit, error)
@@ -162,7 +162,7 @@ impl From<OpenError> for Failure {
 }
 
 /// The path is wrong, or of another user: the disk is well.
-fn is_of_the_path(kind: io::ErrorKind) -> bool {
+fn is_wrong_path(kind: io::ErrorKind) -> bool {
     matches!(kind, io::ErrorKind::PermissionDenied | io::ErrorKind::AlreadyExists | io::ErrorKind::NotADirectory)
 }
 
@@ -180,7 +180,7 @@ impl From<&StopReason> for Exit {
 
 /// Writes one line to stderr. What others wrote, names above all, cannot steer the terminal.
 pub(crate) fn say(message: &str) {
-    STDERR.put(format!("lockstead: {}\n", plain(message)).into_bytes());
+    STDERR.put(format!("lockstead: {}\n", escaped(message)).into_bytes());
 }
 
 #[cfg(test)]

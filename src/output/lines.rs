@@ -15,10 +15,10 @@ use lockstead_server::LogLines;
 /// At most this many bytes wait to be written. Further lines are dropped.
 const WAITING_BYTES_MAX: i64 = 4 * 1024 * 1024;
 /// How long an end waits for the last lines.
-const FLUSH: Duration = Duration::from_millis(100);
+const FLUSH_TIME_MAX: Duration = Duration::from_millis(100);
 
 /// A queue of lines and the thread that writes them. Dropping it lets the thread write what is left and end.
-pub(crate) struct Lines {
+pub(crate) struct LineQueue {
     queue: Sender<Item>,
     counts: LogLines,
     /// Set if no thread could be started, as at the user's limit of processes. Callers then write by themselves.
@@ -29,10 +29,10 @@ enum Item {
     /// With its end.
     Line(Vec<u8>),
     /// Dropped when its turn comes.
-    Mark(Sender<()>),
+    Flush(Sender<()>),
 }
 
-impl Lines {
+impl LineQueue {
     /// Lines that go to `out`.
     pub(crate) fn to(out: impl Write + Send + 'static) -> Self {
         let (queue, items) = mpsc::channel();
@@ -65,9 +65,9 @@ impl Lines {
 
     /// Waits until what was handed over is written, but not for long.
     pub(crate) fn flush(&self) {
-        let (mark, passed) = mpsc::channel();
-        if self.queue.send(Item::Mark(mark)).is_ok() {
-            let _passed_or_late = passed.recv_timeout(FLUSH);
+        let (flush, passed) = mpsc::channel();
+        if self.queue.send(Item::Flush(flush)).is_ok() {
+            let _passed_or_late = passed.recv_timeout(FLUSH_TIME_MAX);
         }
     }
 }
@@ -77,11 +77,11 @@ fn bytes_of(line: &[u8]) -> i64 {
 }
 
 fn write_all(mut out: impl Write, items: &Receiver<Item>, counts: &LogLines) {
-    let (mut is_torn, mut told) = (false, 0);
+    let (mut is_torn, mut reported) = (false, 0);
     for item in items {
         let line = match item {
             Item::Line(line) => line,
-            Item::Mark(_dropped) => continue,
+            Item::Flush(_dropped) => continue,
         };
         // What was written of a line before the disk was full must not run into the next one.
         let begun = if is_torn { out.write_all(b"\n") } else { Ok(()) };
@@ -90,9 +90,9 @@ fn write_all(mut out: impl Write, items: &Receiver<Item>, counts: &LogLines) {
         let is_last = counts.waiting_bytes.dec_by(bytes) == bytes;
         if is_torn {
             counts.lost.inc();
-        } else if is_last && counts.lost.get() > told {
-            let lost = counts.lost.get() - told;
-            told += lost;
+        } else if is_last && counts.lost.get() > reported {
+            let lost = counts.lost.get() - reported;
+            reported += lost;
             // The target is the one that released versions log, and that operators filter by.
             tracing::warn!(target: "lockstead::lines", lost, "log lines were dropped because they could not be written");
         }
@@ -100,7 +100,7 @@ fn write_all(mut out: impl Write, items: &Receiver<Item>, counts: &LogLines) {
 }
 
 /// A log's line goes to the queue in one piece.
-impl Write for &Lines {
+impl Write for &LineQueue {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         self.put(line.to_owned());
         Ok(line.len())
@@ -144,15 +144,15 @@ mod tests {
         }
     }
 
-    fn unread() -> (PipeReader, Lines) {
+    fn unread() -> (PipeReader, LineQueue) {
         let (reader, writer) = pipe().unwrap();
-        (reader, Lines::to(writer))
+        (reader, LineQueue::to(writer))
     }
 
     #[test]
     fn a_line_that_a_full_disk_cut_off_is_lost_and_does_not_run_into_the_next() {
         let (written, disk) = mpsc::channel();
-        let lines = Lines::to(Disk { room: vec![0, 2], written });
+        let lines = LineQueue::to(Disk { room: vec![0, 2], written });
         lines.put(b"one\n".to_vec());
         lines.put(b"two\n".to_vec());
         lines.flush();

@@ -8,10 +8,10 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::SubscriberBuilder;
 use tracing_subscriber::fmt::format::{DefaultFields, Format};
 
-use super::lines::Lines;
+use super::lines::LineQueue;
 
 /// All that this process writes to stderr goes through here: whoever writes there directly may wait for ever.
-pub(crate) static STDERR: LazyLock<Lines> = LazyLock::new(|| Lines::to(io::stderr()));
+pub(crate) static STDERR: LazyLock<LineQueue> = LazyLock::new(|| LineQueue::to(io::stderr()));
 
 /// For whom log lines are written.
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -34,14 +34,14 @@ pub(crate) fn start_for_a_node(format: LogFormat, filter: EnvFilter) {
 }
 
 /// A command says on stderr, in one short line, why it takes long.
-pub(crate) fn start_for_a_call() {
+pub(crate) fn start_for_a_client() {
     // `exec` says by itself that its lock is lost, or that its schedule looks wrong.
     let filter = EnvFilter::new("warn,lockstead_client::hold=off,lockstead_client::schedule=off");
     to_stderr(filter).without_time().with_target(false).init();
 }
 
-fn to_stderr(filter: EnvFilter) -> SubscriberBuilder<DefaultFields, Format, EnvFilter, fn() -> &'static Lines> {
-    let stderr: fn() -> &'static Lines = || &STDERR;
+fn to_stderr(filter: EnvFilter) -> SubscriberBuilder<DefaultFields, Format, EnvFilter, fn() -> &'static LineQueue> {
+    let stderr: fn() -> &'static LineQueue = || &STDERR;
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(stderr)

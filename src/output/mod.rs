@@ -12,6 +12,6 @@ mod table;
 mod text;
 
 pub(crate) use exit::{Exit, Failure, say};
-pub(crate) use lines::Lines;
+pub(crate) use lines::LineQueue;
 pub(crate) use table::table;
-pub(crate) use text::{length, length_ms, plain, quoted, shell_word};
+pub(crate) use text::{escaped, format_duration, format_ms, quoted, shell_word};

@@ -9,15 +9,15 @@ use rustix::fs::{OFlags, fcntl_getfl, fstat};
 use super::exit::Failure;
 
 /// Refuses to go on if a token could not be printed: nobody could ever release its lock.
-pub(crate) fn must_take_a_token() -> Result<(), Failure> {
-    fault().map_err(|why| {
-        let way_out = "to discard the token on purpose, use >/dev/null";
-        Failure::usage(format!("the token can't be printed ({why}), so the lock was not requested; {way_out}"))
+pub(crate) fn check_takes_a_token() -> Result<(), Failure> {
+    check_writable().map_err(|why| {
+        let advice = "to discard the token on purpose, use >/dev/null";
+        Failure::usage(format!("the token can't be printed ({why}), so the lock was not requested; {advice}"))
     })
 }
 
 /// Resolves once stdout is a pipe or a terminal whose other end is gone.
-pub(crate) async fn is_abandoned() {
+pub(crate) async fn until_abandoned() {
     let stdout = io::stdout();
     let waiting = move || rustix::io::retry_on_intr(|| poll(&mut [PollFd::new(&stdout, PollFlags::empty())], None));
     if !matches!(tokio::task::spawn_blocking(waiting).await, Ok(Ok(_))) {
@@ -26,7 +26,7 @@ pub(crate) async fn is_abandoned() {
     }
 }
 
-fn fault() -> Result<(), String> {
+fn check_writable() -> Result<(), String> {
     let stdout = io::stdout();
     let access = fcntl_getfl(&stdout).map_err(|error| format!("stdout cannot be used: {error}"))? & OFlags::RWMODE;
     if access == OFlags::RDONLY {

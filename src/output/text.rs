@@ -4,15 +4,15 @@ use std::path::Path;
 use std::time::Duration;
 
 /// A text that cannot steer a terminal: control characters, and those that reorder or hide text, are escaped.
-pub(crate) fn plain(text: &str) -> String {
-    let mut plain = String::with_capacity(text.len());
+pub(crate) fn escaped(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
     for letter in text.chars() {
         match letter {
-            '"' | '\'' | '\\' => plain.push(letter),
-            _ => plain.extend(letter.escape_debug()),
+            '"' | '\'' | '\\' => escaped.push(letter),
+            _ => escaped.extend(letter.escape_debug()),
         }
     }
-    plain
+    escaped
 }
 
 /// A name in quotes, with everything escaped that could be mistaken.
@@ -21,12 +21,12 @@ pub(crate) fn quoted(name: &str) -> String {
 }
 
 /// A length in milliseconds as `29s 700ms`.
-pub(crate) fn length_ms(length_ms: u64) -> String {
-    length(Duration::from_millis(length_ms))
+pub(crate) fn format_ms(length_ms: u64) -> String {
+    format_duration(Duration::from_millis(length_ms))
 }
 
 /// A length as `29s 700ms`, cut to milliseconds.
-pub(crate) fn length(length: Duration) -> String {
+pub(crate) fn format_duration(length: Duration) -> String {
     let whole_ms = Duration::from_millis(u64::try_from(length.as_millis()).unwrap_or(u64::MAX));
     humantime::format_duration(whole_ms).to_string()
 }
@@ -44,15 +44,15 @@ mod tests {
 
     #[test]
     fn a_text_of_others_cannot_steer_the_terminal() {
-        assert_eq!(plain("a\x1b[2Jb\nc\u{202e}d \"é\" \\"), "a\\u{1b}[2Jb\\nc\\u{202e}d \"é\" \\");
+        assert_eq!(escaped("a\x1b[2Jb\nc\u{202e}d \"é\" \\"), "a\\u{1b}[2Jb\\nc\\u{202e}d \"é\" \\");
         assert_eq!(quoted("-a\n\"\x1b"), r#""-a\n\"\u{1b}""#);
     }
 
     #[test]
     fn lengths_carry_units() {
-        assert_eq!(length_ms(29_700), "29s 700ms");
-        assert_eq!(length(Duration::from_micros(1_999)), "1ms");
-        assert_eq!(length_ms(0), "0s");
+        assert_eq!(format_ms(29_700), "29s 700ms");
+        assert_eq!(format_duration(Duration::from_micros(1_999)), "1ms");
+        assert_eq!(format_ms(0), "0s");
     }
 
     #[test]

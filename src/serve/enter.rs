@@ -6,7 +6,7 @@ use lockstead_raft::{JoinError, Replica};
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-use super::config::{Entry, NodeConfig};
+use super::config::{NodeConfig, StartMode};
 use super::{Addresses, found, join, restore};
 use crate::output::{Exit, Failure};
 
@@ -15,28 +15,28 @@ const POLL: Duration = Duration::from_millis(50);
 /// Founds or joins a cluster; a node that belongs to one already has nothing to do.
 pub(super) async fn enter(replica: &Replica, config: &NodeConfig, addresses: &Addresses) -> Result<(), Failure> {
     if replica.is_initialised() {
-        return match &config.entry {
-            Entry::Restore(..) => restore::must_be_done(replica),
-            Entry::Found(_) | Entry::Join(..) | Entry::Standby | Entry::Unsaid => Ok(()),
+        return match &config.start_mode {
+            StartMode::Restore(..) => restore::must_be_done(replica),
+            StartMode::Found(_) | StartMode::Join(..) | StartMode::Standby | StartMode::Unspecified => Ok(()),
         };
     }
-    match &config.entry {
-        Entry::Found(founders) => found::found_or_join(replica, addresses, founders).await,
-        Entry::Restore(others, restoring) => {
+    match &config.start_mode {
+        StartMode::Found(founders) => found::found_or_join(replica, addresses, founders).await,
+        StartMode::Restore(others, restoring) => {
             let backup = restoring.backup.as_ref().map_err(Failure::usage)?;
             found::until_all_are_empty(replica, addresses, others).await?;
             restore::restore(replica, backup, restoring.lineage).await
         }
-        Entry::Join(members, join_as) => join::join(replica, addresses, members, *join_as).await,
-        Entry::Standby => until_added(replica, addresses).await,
-        Entry::Unsaid if replica.knows_members() => {
+        StartMode::Join(members, join_as) => join::join(replica, addresses, members, *join_as).await,
+        StartMode::Standby => until_added(replica, addresses).await,
+        StartMode::Unspecified if replica.knows_members() => {
             warn!(
                 "this node is still a learner, though it was started as a voter. Run lockstead member promote {}",
                 replica.id()
             );
             Ok(())
         }
-        Entry::Unsaid => Err(Failure::usage(format!(
+        StartMode::Unspecified => Err(Failure::usage(format!(
             "the data directory {} belongs to no cluster: give --join HOST:PORT,… to join one, --standby to be added to one, \
              or --bootstrap to create one",
             config.options.data_dir.display()

@@ -71,11 +71,11 @@ pub(super) async fn until_all_are_empty(
 ) -> Result<(), Failure> {
     let mut last = String::new();
     loop {
-        let said = ask_all(&own.client(others)).await;
-        if let Some(why) = why_not_restored((replica.id(), &own.peer), &said) {
+        let responses = ask_all(&own.client(others)).await;
+        if let Some(why) = why_not_restored((replica.id(), &own.peer), &responses) {
             return Err(Failure::new(Exit::IdentityRefused, format!("nothing was restored: {why}")));
         }
-        let Some(why) = said.iter().find_map(silent) else { return Ok(()) };
+        let Some(why) = responses.iter().find_map(silent) else { return Ok(()) };
         if why != last {
             info!("nothing is restored yet: {why}");
             last = why;

@@ -14,10 +14,10 @@
 use lockstead_client::Client;
 use lockstead_client::api::ClusterAnswer;
 
-use super::ASK;
+use super::ASK_TIME_MAX;
 
 /// What one address says.
-pub(super) struct Said {
+pub(super) struct Response {
     address: String,
     /// Or why there is no answer.
     answer: Result<ClusterAnswer, String>,
@@ -39,27 +39,27 @@ pub(super) enum Next {
     },
 }
 
-pub(super) async fn ask_all(client: &Client) -> Vec<Said> {
+pub(super) async fn ask_all(client: &Client) -> Vec<Response> {
     let asking = client.endpoints().iter().map(async |endpoint| {
-        let answer = client.cluster_at(endpoint, ASK).await;
+        let answer = client.cluster_at(endpoint, ASK_TIME_MAX).await;
         let answer = answer.map(|reply| reply.outcome).map_err(|error| error.to_string());
-        Said { address: endpoint.authority().to_owned(), answer }
+        Response { address: endpoint.authority().to_owned(), answer }
     });
     futures::future::join_all(asking).await
 }
 
-pub(super) fn silent(said: &Said) -> Option<String> {
-    said.answer.as_ref().err().map(|why| {
+pub(super) fn silent(response: &Response) -> Option<String> {
+    response.answer.as_ref().err().map(|why| {
         format!(
             "waiting for {}, which doesn't answer ({why}). Check that this node runs, and that --join has the right address",
-            said.address
+            response.address
         )
     })
 }
 
-pub(super) fn next((id, peer): (u64, &str), all: &[Said]) -> Next {
+pub(super) fn next((id, peer): (u64, &str), all: &[Response]) -> Next {
     let others: Vec<(&str, &ClusterAnswer)> =
-        all.iter().filter_map(|said| Some((said.address.as_str(), said.answer.as_ref().ok()?))).collect();
+        all.iter().filter_map(|response| Some((response.address.as_str(), response.answer.as_ref().ok()?))).collect();
     if others.iter().any(|(_, other)| other.cluster_id.is_some()) {
         return Next::Join;
     }
@@ -122,16 +122,16 @@ fn found_if_all_agree(id: u64, listed: &[(&str, &ClusterAnswer)]) -> Next {
 
 /// The founder that a node without `--bootstrap` names: the only node in its list that wants a new cluster. Such a node
 /// names itself, or this node if that has the lowest id.
-pub(super) fn named_by_joiner(id: u64, all: &[Said]) -> Option<u64> {
-    let empty = all.iter().map(|said| said.answer.as_ref().ok().filter(|other| other.cluster_id.is_none()));
+pub(super) fn named_by_joiner(id: u64, all: &[Response]) -> Option<u64> {
+    let empty = all.iter().map(|response| response.answer.as_ref().ok().filter(|other| other.cluster_id.is_none()));
     let mut willing: Vec<_> = empty.collect::<Option<_>>()?;
     willing.retain(|other| other.founder.is_some_and(|named| named == other.node_id || named == id));
     let first = willing.first()?;
     willing.iter().all(|other| other.peer == first.peer).then_some(first.node_id).filter(|named| *named != id)
 }
 
-pub(super) fn why_not_restored((id, peer): (u64, &str), all: &[Said]) -> Option<String> {
-    let others = all.iter().filter_map(|said| Some((said.address.as_str(), said.answer.as_ref().ok()?)));
+pub(super) fn why_not_restored((id, peer): (u64, &str), all: &[Response]) -> Option<String> {
+    let others = all.iter().filter_map(|response| Some((response.address.as_str(), response.answer.as_ref().ok()?)));
     let others: Vec<_> = others.filter(|(_, other)| (other.node_id, other.peer.as_str()) != (id, peer)).collect();
     let lowest = others.iter().map(|(_, other)| other.node_id).chain([id]).min();
     others.into_iter().find_map(|(address, other)| match &other.cluster_id {
@@ -158,17 +158,17 @@ mod tests {
         answer(id, format!("p{id}"), None, founder)
     }
 
-    fn said(answers: &[(&str, Result<ClusterAnswer, &str>)]) -> Vec<Said> {
-        let said = |(address, answer): &(&str, Result<ClusterAnswer, &str>)| Said {
+    fn responses(answers: &[(&str, Result<ClusterAnswer, &str>)]) -> Vec<Response> {
+        let response = |(address, answer): &(&str, Result<ClusterAnswer, &str>)| Response {
             address: (*address).to_owned(),
             answer: answer.clone().map_err(str::to_owned),
         };
-        answers.iter().map(said).collect()
+        answers.iter().map(response).collect()
     }
 
     #[track_caller]
     fn check(answers: &[(&str, Result<ClusterAnswer, &str>)], founder: Option<u64>, expected: &str) {
-        match next((2, "p2"), &said(answers)) {
+        match next((2, "p2"), &responses(answers)) {
             Next::Wait { founder: named, why } => assert_eq!((named, why.contains(expected)), (founder, true), "{why}"),
             other => assert_eq!(format!("{other:?}"), expected),
         }
@@ -206,12 +206,12 @@ mod tests {
 
     #[test]
     fn a_joiner_names_a_founder_only_if_there_can_be_no_other() {
-        let named = |other| named_by_joiner(2, &said(&[("c", Ok(empty(3, Some(3)))), ("a", other)]));
+        let named = |other| named_by_joiner(2, &responses(&[("c", Ok(empty(3, Some(3)))), ("a", other)]));
         assert_eq!(named(Ok(empty(1, None))), Some(3));
         assert_eq!(named(Ok(empty(1, Some(1)))), None);
         assert_eq!(named(Err("refused")), None);
         assert_eq!(named(Ok(answer(1, "p1".to_owned(), Some("x".to_owned()), None))), None);
-        assert_eq!(named_by_joiner(2, &said(&[("c", Ok(empty(3, Some(2))))])), Some(3));
+        assert_eq!(named_by_joiner(2, &responses(&[("c", Ok(empty(3, Some(2))))])), Some(3));
     }
 
     #[test]
@@ -222,7 +222,7 @@ mod tests {
 
     #[test]
     fn one_node_alone_restores() {
-        let why = |answers: &[(&str, Result<ClusterAnswer, &str>)]| why_not_restored((2, "p2"), &said(answers));
+        let why = |answers: &[(&str, Result<ClusterAnswer, &str>)]| why_not_restored((2, "p2"), &responses(answers));
         let me = ("b", Ok(empty(2, Some(2))));
         assert_eq!(why(&[me.clone(), ("a", Ok(empty(1, Some(1)))), ("c", Ok(empty(3, None)))]), None);
         assert!(why(&[me.clone(), ("c", Ok(empty(3, Some(3))))]).unwrap().contains("give --restore to one node only"));
@@ -232,7 +232,7 @@ mod tests {
 
     /// An empty node, or one that has founded or joined a cluster.
     #[derive(Clone, Default)]
-    struct Played {
+    struct ModelNode {
         id: u64,
         list: Vec<usize>,
         founder: Option<u64>,
@@ -242,59 +242,63 @@ mod tests {
     }
 
     /// Plays one start of nodes whose lists differ, of which some lose their data; gives the clusters that grant locks.
-    fn play(dice: &mut impl FnMut(usize) -> usize) -> usize {
-        let count = 3 + dice(3);
+    fn play(random: &mut impl FnMut(usize) -> usize) -> usize {
+        let count = 3 + random(3);
         // In half of the games, most nodes have no --bootstrap.
-        let is_mixed = dice(2) == 0;
-        let is_joiner: Vec<bool> = (0..count).map(|_| is_mixed && dice(3) > 0).collect();
+        let is_mixed = random(2) == 0;
+        let is_joiner: Vec<bool> = (0..count).map(|_| is_mixed && random(3) > 0).collect();
         let full: Vec<usize> = (0..count).collect();
-        let mut nodes: Vec<Played> = (0..count)
-            .map(|place| {
+        let mut nodes: Vec<ModelNode> = (0..count)
+            .map(|index| {
                 let mut list = full.clone();
-                if dice(2) == 0 {
-                    list.remove(dice(count));
+                if random(2) == 0 {
+                    list.remove(random(count));
                 }
-                Played { id: 1 + 7 * u64::try_from(place).unwrap(), list, ..Played::default() }
+                ModelNode { id: 1 + 7 * u64::try_from(index).unwrap(), list, ..ModelNode::default() }
             })
             .collect();
         let mut founded: BTreeMap<(usize, u64), usize> = BTreeMap::new();
         for _ in 0..60 * count {
-            let place = dice(count);
-            if dice(40) == 0 {
+            let index = random(count);
+            if random(40) == 0 {
                 // It loses its data, and comes back under an id of its own.
-                let id = 1 + u64::try_from(dice(60)).unwrap() * 10 + u64::try_from(place).unwrap();
-                nodes[place] =
-                    Played { id, life: nodes[place].life + 1, list: nodes[place].list.clone(), ..Played::default() };
+                let id = 1 + u64::try_from(random(60)).unwrap() * 10 + u64::try_from(index).unwrap();
+                nodes[index] = ModelNode {
+                    id,
+                    life: nodes[index].life + 1,
+                    list: nodes[index].list.clone(),
+                    ..ModelNode::default()
+                };
                 continue;
             }
-            if nodes[place].cluster.is_some() {
+            if nodes[index].cluster.is_some() {
                 continue;
             }
-            let all: Vec<Said> = nodes[place]
+            let all: Vec<Response> = nodes[index]
                 .list
                 .iter()
                 .map(|at| {
                     let node = &nodes[*at];
                     let cluster = node.cluster.map(|(founder, _)| founder.to_string());
                     let answer = answer(node.id, at.to_string(), cluster, node.founder);
-                    Said { address: at.to_string(), answer: Ok(answer) }
+                    Response { address: at.to_string(), answer: Ok(answer) }
                 })
                 .collect();
-            match next((nodes[place].id, &place.to_string()), &all) {
-                Next::Found { .. } | Next::Wait { .. } if is_joiner[place] => {
-                    nodes[place].founder = named_by_joiner(nodes[place].id, &all);
+            match next((nodes[index].id, &index.to_string()), &all) {
+                Next::Found { .. } | Next::Wait { .. } if is_joiner[index] => {
+                    nodes[index].founder = named_by_joiner(nodes[index].id, &all);
                 }
                 Next::Found { founders } => {
-                    let cluster = (place, nodes[place].life);
+                    let cluster = (index, nodes[index].life);
                     founded.insert(cluster, founders);
-                    nodes[place].cluster = Some(cluster);
+                    nodes[index].cluster = Some(cluster);
                 }
                 Next::Join => {
-                    let member = nodes[place].list.iter().find_map(|at| nodes[*at].cluster);
+                    let member = nodes[index].list.iter().find_map(|at| nodes[*at].cluster);
                     // Whoever founded it has to be there still.
-                    nodes[place].cluster = member.filter(|(founder, life)| nodes[*founder].life == *life);
+                    nodes[index].cluster = member.filter(|(founder, life)| nodes[*founder].life == *life);
                 }
-                Next::Wait { founder, .. } => nodes[place].founder = founder,
+                Next::Wait { founder, .. } => nodes[index].founder = founder,
             }
         }
         let votes = |cluster| nodes.iter().filter(|node| node.cluster == Some(cluster)).count();
@@ -304,7 +308,7 @@ mod tests {
     #[test]
     fn lists_that_differ_and_nodes_that_are_wiped_never_make_two_clusters_that_grant() {
         let mut state = 0x2545_f491_4f6c_dd1d_u64;
-        let mut dice = |sides: usize| {
+        let mut random = |sides: usize| {
             state ^= state << 13;
             state ^= state >> 7;
             state ^= state << 17;
@@ -312,7 +316,7 @@ mod tests {
         };
         let mut made = 0;
         for game in 0..20_000 {
-            let clusters = play(&mut dice);
+            let clusters = play(&mut random);
             assert!(clusters <= 1, "game {game}: {clusters} clusters");
             made += clusters;
         }

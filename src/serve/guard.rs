@@ -20,7 +20,7 @@ pub(crate) fn end_process_on_panic() {
     std::panic::set_hook(Box::new(|panic| {
         let opening = OPENING.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let what = panic.payload_as_str().unwrap_or("panic without a message");
-        let (exit, line) = last_words(what, panic.location(), opening.as_deref());
+        let (exit, line) = panic_report(what, panic.location(), opening.as_deref());
         say(&line);
         exit.now()
     }));
@@ -35,20 +35,20 @@ pub(crate) async fn while_opening<T>(data_dir: &Path, open: impl Future<Output =
     opened
 }
 
-fn last_words(what: &str, place: Option<&Location<'_>>, opening: Option<&Path>) -> (Exit, String) {
-    let place = place.map(|place| (place.file(), place.line()));
-    let shown = place.map(|(file, line)| format!(" ({}:{line})", below_sources(file))).unwrap_or_default();
+fn panic_report(what: &str, location: Option<&Location<'_>>, opening: Option<&Path>) -> (Exit, String) {
+    let location = location.map(|location| (location.file(), location.line()));
+    let shown = location.map(|(file, line)| format!(" ({}:{line})", path_from_crate(file))).unwrap_or_default();
     let Some(data_dir) = opening else {
         return (Exit::Internal, format!("internal error, the node stops: {what}{shown}"));
     };
     // What sled says then is the inside of a value of its own.
-    let is_sled = place.is_some_and(|(file, _)| below_sources(file).starts_with("sled-"));
+    let is_sled = location.is_some_and(|(file, _)| path_from_crate(file).starts_with("sled-"));
     let why = if is_sled { format!("sled cannot read the log{shown}") } else { format!("{what}{shown}") };
     (Exit::Damage, OpenError::Damaged { file: data_dir.to_owned(), why }.to_string())
 }
 
 /// A source file without the place where the machine that built this keeps it.
-fn below_sources(file: &str) -> &str {
+fn path_from_crate(file: &str) -> &str {
     let crate_at = file.rfind("/src/").and_then(|src| file[..src].rfind('/'));
     crate_at.map_or(file, |at| &file[at + 1..])
 }
@@ -72,17 +72,17 @@ mod tests {
 
     #[test]
     fn a_panic_while_opening_names_the_directory_and_the_way_out() {
-        let (exit, line) = last_words("the log is not a log", Some(Location::caller()), Some(Path::new("d1")));
+        let (exit, line) = panic_report("the log is not a log", Some(Location::caller()), Some(Path::new("d1")));
         assert_eq!(exit, Exit::Damage);
         assert!(line.starts_with("d1 is damaged: the log is not a log (src/serve/guard.rs:"), "{line}");
         assert!(line.contains("The way out"), "{line}");
-        let (exit, line) = last_words("w", None, None);
+        let (exit, line) = panic_report("w", None, None);
         assert_eq!((exit, line.as_str()), (Exit::Internal, "internal error, the node stops: w"));
     }
 
     #[test]
     fn a_source_file_is_named_by_its_crate() {
-        assert_eq!(below_sources("/h/registry/src/x-1/sled-0.34.7/src/db.rs"), "sled-0.34.7/src/db.rs");
-        assert_eq!(below_sources("src/serve/guard.rs"), "src/serve/guard.rs");
+        assert_eq!(path_from_crate("/h/registry/src/x-1/sled-0.34.7/src/db.rs"), "sled-0.34.7/src/db.rs");
+        assert_eq!(path_from_crate("src/serve/guard.rs"), "src/serve/guard.rs");
     }
 }

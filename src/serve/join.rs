@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use tracing::info;
 
 use super::founder::{ask_all, named_by_joiner};
-use super::{ASK, Addresses};
+use super::{ASK_TIME_MAX, Addresses};
 use crate::output::{Exit, Failure};
 
 pub(super) const PAUSE_FIRST: Duration = Duration::from_millis(100);
@@ -61,7 +61,8 @@ pub(super) async fn once(
 async fn peers(client: &Client, own: &str) -> Result<Vec<String>, JoinError> {
     let mut why = Vec::new();
     // All at once, so that the waits for silent nodes don't add up.
-    let asking = client.endpoints().iter().map(async |endpoint| (endpoint, client.cluster_at(endpoint, ASK).await));
+    let asking =
+        client.endpoints().iter().map(async |endpoint| (endpoint, client.cluster_at(endpoint, ASK_TIME_MAX).await));
     let mut answers: FuturesOrdered<_> = asking.collect();
     while let Some((endpoint, answer)) = answers.next().await {
         match answer {

@@ -15,7 +15,7 @@ pub(crate) const FENCE_FLOOR_MAX: u64 = FENCE_MAX.0;
 const BACKUP_BYTES_MAX: u64 = 25 * 1_024 * 1_024;
 
 /// A length in whole milliseconds.
-pub(crate) fn length(length: Duration) -> HoldOff {
+pub(crate) fn hold_off_of(length: Duration) -> HoldOff {
     HoldOff::Length(u64::try_from(length.as_millis()).unwrap_or(u64::MAX))
 }
 

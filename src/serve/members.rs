@@ -15,8 +15,8 @@ use tokio::time::sleep;
 use tracing::warn;
 
 use super::config::ServeOptions;
-use super::own_name::Names;
-use super::{ASK, Addresses};
+use super::own_name::HostNames;
+use super::{ASK_TIME_MAX, Addresses};
 use crate::output::logging::STDERR;
 
 const POLL: Duration = Duration::from_secs(1);
@@ -41,7 +41,7 @@ fn remember(view: &ClusterAnswer, options: &ServeOptions, own: &Addresses) {
     let me = view.members.iter().find(|member| member.id == view.node_id);
     if own.is_from_join
         && me.is_some_and(|me| me.api == own.api && me.peer == own.peer)
-        && let Some(names) = Names::of(view, &options.join)
+        && let Some(names) = HostNames::of(view, &options.join)
         // This runs on the main thread, so the sync holds up no worker.
         && let Err(error) = names.write(&options.data_dir)
     {
@@ -49,15 +49,15 @@ fn remember(view: &ClusterAnswer, options: &ServeOptions, own: &Addresses) {
     }
 }
 
-/// A directory of an earlier release has no [`Names`]. If DNS has given such a member the name of another, this stores
+/// A directory of an earlier release has no [`HostNames`]. If DNS has given such a member the name of another, this stores
 /// the right one and runs the program again in this process: an open node can't change its addresses.
 pub(super) fn start_over_if_mistaken(replica: &Replica, options: &ServeOptions, own: &Addresses) {
     let view = replica.view();
     let mut others = view.members.iter().filter(|member| member.id != view.node_id);
     if own.is_from_join
         && others.any(|other| other.api == own.api || other.peer == own.peer)
-        && Names::read(&options.data_dir).is_none()
-        && Names::of(&view, &options.join).is_some_and(|names| names.write(&options.data_dir).is_ok())
+        && HostNames::read(&options.data_dir).is_none()
+        && HostNames::of(&view, &options.join).is_some_and(|names| names.write(&options.data_dir).is_ok())
         && let Ok(program) = std::env::current_exe()
     {
         warn!("{} resolves to this host, but is another member: starting over", own.api);
@@ -89,7 +89,7 @@ async fn check_join(view: &ClusterAnswer, options: &ServeOptions, own: &Addresse
 
 /// The members of this cluster that answer at the client's endpoints.
 async fn ids_at(client: &Client, view: &ClusterAnswer) -> Vec<u64> {
-    let answers = join_all(client.endpoints().iter().map(|endpoint| client.cluster_at(endpoint, ASK))).await;
+    let answers = join_all(client.endpoints().iter().map(|endpoint| client.cluster_at(endpoint, ASK_TIME_MAX))).await;
     let nodes = answers.into_iter().filter_map(|answer| Some(answer.ok()?.outcome));
     nodes.filter(|node| node.cluster_id == view.cluster_id).map(|node| node.node_id).collect()
 }

@@ -36,21 +36,21 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::output::logging::{self, STDERR};
-use crate::output::{Exit, Failure, length_ms, say};
-use crate::system::{Signals, outlive};
-use config::{Entry, NodeConfig};
-use own_name::Names;
+use crate::output::{Exit, Failure, format_ms, say};
+use crate::system::{Signals, catch_for_a_node};
+use config::{NodeConfig, StartMode};
+use own_name::HostNames;
 
 pub(crate) use config::{AFTER_HELP, ServeOptions, TTL_MAX_MS_DEFAULT, with_file};
 pub(crate) use guard::{end_process_on_panic, while_opening};
 
 /// How long the leader may take to hand over. That is about eight round trips and three syncs: 2.5 s if these take 200 ms
 /// and 300 ms.
-const HAND_OVER: Duration = Duration::from_secs(5);
+const HAND_OVER_TIME_MAX: Duration = Duration::from_secs(5);
 /// How long another node may take to say what it knows. DNS, TCP, TLS and the request take a round trip each.
-const ASK: Duration = Duration::from_secs(3);
+const ASK_TIME_MAX: Duration = Duration::from_secs(3);
 /// How long requests in flight may take to be answered at the end.
-const DRAIN: Duration = Duration::from_secs(3);
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
 
 /// Runs a node until it is told to stop or has to. `warnings` are about its options, and go to its log.
 pub(crate) fn run(options: Box<ServeOptions>, warnings: &[String]) -> Result<Exit, Failure> {
@@ -60,7 +60,7 @@ pub(crate) fn run(options: Box<ServeOptions>, warnings: &[String]) -> Result<Exi
     }
     guard::end_process_on_panic();
     guard::end_with_parent_if_asked();
-    let workers = options.workers.and_then(|said| said.try_into().ok());
+    let workers = options.workers.and_then(|given| given.try_into().ok());
     let workers = workers.unwrap_or_else(|| workers_for(available_parallelism().map_or(1, NonZero::get)));
     let runtime = Builder::new_multi_thread().worker_threads(workers).enable_all().build();
     let runtime = runtime.map_err(|error| Failure::new(Exit::Internal, error))?;
@@ -74,7 +74,7 @@ fn prepare(options: ServeOptions) -> Result<(NodeConfig, Option<Tls>), Failure> 
     let config = NodeConfig::new(options).map_err(Failure::usage)?;
     let options = &config.options;
     info!("lockstead {} starts, with its data in {}", env!("CARGO_PKG_VERSION"), options.data_dir.display());
-    let (election_ms, ttl_max) = (options.election_ms(), length_ms(options.ttl_max_ms));
+    let (election_ms, ttl_max) = (options.election_ms(), format_ms(options.ttl_max_ms));
     info!("up to {} locks, each for up to {ttl_max}; elections after {election_ms} ms", options.locks_max);
     if let Some(warning) = options.warning() {
         warn!("{warning}");
@@ -112,7 +112,7 @@ async fn serve(options: Box<ServeOptions>) -> Result<Exit, Failure> {
         _ = signals.next() => return Ok(Exit::Done),
     }
     let (config, tls) = prepare(*options)?;
-    outlive(tls.clone())?;
+    catch_for_a_node(tls.clone())?;
     let (node, addresses) = tokio::select! {
         started = start(&config, tls) => started?,
         _ = signals.next() => return Ok(Exit::Done),
@@ -143,7 +143,7 @@ impl Addresses {
             let (tls, node_name) = tls.to_nodes();
             Credentials::of_a_node(tls, node_name)
         });
-        Client::new(nodes.to_vec(), ClientConfig { timeout: ASK, credentials })
+        Client::new(nodes.to_vec(), ClientConfig { timeout: ASK_TIME_MAX, credentials })
     }
 }
 
@@ -170,7 +170,7 @@ async fn start(config: &NodeConfig, tls: Option<Tls>) -> Result<(Node, Addresses
     if config.options.bootstrap {
         replica.announce_bootstrap();
     }
-    if matches!(config.entry, Entry::Restore(..)) {
+    if matches!(config.start_mode, StartMode::Restore(..)) {
         // Before anybody can ask: so nobody names another.
         replica.name_founder(Some(replica.id()));
     }
@@ -180,7 +180,7 @@ async fn start(config: &NodeConfig, tls: Option<Tls>) -> Result<(Node, Addresses
         overdue_after: config.options.overdue_after,
         redis_default_ttl_ms: config.redis_default_ttl_ms,
         names: names(&config.options),
-        drain_grace: DRAIN,
+        drain_grace: SHUTDOWN_GRACE,
         log_lines: STDERR.counts().clone(),
         tls,
         ..ServerConfig::default()
@@ -197,8 +197,8 @@ async fn start(config: &NodeConfig, tls: Option<Tls>) -> Result<(Node, Addresses
 
 /// What the machine calls itself, and what it is called by whoever started the node.
 fn names(options: &ServeOptions) -> Vec<String> {
-    let said = [Some(&options.listen), options.advertise.as_ref()].into_iter().flatten();
-    let hosts = said.filter_map(|address| Some(address.rsplit_once(':')?.0.to_owned()));
+    let given = [Some(&options.listen), options.advertise.as_ref()].into_iter().flatten();
+    let hosts = given.filter_map(|address| Some(address.rsplit_once(':')?.0.to_owned()));
     hosts.chain([rustix::system::uname().nodename().to_string_lossy().into_owned()]).collect()
 }
 
@@ -210,17 +210,17 @@ async fn addresses(
     let (advertise, advertise_peer) = (&config.options.advertise, &config.options.advertise_peer);
     let unreadable = |error| Failure::new(Exit::Internal, format!("the address listened on cannot be read: {error}"));
     let (api, peer) = (api.local_addr().map_err(unreadable)?, peer.local_addr().map_err(unreadable)?);
-    let needs_name = |said: &Option<String>, address: SocketAddr| said.is_none() && address.ip().is_unspecified();
-    let own_name = match &config.entry {
-        Entry::Found(founders) | Entry::Restore(founders, _)
+    let needs_name = |given: &Option<String>, address: SocketAddr| given.is_none() && address.ip().is_unspecified();
+    let own_name = match &config.start_mode {
+        StartMode::Found(founders) | StartMode::Restore(founders, _)
             if needs_name(advertise, api) || needs_name(advertise_peer, peer) =>
         {
-            own_name::find(founders, api.port(), Names::read(&config.options.data_dir).as_ref()).await?
+            own_name::find(founders, api.port(), HostNames::read(&config.options.data_dir).as_ref()).await?
         }
         _ => String::new(),
     };
-    let advertised = |said: &Option<String>, address: SocketAddr| match said {
-        Some(said) => said.clone(),
+    let advertised = |given: &Option<String>, address: SocketAddr| match given {
+        Some(given) => given.clone(),
         None if address.ip().is_unspecified() => format!("{own_name}:{}", address.port()),
         None => address.to_string(),
     };
@@ -288,7 +288,7 @@ impl Node {
     /// Nothing more is accepted; leadership goes to another while what is in flight is answered.
     async fn stop(self) {
         self.stop_serving.cancel();
-        let ((), served) = tokio::join!(self.replica.hand_over(HAND_OVER), self.server);
+        let ((), served) = tokio::join!(self.replica.hand_over(HAND_OVER_TIME_MAX), self.server);
         if let Ok(Err(error)) = served {
             warn!(%error, "the HTTP server ended with an error");
         }

@@ -25,12 +25,12 @@ pub(super) const POLL: Duration = Duration::from_secs(1);
 
 /// The host names that a member remembers. The log has them too, but a node needs its addresses before it opens that.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Names {
+pub(super) struct HostNames {
     own: String,
     others: BTreeSet<String>,
 }
 
-impl Names {
+impl HostNames {
     /// The names by the membership; `None` if this node is no member, or if `founders` lacks its host.
     pub(super) fn of(view: &ClusterAnswer, founders: &[Endpoint]) -> Option<Self> {
         let me = view.members.iter().find(|member| member.id == view.node_id)?;
@@ -68,7 +68,7 @@ pub(super) fn host_of(address: &str) -> &str {
 
 /// Finds the founder that has an address of this host and this port, and returns its host. It waits for DNS as long as
 /// that takes.
-pub(super) async fn find(founders: &[Endpoint], port: u16, known: Option<&Names>) -> Result<String, Failure> {
+pub(super) async fn find(founders: &[Endpoint], port: u16, known: Option<&HostNames>) -> Result<String, Failure> {
     let on_port = |founder: &&Endpoint| founder.authority().rsplit(':').next().map(str::parse) == Some(Ok(port));
     let mut candidates: Vec<_> = founders.iter().filter(on_port).collect();
     let needs_dns = candidates.iter().copied().any(is_name);
@@ -95,7 +95,7 @@ pub(super) async fn find(founders: &[Endpoint], port: u16, known: Option<&Names>
             ));
         }
         if why != last {
-            if let Some(Names { own, .. }) = known {
+            if let Some(HostNames { own, .. }) = known {
                 warn!("this node is {own}, and waits for DNS: {why}. If it was moved, take {own} out of --join");
             } else {
                 warn!("waiting until a name in --join resolves to this host: {why}");
@@ -160,7 +160,7 @@ mod tests {
             ("192.0.2.1", "localhost:1,192.0.2.1:1,127.0.0.2:1", "127.0.0.2"),
             ("192.0.2.1", "localhost:1,192.0.2.2:1", "localhost"),
         ] {
-            let known = Names { own: own.to_owned(), others: ["localhost".to_owned()].into() };
+            let known = HostNames { own: own.to_owned(), others: ["localhost".to_owned()].into() };
             assert_eq!(find(&list(founders), 1, Some(&known)).await.unwrap(), expected);
         }
     }

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::Addresses;
-use crate::output::Lines;
+use crate::output::LineQueue;
 
 const POLL: Duration = Duration::from_millis(20);
 /// What a node waits for is worth a line only if it takes longer than an election.
@@ -33,7 +33,7 @@ pub(super) async fn say_when_ready(replica: &Replica, addresses: &Addresses) {
     let Addresses { api, peer, .. } = addresses;
     let scheme = if replica.has_tls() { "https" } else { "http" };
     let line = format!("ready: node {} ({part}) serves {scheme}://{api}, peers on {peer}\n", replica.id());
-    Lines::to(io::stdout()).put(line.into_bytes());
+    LineQueue::to(io::stdout()).put(line.into_bytes());
     if !replica.has_tls() && replica.with_keys(|keys| keys.iter().any(|key| !key.is_revoked())) {
         warn!("this cluster has keys but doesn't check them, because it runs without --tls-dir");
     }

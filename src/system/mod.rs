@@ -12,4 +12,4 @@ mod signals;
 
 pub(crate) use files::{read_file, read_lossy};
 pub(crate) use inbox::{Inbox, Received, Sender, end_by_interrupt, let_through};
-pub(crate) use signals::{Signals, end_with_parent, is_ignored, listen, outlive};
+pub(crate) use signals::{Signals, catch_for_a_node, end_with_parent, is_ignored, listen};

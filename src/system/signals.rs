@@ -64,7 +64,7 @@ pub(crate) fn end_with_parent(by: Number) -> io::Result<()> {
 
 /// Catches the signals that must not end a node. SIGHUP reloads its certificates. A file that has reached its size limit
 /// is an error for whoever writes to it.
-pub(crate) fn outlive(tls: Option<Tls>) -> Result<(), Failure> {
+pub(crate) fn catch_for_a_node(tls: Option<Tls>) -> Result<(), Failure> {
     let _caught_from_now_on = listen(SignalKind::from_raw(Number::XFSZ.as_raw()))?;
     let mut hangup = listen(SignalKind::hangup())?;
     tokio::spawn(async move {

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::commands::{cert, status};
 use crate::options::duration;
-use crate::output::{Exit, Failure, Lines, shell_word};
+use crate::output::{Exit, Failure, LineQueue, shell_word};
 use crate::runtime::on_this_thread;
 use crate::system::Signals;
 use node::Node;
@@ -30,7 +30,7 @@ pub(crate) const AFTER_HELP: &str = "Examples:
 /// The nodes talk to each other on ports that are so much higher than those for clients.
 const PEER_PORT_OFFSET: u16 = 100;
 /// How long to wait between two looks at the nodes.
-const LOOK_AGAIN: Duration = Duration::from_millis(250);
+const POLL: Duration = Duration::from_millis(250);
 /// How long a node may take to answer.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 /// How long to wait for a leader.
@@ -38,10 +38,10 @@ const START_TIME_MAX: Duration = Duration::from_secs(30);
 /// How long to wait until all nodes are ready, if one leads. One that lost its vote in an earlier run never is.
 const READY_TIME_MAX: Duration = Duration::from_secs(10);
 /// So many looks in a row have to find no majority: on a busy machine nodes may be slow to answer.
-const LOOKS: u32 = 4;
+const POLLS_WITHOUT_QUORUM: u32 = 4;
 
 /// The nodes go on, and signals are heeded, whether anybody reads or not.
-static STDOUT: LazyLock<Lines> = LazyLock::new(|| Lines::to(io::stdout()));
+static STDOUT: LazyLock<LineQueue> = LazyLock::new(|| LineQueue::to(io::stdout()));
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct DevArgs {
@@ -142,31 +142,31 @@ impl<'a> Cluster<'a> {
         let (id, pid) = self.first_leader().await?;
         let nodes: Vec<_> = self.running().map(|(node, endpoint)| (node.id, endpoint.to_string())).collect();
         print(&commands::to_try(&nodes, id, pid, self.certs.as_deref()));
-        let (mut said, mut missed) = (Some((id, pid)), 0);
+        let (mut announced, mut missed) = (Some((id, pid)), 0);
         loop {
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL).await;
             let views = self.views().await;
             for node in &mut self.nodes {
-                if let Err(failure) = node.look_after() {
+                if let Err(failure) = node.supervise() {
                     let log = shell_word(&node.log_path);
                     print(&format!("{}. It is not started again; its log is {log}", failure.message));
                 }
             }
             let leader = self.leader(&views);
             // Without a leader there may just be an election.
-            let is_election = views.iter().any(|view| status::missing(view) == 0);
+            let is_election = views.iter().any(|view| status::voters_missing(view) == 0);
             missed = if leader.is_some() || is_election { 0 } else { missed + 1 };
             match leader {
-                _ if leader == said => continue,
+                _ if leader == announced => continue,
                 Some((id, pid)) => print(&format!("node {id} leads now; to kill it: kill -9 {pid}")),
-                None if missed < LOOKS => continue,
+                None if missed < POLLS_WITHOUT_QUORUM => continue,
                 None => {
-                    let is_starting = self.nodes.iter().any(Node::is_to_start);
+                    let is_starting = self.nodes.iter().any(Node::will_restart);
                     let advice = if is_starting { "wait for the restart" } else { "press Ctrl-C and start over" };
                     print(&format!("there is no majority of nodes, so nobody can take or release a lock: {advice}"));
                 }
             }
-            said = leader;
+            announced = leader;
         }
     }
 
@@ -174,7 +174,7 @@ impl<'a> Cluster<'a> {
     async fn first_leader(&mut self) -> Result<(u16, u32), Failure> {
         let begun = Instant::now();
         loop {
-            self.nodes.iter_mut().try_for_each(Node::look_after)?;
+            self.nodes.iter_mut().try_for_each(Node::supervise)?;
             match self.leader(&self.views().await) {
                 Some(leader) if begun.elapsed() >= READY_TIME_MAX || self.are_ready().await => return Ok(leader),
                 None if begun.elapsed() >= START_TIME_MAX => {
@@ -184,7 +184,7 @@ impl<'a> Cluster<'a> {
                          as many with --nodes",
                     ));
                 }
-                _ => sleep(LOOK_AGAIN).await,
+                _ => sleep(POLL).await,
             }
         }
     }
@@ -192,7 +192,7 @@ impl<'a> Cluster<'a> {
     /// Whether all nodes that run are ready.
     async fn are_ready(&self) -> bool {
         let asking = self.running().map(|(_, endpoint)| self.client.unready_at(endpoint, ANSWER_TIME_MAX));
-        join_all(asking).await.into_iter().all(|said| said.is_ok_and(|reply| reply.outcome.is_none()))
+        join_all(asking).await.into_iter().all(|response| response.is_ok_and(|reply| reply.outcome.is_none()))
     }
 
     /// The nodes that run, and where clients reach them.

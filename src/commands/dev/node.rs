@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{DevArgs, PEER_PORT_OFFSET, print, reached_at, redis_address, unguarded_address};
-use crate::output::{Exit, Failure, plain};
+use crate::output::{Exit, Failure, escaped};
 
 const RESTART_AFTER: Duration = Duration::from_secs(3);
 
@@ -94,7 +94,7 @@ impl<'a> Node<'a> {
     }
 
     /// Whether it will be started again.
-    pub(super) fn is_to_start(&self) -> bool {
+    pub(super) fn will_restart(&self) -> bool {
         matches!(self.process, Process::StartsAt(_))
     }
 
@@ -102,7 +102,7 @@ impl<'a> Node<'a> {
     ///
     /// # Errors
     /// Why the node failed by itself. It is not started again: it would only fail again.
-    pub(super) fn look_after(&mut self) -> Result<(), Failure> {
+    pub(super) fn supervise(&mut self) -> Result<(), Failure> {
         let ended = match &mut self.process {
             // It fails only for a process that is gone.
             Process::Runs(child) => child.try_wait().unwrap_or_default(),
@@ -149,7 +149,7 @@ impl<'a> Node<'a> {
             if !self.next_line.ends_with(b"\n") {
                 return;
             }
-            self.last_line = plain(String::from_utf8_lossy(&take(&mut self.next_line)).trim_end());
+            self.last_line = escaped(String::from_utf8_lossy(&take(&mut self.next_line)).trim_end());
             if self.args.verbose {
                 print(&format!("node {} | {}", self.id, self.last_line));
             }

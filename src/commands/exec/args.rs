@@ -9,7 +9,7 @@ use nix::sys::signal::Signal;
 
 use super::schedule::Turn;
 use crate::holders::labels;
-use crate::options::{PlaceArgs, TermsArgs, duration};
+use crate::options::{BackendArgs, TermsArgs, duration};
 
 pub(crate) const AFTER_HELP: &str = "\
 The command gets LOCKSTEAD_FENCE, a fencing token that rises with each grant. Send it with every write. The system \
@@ -108,7 +108,7 @@ pub(crate) struct ExecArgs {
     #[command(flatten)]
     pub(super) terms: TermsArgs,
     #[command(flatten)]
-    pub(super) place: PlaceArgs,
+    pub(super) backend: BackendArgs,
 }
 
 #[derive(Args, Clone, Debug)]

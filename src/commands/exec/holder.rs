@@ -17,8 +17,8 @@ use super::refusal;
 use super::schedule::Turn;
 use super::times::Times;
 use crate::holders::labels;
-use crate::options::{Place, client};
-use crate::output::{Exit, Failure, logging, plain, quoted, say};
+use crate::options::{Backend, client};
+use crate::output::{Exit, Failure, escaped, logging, quoted, say};
 use crate::runtime::on_this_thread;
 use crate::system::{Signals, mark};
 
@@ -44,16 +44,16 @@ pub(crate) fn run(ExecHoldArgs { turn, exec: args }: &ExecHoldArgs) -> Result<Ex
     let _only_a_name = std::fs::write("/proc/self/comm", mark::HOLDER_NAME);
     let times = Times::of(args)?;
     let Some(exec) = getppid() else { return Err(Failure::usage("this is a part of `lockstead exec`")) };
-    let place = args.place.resolve()?;
-    if let Place::Directory(directory) = &place {
+    let backend = args.backend.resolve()?;
+    if let Backend::Directory(directory) = &backend {
         close_descriptors_outside(directory);
     }
-    logging::start_for_a_call();
+    logging::start_for_a_client();
     on_this_thread(async move {
         let _without_effect = Signals::catch()?;
         let mut messages = Messages::of_standard_streams()
             .map_err(|error| Failure::usage(format!("this is a part of `lockstead exec`: {error}")))?;
-        let Place::Cluster(nodes) = place else {
+        let Backend::Cluster(nodes) = backend else {
             hold_file(&mut messages, times, exec).await;
             return Ok(Exit::Done);
         };
@@ -73,7 +73,7 @@ pub(crate) fn run(ExecHoldArgs { turn, exec: args }: &ExecHoldArgs) -> Result<Ex
         match hold(&mut messages, &guard, times, exec).await {
             ExecMessage::GiveUp => Ok(give_up(&args.name, guard, &client).await),
             ExecMessage::Unused => released(&args.name, guard.release().await),
-            order => give_back(args, &order, guard, &client).await,
+            order => end_hold(args, &order, guard, &client).await,
         }
     })
 }
@@ -192,7 +192,7 @@ async fn until_renewed(guard: &Guard, times: Times) {
 }
 
 /// Ends the hold after the command has ended, as exec has ordered.
-async fn give_back(args: &ExecArgs, order: &ExecMessage, guard: Guard, client: &Client) -> Result<Exit, Failure> {
+async fn end_hold(args: &ExecArgs, order: &ExecMessage, guard: Guard, client: &Client) -> Result<Exit, Failure> {
     let (name, shown) = (&args.name, quoted(&args.name));
     if !guard.is_held() {
         say(&format!("the lock {shown} was over before the command ended: another may have run at the same time"));
@@ -229,7 +229,7 @@ async fn give_up(name: &str, guard: Guard, client: &Client) -> Exit {
         Ok(Err(ReleaseError::NotHolder)) => match in_the_way::after_loss(name, fence, client).await {
             Some(HolderBody { cooldown: Some(CooldownBody { why, reason: Some(reason) }), .. }) => {
                 let how = if why == CooldownWhy::Broken { "broken" } else { "lost" };
-                say(&format!("{shown} was {how}: {}", plain(&reason)));
+                say(&format!("{shown} was {how}: {}", escaped(&reason)));
             }
             Some(HolderBody { cooldown: Some(_), .. }) => say(&format!("{shown} had expired")),
             None => say(&format!("{shown} had expired, or was broken")),

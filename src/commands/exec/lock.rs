@@ -15,7 +15,7 @@ use super::messages::{ExecMessage, HolderMessage, Messages};
 use super::on_file::HeldFile;
 use super::schedule::Turn;
 use super::times::Times;
-use crate::options::Place;
+use crate::options::Backend;
 use crate::output::{Exit, Failure};
 
 /// The holder has at least this long to answer, even if the lease seems to be over: exec may have been stopped alone.
@@ -56,7 +56,7 @@ impl Lock {
         interrupted: impl Future<Output = Exit>,
     ) -> Result<ControlFlow<Exit, Self>, Failure> {
         let mut interrupted = pin!(interrupted);
-        if let Place::Directory(directory) = args.place.resolve()? {
+        if let Backend::Directory(directory) = args.backend.resolve()? {
             let file = tokio::select! {
                 taken = HeldFile::take(args, &directory) => taken?,
                 exit = &mut interrupted => ControlFlow::Break(exit),

@@ -32,8 +32,8 @@ mod times;
 use std::env;
 use std::time::Duration;
 
-use crate::options::{Place, client};
-use crate::output::{Exit, Failure, length, quoted, say};
+use crate::options::{Backend, client};
+use crate::output::{Exit, Failure, format_duration, quoted, say};
 use crate::runtime::on_this_thread;
 use children::Children;
 use schedule::Schedule;
@@ -54,7 +54,7 @@ pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
     let times = Times::of(args)?;
     args.terms.check(&args.name)?;
     if args.keep.is_some_and(|keep| keep < KEEP_MIN) {
-        return Err(Failure::usage(format!("--keep must be at least {}", length(KEEP_MIN))));
+        return Err(Failure::usage(format!("--keep must be at least {}", format_duration(KEEP_MIN))));
     }
     if args.keep.is_some_and(|keep| args.wait.length().is_none_or(|wait| wait >= keep)) {
         return Err(Failure::usage("--wait must be shorter than --keep, or the command runs twice in one period"));
@@ -62,9 +62,9 @@ pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
     let schedule = Schedule::of(args)?;
     if schedule.is_some() {
         // With `--repeat`, these mistakes would else stay hidden until the first period.
-        match args.place.resolve()? {
-            Place::Cluster(nodes) => drop(client(&nodes)?),
-            Place::Directory(_) => {
+        match args.backend.resolve()? {
+            Backend::Cluster(nodes) => drop(client(&nodes)?),
+            Backend::Directory(_) => {
                 return Err(Failure::usage("--schedule needs a cluster: a file lock keeps no record of runs"));
             }
         }

@@ -81,9 +81,9 @@ impl HeldFile {
 
 fn options(args: &ExecArgs) -> Result<AcquireOptions, Failure> {
     if let Some(option) = args.terms.any_given() {
-        let way_out = "Start a node with `lockstead serve --bootstrap`, and give its address as --endpoints";
+        let advice = "Start a node with `lockstead serve --bootstrap`, and give its address as --endpoints";
         return Err(Failure::usage(format!(
-            "{option} needs a cluster: a file lock is exclusive and has one name. {way_out}"
+            "{option} needs a cluster: a file lock is exclusive and has one name. {advice}"
         )));
     }
     let impossible = [("--keep", args.keep.is_some()), ("--delay", !args.delay.is_zero()), ("--repeat", args.repeat)];

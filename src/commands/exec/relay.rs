@@ -71,8 +71,8 @@ pub(crate) fn run(group: i32) -> Result<Exit, Failure> {
                 first = inbox.next() => {
                     // Pending signals are read by number, not in their order.
                     let pending = iter::once(first).chain(iter::from_fn(|| inbox.take()));
-                    let (heralds, signals): (Vec<_>, Vec<_>) = pending.partition(|it| it.signal == Signal::URG);
-                    nested = heralds.last().map(|herald| herald.sender).or(nested);
+                    let (markers, signals): (Vec<_>, Vec<_>) = pending.partition(|it| it.signal == Signal::URG);
+                    nested = markers.last().map(|marker| marker.sender).or(nested);
                     for Received { signal, sender } in signals {
                         if sender == Sender::Terminal || Some(sender) == nested {
                             pass_on(group, signal);

@@ -23,7 +23,7 @@ use super::relay::Relay;
 use super::schedule::{Schedule, Turn};
 use super::terminal::{Terminal, suspend};
 use super::times::Times;
-use crate::output::{Exit, Failure, length, quoted, say};
+use crate::output::{Exit, Failure, format_duration, quoted, say};
 use crate::system::processes::named;
 use crate::system::{Inbox, Received, Sender, end_by_interrupt, is_ignored};
 
@@ -71,9 +71,9 @@ impl<'a> Supervisor<'a> {
             _ => self.run_now(schedule.as_ref().map(Schedule::present_turn).as_ref()).await?,
         };
         // Outside a terminal, a caller that has sent the signal itself gets the exit code.
-        let is_news_to_caller = self.interruption.is_some_and(|it| it.sender != Sender::Process(getppid()));
+        let is_not_from_caller = self.interruption.is_some_and(|it| it.sender != Sender::Process(getppid()));
         let had_terminal = self.terminal.as_ref().is_some_and(|terminal| terminal.was_lent.get());
-        if exit == Signal::INT.into() && (is_news_to_caller || had_terminal) {
+        if exit == Signal::INT.into() && (is_not_from_caller || had_terminal) {
             end_by_interrupt();
         }
         Ok(exit)
@@ -151,7 +151,7 @@ impl<'a> Supervisor<'a> {
             if let Some(interruption) = self.interruption {
                 return Ok(ControlFlow::Break(interruption.signal.into()));
             }
-            let (name, ttl) = (quoted(&self.args.name), length(self.times.ttl));
+            let (name, ttl) = (quoted(&self.args.name), format_duration(self.times.ttl));
             let late = format!("the grant of {name} arrived too late for --ttl {ttl}");
             // A grant that is still in force would look like somebody else's to the next try.
             if self.args.wait != Wait::Forever && (is_retry || !is_given_back) {
@@ -193,11 +193,11 @@ impl<'a> Supervisor<'a> {
                 exit = Signal::TERM.into();
             }
         }
-        Ok(self.give_back(run.lock, exit).await)
+        Ok(self.end_hold(run.lock, exit).await)
     }
 
     /// Ends the hold after a job that has ended with `exit`, and returns the exit of exec.
-    async fn give_back(&mut self, lock: Lock, exit: Exit) -> Exit {
+    async fn end_hold(&mut self, lock: Lock, exit: Exit) -> Exit {
         // A command that was interrupted may end with 0, too.
         let has_succeeded = exit.code() == 0 && self.interruption.is_none();
         if has_succeeded && lock.period.is_some() {
@@ -268,7 +268,7 @@ impl<'a> Supervisor<'a> {
                 () = &mut over => return Ok(cut_short),
                 () = &mut slow, if !is_announced && !self.args.quiet => {
                     is_announced = true;
-                    let limit = limit.map_or_else(String::new, |limit| format!(" up to {}", length(limit)));
+                    let limit = limit.map_or_else(String::new, |limit| format!(" up to {}", format_duration(limit)));
                     let left = named(&run.job.running());
                     if !run.job.is_gone() {
                         say(&format!("the command has ended; waiting{limit} for {left}"));
@@ -316,9 +316,9 @@ impl<'a> Supervisor<'a> {
             ExecMessage::GiveUp => GIVE_UP_TIME_MAX,
             // The release is tried until the lease ends. Then the job's record is read.
             ExecMessage::Done => {
-                self.times.ttl.saturating_add(self.args.place.timeout).saturating_add(RELEASE_TIME_MORE * 2)
+                self.times.ttl.saturating_add(self.args.backend.timeout).saturating_add(RELEASE_TIME_MORE * 2)
             }
-            _ => self.args.place.timeout.max(self.times.ttl).saturating_add(RELEASE_TIME_MORE),
+            _ => self.args.backend.timeout.max(self.times.ttl).saturating_add(RELEASE_TIME_MORE),
         };
         tokio::select! {
             status = self.children.end_within(&lock.holder, time_max) => status.map(|status| Exit::of(status).code()),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::args::ExecArgs;
-use crate::output::{Failure, length};
+use crate::output::{Failure, format_duration};
 
 /// What a node takes for a TTL of zero.
 const TTL_DEFAULT: Duration = Duration::from_secs(30);
@@ -28,7 +28,7 @@ impl Times {
         let grace_max = ttl / 6;
         let grace = args.grace.unwrap_or(GRACE_MAX.min(grace_max));
         if grace > grace_max {
-            let (grace_max, ttl) = (length(grace_max), length(ttl));
+            let (grace_max, ttl) = (format_duration(grace_max), format_duration(ttl));
             return Err(Failure::usage(format!(
                 "--grace can be at most {grace_max} with --ttl {ttl}, a sixth of it: lower --grace or raise --ttl"
             )));

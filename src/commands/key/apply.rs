@@ -11,7 +11,7 @@ use lockstead_core::saved_text;
 
 use super::warn_of_mistakes;
 use crate::options::{Nodes, client, duration};
-use crate::output::{Failure, length, plain, say};
+use crate::output::{Failure, escaped, format_duration, say};
 use crate::runtime::until_signal;
 use crate::system::read_file;
 
@@ -55,7 +55,7 @@ pub(super) async fn run(args: ApplyKeyArgs) -> Result<(), Failure> {
     let new = NewKey { name, allow, expires_in: None, locks_max };
     let rotated = match until_signal(apply(&client(&nodes)?, &new, &secret, overlap)).await? {
         Applied::AsNew => String::new(),
-        Applied::ByRotation => format!(". If it had another, that one works for {} more", length(overlap)),
+        Applied::ByRotation => format!(". If it had another, that one works for {} more", format_duration(overlap)),
     };
     say(&format!("key {} has the secret in {file}{rotated}", new.name));
     warn_of_mistakes(&new, &nodes);
@@ -99,7 +99,7 @@ async fn apply(client: &Client, new: &NewKey, secret: &Secret, overlap: Duration
 fn check_same_rights(known: &KeyBody, new: &NewKey) -> Result<(), Failure> {
     let set = |scopes: &[String]| scopes.iter().cloned().collect::<BTreeSet<_>>();
     let differs = if set(&known.allow) != set(&new.allow) {
-        format!("allows {}", plain(&known.allow.join(", ")))
+        format!("allows {}", escaped(&known.allow.join(", ")))
     } else if known.locks_max != new.locks_max {
         "has another --locks-max".to_owned()
     } else if known.expires_at.is_some() {

@@ -8,8 +8,8 @@ use clap::{Args, Subcommand};
 use lockstead_client::NewKey;
 use lockstead_client::api::KeyBody;
 
-use crate::options::{Nodes, Reach, client, duration};
-use crate::output::{Exit, Failure, plain, say, table};
+use crate::options::{ApiArgs, Nodes, client, duration};
+use crate::output::{Exit, Failure, escaped, say, table};
 use crate::runtime::{ask, block_on, print, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "Examples:
@@ -52,7 +52,7 @@ pub(crate) struct NewKeyArgs {
 #[derive(Args, Clone, Debug)]
 pub(crate) struct KeyListArgs {
     #[command(flatten)]
-    reach: Reach,
+    api: ApiArgs,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -93,9 +93,9 @@ pub(crate) fn run(command: KeyCommand) -> Result<Exit, Failure> {
                 until_signal(client(&nodes)?.revoke_key(&name)).await?;
                 say(&format!("revoked {name}. Locks that it holds end with their TTLs: see `lockstead list --long`"));
             }
-            KeyCommand::List(KeyListArgs { reach }) => {
-                let reply = ask(&reach, client(&reach.nodes)?.keys()).await?;
-                let text = if reach.json { reply.body.to_vec() } else { list(&reply.outcome.keys).into_bytes() };
+            KeyCommand::List(KeyListArgs { api }) => {
+                let reply = ask(&api, client(&api.nodes)?.keys()).await?;
+                let text = if api.json { reply.body.to_vec() } else { list(&reply.outcome.keys).into_bytes() };
                 print(&text).await?;
             }
         }
@@ -143,7 +143,7 @@ fn list(keys: &[KeyBody]) -> String {
         let expires = key.expires_at.as_deref().map_or_else(|| "never".to_owned(), date);
         let old_until = key.old_until.as_deref().map_or_else(|| "-".to_owned(), second);
         let locks_max = key.locks_max.map_or_else(|| "-".to_owned(), |max| max.to_string());
-        [key.key.clone(), date(&key.changed_at), old_until, expires, locks_max, plain(&key.allow.join(", "))]
+        [key.key.clone(), date(&key.changed_at), old_until, expires, locks_max, escaped(&key.allow.join(", "))]
     };
     let headings = ["key", "since", "old until", "expires", "most locks", "allows"].map(str::to_owned);
     table(&std::iter::once(headings).chain(keys.iter().map(row)).collect::<Vec<_>>())

@@ -10,8 +10,8 @@ use lockstead_client::{CallError, Client, Endpoint};
 use lockstead_core::ClusterId;
 
 use crate::commands::status;
-use crate::options::{Reach, client, cluster_id, duration, member_address, node_id};
-use crate::output::{Exit, Failure, plain, say};
+use crate::options::{ApiArgs, client, cluster_id, duration, member_address, node_id};
+use crate::output::{Exit, Failure, escaped, say};
 use crate::runtime::{block_on, print, print_refusal, until_signal};
 
 /// Of `member` and all below it.
@@ -56,7 +56,7 @@ pub(crate) enum MemberCommand {
     Promote(PromoteArgs),
     /// Take away a node's vote. The node stays in the cluster as a learner.
     #[command(after_help = EXIT_CODES)]
-    Demote(OneArgs),
+    Demote(DemoteArgs),
     /// Remove a node for good. Its id is never used again, and its process exits with code 12.
     #[command(after_help = EXIT_CODES)]
     Remove(remove::RemoveArgs),
@@ -68,7 +68,7 @@ pub(crate) enum MemberCommand {
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ListArgs {
     #[command(flatten)]
-    reach: Reach,
+    api: ApiArgs,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -82,7 +82,7 @@ pub(crate) struct AddArgs {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "10s")]
     wait: Duration,
     #[command(flatten)]
-    terms: TermsArgs,
+    common: ChangeArgs,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -93,7 +93,7 @@ pub(crate) struct MoveArgs {
     #[command(flatten)]
     addresses: AddressesArgs,
     #[command(flatten)]
-    terms: TermsArgs,
+    common: ChangeArgs,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -115,16 +115,16 @@ pub(crate) struct PromoteArgs {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "10s")]
     wait: Duration,
     #[command(flatten)]
-    terms: TermsArgs,
+    common: ChangeArgs,
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct OneArgs {
+pub(crate) struct DemoteArgs {
     /// The node's id.
     #[arg(value_parser = node_id::parse)]
     id: u64,
     #[command(flatten)]
-    terms: TermsArgs,
+    common: ChangeArgs,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -133,11 +133,11 @@ pub(crate) struct TransferArgs {
     #[arg(value_parser = node_id::parse)]
     to: Option<u64>,
     #[command(flatten)]
-    terms: TermsArgs,
+    common: ChangeArgs,
 }
 
 #[derive(Args, Clone, Debug)]
-struct TermsArgs {
+struct ChangeArgs {
     /// Make the change only if the members are still the same: give the `membership` that `status` or `member list` showed.
     #[arg(long, value_name = "MEMBERSHIP", value_parser = membership)]
     if_membership: Option<MembershipId>,
@@ -145,7 +145,7 @@ struct TermsArgs {
     #[arg(long, value_name = "CLUSTER_ID", value_parser = cluster_id::parse)]
     force: Option<ClusterId>,
     #[command(flatten)]
-    reach: Reach,
+    api: ApiArgs,
 }
 
 /// Reads the id of a membership, without quotes as the commands show it, or with them as the header `etag` has it.
@@ -157,57 +157,62 @@ fn membership(text: &str) -> Result<MembershipId, String> {
 /// Runs the command.
 pub(crate) fn run(command: MemberCommand) -> Result<Exit, Failure> {
     match command {
-        MemberCommand::List(args) => status::list_members(&args.reach),
-        MemberCommand::Add(AddArgs { id, addresses: AddressesArgs { peer, api }, wait, terms }) => {
+        MemberCommand::List(args) => status::list_members(&args.api),
+        MemberCommand::Add(AddArgs { id, addresses: AddressesArgs { peer, api }, wait, common }) => {
             let (peer, api) = (peer.authority().to_owned(), api.authority().to_owned());
-            change(MemberChange::Add { id, peer, api }, format!("node {id} is a learner"), wait, terms)
+            change(MemberChange::Add { id, peer, api }, format!("node {id} is a learner"), wait, common)
         }
-        MemberCommand::Move(MoveArgs { id, addresses: AddressesArgs { peer, api }, terms }) => {
+        MemberCommand::Move(MoveArgs { id, addresses: AddressesArgs { peer, api }, common }) => {
             let done = format!("node {id} is reached at {} and {} (peers)", api.authority(), peer.authority());
             let (peer, api) = (peer.authority().to_owned(), api.authority().to_owned());
-            change(MemberChange::Move { id, peer, api }, done, NO_WAIT, terms)
+            change(MemberChange::Move { id, peer, api }, done, NO_WAIT, common)
         }
-        MemberCommand::Promote(PromoteArgs { id, wait, terms }) => {
-            change(MemberChange::Promote { id }, format!("node {id} votes"), wait, terms)
+        MemberCommand::Promote(PromoteArgs { id, wait, common }) => {
+            change(MemberChange::Promote { id }, format!("node {id} votes"), wait, common)
         }
-        MemberCommand::Demote(OneArgs { id, terms }) => {
-            change(MemberChange::Demote { id }, format!("node {id} is a learner"), NO_WAIT, terms)
+        MemberCommand::Demote(DemoteArgs { id, common }) => {
+            change(MemberChange::Demote { id }, format!("node {id} is a learner"), NO_WAIT, common)
         }
         MemberCommand::Remove(args) => remove::run(args),
-        MemberCommand::Transfer(TransferArgs { to, terms }) => {
-            change(MemberChange::Lead { to }, "leadership was handed over".to_owned(), NO_WAIT, terms)
+        MemberCommand::Transfer(TransferArgs { to, common }) => {
+            change(MemberChange::Lead { to }, "leadership was handed over".to_owned(), NO_WAIT, common)
         }
     }
 }
 
 /// Runs `lockstead hold-off end`, which goes the way of a change.
-pub(super) fn end_hold_off(confirm: ClusterId, reach: Reach) -> Result<Exit, Failure> {
-    let terms = TermsArgs { if_membership: None, force: Some(confirm), reach };
-    change(MemberChange::EndHoldOff, "locks are granted".to_owned(), NO_WAIT, terms)
+pub(super) fn end_hold_off(confirm: ClusterId, api: ApiArgs) -> Result<Exit, Failure> {
+    let common = ChangeArgs { if_membership: None, force: Some(confirm), api };
+    change(MemberChange::EndHoldOff, "locks are granted".to_owned(), NO_WAIT, common)
 }
 
-fn change(change: MemberChange, done: String, wait: Duration, args: TermsArgs) -> Result<Exit, Failure> {
-    let TermsArgs { if_membership, force, reach } = args;
+fn change(change: MemberChange, done: String, wait: Duration, args: ChangeArgs) -> Result<Exit, Failure> {
+    let ChangeArgs { if_membership, force, api } = args;
     let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
     let request = MemberRequest { change, if_match: if_membership, wait_ms, force };
-    block_on(async move { make(&client(&reach.nodes)?, &request, done, &reach).await.map(|_| Exit::Done) })
+    block_on(async move { apply_change(&client(&api.nodes)?, &request, done, &api).await.map(|_| Exit::Done) })
 }
 
 /// Makes one change and prints the answer. Returns the membership after it.
-async fn make(client: &Client, request: &MemberRequest, done: String, reach: &Reach) -> Result<MembershipId, Failure> {
+async fn apply_change(
+    client: &Client,
+    request: &MemberRequest,
+    done: String,
+    api: &ApiArgs,
+) -> Result<MembershipId, Failure> {
     let call = async {
         let reply = client.change_members(request).await;
-        reply.map_err(|error| failure(print_refusal(error, reach), &request.change))
+        reply.map_err(|error| failure(print_refusal(error, api), &request.change))
     };
     let reply = until_signal(call).await?;
     if let Some(warning) = &reply.outcome.warning {
-        say(&format!("note: {}", plain(warning)));
+        say(&format!("note: {}", escaped(warning)));
     }
-    if reach.json {
+    if api.json {
         print(&reply.body).await?;
     } else {
         let done = match request.change {
-            MemberChange::Add { id, .. } if !reply.outcome.changed => what_it_is(client, id).await.unwrap_or(done),
+            MemberChange::Add { id, .. } if !reply.outcome.changed => role_line(client, id).await.unwrap_or(done),
             _ => done,
         };
         print(line(&reply.outcome, &request.change, &done).as_bytes()).await?;
@@ -216,7 +221,7 @@ async fn make(client: &Client, request: &MemberRequest, done: String, reach: &Re
 }
 
 /// A member that was to be added may have its vote already.
-async fn what_it_is(client: &Client, id: u64) -> Option<String> {
+async fn role_line(client: &Client, id: u64) -> Option<String> {
     let cluster = client.cluster().await.ok()?.outcome;
     let member = cluster.members.iter().find(|member| member.id == id)?;
     Some(match member.role {
@@ -252,11 +257,11 @@ fn failure(error: CallError, change: &MemberChange) -> Failure {
             _ => return error.into(),
         },
         CallError::OutcomeUnknown { .. } => {
-            let way_out = match change {
+            let advice = match change {
                 MemberChange::EndHoldOff => "repeat the command, which is harmless",
                 _ => "`lockstead member list` shows whether it has; repeat it if not",
             };
-            return Failure::new(Exit::Unavailable, format!("{error}; {way_out}"));
+            return Failure::new(Exit::Unavailable, format!("{error}; {advice}"));
         }
         _ => return error.into(),
     };

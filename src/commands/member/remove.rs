@@ -12,7 +12,7 @@ use lockstead_client::{Client, Endpoint};
 use lockstead_core::ClusterId;
 use tokio::time::{Instant, sleep};
 
-use super::{TermsArgs, make};
+use super::{ChangeArgs, apply_change};
 use crate::options::{client, member_address, node_id};
 use crate::output::{Exit, Failure, say};
 use crate::runtime::{block_on, until_signal};
@@ -25,35 +25,35 @@ pub(crate) struct RemoveArgs {
     /// The node's id, or its address for clients or for peers, as `member list` shows it. Several are removed one after
     /// the other: those that are down first, and the leader last.
     #[arg(value_name = "ID|HOST:PORT", value_parser = parse, required = true)]
-    members: Vec<Named>,
+    members: Vec<MemberRef>,
     /// Skip an address that no member has. Without this it is an error.
     #[arg(long)]
     missing_ok: bool,
     #[command(flatten)]
-    terms: TermsArgs,
+    common: ChangeArgs,
 }
 
 #[derive(Clone, Debug)]
-enum Named {
+enum MemberRef {
     Id(u64),
     Address(Endpoint),
 }
 
-fn parse(text: &str) -> Result<Named, String> {
+fn parse(text: &str) -> Result<MemberRef, String> {
     if text.contains(':') {
-        return member_address(text).map(Named::Address);
+        return member_address(text).map(MemberRef::Address);
     }
-    node_id::parse(text).map(Named::Id).map_err(|why| format!("{why}, or HOST:PORT"))
+    node_id::parse(text).map(MemberRef::Id).map_err(|why| format!("{why}, or HOST:PORT"))
 }
 
-pub(super) fn run(RemoveArgs { members, missing_ok, terms }: RemoveArgs) -> Result<Exit, Failure> {
-    let TermsArgs { if_membership: mut if_match, force, reach } = terms;
+pub(super) fn run(RemoveArgs { members, missing_ok, common }: RemoveArgs) -> Result<Exit, Failure> {
+    let ChangeArgs { if_membership: mut if_match, force, api } = common;
     block_on(async move {
-        let client = client(&reach.nodes)?;
-        let ids = if let [Named::Id(id)] = members[..] {
+        let client = client(&api.nodes)?;
+        let ids = if let [MemberRef::Id(id)] = members[..] {
             vec![id]
         } else {
-            let cluster = until_signal(newest_view(&client, reach.nodes.timeout)).await?;
+            let cluster = until_signal(newest_view(&client, api.nodes.timeout)).await?;
             let (ids, missing) = resolve(&members, &cluster);
             for address in missing {
                 let why = format!("no member has the address {address}");
@@ -67,7 +67,7 @@ pub(super) fn run(RemoveArgs { members, missing_ok, terms }: RemoveArgs) -> Resu
         };
         for id in ids {
             let request = MemberRequest { change: MemberChange::Remove { id }, if_match, wait_ms: 0, force };
-            let membership = make(&client, &request, format!("node {id} is removed"), &reach).await?;
+            let membership = apply_change(&client, &request, format!("node {id} is removed"), &api).await?;
             if_match = if_match.map(|_| membership);
         }
         Ok(Exit::Done)
@@ -111,12 +111,12 @@ fn check_rest(ids: &[u64], cluster: &ClusterAnswer, force: Option<ClusterId>) ->
 }
 
 /// The ids in the order of their removal, and the addresses that no member has.
-fn resolve<'a>(members: &'a [Named], cluster: &ClusterAnswer) -> (Vec<u64>, Vec<&'a str>) {
+fn resolve<'a>(members: &'a [MemberRef], cluster: &ClusterAnswer) -> (Vec<u64>, Vec<&'a str>) {
     let (mut ids, mut missing) = (Vec::new(), Vec::new());
     for named in members {
         match named {
-            Named::Id(id) => ids.push(*id),
-            Named::Address(address) => {
+            MemberRef::Id(id) => ids.push(*id),
+            MemberRef::Address(address) => {
                 let is_it = |known: &String| known.eq_ignore_ascii_case(address.authority());
                 match cluster.members.iter().find(|member| is_it(&member.api) || is_it(&member.peer)) {
                     Some(member) => ids.push(member.id),

@@ -20,12 +20,12 @@ pub(crate) struct NodeConfig {
     pub(crate) peer_listen: SocketAddr,
     pub(crate) redis_listen: Option<SocketAddr>,
     pub(crate) redis_default_ttl_ms: Option<u64>,
-    pub(crate) entry: Entry,
+    pub(crate) start_mode: StartMode,
 }
 
 /// How a node that belongs to no cluster comes to one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Entry {
+pub(crate) enum StartMode {
     /// It founds one together with these, itself among them.
     Found(Vec<Endpoint>),
     /// It founds one from a backup, after these have said that they belong to none.
@@ -35,7 +35,7 @@ pub(crate) enum Entry {
     /// It waits until it is added.
     Standby,
     /// Nothing was said: only a node that belongs to one can run.
-    Unsaid,
+    Unspecified,
 }
 
 /// A backup, and how to go on from it.
@@ -70,7 +70,7 @@ impl NodeConfig {
         }
         let redis_default_ttl_ms =
             options.redis_default_ttl.map(|ttl| default_ttl_ms(ttl, options.ttl_max_ms)).transpose()?;
-        Ok(Self { listen, peer_listen, redis_listen, redis_default_ttl_ms, entry: entry(&options)?, options })
+        Ok(Self { listen, peer_listen, redis_listen, redis_default_ttl_ms, start_mode: start_mode(&options)?, options })
     }
 }
 
@@ -95,13 +95,13 @@ fn listen(option: &str, text: &str, options: &ServeOptions) -> Result<SocketAddr
 /// Where others reach the node, as far as it is known before it has looked for its own name in `--join`.
 fn advertised(
     option: &str,
-    said: Option<&String>,
+    given: Option<&String>,
     listen: SocketAddr,
     options: &ServeOptions,
 ) -> Result<String, String> {
     let finds_its_name = options.bootstrap && !options.join.is_empty();
-    match said {
-        Some(said) => Ok(said.clone()),
+    match given {
+        Some(given) => Ok(given.clone()),
         None if listen.ip().is_unspecified() && !finds_its_name => {
             Err(format!("{option}: required, because nobody can be reached at {listen}"))
         }
@@ -109,18 +109,18 @@ fn advertised(
     }
 }
 
-fn entry(options: &ServeOptions) -> Result<Entry, String> {
+fn start_mode(options: &ServeOptions) -> Result<StartMode, String> {
     let &ServeOptions { bootstrap, standby, learner, .. } = options;
     let (join, restoring) = (options.join_endpoints(), restoring(options)?);
     match (restoring, join.is_empty()) {
-        (None, true) if standby && !bootstrap => Ok(Entry::Standby),
+        (None, true) if standby && !bootstrap => Ok(StartMode::Standby),
         _ if standby => Err("--standby: not together with --bootstrap, --join or --restore".to_owned()),
         _ if bootstrap && learner => Err("--learner: a node that creates a cluster can't be a learner".to_owned()),
-        (Some(restoring), _) if bootstrap => Ok(Entry::Restore(join, Box::new(restoring))),
+        (Some(restoring), _) if bootstrap => Ok(StartMode::Restore(join, Box::new(restoring))),
         (Some(_), _) => Err("--restore: only with --bootstrap".to_owned()),
-        (None, _) if bootstrap => Ok(Entry::Found(join)),
-        (None, true) => Ok(Entry::Unsaid),
-        (None, false) => Ok(Entry::Join(join, if learner { JoinAs::Learner } else { JoinAs::Voter })),
+        (None, _) if bootstrap => Ok(StartMode::Found(join)),
+        (None, true) => Ok(StartMode::Unspecified),
+        (None, false) => Ok(StartMode::Join(join, if learner { JoinAs::Learner } else { JoinAs::Voter })),
     }
 }
 
@@ -139,7 +139,7 @@ fn restoring(options: &ServeOptions) -> Result<Option<Restoring>, String> {
     };
     let hold_off = match hold_off {
         Some(_) if holders_are_dead => return Err("--hold-off: not together with --holders-are-dead".to_owned()),
-        Some(length) => lineage::length(length),
+        Some(length) => lineage::hold_off_of(length),
         None if holders_are_dead => HoldOff::HoldersAreDead,
         None => HoldOff::Standard { ttl_max_ms },
     };

@@ -25,7 +25,7 @@ use crate::output::logging::LogFormat;
 use crate::serve::lineage;
 use crate::system::read_file;
 
-pub(super) use check::{Entry, NodeConfig};
+pub(super) use check::{NodeConfig, StartMode};
 use log_level::LogLevel;
 use old_timing::OldTiming;
 
@@ -131,7 +131,7 @@ pub(crate) struct ServeOptions {
     /// With --restore: begin the fencing tokens above N. Needed only if this machine's
     /// clock is slow and can't be set, because they normally begin at the current time in microseconds since 1970. Give
     /// the right time in that unit, or the highest fencing token ever given out if that is larger.
-    #[arg(long, value_name = "N", value_parser = whole(0..=lineage::FENCE_FLOOR_MAX - 1))]
+    #[arg(long, value_name = "N", value_parser = integer_in(0..=lineage::FENCE_FLOOR_MAX - 1))]
     pub(crate) fence_floor: Option<u64>,
 
     /// Serve Redis lock clients at this address. TLS and API keys apply as for --listen [default: off].
@@ -145,19 +145,19 @@ pub(crate) struct ServeOptions {
     /// The longest TTL that a client can ask for, in milliseconds. With a higher value, a dead holder can block a lock
     /// for longer.
     #[arg(long, help_heading = "Limits, the same on all nodes", value_name = "MS", default_value_t = TTL_MAX_MS_DEFAULT,
-        value_parser = whole(30_000..=30 * DAY_MS))]
+        value_parser = integer_in(30_000..=30 * DAY_MS))]
     pub(crate) ttl_max_ms: u64,
     /// The most locks that can be held at once. Each takes about 400 bytes of memory on every node, plus its name, owner
     /// and labels.
-    #[arg(long, value_name = "N", default_value_t = 1_000_000, value_parser = whole(1..=100_000_000))]
+    #[arg(long, value_name = "N", default_value_t = 1_000_000, value_parser = integer_in(1..=100_000_000))]
     pub(crate) locks_max: u64,
     /// The most bytes that all held locks can take, with their names, owners and labels. Every node needs memory for
     /// them.
-    #[arg(long, value_name = "BYTES", default_value_t = 1 << 30, value_parser = whole(4_096..=TIB))]
+    #[arg(long, value_name = "BYTES", default_value_t = 1 << 30, value_parser = integer_in(4_096..=TIB))]
     pub(crate) bytes_max: u64,
     /// The most scheduled jobs. Their records also have to fit into 8 MiB, of which each takes about 400 bytes and its
     /// name.
-    #[arg(long, value_name = "N", default_value_t = JOBS_MAX_DEFAULT, value_parser = whole(0..=20_000))]
+    #[arg(long, value_name = "N", default_value_t = JOBS_MAX_DEFAULT, value_parser = integer_in(0..=20_000))]
     pub(crate) jobs_max: u64,
     /// A scheduled job is overdue if it has not succeeded this long after a period began. This only decides what
     /// `job list` and the metrics show [default: the period's length, at most 6h].
@@ -168,38 +168,38 @@ pub(crate) struct ServeOptions {
     /// they measure. The default works up to round trips of 200 ms and syncs of 300 ms. Only values above 3000 lengthen
     /// Raft's timeouts, for slower networks and disks [default: 300].
     #[arg(long, help_heading = "Timing, the same on all nodes", value_name = "MS",
-        value_parser = whole(ELECTION_MS_MIN..=120_000))]
+        value_parser = integer_in(ELECTION_MS_MIN..=120_000))]
     election_ms: Option<u64>,
     #[command(flatten)]
     old_timing: OldTiming,
     /// While a lock is held, the leader writes to the log at least this often, in milliseconds. A higher value saves
     /// writes, but when the leader changes, locks may expire later, by up to this time.
-    #[arg(long, value_name = "MS", default_value_t = 250, value_parser = whole(10..=60_000))]
+    #[arg(long, value_name = "MS", default_value_t = 250, value_parser = integer_in(10..=60_000))]
     pub(crate) tick_ms: u64,
 
     /// Take a snapshot when it can replace this many log entries, which are then deleted. A higher value lets the log get
     /// longer.
     #[arg(long, help_heading = "Log on disk, the same on all nodes", value_name = "N", default_value_t = 100_000,
-        value_parser = whole(10..=100_000_000))]
+        value_parser = integer_in(10..=100_000_000))]
     pub(crate) snapshot_entries: u64,
     /// Take a snapshot when it can replace this many bytes of the log. The leader also keeps up to this much extra log so
     /// that slow followers can catch up without a snapshot.
-    #[arg(long, value_name = "BYTES", default_value_t = 4 << 20, value_parser = whole(4_096..=TIB))]
+    #[arg(long, value_name = "BYTES", default_value_t = 4 << 20, value_parser = integer_in(4_096..=TIB))]
     pub(crate) snapshot_bytes: u64,
     /// Take a snapshot after this many milliseconds if it can replace any part of the log. A higher value saves writes on a quiet
     /// cluster.
-    #[arg(long, value_name = "MS", default_value_t = 600_000, value_parser = whole(100..=30 * DAY_MS))]
+    #[arg(long, value_name = "MS", default_value_t = 600_000, value_parser = integer_in(100..=30 * DAY_MS))]
     pub(crate) snapshot_age_ms: u64,
     /// The longest that the log may get because of held locks, in bytes, or twice the size of all held locks if that is more.
     /// Snapshots don't contain held locks, so the log must keep their entries. When the log gets longer, the leader copies
     /// the oldest of these entries to its end, and deletes its beginning. A higher value saves writes, but a restart reads
     /// more.
-    #[arg(long, value_name = "BYTES", default_value_t = 64 << 20, value_parser = whole(4_096..=TIB))]
+    #[arg(long, value_name = "BYTES", default_value_t = 64 << 20, value_parser = integer_in(4_096..=TIB))]
     pub(crate) tail_bytes_max: u64,
 
     /// The number of worker threads. More threads answer more requests per second if cores are idle, but each request takes
     /// longer, because threads have to wake each other [default: half of the cores, 1 to 4].
-    #[arg(long, help_heading = "This process", value_name = "N", value_parser = whole(1..=1_024))]
+    #[arg(long, help_heading = "This process", value_name = "N", value_parser = integer_in(1..=1_024))]
     pub(crate) workers: Option<u64>,
     /// Write log lines for people (text) or for programs (json).
     #[arg(long, value_name = "FORMAT", value_enum, default_value_t = LogFormat::Text)]
@@ -214,7 +214,7 @@ pub(crate) struct ServeOptions {
     pub(crate) log_locks: Vec<String>,
     /// The memory for past holds, in bytes. Each takes about 250 bytes, plus its name, owner and labels. With a higher
     /// value, `lockstead history` reaches further back.
-    #[arg(long, value_name = "BYTES", default_value_t = HISTORY_BYTES_DEFAULT, value_parser = whole(0..=256 << 20))]
+    #[arg(long, value_name = "BYTES", default_value_t = HISTORY_BYTES_DEFAULT, value_parser = integer_in(0..=256 << 20))]
     pub(crate) history_bytes: u64,
     /// For tests: reach the node with this id at this address, whatever it advertises.
     #[arg(long, value_name = "N=HOST:PORT,…", value_delimiter = ',', value_parser = peer_route)]
@@ -270,7 +270,7 @@ fn alike() -> impl FnMut(Arg) -> Arg {
 }
 
 /// Reads a whole number in this range.
-fn whole(allowed: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, String> + Clone + Send + Sync + 'static {
+fn integer_in(allowed: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, String> + Clone + Send + Sync + 'static {
     move |text: &str| {
         let number = text.parse().ok().filter(|number| allowed.contains(number));
         number.ok_or_else(|| format!("allowed: {} to {}", allowed.start(), allowed.end()))
@@ -333,10 +333,10 @@ fn with_keys(mut serve: Command, text: &str) -> Result<Command, String> {
         let (is_list, is_flag) =
             (option.get_value_delimiter().is_some(), option.get_num_args() == Some((0..=1).into()));
         let values = match value {
-            Value::Array(values) if is_list => values.iter().map(plain).collect(),
+            Value::Array(values) if is_list => values.iter().map(as_argument).collect(),
             Value::Array(_) => return Err(format!("{key}: one value is needed, not a list")),
             Value::Boolean(_) if !is_flag => return Err(format!("{key}: true and false are for switches")),
-            value => vec![plain(value)],
+            value => vec![as_argument(value)],
         };
         // Each is first read alone, as if it stood on the command line, so that the message can name the file.
         let line = values.iter().map(|value| format!("--{}={value}", key.replace('_', "-")));
@@ -347,7 +347,7 @@ fn with_keys(mut serve: Command, text: &str) -> Result<Command, String> {
     Ok(serve)
 }
 
-fn plain(value: &Value) -> String {
+fn as_argument(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 

@@ -2,17 +2,17 @@
 
 use clap::Args;
 
-use super::whole;
+use super::integer_in;
 
 /// Raft's timers, in milliseconds, with the ranges that they had.
 #[derive(Args, Clone, Debug)]
 #[expect(clippy::struct_field_names, reason = "the fields are the names of the options")]
 pub(crate) struct OldTiming {
-    #[arg(long, hide = true, value_name = "MS", value_parser = whole(5..=10_000))]
+    #[arg(long, hide = true, value_name = "MS", value_parser = integer_in(5..=10_000))]
     heartbeat_ms: Option<u64>,
-    #[arg(long, hide = true, value_name = "MS", value_parser = whole(10..=60_000))]
+    #[arg(long, hide = true, value_name = "MS", value_parser = integer_in(10..=60_000))]
     election_min_ms: Option<u64>,
-    #[arg(long, hide = true, value_name = "MS", value_parser = whole(20..=120_000))]
+    #[arg(long, hide = true, value_name = "MS", value_parser = integer_in(20..=120_000))]
     election_max_ms: Option<u64>,
 }
 

@@ -49,9 +49,9 @@ fn an_option_wins_over_the_file() {
     let path = file.path().to_str().unwrap();
     let node = load(&["--config", path, "--election-ms", "500", "--join", "a:1,b:2"]).unwrap();
     assert_eq!((node.options.election_ms(), node.options.tick_ms), (500, 70));
-    assert_eq!(node.entry, Entry::Found(vec!["a:1".parse().unwrap(), "b:2".parse().unwrap()]));
+    assert_eq!(node.start_mode, StartMode::Found(vec!["a:1".parse().unwrap(), "b:2".parse().unwrap()]));
     assert_eq!(node.options.peer_route, [(2, "h:9".to_owned())]);
-    assert!(matches!(load(&["--config", path, "--bootstrap=false"]).unwrap().entry, Entry::Join(..)));
+    assert!(matches!(load(&["--config", path, "--bootstrap=false"]).unwrap().start_mode, StartMode::Join(..)));
 }
 
 #[test]
@@ -135,12 +135,12 @@ fn an_address_that_is_not_loopback_needs_consent_and_a_way_back() {
 
 #[test]
 fn how_a_node_comes_to_a_cluster_is_read() {
-    assert_eq!(load(&[]).unwrap().entry, Entry::Unsaid);
-    assert!(matches!(load(&["--join", "a:1"]).unwrap().entry, Entry::Join(_, JoinAs::Voter)));
-    assert!(matches!(load(&["--join", "a:1", "--learner"]).unwrap().entry, Entry::Join(_, JoinAs::Learner)));
-    assert_eq!(load(&["--bootstrap"]).unwrap().entry, Entry::Found(Vec::new()));
+    assert_eq!(load(&[]).unwrap().start_mode, StartMode::Unspecified);
+    assert!(matches!(load(&["--join", "a:1"]).unwrap().start_mode, StartMode::Join(_, JoinAs::Voter)));
+    assert!(matches!(load(&["--join", "a:1", "--learner"]).unwrap().start_mode, StartMode::Join(_, JoinAs::Learner)));
+    assert_eq!(load(&["--bootstrap"]).unwrap().start_mode, StartMode::Found(Vec::new()));
     check_refused(&["--bootstrap", "--learner"], &["--learner"]);
-    assert_eq!(load(&["--standby"]).unwrap().entry, Entry::Standby);
+    assert_eq!(load(&["--standby"]).unwrap().start_mode, StartMode::Standby);
     check_refused(&["--standby", "--join", "a:1"], &["--standby: not together with --bootstrap, --join or --restore"]);
     check_refused(&["--standby", "--bootstrap"], &["--standby"]);
 }
@@ -170,8 +170,8 @@ fn what_is_said_about_a_restore_must_fit_together() {
     std::fs::write(later.path(), no_clock_is_so_late.encode()).unwrap();
     let later = ["--bootstrap", "--restore", later.path().to_str().unwrap()];
     check_refused(&later, &["--restore", "behind", "--fence-floor"]);
-    let entry = load(&[&later[..], &["--fence-floor", "70", "--hold-off", "1m"]].concat()).unwrap().entry;
-    let Entry::Restore(_, restoring) = entry else { panic!("{entry:?}") };
+    let start_mode = load(&[&later[..], &["--fence-floor", "70", "--hold-off", "1m"]].concat()).unwrap().start_mode;
+    let StartMode::Restore(_, restoring) = start_mode else { panic!("{start_mode:?}") };
     assert_eq!(restoring.lineage.fence_floor, Some(lockstead_core::Fence(70)));
     assert_eq!(restoring.lineage.hold_off, lockstead_core::HoldOff::Length(60_000));
     let no_backup = file("something else");
@@ -186,7 +186,7 @@ fn a_directory_that_has_been_a_nodes_may_need_no_backup_any_more() {
     std::fs::create_dir(dir.path().join("node")).unwrap();
     std::fs::write(dir.path().join("node/identity.json"), "{}").unwrap();
     let node = load_all(&line).unwrap();
-    let Entry::Restore(_, restoring) = &node.entry else { panic!("{node:?}") };
+    let StartMode::Restore(_, restoring) = &node.start_mode else { panic!("{node:?}") };
     assert!(restoring.backup.as_ref().unwrap_err().contains("/no/such/file"), "{restoring:?}");
 }
 
