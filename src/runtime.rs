@@ -1,4 +1,7 @@
-//! What the commands that call a cluster have in common.
+//! The runtime of the subcommands that send requests to a cluster.
+//!
+//! [`block_on`] runs such a subcommand and listens for SIGINT and SIGTERM. Inside it, [`ask`], [`until_signal`] and
+//! [`print()`] end early when one of these signals arrives.
 
 use std::future::Future;
 use std::io;
@@ -14,7 +17,7 @@ use crate::output::{Exit, Failure, logging, stdout};
 use crate::system::{Inbox, Received, Sender, end_by_interrupt};
 
 tokio::task_local! {
-    /// The first signal that asked for the end. One that comes between two calls ends the next one.
+    /// The first SIGINT or SIGTERM. It stays set, so a signal that arrives between two requests ends the second one.
     static ASKED_TO_END: watch::Receiver<Option<Received>>;
 }
 
@@ -35,17 +38,18 @@ pub(crate) fn block_on(command: impl Future<Output = Result<Exit, Failure>>) -> 
     })
 }
 
-/// Runs a command on the main thread alone: the kernel ends children together with the thread that started them.
+/// Runs a command on the main thread only. The kernel sends a child its parent-death signal when the thread that
+/// started it ends, so children must not be started from a worker thread.
 pub(crate) fn on_this_thread(command: impl Future<Output = Result<Exit, Failure>>) -> Result<Exit, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::new(Exit::Internal, error))?;
     let exit = runtime.block_on(command);
-    // A name look-up may still block a thread; nobody waits for it.
+    // A DNS lookup may still block a thread, and the exit must not wait for it.
     runtime.shutdown_background();
     exit
 }
 
-/// A call, unless a signal comes first: then the call is dropped, which withdraws it.
+/// Awaits a request, unless a signal arrives first. Then the request is dropped, which withdraws it.
 pub(crate) async fn until_signal<T, E: Into<Failure>>(call: impl Future<Output = Result<T, E>>) -> Result<T, Failure> {
     tokio::select! {
         biased;
@@ -61,16 +65,16 @@ pub(crate) async fn interrupted() -> Failure {
     Failure::new(received.map_or(Exit::Internal, |received| received.signal.into()), "ended by a signal")
 }
 
-/// As [`until_signal`], for a call whose refusal is printed with `--json`.
+/// As [`until_signal`], and with `--json` it also prints the response to a request that the node rejects.
 pub(crate) async fn ask<T>(api: &ApiArgs, call: impl Future<Output = Result<T, CallError>>) -> Result<T, Failure> {
     until_signal(async { call.await.map_err(|error| print_refusal(error, api)) }).await
 }
 
-/// With `--json`, prints the API's answer as it came, also if it is a refusal of the request itself.
+/// With `--json`, prints the body of an error response unchanged. Returns the error.
 pub(crate) fn print_refusal(error: CallError, api: &ApiArgs) -> CallError {
     match &error {
         CallError::BadRequest(refusal) if api.json => {
-            // The exit code says it as well.
+            // If the body can't be printed, the exit code still reports the error.
             let _unheard = stdout::print_line(&refusal.raw);
         }
         _ => {}
@@ -78,7 +82,8 @@ pub(crate) fn print_refusal(error: CallError, api: &ApiArgs) -> CallError {
     error
 }
 
-/// Prints an answer, unless a signal comes first: who reads stdout may not read on.
+/// Prints a line on stdout, unless a signal arrives first. The write blocks if the reader of stdout has stopped
+/// reading.
 pub(crate) async fn print(answer: &[u8]) -> Result<(), Failure> {
     let answer = answer.to_owned();
     let printing = tokio::task::spawn_blocking(move || stdout::print_line(&answer));
@@ -91,7 +96,7 @@ pub(crate) async fn print_json(answer: &impl Serialize) -> Result<(), Failure> {
     print(&serde_json::to_vec(answer).map_err(|error| Failure::new(Exit::Internal, error))?).await
 }
 
-/// A reader that went away is no fault: the shell sees what SIGPIPE would have shown it.
+/// The failure for a write to stdout. A closed pipe is no internal error: it gets the exit code of SIGPIPE.
 pub(crate) fn print_failure(error: &io::Error) -> Failure {
     match error.kind() {
         io::ErrorKind::BrokenPipe => Failure::new(Exit::Signal(13), "nobody reads the answer"),

@@ -1,4 +1,4 @@
-//! The command line.
+//! The list of subcommands. The doc comments here are the text of `--help`.
 
 use clap::{Parser, Subcommand};
 

@@ -1,4 +1,4 @@
-//! Reads the command line and the environment, and points out input that probably doesn't mean what was intended.
+//! The parsing of the arguments and the environment, with warnings about input that is probably a mistake.
 
 use std::env;
 use std::ffi::OsStr;
@@ -16,10 +16,11 @@ use crate::serve::{self, ServeOptions};
 const PREFIX: &str = "LOCKSTEAD_";
 /// Variables that clients read, and that belong to no option.
 const SECRETS: [&str; 2] = ["LOCKSTEAD_KEY", "LOCKSTEAD_TOKEN"];
-/// `exec` sets it for its command. It is no misspelling of `LOCKSTEAD_FENCE_FLOOR`.
+/// `exec` sets this variable for its command, so it must not be reported as a misspelling of `LOCKSTEAD_FENCE_FLOOR`.
 const FENCE: &str = "LOCKSTEAD_FENCE";
 
-/// The command to run, and warnings about its input. Ends the process after the help, or a mistake that clap finds.
+/// Returns the command to run, and warnings about its input. Exits after printing the help, or a mistake that clap
+/// finds.
 pub(crate) fn read() -> Result<(args::Command, Vec<String>), Failure> {
     let mut all = help::command();
     let known = variables(&all);
@@ -64,7 +65,7 @@ fn variables(command: &Command) -> Vec<String> {
     own.chain(command.get_subcommands().flat_map(variables)).collect()
 }
 
-/// clap names the option, even if the wrong value came from a variable.
+/// Adds the variable's name to an error. clap names only the option, even if the wrong value came from a variable.
 fn with_variable(mut error: clap::Error) -> clap::Error {
     let shown = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
     let option = shown.split([' ', '[', '=']).next().unwrap_or_default();
@@ -80,7 +81,7 @@ fn with_variable(mut error: clap::Error) -> clap::Error {
 
 fn warnings(command: &Command, given: &ArgMatches, known: &[String]) -> Vec<String> {
     if let Some((name, given)) = given.subcommand() {
-        // The hidden parts of `exec` get its input again.
+        // The hidden subcommands of `exec` get the same input as `exec`, which has warned already.
         let shown = command.find_subcommand(name).filter(|sub| !sub.is_hide_set());
         return shown.map(|sub| warnings(sub, given, known)).unwrap_or_default();
     }

@@ -68,10 +68,10 @@ enum Print {
     Json,
 }
 
-/// Takes a lock and prints its token, or what else was asked for, alone on stdout.
+/// Takes a lock, and prints only what `--print` selects on stdout.
 pub(crate) fn run(args: AcquireArgs) -> Result<Exit, Failure> {
     args.terms.check(&args.name)?;
-    // With these the same command brings the token again.
+    // With an owner or a request id, a token that can't be printed is not lost: the same command returns it again.
     if args.owner.is_none() && args.request_id.is_none() {
         stdout::check_takes_a_token()?;
     }
@@ -121,7 +121,7 @@ async fn acquire(args: AcquireArgs) -> Result<Exit, Failure> {
     }
 }
 
-/// Acquires, unless a signal comes first. A grant that crosses the signal is released before the process ends.
+/// Acquires the lock, unless a signal arrives first. A grant that races with the signal is released before the exit.
 async fn unless_signal(
     client: &Client,
     request: &Acquire,
@@ -142,7 +142,7 @@ async fn unless_signal(
     }
 }
 
-/// What became unknown can be found out: the same request id brings the grant, if there is one.
+/// If the outcome is unknown, tells the user how to find it out: a retry with the same request id returns the grant.
 fn with_retry_advice(error: CallError) -> Failure {
     let CallError::OutcomeUnknown { request_id: Some(request_id), .. } = &error else { return error.into() };
     let advice = format!("the same command with --request-id {request_id} brings the grant, if there is one");
@@ -150,7 +150,7 @@ fn with_retry_advice(error: CallError) -> Failure {
 }
 
 fn report(granted: &Granted, also: &[String]) -> Exit {
-    // An answer that took longer than the hold is of no use to anybody.
+    // The response took longer than the TTL, so the token is useless.
     if granted.valid_for().is_zero() {
         say(&format!("{} was granted, and its TTL ended before the token was printed", quoted(&granted.answer.name)));
         return Exit::Lost;
@@ -159,7 +159,8 @@ fn report(granted: &Granted, also: &[String]) -> Exit {
     Exit::Done
 }
 
-/// Nobody got the token. A lock that nobody else can know of is released; another may be in use already.
+/// Handles a grant whose token could not be printed, and says what became of the lock. The lock is released, unless it
+/// has an owner or a request id: then an earlier run may have got the same token, and may still use it.
 async fn without_token(request: &Acquire, granted: &Granted, nodes: &Nodes) -> String {
     let name = quoted(&request.name);
     if request.owner.is_some() || request.request_id.is_some() {

@@ -70,7 +70,8 @@ async fn save(args: BackupSaveArgs) -> Result<Exit, Failure> {
     show(&backup, api.json).await
 }
 
-/// The file is written under another name and renamed, which would put it in the place of a device.
+/// Refuses a path that is not a regular file. The backup is written under another name and then renamed, which would
+/// replace a device such as /dev/null.
 fn may_be_written(file: &Path, force: bool) -> Result<(), Failure> {
     if file == Path::new("-") {
         return Err(Failure::usage("a backup is written to a file, not to stdout; ./- is a file"));
@@ -82,7 +83,7 @@ fn may_be_written(file: &Path, force: bool) -> Result<(), Failure> {
     }
 }
 
-/// Writes a file whole and durably, under a temporary name first. One that is there is replaced only by force.
+/// Writes a file atomically and durably. An existing file is replaced only with `force`.
 fn write(file: &Path, bytes: &[u8], force: bool) -> io::Result<()> {
     let dir = file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let mut temporary = tempfile::Builder::new().prefix(".lockstead-backup-").tempfile_in(dir)?;
@@ -172,13 +173,13 @@ fn description(backup: &Backup) -> String {
     lines.join("\n")
 }
 
-/// For how long a restore with the default options grants nothing; `None` if the backup can't be restored.
+/// The hold-off of a restore with the default options; `None` if the backup can't be restored.
 fn restore_hold_off_ms(backup: &Backup) -> Option<u64> {
     let restored = backup.residue.reborn(Fence(0), HoldOff::Standard { ttl_max_ms: TTL_MAX_MS_DEFAULT }).ok()?;
     Some(restored.no_grant_before.ms_since(restored.time))
 }
 
-/// The names of those that were not revoked.
+/// The names of the API keys that are not revoked.
 fn keys(backup: &Backup) -> impl Iterator<Item = &str> {
     backup.residue.keys.iter().filter(|key| !key.is_revoked()).map(|key| key.name.as_str())
 }

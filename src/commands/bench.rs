@@ -1,4 +1,4 @@
-//! `lockstead bench`: how fast a cluster is for its clients.
+//! `lockstead bench`: a cluster's throughput and latency, as its clients see them.
 
 use std::convert::Infallible;
 use std::fmt::Write as _;
@@ -30,13 +30,13 @@ Examples:
   lockstead bench
   lockstead bench hand-over --clients 64 --seconds 30";
 
-/// How long a lock lasts that is held throughout, if nothing renews or releases it any more.
+/// The TTL of the locks that are held during the whole run. For locks that nobody renews, the run's length is added.
 const HOLD_TTL: Duration = Duration::from_mins(1);
 /// How long a client pauses after a failure.
 const PAUSE: Duration = Duration::from_millis(100);
-/// How many hold the lock of the `share` workload throughout.
+/// The number of shared holds that the `share` workload keeps during the whole run.
 const READERS: usize = 10_000;
-/// How many of the locks that are held throughout are taken or released at a time.
+/// The number of concurrent requests that take the holds before the run, and release them after it.
 const AT_ONCE: usize = 64;
 const BAR_WIDTH: u64 = 40;
 
@@ -76,7 +76,7 @@ enum Workload {
     Share,
 }
 
-/// Measures, and prints what came out.
+/// Runs the benchmark and prints the results.
 pub(crate) fn run(args: &BenchArgs) -> Result<Exit, Failure> {
     block_on(async {
         let measured = until_signal(measure(args)).await?;
@@ -93,7 +93,7 @@ pub(crate) fn run(args: &BenchArgs) -> Result<Exit, Failure> {
     })
 }
 
-/// What one client does again and again.
+/// The operation that one client repeats.
 enum Operation {
     /// Take a lock and release it.
     Cycle(Acquire, AcquireTerms),
@@ -138,7 +138,7 @@ async fn measure(args: &BenchArgs) -> Result<Measured, Failure> {
     let common = || Acquire { name: base.clone(), ..Acquire::default() };
     let mut terms = AcquireTerms::default();
     terms.shared = args.workload == Workload::Share;
-    // What is held throughout: by whom, and under which token.
+    // These holds are taken before the run, and kept until its end.
     let holds: Vec<_> = match args.workload {
         Workload::Acquire | Workload::HandOver => Vec::new(),
         Workload::Renew => clients.clone().map(|number| Acquire { ttl: Some(HOLD_TTL), ..own(number) }).collect(),
@@ -146,7 +146,7 @@ async fn measure(args: &BenchArgs) -> Result<Measured, Failure> {
         Workload::Share => vec![Acquire { ttl: Some(length + HOLD_TTL), ..common() }; READERS],
     };
     let holder = client(&args.nodes)?;
-    // If no node answers, one client says so and not all of them.
+    // This request fails early if no node answers, so that the error is reported once and not by every client.
     holder.get(&own(0).name, Freshness::Linearizable).await?;
     let taken = stream::iter(&holds).map(|hold| take(&holder, hold, &terms)).buffered(AT_ONCE);
     let tokens: Vec<_> = taken.try_collect().await.map_err(|why| Failure::new(Exit::Unavailable, why))?;
@@ -170,23 +170,23 @@ async fn measure(args: &BenchArgs) -> Result<Measured, Failure> {
         never = show_progress(&measured) => match never {},
     }
     let measured = Measured { elapsed: begun.elapsed(), ..std::mem::take(&mut lock(&measured)) };
-    // What can't be released ends with its TTL.
+    // A hold that can't be released expires with its TTL.
     let releases = stream::iter(holds.iter().zip(tokens)).map(|(hold, token)| holder.release(&hold.name, token));
     releases.buffer_unordered(AT_ONCE).count().await;
     Ok(measured)
 }
 
-/// What the clients have measured.
+/// The results of all clients.
 struct Measured {
-    /// How long the operations took, in microseconds, to three digits.
+    /// The latencies of the operations in microseconds, to three significant digits.
     latencies: Histogram<u64>,
     failed: u64,
-    /// Why the last one failed.
+    /// The error of the last operation that failed.
     why: Option<String>,
     elapsed: Duration,
 }
 
-/// Says every second how many operations were done in it, if somebody looks.
+/// Prints the rate once per second, if stderr is a terminal.
 async fn show_progress(measured: &Mutex<Measured>) -> Infallible {
     let mut before = 0;
     while std::io::stderr().is_terminal() {
@@ -235,7 +235,7 @@ impl Measured {
         f64::from(u32::try_from(self.latencies.len()).unwrap_or(u32::MAX)) / self.elapsed.as_secs_f64()
     }
 
-    /// The time within which so many of 100 operations were done, in milliseconds.
+    /// A percentile of the latency, in milliseconds.
     fn percentile_ms(&self, percent: u8) -> f64 {
         Duration::from_micros(self.latencies.value_at_percentile(percent.into())).as_secs_f64() * 1_000.0
     }
@@ -277,7 +277,7 @@ impl Measured {
         text
     }
 
-    /// How many operations took up to 1, 2, 4, … milliseconds, and more than the row before.
+    /// The number of operations in each latency bucket. The buckets end at 1, 2, 4, … milliseconds.
     fn histogram(&self) -> Vec<(u64, u64)> {
         let rows = self.latencies.iter_log(1_000, 2.0);
         let rows = rows.map(|row| (row.value_iterated_to().div_ceil(1_000), row.count_since_last_iteration()));

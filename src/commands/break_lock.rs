@@ -25,7 +25,7 @@ Examples:
   lockstead list jobs/nightly                    # shows the fence
   lockstead break jobs/nightly --fence 42 --reason 'web-3 hangs'";
 
-/// How long `break` waits to learn who else holds the lock. It only matters to the message.
+/// How long `break` waits to learn who else holds the lock. Only the wording of its message depends on that.
 const LOOK_UP_TIME_MAX: Duration = Duration::from_secs(2);
 const FREE_IT_NOW: &str = "If its holder has stopped, repeat this with --holder-is-dead to free it now";
 
@@ -46,7 +46,7 @@ pub(crate) struct BreakArgs {
     api: ApiArgs,
 }
 
-/// Ends a hold from outside.
+/// Breaks the hold that has the given fencing token.
 pub(crate) fn run(args: BreakArgs) -> Result<Exit, Failure> {
     let BreakArgs { name, fence, reason, holder_is_dead, api } = args;
     let request = BreakBody { name, fence, reason, holder_is_dead };

@@ -25,12 +25,13 @@ use crate::output::{Exit, Failure, shell_word, table};
 pub(crate) const AFTER_HELP: &str = "Example: all that a cluster of three needs
   lockstead cert new certs --node 10.0.0.1 --node 10.0.0.2 --node 10.0.0.3";
 
-/// Long, because a forgotten renewal stops the cluster.
+/// Certificates are valid for years, because a forgotten renewal stops the cluster.
 const NODE_VALIDITY: Duration = Duration::from_hours(5 * 365 * 24);
 const CA_VALIDITY: Duration = Duration::from_hours(10 * 365 * 24);
-/// Clocks differ.
+/// A certificate is valid from this long before it was made, because the clocks of other machines may be behind.
 const BACKDATE: Duration = Duration::from_hours(24);
-/// In front of the certificates of a node, where readers of PEM skip it: a renewal needs the names again.
+/// The start of the first line of `node.pem`, which lists the node's names for `cert renew`. PEM parsers skip that
+/// line.
 const NAMES_PREFIX: &str = "names: ";
 /// The files with certificates in the directory of a CA or of a node.
 const FILES: [&str; 6] = ["ca.pem", "ca.crt", "admin.pem", "node.pem", "tls.crt", "public.pem"];
@@ -62,17 +63,17 @@ pub(crate) struct DirArgs {
     dir: PathBuf,
 }
 
-/// What one node is called. The first one names its directory.
+/// The host names and IP addresses of one node. The first one is the name of its directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Names(Vec<String>);
 
 impl Names {
-    /// Those of all nodes of `lockstead dev`.
+    /// The names that all nodes of `lockstead dev` share.
     pub(super) fn of_this_machine(address: IpAddr) -> Self {
         Self(vec!["localhost".to_owned(), address.to_string()])
     }
 
-    /// The name of the node's directory. A shell would expand a star.
+    /// The name of the node's directory. It has no `*`, which a shell would expand.
     fn dir_name(&self) -> String {
         self.0[0].replace('*', "_wildcard")
     }
@@ -95,12 +96,11 @@ fn parse_names(text: &str) -> Result<Names, String> {
     }
 }
 
-/// What follows the `*.` of a wildcard. TLS clients accept one only in front of two labels or more.
+/// The domain after the `*.` of a wildcard. TLS clients accept a wildcard only if that domain has two labels or more.
 fn wildcard_domain(name: &str) -> Option<&str> {
     name.strip_prefix("*.").filter(|domain| domain.contains('.') && !domain.split('.').any(str::is_empty))
 }
 
-/// Runs the command.
 pub(crate) fn run(command: CertCommand) -> Result<Exit, Failure> {
     match command {
         CertCommand::New(CertArgs { dir, nodes }) => {
@@ -124,7 +124,7 @@ pub(crate) fn run(command: CertCommand) -> Result<Exit, Failure> {
     }
 }
 
-/// Makes all that a cluster needs.
+/// Makes a CA, the administrator's certificate, and a certificate for each node.
 pub(super) fn new(dir: &Path, nodes: &[Names]) -> Result<(), Failure> {
     if fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some()) {
         let advice = "To add nodes to a cluster, use `lockstead cert add`";
@@ -139,7 +139,7 @@ pub(super) fn new(dir: &Path, nodes: &[Names]) -> Result<(), Failure> {
     nodes.iter().try_for_each(|names| ca.add_node(names))
 }
 
-/// Refuses nodes that would get one directory, or that of another.
+/// Refuses two nodes that would share a directory, and a node whose directory exists already.
 fn check_new(dir: &Path, nodes: &[Names]) -> Result<(), Failure> {
     let mut firsts = BTreeSet::new();
     for names in nodes {
@@ -236,7 +236,7 @@ impl<'a> Ca<'a> {
         Ok(Self::of(dir, key))
     }
 
-    /// All that its certificate says follows from its key, so that nothing else has to be read.
+    /// The CA with this key. Its name and extensions are derived from the key, so `ca.pem` does not have to be parsed.
     fn of(dir: &'a Path, key: KeyPair) -> Self {
         let mut params = CertificateParams::default();
         let id = params.key_identifier(&key).iter().take(4).fold(0, |id, byte| id << 8 | u32::from(*byte));
@@ -247,7 +247,7 @@ impl<'a> Ca<'a> {
         Self { dir, params: params.clone(), issuer: Issuer::new(params, key) }
     }
 
-    /// Writes its own certificate, and that of the administrator.
+    /// Writes the certificates of the CA and of the administrator.
     fn write_own(&self) -> Result<(), Failure> {
         let own = self.params.self_signed(self.issuer.key()).map_err(internal)?.pem();
         write(&self.dir.join("ca.pem"), &own, Readers::All)?;
@@ -259,7 +259,7 @@ impl<'a> Ca<'a> {
         let dir = self.dir.join(names.dir_name());
         make_dir(&dir).map_err(|error| failed(&dir, &error))?;
         let usages = [ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        // Whoever looks after a node calls it on its own machine, too.
+        // Operators also connect to a node from its own machine, and the other nodes expect `NODE_NAME`.
         let mut all = names.0.clone();
         for more in ["127.0.0.1", "localhost", NODE_NAME] {
             if !all.iter().any(|name| name == more) {
@@ -272,7 +272,7 @@ impl<'a> Ca<'a> {
         write(&dir.join("ca.pem"), &ca, Readers::All)
     }
 
-    /// A new key, and the certificate for it.
+    /// Makes a key and its certificate, and returns both as PEM.
     fn sign(&self, names: &[String], usages: &[ExtendedKeyUsagePurpose]) -> Result<String, Failure> {
         let mut params = CertificateParams::new(names).map_err(Failure::usage)?;
         params.distinguished_name.push(DnType::CommonName, names[0].as_str());
@@ -301,7 +301,7 @@ fn read(file: &Path) -> Result<String, Failure> {
     saved_text::pem(&bytes).map_err(|why| Failure::usage(format!("{}: {why}", file.display())))
 }
 
-/// Writes a file whole or not at all.
+/// Writes a file atomically.
 fn write(file: &Path, text: &str, readers: Readers) -> Result<(), Failure> {
     let new = file.with_extension("new");
     let written = OpenOptions::new().create(true).truncate(true).write(true).mode(readers as u32).open(&new);

@@ -66,7 +66,7 @@ async fn get_on_file(directory: &Path, name: &str, json: bool) -> Result<Exit, F
 }
 
 fn description(answer: &LockState, body: &[u8]) -> String {
-    // The mode is shown as the node says it: a newer one may have more than `answer` can hold.
+    // The mode is taken from the raw JSON, because a newer node may send a mode that `LockState` can't represent.
     let raw: Value = serde_json::from_slice(body).unwrap_or_default();
     let LockState { name, held, waiters, .. } = answer;
     let stale = if answer.stale { " (perhaps out of date)" } else { "" };

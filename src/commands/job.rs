@@ -145,7 +145,7 @@ fn state(job: &JobBody) -> &'static str {
     }
 }
 
-/// A time of an answer, cut to seconds.
+/// A timestamp from a response, without the fraction of a second.
 fn time(time: Option<&str>) -> String {
     let Some(time) = time else { return "-".to_owned() };
     escaped(&time.split_once('.').map_or_else(|| time.to_owned(), |(seconds, _)| format!("{seconds}Z")))
@@ -157,7 +157,7 @@ async fn show(args: &ShowArgs) -> Result<Exit, Failure> {
     print(&if api.json { raw } else { description(&job).into_bytes() }).await.map(|()| Exit::Done)
 }
 
-/// A job that must exist, and its JSON.
+/// Reads a job, and returns it with its raw JSON. Fails if there is no such job.
 async fn read(
     client: &Client,
     name: &str,

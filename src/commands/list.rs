@@ -48,7 +48,7 @@ pub(crate) fn run(args: &ListArgs) -> Result<Exit, Failure> {
             return print(as_one_page(&pages).as_bytes()).await.map(|()| Exit::Done);
         }
         let mut locks: Vec<_> = pages.into_iter().flat_map(|page| page.outcome.locks).collect();
-        // The holders are shown even if nobody can say who waits.
+        // The holders are shown even if the request for the waiters fails.
         let waiting = until_signal(async { Ok::<_, CallError>(client.waiting().await.ok()) }).await?;
         let waiting = waiting.map(|reply| reply.outcome).unwrap_or_default();
         if locks.is_empty() && !args.prefix.is_empty() {
@@ -80,7 +80,7 @@ async fn list_on_file(directory: &Path, prefix: &str, json: bool) -> Result<Exit
     Ok(Exit::Done)
 }
 
-/// All pages.
+/// Fetches all pages of the list.
 async fn list(client: &Client, prefix: &str) -> Result<Vec<Reply<LockPage>>, CallError> {
     let (mut pages, mut after) = (Vec::new(), Some(String::new()));
     while let Some(last) = &after {
@@ -91,7 +91,7 @@ async fn list(client: &Client, prefix: &str) -> Result<Vec<Reply<LockPage>>, Cal
     Ok(pages)
 }
 
-/// The JSON of all pages, with the fields and values that only a newer node knows.
+/// Merges the raw JSON of all pages, which keeps the fields and values that only a newer node knows.
 fn as_one_page(pages: &[Reply<LockPage>]) -> String {
     if let [page] = pages {
         return String::from_utf8_lossy(&page.body).into_owned();
@@ -119,7 +119,8 @@ fn description(locks: &[HeldLock], waiting: &WaitingAnswer, show: fn(&HolderBody
     std::iter::once(head).chain(blocks).collect::<Vec<_>>().join("\n\n")
 }
 
-/// The number of waiters stands once: in the summary of a shared lock, or else with the only holder.
+/// The lines for one lock. The number of waiters is shown once: in the summary of a shared lock, or else with the only
+/// holder.
 fn block(HeldLock { name, held, .. }: &HeldLock, waiting: Option<u64>, show: fn(&HolderBody) -> String) -> String {
     let summary = sharing::summary(held).map(|summary| format!("  {summary}"));
     let holders = held.holders.iter().map(|holder| lines(&holder.body, show) + &sharing::terms(name, &holder.terms));

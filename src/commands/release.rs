@@ -24,7 +24,7 @@ pub(crate) struct ReleaseArgs {
     api: ApiArgs,
 }
 
-/// Ends a hold.
+/// Releases the hold that has the given lock token.
 pub(crate) fn run(args: ReleaseArgs) -> Result<Exit, Failure> {
     let ReleaseArgs { name, token, api } = args;
     let token = find_token(token)?;

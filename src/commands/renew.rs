@@ -33,7 +33,7 @@ pub(crate) struct RenewArgs {
     api: ApiArgs,
 }
 
-/// Prolongs a hold.
+/// Renews the hold that has the given lock token or owner.
 pub(crate) fn run(args: RenewArgs) -> Result<Exit, Failure> {
     let RenewArgs { name, token, owner, ttl, api } = args;
     let claim = match owner {

@@ -23,7 +23,7 @@ Examples:
   lockstead status --endpoints http://10.0.0.1:7401,http://10.0.0.2:7401
   lockstead status --ready --timeout 2s";
 
-/// How long a node may take to say how it sees its cluster. It never waits for others.
+/// How long a node may take to send its view of the cluster. It answers without asking other nodes.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(3);
 
 // Above these, `status` warns. They are the thresholds of deploy/prometheus/alerts.yml.
@@ -102,14 +102,14 @@ async fn check_ready(api: &ApiArgs) -> Result<Exit, Failure> {
     }
 }
 
-/// How the nodes see their cluster.
+/// The nodes' views of their cluster.
 struct Views {
-    /// The leader's view if it can be had: only the leader knows how far the others are.
+    /// The leader's view if it is available, because only the leader knows the lag of the other members.
     best: Reply<ClusterAnswer>,
-    /// What the node of that view has measured.
+    /// The measurements of the node that sent `best`.
     vitals: Vec<MemberVitals>,
     new_roles: NewRoles,
-    /// What each endpoint said.
+    /// The response of each endpoint.
     all: Vec<(Endpoint, Result<Reply<ClusterAnswer>, CallError>)>,
 }
 
@@ -120,7 +120,7 @@ struct Measured {
 }
 
 impl Views {
-    /// Asks all endpoints at once; if none answers, one after the other for as long as `--timeout` says.
+    /// Asks all endpoints at once. If none answers, tries them in turn until `--timeout` is over.
     async fn ask(api: &ApiArgs) -> Result<Self, Failure> {
         let (client, time_max) = (client(&api.nodes)?, api.nodes.timeout.min(ANSWER_TIME_MAX));
         let asking = client.endpoints().iter().map(|endpoint| client.cluster_at(endpoint, time_max));
@@ -136,7 +136,7 @@ impl Views {
         Ok(Self { new_roles: new_roles(&best.body), best, vitals, all })
     }
 
-    /// Who sees it differently, and who does not answer.
+    /// One line for each endpoint that has a different view, or that does not answer.
     fn others(&self) -> String {
         let lines = self.all.iter().filter_map(|(endpoint, response)| match response {
             Ok(reply) => difference(&self.best.outcome, &reply.outcome),
@@ -155,7 +155,8 @@ fn new_roles(body: &[u8]) -> NewRoles {
     roles.filter(|(_, role)| !matches!(role.as_str(), "leader" | "follower" | "learner")).collect()
 }
 
-/// Health depends on whom the leader reaches, also if only a follower could be asked.
+/// Marks the members as reachable or not as the leader sees them. The cluster's health depends on that, even if the
+/// view came from a follower.
 fn adopt_leaders_verdict(cluster: &mut ClusterAnswer, vitals: &[MemberVitals]) {
     for member in &mut cluster.members {
         let answers = vitals.iter().find(|vitals| vitals.id == member.id).and_then(|vitals| vitals.answers_leader);
@@ -165,7 +166,7 @@ fn adopt_leaders_verdict(cluster: &mut ClusterAnswer, vitals: &[MemberVitals]) {
     }
 }
 
-/// Of two views the one of a leader counts more, then that of a node that knows one, then the newer one.
+/// The sort key for views. A leader's view ranks highest, then that of a node that knows a leader, then the newest.
 fn rank(cluster: &ClusterAnswer) -> (bool, bool, u64, u64) {
     (cluster.leader == Some(cluster.node_id), cluster.leader.is_some(), cluster.term, cluster.applied)
 }
@@ -174,14 +175,14 @@ async fn of_the_leader(client: &Client, seen: &ClusterAnswer, time_max: Duration
     client.cluster_at(&leader_endpoint(seen, client.endpoints())?, time_max).await.ok()
 }
 
-/// Where a follower's leader answers. A member's address has no scheme, so it gets that of the `given` endpoints.
+/// The endpoint of a follower's leader. A member's address has no scheme, so it gets that of the `given` endpoints.
 fn leader_endpoint(seen: &ClusterAnswer, given: &[Endpoint]) -> Option<Endpoint> {
     let leader = seen.leader.filter(|leader| *leader != seen.node_id)?;
     let endpoint: Endpoint = seen.members.iter().find(|member| member.id == leader)?.api.parse().ok()?;
     Some(if given.iter().any(Endpoint::is_tls) { endpoint.over_tls() } else { endpoint })
 }
 
-/// In what a node's view differs from the best one.
+/// Describes how a node's view differs from the best one.
 fn difference(best: &ClusterAnswer, view: &ClusterAnswer) -> Option<String> {
     let node = view.node_id;
     if view.cluster_id != best.cluster_id {
@@ -261,7 +262,7 @@ fn locks(cluster: &ClusterAnswer) -> String {
     format!("{held} held{cooldowns}{waits}")
 }
 
-/// Why nothing is granted yet, and the way out.
+/// Explains the hold-off, and how to end it.
 fn after_a_restore(cluster_id: &str) -> String {
     format!(
         "
@@ -338,7 +339,7 @@ fn nodes(ids: &[u64]) -> String {
     }
 }
 
-/// Bytes in the unit that leaves at most four digits.
+/// A size in the smallest unit in which its number is below 10,240.
 fn bytes(bytes: u64) -> String {
     let (mut rest, mut units) = (bytes, ["KiB", "MiB", "GiB", "TiB"].iter());
     let mut unit = "B";

@@ -47,7 +47,7 @@ async fn finish(api: &ApiArgs) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Nodes of version 0.1.0 don't have these calls, so the endpoints are tried until one does.
+/// Nodes of version 0.1.0 don't know these requests, so the endpoints are tried in turn until one does.
 async fn ask_an_upgraded_node<T>(
     api: &ApiArgs,
     call: impl AsyncFn(&Client) -> Result<T, CallError>,

@@ -66,7 +66,8 @@ pub(crate) fn run(args: &WatchArgs) -> Result<Exit, Failure> {
         if let Some(id) = &args.after {
             watch = watch.after(id);
         }
-        // So that `watch | grep -m1 ended` ends, though the next event may be far off.
+        // Watching stdout lets `watch
+        //  grep -m1 ended` exit at once, and not only at the next event.
         let mut abandoned = pin!(stdout::until_abandoned());
         loop {
             let event = tokio::select! {
@@ -79,13 +80,13 @@ pub(crate) fn run(args: &WatchArgs) -> Result<Exit, Failure> {
     })
 }
 
-/// The data stays as the node wrote it, with the fields that only a newer one knows.
+/// An event as JSON. Its data is copied unchanged, which keeps the fields that only a newer node knows.
 fn as_json(event: &WatchEvent) -> String {
     let data = String::from_utf8_lossy(&event.data);
     format!(r#"{{"event":{},"id":{},"data":{data}}}"#, json!(event.kind.as_str()), json!(event.id))
 }
 
-/// One line for each hold, which begins with the time at which it came.
+/// One line for each hold in the event. Each line begins with the time at which the event arrived.
 fn description(event: &WatchEvent, now: SystemTime) -> String {
     let start = format!("{} {:8}", humantime::format_rfc3339_seconds(now), event.kind.as_str());
     match event.kind {

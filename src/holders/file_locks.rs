@@ -56,7 +56,7 @@ pub(crate) fn holder_body(hold: &Hold) -> HolderBody {
     }
 }
 
-/// A look creates no directory: it would belong to the wrong user.
+/// Opens the lock directory if it exists. A read must not create it, because it would belong to the wrong user.
 pub(crate) fn open(directory: &Path) -> Result<Option<LockDir>, Failure> {
     let exists = directory.try_exists().unwrap_or(true);
     exists.then(|| LockDir::open(directory)).transpose().map_err(Failure::usage)

@@ -1,4 +1,4 @@
-//! Who holds a lock, in words: what a command says of its caller, and how others are told.
+//! Labels: those that this program attaches to its holds, and the descriptions of holders that are made from them.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -13,7 +13,7 @@ use lockstead_core::units::in_words;
 use crate::output::{escaped, quoted};
 use crate::system::read_lossy;
 
-/// A longer value is cut: what people read has to fit beside the others.
+/// A longer value is truncated, so that it leaves room for the other labels.
 const VALUE_BYTES_MAX: usize = 256;
 
 const HOST: &str = "host";
@@ -21,8 +21,8 @@ const USER: &str = "user";
 pub(crate) const PID: &str = "pid";
 const PROGRAM: &str = "program";
 
-/// The labels of a lock that this command asks for: the machine, the user and the calling process, never its arguments,
-/// and what was added.
+/// The labels for a hold of this command: the host, the user, the calling process, and `added`. The caller's arguments
+/// are never included.
 pub(crate) fn of_the_caller(added: Vec<(String, String)>) -> BTreeMap<String, String> {
     let caller = parent_id();
     let program = read_lossy(&format!("/proc/{caller}/comm"));
@@ -36,14 +36,14 @@ pub(crate) fn of_the_caller(added: Vec<(String, String)>) -> BTreeMap<String, St
     known.chain(added).map(|(key, value)| (key, cut(value))).collect()
 }
 
-/// The labels of a lock that is taken for a command, by a process whose parent watches over it.
+/// The labels for a hold of `exec`: as [`of_the_caller`], but the program is the command that `exec` runs.
 pub(crate) fn of_the_command(command: &[OsString], added: Vec<(String, String)>) -> BTreeMap<String, String> {
     let program = command.first().and_then(|program| Path::new(program).file_name());
     let program = program.map(|program| (PROGRAM.to_owned(), program.to_string_lossy().into_owned()));
     of_the_caller(program.into_iter().chain(added).collect())
 }
 
-/// The name of a user, or the number where no file names it.
+/// The name of a user, or the uid if /etc/passwd doesn't list it.
 fn user(uid: u32) -> String {
     let users = read_lossy("/etc/passwd");
     let mut users = users.lines().map(|line| line.split(':').collect::<Vec<_>>());
@@ -68,7 +68,7 @@ fn parse(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// Clients that are known by a label. Like any label, it is a claim.
+/// The kinds of client that a label identifies. Any client can set these labels, so they prove nothing.
 const KINDS: [(&str, &str); 2] = [("lockstead.redis", "a Redis client"), ("lockstead.terraform", "Terraform")];
 
 type Labels = BTreeMap<String, String>;
@@ -92,7 +92,7 @@ pub(crate) fn holder(holder: &HolderBody) -> String {
 
 /// As [`holder`], from its parts.
 pub(crate) fn in_full(owner: Option<&str>, key: Option<&str>, labels: &Labels) -> String {
-    // Without a program the owner stands in its place.
+    // Without a program label, `in_short` shows the owner already.
     let named_owner = owner.filter(|_| label(labels, PROGRAM).is_some()).map(quoted);
     let [pid, user] = [PID, USER].map(|key| label(labels, key));
     let named = [(PID, pid), (USER, user), ("owner", named_owner), ("key", key.map(escaped))];
@@ -104,7 +104,7 @@ pub(crate) fn in_full(owner: Option<&str>, key: Option<&str>, labels: &Labels) -
     in_short(owner, labels) + &details
 }
 
-/// Who has lost the lock, and when it is free.
+/// Describes a cooldown: when the lock is free, and who lost it and how.
 pub(crate) fn cooldown(body: &HolderBody) -> String {
     let why = match &body.cooldown {
         Some(CooldownBody { why: CooldownWhy::Broken, reason }) => {
@@ -118,20 +118,20 @@ pub(crate) fn cooldown(body: &HolderBody) -> String {
     format!("free in {}; {why} while held by {}", in_words(body.expires_in_ms), holder(body))
 }
 
-/// Who has done the work that the lock is for, and when it can be done again.
+/// Describes a hold that is kept after its work was done; `None` for any other hold.
 pub(crate) fn done(body: &HolderBody) -> Option<String> {
     let (who, started_at) = (holder(body), escaped(&body.acquired_at));
     body.done.then(|| format!("done by {who}, started at {started_at}; free in {}", in_words(body.expires_in_ms)))
 }
 
-/// For how long a lock has been held. By two wall clocks: it is for people.
+/// The age of a hold. It compares this machine's wall clock with the leader's, so it is only fit for display.
 pub(crate) fn age_ms(holder: &HolderBody) -> u64 {
     let acquired_at = humantime::parse_rfc3339(&holder.acquired_at).ok();
     let age = acquired_at.and_then(|acquired_at| SystemTime::now().duration_since(acquired_at).ok());
     u64::try_from(age.unwrap_or(Duration::ZERO).as_millis()).unwrap_or(u64::MAX)
 }
 
-/// As of [`holder`], and since when by the leader's wall clock.
+/// As [`holder`], with the time of the grant by the leader's wall clock.
 pub(crate) fn holder_since(body: &HolderBody) -> String {
     format!("{} since {}", holder(body), escaped(&body.acquired_at))
 }

@@ -22,7 +22,7 @@ pub(crate) fn refused_line(name: &str, terms: &TermsArgs, refused: &NotAcquired)
     }
 }
 
-/// Who is in the way.
+/// Says who blocks the request, or that the cluster is in a hold-off.
 fn held_line(InTheWay { name, held, queue_len, hold_off_ms, .. }: &InTheWay) -> String {
     if *hold_off_ms > 0 {
         return HoldOff::notice(*hold_off_ms);

@@ -1,4 +1,4 @@
-//! Shared locks, semaphores and holds of several locks, in words. A single, exclusive lock needs none.
+//! Descriptions of shared locks, semaphores and holds of several locks. They are empty for a single, exclusive lock.
 
 use lockstead_client::api::{Holders, Terms};
 

@@ -34,7 +34,7 @@ pub(crate) struct BackendArgs {
     pub(crate) timeout: Duration,
 }
 
-/// The place where locks are kept.
+/// The backend that keeps the locks: a cluster, or a directory of file locks.
 pub(crate) enum Backend {
     Cluster(Nodes),
     Directory(PathBuf),

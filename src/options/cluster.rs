@@ -41,7 +41,7 @@ struct NodesArgs {
     timeout: Duration,
 }
 
-/// One value of `--endpoints`. With this name clap takes it for one value, not for a group of them.
+/// One value of `--endpoints`. The alias hides the `Vec` from clap, which would otherwise expect a group of values.
 type EndpointList = Vec<Endpoint>;
 
 impl Args for Nodes {
@@ -81,10 +81,10 @@ pub(crate) struct Access {
 }
 
 impl Access {
-    /// What a client of these nodes needs.
+    /// Reads the credentials for a client of these nodes.
     fn credentials(&self, nodes: &[Endpoint]) -> Result<Credentials, Failure> {
         let [ca, cert, key_file] = [&self.ca, &self.cert, &self.key_file].map(|file| {
-            // An empty variable is as good as none.
+            // An empty variable counts as unset.
             file.as_deref().filter(|file| !file.is_empty()).map(Path::new)
         });
         let key = match key_file {

@@ -1,4 +1,4 @@
-//! Lengths of time on the command line.
+//! Durations on the command line.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use lockstead_client::api::DELAY_MS_MAX;
 
 const UNITS: &str = "give a unit, as in 500ms, 30s, 5m, 1h or '1m 30s'";
 
-/// Reads a length with units, in whole milliseconds. `0` needs no unit.
+/// Reads a duration with units, in whole milliseconds. `0` needs no unit.
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
     let text = text.trim();
     if text == "0" {
@@ -35,7 +35,7 @@ pub(crate) fn parse_delay(text: &str) -> Result<Duration, String> {
     if delay <= Duration::from_millis(DELAY_MS_MAX) { Ok(delay) } else { Err("it can be at most 1m".to_owned()) }
 }
 
-/// Reads a length, or `forever`.
+/// Reads a duration, or `forever`.
 pub(crate) fn parse_wait(text: &str) -> Result<Wait, String> {
     match text.trim() {
         "forever" => Ok(Wait::Forever),
@@ -43,7 +43,7 @@ pub(crate) fn parse_wait(text: &str) -> Result<Wait, String> {
     }
 }
 
-/// Says how a length was read if it has the unit `M`, which looks like minutes and means months.
+/// Warns about a duration with the unit `M`, which looks like minutes but means months.
 pub(crate) fn warning(text: &str) -> Option<String> {
     text.split(|letter: char| !letter.is_alphabetic()).find(|unit| *unit == "M")?;
     let days = parse(text).ok()?.as_secs() / 86_400;

@@ -10,7 +10,7 @@ use lockstead_client::{Endpoint, EndpointError};
 /// The node that is asked if none is given.
 pub(super) const DEFAULT: &str = "http://127.0.0.1:7401";
 
-/// Reads the value with this function. An error never shows a password.
+/// A value parser that calls this function. Its errors never show a password.
 ///
 /// An empty variable is an error, not the default: a node on this host may belong to another cluster.
 #[derive(Clone)]
@@ -23,7 +23,7 @@ impl<T: Clone + Send + Sync + 'static> TypedValueParser for Parser<T> {
         let parse = self.0;
         let parsed = OsStringValueParser::new().try_map(move |text: OsString| parse(&text));
         parsed.parse_ref(command, option, value).map_err(|mut error| {
-            // clap would repeat the whole value.
+            // clap would repeat the whole value, which may contain a password.
             if let Err(EndpointError { text, .. }) = parse(value) {
                 error.insert(ContextKind::InvalidValue, ContextValue::String(text));
             }

@@ -2,10 +2,7 @@
 
 use lockstead_client::api::{NODE_ID_MAX, parse_member_id};
 
-/// Reads a plain number.
-///
-/// # Errors
-/// What is allowed.
+/// Reads a node id. The error says which values are allowed.
 pub(crate) fn parse(text: &str) -> Result<u64, String> {
     parse_member_id(text).map_err(|_| format!("out of range; allowed: 1 to {NODE_ID_MAX}"))
 }

@@ -39,7 +39,8 @@ impl TermsArgs {
         if names.len() > NAMES_MAX {
             return Err(Failure::usage(format!("--also: at most {NAMES_MAX} locks can be taken at once")));
         }
-        // The node's answer would be about the field `names`, and not say which of them is wrong.
+        // The node would reject a wrong name too, but its error names only the field `names`, not the name that is
+        // wrong.
         if !self.also.is_empty() {
             check_names(&names).map_err(Failure::usage)?;
         }

@@ -1,4 +1,4 @@
-//! How the process ends: one code per kind of end, so that scripts need not read messages.
+//! Exit codes. Each kind of result has its own code, so that scripts need not parse messages.
 
 use std::fmt::Display;
 use std::io;
@@ -11,7 +11,7 @@ use rustix::process::{Signal, WaitStatus};
 use super::logging::STDERR;
 use super::text::escaped;
 
-/// A kind of end.
+/// The result of the program, which decides its exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Exit {
     /// Done as asked.
@@ -26,7 +26,7 @@ pub(crate) enum Exit {
     Usage,
     /// `serve`: acknowledged data is damaged or missing.
     Damage,
-    /// `serve`: the disk refuses.
+    /// `serve`: the disk is full, or has failed.
     DiskFailure,
     /// `serve`: the cluster has removed this node.
     Removed,
@@ -34,19 +34,19 @@ pub(crate) enum Exit {
     IdentityRefused,
     /// `serve`: another process uses the data directory.
     DirectoryInUse,
-    /// Nobody who could decide was reached, or it may or may not have taken effect; `serve`: this host does not have
-    /// the address to listen on, or not yet (`EX_UNAVAILABLE`).
+    /// No leader was reached, or the outcome is unknown. For `serve`: this host does not have the address to listen on,
+    /// or not yet (`EX_UNAVAILABLE`).
     Unavailable,
     /// A fault of this program or of its surroundings (`EX_SOFTWARE`).
     Internal,
-    /// Somebody else has it, and the wait is over (`EX_TEMPFAIL`).
+    /// Somebody else holds the lock and the wait is over, or a change can't be made yet (`EX_TEMPFAIL`).
     Busy,
-    /// Not the holder, or no longer.
+    /// The caller does not hold the lock, or has lost it.
     Lost,
-    /// Refused though nobody holds it: after a restore, at a limit, before an upgrade is finished, for want of a key,
-    /// or because the clock or zone of a scheduled job is wrong (`EX_NOPERM`).
+    /// The request was refused for another reason than a holder: a hold-off, a limit, an unfinished upgrade, a missing
+    /// or insufficient API key, or a wrong clock or time zone for a scheduled job (`EX_NOPERM`).
     Refused,
-    /// `exec`: as the command did.
+    /// `exec`: the exit code of the command.
     Command(u8),
     /// Ended by this signal.
     Signal(u8),
@@ -74,7 +74,7 @@ impl Exit {
         }
     }
 
-    /// As a child did.
+    /// The exit that matches the status of a child process.
     pub(crate) fn of(status: WaitStatus) -> Self {
         let number = |number: i32| u8::try_from(number).unwrap_or(u8::MAX);
         match (status.exit_status(), status.terminating_signal()) {
@@ -84,14 +84,14 @@ impl Exit {
         }
     }
 
-    /// Ends the process here: nothing is dropped, so nothing is written any more but the last lines.
+    /// Exits at once. No destructors run, so nothing more is written except the lines that are queued for stderr.
     pub(crate) fn now(self) -> ! {
         STDERR.flush();
         std::process::exit(self.code().into())
     }
 }
 
-/// An end with a message for people.
+/// An exit with a message for the user.
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) exit: Exit,
@@ -161,7 +161,7 @@ impl From<OpenError> for Failure {
     }
 }
 
-/// The path is wrong, or of another user: the disk is well.
+/// Whether an I/O error means that the path is wrong or belongs to another user, and not that the disk has failed.
 fn is_wrong_path(kind: io::ErrorKind) -> bool {
     matches!(kind, io::ErrorKind::PermissionDenied | io::ErrorKind::AlreadyExists | io::ErrorKind::NotADirectory)
 }
@@ -178,7 +178,7 @@ impl From<&StopReason> for Exit {
     }
 }
 
-/// Writes one line to stderr. What others wrote, names above all, cannot steer the terminal.
+/// Writes one line to stderr. The message is escaped, because it may contain names that somebody else chose.
 pub(crate) fn say(message: &str) {
     STDERR.put(format!("lockstead: {}\n", escaped(message)).into_bytes());
 }

@@ -1,8 +1,8 @@
-//! Lines for people, written by a thread of their own: nobody waits for whoever reads them, and nobody ends because they
-//! cannot be written.
+//! A queue of lines with its own writer thread. Callers never wait for a slow reader, and never fail because a line
+//! can't be written.
 //!
-//! `tracing-appender` has such a writer too. It does not count the lines that it fails to write, and prints by itself at
-//! its end; what it takes to get around both is longer than this.
+//! `tracing-appender` has such a writer too. But it does not count the lines that it fails to write, and it prints
+//! messages of its own at shutdown. Working around both would take more code than this file.
 
 use std::io::{self, Write};
 use std::sync::mpsc::{self, Receiver, Sender};
@@ -14,7 +14,7 @@ use lockstead_server::LogLines;
 
 /// At most this many bytes wait to be written. Further lines are dropped.
 const WAITING_BYTES_MAX: i64 = 4 * 1024 * 1024;
-/// How long an end waits for the last lines.
+/// How long a flush waits for the queued lines.
 const FLUSH_TIME_MAX: Duration = Duration::from_millis(100);
 
 /// A queue of lines and the thread that writes them. Dropping it lets the thread write what is left and end.
@@ -26,14 +26,14 @@ pub(crate) struct LineQueue {
 }
 
 enum Item {
-    /// With its end.
+    /// A line, including its newline.
     Line(Vec<u8>),
-    /// Dropped when its turn comes.
+    /// A marker. The writer drops it once all earlier lines are written, which wakes the caller of `flush`.
     Flush(Sender<()>),
 }
 
 impl LineQueue {
-    /// Lines that go to `out`.
+    /// Starts a queue that writes to `out`.
     pub(crate) fn to(out: impl Write + Send + 'static) -> Self {
         let (queue, items) = mpsc::channel();
         let counts = LogLines::default();
@@ -45,12 +45,12 @@ impl LineQueue {
         Self { queue, counts, direct }
     }
 
-    /// What became of them.
+    /// The counters of waiting bytes and lost lines.
     pub(crate) fn counts(&self) -> &LogLines {
         &self.counts
     }
 
-    /// Hands a line over, and waits for nothing.
+    /// Queues a line without waiting. The line is dropped if the queue is full.
     pub(crate) fn put(&self, line: Vec<u8>) {
         if self.direct.as_ref().is_some_and(|out| out.lock().is_ok_and(|mut out| out.write_all(&line).is_ok())) {
             return;
@@ -63,7 +63,7 @@ impl LineQueue {
         }
     }
 
-    /// Waits until what was handed over is written, but not for long.
+    /// Waits until the queued lines are written, for at most [`FLUSH_TIME_MAX`].
     pub(crate) fn flush(&self) {
         let (flush, passed) = mpsc::channel();
         if self.queue.send(Item::Flush(flush)).is_ok() {
@@ -83,7 +83,7 @@ fn write_all(mut out: impl Write, items: &Receiver<Item>, counts: &LogLines) {
             Item::Line(line) => line,
             Item::Flush(_dropped) => continue,
         };
-        // What was written of a line before the disk was full must not run into the next one.
+        // A failed write may have left half a line. End that line, so that the next one does not continue it.
         let begun = if is_torn { out.write_all(b"\n") } else { Ok(()) };
         is_torn = begun.and_then(|()| out.write_all(&line)).and_then(|()| out.flush()).is_err();
         let bytes = bytes_of(&line);
@@ -99,7 +99,7 @@ fn write_all(mut out: impl Write, items: &Receiver<Item>, counts: &LogLines) {
     }
 }
 
-/// A log's line goes to the queue in one piece.
+/// The log formatter writes each line with one call, so each line is one item in the queue.
 impl Write for &LineQueue {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         self.put(line.to_owned());
@@ -117,7 +117,7 @@ mod tests {
 
     use super::*;
 
-    /// Takes so many bytes, then none until it is asked again.
+    /// A disk on which each write takes at most the last number in `room`, and fails if that is 0.
     struct Disk {
         room: Vec<usize>,
         written: mpsc::Sender<Vec<u8>>,

@@ -1,4 +1,4 @@
-//! Where log lines go: to stderr, and nothing waits until they are there.
+//! The setup of logging. Log lines go to stderr through a queue, so logging never blocks.
 
 use std::io::{self, IsTerminal};
 use std::sync::LazyLock;
@@ -10,7 +10,7 @@ use tracing_subscriber::fmt::format::{DefaultFields, Format};
 
 use super::lines::LineQueue;
 
-/// All that this process writes to stderr goes through here: whoever writes there directly may wait for ever.
+/// The queue for everything that this process writes to stderr. A direct write could block for ever.
 pub(crate) static STDERR: LazyLock<LineQueue> = LazyLock::new(|| LineQueue::to(io::stderr()));
 
 /// For whom log lines are written.
@@ -22,18 +22,18 @@ pub(crate) enum LogFormat {
     Json,
 }
 
-/// A node logs to stderr.
+/// Starts logging for a node.
 pub(crate) fn start_for_a_node(format: LogFormat, filter: EnvFilter) {
     let builder = to_stderr(filter);
     match format {
         LogFormat::Text => builder.init(),
         LogFormat::Json => builder.json().init(),
     }
-    // All that comes by way of `log` is sled's, which writes keys and values, and so tokens, at the levels below.
+    // Only sled logs through the `log` crate. Below `warn` it logs keys and values, which contain lock tokens.
     log::set_max_level(log::max_level().min(log::LevelFilter::Warn));
 }
 
-/// A command says on stderr, in one short line, why it takes long.
+/// Starts logging for a subcommand that is a client. It shows only warnings, such as why a request takes long.
 pub(crate) fn start_for_a_client() {
     // `exec` says by itself that its lock is lost, or that its schedule looks wrong.
     let filter = EnvFilter::new("warn,lockstead_client::hold=off,lockstead_client::schedule=off");
@@ -46,6 +46,6 @@ fn to_stderr(filter: EnvFilter) -> SubscriberBuilder<DefaultFields, Format, EnvF
         .with_env_filter(filter)
         .with_writer(stderr)
         .with_ansi(io::stderr().is_terminal())
-        // It would say them on stderr by itself, and end the process if that fails.
+        // The subscriber would print its own errors directly to stderr, and panic if that fails.
         .log_internal_errors(false)
 }

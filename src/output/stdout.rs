@@ -1,4 +1,4 @@
-//! Whether what is printed reaches anybody.
+//! Writes to stdout, and checks that somebody can read them.
 
 use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
@@ -8,7 +8,7 @@ use rustix::fs::{OFlags, fcntl_getfl, fstat};
 
 use super::exit::Failure;
 
-/// Refuses to go on if a token could not be printed: nobody could ever release its lock.
+/// Fails if a lock token could not be printed, because nobody could release that lock.
 pub(crate) fn check_takes_a_token() -> Result<(), Failure> {
     check_writable().map_err(|why| {
         let advice = "to discard the token on purpose, use >/dev/null";
@@ -21,7 +21,7 @@ pub(crate) async fn until_abandoned() {
     let stdout = io::stdout();
     let waiting = move || rustix::io::retry_on_intr(|| poll(&mut [PollFd::new(&stdout, PollFlags::empty())], None));
     if !matches!(tokio::task::spawn_blocking(waiting).await, Ok(Ok(_))) {
-        // The next write tells.
+        // `poll` has failed, so only the next write can show that the reader is gone.
         std::future::pending::<()>().await;
     }
 }
@@ -32,7 +32,8 @@ fn check_writable() -> Result<(), String> {
     if access == OFlags::RDONLY {
         return Err("stdout is open for reading only".to_owned());
     }
-    // Before `main` a closed stdout is replaced by /dev/null, open for reading and writing. A shell opens it for writing.
+    // Rust's runtime replaces a closed stdout with /dev/null, open for reading and writing. A shell's `>/dev/null`
+    // opens it for writing only.
     if access == OFlags::RDWR && is_dev_null() {
         return Err("stdout is closed".to_owned());
     }
@@ -41,7 +42,7 @@ fn check_writable() -> Result<(), String> {
     if poll(&mut polled, Some(&at_once)).is_ok() && polled[0].revents().intersects(PollFlags::ERR | PollFlags::HUP) {
         return Err("nobody reads stdout any more".to_owned());
     }
-    // Some devices refuse even nothing.
+    // Some devices, such as /dev/full, fail even an empty write.
     rustix::io::write(&stdout, &[]).map(drop).map_err(|error| format!("stdout cannot be written to: {error}"))
 }
 
@@ -50,7 +51,7 @@ fn is_dev_null() -> bool {
     fstat(io::stdout()).is_ok_and(|stdout| null.is_ok_and(|null| null == stdout.st_rdev))
 }
 
-/// Writes a line to stdout, at once.
+/// Writes a line to stdout, and flushes it.
 pub(crate) fn print_line(line: &[u8]) -> io::Result<()> {
     let mut stdout = io::stdout().lock();
     stdout.write_all(line)?;

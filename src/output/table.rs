@@ -1,6 +1,6 @@
 //! Tables with aligned columns.
 
-/// Columns as wide as their widest cell, two spaces apart.
+/// Formats rows as a table. Each column is as wide as its widest cell, and columns are two spaces apart.
 pub(crate) fn table<const N: usize>(rows: &[[String; N]]) -> String {
     let widths: [usize; N] =
         std::array::from_fn(|column| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0));

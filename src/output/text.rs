@@ -1,9 +1,9 @@
-//! Texts for people.
+//! Formatting of strings, durations and paths for display.
 
 use std::path::Path;
 use std::time::Duration;
 
-/// A text that cannot steer a terminal: control characters, and those that reorder or hide text, are escaped.
+/// Escapes control characters, and those that reorder or hide text, so that the string can't control a terminal.
 pub(crate) fn escaped(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for letter in text.chars() {
@@ -20,18 +20,18 @@ pub(crate) fn quoted(name: &str) -> String {
     format!("{name:?}")
 }
 
-/// A length in milliseconds as `29s 700ms`.
+/// Formats milliseconds as in `29s 700ms`.
 pub(crate) fn format_ms(length_ms: u64) -> String {
     format_duration(Duration::from_millis(length_ms))
 }
 
-/// A length as `29s 700ms`, cut to milliseconds.
+/// Formats a duration as in `29s 700ms`, truncated to milliseconds.
 pub(crate) fn format_duration(length: Duration) -> String {
     let whole_ms = Duration::from_millis(u64::try_from(length.as_millis()).unwrap_or(u64::MAX));
     humantime::format_duration(whole_ms).to_string()
 }
 
-/// A path as one word of a shell.
+/// Quotes a path for a shell, if that is needed.
 pub(crate) fn shell_word(path: &Path) -> String {
     let text = path.display().to_string();
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"/._-+".contains(&byte);

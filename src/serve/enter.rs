@@ -1,4 +1,4 @@
-//! How a node with an empty directory comes to a cluster.
+//! The first start of a node, at which it founds, restores or joins a cluster.
 
 use std::time::Duration;
 
@@ -44,7 +44,8 @@ pub(super) async fn enter(replica: &Replica, config: &NodeConfig, addresses: &Ad
     }
 }
 
-/// The leader brings the membership to a node that was added. A node that lost its directory is told so.
+/// Waits until the leader sends the membership, which it does once the node is added. Fails if the node turns out to be
+/// a member that has lost its data directory.
 async fn until_added(replica: &Replica, Addresses { api, peer, .. }: &Addresses) -> Result<(), Failure> {
     info!("waiting to be added: lockstead member add {} --peer {peer} --api {api}", replica.id());
     while !replica.knows_members() {

@@ -62,8 +62,8 @@ async fn found(replica: &Replica, founders: u64) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Waits until all others have answered as empty nodes: one that goes on from a backup founds the cluster, whatever its
-/// id is.
+/// Waits until all other nodes have answered as empty nodes. There is no need to agree on a founder: the node that
+/// restores a backup is the founder, whatever its id.
 pub(super) async fn until_all_are_empty(
     replica: &Replica,
     own: &Addresses,

@@ -16,14 +16,14 @@ use lockstead_client::api::ClusterAnswer;
 
 use super::ASK_TIME_MAX;
 
-/// What one address says.
+/// The response from one address in `--join`.
 pub(super) struct Response {
     address: String,
-    /// Or why there is no answer.
+    /// The node's view, or why it did not answer.
     answer: Result<ClusterAnswer, String>,
 }
 
-/// What a founder does next.
+/// The next step of a node that was started with `--bootstrap`.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Next {
     Found {
@@ -33,7 +33,7 @@ pub(super) enum Next {
     /// There is a cluster already.
     Join,
     Wait {
-        /// Whom it names meanwhile.
+        /// The founder that this node names while it waits.
         founder: Option<u64>,
         why: String,
     },
@@ -82,11 +82,11 @@ pub(super) fn next((id, peer): (u64, &str), all: &[Response]) -> Next {
     }
     let founder = others.iter().min_by_key(|(_, other)| other.node_id);
     let Some((address, founder)) = founder.filter(|_| others.len() > 1) else {
-        // One name for all of them would let each found a cluster of its own.
+        // If each node listed only itself, as with one name that resolves locally, each would found its own cluster.
         let why = "--join names only this node: list all nodes there, the same on each machine".to_owned();
         return Next::Wait { founder: None, why };
     };
-    // If the lowest id names this node, it has no --bootstrap.
+    // This node waits for the lowest id, unless that node names this one, which shows that it has no --bootstrap.
     if founder.node_id != id && founder.founder != Some(id) {
         let why = format!("waiting for node {} at {address} to create the cluster", founder.node_id);
         return Next::Wait { founder: Some(founder.node_id), why };
@@ -94,7 +94,7 @@ pub(super) fn next((id, peer): (u64, &str), all: &[Response]) -> Next {
     found_if_all_agree(id, &others)
 }
 
-/// The node's list has only the others, and all of them are empty.
+/// The next step if `--join` lists only other nodes, and all of them are empty.
 fn next_if_unlisted(id: u64, others: &[(&str, &ClusterAnswer)]) -> Next {
     let why = if let Some((address, _)) = others.iter().find(|(_, other)| other.node_id == id) {
         format!("this node and {address} both have the id {id}: give each its own --node-id, or none")
@@ -136,7 +136,7 @@ pub(super) fn why_not_restored((id, peer): (u64, &str), all: &[Response]) -> Opt
     let lowest = others.iter().map(|(_, other)| other.node_id).chain([id]).min();
     others.into_iter().find_map(|(address, other)| match &other.cluster_id {
         Some(cluster) => Some(format!("{address} belongs to cluster {cluster} already")),
-        // One with the lowest id may just be a founder that waits in vain.
+        // A node that names itself is about to restore, unless it has the lowest id: then it may only have --bootstrap.
         None if other.founder == Some(other.node_id) && lowest != Some(other.node_id) => {
             Some(format!("{address} is about to restore, too: give --restore to one node only"))
         }
@@ -236,12 +236,13 @@ mod tests {
         id: u64,
         list: Vec<usize>,
         founder: Option<u64>,
-        /// Where it belongs, by the founder's place and life.
+        /// The node's cluster, identified by the founder's index and life.
         cluster: Option<(usize, u64)>,
         life: u64,
     }
 
-    /// Plays one start of nodes whose lists differ, of which some lose their data; gives the clusters that grant locks.
+    /// Simulates one start of nodes whose lists differ, and of which some lose their data. Returns the number of
+    /// clusters that grant locks.
     fn play(random: &mut impl FnMut(usize) -> usize) -> usize {
         let count = 3 + random(3);
         // In half of the games, most nodes have no --bootstrap.

@@ -1,4 +1,4 @@
-//! What ends the process when it must not go on.
+//! The panic hook, and the exit together with a parent process. Both end a node that must not go on.
 
 use std::future::Future;
 use std::os::unix::process::parent_id;
@@ -12,10 +12,10 @@ use rustix::process::Signal;
 use crate::output::{Exit, say};
 use crate::system::end_with_parent;
 
-/// The data directory that is being opened: the storage engine panics there over damaged files.
+/// The data directory while it is being opened. sled panics on damaged files, so a panic at that time means damage.
 static OPENING: Mutex<Option<PathBuf>> = Mutex::new(None);
 
-/// A panic in any thread ends the whole process: a node that is wrong stops whole.
+/// Makes a panic in any thread end the whole process, so that a node never runs on with a part of it dead.
 pub(crate) fn end_process_on_panic() {
     std::panic::set_hook(Box::new(|panic| {
         let opening = OPENING.lock().unwrap_or_else(PoisonError::into_inner).clone();
@@ -41,19 +41,19 @@ fn panic_report(what: &str, location: Option<&Location<'_>>, opening: Option<&Pa
     let Some(data_dir) = opening else {
         return (Exit::Internal, format!("internal error, the node stops: {what}{shown}"));
     };
-    // What sled says then is the inside of a value of its own.
+    // sled's panic message is a dump of an internal value, which would not help an operator.
     let is_sled = location.is_some_and(|(file, _)| path_from_crate(file).starts_with("sled-"));
     let why = if is_sled { format!("sled cannot read the log{shown}") } else { format!("{what}{shown}") };
     (Exit::Damage, OpenError::Damaged { file: data_dir.to_owned(), why }.to_string())
 }
 
-/// A source file without the place where the machine that built this keeps it.
+/// The path of a source file from its crate's folder on, without the directories of the build machine.
 fn path_from_crate(file: &str) -> &str {
     let crate_at = file.rfind("/src/").and_then(|src| file[..src].rfind('/'));
     crate_at.map_or(file, |at| &file[at + 1..])
 }
 
-/// A development cluster's nodes end with their parent, whose process id they are given, also if that is killed.
+/// Makes a node of `lockstead dev` exit with its parent, even if the parent is killed. A variable has the parent's id.
 pub(super) fn end_with_parent_if_asked() {
     let parent = std::env::var("LOCKSTEAD_EXIT_WITH_PARENT").ok().and_then(|id| id.parse::<u32>().ok());
     let Some(parent) = parent else { return };
@@ -61,7 +61,7 @@ pub(super) fn end_with_parent_if_asked() {
         tracing::warn!(%error, "this node may outlive its parent");
     }
     if parent_id() != parent {
-        // It ended before the kernel knew.
+        // The parent ended before the parent-death signal was set.
         Exit::Done.now()
     }
 }

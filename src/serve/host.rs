@@ -1,4 +1,4 @@
-//! A node's share of its host: listening sockets and file descriptors.
+//! The listening sockets of a node, and its limit of file descriptors.
 
 use std::convert::Infallible;
 use std::io::{self, ErrorKind};
@@ -82,8 +82,11 @@ async fn answer_health_checks(options: &ServeOptions) -> Option<Infallible> {
     Some(serve_while_starting(&listener, tls.as_ref(), why).await)
 }
 
-/// An address that this host does not have may come up later, as at its start: no reason for a supervisor to give up.
-/// Addresses are taken before the data directory, so a second process of one node meets its address in use first.
+/// Binds a listening socket.
+///
+/// An address that this host lacks may still come up, as during boot, so its exit code lets a supervisor retry. Sockets
+/// are bound before the data directory is locked, so a second process of the same node fails here first. It then
+/// reports that the directory is in use.
 pub(super) fn bind(option: &str, address: SocketAddr, data_dir: &Path) -> Result<TcpListener, Failure> {
     listen(address).map_err(|error| match error.kind() {
         ErrorKind::AddrNotAvailable => Failure::new(

@@ -17,7 +17,7 @@ use crate::output::{Exit, Failure};
 pub(super) const PAUSE_FIRST: Duration = Duration::from_millis(100);
 pub(super) const PAUSE_LONGEST: Duration = Duration::from_secs(2);
 
-/// Asks the members found through `addresses` to take this node in, until they have or refuse it for good.
+/// Asks the cluster of `members` to add this node, until it has done so or refuses for good.
 pub(super) async fn join(
     replica: &Replica,
     own: &Addresses,
@@ -46,7 +46,7 @@ pub(super) async fn join(
     }
 }
 
-/// Tries once.
+/// Makes one attempt to join.
 pub(super) async fn once(
     replica: &Replica,
     client: &Client,
@@ -60,7 +60,7 @@ pub(super) async fn once(
 /// The peer addresses of the members that the first answering member knows.
 async fn peers(client: &Client, own: &str) -> Result<Vec<String>, JoinError> {
     let mut why = Vec::new();
-    // All at once, so that the waits for silent nodes don't add up.
+    // All endpoints are asked at once, so that the timeouts of silent nodes don't add up.
     let asking =
         client.endpoints().iter().map(async |endpoint| (endpoint, client.cluster_at(endpoint, ASK_TIME_MAX).await));
     let mut answers: FuturesOrdered<_> = asking.collect();

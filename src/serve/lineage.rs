@@ -1,4 +1,4 @@
-//! How a new lineage is to begin, as the command line says it.
+//! The parts that `serve --restore` and `recover` share, since both begin a new lineage, and the reading of a backup.
 
 use std::path::Path;
 use std::time::Duration;
@@ -9,17 +9,17 @@ use lockstead_raft::{Backup, Begun, LineageError};
 
 use crate::system::read_file;
 
-/// A fence floor lies below this.
+/// The exclusive upper bound of `--fence-floor`.
 pub(crate) const FENCE_FLOOR_MAX: u64 = FENCE_MAX.0;
-/// A backup has some hundred bytes, and more for each key, each job, and each node that was ever removed.
+/// The largest backup that is read. A backup has a few hundred bytes, plus some for each key, job and removed node.
 const BACKUP_BYTES_MAX: u64 = 25 * 1_024 * 1_024;
 
-/// A length in whole milliseconds.
+/// A hold-off of this length.
 pub(crate) fn hold_off_of(length: Duration) -> HoldOff {
     HoldOff::Length(u64::try_from(length.as_millis()).unwrap_or(u64::MAX))
 }
 
-/// What stands in the way of a new lineage, and the way out.
+/// Says why a new lineage can't begin, and what to do about it.
 pub(crate) fn refusal(error: &LineageError) -> String {
     match error {
         LineageError::ClockBehind(_) => format!(
@@ -30,7 +30,7 @@ pub(crate) fn refusal(error: &LineageError) -> String {
     }
 }
 
-/// When the first lock is granted.
+/// Says where the fencing tokens start, and when the first lock is granted.
 pub(crate) fn announcement(begun: &Begun) -> String {
     match begun.hold_off_ms {
         0 => format!("fences start above {}, and locks are granted at once", begun.last_fence.0),

@@ -1,4 +1,4 @@
-//! Compares `--join` with the membership, which changes while the options stay.
+//! The comparison of `--join` with the membership, which can change while the options stay the same.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -21,7 +21,7 @@ use crate::output::logging::STDERR;
 
 const POLL: Duration = Duration::from_secs(1);
 
-/// After each change of the members' addresses: remembers them, and warns of those that `--join` lacks.
+/// Follows the members' addresses. After each change, stores the host names, and warns of members that `--join` lacks.
 pub(super) async fn follow(replica: &Replica, options: &ServeOptions, own: &Addresses) -> Infallible {
     let mut last = Vec::new();
     loop {
@@ -49,8 +49,8 @@ fn remember(view: &ClusterAnswer, options: &ServeOptions, own: &Addresses) {
     }
 }
 
-/// A directory of an earlier release has no [`HostNames`]. If DNS has given such a member the name of another, this stores
-/// the right one and runs the program again in this process: an open node can't change its addresses.
+/// A directory of an earlier release has no [`HostNames`]. If DNS has given such a member the name of another, this
+/// stores the right one and runs the program again in this process: an open node can't change its addresses.
 pub(super) fn start_over_if_mistaken(replica: &Replica, options: &ServeOptions, own: &Addresses) {
     let view = replica.view();
     let mut others = view.members.iter().filter(|member| member.id != view.node_id);

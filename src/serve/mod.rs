@@ -47,9 +47,9 @@ pub(crate) use guard::{end_process_on_panic, while_opening};
 /// How long the leader may take to hand over. That is about eight round trips and three syncs: 2.5 s if these take 200 ms
 /// and 300 ms.
 const HAND_OVER_TIME_MAX: Duration = Duration::from_secs(5);
-/// How long another node may take to say what it knows. DNS, TCP, TLS and the request take a round trip each.
+/// How long another node may take to send its view. DNS, TCP, TLS and the request take a round trip each.
 const ASK_TIME_MAX: Duration = Duration::from_secs(3);
-/// How long requests in flight may take to be answered at the end.
+/// How long requests in flight may take to be answered at shutdown.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
 
 /// Runs a node until it is told to stop or has to. `warnings` are about its options, and go to its log.
@@ -85,8 +85,8 @@ fn prepare(options: ServeOptions) -> Result<(NodeConfig, Option<Tls>), Failure> 
     Ok((config, tls))
 }
 
-/// A commit is a chain of tasks that wake each other, and waking one on another core costs more than most of them do;
-/// the threads of the log need cores of their own.
+/// The default number of worker threads. It is low because a commit is a chain of tasks that wake each other, and a
+/// wake-up on another core costs more than most of these tasks. The log's threads also need cores of their own.
 fn workers_for(cores: usize) -> usize {
     (cores / 2).clamp(1, 4)
 }
@@ -127,7 +127,7 @@ async fn serve(options: Box<ServeOptions>) -> Result<Exit, Failure> {
     node.end(end).await
 }
 
-/// Where others reach this node, and how it reaches them.
+/// The addresses that this node advertises, and the certificates with which it connects to others.
 struct Addresses {
     api: String,
     peer: String,
@@ -137,7 +137,8 @@ struct Addresses {
 }
 
 impl Addresses {
-    /// A client for questions about their cluster, which take no time. It has the certificates that are in use now.
+    /// A client that asks other nodes for their views. It has a short timeout, and the certificates that are in use
+    /// now.
     fn client(&self, nodes: &[Endpoint]) -> Client {
         let credentials = self.tls.as_ref().map_or_else(Credentials::default, |tls| {
             let (tls, node_name) = tls.to_nodes();
@@ -171,7 +172,8 @@ async fn start(config: &NodeConfig, tls: Option<Tls>) -> Result<(Node, Addresses
         replica.announce_bootstrap();
     }
     if matches!(config.start_mode, StartMode::Restore(..)) {
-        // Before anybody can ask: so nobody names another.
+        // This node names itself before its server starts, so that the others see that at once and name no other
+        // founder.
         replica.name_founder(Some(replica.id()));
     }
     let stop_serving = CancellationToken::new();
@@ -195,7 +197,7 @@ async fn start(config: &NodeConfig, tls: Option<Tls>) -> Result<(Node, Addresses
     Ok((Node { replica, server, stop_serving }, addresses))
 }
 
-/// What the machine calls itself, and what it is called by whoever started the node.
+/// The host names of this node: those in `--listen` and `--advertise`, and the machine's own.
 fn names(options: &ServeOptions) -> Vec<String> {
     let given = [Some(&options.listen), options.advertise.as_ref()].into_iter().flatten();
     let hosts = given.filter_map(|address| Some(address.rsplit_once(':')?.0.to_owned()));
@@ -251,7 +253,7 @@ fn replica_config(options: &ServeOptions, addresses: &Addresses, tls: Option<Tls
     }
 }
 
-/// Enters a cluster if need be, says so when ready, and goes on until it fails.
+/// Enters a cluster if necessary, prints the ready line, and then follows the membership. Returns only with a failure.
 async fn take_part(replica: &Replica, config: &NodeConfig, addresses: &Addresses) -> Failure {
     if let Err(failure) = enter::enter(replica, config, addresses).await {
         return failure;
@@ -273,7 +275,7 @@ impl Node {
                 self.stop().await;
                 Err(failure)
             }
-            // After a failed sync nothing may be written any more, not even by what would be dropped here.
+            // After a failed sync nothing may be written any more, so the process exits without running destructors.
             End::Stopped(reason @ (StopReason::Storage(_) | StopReason::Fatal(_))) => {
                 say(&reason.to_string());
                 Exit::from(&reason).now()
@@ -285,7 +287,7 @@ impl Node {
         }
     }
 
-    /// Nothing more is accepted; leadership goes to another while what is in flight is answered.
+    /// Stops accepting requests, and hands leadership over while the requests in flight are answered.
     async fn stop(self) {
         self.stop_serving.cancel();
         let ((), served) = tokio::join!(self.replica.hand_over(HAND_OVER_TIME_MAX), self.server);

@@ -23,7 +23,8 @@ use crate::output::{Exit, Failure};
 
 pub(super) const POLL: Duration = Duration::from_secs(1);
 
-/// The host names that a member remembers. The log has them too, but a node needs its addresses before it opens that.
+/// The host names that a member remembers. The log has them too, but a node needs its addresses before it opens the
+/// log.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct HostNames {
     own: String,
@@ -31,7 +32,7 @@ pub(super) struct HostNames {
 }
 
 impl HostNames {
-    /// The names by the membership; `None` if this node is no member, or if `founders` lacks its host.
+    /// The names according to the membership; `None` if this node is no member, or if `founders` lacks its host.
     pub(super) fn of(view: &ClusterAnswer, founders: &[Endpoint]) -> Option<Self> {
         let me = view.members.iter().find(|member| member.id == view.node_id)?;
         let listed = || founders.iter().map(Endpoint::host);
@@ -40,12 +41,12 @@ impl HostNames {
         Some(Self { own: own.to_owned(), others: all.filter(|host| *host != own).map(str::to_owned).collect() })
     }
 
-    /// A damaged file counts as none: it is written again.
+    /// Reads the stored names. A damaged file counts as missing, and is written again later.
     pub(super) fn read(data_dir: &Path) -> Option<Self> {
         serde_json::from_slice(&fs::read(file(data_dir)).ok()?).ok()
     }
 
-    /// Writes the file whole, unless it is up to date. Blocks.
+    /// Writes the file atomically, unless it is up to date. This blocks the thread.
     pub(super) fn write(&self, data_dir: &Path) -> io::Result<()> {
         if Self::read(data_dir).as_ref() == Some(self) {
             return Ok(());
@@ -85,7 +86,7 @@ pub(super) async fn find(founders: &[Endpoint], port: u16, known: Option<&HostNa
             Err(why) => why,
         };
         if !needs_dns {
-            // An address may come up later, as at the start of the host: no reason for a supervisor to give up.
+            // The address may still come up, as during boot, so this exit code lets a supervisor retry.
             return Err(Failure::new(
                 Exit::Unavailable,
                 format!(
@@ -118,17 +119,17 @@ async fn first_local(candidates: &[&Endpoint]) -> Result<String, String> {
     Err(reasons.join("; "))
 }
 
-/// Whether it has a host name, and not an IP address.
+/// Whether the endpoint has a host name, and not an IP address.
 pub(super) fn is_name(endpoint: &Endpoint) -> bool {
     endpoint.authority().parse::<SocketAddr>().is_err()
 }
 
-/// Checks that it resolves to this host.
+/// Checks that the endpoint resolves to this host.
 pub(super) async fn check_local(endpoint: &Endpoint) -> Result<(), String> {
     let host = endpoint.host();
     let addresses = lookup_host(endpoint.authority()).await.map_err(|error| format!("{host}: {error}"))?;
     let ips: BTreeSet<_> = addresses.map(|address| address.ip()).collect();
-    // The system gives out only addresses of its own.
+    // A socket can be bound only to an address of this host.
     if ips.iter().any(|ip| UdpSocket::bind((*ip, 0)).is_ok()) {
         return Ok(());
     }

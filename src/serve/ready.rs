@@ -12,7 +12,7 @@ use super::Addresses;
 use crate::output::LineQueue;
 
 const POLL: Duration = Duration::from_millis(20);
-/// What a node waits for is worth a line only if it takes longer than an election.
+/// The reason why a node is not ready is logged only after this time, so that a normal election causes no line.
 const SAY_AFTER: Duration = Duration::from_secs(1);
 
 /// Prints one line on stdout once the node is ready, as a voter or as the learner that it is to stay.
@@ -39,7 +39,8 @@ pub(super) async fn say_when_ready(replica: &Replica, addresses: &Addresses) {
     }
 }
 
-/// A node that is to vote comes here only after its promotion, or after a restart as the learner that it was.
+/// Whether this node is a learner. A node that joins as a voter gets here only after its promotion, so a learner here
+/// was meant to be one, or was restarted as one.
 fn is_learner(replica: &Replica) -> bool {
     let view = replica.view();
     view.members.iter().any(|member| member.id == view.node_id && member.role == MemberRole::Learner)

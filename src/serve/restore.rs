@@ -17,8 +17,8 @@ pub(super) async fn restore(replica: &Replica, backup: &Backup, lineage: NewLine
     Ok(())
 }
 
-/// A node that belongs to a cluster restores nothing. One whose cluster it founded from a backup was only started
-/// again: its file may be gone by then, or hold a later backup.
+/// Checks `--restore` on a node that belongs to a cluster already. If the node founded that cluster from a backup, this
+/// is only a restart: the option is ignored, because the file may be gone or hold a later backup by now.
 pub(super) fn must_be_done(replica: &Replica) -> Result<(), Failure> {
     if replica.restored_from().is_some() {
         info!("--restore is ignored: this node has created its cluster from a backup already");

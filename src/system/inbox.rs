@@ -1,7 +1,7 @@
-//! The signals that reach exec, and the other commands that call a cluster.
+//! The signals of `exec`, and of the other subcommands that send requests to a cluster.
 //!
-//! They are blocked and read from a signalfd. That works whatever mask exec has inherited, also as PID 1, and tells who sent
-//! them. Their dispositions stay as they are, so the command inherits those of the caller.
+//! They are blocked and read from a signalfd. That works whatever mask the process has inherited, also as PID 1, and it
+//! tells who sent them. Their dispositions stay as they are, so the command of `exec` inherits those of the caller.
 
 use std::future::pending;
 use std::io;
@@ -35,7 +35,8 @@ pub(crate) enum Sender {
 }
 
 impl Inbox {
-    /// Must be called before a thread is started, which would not have the signals blocked.
+    /// Blocks the signals and opens the signalfd. Call this before any thread is started, because an earlier thread
+    /// would not have the signals blocked.
     #[expect(deprecated, reason = "`AsyncFd::new` is sound for an owned descriptor, and its successor is unsafe")]
     pub(crate) fn open(signals: impl IntoIterator<Item = Maskable>) -> Result<Self, Failure> {
         let signals = SigSet::from_iter(signals);
@@ -49,7 +50,7 @@ impl Inbox {
         open().map_err(|error| Failure::new(Exit::Internal, format!("signals cannot be caught: {error}")))
     }
 
-    /// Waits for the next one. Nothing is lost if this is cancelled.
+    /// Waits for the next signal. Nothing is lost if this is cancelled.
     pub(crate) async fn next(&self) -> Received {
         loop {
             if let Some(received) = self.take() {
@@ -62,7 +63,7 @@ impl Inbox {
         }
     }
 
-    /// One that has arrived already.
+    /// Returns a pending signal, without waiting.
     pub(crate) fn take(&self) -> Option<Received> {
         let info = self.signals.get_ref().read_signal().ok()??;
         let sender = match info.ssi_code {

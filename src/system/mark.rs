@@ -8,7 +8,8 @@ use rustix::process::Pid;
 use super::processes;
 
 pub(crate) const VARIABLE: &str = "LOCKSTEAD_EXEC";
-/// The name of the process that holds a lock for `exec`. With `lockstead`, one `killall` would hit both.
+/// The name of the process that holds a lock for `exec`. It differs from `lockstead`, so that `killall lockstead` does
+/// not kill both `exec` and its holder.
 pub(crate) const HOLDER_NAME: &str = "lockstead-hold";
 
 /// The mark for a job that this process starts.

@@ -17,7 +17,7 @@ const NAMED_MAX: usize = 10;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Process {
     pub(crate) id: Pid,
-    /// For people. Bytes that are not UTF-8 are replaced.
+    /// The name, for display. Bytes that are not UTF-8 are replaced.
     pub(crate) name: String,
     /// `None` outside of this PID namespace.
     pub(crate) parent: Option<Pid>,
@@ -27,7 +27,7 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// All that can be seen.
+    /// All processes that `/proc` shows.
     pub(crate) fn all() -> Vec<Self> {
         let entries = is_mounted().then(|| fs::read_dir("/proc").ok()).flatten().into_iter().flatten().flatten();
         let ids = entries.filter_map(|entry| parse_id(entry.file_name().to_str()?));
@@ -86,7 +86,7 @@ pub(crate) fn own_children() -> Option<Vec<Pid>> {
     Some(list.split_whitespace().filter_map(parse_id).collect())
 }
 
-/// In the `/proc` of another PID namespace, the same numbers name other processes.
+/// Whether `/proc` is that of this PID namespace. In that of another, the same ids name other processes.
 fn is_mounted() -> bool {
     fs::read_link("/proc/self").is_ok_and(|own| own.to_str().and_then(parse_id) == Some(getpid()))
 }

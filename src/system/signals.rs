@@ -1,4 +1,4 @@
-//! Signals that this process does not leave to the kernel.
+//! Signal handlers, and the parent-death signal.
 
 use std::future::poll_fn;
 use std::io;
@@ -15,23 +15,23 @@ use crate::output::{Exit, Failure};
 /// The target that released versions log, and that operators filter by.
 const LOG_TARGET: &str = "lockstead::signals";
 
-/// Signals that are caught from the moment this is made.
+/// A set of signals that are caught from the moment when this value is made.
 pub(crate) struct Signals(Vec<(Number, Signal)>);
 
 impl Signals {
-    /// SIGINT and SIGTERM.
+    /// Catches SIGINT and SIGTERM.
     pub(crate) fn catch() -> Result<Self, Failure> {
         Self::catch_all([Number::INT, Number::TERM])
     }
 
-    /// SIGHUP too, which comes when a terminal is closed.
+    /// Also catches SIGHUP, which arrives when the terminal is closed.
     pub(crate) fn catch_with_hangup() -> Result<Self, Failure> {
         let (mut signals, mut hangup) = (Self::catch()?, Self::catch_unless_ignored(&[Number::HUP])?);
         signals.0.append(&mut hangup.0);
         Ok(signals)
     }
 
-    /// These, but for those that were to be ignored from the start, as SIGHUP is by `nohup`.
+    /// Catches these signals, except those that were ignored when the process started, as SIGHUP is under `nohup`.
     fn catch_unless_ignored(numbers: &[Number]) -> Result<Self, Failure> {
         Self::catch_all(numbers.iter().copied().filter(|number| !is_ignored(*number)))
     }
@@ -41,7 +41,7 @@ impl Signals {
         caught.collect::<Result<_, _>>().map(Self)
     }
 
-    /// Waits for the next one.
+    /// Waits for the next signal.
     pub(crate) async fn next(&mut self) -> Number {
         poll_fn(|context| {
             let came =
@@ -57,13 +57,13 @@ impl Signals {
     }
 }
 
-/// Lets the kernel send this process a signal once its parent is gone, or rather the thread that started it.
+/// Asks the kernel to send this process a signal when the thread that started it ends.
 pub(crate) fn end_with_parent(by: Number) -> io::Result<()> {
     Ok(rustix::process::set_parent_process_death_signal(Some(by))?)
 }
 
-/// Catches the signals that must not end a node. SIGHUP reloads its certificates. A file that has reached its size limit
-/// is an error for whoever writes to it.
+/// Catches the signals that must not end a node. SIGHUP reloads its certificates. SIGXFSZ is caught so that a write
+/// beyond the file size limit fails with an error.
 pub(crate) fn catch_for_a_node(tls: Option<Tls>) -> Result<(), Failure> {
     let _caught_from_now_on = listen(SignalKind::from_raw(Number::XFSZ.as_raw()))?;
     let mut hangup = listen(SignalKind::hangup())?;
@@ -85,7 +85,7 @@ pub(crate) fn listen(kind: SignalKind) -> Result<Signal, Failure> {
     signal(kind).map_err(|error| Failure::new(Exit::Internal, format!("signals cannot be caught: {error}")))
 }
 
-/// Whether this process was started with the signal ignored. Where it cannot be found out, it was not.
+/// Whether this process was started with the signal ignored; `false` if `/proc` doesn't say.
 pub(crate) fn is_ignored(signal: Number) -> bool {
     let status = read_lossy("/proc/self/status");
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));

@@ -1,4 +1,4 @@
-//! Commands to try.
+//! The example commands that `lockstead dev` prints once its cluster is ready.
 
 use std::env;
 use std::path::Path;
@@ -8,11 +8,11 @@ use crate::output::shell_word;
 /// Commands to paste into another shell. In bash all of them work, in this order. Nodes are given by id and URL.
 /// With `certs`, the administrator makes a key first that can do nothing but use the lock `demo`.
 pub(super) fn to_try(nodes: &[(u16, String)], leader: u16, leader_pid: u32, certs: Option<&Path>) -> String {
-    // The nodes were started from there, so it is known.
+    // This can't fail here, because the nodes were started from the same path.
     let program = env::current_exe().unwrap_or_default();
     let directory = shell_word(program.parent().unwrap_or(&program));
     let urls: Vec<_> = nodes.iter().map(|(_, url)| url.as_str()).collect();
-    // The leader may be dead by then.
+    // The examples use a follower's URL, because one of them kills the leader.
     let url = nodes.iter().find(|(id, _)| *id != leader).map_or(urls[0], |(_, url)| url);
     let urls = urls.join(",");
     let secure = certs.map_or_else(String::new, |certs| {
@@ -27,7 +27,7 @@ lockstead acquire other   # refused
         )
     });
     let admin = certs.map_or_else(String::new, |certs| format!(" --cert {}", shell_word(&certs.join("admin.pem"))));
-    // Not the key: others could read it in the list of processes.
+    // curl uses the certificate and not the API key, which other users could read in the list of processes.
     let curl = if certs.is_some() { format!(r#" --cacert "$LOCKSTEAD_CA"{admin}"#) } else { String::new() };
     let kill = if nodes.len() < 3 {
         String::new()

@@ -1,4 +1,4 @@
-//! `lockstead dev`: a cluster on this machine. It says in plain lines what happens to it.
+//! `lockstead dev`: a cluster on this machine, with a line of output whenever a node or the leader changes.
 
 mod commands;
 mod node;
@@ -27,20 +27,22 @@ pub(crate) const AFTER_HELP: &str = "Examples:
   lockstead dev
   lockstead dev --nodes 5 --data-dir ./cluster --port 9000";
 
-/// The nodes talk to each other on ports that are so much higher than those for clients.
+/// A node's peer port is its client port plus this offset.
 const PEER_PORT_OFFSET: u16 = 100;
-/// How long to wait between two looks at the nodes.
+/// The interval at which the nodes are polled.
 const POLL: Duration = Duration::from_millis(250);
 /// How long a node may take to answer.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 /// How long to wait for a leader.
 const START_TIME_MAX: Duration = Duration::from_secs(30);
-/// How long to wait until all nodes are ready, if one leads. One that lost its vote in an earlier run never is.
+/// How long to wait for all nodes to be ready if there is a leader. A node that lost its vote in an earlier run never
+/// is.
 const READY_TIME_MAX: Duration = Duration::from_secs(10);
-/// So many looks in a row have to find no majority: on a busy machine nodes may be slow to answer.
+/// A lost quorum is reported only after this many polls in a row, because nodes on a busy machine may be slow to
+/// answer.
 const POLLS_WITHOUT_QUORUM: u32 = 4;
 
-/// The nodes go on, and signals are heeded, whether anybody reads or not.
+/// Output is queued, so that nodes are restarted and signals are handled even if nobody reads stdout.
 static STDOUT: LazyLock<LineQueue> = LazyLock::new(|| LineQueue::to(io::stdout()));
 
 #[derive(Args, Clone, Debug)]
@@ -84,7 +86,7 @@ pub(crate) fn run(args: &DevArgs) -> Result<Exit, Failure> {
 }
 
 async fn run_until_signal(args: &DevArgs) -> Result<Exit, Failure> {
-    // First of all: no signal may end this process before it has cleaned up.
+    // Signals are caught first, so that none can end this process before it has cleaned up.
     let mut signals = Signals::catch_with_hangup()?;
     let no_directory = |error| Failure::usage(format!("the data directory can't be made: {error}"));
     let (data_dir, _temporary) = if let Some(dir) = &args.data_dir {
@@ -137,7 +139,7 @@ impl<'a> Cluster<'a> {
         Ok(Self { nodes, client, certs })
     }
 
-    /// Says what happens. Ends only with a failure.
+    /// Supervises the nodes, and reports each change of the leader. Returns only with a failure.
     async fn watch(&mut self) -> Result<Exit, Failure> {
         let (id, pid) = self.first_leader().await?;
         let nodes: Vec<_> = self.running().map(|(node, endpoint)| (node.id, endpoint.to_string())).collect();
@@ -200,7 +202,7 @@ impl<'a> Cluster<'a> {
         self.nodes.iter().zip(self.client.endpoints()).filter(|(node, _)| node.pid().is_some())
     }
 
-    /// The cluster as each node sees it that answers.
+    /// The views of the nodes that answer.
     async fn views(&self) -> Vec<ClusterAnswer> {
         let asking = self.client.endpoints().iter().map(|endpoint| self.client.cluster_at(endpoint, ANSWER_TIME_MAX));
         join_all(asking).await.into_iter().flatten().map(|reply| reply.outcome).collect()
@@ -215,7 +217,7 @@ impl<'a> Cluster<'a> {
     }
 }
 
-/// A client that may look at all nodes. Makes the certificates if there are none yet.
+/// A client with the administrator's rights. Makes the certificates if there are none yet.
 fn client(endpoints: &str, host: IpAddr, certs: Option<&Path>) -> Result<Client, Failure> {
     let endpoints: Vec<_> = endpoints.split(',').map(str::parse).collect::<Result<_, _>>().map_err(Failure::usage)?;
     let Some(certs) = certs else { return Ok(Client::new(endpoints, ClientConfig::default())) };
@@ -227,7 +229,8 @@ fn client(endpoints: &str, host: IpAddr, certs: Option<&Path>) -> Result<Client,
     Ok(Client::new(endpoints, ClientConfig { credentials, ..ClientConfig::default() }))
 }
 
-/// Checked before any node starts: if a node of another cluster had one of the ports, the nodes would join that cluster.
+/// Checks that a port is free, before any node starts. If a node of another cluster had one of the ports, the new nodes
+/// would join that cluster.
 fn check_free(address: SocketAddr) -> Result<(), Failure> {
     let taken = |error: io::Error| {
         if error.kind() == io::ErrorKind::AddrNotAvailable {

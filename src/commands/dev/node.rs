@@ -24,10 +24,10 @@ pub(super) struct Node<'a> {
     command: Command,
     process: Process,
     pub(super) log_path: PathBuf,
-    /// Read as far as it was written when it was looked at last.
+    /// The node's log, read up to where it ended at the last poll.
     log: BufReader<File>,
     last_line: String,
-    /// What there is of the line after that.
+    /// The incomplete line after `last_line`.
     next_line: Vec<u8>,
 }
 
@@ -75,7 +75,7 @@ impl<'a> Node<'a> {
             command.arg("--allow-unauthenticated");
         }
         command.stdin(Stdio::null()).stdout(log_end.try_clone()?).stderr(log_end);
-        // Ctrl-C is for this process alone.
+        // The node gets its own process group, so that Ctrl-C reaches only `lockstead dev`.
         command.process_group(0);
         let (last_line, next_line) = (String::new(), Vec::new());
         Ok(Self { id, args, command, process: Process::Ended, log_path, log, last_line, next_line })
@@ -98,10 +98,10 @@ impl<'a> Node<'a> {
         matches!(self.process, Process::StartsAt(_))
     }
 
-    /// Says if its process has ended, and starts it again when it is time.
+    /// Reports the end of the node's process, and restarts it when that is due.
     ///
     /// # Errors
-    /// Why the node failed by itself. It is not started again: it would only fail again.
+    /// The node has failed by itself. It is not restarted, because it would only fail again.
     pub(super) fn supervise(&mut self) -> Result<(), Failure> {
         let ended = match &mut self.process {
             // It fails only for a process that is gone.
@@ -143,7 +143,7 @@ impl<'a> Node<'a> {
         Ok(())
     }
 
-    /// Reads its log up to the last whole line, and shows that if asked to.
+    /// Reads the node's log up to the last complete line, and prints the lines with `--verbose`.
     fn read_log(&mut self) {
         while let Ok(1..) = self.log.read_until(b'\n', &mut self.next_line) {
             if !self.next_line.ends_with(b"\n") {
@@ -158,7 +158,7 @@ impl<'a> Node<'a> {
 }
 
 impl Drop for Node<'_> {
-    /// Nothing that was acknowledged is lost by it, and it takes no time.
+    /// Kills the node. That is faster than a shutdown, and loses nothing that was acknowledged.
     fn drop(&mut self) {
         if let Process::Runs(child) = &mut self.process {
             // It fails only for a process that is gone.

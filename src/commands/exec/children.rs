@@ -24,10 +24,11 @@ use crate::system::processes::{Process, own_children};
 /// The kernel's default for the number of process ids.
 const PROBED_IDS: i32 = 32_768;
 
-/// The only place that reaps, so the id of a child stays valid until the next call.
+/// The set of exec's children. Nothing else reaps them, so a child's id stays valid until the next call of a method
+/// here.
 pub(super) struct Children {
     sigchld: watch::Receiver<()>,
-    /// Those that exec has started and not yet reaped.
+    /// The children that exec has started and not yet reaped.
     started: RefCell<HashMap<Pid, Started>>,
     /// A script that ends with `exec lockstead exec …` may leave children, which are not the job's.
     inherited: Vec<Pid>,
@@ -127,7 +128,7 @@ impl Started {
         Signal::from_named_raw(status.stopping_signal()?)
     }
 
-    /// Signals it, unless it is reaped: its id may be another process's then.
+    /// Signals the child, unless it has been reaped: then its id may belong to another process.
     pub(super) fn send(&self, signal: Signal) {
         if self.status().is_none() {
             let _of_another_user = kill_process(self.id, signal);
@@ -135,8 +136,9 @@ impl Started {
     }
 }
 
-/// Without the kernel's list, `waitid` tells for each id whether it is a child. Trying all 4 million would take a second, so
-/// this tries the lowest ids, those after `since`, and those in `/proc`.
+/// Lists the children of this process. If `/proc` has no such list, `waitid` tells for each id whether it is a child.
+/// Trying all 4 million ids would take a second, so this tries the lowest ones, those after `since`, and those in
+/// `/proc`.
 fn list(since: Pid) -> Vec<Pid> {
     own_children().unwrap_or_else(|| {
         let since = since.as_raw_pid();

@@ -26,7 +26,8 @@ pub(super) async fn prepare(
     let mut command = this_program("exec-run");
     command.args([getpid().as_raw_pid().to_string(), serde_json::to_string(&lock.lease()).unwrap_or_default()]);
     command.args(mask.iter().map(|signal| format!("--blocked={signal}"))).arg("--").args(&args.command);
-    // Not the token: CI jobs print their environment, and a command that takes another lock would use the wrong one.
+    // The command does not get the lock token. CI jobs print their environment, and a command that takes another lock
+    // would use the wrong token.
     command.env("LOCKSTEAD_FENCE", lock.fence.to_string()).env("LOCKSTEAD_NAME", &args.name);
     command.envs(lock.period.map(|period| ("LOCKSTEAD_PERIOD", period_text(period))));
     command.env(mark::VARIABLE, mark::for_job(lock.fence)).process_group(0);

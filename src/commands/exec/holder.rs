@@ -22,7 +22,7 @@ use crate::output::{Exit, Failure, escaped, logging, quoted, say};
 use crate::runtime::on_this_thread;
 use crate::system::{Signals, mark};
 
-/// How often the holder looks for a renewal that exec waits for.
+/// The interval at which the holder checks for a renewal while exec waits for one.
 const POLL: Duration = Duration::from_millis(20);
 /// How long the release of a lost lock may take.
 const LAST_CALL_TIME_MAX: Duration = Duration::from_secs(2);
@@ -32,14 +32,14 @@ pub(super) const GIVE_UP_TIME_MAX: Duration = Duration::from_secs(6);
 /// Why the holder has no lock.
 enum Unacquired {
     ExecHasEnded,
-    /// An exec around this one leaves no room on the lock of this name.
+    /// An enclosing exec leaves no room on the lock of this name.
     Nested(String),
     Refused(NotAcquired),
 }
 
 /// Holds the lock until exec says that the job has ended. The signals that are meant for exec stay blocked here.
 pub(crate) fn run(ExecHoldArgs { turn, exec: args }: &ExecHoldArgs) -> Result<Exit, Failure> {
-    // No signal of the terminal comes here, and no stop for writing to it.
+    // In its own session, the holder gets no signals from the terminal, and is not stopped for writing to it.
     let _leads_already = setsid();
     let _only_a_name = std::fs::write("/proc/self/comm", mark::HOLDER_NAME);
     let times = Times::of(args)?;
@@ -123,7 +123,7 @@ async fn acquire(
         let acquired = lock.clone().wait(wait).acquire_explained_unless(exec_has_ended).await;
         acquired.map_err(Unacquired::Refused)?.ok_or(Unacquired::ExecHasEnded)
     };
-    // Inside another exec, a first try without a wait shows whether that one is in the way.
+    // Inside another exec, a first try without a wait shows whether the enclosing exec blocks this one.
     if !mark::enclosing_fences().is_empty() {
         let tried = attempt(Wait::No).await;
         let Err(Unacquired::Refused(NotAcquired::Held(refusal))) = &tried else { return tried };
@@ -138,7 +138,7 @@ fn held(guard: &Guard, lease: Lease) -> HolderMessage {
     HolderMessage::Held { fence: guard.fence(), lease, period: guard.period() }
 }
 
-/// Holds the lock until the command has ended; what to do with the lock then.
+/// Holds the lock until the command has ended. Returns the message that says how to end the hold.
 async fn hold(messages: &mut Messages, guard: &Guard, times: Times, exec: Pid) -> ExecMessage {
     let mut job = None;
     let mut lease = guard.lease();

@@ -1,4 +1,4 @@
-//! Look-ups of who holds the locks of an exec: for its messages, and to see that it would wait for itself.
+//! Lookups of the holders that block an exec. They serve its messages, and detect that it would wait for itself.
 
 use std::future::pending;
 use std::iter::once;
@@ -15,10 +15,10 @@ use crate::holders::{labels, sharing};
 use crate::output::{quoted, say};
 use crate::system::mark;
 
-/// Nothing depends on a look-up, so it gets little time.
+/// The timeout of a lookup. It is short, because exec can go on without the result.
 const LOOK_UP_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// Somebody at a terminal wants to know what exec waits for.
+/// Says once what exec is waiting for, if the wait takes long. Never returns.
 pub(super) async fn announce<T>(args: &ExecArgs, client: &Client) -> T {
     sleep(SAY_AFTER).await;
     if !args.quiet
@@ -45,7 +45,8 @@ fn behind_holders(lock: &LockState) -> Option<String> {
     })
 }
 
-/// All locks have room, so a request that came earlier is in the way: best one that excludes this one.
+/// Names the earlier waiter that blocks this request although all its locks have room. A waiter whose terms conflict
+/// with this request is preferred.
 fn behind_waiter(args: &ExecArgs, locks: &[LockState]) -> Option<String> {
     let own = labels::of_the_command(&args.command, args.labels.clone());
     let is_own = |waiter: &Waiter| own.iter().all(|(key, value)| waiter.body.metadata.get(key) == Some(value));
@@ -61,8 +62,8 @@ fn behind_waiter(args: &ExecArgs, locks: &[LockState]) -> Option<String> {
     ))
 }
 
-/// The lock that this exec can't get because of the execs around it, if there is one. A refusal shows only one lock, so
-/// the others are looked up.
+/// The lock that this exec can't get because enclosing execs hold it, if there is one. A refusal shows only one lock,
+/// so the others are looked up.
 pub(super) async fn enclosing_lock(args: &ExecArgs, refusal: &InTheWay, client: &Client) -> Option<String> {
     let fences = mark::enclosing_fences();
     let encloses = |holder: &&Holder| !holder.body.done && fences.contains(&holder.body.fence.0);
@@ -76,7 +77,7 @@ pub(super) async fn enclosing_lock(args: &ExecArgs, refusal: &InTheWay, client: 
     states(&others, client).await.into_iter().find(|lock| has_no_room(&lock.held)).map(|lock| lock.name)
 }
 
-/// What is left of a hold that was lost, or else who has its lock now. Shared holders say nothing about the loss.
+/// The cooldown of a lost hold, or else the lock's new exclusive holder. Other shared holders don't explain the loss.
 pub(super) async fn after_loss(name: &str, fence: u64, client: &Client) -> Option<HolderBody> {
     let holders = state(name, client).await?.held.into_bodies();
     holders.into_iter().find(|holder| holder.fence.0 == fence || holder.mode == LockMode::Exclusive)

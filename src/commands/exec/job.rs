@@ -1,8 +1,8 @@
-//! The job: the command and all that it has started.
+//! The job: the command and all processes that it has started. This is a job in the shell's sense, not a scheduled job.
 //!
 //! Invariants:
-//! 1. The command's process group is signalled whatever `/proc` shows. `/proc` only adds the processes that have left the
-//!    group, as `timeout`, `su` and `setsid` do.
+//! 1. The command's process group is signalled whatever `/proc` shows. `/proc` only adds the processes that have left
+//!    the group, as `timeout`, `su` and `setsid` do.
 //! 2. For exec, the job is gone once the group is empty and every orphan is reaped.
 //! 3. When exec stops the job, it sends no second SIGTERM to any process: many tools abort their clean-up at that.
 
@@ -32,9 +32,9 @@ const KILL_TIME_MAX: Duration = Duration::from_secs(1);
 pub(super) struct Job<'a> {
     exec: Pid,
     fence: u64,
-    /// `None` once it was seen empty: the kernel may reuse its id.
+    /// The command's process group. It is `None` once the group was seen empty, because the kernel may reuse its id.
     group: Option<Pid>,
-    /// Exec's children and the command among them. The holder has none, and goes by the job's mark.
+    /// Exec's children, and the command among them. This is `None` in the holder, which finds the job by its mark.
     family: Option<(&'a Children, Started)>,
     /// The processes that have had a SIGTERM, once the group has had one.
     terminated: Option<HashSet<Pid>>,
@@ -140,7 +140,7 @@ impl<'a> Job<'a> {
     }
 
     fn terminate_the_rest(&mut self) {
-        // Read before the signal: what a trap starts to clean up must not get it.
+        // List the processes before sending the signal, so that those that a trap starts for its clean-up don't get it.
         let running = self.running();
         let is_first = self.terminated.is_none();
         let mut terminated = self.terminated.take().unwrap_or_default();

@@ -42,7 +42,7 @@ enum Kind {
 struct KnownLease {
     times: Times,
     lease: Lease,
-    /// Since when the holder has been asked for a newer one.
+    /// The time at which exec asked the holder for a newer lease, while the reply is outstanding.
     asked: Option<Instant>,
 }
 
@@ -67,7 +67,8 @@ impl Lock {
             };
             // This holder may outlive exec, and must not keep the caller's pipe open then.
             let (holder, mut messages) = start_holder(children, None, Stdio::null())?;
-            // An enclosing exec knows this one by its holder's name. Until then it would signal the command itself.
+            // Wait until the holder has set its process name. An enclosing exec recognises this exec by that name, and
+            // would otherwise signal the command itself.
             tokio::select! {
                 _ready_or_gone = messages.receive::<HolderMessage>() => {}
                 exit = interrupted => return Ok(ControlFlow::Break(exit)),
@@ -114,7 +115,8 @@ impl Lock {
         self.messages.send(message).await;
     }
 
-    /// Whether the lock is held with time to spare. After a pause of any length, what exec knows is out of date.
+    /// Checks that the lock is held with time to spare. Exec may have been paused, so the lease that it knows may be
+    /// stale.
     pub(super) async fn confirm(&mut self) -> bool {
         let known = match &mut self.kind {
             Kind::Cluster(known) => known,
@@ -158,8 +160,8 @@ impl Lock {
 }
 
 impl KnownLease {
-    /// Waits until half of it is over, when it should have been renewed. Once the holder is asked, waits until there is just
-    /// enough time to stop the job.
+    /// Waits until half of the lease is over, when it should have been renewed. If the holder has been asked already,
+    /// waits until there is just enough time left to stop the job.
     async fn until_due(&self) {
         let Some(asked) = self.asked else { return self.lease.until_left(self.times.ttl / 2).await };
         self.lease.until_left(self.times.grace + self.times.reserve).await;

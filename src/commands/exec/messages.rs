@@ -1,4 +1,4 @@
-//! What exec and the holder of its lock tell each other: a line of JSON each, through two pipes.
+//! The messages between exec and the holder of its lock. Each is a line of JSON, sent through a pipe.
 
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
@@ -17,7 +17,7 @@ pub(super) enum HolderMessage {
     Held { fence: u64, lease: Lease, period: Option<SystemTime> },
     /// The lock is lost.
     Lost,
-    /// The holder of a file lock has its own session and its name.
+    /// The holder of a file lock has started its own session and set its process name.
     Ready,
 }
 

@@ -45,7 +45,7 @@ pub(crate) use command::become_command;
 pub(crate) use holder::run as hold;
 pub(crate) use relay::run as relay;
 
-/// No TTL is shorter.
+/// The shortest `--keep`, which is the shortest TTL that a node accepts.
 const KEEP_MIN: Duration = Duration::from_millis(100);
 
 /// Runs a command while holding a lock.
@@ -61,7 +61,8 @@ pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
     }
     let schedule = Schedule::of(args)?;
     if schedule.is_some() {
-        // With `--repeat`, these mistakes would else stay hidden until the first period.
+        // Check the endpoints and credentials now. With `--repeat`, a mistake would otherwise show only at the first
+        // period.
         match args.backend.resolve()? {
             Backend::Cluster(nodes) => drop(client(&nodes)?),
             Backend::Directory(_) => {
@@ -72,8 +73,8 @@ pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
     on_this_thread(async { Supervisor::new(args, times, &Children::watch()?)?.run(schedule).await })
 }
 
-/// If `$LOCK` is empty, `exec $LOCK -- sh job.sh` takes a lock named `sh`. Only a name with a leading dash needs to stand
-/// behind `--`.
+/// Warns if the lock's name comes after `--`, which only a name with a leading dash needs. If `$LOCK` is empty, `exec
+/// $LOCK -- sh job.sh` takes a lock named `sh`.
 fn warn_if_the_name_is_missing(args: &ExecArgs) {
     let behind_dashes = env::args_os().skip_while(|word| word != "--").skip(1).count();
     if behind_dashes > args.command.len() && !args.name.starts_with('-') {

@@ -32,7 +32,7 @@ impl HeldFile {
         let (started, name, mut is_announced) = (Instant::now(), quoted(&args.name), args.quiet);
         let mut enclosing = mark::enclosing_fences();
         loop {
-            // Opened for each try, which makes it anew if a cleaner has removed it.
+            // The directory is opened for each try, which creates it again if a cleaner has removed it.
             let locks = LockDir::open(directory).map_err(Failure::usage)?;
             let busy = match locks.acquire(&args.name, options.clone()) {
                 Ok(lock) => {
@@ -93,7 +93,7 @@ fn options(args: &ExecArgs) -> Result<AcquireOptions, Failure> {
         )));
     }
     let mut labels = labels::of_the_command(&args.command, Vec::new());
-    // That is the id of exec's caller. The lock records exec's own.
+    // This label has the process id of exec's caller, but a file lock records that of exec itself.
     labels.remove(labels::PID);
     labels.extend(args.labels.iter().map(|(key, value)| (key.clone(), labels::cut(value.clone()))));
     let labels: Vec<_> = labels.iter().map(|(key, value)| format!("{key}={value}")).collect();

@@ -1,4 +1,4 @@
-//! Exec's answers to a lock that is taken, alike for clusters and files.
+//! The messages and exit codes of an exec that did not get its lock, for clusters and file locks alike.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::output::{Exit, Failure, quoted, say};
 /// How long exec waits for a lock before it says who has it.
 pub(super) const SAY_AFTER: Duration = Duration::from_secs(1);
 
-/// Somebody else has the job.
+/// Reports that somebody else runs the job or has done it, as `--quiet` and `--skip-ok` ask.
 pub(super) fn busy(args: &ExecArgs, message: &str) -> Exit {
     if !args.quiet {
         say(message);
@@ -21,7 +21,7 @@ pub(super) fn busy(args: &ExecArgs, message: &str) -> Exit {
     if args.skip_ok { Exit::Done } else { Exit::Busy }
 }
 
-/// The end of an exec that a cluster has not granted the lock.
+/// The exit of an exec whose request a cluster has not granted.
 pub(super) fn of_a_cluster(args: &ExecArgs, error: NotAcquired) -> Result<Exit, Failure> {
     let line = refused_line(&args.name, &args.terms, &error);
     match error {
@@ -54,7 +54,7 @@ fn held(args: &ExecArgs, lock: &InTheWay, line: &str) -> Result<Exit, Failure> {
     Err(Failure::new(Exit::Busy, format!("{line}{why}")))
 }
 
-/// A job whose schedule is wrong would else be skipped in silence.
+/// Warns of signs of a wrong schedule. Such a job would otherwise be skipped silently.
 fn warn_of_mistakes(args: &ExecArgs, done: &AlreadyDone) {
     let name = quoted(&args.name);
     if let Some(other) = &done.other_schedule {
@@ -69,7 +69,7 @@ fn warn_of_mistakes(args: &ExecArgs, done: &AlreadyDone) {
     }
 }
 
-/// An exec around this one has the lock.
+/// The failure for a lock that an enclosing exec holds.
 pub(super) fn nested(name: &str) -> Failure {
     Failure::usage(format!("this runs under the lock {} already, and would wait for itself", quoted(name)))
 }

@@ -29,7 +29,7 @@ pub(super) struct Relay {
 }
 
 impl Relay {
-    /// It inherits exec's mask, so it misses no signal while it starts.
+    /// Starts the relay. It inherits exec's signal mask, so it misses no signal while it starts.
     pub(super) fn start(children: &Children, from: Pid, to: Pid) -> Result<Self, Failure> {
         let mut command = this_program("exec-relay");
         command.arg(to.as_raw_pid().to_string()).process_group(from.as_raw_pid());
@@ -40,7 +40,7 @@ impl Relay {
         Ok(Self { process, lifeline: child.stdin })
     }
 
-    /// Ends it, after it has passed on all that it has received.
+    /// Ends the relay, after it has passed on all signals that it has received.
     pub(super) async fn finish(&mut self, children: &Children) {
         self.lifeline = None;
         self.process.send(Signal::CONT);
@@ -48,15 +48,15 @@ impl Relay {
     }
 }
 
-/// SIGURG, which is ignored by default, goes first. By it the relay of an enclosing exec tells this signal from one that
-/// a job sends to its own group, as `timeout` does.
+/// Sends a signal to a group, after a SIGURG as a marker. SIGURG is ignored by default. The relay of an enclosing exec
+/// uses the marker to tell this signal from one that a job sends to its own group, as `timeout` does.
 fn pass_on(group: i32, signal: Signal) {
     for signal in [Signal::URG, signal] {
         let _gone = Pid::from_raw(group).map(|group| kill_process_group(group, signal));
     }
 }
 
-/// The relay itself.
+/// Runs the relay process, which passes signals on to `group`.
 pub(crate) fn run(group: i32) -> Result<Exit, Failure> {
     on_this_thread(async {
         let inbox = Inbox::open([Maskable::SIGHUP, Maskable::SIGINT, Maskable::SIGQUIT, Maskable::SIGURG])?;
@@ -69,7 +69,8 @@ pub(crate) fn run(group: i32) -> Result<Exit, Failure> {
             tokio::select! {
                 biased;
                 first = inbox.next() => {
-                    // Pending signals are read by number, not in their order.
+                    // The kernel returns pending signals by number and not in the order of arrival, so look for markers
+                    // first.
                     let pending = iter::once(first).chain(iter::from_fn(|| inbox.take()));
                     let (markers, signals): (Vec<_>, Vec<_>) = pending.partition(|it| it.signal == Signal::URG);
                     nested = markers.last().map(|marker| marker.sender).or(nested);

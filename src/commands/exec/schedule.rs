@@ -17,7 +17,7 @@ const SLEEP_MAX: Duration = Duration::from_secs(1);
 /// The schedule of an exec, checked.
 pub(super) struct Schedule {
     timetable: Timetable,
-    /// When the first period begins that has not been tried.
+    /// The start of the first period that has not been tried yet.
     due: WallTime,
     /// The last reading of the clock.
     seen: WallTime,
@@ -97,7 +97,7 @@ impl Turn {
     }
 }
 
-/// A period as the nodes write it.
+/// The start of a period, in the format that nodes use.
 pub(super) fn period_text(period: SystemTime) -> String {
     humantime::format_rfc3339_millis(period).to_string()
 }

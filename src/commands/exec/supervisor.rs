@@ -1,4 +1,4 @@
-//! The life of a job: take the lock, run the command, wait for what it started, give the lock back.
+//! The supervisor, which takes the lock, runs the command, waits for the processes that it started, and ends the hold.
 
 use std::ops::ControlFlow;
 use std::pin::pin;
@@ -28,7 +28,7 @@ use crate::system::processes::named;
 use crate::system::{Inbox, Received, Sender, end_by_interrupt, is_ignored};
 
 const DRAIN_DEFAULT: Duration = Duration::from_secs(30);
-/// How long exec waits for what the command has left before it names it.
+/// How long exec waits for the command's remaining processes before it names them.
 const SAY_DRAIN_AFTER: Duration = Duration::from_secs(2);
 /// With `--repeat`, the command is started at most this often: one that fails at once must not keep the cluster busy.
 const START_INTERVAL_MIN: Duration = Duration::from_secs(1);
@@ -98,7 +98,7 @@ impl<'a> Supervisor<'a> {
         })
     }
 
-    /// Tries each period once. Only a signal ends this, or a mistake that the next period would meet too.
+    /// Tries each period once. Ends only at a signal, or at an error that the next period would have too.
     async fn run_each_period(&mut self, mut schedule: Schedule) -> Result<Exit, Failure> {
         // A service manager takes exit code 143 for a failure, and nothing has failed if no command was running.
         let stopped = |exit: Exit| if exit == Signal::TERM.into() { Exit::Done } else { exit };
@@ -254,7 +254,8 @@ impl<'a> Supervisor<'a> {
         Ok(Exit::of(status))
     }
 
-    /// Waits for what the command has left, as long as `--drain` allows. Returns the signal that interrupted it, if any.
+    /// Waits for the command's remaining processes, as long as `--drain` allows. Returns the signal that interrupted
+    /// the wait, if any.
     async fn drain(&mut self, run: &mut Run<'_>) -> Result<Option<Exit>, LockLost> {
         let default = if self.leaves_processes_running(run) { Wait::No } else { Wait::UpTo(DRAIN_DEFAULT) };
         let limit = self.args.drain.unwrap_or(default).length();
@@ -289,12 +290,13 @@ impl<'a> Supervisor<'a> {
         }
     }
 
-    /// What outlives a finished command keeps a file lock. Not under PID 1: at its end the kernel kills all that is left.
+    /// Whether the processes that outlive the command may go on and keep the file lock. They can't if exec is PID 1,
+    /// because the kernel kills them when it exits.
     fn leaves_processes_running(&self, run: &Run<'_>) -> bool {
         run.lock.is_file() && self.interruption.is_none() && !getpid().is_init()
     }
 
-    /// Stops the job, and waits for what can't be stopped.
+    /// Stops the job, and waits for any processes that can't be stopped.
     async fn stop(&mut self, run: &mut Run<'_>, consequence: &str) {
         run.job.stop(self.times, run.lock.lease()).await;
         if !run.job.is_gone() {
@@ -333,7 +335,7 @@ impl<'a> Supervisor<'a> {
         }
         let is_relayed = run.relay.as_ref().is_some_and(|it| received.sender == Sender::Process(Some(it.process.id)));
         match received.signal {
-            // The command's group has had it.
+            // The relay is in the command's group, so that group has received the signal already.
             _ if is_relayed => {}
             Signal::TERM => run.job.terminate(),
             Signal::TTIN | Signal::TTOU if received.sender == Sender::Terminal => {

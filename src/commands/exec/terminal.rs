@@ -45,7 +45,7 @@ impl Terminal {
         }
     }
 
-    /// Gives the terminal to a group if exec is in the foreground; whether that group has it now.
+    /// Gives the terminal to a group if exec is in the foreground. Returns whether that group has it now.
     pub(super) fn lend(&self, group: Pid) -> bool {
         if self.is_with(self.own_group) && tcsetpgrp(&self.device, group).is_ok() {
             self.was_lent.set(true);
@@ -57,7 +57,8 @@ impl Terminal {
         tcgetpgrp(&self.device) == Ok(group)
     }
 
-    /// Somebody in exec's own group was stopped for using the terminal. Continues it, unless exec is in the background.
+    /// Gives the terminal back to exec's own group, in which a process was stopped for using it, and continues that
+    /// group. Returns `false` if exec is in the background.
     pub(super) fn yield_to_caller(&self, from: Pid) -> bool {
         self.take_back(from);
         self.is_with(self.own_group) && kill_current_process_group(Signal::CONT).is_ok()

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::args::ExecArgs;
 use crate::output::{Failure, format_duration};
 
-/// What a node takes for a TTL of zero.
+/// The TTL that a node uses if the request gives zero.
 const TTL_DEFAULT: Duration = Duration::from_secs(30);
 const GRACE_MAX: Duration = Duration::from_secs(5);
 /// On an overloaded machine, half a second can pass between the time for a SIGKILL and the end of the process. The reserve

@@ -62,11 +62,12 @@ pub(super) async fn run(args: ApplyKeyArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// No error shows the file's content.
+/// Reads the secret from a file. Errors never include the file's content.
 fn read_secret(file: &Path) -> Result<Secret, String> {
     let text = saved_text::decode(&read_file(file, FILE_BYTES_MAX).map_err(|error| error.to_string())?);
     let secret = saved_text::unquoted(&text);
-    // Hex or base64. Anything else is a slip, and would rotate the key away from its real secret for good.
+    // A secret is hex or base64. Anything else is probably the wrong file, and applying it would replace the key's real
+    // secret for good.
     let is_digit = |byte: u8| byte.is_ascii_alphanumeric() || b"-_+/=".contains(&byte);
     let is_random = |rest: &str| rest.len() >= RANDOM_LEN_MIN && rest.bytes().all(is_digit);
     if !secret.strip_prefix(KEY_PREFIX).is_some_and(is_random) {

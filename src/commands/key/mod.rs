@@ -1,4 +1,4 @@
-//! `lockstead key`: what each program may do.
+//! `lockstead key`: API keys and their scopes.
 
 mod apply;
 
@@ -74,7 +74,6 @@ pub(crate) struct RevokeKeyArgs {
     nodes: Nodes,
 }
 
-/// Runs the command.
 pub(crate) fn run(command: KeyCommand) -> Result<Exit, Failure> {
     block_on(async {
         match command {
@@ -112,7 +111,8 @@ fn warn_of_mistakes(new: &NewKey, nodes: &Nodes) {
     }
 }
 
-/// Says how a scope is read if it looks like a list or a pattern. A lock's name may be any text, so it is valid anyway.
+/// Warns about a scope that looks like a list or a pattern. Such a scope is still valid, because a lock's name may be
+/// any string.
 fn scope_warning(scope: &str) -> Option<String> {
     let (_, names) = scope.split_once(':')?;
     let prefix = names.strip_suffix('*');

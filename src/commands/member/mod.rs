@@ -1,4 +1,4 @@
-//! `lockstead member`: who belongs to the cluster, and who leads it.
+//! `lockstead member`: changes of the membership and of the leader.
 
 mod remove;
 
@@ -14,7 +14,7 @@ use crate::options::{ApiArgs, client, cluster_id, duration, member_address, node
 use crate::output::{Exit, Failure, escaped, say};
 use crate::runtime::{block_on, print, print_refusal, until_signal};
 
-/// Of `member` and all below it.
+/// The exit codes of `member` and its subcommands.
 const EXIT_CODES: &str = "\
 Exit codes:
   0   done, or nothing needed to change
@@ -24,7 +24,7 @@ Exit codes:
   75  try again later: the node doesn't answer or has not caught up, the
       majority would be lost, or another change is being made";
 
-/// A change that waits for nothing.
+/// The wait of the changes that have no `--wait`.
 const NO_WAIT: Duration = Duration::ZERO;
 
 pub(crate) fn after_help() -> String {
@@ -154,7 +154,6 @@ fn membership(text: &str) -> Result<MembershipId, String> {
     id.parse().map_err(|_| "allowed: TERM-INDEX as in 3-17, with or without quotes".to_owned())
 }
 
-/// Runs the command.
 pub(crate) fn run(command: MemberCommand) -> Result<Exit, Failure> {
     match command {
         MemberCommand::List(args) => status::list_members(&args.api),
@@ -180,7 +179,7 @@ pub(crate) fn run(command: MemberCommand) -> Result<Exit, Failure> {
     }
 }
 
-/// Runs `lockstead hold-off end`, which goes the way of a change.
+/// Runs `lockstead hold-off end`, which the API treats as a membership change.
 pub(super) fn end_hold_off(confirm: ClusterId, api: ApiArgs) -> Result<Exit, Failure> {
     let common = ChangeArgs { if_membership: None, force: Some(confirm), api };
     change(MemberChange::EndHoldOff, "locks are granted".to_owned(), NO_WAIT, common)
@@ -220,7 +219,7 @@ async fn apply_change(
     Ok(reply.outcome.membership)
 }
 
-/// A member that was to be added may have its vote already.
+/// Says which role a member has. `member add` may find that the node is a voter already.
 async fn role_line(client: &Client, id: u64) -> Option<String> {
     let cluster = client.cluster().await.ok()?.outcome;
     let member = cluster.members.iter().find(|member| member.id == id)?;
@@ -245,7 +244,7 @@ fn line(answer: &MemberAnswer, change: &MemberChange, done: &str) -> String {
     format!("{done}{to_go}; leader node {}, membership {}", answer.leader, answer.membership)
 }
 
-/// What may be different in a while is worth another try; what is not is a mistake.
+/// Chooses the exit code. A refusal that may pass with time gets [`Exit::Busy`], so that scripts know to try again.
 fn failure(error: CallError, change: &MemberChange) -> Failure {
     let exit = match &error {
         CallError::BadRequest(refusal) => match refusal.code() {

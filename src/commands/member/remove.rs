@@ -74,7 +74,7 @@ pub(super) fn run(RemoveArgs { members, missing_ok, common }: RemoveArgs) -> Res
     })
 }
 
-/// The newest membership among the nodes that reach a leader. One that is cut off could miss a member.
+/// The view with the newest membership among the nodes that reach a leader. A node that is cut off could miss a member.
 async fn newest_view(client: &Client, timeout: Duration) -> Result<ClusterAnswer, Failure> {
     let begun = Instant::now();
     // This reports an unreachable cluster or a refused key in the usual way.
@@ -125,7 +125,7 @@ fn resolve<'a>(members: &'a [MemberRef], cluster: &ClusterAnswer) -> (Vec<u64>, 
             }
         }
     }
-    // An id that is no member's goes first of all, so that a mistake changes nothing.
+    // An unknown id sorts first, so that the command fails before it has removed anything.
     let answers = |id| cluster.members.iter().find(|member| member.id == id).map(|it| it.reachable != Some(false));
     ids.sort_unstable_by_key(|id| (answers(*id), cluster.leader == Some(*id), *id));
     ids.dedup();

@@ -1,4 +1,4 @@
-//! What several options say together: whether they fit, and how the node comes to its cluster.
+//! The checks that involve several options, and the start mode that follows from them.
 
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::Path;
@@ -12,7 +12,7 @@ use lockstead_raft::{Backup, JoinAs, NewLineage, has_node};
 use super::{BackupKeys, ServeOptions};
 use crate::serve::lineage;
 
-/// Options that fit together, and what follows from them.
+/// Options that are consistent with each other, and the values derived from them.
 #[derive(Debug)]
 pub(crate) struct NodeConfig {
     pub(crate) options: ServeOptions,
@@ -23,31 +23,31 @@ pub(crate) struct NodeConfig {
     pub(crate) start_mode: StartMode,
 }
 
-/// How a node that belongs to no cluster comes to one.
+/// The way in which a node that belongs to no cluster gets into one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum StartMode {
-    /// It founds one together with these, itself among them.
+    /// The node founds a cluster together with these nodes.
     Found(Vec<Endpoint>),
-    /// It founds one from a backup, after these have said that they belong to none.
+    /// The node founds a cluster from a backup, once these nodes have said that they belong to no cluster.
     Restore(Vec<Endpoint>, Box<Restoring>),
-    /// It joins the one of these.
+    /// The node joins the cluster of these nodes.
     Join(Vec<Endpoint>, JoinAs),
-    /// It waits until it is added.
+    /// The node waits until an operator adds it.
     Standby,
-    /// Nothing was said: only a node that belongs to one can run.
+    /// No option says how, so the node can run only if it is a member already.
     Unspecified,
 }
 
-/// A backup, and how to go on from it.
+/// A backup, and the settings of the lineage that begins with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Restoring {
-    /// Or what is wrong with it. That does not matter to a node that was restored from it already.
+    /// The backup, or why it can't be used. That error does not matter to a node that was restored already.
     pub(crate) backup: Result<Backup, String>,
     pub(crate) lineage: NewLineage,
 }
 
 impl NodeConfig {
-    /// Checks what one option alone does not show.
+    /// Checks the options against each other.
     pub(crate) fn new(options: ServeOptions) -> Result<Self, String> {
         let listen = listen("--listen", &options.listen, &options)?;
         let peer_listen = self::listen("--peer-listen", &options.peer_listen, &options)?;
@@ -92,7 +92,7 @@ fn listen(option: &str, text: &str, options: &ServeOptions) -> Result<SocketAddr
     ))
 }
 
-/// Where others reach the node, as far as it is known before it has looked for its own name in `--join`.
+/// The address that the node advertises, as far as it is known before the node has looked for its name in `--join`.
 fn advertised(
     option: &str,
     given: Option<&String>,
@@ -124,8 +124,8 @@ fn start_mode(options: &ServeOptions) -> Result<StartMode, String> {
     }
 }
 
-/// Reads the backup. A bad one is refused before anything is written, unless the directory has been a node's: that node
-/// may need no backup any more.
+/// Reads the backup. A bad one is refused before anything is written, unless the data directory belongs to a node
+/// already: that node may not need the backup any more.
 fn restoring(options: &ServeOptions) -> Result<Option<Restoring>, String> {
     let &ServeOptions { holders_are_dead, hold_off, fence_floor, ttl_max_ms, .. } = options;
     let Some(file) = &options.restore else {
@@ -151,7 +151,7 @@ fn restoring(options: &ServeOptions) -> Result<Option<Restoring>, String> {
     }
 }
 
-/// Keys that were revoked after the backup was made would work again, so somebody has to say that this is right.
+/// Applies `--keys`. The operator has to choose, because keys that were revoked after the backup would work again.
 fn with_keys(mut backup: Backup, keys: Option<BackupKeys>) -> Result<Backup, String> {
     let live: Vec<_> = backup.residue.keys.iter().filter(|key| !key.is_revoked()).collect();
     match keys {

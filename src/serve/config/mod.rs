@@ -222,7 +222,7 @@ pub(crate) struct ServeOptions {
 }
 
 impl ServeOptions {
-    /// The election timeout: `--election-ms`, or else what the options of the first release come to.
+    /// The election timeout: `--election-ms`, or else the value that follows from the first release's timing options.
     pub(crate) fn election_ms(&self) -> u64 {
         self.election_ms.or(self.old_timing.election_ms()).unwrap_or(300)
     }
@@ -251,8 +251,8 @@ pub(crate) enum BackupKeys {
     Drop,
 }
 
-/// What all options have: an environment variable, and the heading of the option before if they name none. A flag may
-/// be given a value, so that `--bootstrap=false` wins over the file.
+/// Gives each option an environment variable, and the heading of the previous option if it has none. A flag also
+/// accepts a value, so that `--bootstrap=false` wins over the file.
 fn alike() -> impl FnMut(Arg) -> Arg {
     let mut heading = String::new();
     move |mut option| {
@@ -264,7 +264,7 @@ fn alike() -> impl FnMut(Arg) -> Arg {
         }
         let variable = format!("LOCKSTEAD_{}", option.get_id().as_str().to_uppercase());
         option = option.help_heading(heading.clone()).env(variable).hide_env_values(true).hide_possible_values(true);
-        // So that `--election-ms -1` is told the range, and not that there is no option -1.
+        // With this, `--election-ms -1` gets an error that names the range, and not one about an unknown option `-1`.
         option.allow_negative_numbers(true)
     }
 }
@@ -285,7 +285,8 @@ fn reachable(text: &str) -> Result<String, String> {
     Ok(endpoint.authority().to_owned())
 }
 
-/// A prefix, which may end in `*` as in the scope of a key. An empty one may be a slip, and would log all locks.
+/// Reads a prefix, which may end in `*` as in the scope of an API key. An empty prefix is refused, because it may be a
+/// mistake and would log all locks.
 fn logged_prefix(text: &str) -> Result<String, String> {
     if text.is_empty() || text.len() > NAME_BYTES_MAX {
         return Err(format!("allowed: the start of lock names, 1 to {NAME_BYTES_MAX} bytes, or * for all locks"));
@@ -298,7 +299,7 @@ fn peer_route(text: &str) -> Result<(u64, String), String> {
     Ok((node_id::parse(id)?, reachable(address)?))
 }
 
-/// Nobody writes a longer file of options.
+/// The largest configuration file that is read.
 const FILE_BYTES_MAX: u64 = 1_024 * 1_024;
 
 /// Reads the file that `--config` names on this command line. What it says becomes the default of the options of
@@ -351,7 +352,7 @@ fn as_argument(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
-/// What is wrong, without the hints about the command line.
+/// The message of a clap error, without its hints about the command line.
 fn first_paragraph(error: &clap::Error) -> String {
     let text = error.to_string();
     let first = text.split("\n\n").next().unwrap_or_default();
