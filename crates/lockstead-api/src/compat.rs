@@ -4,15 +4,16 @@
 
 use std::collections::BTreeMap;
 
-use lockstead_core::{Acquire, Hold, HolderView, LeaseTime, LockView, Release, Renew};
+use lockstead_core::{Acquire, Hold, HolderView, LeaseTime, LockView, Release, Renew, Token};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::acquire::labels;
+use crate::locks::lock;
 use crate::{
-    AcquireRequest, AddMemberBody, AddressesBody, Consistency, DELAY_MS_MAX, ErrorBody, GetAnswer, GetQuery,
-    HolderBody, LeaderBody, ListAnswer, ListedLock, MemberChange, MemberRequest, QUEUED_MS_MAX, ReleaseBody, RenewBody,
-    Secret, TermsBody, ToGo, WAIT_MS_MAX, parse,
+    AcquireRequest, AddMemberBody, AddressesBody, Consistency, DELAY_MS_MAX, ErrorBody, GetQuery, HeldLock, HolderBody,
+    LeaderBody, LockPage, LockState, MemberChange, MemberRequest, QUEUED_MS_MAX, RenewBody, Secret, TermsBody, ToGo,
+    WAIT_MS_MAX, WaiterBody, parse,
 };
 
 /// The limit that [`parse`] gets for a body without a TTL.
@@ -108,6 +109,27 @@ impl From<AcquireBody> for AcquireRequest {
     }
 }
 
+/// Releases a lock.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ReleaseBody {
+    /// The lock.
+    #[schemars(length(min = 1, max = 1_024))]
+    pub name: String,
+    /// The token of the grant.
+    pub token: Secret,
+}
+
+impl ReleaseBody {
+    /// Checks the fields against their limits. A text that can't be a token is no mistake: it matches nothing.
+    ///
+    /// # Errors
+    /// The name of the field that is wrong.
+    pub fn check(self) -> Result<Release, &'static str> {
+        Ok(Release { lock: lock(&self.name)?, token: Token::parse(self.token.as_str()), result: None })
+    }
+}
+
 /// Reads the body of an acquire. `ttl_ms_max` is the longest TTL that the server grants.
 ///
 /// # Errors
@@ -176,7 +198,32 @@ fn terms(request: &MemberRequest) -> AskedTerms {
     AskedTerms { wait_ms: request.wait_ms, force: request.force.map(|cluster| cluster.0) }
 }
 
+/// Who holds a lock and who waits for it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct GetAnswer {
+    /// The lock.
+    pub name: String,
+    /// Who holds it.
+    pub holders: Vec<HolderBody>,
+    /// Who waits, in the order in which they get the lock: at most the first 100. Always empty in a stale answer.
+    pub waiters: Vec<WaiterBody>,
+    /// The answer comes from the answering node's own table and may be old.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stale: bool,
+}
+
 impl GetAnswer {
+    /// The answer to a linearizable read of `name`.
+    #[must_use]
+    pub fn new(name: &str, view: &LockView) -> Self {
+        Self {
+            name: name.to_owned(),
+            holders: view.holders.iter().map(HolderBody::from).collect(),
+            waiters: view.waiters.iter().map(WaiterBody::from).collect(),
+            stale: false,
+        }
+    }
+
     /// The old name of [`GetAnswer::new`].
     pub fn linearizable(name: &str, view: &LockView) -> Self {
         Self::new(name, view)
@@ -186,6 +233,32 @@ impl GetAnswer {
     pub fn stale(name: &str, view: &LockView) -> Self {
         Self { stale: true, ..Self::new(name, view) }
     }
+}
+
+impl From<LockState> for GetAnswer {
+    fn from(LockState { name, held, waiters, stale }: LockState) -> Self {
+        let waiters = waiters.into_iter().map(|waiter| waiter.body).collect();
+        Self { name, holders: held.into_bodies(), waiters, stale }
+    }
+}
+
+/// Locks that are held, in the order of their names.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ListAnswer {
+    /// One page of them, as they were at one moment after the request.
+    pub locks: Vec<ListedLock>,
+    /// Give this as `after` to get the next page; null after the last one.
+    pub next: Option<String>,
+}
+
+/// A lock that is held.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct ListedLock {
+    /// The lock.
+    pub name: String,
+    /// Who holds it.
+    pub holders: Vec<HolderBody>,
 }
 
 impl ListAnswer {
@@ -198,6 +271,13 @@ impl ListAnswer {
         });
         let last = holds.last().filter(|_| has_more);
         Self { locks: locks.collect(), next: last.map(|last| last.lock.name().to_owned()) }
+    }
+}
+
+impl From<LockPage> for ListAnswer {
+    fn from(LockPage { locks, next }: LockPage) -> Self {
+        let listed = |HeldLock { name, held }| ListedLock { name, holders: held.into_bodies() };
+        Self { locks: locks.into_iter().map(listed).collect(), next }
     }
 }
 

@@ -6,8 +6,8 @@ use lockstead_core::{HolderView, LockKey, LockView, TermsView, Unshown, Via, Wai
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::locks::{GetAnswer, HolderBody, LockMode, WaiterBody};
-use crate::operate::{BreakAnswer, ListAnswer, ListedLock};
+use crate::locks::{HolderBody, LockMode, WaiterBody};
+use crate::operate::BreakAnswer;
 
 /// What a holder takes, or a waiter asks for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -168,13 +168,6 @@ impl LockState {
     }
 }
 
-impl From<LockState> for GetAnswer {
-    fn from(LockState { name, held, waiters, stale }: LockState) -> Self {
-        let waiters = waiters.into_iter().map(|waiter| waiter.body).collect();
-        Self { name, holders: held.into_bodies(), waiters, stale }
-    }
-}
-
 /// Locks that are held, in the order of their names.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ListAnswer")]
@@ -191,13 +184,6 @@ impl LockPage {
     #[must_use]
     pub fn new(locks: Vec<HeldLock>, has_more: bool) -> Self {
         Self { next: locks.last().filter(|_| has_more).map(|last| last.name.clone()), locks }
-    }
-}
-
-impl From<LockPage> for ListAnswer {
-    fn from(LockPage { locks, next }: LockPage) -> Self {
-        let listed = |HeldLock { name, held }| ListedLock { name, holders: held.into_bodies() };
-        Self { locks: locks.into_iter().map(listed).collect(), next }
     }
 }
 

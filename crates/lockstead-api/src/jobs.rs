@@ -6,7 +6,8 @@ use lockstead_core::{Fence, Release, WallTime};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::locks::{ReleaseBody, Secret, lock, rfc3339};
+use crate::compat::ReleaseBody;
+use crate::locks::{Secret, lock, rfc3339};
 
 /// Releases a lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

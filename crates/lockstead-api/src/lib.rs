@@ -34,8 +34,8 @@ pub use cluster::{
     ClusterAnswer, HealthAnswer, MemberBody, MemberRole, MemberVitals, SnapshotAnswer, SnapshotBody, TailBody,
 };
 pub use compat::{
-    AcquireBody, AskedAddresses, AskedTerms, ChangeTerms, ToGoBody, parse_acquire, parse_add_member, parse_addresses,
-    parse_leader, parse_release, parse_renew, parse_terms,
+    AcquireBody, AskedAddresses, AskedTerms, ChangeTerms, GetAnswer, ListAnswer, ListedLock, ReleaseBody, ToGoBody,
+    parse_acquire, parse_add_member, parse_addresses, parse_leader, parse_release, parse_renew, parse_terms,
 };
 pub use error::{ErrorBody, ErrorCode, ErrorDetail};
 pub use holders::{BrokenHold, HeldLock, Holder, Holders, LockPage, LockState, Terms, Waiter};
@@ -45,14 +45,14 @@ pub use keys::{
     key_hash, key_hash_hex,
 };
 pub use locks::{
-    AcquireAnswer, CooldownBody, CooldownWhy, GetAnswer, HolderBody, LockMode, ReleaseAnswer, ReleaseBody, RenewAnswer,
-    RenewBody, Secret, WaiterBody, rfc3339,
+    AcquireAnswer, CooldownBody, CooldownWhy, HolderBody, LockMode, ReleaseAnswer, RenewAnswer, RenewBody, Secret,
+    WaiterBody, rfc3339,
 };
 pub use members::{
     AddMemberBody, AddressKind, AddressesBody, EndHoldOffBody, LeaderBody, MemberAnswer, MemberChange, MemberError,
     MemberRefusal, MemberRequest, MembershipId, TermsBody, ToGo, is_every_address, parse_if_match, parse_member_id,
 };
-pub use operate::{BreakAnswer, BreakBody, CheckAnswer, ListAnswer, ListedLock, WaitedForBody, WaitingAnswer};
+pub use operate::{BreakAnswer, BreakBody, CheckAnswer, WaitedForBody, WaitingAnswer};
 pub use query::{
     CheckQuery, Consistency, GetQuery, HistoryQuery, JobQuery, JobsQuery, ListQuery, TerraformQuery, WaitingQuery,
     WatchQuery,

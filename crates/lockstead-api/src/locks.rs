@@ -5,8 +5,8 @@ use std::fmt;
 use std::time::{Duration, UNIX_EPOCH};
 
 use lockstead_core::{
-    Cooldown, Fence, Grant, HolderView, LockKey, LockName, LockView, Metadata, Mode, OwnerName, Proof, Release, Renew,
-    Renewal, Token, Ttl, WaiterView, WallTime,
+    Cooldown, Fence, Grant, HolderView, LockKey, LockName, Metadata, Mode, OwnerName, Proof, Renew, Renewal, Token,
+    Ttl, WaiterView, WallTime,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -47,27 +47,6 @@ impl From<Token> for Secret {
 impl fmt::Debug for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Secret(..)")
-    }
-}
-
-/// Releases a lock.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct ReleaseBody {
-    /// The lock.
-    #[schemars(length(min = 1, max = 1_024))]
-    pub name: String,
-    /// The token of the grant.
-    pub token: Secret,
-}
-
-impl ReleaseBody {
-    /// Checks the fields against their limits. A text that can't be a token is no mistake: it matches nothing.
-    ///
-    /// # Errors
-    /// The name of the field that is wrong.
-    pub fn check(self) -> Result<Release, &'static str> {
-        Ok(Release { lock: lock(&self.name)?, token: Token::parse(self.token.as_str()), result: None })
     }
 }
 
@@ -193,33 +172,6 @@ impl RenewAnswer {
             fence: renewal.fence,
             ttl_ms: renewal.ttl.as_ms(),
             expires_in_ms: renewal.left_ms,
-        }
-    }
-}
-
-/// Who holds a lock and who waits for it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct GetAnswer {
-    /// The lock.
-    pub name: String,
-    /// Who holds it.
-    pub holders: Vec<HolderBody>,
-    /// Who waits, in the order in which they get the lock: at most the first 100. Always empty in a stale answer.
-    pub waiters: Vec<WaiterBody>,
-    /// The answer comes from the answering node's own table and may be old.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub stale: bool,
-}
-
-impl GetAnswer {
-    /// The answer to a linearizable read of `name`.
-    #[must_use]
-    pub fn new(name: &str, view: &LockView) -> Self {
-        Self {
-            name: name.to_owned(),
-            holders: view.holders.iter().map(HolderBody::from).collect(),
-            waiters: view.waiters.iter().map(WaiterBody::from).collect(),
-            stale: false,
         }
     }
 }

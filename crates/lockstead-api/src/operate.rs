@@ -5,7 +5,7 @@ use lockstead_core::{Break, BreakReason, Broken, Fence, WaitedFor, Waits};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::locks::{HolderBody, lock};
+use crate::locks::lock;
 
 /// Breaks a lock: its holder can't renew it any more.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -58,25 +58,6 @@ impl BreakAnswer {
     pub fn new(name: &str, broken: &Broken) -> Self {
         Self { name: name.to_owned(), fence: broken.fence, free_in_ms: broken.left_ms }
     }
-}
-
-/// Locks that are held, in the order of their names.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct ListAnswer {
-    /// One page of them, as they were at one moment after the request.
-    pub locks: Vec<ListedLock>,
-    /// Give this as `after` to get the next page; null after the last one.
-    pub next: Option<String>,
-}
-
-/// A lock that is held.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(inline)]
-pub struct ListedLock {
-    /// The lock.
-    pub name: String,
-    /// Who holds it.
-    pub holders: Vec<HolderBody>,
 }
 
 /// Whether a fence is the one in force.

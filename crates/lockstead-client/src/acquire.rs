@@ -65,31 +65,6 @@ struct Pending<'a> {
 }
 
 impl Client {
-    /// Takes a lock, trying for `wait` + [`crate::ClientConfig::timeout`]. All tries carry one request id and the time
-    /// already waited, so a lost answer costs neither the grant nor the place in the queue.
-    ///
-    /// If this call is dropped, a grant that it has just got is released in the background. With an
-    /// [`Acquire::owner`] or a [`Acquire::request_id`] it is not: the same request brings it.
-    ///
-    /// # Errors
-    /// [`CallError`]; an unknown outcome names the request id.
-    pub async fn acquire(&self, request: &Acquire) -> Result<Reply<AcquireOutcome>, CallError> {
-        self.acquire_unless(request, pending()).await?.ok_or_else(CallError::shut_down)
-    }
-
-    /// As [`Client::acquire`], unless `given_up` ends first. Then the answer is `None`, and comes once a grant that the
-    /// request has just got is released. For programs that are about to end.
-    ///
-    /// # Errors
-    /// As of [`Client::acquire`].
-    pub async fn acquire_unless(
-        &self,
-        request: &Acquire,
-        given_up: impl Future<Output = ()>,
-    ) -> Result<Option<Reply<AcquireOutcome>>, CallError> {
-        self.acquire_with_unless(request, &AcquireTerms::default(), given_up).await
-    }
-
     /// As [`Client::acquire`], for a shared lock, a semaphore, or several locks at once. [`Reply::granted`] says which
     /// lock is in the way.
     ///

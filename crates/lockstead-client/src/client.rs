@@ -10,8 +10,8 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use hyper::{Method, StatusCode};
 use lockstead_api::{
-    BACKUP_PATH, CLUSTER_PATH, ClusterAnswer, ErrorBody, ErrorCode, GET_PATH, GetAnswer, HealthAnswer, JobResult,
-    LockState, RELEASE_PATH, RENEW_PATH, ReleaseAnswer, ReleaseRequest, RenewAnswer, RenewBody, Secret,
+    CLUSTER_PATH, ClusterAnswer, ErrorBody, ErrorCode, GET_PATH, HealthAnswer, JobResult, LockState, RELEASE_PATH,
+    RENEW_PATH, ReleaseAnswer, ReleaseRequest, RenewAnswer, RenewBody, Secret,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -26,7 +26,7 @@ use crate::exchange::{Call, Connection, Exchange, Said, Sending};
 use crate::files::directory_of;
 use crate::hold::Turns;
 use crate::lease::Lease;
-use crate::outcome::{GetOutcome, ReleaseOutcome, RenewOutcome, Renewed, Reply};
+use crate::outcome::{ReleaseOutcome, RenewOutcome, Renewed, Reply};
 use crate::process::Freeing;
 use crate::request::{Claim, Freshness, Renew, whole_ms};
 use crate::route::Router;
@@ -209,15 +209,6 @@ impl Client {
         Ok(renew_by(tries, request).await?.outcome)
     }
 
-    /// Says who holds a lock and who waits for it. [`Client::lock_state`] also has their terms, and counts the holders.
-    ///
-    /// # Errors
-    /// [`CallError`], never an unknown outcome.
-    pub async fn get(&self, name: &str, freshness: Freshness) -> Result<Reply<GetOutcome>, CallError> {
-        let Reply { outcome, body } = self.look_up::<GetAnswer>(name, freshness).await?;
-        Ok(Reply { outcome: outcome.map_or(GetOutcome::NotHeld, GetOutcome::Held), body })
-    }
-
     /// Says who holds a lock and who waits for it, and on which terms; `None` if nobody does.
     ///
     /// # Errors
@@ -226,7 +217,7 @@ impl Client {
         self.look_up(name, freshness).await
     }
 
-    async fn look_up<T: DeserializeOwned>(
+    pub(crate) async fn look_up<T: DeserializeOwned>(
         &self,
         name: &str,
         freshness: Freshness,
@@ -249,19 +240,6 @@ impl Client {
         let call = get::<ClusterAnswer>(CLUSTER_PATH.to_owned());
         let decided = self.tries().until_decided(|_| plan(&call)).await.map_err(of_a_read)?;
         cluster_reply(&decided)
-    }
-
-    /// A backup by the first node that has one to give, as it is to lie in a file.
-    ///
-    /// # Errors
-    /// [`CallError`], never an unknown outcome.
-    pub async fn backup(&self) -> Result<Bytes, CallError> {
-        let call = Call::get_any(BACKUP_PATH);
-        let decided = self.tries_of_a_long_call().until_decided(|_| plan(&call)).await.map_err(of_a_read)?;
-        match decided.said.status {
-            StatusCode::OK => Ok(decided.said.body),
-            _ => Err(refused(&decided)),
-        }
     }
 
     /// The cluster as one node sees it, by one try within `time_max`.

@@ -122,7 +122,7 @@ mod zone;
 
 pub use client::{Client, ClientConfig};
 pub use clock::Moment;
-pub use compat::{MemberChange, MemberTerms};
+pub use compat::{GetOutcome, MemberChange, MemberTerms};
 pub use credentials::{Credentials, Key};
 pub use endpoint::{Endpoint, EndpointError};
 pub use error::{AcquireError, CallError, Refusal, ReleaseError, RenewError, RunError};
@@ -135,9 +135,7 @@ pub use lock::Lock;
 pub use lockstead_api as api;
 pub use lockstead_api::Secret;
 pub use not_acquired::{InTheWay, NotAcquired};
-pub use outcome::{
-    AcquireOutcome, BreakOutcome, GetOutcome, Granted, Held, ReleaseOutcome, RenewOutcome, Renewed, Reply,
-};
+pub use outcome::{AcquireOutcome, BreakOutcome, Granted, Held, ReleaseOutcome, RenewOutcome, Renewed, Reply};
 pub use request::{Acquire, Claim, Freshness, Renew, Wait};
 pub use run_job::{JobError, JobRun, Unconfirmed};
 pub use schedule::{AlreadyDone, JobInTheWay};

@@ -45,18 +45,6 @@ impl Client {
         let request = Acquire { name: name.into(), metadata: this_program(), ..Acquire::default() };
         Lock { client: self.clone(), request, terms: AcquireTerms::default(), keep: None }
     }
-
-    /// Runs `work` while holding a lock: [`Lock::run`] of a lock that is taken as it comes.
-    ///
-    /// # Errors
-    /// As of [`Lock::run`].
-    pub async fn with_lock<T, F: Future<Output = T>>(
-        &self,
-        name: impl Into<String>,
-        work: impl FnOnce(u64) -> F,
-    ) -> Result<T, RunError> {
-        self.lock(name).run(work).await
-    }
 }
 
 /// What others see of a holder that says nothing else of itself.
@@ -213,15 +201,6 @@ impl Lock {
             let _nobody = caller.send(acquired);
         });
         answer.await.unwrap_or(Ok(None))?.ok_or_else(|| CallError::shut_down().into())
-    }
-
-    /// As [`Lock::acquire`], unless `given_up` ends first. Then there is no guard, the request is withdrawn, and what it
-    /// got at this very moment is released.
-    ///
-    /// # Errors
-    /// [`AcquireError`].
-    pub async fn acquire_unless(&self, given_up: impl Future<Output = ()>) -> Result<Option<Guard>, AcquireError> {
-        Ok(self.acquire_explained_unless(given_up).await?)
     }
 
     /// As [`Lock::acquire_unless`], with the error of [`Lock::acquire_explained`].

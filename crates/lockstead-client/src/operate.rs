@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 
 use hyper::StatusCode;
 use lockstead_api::{
-    BREAK_PATH, BreakAnswer, BreakBody, CHECK_PATH, CheckAnswer, LIST_PATH, LISTED_MAX, ListAnswer, LockPage,
-    WAITING_PATH, WaitingAnswer,
+    BREAK_PATH, BreakAnswer, BreakBody, CHECK_PATH, CheckAnswer, LIST_PATH, LISTED_MAX, LockPage, WAITING_PATH,
+    WaitingAnswer,
 };
 use serde::de::DeserializeOwned;
 
@@ -14,15 +14,6 @@ use crate::error::CallError;
 use crate::outcome::{BreakOutcome, Reply};
 
 impl Client {
-    /// The locks that are held and whose names begin with `prefix`, in the order of their names: one page, after the name
-    /// `after`, which is empty for the first one.
-    ///
-    /// # Errors
-    /// [`CallError`], never an unknown outcome.
-    pub async fn list(&self, prefix: &str, after: &str) -> Result<Reply<ListAnswer>, CallError> {
-        self.page(prefix, after).await
-    }
-
     /// As [`Client::list`], with the terms and the number of the holders.
     ///
     /// # Errors
@@ -31,7 +22,7 @@ impl Client {
         self.page(prefix, after).await
     }
 
-    async fn page<T: DeserializeOwned>(&self, prefix: &str, after: &str) -> Result<Reply<T>, CallError> {
+    pub(crate) async fn page<T: DeserializeOwned>(&self, prefix: &str, after: &str) -> Result<Reply<T>, CallError> {
         self.ask(LIST_PATH, &[("prefix", prefix), ("after", after), ("limit", &LISTED_MAX.to_string())]).await
     }
 

@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
-use lockstead_api::{AcquireAnswer, BreakAnswer, GetAnswer, HolderBody, RenewAnswer, Secret};
+use lockstead_api::{AcquireAnswer, BreakAnswer, HolderBody, RenewAnswer, Secret};
 use lockstead_core::Fence;
 
 use crate::lease::Lease;
@@ -125,15 +125,6 @@ pub struct Renewed {
     pub answer: RenewAnswer,
     /// How long to count on it.
     pub lease: Lease,
-}
-
-/// What a read got.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum GetOutcome {
-    /// Who holds the lock and who waits.
-    Held(GetAnswer),
-    /// Nobody holds it and nobody waits.
-    NotHeld,
 }
 
 impl Granted {
