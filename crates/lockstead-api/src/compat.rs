@@ -1,6 +1,7 @@
-//! Items that exist only for programs written against an earlier release.
+//! Superseded items, kept for programs that were written against an earlier release.
 //!
-//! They are not `#[deprecated]`, because that would break builds that deny warnings.
+//! They are `#[doc(hidden)]`, so that a reader finds only their successors. They are not `#[deprecated]`, because that
+//! would break builds that deny warnings. [`GetQuery::encode`] has no successor, and stays visible.
 
 use std::collections::BTreeMap;
 
@@ -20,13 +21,16 @@ use crate::{
 const NO_TTL: u64 = 0;
 
 /// The old name of [`TermsBody`].
+#[doc(hidden)]
 pub type ChangeTerms = TermsBody;
 
 /// The old name of [`ToGo`].
+#[doc(hidden)]
 pub type ToGoBody = ToGo;
 
 /// The checked terms of a membership change. New code uses [`MemberRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct AskedTerms {
     /// See [`TermsBody::wait_ms`].
     pub wait_ms: u64,
@@ -36,6 +40,7 @@ pub struct AskedTerms {
 
 /// The checked addresses of a member. New code uses [`MemberChange`].
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct AskedAddresses {
     /// Where peers reach it.
     pub peer: String,
@@ -46,6 +51,7 @@ pub struct AskedAddresses {
 /// Takes one exclusive lock. New code uses [`AcquireRequest`], which can ask for more.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[doc(hidden)]
 pub struct AcquireBody {
     /// See [`AcquireRequest::name`].
     #[schemars(length(min = 1, max = 1_024))]
@@ -109,9 +115,11 @@ impl From<AcquireBody> for AcquireRequest {
     }
 }
 
+// New code uses `ReleaseRequest`. The doc comment can't say so, because it is part of the JSON schema.
 /// Releases a lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[doc(hidden)]
 pub struct ReleaseBody {
     /// The lock.
     #[schemars(length(min = 1, max = 1_024))]
@@ -134,6 +142,7 @@ impl ReleaseBody {
 ///
 /// # Errors
 /// As [`parse`].
+#[doc(hidden)]
 pub fn parse_acquire(body: &[u8], ttl_ms_max: u64) -> Result<Acquire, ErrorBody> {
     parse(body, ttl_ms_max, |body: AcquireBody| body.check(ttl_ms_max))
 }
@@ -142,6 +151,7 @@ pub fn parse_acquire(body: &[u8], ttl_ms_max: u64) -> Result<Acquire, ErrorBody>
 ///
 /// # Errors
 /// As [`parse`].
+#[doc(hidden)]
 pub fn parse_release(body: &[u8]) -> Result<Release, ErrorBody> {
     parse(body, NO_TTL, ReleaseBody::check)
 }
@@ -150,6 +160,7 @@ pub fn parse_release(body: &[u8]) -> Result<Release, ErrorBody> {
 ///
 /// # Errors
 /// As [`parse`].
+#[doc(hidden)]
 pub fn parse_renew(body: &[u8], ttl_ms_max: u64) -> Result<Renew, ErrorBody> {
     parse(body, ttl_ms_max, |body: RenewBody| body.check(ttl_ms_max))
 }
@@ -158,6 +169,7 @@ pub fn parse_renew(body: &[u8], ttl_ms_max: u64) -> Result<Renew, ErrorBody> {
 ///
 /// # Errors
 /// As [`parse`].
+#[doc(hidden)]
 pub fn parse_add_member(body: &[u8]) -> Result<(u64, AskedAddresses, AskedTerms), ErrorBody> {
     parse(body, NO_TTL, |body: AddMemberBody| {
         let addresses = AskedAddresses { peer: body.peer.clone(), api: body.api.clone() };
@@ -169,6 +181,7 @@ pub fn parse_add_member(body: &[u8]) -> Result<(u64, AskedAddresses, AskedTerms)
 ///
 /// # Errors
 /// As [`parse`].
+#[doc(hidden)]
 pub fn parse_addresses(body: &[u8]) -> Result<(AskedAddresses, AskedTerms), ErrorBody> {
     parse(body, NO_TTL, |body: AddressesBody| {
         let addresses = AskedAddresses { peer: body.peer.clone(), api: body.api.clone() };
@@ -181,6 +194,7 @@ pub fn parse_addresses(body: &[u8]) -> Result<(AskedAddresses, AskedTerms), Erro
 ///
 /// # Errors
 /// As [`parse`].
+#[doc(hidden)]
 pub fn parse_leader(body: &[u8]) -> Result<(Option<u64>, AskedTerms), ErrorBody> {
     parse(body, NO_TTL, |body: LeaderBody| Ok((body.to, terms(&body.check()?))))
 }
@@ -189,6 +203,7 @@ pub fn parse_leader(body: &[u8]) -> Result<(Option<u64>, AskedTerms), ErrorBody>
 ///
 /// # Errors
 /// As [`parse`].
+#[doc(hidden)]
 pub fn parse_terms(body: &[u8]) -> Result<AskedTerms, ErrorBody> {
     // The check is the same for every change.
     parse(body, NO_TTL, |body: TermsBody| Ok(terms(&body.check(MemberChange::Lead { to: None })?)))
@@ -198,8 +213,10 @@ fn terms(request: &MemberRequest) -> AskedTerms {
     AskedTerms { wait_ms: request.wait_ms, force: request.force.map(|cluster| cluster.0) }
 }
 
+// New code uses `LockState`.
 /// Who holds a lock and who waits for it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[doc(hidden)]
 pub struct GetAnswer {
     /// The lock.
     pub name: String,
@@ -242,8 +259,10 @@ impl From<LockState> for GetAnswer {
     }
 }
 
+// New code uses `LockPage`.
 /// Locks that are held, in the order of their names.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[doc(hidden)]
 pub struct ListAnswer {
     /// One page of them, as they were at one moment after the request.
     pub locks: Vec<ListedLock>,
@@ -251,9 +270,11 @@ pub struct ListAnswer {
     pub next: Option<String>,
 }
 
+// New code uses `HeldLock`.
 /// A lock that is held.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
+#[doc(hidden)]
 pub struct ListedLock {
     /// The lock.
     pub name: String,

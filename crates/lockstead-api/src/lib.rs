@@ -1,11 +1,11 @@
 //! Version 1 of the HTTP interface: every JSON type once, error codes, paths and limits.
 //!
-//! A client writes the `…Body` types, and reads the `…Answer` types and [`ErrorBody`]. A server reads a body by [`parse`],
-//! which checks it and names the field that is wrong, and queries by the `…Query` types. Nodes use the same types for
-//! what they show of themselves, and for changes of the members.
+//! A client writes the `…Request` and `…Body` types. It reads [`Granted`], [`LockState`], [`LockPage`] and the `…Answer`
+//! types, or a [`Refusal`]. These also read the responses of older nodes. A server reads a body by [`parse`], which checks
+//! it and names the field that is wrong, and queries by the `…Query` types. Nodes use the same types for their status, and
+//! for changes of the members.
 //!
-//! Released types never gain a field. So shared locks, semaphores and several locks at once have types of their own,
-//! which read the answers of older nodes too: [`AcquireRequest`], [`Granted`], [`LockState`], [`LockPage`] and [`Refusal`].
+//! The types of the first releases can't gain fields. So some newer types wrap them, as [`Holder`] wraps [`HolderBody`].
 
 mod acquire;
 mod batch;
@@ -33,6 +33,7 @@ pub use batch::{BATCH_OPERATIONS_MAX, BatchAnswer, BatchBody, Operation, Operati
 pub use cluster::{
     ClusterAnswer, HealthAnswer, MemberBody, MemberRole, MemberVitals, SnapshotAnswer, SnapshotBody, TailBody,
 };
+#[doc(hidden)]
 pub use compat::{
     AcquireBody, AskedAddresses, AskedTerms, ChangeTerms, GetAnswer, ListAnswer, ListedLock, ReleaseBody, ToGoBody,
     parse_acquire, parse_add_member, parse_addresses, parse_leader, parse_release, parse_renew, parse_terms,

@@ -65,11 +65,18 @@ struct Pending<'a> {
 }
 
 impl Client {
-    /// As [`Client::acquire`], for a shared lock, a semaphore, or several locks at once. [`Reply::granted`] says which
-    /// lock is in the way.
+    /// The acquire call of the HTTP API. Unlike [`crate::Lock::try_acquire`], it can wait for a bare token, and it
+    /// returns the node's JSON. [`Reply::granted`] gives the grant, or says which lock is in the way.
+    ///
+    /// It tries for [`Acquire::wait`] + [`crate::ClientConfig::timeout`]. All tries carry one request id and the time
+    /// already waited, so a lost response costs neither the grant nor the place in the queue.
+    ///
+    /// If this call is dropped, a grant that it has just got is released in the background. With an [`Acquire::owner`] or an
+    /// [`Acquire::request_id`] the grant is kept, because the same request gets it again.
     ///
     /// # Errors
-    /// As of [`Client::acquire`]. Terms that don't go together are a [`CallError::BadRequest`], and nothing is sent.
+    /// [`CallError`]; an unknown outcome names the request id. Terms that don't go together are a
+    /// [`CallError::BadRequest`], and nothing is sent.
     pub async fn acquire_with(
         &self,
         request: &Acquire,
@@ -78,7 +85,8 @@ impl Client {
         self.acquire_with_unless(request, terms, pending()).await?.ok_or_else(CallError::shut_down)
     }
 
-    /// As [`Client::acquire_with`], unless `given_up` ends first: see [`Client::acquire_unless`].
+    /// As [`Client::acquire_with`], for a program that may be about to exit. If `given_up` ends first, this returns `None`,
+    /// but only after it has released a grant that raced the cancellation.
     ///
     /// # Errors
     /// As of [`Client::acquire_with`].

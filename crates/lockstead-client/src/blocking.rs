@@ -1,14 +1,37 @@
-//! The same without `async`, for programs that have none.
+//! The client for programs without `async`.
 //!
 //! ```no_run
+//! # fn save(fence: u64) {}
+//! # fn backup(fence: u64) -> std::io::Result<()> { Ok(()) }
+//! use std::time::Duration;
+//!
+//! use lockstead_client::JobError;
 //! use lockstead_client::blocking::Client;
 //!
 //! let client = Client::connect("http://127.0.0.1:7401")?;
-//! let guard = client.lock("jobs/nightly").acquire()?;
-//! println!("fence {}", guard.fence());
+//!
+//! // A guard.
+//! let guard = client.lock("accounts/7").wait(Duration::from_secs(10)).acquire()?;
+//! save(guard.fence());
 //! guard.release()?;
+//!
+//! // A scheduled job.
+//! let nightly = client.lock("jobs/nightly").schedule("0 3 * * *").wait(Duration::from_hours(2));
+//! match nightly.run_job(|run| backup(run.fence)) {
+//!     Err(JobError::NotAcquired(why)) if why.already_done().is_some() => println!("{why}"),
+//!     result => result?,
+//! }
+//!
+//! // A bare token.
+//! let cart = client.lock("carts/17");
+//! let token = cart.try_acquire()?.token();
+//! cart.renew(&token)?;
+//! cart.release(&token)?;
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
+//!
+//! The errors are those of the [async client](crate#errors). There is no `run` for a closure, because blocking code can't
+//! be stopped when its lock is lost. Use a guard, and look at [`Guard::is_held`] before each step.
 //!
 //! One thread of its own renews the locks of the whole process. Called from async code, everything here panics: use
 //! [`crate::Client`] there.
@@ -249,7 +272,7 @@ impl Lock {
         Ok(self.acquire_explained()?)
     }
 
-    /// As [`Lock::acquire`], with an error that names the lock in the way and counts its holders.
+    /// As [`Lock::acquire`], with an error that says more: [`crate::Lock::acquire_explained`].
     ///
     /// # Errors
     /// [`NotAcquired`].

@@ -1,4 +1,4 @@
-//! The calls.
+//! The client, its calls to renew, release and look up a lock, and helpers for all calls.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -51,16 +51,16 @@ impl Default for ClientConfig {
     }
 }
 
-/// A client of one cluster. It follows the leader, goes on to the next endpoint on trouble, and repeats what may safely
-/// be repeated.
+/// A client of one cluster. Make one with [`Client::connect`], and take locks with [`Client::lock`].
 ///
+/// Most programs need no more than that. The other calls are those of the HTTP API, and most of them also return its JSON.
+///
+/// The client follows the leader, goes on to the next endpoint after a failure, and retries what is safe to retry.
 /// Dropping the future of a call withdraws its request: a waiting acquire leaves the queue, and a grant that raced the
 /// drop is released.
 ///
 /// Renewals, releases and acquires without a wait share a request if they are made at the same time. So one client for all
-/// tasks is much faster than one for each. A call never waits for company.
-///
-/// [`Client::lock`] is what most programs need. The other calls answer as the HTTP interface does, its JSON included.
+/// tasks is much faster than one for each. No call is delayed to fill a batch.
 ///
 /// A clone is cheap, and shares connections and what was learnt about the cluster.
 #[derive(Clone, Debug)]

@@ -1,24 +1,23 @@
-//! Items of the first release (3dbcc9b) that exist only for programs written against it.
+//! Superseded items, kept for programs that were written against an earlier release.
 //!
-//! They are not `#[deprecated]`, because that would break builds that deny warnings.
+//! They are `#[doc(hidden)]`, so that a reader finds only their successors. They are not `#[deprecated]`, because that
+//! would break builds that deny warnings.
 
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hyper::StatusCode;
-use lockstead_api::{BACKUP_PATH, GetAnswer, ListAnswer};
+use lockstead_api::{GetAnswer, ListAnswer};
 
-use crate::client::{of_a_read, plan, refused};
-use crate::exchange::Call;
 use crate::{
     Acquire, AcquireError, AcquireOutcome, AcquireTerms, CallError, Client, ClientConfig, Credentials, Endpoint,
     Freshness, Guard, Lock, Reply, RunError, api,
 };
 
-/// What a read got.
+/// The outcome of [`Client::get`].
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub enum GetOutcome {
     /// Who holds the lock and who waits.
     Held(GetAnswer),
@@ -28,6 +27,7 @@ pub enum GetOutcome {
 
 /// A change of the membership. New code uses [`api::MemberChange`].
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub enum MemberChange {
     /// Add the node that runs at `peer`, as a learner.
     Add {
@@ -59,6 +59,7 @@ pub enum MemberChange {
 
 /// The conditions of a [`MemberChange`]. New code uses [`api::MemberRequest`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct MemberTerms {
     /// How long to wait for the node to answer, or to catch up; at most 300 s.
     pub wait: Duration,
@@ -90,21 +91,16 @@ impl MemberTerms {
 }
 
 impl Lock {
-    /// As [`Lock::acquire`], unless `given_up` ends first. Then there is no guard, the request is withdrawn, and what it
-    /// got at this very moment is released.
-    ///
-    /// # Errors
-    /// [`AcquireError`].
+    /// [`Lock::acquire_explained_unless`] with a less detailed error.
+    #[doc(hidden)]
     pub async fn acquire_unless(&self, given_up: impl Future<Output = ()>) -> Result<Option<Guard>, AcquireError> {
         Ok(self.acquire_explained_unless(given_up).await?)
     }
 }
 
 impl Client {
-    /// Runs `work` while holding a lock: [`Lock::run`] of a lock that is taken as it comes.
-    ///
-    /// # Errors
-    /// As of [`Lock::run`].
+    /// Short for `client.lock(name).run(work)`: see [`Lock::run`].
+    #[doc(hidden)]
     pub async fn with_lock<T, F: Future<Output = T>>(
         &self,
         name: impl Into<String>,
@@ -113,23 +109,14 @@ impl Client {
         self.lock(name).run(work).await
     }
 
-    /// Takes a lock, trying for `wait` + [`crate::ClientConfig::timeout`]. All tries carry one request id and the time
-    /// already waited, so a lost answer costs neither the grant nor the place in the queue.
-    ///
-    /// If this call is dropped, a grant that it has just got is released in the background. With an
-    /// [`Acquire::owner`] or a [`Acquire::request_id`] it is not: the same request brings it.
-    ///
-    /// # Errors
-    /// [`CallError`]; an unknown outcome names the request id.
+    /// [`Client::acquire_with`] for one exclusive lock.
+    #[doc(hidden)]
     pub async fn acquire(&self, request: &Acquire) -> Result<Reply<AcquireOutcome>, CallError> {
         self.acquire_unless(request, pending()).await?.ok_or_else(CallError::shut_down)
     }
 
-    /// As [`Client::acquire`], unless `given_up` ends first. Then the answer is `None`, and comes once a grant that the
-    /// request has just got is released. For programs that are about to end.
-    ///
-    /// # Errors
-    /// As of [`Client::acquire`].
+    /// [`Client::acquire_with_unless`] for one exclusive lock.
+    #[doc(hidden)]
     pub async fn acquire_unless(
         &self,
         request: &Acquire,
@@ -138,41 +125,27 @@ impl Client {
         self.acquire_with_unless(request, &AcquireTerms::default(), given_up).await
     }
 
-    /// Says who holds a lock and who waits for it. [`Client::lock_state`] also has their terms, and counts the holders.
-    ///
-    /// # Errors
-    /// [`CallError`], never an unknown outcome.
+    /// [`Client::lock_state`] without the terms and the number of the holders.
+    #[doc(hidden)]
     pub async fn get(&self, name: &str, freshness: Freshness) -> Result<Reply<GetOutcome>, CallError> {
         let Reply { outcome, body } = self.look_up::<GetAnswer>(name, freshness).await?;
         Ok(Reply { outcome: outcome.map_or(GetOutcome::NotHeld, GetOutcome::Held), body })
     }
 
-    /// The locks that are held and whose names begin with `prefix`, in the order of their names: one page, after the name
-    /// `after`, which is empty for the first one.
-    ///
-    /// # Errors
-    /// [`CallError`], never an unknown outcome.
+    /// [`Client::lock_page`] without the terms and the number of the holders.
+    #[doc(hidden)]
     pub async fn list(&self, prefix: &str, after: &str) -> Result<Reply<ListAnswer>, CallError> {
         self.page(prefix, after).await
     }
 
-    /// A backup by the first node that has one to give, as it is to lie in a file.
-    ///
-    /// # Errors
-    /// [`CallError`], never an unknown outcome.
+    /// [`Client::backup_up_to`] level 1.
+    #[doc(hidden)]
     pub async fn backup(&self) -> Result<Bytes, CallError> {
-        let call = Call::get_any(BACKUP_PATH);
-        let decided = self.tries_of_a_long_call().until_decided(|_| plan(&call)).await.map_err(of_a_read)?;
-        match decided.said.status {
-            StatusCode::OK => Ok(decided.said.body),
-            _ => Err(refused(&decided)),
-        }
+        self.backup_at_default_level().await
     }
 
     /// Whether one node is ready to serve. [`Client::unready_at`] also says why not.
-    ///
-    /// # Errors
-    /// As [`Client::unready_at`].
+    #[doc(hidden)]
     pub async fn ready_at(&self, endpoint: &Endpoint, time_max: Duration) -> Result<bool, CallError> {
         Ok(self.unready_at(endpoint, time_max).await?.outcome.is_none())
     }

@@ -1,4 +1,4 @@
-//! Why something could not be found out, and what to do next.
+//! The errors of the calls. Each variant says what to do next.
 
 use lockstead_api::{ErrorBody, ErrorCode, NewerCode};
 

@@ -1,6 +1,23 @@
 //! A client of a Lockstead cluster: locks between programs on different machines.
 //!
+//! [`Client::connect`] makes a client, and [`Client::lock`] names a lock. Then there is one call for each need:
+//!
+//! | you need | call | the lock is renewed and released by |
+//! |---|---|---|
+//! | [a guard](#a-guard) | [`Lock::acquire`] | the [`Guard`] |
+//! | [a closure](#a-closure) | [`Lock::run`] | the call |
+//! | [a scheduled job](#a-scheduled-job) | [`Lock::run_job`] | the call |
+//! | [a bare token](#a-bare-token) | [`Lock::try_acquire`] | you |
+//!
+//! These calls need Tokio. [`blocking`] is for programs without `async`.
+//!
+//! No lock can stop a program that was paused and goes on as if nothing had happened. So send the fencing token
+//! ([`Guard::fence`]) with every write, and let the resource refuse a lower one than the highest it has seen.
+//!
+//! # A guard
+//!
 //! ```no_run
+//! # async fn save(fence: u64) {}
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! use std::time::Duration;
 //!
@@ -8,22 +25,80 @@
 //!
 //! let client = Client::connect("http://10.0.0.1:7401,http://10.0.0.2:7401,http://10.0.0.3:7401")?;
 //!
-//! // Runs while the lock is held, and is stopped if that is lost.
-//! client.with_lock("jobs/nightly", |fence| async move { println!("working with fence {fence}") }).await?;
-//!
-//! // The same by hand.
-//! let guard = client.lock("jobs/nightly").wait(Duration::from_secs(10)).label("why", "report").acquire().await?;
+//! let guard = client.lock("accounts/7").wait(Duration::from_secs(10)).acquire().await?;
 //! tokio::select! {
-//!     () = guard.lost() => println!("somebody else may have it now"),
-//!     () = tokio::time::sleep(Duration::from_secs(60)) => guard.release().await?,
+//!     () = guard.lost() => println!("somebody else may have the lock now"),
+//!     () = save(guard.fence()) => guard.release().await?,
 //! }
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! A [`Guard`] renews its lock by itself. [`Lock`] has the calls for those who keep the token themselves, and
-//! [`blocking`] the same for programs without `async`. Whatever the lock protects should refuse a fence lower than the
-//! highest it has seen: no lock can stop a program that was paused and goes on as if nothing had happened.
+//! # A closure
+//!
+//! The work runs while the lock is held, and is cancelled if the lock is lost.
+//!
+//! ```no_run
+//! # async fn deploy(fence: u64) {}
+//! # async fn example(client: lockstead_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+//! client.lock("deploy/web").run(|fence| deploy(fence)).await?;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! # A scheduled job
+//!
+//! The job succeeds at most once per period, on whichever host comes first. The client starts no timer.
+//!
+//! ```no_run
+//! # async fn backup(fence: u64) -> std::io::Result<()> { Ok(()) }
+//! # async fn example(client: lockstead_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+//! use std::time::Duration;
+//!
+//! use lockstead_client::JobError;
+//!
+//! let nightly = client.lock("jobs/nightly").schedule("0 3 * * *").wait(Duration::from_hours(2));
+//! match nightly.run_job(|run| backup(run.fence)).await {
+//!     Err(JobError::NotAcquired(why)) if why.already_done().is_some() => println!("{why}"),
+//!     result => result?,
+//! }
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! # A bare token
+//!
+//! Another process can renew or release the lock with the token. Renew it before [`Granted::valid_for`] is over.
+//!
+//! ```no_run
+//! # async fn example(client: lockstead_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+//! let cart = client.lock("carts/17");
+//! let token = cart.try_acquire().await?.token();
+//! cart.renew(&token).await?;
+//! cart.release(&token).await?;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! # Errors
+//!
+//! [`AcquireError`] says why a lock was not taken. The error of a closure or a job also says how its work has ended.
+//!
+//! ```no_run
+//! # async fn example(client: lockstead_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+//! use lockstead_client::AcquireError;
+//!
+//! match client.lock("deploy/web").acquire().await {
+//!     Ok(guard) => guard.release().await?,
+//!     Err(AcquireError::Held(held)) => println!("try again later: {held}"),
+//!     // The cluster is full or can't be reached, or the request is wrong.
+//!     Err(error) => return Err(error.into()),
+//! }
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! # Other kinds of lock
 //!
 //! A lock is exclusive unless you say otherwise:
 //!
@@ -42,50 +117,39 @@
 //! # }
 //! ```
 //!
-//! A scheduled job succeeds once per period, on whichever host comes first:
-//!
-//! ```no_run
-//! # async fn backup(fence: u64) -> std::io::Result<()> { Ok(()) }
-//! # async fn example(client: lockstead_client::Client) -> Result<(), Box<dyn std::error::Error>> {
-//! use std::time::Duration;
-//!
-//! use lockstead_client::{JobError, NotAcquired};
-//!
-//! let nightly = client.lock("jobs/nightly").schedule("0 3 * * *").wait(Duration::from_hours(2));
-//! match nightly.run_job(|run| backup(run.fence)).await {
-//!     Err(JobError::NotAcquired(NotAcquired::Held(why))) => println!("not here: {why}"),
-//!     result => result?,
-//! }
-//! # Ok(())
-//! # }
-//! ```
-//!
 //! [`Client::watch`] follows a lock that others hold, such as that of an elected leader.
-//!
-//! A [`Client`] sends each call to the leader, once it has seen that the leader's address works from here. If a node has
-//! no majority, or is silent for a second, it also tries the next one, until the call's time is over. Whatever a proxy
-//! says in place of a node is retried too. A [`CallError`] means that no usable answer came.
-//!
-//! It logs through `tracing`: retries at the level debug, failing renewals and lost locks as warnings.
 //!
 //! `Client::connect("file:///var/lock/app")` takes the locks of one machine instead, in files of that directory. Only
 //! guards of single, exclusive locks work with them.
 //!
-//! Invariants:
-//! 1. All tries of one acquire carry the same request id; its retries say how long it has waited.
+//! # Retries and logs
+//!
+//! A [`Client`] sends each call to the leader, once it has seen that the leader's address works from here. If a node has
+//! no majority, or is silent for a second, the client also tries the next one, until the call's time is over. It retries
+//! after a proxy's error too.
+//!
+//! It logs through `tracing`: retries at the level debug, failing renewals and lost locks as warnings.
+//!
+//! # Invariants
+//!
+//! 1. All tries of one acquire carry the same request id. Its retries say how long it has waited.
 //! 2. A [`Lease`] counts from before the answered try was sent, on the clock that ran further, minus a margin.
-//! 3. An owner is never made up.
+//! 3. The client never makes up an owner.
 //! 4. A change of the members that may have taken effect is not sent again.
-//! 5. A client talks to one cluster: the first whose id it hears. Another one at a given endpoint is an error. It
-//!    hears it before it sends what may wait; of what may not, an answer that was lost leaves it unheard.
+//! 5. A client talks to one cluster: the first whose id it gets in a response. Another cluster at a given endpoint is an
+//!    error. The client asks for the id before it sends a request that may wait. Other requests are sent at once, so the
+//!    id stays unknown if their response is lost.
 //! 6. A guard that is lost is never held again, and one that is released or dropped sends no renewal.
+
+// These two come first, so that the documentation of `Client` begins with `connect`.
+mod client;
+mod lock;
 
 mod acquire;
 mod asker;
 mod backoff;
 mod batches;
 pub mod blocking;
-mod client;
 mod clock;
 mod compat;
 mod credentials;
@@ -99,7 +163,6 @@ mod jobs;
 mod keep;
 mod keys;
 mod lease;
-mod lock;
 mod members;
 mod not_acquired;
 mod operate;
@@ -122,6 +185,7 @@ mod zone;
 
 pub use client::{Client, ClientConfig};
 pub use clock::Moment;
+#[doc(hidden)]
 pub use compat::{GetOutcome, MemberChange, MemberTerms};
 pub use credentials::{Credentials, Key};
 pub use endpoint::{Endpoint, EndpointError};

@@ -1,4 +1,4 @@
-//! A lock by its name: the front door.
+//! A lock by its name: its options, and the calls that take it.
 
 use std::collections::BTreeMap;
 use std::future::{Future, pending};
@@ -27,8 +27,14 @@ use crate::terms::AcquireTerms;
 
 /// A lock by its name, and how to take it. By default it is exclusive, its TTL is 30 s, and nothing waits.
 ///
-/// [`Lock::acquire`] and [`Lock::run`] renew and release by themselves. The other calls are for programs that keep the
-/// token themselves.
+/// Get one from [`Client::lock`], set its [options](#options), and take it:
+///
+/// | you need | call |
+/// |---|---|
+/// | a guard | [`Lock::acquire`] |
+/// | a closure that runs under the lock | [`Lock::run`] |
+/// | a scheduled job | [`Lock::run_job`] |
+/// | a bare token | [`Lock::try_acquire`] |
 #[derive(Clone, Debug)]
 pub struct Lock {
     client: Client,
@@ -58,6 +64,7 @@ fn this_program() -> BTreeMap<String, String> {
     known.map(|(key, value)| (key.to_owned(), value)).into()
 }
 
+/// # Options
 impl Lock {
     /// How long the lock outlives its holder: 100 ms to a day, in whole milliseconds; zero means 30 s. A longer one
     /// rides out longer trouble, a shorter one frees the lock of a dead holder sooner.
@@ -174,8 +181,11 @@ impl Lock {
     pub fn names(&self) -> Vec<String> {
         self.terms.names(&self.request).cloned().collect()
     }
+}
 
-    /// Takes the lock, and renews it until the guard is released or dropped. Whoever drops this call leaves neither a
+/// # Guards and closures
+impl Lock {
+    /// Takes the lock, and renews it until the guard is released or dropped. If this call is dropped, it leaves neither a
     /// waiter nor a lock behind.
     ///
     /// # Errors
@@ -184,7 +194,38 @@ impl Lock {
         Ok(self.acquire_explained().await?)
     }
 
-    /// As [`Lock::acquire`], with an error that names the lock in the way and counts its holders.
+    /// Takes the lock, runs `work` with its fence, and releases it. If the lock is lost, `work` is dropped at its next
+    /// `.await`. Code that blocks is not stopped: look at [`Guard::is_held`] there.
+    ///
+    /// This can't tell whether `work` has succeeded, so a [`Lock::schedule`] needs [`Lock::run_job`]. With
+    /// [`Lock::will_keep`], the lock is kept once `work` has returned, even if its value is an `Err`. To let another host
+    /// try again after an error, use a guard.
+    ///
+    /// # Errors
+    /// [`RunError`]. A lock that can't be kept counts as lost: the work may run again.
+    pub async fn run<T, F: Future<Output = T>>(&self, work: impl FnOnce(u64) -> F) -> Result<T, RunError> {
+        if self.is_scheduled() {
+            let wrong = CallError::wrong("run can't tell a success from a failure: with a schedule, use run_job");
+            return Err(AcquireError::from(wrong).into());
+        }
+        let guard = self.acquire().await?;
+        let done = tokio::select! {
+            biased;
+            () = guard.lost() => return Err(RunError::Lost),
+            done = work(guard.fence()) => done,
+        };
+        let was_held = guard.is_held();
+        if let Some(length) = self.keep.filter(|_| was_held) {
+            let warn = |error: &ReleaseError| tracing::warn!("the lock {:?} can't be kept: {error}", self.request.name);
+            return guard.keep(length).await.inspect_err(warn).map(|()| done).map_err(|_| RunError::Lost);
+        }
+        // If it is not answered, the TTL ends the lock.
+        let _ended_in_any_case = guard.release().await;
+        if was_held { Ok(done) } else { Err(RunError::Lost) }
+    }
+
+    /// As [`Lock::acquire`], with an error that says more: which of several locks is in the way, how many hold it and on
+    /// which terms, and who has done a scheduled job.
     ///
     /// # Errors
     /// [`NotAcquired`].
@@ -203,7 +244,8 @@ impl Lock {
         answer.await.unwrap_or(Ok(None))?.ok_or_else(|| CallError::shut_down().into())
     }
 
-    /// As [`Lock::acquire_unless`], with the error of [`Lock::acquire_explained`].
+    /// As [`Lock::acquire_explained`], for a program that may be about to exit. If `given_up` ends first, this returns
+    /// `None`, but only after it has released a grant that raced the cancellation. Other programs can just drop the call.
     ///
     /// # Errors
     /// [`NotAcquired`].
@@ -274,37 +316,10 @@ impl Lock {
             );
         }
     }
+}
 
-    /// Takes the lock, runs `work` with its fence, and releases it. If the lock is lost, `work` is dropped at its next
-    /// `.await`. Code that blocks is not stopped: look at [`Guard::is_held`] there.
-    ///
-    /// This can't tell whether `work` has succeeded, so a [`Lock::schedule`] needs [`Lock::run_job`]. With
-    /// [`Lock::will_keep`], the lock is kept once `work` has returned, even if its value is an `Err`. To let another host
-    /// try again after an error, use a guard.
-    ///
-    /// # Errors
-    /// [`RunError`]. A lock that can't be kept counts as lost: the work may run again.
-    pub async fn run<T, F: Future<Output = T>>(&self, work: impl FnOnce(u64) -> F) -> Result<T, RunError> {
-        if self.is_scheduled() {
-            let wrong = CallError::wrong("run can't tell a success from a failure: with a schedule, use run_job");
-            return Err(AcquireError::from(wrong).into());
-        }
-        let guard = self.acquire().await?;
-        let done = tokio::select! {
-            biased;
-            () = guard.lost() => return Err(RunError::Lost),
-            done = work(guard.fence()) => done,
-        };
-        let was_held = guard.is_held();
-        if let Some(length) = self.keep.filter(|_| was_held) {
-            let warn = |error: &ReleaseError| tracing::warn!("the lock {:?} can't be kept: {error}", self.request.name);
-            return guard.keep(length).await.inspect_err(warn).map(|()| done).map_err(|_| RunError::Lost);
-        }
-        // If it is not answered, the TTL ends the lock.
-        let _ended_in_any_case = guard.release().await;
-        if was_held { Ok(done) } else { Err(RunError::Lost) }
-    }
-
+/// # Bare tokens
+impl Lock {
     /// Takes the lock if it is free, without waiting, and does not renew it: call [`Lock::renew`] before
     /// [`Granted::valid_for`] is over, and [`Lock::release`] at the end.
     ///

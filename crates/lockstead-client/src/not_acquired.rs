@@ -12,7 +12,7 @@ use crate::outcome::{AcquireOutcome, Granted, Held, Reply};
 use crate::request::Acquire;
 use crate::schedule::{AlreadyDone, JobInTheWay, time_text};
 
-/// Why a lock was not taken. It says more than an [`AcquireError`], and converts into one.
+/// An [`AcquireError`] with more detail about the lock in the way. `?` converts it into one.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NotAcquired {

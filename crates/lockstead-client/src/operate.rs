@@ -14,7 +14,8 @@ use crate::error::CallError;
 use crate::outcome::{BreakOutcome, Reply};
 
 impl Client {
-    /// As [`Client::list`], with the terms and the number of the holders.
+    /// One page of the held locks whose names begin with `prefix`, in the order of their names. The page begins after the
+    /// name `after`, which is empty for the first page.
     ///
     /// # Errors
     /// [`CallError`], never an unknown outcome.

@@ -58,6 +58,7 @@ pub(crate) struct Running {
     run: JobRun,
 }
 
+/// # Scheduled jobs
 impl Lock {
     /// Runs `work` unless this period of the [`Lock::schedule`] has succeeded, and records the result. `Ok` is a success.
     /// An `Err`, a panic or a dropped call is a failure, after which another host may try. If the lock is lost, `work` is

@@ -31,7 +31,8 @@ impl Client {
         }
     }
 
-    /// As [`Client::backup`], but the backup keeps the level of its cluster, up to `level_max`.
+    /// The bytes of a backup file, from the first node that can give one. The backup keeps the level of its cluster, up
+    /// to `level_max`: give the highest level that the program which will restore it can read.
     ///
     /// # Errors
     /// [`CallError`], never an unknown outcome.
@@ -41,7 +42,17 @@ impl Client {
         match decided.said.status {
             StatusCode::OK => Ok(decided.said.body),
             // A node of version 0.1.0 takes no query here, and its cluster is at level 1.
-            StatusCode::BAD_REQUEST => self.backup().await,
+            StatusCode::BAD_REQUEST => self.backup_at_default_level().await,
+            _ => Err(refused(&decided)),
+        }
+    }
+
+    /// Asks for a backup without naming a level. A node takes that for level 1.
+    pub(crate) async fn backup_at_default_level(&self) -> Result<Bytes, CallError> {
+        let call = Call::get_any(BACKUP_PATH);
+        let decided = self.tries_of_a_long_call().until_decided(|_| plan(&call)).await.map_err(of_a_read)?;
+        match decided.said.status {
+            StatusCode::OK => Ok(decided.said.body),
             _ => Err(refused(&decided)),
         }
     }
