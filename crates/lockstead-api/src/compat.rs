@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use lockstead_core::{Acquire, Hold, HolderView, LeaseTime, LockView, Release, Renew, Token};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +20,8 @@ use crate::{
 
 /// The limit that [`parse`] gets for a body without a TTL.
 const NO_TTL: u64 = 0;
+/// Every byte but the unreserved characters of RFC 3986, section 2.3.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// The old name of [`TermsBody`].
 #[doc(hidden)]
@@ -305,11 +308,7 @@ impl From<LockPage> for ListAnswer {
 impl GetQuery {
     /// Writes the query, without its `?`.
     pub fn encode(&self) -> String {
-        let escape = |byte: u8| match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => char::from(byte).to_string(),
-            _ => format!("%{byte:02X}"),
-        };
-        let name: String = self.name.as_str().bytes().map(escape).collect();
+        let name = utf8_percent_encode(self.name.as_str(), ESCAPED);
         match self.consistency {
             Consistency::Linearizable => format!("name={name}"),
             Consistency::Stale => format!("name={name}&consistency=stale"),

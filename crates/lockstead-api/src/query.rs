@@ -10,6 +10,7 @@ use lockstead_core::events::Watched;
 use lockstead_core::name::NAME_BYTES_MAX;
 use lockstead_core::units::FENCE_MAX;
 use lockstead_core::{Fence, LockKey, LockName, Ttl};
+use percent_encoding::percent_decode_str;
 
 use crate::error::{ErrorBody, ErrorCode};
 use crate::watch::EventId;
@@ -320,43 +321,14 @@ fn unknown_field(field: &str, known: &[&str]) -> ErrorBody {
 
 /// The bytes that a form-urlencoded text stands for; `None` if a `%` is not followed by two hex digits.
 fn decode(text: &str) -> Option<Vec<u8>> {
-    let mut rest = text.as_bytes();
-    let mut bytes = Vec::with_capacity(rest.len());
-    while let Some((&first, tail)) = rest.split_first() {
-        rest = tail;
-        bytes.push(match first {
-            b'+' => b' ',
-            b'%' => {
-                let (pair, tail) = rest.split_first_chunk::<2>()?;
-                rest = tail;
-                hex_digit(pair[0])? << 4 | hex_digit(pair[1])?
-            }
-            other => other,
-        });
-    }
-    Some(bytes)
-}
-
-fn hex_digit(digit: u8) -> Option<u8> {
-    char::from(digit).to_digit(16).and_then(|value| u8::try_from(value).ok())
+    // `percent_decode_str` would pass such a `%` through unchanged.
+    let is_escape = |rest: &str| rest.get(..2).is_some_and(|pair| pair.bytes().all(|byte| byte.is_ascii_hexdigit()));
+    text.split('%').skip(1).all(is_escape).then(|| percent_decode_str(&text.replace('+', " ")).collect())
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use super::*;
-
-    /// Writes a query, every byte that is not unreserved as `%` and two hex digits.
-    pub(crate) fn encode(query: &GetQuery) -> String {
-        let byte = |byte: u8| match byte {
-            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => char::from(byte).to_string(),
-            _ => format!("%{byte:02X}"),
-        };
-        let consistency = match query.consistency {
-            Consistency::Linearizable => "",
-            Consistency::Stale => "&consistency=stale",
-        };
-        format!("name={}{consistency}", query.name.as_str().bytes().map(byte).collect::<String>())
-    }
 
     fn name_of(query: &str) -> String {
         GetQuery::parse(query).unwrap().name.as_str().to_owned()
@@ -371,7 +343,7 @@ pub(crate) mod tests {
     fn a_name_comes_out_of_the_query_as_it_went_in_byte_for_byte() {
         for name in crate::read::tests::FIELD_NAMES {
             let query = GetQuery { name: LockName::parse(name).unwrap(), consistency: Consistency::Stale };
-            assert_eq!(GetQuery::parse(&encode(&query)), Ok(query));
+            assert_eq!(GetQuery::parse(&query.encode()), Ok(query));
         }
     }
 

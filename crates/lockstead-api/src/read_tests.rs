@@ -4,7 +4,6 @@ use lockstead_core::{Acquire, Extent, LockKey, Mode, Proof, Release, Renew, Toke
 
 use super::*;
 use crate::mutations::check_mutations;
-use crate::query::tests::encode;
 use crate::{
     AcquireBody, AddMemberBody, AddressesBody, GetQuery, LeaderBody, MemberChange, ReleaseBody, RenewBody, Secret,
     TermsBody, parse_if_match, parse_member_id,
@@ -384,7 +383,7 @@ fn no_body_query_or_header_can_stop_a_node() {
         let text = String::from_utf8_lossy(&body);
         drop((parse_if_match(&text), parse_member_id(&text)));
         if let Ok(query) = GetQuery::parse(&text) {
-            assert_eq!(GetQuery::parse(&encode(&query)), Ok(query));
+            assert_eq!(GetQuery::parse(&query.encode()), Ok(query));
         }
         if let Err(refusal) = parse_acquire(&body, 60_000) {
             let json = serde_json::to_vec(&refusal).unwrap();

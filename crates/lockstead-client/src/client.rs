@@ -1,6 +1,5 @@
 //! The client, its calls to renew, release and look up a lock, and helpers for all calls.
 
-use std::fmt::Write as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -13,6 +12,7 @@ use lockstead_api::{
     CLUSTER_PATH, ClusterAnswer, ErrorBody, ErrorCode, GET_PATH, HealthAnswer, JobResult, LockState, RELEASE_PATH,
     RENEW_PATH, ReleaseAnswer, ReleaseRequest, RenewAnswer, RenewBody, Secret,
 };
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -33,6 +33,9 @@ use crate::route::Router;
 use crate::share::Kind;
 use crate::tries::{Copies, Decided, Tries};
 use crate::verdict::is_json;
+
+/// Every byte but the unreserved characters of RFC 3986, section 2.3.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// How a client behaves.
 #[derive(Clone, Debug)]
@@ -381,16 +384,9 @@ fn get_path(name: &str, freshness: Freshness) -> String {
     format!("{GET_PATH}?name={}&consistency={consistency}", percent_encoded(name))
 }
 
-/// Escapes every byte that is not unreserved (RFC 3986, section 2.3).
+/// Escapes a value for a query.
 pub(crate) fn percent_encoded(text: &str) -> String {
-    let mut encoded = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        match byte {
-            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => encoded.push(char::from(byte)),
-            _ => write!(encoded, "%{byte:02X}").unwrap_or_default(),
-        }
-    }
-    encoded
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 #[cfg(test)]

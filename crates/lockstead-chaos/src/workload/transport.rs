@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 use super::batches::{Batches, Position};
@@ -222,11 +223,7 @@ fn add_terms(body: &mut Value, lock: &str, Terms { also, permits, limit }: &Term
     }
 }
 
-/// A name as a value of a query, every byte encoded that could mean anything.
+/// Escapes a name for a query: every byte but ASCII letters and digits.
 fn encoded(name: &str) -> String {
-    let encode = |byte: u8| match byte {
-        b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' => char::from(byte).to_string(),
-        other => format!("%{other:02X}"),
-    };
-    name.bytes().map(encode).collect()
+    utf8_percent_encode(name, NON_ALPHANUMERIC).to_string()
 }
