@@ -53,16 +53,16 @@ func ExampleClient_Acquire() {
 
 // Break every lock of a machine that is gone.
 func ExampleClient_Break() {
-	for info, err := range client.List(ctx, "jobs/") {
+	for state, err := range client.ListStates(ctx, "jobs/") {
 		if err != nil {
 			log.Fatal(err)
 		}
-		for _, holder := range info.Holders {
+		for _, holder := range state.Holders {
 			if holder.Labels["host"] != "web-3" {
 				continue
 			}
-			freeIn, err := client.Break(ctx, info.Name, holder.Fence, "web-3 is gone", false)
-			fmt.Println(info.Name, "is free in", freeIn, err)
+			freeIn, err := client.Break(ctx, state.Name, holder.Fence, "web-3 is gone", false)
+			fmt.Println(state.Name, "is free in", freeIn, err)
 		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 )
 
 // LockInfo says who has a lock and who waits for it.
+//
+// Deprecated: Use [LockState], which also has the terms and the number of the holders.
 type LockInfo struct {
 	Name    string   `json:"name"`
 	Holders []Holder `json:"holders"`
@@ -61,8 +63,7 @@ type Waiter struct {
 	Labels    map[string]string `json:"metadata"`
 }
 
-// LockState is [LockInfo] with the terms of holders and waiters. The older types can't get more fields, because programs
-// may write their literals without field names.
+// LockState says who has a lock and who waits for it, and on which terms.
 type LockState struct {
 	Name         string        `json:"name"`
 	Holders      []HolderState `json:"holders"`           // the oldest first, at most 100

@@ -200,14 +200,16 @@ func withProgram(labels map[string]string) map[string]string {
 	return all
 }
 
-// Get says who has the lock and who waits for it. If it is free, there are no holders and no waiters. Of many
-// holders it shows the oldest 100.
+// Get is [Client.GetState] without the terms and the number of the holders.
+//
+// Deprecated: Use [Client.GetState].
 func (c *Client) Get(ctx context.Context, name string) (LockInfo, error) {
 	state, err := c.GetState(ctx, name)
 	return state.info(), err
 }
 
-// GetState is [Client.Get] with the terms of holders and waiters.
+// GetState says who has the lock and who waits for it. If it is free, there are no holders and no waiters. Of many
+// holders it shows the oldest 100.
 func (c *Client) GetState(ctx context.Context, name string) (LockState, error) {
 	get := request{path: "/v1/locks/get?" + url.Values{"name": {name}}.Encode(), decode: decode[found]}
 	won, err := c.tries(get, c.budget(0)).call(ctx)
@@ -220,8 +222,9 @@ func (c *Client) GetState(ctx context.Context, name string) (LockState, error) {
 	return LockState{Name: name}, err
 }
 
-// List returns the locks that are held and whose names begin with prefix, in the order of their names. It fetches them
-// in pages of 1,000 and ends after an error. A holder of several locks is listed under each.
+// List is [Client.ListStates] without the terms and the number of the holders.
+//
+// Deprecated: Use [Client.ListStates].
 func (c *Client) List(ctx context.Context, prefix string) iter.Seq2[LockInfo, error] {
 	return func(yield func(LockInfo, error) bool) {
 		for state, err := range c.ListStates(ctx, prefix) {
@@ -232,7 +235,8 @@ func (c *Client) List(ctx context.Context, prefix string) iter.Seq2[LockInfo, er
 	}
 }
 
-// ListStates is [Client.List] with the terms of the holders.
+// ListStates returns the locks that are held and whose names begin with prefix, in the order of their names. It fetches
+// them in pages of 1,000 and ends after an error. A holder of several locks is listed under each.
 func (c *Client) ListStates(ctx context.Context, prefix string) iter.Seq2[LockState, error] {
 	return func(yield func(LockState, error) bool) {
 		query := url.Values{"prefix": {prefix}, "limit": {"1000"}}
@@ -290,9 +294,12 @@ type Error struct {
 	Code    string // the code of the HTTP interface, such as "invalid_ttl"; empty if no node has decided
 	Message string
 
-	Holders   []Holder      // ErrHeld: who has the lock, the oldest 100 at most; empty if others wait for a free one
-	ExpiresIn time.Duration // ErrHeld: when the last of Holders loses the lock if nobody renews it; 0 if that isn't known
-	Lock      LockState     // ErrHeld: the lock that is in the way, and the terms of its holders
+	// Holders is Lock.Holders without their terms.
+	//
+	// Deprecated: Use Lock.Holders.
+	Holders   []Holder
+	ExpiresIn time.Duration // ErrHeld: when the last of Lock.Holders loses the lock if nobody renews it; 0 if that isn't known
+	Lock      LockState     // ErrHeld: the lock that is in the way; it has no holders if others wait for a free one
 
 	Period       time.Time // ErrHeld, with a schedule: the period that was asked for
 	HolderPeriod time.Time // ErrHeld, with a schedule: the period that the holder runs; zero if it runs none
