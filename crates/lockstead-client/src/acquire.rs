@@ -21,7 +21,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
-use crate::asker::Plan;
+use crate::batch_reply::{Kind, LateAnswers, Share};
 use crate::client::{Client, post, read, refused, with_code};
 use crate::endpoint::Endpoint;
 use crate::error::CallError;
@@ -30,8 +30,8 @@ use crate::outcome::{AcquireOutcome, Granted, Held, Reply};
 use crate::process::Repeatable;
 use crate::random;
 use crate::request::{Acquire, Wait};
-use crate::share::{Kind, LateAnswers, Share};
 use crate::terms::AcquireTerms;
+use crate::transport::Plan;
 use crate::tries::{Copies, Decided};
 
 /// How often a refusal is checked again because another copy of the request may have got the lock.

@@ -18,10 +18,10 @@ use tokio::runtime::{Handle, Id};
 use tokio::sync::{oneshot, watch};
 use tokio::task::yield_now;
 
+use crate::batch_reply::{Kind, LateAnswers, Share};
 use crate::endpoint::Endpoint;
 use crate::exchange::{Call, Connection, Exchange, Said, Sending, Silence, within};
 use crate::route::Router;
-use crate::share::{Kind, LateAnswers, Share};
 use crate::verdict::object;
 
 /// The most that the operations of a batch take. A node reads 64 KiB.

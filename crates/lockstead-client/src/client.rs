@@ -17,7 +17,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::acquire::Withdrawals;
-use crate::asker::{Asker, Plan};
+use crate::batch_reply::Kind;
 use crate::batches::Batches;
 use crate::credentials::Credentials;
 use crate::endpoint::{Endpoint, EndpointError};
@@ -30,7 +30,7 @@ use crate::outcome::{ReleaseOutcome, RenewOutcome, Renewed, Reply};
 use crate::process::Freeing;
 use crate::request::{Claim, Freshness, Renew, whole_ms};
 use crate::route::Router;
-use crate::share::Kind;
+use crate::transport::{Asker, Plan};
 use crate::tries::{Copies, Decided, Tries};
 use crate::verdict::is_json;
 

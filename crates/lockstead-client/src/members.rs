@@ -10,11 +10,11 @@ use lockstead_api::{
 };
 use serde::Serialize;
 
-use crate::asker::Plan;
 use crate::client::{Client, read, refused};
 use crate::error::CallError;
 use crate::exchange::Call;
 use crate::outcome::Reply;
+use crate::transport::Plan;
 use crate::tries::Copies;
 use crate::verdict::is_json;
 

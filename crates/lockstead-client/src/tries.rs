@@ -22,12 +22,12 @@ use futures::future::BoxFuture;
 use lockstead_api::REQUEST_GRACE_MS;
 use tokio::time::{Instant, sleep_until};
 
-use crate::asker::{Asker, Plan};
 use crate::backoff::Backoff;
 use crate::endpoint::Endpoint;
 use crate::error::CallError;
 use crate::exchange::{Connection, Said, Sending};
-use crate::troubles::{Trouble, Troubles};
+use crate::failures::{Trouble, Troubles};
+use crate::transport::{Asker, Plan};
 
 /// How long after the end of its wait a request may be unanswered: the node's own limit and a second for the way. Cut
 /// earlier, a node that would have said that nothing was changed leaves an unknown outcome.

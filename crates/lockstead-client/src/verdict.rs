@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use crate::exchange::{Call, Said};
-use crate::troubles::Trouble;
+use crate::failures::Trouble;
 
 /// The most characters of a stranger's text in a message.
 const EXCERPT_CHARS_MAX: usize = 120;

@@ -16,10 +16,10 @@ use crate::client::{Client, of_a_read, percent_encoded, refusal};
 use crate::endpoint::Endpoint;
 use crate::error::CallError;
 use crate::exchange::{Call, Connection, Sending, Silence};
+use crate::failures::{Trouble, Troubles};
 use crate::outcome::Reply;
 use crate::random;
 use crate::sse::{Block, Reader};
-use crate::troubles::{Trouble, Troubles};
 use crate::verdict::trouble_in;
 
 /// A stream without a byte for this long is dead.

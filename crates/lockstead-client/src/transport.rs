@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::batch_reply::{Kind, Share};
 use crate::batches::Batches;
 use crate::endpoint::Endpoint;
 use crate::exchange::{Call, Connection, Exchange, Said, Sending, Silence};
+use crate::failures::Trouble;
 use crate::route::{HINT_CHECK, Router};
-use crate::share::{Kind, Share};
-use crate::troubles::Trouble;
 use crate::verdict::trouble_in;
 
 /// When a node that has a waiting request is first asked whether it still answers, and how often after that.
