@@ -21,7 +21,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
-use crate::batch_reply::{Kind, LateAnswers, Share};
+use crate::batch_reply::{BatchReply, Kind, LateAnswers};
 use crate::client::{Client, post, read, refused, with_code};
 use crate::endpoint::Endpoint;
 use crate::error::CallError;
@@ -233,7 +233,8 @@ impl<'a> Pending<'a> {
 
     /// A copy gets a grant of its own if the first one was over when it arrived.
     fn release_others(&self, decided: &Decided, granted: &Granted) {
-        let grants = decided.others.iter().filter_map(|said| serde_json::from_slice::<AcquireAnswer>(&said.body).ok());
+        let grants =
+            decided.others.iter().filter_map(|response| serde_json::from_slice::<AcquireAnswer>(&response.body).ok());
         for grant in grants.filter(|grant| grant.fence != granted.answer.fence && self.request.owner.is_none()) {
             let (client, running, repeatable) = (self.client.clone(), self.announce_withdrawal(), self.repeatable());
             self.runtime.spawn(async move {
@@ -243,7 +244,7 @@ impl<'a> Pending<'a> {
         }
     }
 
-    fn take_late(&self) -> Vec<oneshot::Receiver<Share>> {
+    fn take_late(&self) -> Vec<oneshot::Receiver<BatchReply>> {
         self.late.as_ref().map(LateAnswers::take).unwrap_or_default()
     }
 
@@ -252,9 +253,9 @@ impl<'a> Pending<'a> {
         let late = Some(self.take_late()).filter(|late| !late.is_empty())?;
         let client = self.client.clone();
         Some(self.runtime.spawn(async move {
-            let release = async |share: oneshot::Receiver<Share>| {
-                if let Ok(Share::Said(said)) = share.await
-                    && let Ok(grant) = serde_json::from_slice::<AcquireAnswer>(&said.body)
+            let release = async |receiver: oneshot::Receiver<BatchReply>| {
+                if let Ok(BatchReply::Response(response)) = receiver.await
+                    && let Ok(grant) = serde_json::from_slice::<AcquireAnswer>(&response.body)
                     && Some(grant.fence) != own
                 {
                     client.give_back(&grant, None).await;
@@ -320,18 +321,18 @@ impl Withdrawals {
 }
 
 fn reply(decided: &Decided, request_id: &str) -> Result<Reply<AcquireOutcome>, CallError> {
-    let outcome = match decided.said.status {
+    let outcome = match decided.response.status {
         StatusCode::OK => AcquireOutcome::Granted(granted(decided, request_id)?),
         StatusCode::CONFLICT => held(decided)?,
         StatusCode::TOO_MANY_REQUESTS => limit_exceeded(decided)?,
         _ => return Err(refused(decided)),
     };
-    Ok(Reply { outcome, body: decided.said.body.clone() })
+    Ok(Reply { outcome, body: decided.response.body.clone() })
 }
 
 fn granted(decided: &Decided, request_id: &str) -> Result<Granted, CallError> {
     let answer: AcquireAnswer = read(decided)?;
-    let lease = Lease::new(decided.said.sent, answer.waited_ms, answer.expires_in_ms, answer.ttl_ms);
+    let lease = Lease::new(decided.response.sent, answer.waited_ms, answer.expires_in_ms, answer.ttl_ms);
     Ok(Granted { answer, lease, request_id: request_id.to_owned() })
 }
 

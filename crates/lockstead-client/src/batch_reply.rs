@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::oneshot;
 
-use crate::exchange::{Said, Silence};
+use crate::exchange::{Response, SendError};
 
 /// The calls that a batch can carry.
 #[derive(Clone, Debug)]
@@ -16,16 +16,16 @@ pub(crate) enum Kind {
 
 /// What a batch brings for one of its tries.
 #[derive(Clone, Debug)]
-pub(crate) enum Share {
-    Said(Said),
-    Silence(Silence),
+pub(crate) enum BatchReply {
+    Response(Response),
+    Failed(SendError),
     /// Nothing was changed, and the try is to be sent as a request of its own.
-    GoAlone,
+    SendAlone,
 }
 
 /// The answers to the tries of a call that were dropped while their batches went on.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LateAnswers(Arc<Mutex<Vec<oneshot::Receiver<Share>>>>);
+pub(crate) struct LateAnswers(Arc<Mutex<Vec<oneshot::Receiver<BatchReply>>>>);
 
 impl Kind {
     pub(crate) fn name(&self) -> &'static str {
@@ -38,11 +38,11 @@ impl Kind {
 }
 
 impl LateAnswers {
-    pub(crate) fn expect(&self, answer: oneshot::Receiver<Share>) {
+    pub(crate) fn expect(&self, answer: oneshot::Receiver<BatchReply>) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).push(answer);
     }
 
-    pub(crate) fn take(&self) -> Vec<oneshot::Receiver<Share>> {
+    pub(crate) fn take(&self) -> Vec<oneshot::Receiver<BatchReply>> {
         std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }

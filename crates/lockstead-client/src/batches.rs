@@ -18,9 +18,9 @@ use tokio::runtime::{Handle, Id};
 use tokio::sync::{oneshot, watch};
 use tokio::task::yield_now;
 
-use crate::batch_reply::{Kind, LateAnswers, Share};
+use crate::batch_reply::{BatchReply, Kind, LateAnswers};
 use crate::endpoint::Endpoint;
-use crate::exchange::{Call, Connection, Exchange, Said, Sending, Silence, within};
+use crate::exchange::{Call, Connection, Exchange, Response, SendError, Sending, within};
 use crate::route::Router;
 use crate::verdict::object;
 
@@ -40,7 +40,7 @@ pub(crate) struct Batches {
 /// Counts a try as under way, until it is dropped.
 pub(crate) struct UnderWay<'a> {
     count: &'a AtomicUsize,
-    pub(crate) has_company: bool,
+    pub(crate) has_others: bool,
 }
 
 /// What the tries of a batch have in common.
@@ -58,13 +58,13 @@ struct Batch {
     lane: Lane,
     /// Without its end.
     body: Vec<u8>,
-    shares: Vec<oneshot::Sender<Share>>,
+    replies: Vec<oneshot::Sender<BatchReply>>,
     /// Whether it may reach the node. Each of its tries holds a receiver.
     may_arrive: watch::Sender<bool>,
 }
 
 /// The task that sends a batch. If it is dropped before, the tries go alone.
-struct Carrier {
+struct BatchTask {
     batches: Arc<Batches>,
     exchange: Exchange,
     router: Arc<Router>,
@@ -73,15 +73,15 @@ struct Carrier {
 }
 
 /// A try in a batch. If it is dropped, its answer goes to the call's late answers.
-pub(crate) struct Seat<'a> {
-    share: Option<oneshot::Receiver<Share>>,
+pub(crate) struct BatchSlot<'a> {
+    reply: Option<oneshot::Receiver<BatchReply>>,
     late: Option<&'a LateAnswers>,
 }
 
 impl Batches {
     pub(crate) fn count(&self, kind: &Kind) -> UnderWay<'_> {
         let count = &self.under_way[usize::from(matches!(kind, Kind::Renew))];
-        UnderWay { count, has_company: count.fetch_add(1, Ordering::Relaxed) > 0 }
+        UnderWay { count, has_others: count.fetch_add(1, Ordering::Relaxed) > 0 }
     }
 
     /// Adds a try to a batch that has room for it, or to a new one.
@@ -91,7 +91,7 @@ impl Batches {
         endpoint: &Endpoint,
         (kind, body): (&'a Kind, &[u8]),
         sending: &Sending,
-    ) -> Seat<'a> {
+    ) -> BatchSlot<'a> {
         let (runtime, is_of_renewals) = (Handle::current(), matches!(kind, Kind::Renew));
         let lane = Lane { endpoint: endpoint.clone(), is_of_renewals, runtime: runtime.id() };
         let mut gathering = self.gathering();
@@ -101,16 +101,16 @@ impl Batches {
             gathering.len() - 1
         });
         let batch = &mut gathering[at];
-        let share = batch.add(kind, body);
+        let reply = batch.add(kind, body);
         sending.go_with(batch.may_arrive.subscribe());
         if found.is_none() {
             let (batches, exchange, router) = (Arc::clone(self), exchange.clone(), Arc::clone(router));
-            let carrier = Carrier { batches, exchange, router, may_arrive: batch.may_arrive.clone() };
+            let task = BatchTask { batches, exchange, router, may_arrive: batch.may_arrive.clone() };
             // A runtime that is shutting down drops the task at once, which takes this lock.
             drop(gathering);
-            runtime.spawn(carrier.run());
+            runtime.spawn(task.run());
         }
-        Seat { share: Some(share), late: if let Kind::Acquire(late) = kind { Some(late) } else { None } }
+        BatchSlot { reply: Some(reply), late: if let Kind::Acquire(late) = kind { Some(late) } else { None } }
     }
 
     fn gathering(&self) -> MutexGuard<'_, Vec<Batch>> {
@@ -126,52 +126,54 @@ impl Drop for UnderWay<'_> {
 
 impl Batch {
     fn new(lane: Lane) -> Self {
-        Self { lane, body: br#"{"operations":["#.to_vec(), shares: Vec::new(), may_arrive: watch::Sender::new(true) }
+        Self { lane, body: br#"{"operations":["#.to_vec(), replies: Vec::new(), may_arrive: watch::Sender::new(true) }
     }
 
     fn has_room_for(&self, body: &[u8]) -> bool {
-        self.shares.len() < BATCH_OPERATIONS_MAX && self.body.len() + body.len() <= BYTES_MAX
+        self.replies.len() < BATCH_OPERATIONS_MAX && self.body.len() + body.len() <= BYTES_MAX
     }
 
-    fn add(&mut self, kind: &Kind, body: &[u8]) -> oneshot::Receiver<Share> {
-        let comma = if self.shares.is_empty() { "" } else { "," };
+    fn add(&mut self, kind: &Kind, body: &[u8]) -> oneshot::Receiver<BatchReply> {
+        let comma = if self.replies.is_empty() { "" } else { "," };
         for part in [comma.as_bytes(), b"{\"", kind.name().as_bytes(), b"\":", body, b"}"] {
             self.body.extend_from_slice(part);
         }
         let (sender, receiver) = oneshot::channel();
-        self.shares.push(sender);
+        self.replies.push(sender);
         receiver
     }
 
     /// Tells all tries the same.
-    fn tell_all(self, share: &Share) {
-        if matches!(share, Share::GoAlone | Share::Silence(Silence::NotSent(_))) {
+    fn reply_to_all(self, reply: &BatchReply) {
+        if matches!(reply, BatchReply::SendAlone | BatchReply::Failed(SendError::NotSent(_))) {
             self.may_arrive.send_replace(false);
         }
-        for sender in self.shares {
-            let _dropped = sender.send(share.clone());
+        for sender in self.replies {
+            let _dropped = sender.send(reply.clone());
         }
     }
 
     /// Tells each try its answer.
-    fn tell_each(self, said: &Said, BatchAnswer { answers, .. }: BatchAnswer<'_>) {
-        for (sender, answer) in self.shares.into_iter().zip(answers) {
-            let share = match StatusCode::from_u16(answer.status).unwrap_or(StatusCode::BAD_GATEWAY) {
+    fn reply_to_each(self, response: &Response, BatchAnswer { answers, .. }: BatchAnswer<'_>) {
+        for (sender, answer) in self.replies.into_iter().zip(answers) {
+            let reply = match StatusCode::from_u16(answer.status).unwrap_or(StatusCode::BAD_GATEWAY) {
                 // Alone, a refused key is read from its file again.
-                StatusCode::PAYLOAD_TOO_LARGE | StatusCode::UNAUTHORIZED => Share::GoAlone,
+                StatusCode::PAYLOAD_TOO_LARGE | StatusCode::UNAUTHORIZED => BatchReply::SendAlone,
                 // A copy, so that an answer that is kept does not keep all others.
-                status => Share::Said(said.with(status, Bytes::copy_from_slice(answer.body.get().as_bytes()))),
+                status => {
+                    BatchReply::Response(response.with(status, Bytes::copy_from_slice(answer.body.get().as_bytes())))
+                }
             };
-            let _dropped = sender.send(share);
+            let _dropped = sender.send(reply);
         }
     }
 }
 
-impl Carrier {
+impl BatchTask {
     async fn run(self) {
         let Some(mut batch) = self.gather().await else { return };
-        if batch.shares.len() == 1 {
-            return batch.tell_all(&Share::GoAlone);
+        if batch.replies.len() == 1 {
+            return batch.reply_to_all(&BatchReply::SendAlone);
         }
         batch.body.extend_from_slice(b"]}");
         let body = std::mem::take(&mut batch.body).into();
@@ -179,33 +181,33 @@ impl Carrier {
         let endpoint = &batch.lane.endpoint;
         // Each try has a time limit of its own.
         let sending = Sending::new(Connection::Pooled, Duration::MAX);
-        let response = tokio::select! {
+        let result = tokio::select! {
             biased;
             () = self.may_arrive.closed() => return self.router.batch_failed(endpoint),
-            response = self.exchange.send(endpoint, &call, self.router.cluster(), &sending) => response,
+            result = self.exchange.send(endpoint, &call, self.router.cluster(), &sending) => result,
         };
-        if let Ok(said @ Said { status: StatusCode::OK, .. }) = &response
-            && let Some(answer) = object::<BatchAnswer<'_>>(&said.body)
-            && answer.answers.len() == batch.shares.len()
+        if let Ok(response @ Response { status: StatusCode::OK, .. }) = &result
+            && let Some(answer) = object::<BatchAnswer<'_>>(&response.body)
+            && answer.answers.len() == batch.replies.len()
         {
-            return batch.tell_each(said, answer);
+            return batch.reply_to_each(response, answer);
         }
         // A node that is down, or has no leader, would have failed single calls too.
-        let is_down = match &response {
-            Ok(said) => said.status == StatusCode::SERVICE_UNAVAILABLE && said.cluster.is_some(),
-            Err(silence) => matches!(silence, Silence::NotSent(_)),
+        let is_down = match &result {
+            Ok(response) => response.status == StatusCode::SERVICE_UNAVAILABLE && response.cluster.is_some(),
+            Err(error) => matches!(error, SendError::NotSent(_)),
         };
         if !is_down {
             self.router.batch_failed(endpoint);
         }
-        batch.tell_all(&match response {
+        batch.reply_to_all(&match result {
             // As from an older node. If the refusal is meant for every call, each will get it.
-            Ok(said) if said.status.is_client_error() => Share::GoAlone,
-            Ok(said) if said.status == StatusCode::OK => {
-                Share::Silence(Silence::Broken("the response to a batch does not have its answers".to_owned()))
+            Ok(response) if response.status.is_client_error() => BatchReply::SendAlone,
+            Ok(response) if response.status == StatusCode::OK => {
+                BatchReply::Failed(SendError::Broken("the response to a batch does not have its answers".to_owned()))
             }
-            Ok(said) => Share::Said(said),
-            Err(silence) => Share::Silence(silence),
+            Ok(response) => BatchReply::Response(response),
+            Err(error) => BatchReply::Failed(error),
         });
     }
 
@@ -214,7 +216,7 @@ impl Carrier {
         let mut tries = 0;
         for _ in 0..ROUNDS_MAX {
             yield_now().await;
-            let now = self.batches.gathering().iter().find(|batch| self.carries(batch))?.shares.len();
+            let now = self.batches.gathering().iter().find(|batch| self.is_for(batch))?.replies.len();
             if std::mem::replace(&mut tries, now) == now || now == BATCH_OPERATIONS_MAX {
                 break;
             }
@@ -224,37 +226,37 @@ impl Carrier {
 
     fn take(&self) -> Option<Batch> {
         let mut gathering = self.batches.gathering();
-        let at = gathering.iter().position(|batch| self.carries(batch))?;
+        let at = gathering.iter().position(|batch| self.is_for(batch))?;
         Some(gathering.swap_remove(at))
     }
 
-    fn carries(&self, batch: &Batch) -> bool {
+    fn is_for(&self, batch: &Batch) -> bool {
         batch.may_arrive.same_channel(&self.may_arrive)
     }
 }
 
-impl Drop for Carrier {
+impl Drop for BatchTask {
     fn drop(&mut self) {
         if let Some(unsent) = self.take() {
-            unsent.tell_all(&Share::GoAlone);
+            unsent.reply_to_all(&BatchReply::SendAlone);
         }
     }
 }
 
-impl Seat<'_> {
+impl BatchSlot<'_> {
     /// Waits for what the batch brings for this try, as long as the try may take.
-    pub(crate) async fn share(mut self, sending: &Sending) -> Share {
-        let Some(share) = &mut self.share else { return Share::GoAlone };
-        let Some(share) = within(sending.time_max, share).await else { return Share::Silence(sending.timed_out()) };
-        self.share = None;
-        share.unwrap_or_else(|_| Share::Silence(Silence::NoAnswer("the runtime is shutting down".to_owned())))
+    pub(crate) async fn reply(mut self, sending: &Sending) -> BatchReply {
+        let Some(reply) = &mut self.reply else { return BatchReply::SendAlone };
+        let Some(reply) = within(sending.time_max, reply).await else { return BatchReply::Failed(sending.timed_out()) };
+        self.reply = None;
+        reply.unwrap_or_else(|_| BatchReply::Failed(SendError::NoAnswer("the runtime is shutting down".to_owned())))
     }
 }
 
-impl Drop for Seat<'_> {
+impl Drop for BatchSlot<'_> {
     fn drop(&mut self) {
-        if let Some((late, share)) = self.late.zip(self.share.take()) {
-            late.expect(share);
+        if let Some((late, reply)) = self.late.zip(self.reply.take()) {
+            late.expect(reply);
         }
     }
 }

@@ -22,7 +22,7 @@ use crate::batches::Batches;
 use crate::credentials::Credentials;
 use crate::endpoint::{Endpoint, EndpointError};
 use crate::error::{CallError, Refusal};
-use crate::exchange::{Call, Connection, Exchange, Said, Sending};
+use crate::exchange::{Call, Connection, Exchange, Response, Sending};
 use crate::files::directory_of;
 use crate::hold::Turns;
 use crate::lease::Lease;
@@ -30,7 +30,7 @@ use crate::outcome::{ReleaseOutcome, RenewOutcome, Renewed, Reply};
 use crate::process::Freeing;
 use crate::request::{Claim, Freshness, Renew, whole_ms};
 use crate::route::Router;
-use crate::transport::{Asker, Plan};
+use crate::transport::{Plan, Transport};
 use crate::tries::{Copies, Decided, Tries};
 use crate::verdict::is_json;
 
@@ -158,7 +158,7 @@ impl Client {
             let call = post::<ReleaseAnswer>(RELEASE_PATH, &ReleaseRequest::new(name, token, result));
             let mut tries = self.tries();
             let decided = tries.until_decided(|_| Plan { kind: Some(Kind::Release), ..plan(&call) }).await?;
-            let outcome = match decided.said.status {
+            let outcome = match decided.response.status {
                 StatusCode::OK => ReleaseOutcome::Released,
                 StatusCode::CONFLICT if decided.left_copy || tries.outcome_was_unknown() => {
                     not_holder(&decided, ReleaseOutcome::Released)?
@@ -166,7 +166,7 @@ impl Client {
                 StatusCode::CONFLICT => not_holder(&decided, ReleaseOutcome::NotHolder)?,
                 _ => return Err(refused(&decided)),
             };
-            Ok(Reply { outcome, body: decided.said.body })
+            Ok(Reply { outcome, body: decided.response.body })
         })
     }
 
@@ -180,8 +180,8 @@ impl Client {
         time_left: Duration,
     ) -> Result<ReleaseOutcome, CallError> {
         let call = post::<ReleaseAnswer>(RELEASE_PATH, &ReleaseRequest::new(name, token, Some(JobResult::Done)));
-        let decided = Tries::of_a_renewal(self.asker(), silence, time_left).until_decided(|_| plan(&call)).await?;
-        match decided.said.status {
+        let decided = Tries::of_a_renewal(self.transport(), silence, time_left).until_decided(|_| plan(&call)).await?;
+        match decided.response.status {
             StatusCode::OK => Ok(ReleaseOutcome::Released),
             StatusCode::CONFLICT => not_holder(&decided, ReleaseOutcome::NotHolder),
             _ => Err(refused(&decided)),
@@ -208,7 +208,7 @@ impl Client {
         silence: Duration,
         time_left: Duration,
     ) -> Result<RenewOutcome, CallError> {
-        let tries = Tries::of_a_renewal(self.asker(), silence, time_left);
+        let tries = Tries::of_a_renewal(self.transport(), silence, time_left);
         Ok(renew_by(tries, request).await?.outcome)
     }
 
@@ -227,12 +227,12 @@ impl Client {
     ) -> Result<Reply<Option<T>>, CallError> {
         let call = get::<T>(get_path(name, freshness));
         let decided = self.tries().until_decided(|_| plan(&call)).await.map_err(of_a_read)?;
-        let outcome = match decided.said.status {
+        let outcome = match decided.response.status {
             StatusCode::OK => Some(read(&decided)?),
             StatusCode::NOT_FOUND => with_code(&decided, ErrorCode::NotHeld, None)?,
             _ => return Err(refused(&decided)),
         };
-        Ok(Reply { outcome, body: decided.said.body })
+        Ok(Reply { outcome, body: decided.response.body })
     }
 
     /// The cluster as the first node that answers sees it.
@@ -264,15 +264,15 @@ impl Client {
     ) -> Result<Reply<Option<String>>, CallError> {
         let decided = self.one_try(endpoint, "/readyz", time_max).await?;
         let health: HealthAnswer = read(&decided)?;
-        let outcome = (decided.said.status != StatusCode::OK).then(|| health.message.unwrap_or_default());
-        Ok(Reply { outcome, body: decided.said.body })
+        let outcome = (decided.response.status != StatusCode::OK).then(|| health.message.unwrap_or_default());
+        Ok(Reply { outcome, body: decided.response.body })
     }
 
     async fn one_try(&self, endpoint: &Endpoint, path: &str, time_max: Duration) -> Result<Decided, CallError> {
         let sending = Sending::new(Connection::Pooled, time_max);
-        let said = self.exchange.send(endpoint, &Call::get_any(path.to_owned()), None, &sending).await;
-        let said = said.map_err(|silence| CallError::Unreachable { last: format!("{endpoint}: {silence}") })?;
-        Ok(Decided { said, endpoint: endpoint.clone(), left_copy: false, others: Vec::new() })
+        let response = self.exchange.send(endpoint, &Call::get_any(path.to_owned()), None, &sending).await;
+        let response = response.map_err(|error| CallError::Unreachable { last: format!("{endpoint}: {error}") })?;
+        Ok(Decided { response, endpoint: endpoint.clone(), left_copy: false, others: Vec::new() })
     }
 
     pub(crate) fn tries(&self) -> Tries<'_> {
@@ -285,23 +285,23 @@ impl Client {
 
     /// The tries of a call that waits at the node; `None` for ever.
     pub(crate) fn tries_for(&self, copies: Copies, wait: Option<Duration>) -> Tries<'_> {
-        Tries::new(self.asker(), copies, wait, self.config.timeout)
+        Tries::new(self.transport(), copies, wait, self.config.timeout)
     }
 
-    fn asker(&self) -> Asker<'_> {
-        Asker { exchange: &self.exchange, router: &self.router, batches: &self.shared.batches }
+    fn transport(&self) -> Transport<'_> {
+        Transport { exchange: &self.exchange, router: &self.router, batches: &self.shared.batches }
     }
 }
 
 pub(crate) async fn renew_by(mut tries: Tries<'_>, request: &Renew) -> Result<Reply<RenewOutcome>, CallError> {
     let call = post::<RenewAnswer>(RENEW_PATH, &renew_body(request));
     let decided = tries.until_decided(|_| Plan { kind: Some(Kind::Renew), ..plan(&call) }).await?;
-    let outcome = match decided.said.status {
+    let outcome = match decided.response.status {
         StatusCode::OK => RenewOutcome::Renewed(renewed(&decided)?),
         StatusCode::CONFLICT => not_holder(&decided, RenewOutcome::NotHolder)?,
         _ => return Err(refused(&decided)),
     };
-    Ok(Reply { outcome, body: decided.said.body })
+    Ok(Reply { outcome, body: decided.response.body })
 }
 
 fn renew_body(request: &Renew) -> RenewBody {
@@ -314,13 +314,13 @@ fn renew_body(request: &Renew) -> RenewBody {
 
 fn renewed(decided: &Decided) -> Result<Renewed, CallError> {
     let answer: RenewAnswer = read(decided)?;
-    let lease = Lease::new(decided.said.sent, 0, answer.expires_in_ms, answer.ttl_ms);
+    let lease = Lease::new(decided.response.sent, 0, answer.expires_in_ms, answer.ttl_ms);
     Ok(Renewed { answer, lease })
 }
 
 fn cluster_reply(decided: &Decided) -> Result<Reply<ClusterAnswer>, CallError> {
-    match decided.said.status {
-        StatusCode::OK => Ok(Reply { outcome: read(decided)?, body: decided.said.body.clone() }),
+    match decided.response.status {
+        StatusCode::OK => Ok(Reply { outcome: read(decided)?, body: decided.response.body.clone() }),
         _ => Err(refused(decided)),
     }
 }
@@ -335,11 +335,11 @@ pub(crate) fn with_code<T>(decided: &Decided, code: ErrorCode, outcome: T) -> Re
 }
 
 pub(crate) fn refused(decided: &Decided) -> CallError {
-    refusal(&decided.endpoint, &decided.said)
+    refusal(&decided.endpoint, &decided.response)
 }
 
-pub(crate) fn refusal(endpoint: &Endpoint, said: &Said) -> CallError {
-    let (status, raw) = (said.status.as_u16(), said.body.clone());
+pub(crate) fn refusal(endpoint: &Endpoint, response: &Response) -> CallError {
+    let (status, raw) = (response.status.as_u16(), response.body.clone());
     match serde_json::from_slice(&raw) {
         Ok(body) => CallError::BadRequest(Refusal { status, body, raw }),
         Err(_) => not_understood(endpoint, format!("HTTP {status} without an error in JSON")),
@@ -347,7 +347,7 @@ pub(crate) fn refusal(endpoint: &Endpoint, said: &Said) -> CallError {
 }
 
 pub(crate) fn read<T: DeserializeOwned>(decided: &Decided) -> Result<T, CallError> {
-    serde_json::from_slice(&decided.said.body).map_err(|error| not_understood(&decided.endpoint, error.to_string()))
+    serde_json::from_slice(&decided.response.body).map_err(|error| not_understood(&decided.endpoint, error.to_string()))
 }
 
 fn not_understood(endpoint: &Endpoint, why: String) -> CallError {

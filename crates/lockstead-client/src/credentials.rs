@@ -138,13 +138,13 @@ impl Credentials {
     /// # Errors
     /// As [`Credentials::read`].
     pub fn from_env(nodes: &[Endpoint]) -> Result<Self, EndpointError> {
-        let said = |variable| std::env::var_os(variable).filter(|value| !value.is_empty());
-        let key = said("LOCKSTEAD_KEY").map(|key| Key::Secret(Secret::from(&*key.to_string_lossy())));
-        let mut file = said("LOCKSTEAD_KEY_FILE").map(PathBuf::from);
+        let value_of = |variable| std::env::var_os(variable).filter(|value| !value.is_empty());
+        let key = value_of("LOCKSTEAD_KEY").map(|key| Key::Secret(Secret::from(&*key.to_string_lossy())));
+        let mut file = value_of("LOCKSTEAD_KEY_FILE").map(PathBuf::from);
         if !nodes.iter().any(Endpoint::is_tls) && file.take().is_some() {
             tracing::warn!("LOCKSTEAD_KEY_FILE is ignored: keys are for https:// addresses only");
         }
-        Self::read(nodes, said("LOCKSTEAD_CA").as_deref().map(Path::new), None, key.or(file.map(Key::File)))
+        Self::read(nodes, value_of("LOCKSTEAD_CA").as_deref().map(Path::new), None, key.or(file.map(Key::File)))
     }
 
     /// Those of a node. The certificates of all nodes bear this name, whatever their addresses are.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, IF_MATCH};
-use hyper::{Method, Request, Response, StatusCode, body::Incoming};
+use hyper::{Method, Request, StatusCode, body::Incoming};
 use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::{CaptureConnection, HttpConnector, capture_connection};
@@ -110,19 +110,19 @@ impl Sending {
         *self.captured.lock().unwrap_or_else(PoisonError::into_inner) = Some(capture_connection(request));
     }
 
-    pub(crate) fn timed_out(&self) -> Silence {
+    pub(crate) fn timed_out(&self) -> SendError {
         let ms = self.time_max.as_millis();
         if self.has_connected() {
-            Silence::NoAnswer(format!("no answer within {ms} ms"))
+            SendError::NoAnswer(format!("no answer within {ms} ms"))
         } else {
-            Silence::NotSent(format!("no connection within {ms} ms"))
+            SendError::NotSent(format!("no connection within {ms} ms"))
         }
     }
 }
 
 /// What a node said.
 #[derive(Clone, Debug)]
-pub(crate) struct Said {
+pub(crate) struct Response {
     pub(crate) status: StatusCode,
     pub(crate) body: Bytes,
     pub(crate) leader: Option<Endpoint>,
@@ -132,7 +132,7 @@ pub(crate) struct Said {
     pub(crate) sent: Moment,
 }
 
-impl Said {
+impl Response {
     /// One of the answers within this one.
     pub(crate) fn with(&self, status: StatusCode, body: Bytes) -> Self {
         Self { status, body, leader: self.leader.clone(), cluster: self.cluster.clone(), sent: self.sent }
@@ -141,7 +141,7 @@ impl Said {
 
 /// Why a try brought no answer.
 #[derive(Clone, Debug, thiserror::Error)]
-pub(crate) enum Silence {
+pub(crate) enum SendError {
     /// No connection: the node knows nothing of the request.
     #[error("{0}")]
     NotSent(String),
@@ -156,7 +156,7 @@ pub(crate) enum Silence {
     NotHttp,
     /// Whoever is there can't be talked to, and trying again won't help.
     #[error("{0}")]
-    Odd(String),
+    Misconfigured(String),
 }
 
 type Stream = TokioIo<TcpStream>;
@@ -215,36 +215,41 @@ impl Exchange {
         call: &Call,
         cluster: Option<&str>,
         sending: &Sending,
-    ) -> Result<Said, Silence> {
+    ) -> Result<Response, SendError> {
         let key = self.key.as_ref().filter(|_| endpoint.is_tls());
         loop {
             let shown = key.map(|key| key.header());
             let request = request(endpoint, call, cluster, shown.as_ref());
-            let mut request = request.map_err(|error| Silence::NotSent(error.to_string()))?;
+            let mut request = request.map_err(|error| SendError::NotSent(error.to_string()))?;
             sending.watch(&mut request);
             let answer = self.answer(request, sending, Moment::now());
-            let said = within(sending.time_max, answer).await.ok_or_else(|| sending.timed_out())??;
-            let refused = shown.filter(|_| said.status == StatusCode::UNAUTHORIZED && said.cluster.is_some());
+            let response = within(sending.time_max, answer).await.ok_or_else(|| sending.timed_out())??;
+            let refused = shown.filter(|_| response.status == StatusCode::UNAUTHORIZED && response.cluster.is_some());
             if !key.zip(refused).is_some_and(|(key, refused)| key.has_changed(&refused)) {
-                return Ok(said);
+                return Ok(response);
             }
         }
     }
 
-    async fn answer(&self, request: Request<Full<Bytes>>, sending: &Sending, sent: Moment) -> Result<Said, Silence> {
+    async fn answer(
+        &self,
+        request: Request<Full<Bytes>>,
+        sending: &Sending,
+        sent: Moment,
+    ) -> Result<Response, SendError> {
         let http = match sending.connection {
             Connection::Pooled => &self.clients.pooled,
             Connection::New | Connection::Streaming => &self.clients.unpooled,
         };
-        let response = http.request(request).await.map_err(|error| silence(&error))?;
+        let response = http.request(request).await.map_err(|error| send_error(&error))?;
         let (status, leader, cluster) = (response.status(), leader(&response), cluster(&response));
         if sending.connection == Connection::Streaming && is_event_stream(&response) {
             *sending.stream.lock().unwrap_or_else(PoisonError::into_inner) = Some(response.into_body());
-            return Ok(Said { status, body: Bytes::new(), leader, cluster, sent });
+            return Ok(Response { status, body: Bytes::new(), leader, cluster, sent });
         }
         let body = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await;
-        let body = body.map_err(|error| Silence::Broken(format!("the answer broke off: {error}")))?;
-        Ok(Said { status, body: body.to_bytes(), leader, cluster, sent })
+        let body = body.map_err(|error| SendError::Broken(format!("the answer broke off: {error}")))?;
+        Ok(Response { status, body: body.to_bytes(), leader, cluster, sent })
     }
 }
 
@@ -303,32 +308,32 @@ fn request(
         .body(Full::new(call.body.clone()))
 }
 
-fn is_event_stream(response: &Response<Incoming>) -> bool {
+fn is_event_stream(response: &hyper::Response<Incoming>) -> bool {
     let media_type = response.headers().get(CONTENT_TYPE).map_or(&b""[..], HeaderValue::as_bytes);
     response.status() == StatusCode::OK && media_type.starts_with(b"text/event-stream")
 }
 
-fn leader(response: &Response<Incoming>) -> Option<Endpoint> {
+fn leader(response: &hyper::Response<Incoming>) -> Option<Endpoint> {
     response.headers().get(LEADER_HEADER)?.to_str().ok()?.parse().ok()
 }
 
-fn cluster(response: &Response<Incoming>) -> Option<Arc<str>> {
+fn cluster(response: &hyper::Response<Incoming>) -> Option<Arc<str>> {
     response.headers().get(CLUSTER_HEADER)?.to_str().ok().filter(|id| !id.is_empty()).map(Arc::from)
 }
 
-fn silence(error: &hyper_util::client::legacy::Error) -> Silence {
-    if let Some(why) = oddity(error) {
-        return Silence::Odd(why);
+fn send_error(error: &hyper_util::client::legacy::Error) -> SendError {
+    if let Some(why) = misconfiguration(error) {
+        return SendError::Misconfigured(why);
     }
     if error.source().and_then(|cause| cause.downcast_ref()).is_some_and(hyper::Error::is_parse) {
-        return Silence::NotHttp;
+        return SendError::NotHttp;
     }
     let why = innermost(error);
-    if error.is_connect() { Silence::NotSent(why) } else { Silence::NoAnswer(why) }
+    if error.is_connect() { SendError::NotSent(why) } else { SendError::NoAnswer(why) }
 }
 
 /// Why the other side speaks another protocol, or is not who it should be.
-fn oddity(error: &(dyn Error + 'static)) -> Option<String> {
+fn misconfiguration(error: &(dyn Error + 'static)) -> Option<String> {
     match error.downcast_ref::<rustls::Error>() {
         Some(rustls::Error::InvalidMessage(_)) => Some("it doesn't speak TLS: try http://".to_owned()),
         Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
@@ -349,7 +354,7 @@ fn oddity(error: &(dyn Error + 'static)) -> Option<String> {
             Some(format!("it refuses the certificate of this client ({alert:?}): {advice}"))
         }
         Some(tls) => Some(tls.to_string()),
-        None => oddity(cause(error)?),
+        None => misconfiguration(cause(error)?),
     }
 }
 
@@ -378,7 +383,7 @@ mod tests {
             (AlertDescription::UnsupportedCertificate, "clientAuth"),
             (AlertDescription::UnknownCA, "same cluster"),
         ] {
-            let why = oddity(&io::Error::other(rustls::Error::AlertReceived(alert))).unwrap();
+            let why = misconfiguration(&io::Error::other(rustls::Error::AlertReceived(alert))).unwrap();
             assert!(why.contains(cause), "{why}");
         }
     }

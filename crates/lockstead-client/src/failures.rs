@@ -8,11 +8,11 @@ use crate::endpoint::Endpoint;
 use crate::error::CallError;
 use crate::route::Router;
 
-const SAY_SO_AFTER: Duration = Duration::from_secs(1);
+const WARN_AFTER: Duration = Duration::from_secs(1);
 
 /// Why a try settles nothing.
 #[derive(Clone)]
-pub(crate) enum Trouble {
+pub(crate) enum Failure {
     /// The node knows nothing of the request.
     NotSent(String),
     /// The node could not have it decided; nothing was changed.
@@ -20,9 +20,9 @@ pub(crate) enum Trouble {
     /// It may or may not have taken effect.
     Unknown(String),
     /// The response is not a node's. It may be a proxy's, so the request may have taken effect.
-    Stranger(String),
+    NotANode(String),
     /// The scheme or a certificate is wrong: trying again won't help.
-    Odd(String),
+    Misconfigured(String),
     /// The node belongs to another cluster than the ones before.
     OtherCluster { expected: String, found: String },
 }
@@ -30,34 +30,38 @@ pub(crate) enum Trouble {
 /// What the tries of one call met.
 #[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts, not states")]
-pub(crate) struct Troubles {
+pub(crate) struct Failures {
     since: Option<Instant>,
-    said_so: bool,
+    has_warned: bool,
     quorum_missed: bool,
     outcome_unknown: bool,
-    met_stranger: bool,
+    met_non_node: bool,
     /// Since when the last response of every endpoint has been no node's.
-    only_strangers_since: Option<Instant>,
+    only_non_nodes_since: Option<Instant>,
     /// The last trouble with each node, in the order in which they began.
-    last: Vec<(Endpoint, Trouble)>,
+    last: Vec<(Endpoint, Failure)>,
 }
 
-impl Trouble {
+impl Failure {
     fn why(&self) -> &str {
         match self {
-            Self::NotSent(why) | Self::NoQuorum(why) | Self::Unknown(why) | Self::Stranger(why) | Self::Odd(why) => why,
+            Self::NotSent(why)
+            | Self::NoQuorum(why)
+            | Self::Unknown(why)
+            | Self::NotANode(why)
+            | Self::Misconfigured(why) => why,
             Self::OtherCluster { .. } => "it belongs to another cluster",
         }
     }
 
     fn is_no_node(&self) -> bool {
-        matches!(self, Self::Stranger(_) | Self::Odd(_))
+        matches!(self, Self::NotANode(_) | Self::Misconfigured(_))
     }
 }
 
-impl Troubles {
+impl Failures {
     pub(crate) fn may_have_taken_effect(&self) -> bool {
-        self.outcome_unknown || self.met_stranger
+        self.outcome_unknown || self.met_non_node
     }
 
     pub(crate) fn has_tried(&self, endpoint: &Endpoint) -> bool {
@@ -65,19 +69,19 @@ impl Troubles {
     }
 
     /// A node decided: what comes later is trouble of its own.
-    pub(crate) fn are_over(&mut self) {
-        (self.since, self.only_strangers_since) = (None, None);
+    pub(crate) fn reset(&mut self) {
+        (self.since, self.only_non_nodes_since) = (None, None);
         self.last.clear();
     }
 
     /// Takes in that a node has not answered since `asked`. It still may.
     pub(crate) fn note_silence(&mut self, router: &Router, endpoint: &Endpoint, asked: Instant) {
         self.since.get_or_insert(asked);
-        if self.last.iter().any(|(known, trouble)| known == endpoint && trouble.is_no_node()) {
+        if self.last.iter().any(|(known, failure)| known == endpoint && failure.is_no_node()) {
             // A slow stranger is still a stranger.
             return;
         }
-        self.set_last(router, endpoint, Trouble::Unknown(format!("no answer for {} ms", asked.elapsed().as_millis())));
+        self.set_last(router, endpoint, Failure::Unknown(format!("no answer for {} ms", asked.elapsed().as_millis())));
     }
 
     /// Takes in that a try was closed after its request was sent.
@@ -85,41 +89,41 @@ impl Troubles {
         self.outcome_unknown = true;
     }
 
-    pub(crate) fn note(&mut self, router: &Router, endpoint: &Endpoint, trouble: Trouble) {
+    pub(crate) fn note(&mut self, router: &Router, endpoint: &Endpoint, failure: Failure) {
         self.since.get_or_insert_with(Instant::now);
-        self.quorum_missed |= matches!(trouble, Trouble::NoQuorum(_));
-        self.outcome_unknown |= matches!(trouble, Trouble::Unknown(_));
-        self.met_stranger |= matches!(trouble, Trouble::Stranger(_));
-        self.set_last(router, endpoint, trouble);
+        self.quorum_missed |= matches!(failure, Failure::NoQuorum(_));
+        self.outcome_unknown |= matches!(failure, Failure::Unknown(_));
+        self.met_non_node |= matches!(failure, Failure::NotANode(_));
+        self.set_last(router, endpoint, failure);
     }
 
-    fn set_last(&mut self, router: &Router, endpoint: &Endpoint, trouble: Trouble) {
-        tracing::debug!("{endpoint}: {}", trouble.why());
+    fn set_last(&mut self, router: &Router, endpoint: &Endpoint, failure: Failure) {
+        tracing::debug!("{endpoint}: {}", failure.why());
         match self.last.iter_mut().find(|(known, _)| known == endpoint) {
-            Some((_, last)) => *last = trouble,
-            None => self.last.push((endpoint.clone(), trouble)),
+            Some((_, last)) => *last = failure,
+            None => self.last.push((endpoint.clone(), failure)),
         }
-        let only_strangers = self.is_true_of_all(router, Trouble::is_no_node);
-        self.only_strangers_since = only_strangers.then(|| self.only_strangers_since.unwrap_or_else(Instant::now));
-        router.set_trouble(self.last());
+        let only_non_nodes = self.is_true_of_all(router, Failure::is_no_node);
+        self.only_non_nodes_since = only_non_nodes.then(|| self.only_non_nodes_since.unwrap_or_else(Instant::now));
+        router.set_last_failure(self.last());
     }
 
     /// Whether the endpoints are so clearly wrong that even a long wait ends. Strangers are no proof if a node has
     /// answered before, or until they have lasted for `timeout`: a proxy may be in the middle of a reload.
     pub(crate) fn show_wrong_endpoints(&self, router: &Router, timeout: Duration) -> bool {
-        self.is_true_of_all(router, |trouble| matches!(trouble, Trouble::Odd(_)))
-            || self.only_strangers_since.is_some_and(|since| since.elapsed() >= timeout) && router.cluster().is_none()
+        self.is_true_of_all(router, |failure| matches!(failure, Failure::Misconfigured(_)))
+            || self.only_non_nodes_since.is_some_and(|since| since.elapsed() >= timeout) && router.cluster().is_none()
     }
 
-    fn is_true_of_all(&self, router: &Router, test: impl Fn(&Trouble) -> bool) -> bool {
-        let passes = |given| self.last.iter().any(|(endpoint, trouble)| endpoint == given && test(trouble));
+    fn is_true_of_all(&self, router: &Router, test: impl Fn(&Failure) -> bool) -> bool {
+        let passes = |given| self.last.iter().any(|(endpoint, failure)| endpoint == given && test(failure));
         router.endpoints().iter().all(passes)
     }
 
     /// A change of leader is over in half a second; only what lasts longer is worth a line, and only one.
-    pub(crate) fn say_so_if_they_last(&mut self, router: &Router) {
-        if !self.said_so && self.since.is_some_and(|since| since.elapsed() >= SAY_SO_AFTER) {
-            self.said_so = true;
+    pub(crate) fn warn_if_lasting(&mut self, router: &Router) {
+        if !self.has_warned && self.since.is_some_and(|since| since.elapsed() >= WARN_AFTER) {
+            self.has_warned = true;
             if router.may_warn() {
                 tracing::warn!("{}; still trying", self.last());
             }
@@ -131,7 +135,7 @@ impl Troubles {
             return "with a file: address, only guards work".to_owned();
         }
         let last: Vec<_> =
-            self.last.iter().map(|(endpoint, trouble)| format!("{endpoint}: {}", trouble.why())).collect();
+            self.last.iter().map(|(endpoint, failure)| format!("{endpoint}: {}", failure.why())).collect();
         last.join("; ")
     }
 
@@ -139,14 +143,14 @@ impl Troubles {
     pub(crate) fn error(&self, router: &Router) -> CallError {
         let last = self.last();
         // If a node has ever answered, a stranger is probably a proxy in front of it.
-        if self.outcome_unknown || self.met_stranger && router.cluster().is_some() {
+        if self.outcome_unknown || self.met_non_node && router.cluster().is_some() {
             return CallError::OutcomeUnknown { request_id: None, last };
         }
-        match self.last.iter().find(|(endpoint, trouble)| trouble.is_no_node() && router.is_given(endpoint)) {
-            None if self.met_stranger => CallError::OutcomeUnknown { request_id: None, last },
+        match self.last.iter().find(|(endpoint, failure)| failure.is_no_node() && router.is_given(endpoint)) {
+            None if self.met_non_node => CallError::OutcomeUnknown { request_id: None, last },
             _ if self.quorum_missed => CallError::NoQuorum { last },
-            Some((endpoint, trouble)) => {
-                CallError::NotUnderstood { endpoint: endpoint.to_string(), why: trouble.why().to_owned() }
+            Some((endpoint, failure)) => {
+                CallError::NotUnderstood { endpoint: endpoint.to_string(), why: failure.why().to_owned() }
             }
             None => CallError::Unreachable { last },
         }

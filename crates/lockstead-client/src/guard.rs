@@ -12,7 +12,7 @@ use crate::error::{CallError, ReleaseError};
 use crate::hold::{End, Hold, LostReason, until_over};
 use crate::lease::Lease;
 use crate::outcome::Granted;
-use crate::process::{Asking, Member, Membership, Repeatable};
+use crate::process::{GuardRequest, RegisteredGuard, Registration, Repeatable};
 use crate::run_job::Unconfirmed;
 use crate::terms::AcquireTerms;
 
@@ -27,7 +27,7 @@ use crate::terms::AcquireTerms;
 pub struct Guard {
     fence: u64,
     /// It comes before `end`, so that a guard that is dropped no longer counts when its lock is released.
-    membership: Membership,
+    registration: Registration,
     period: Option<SystemTime>,
     /// Why the lock can't be kept after its work, if it is not exclusive or has a schedule.
     keep_refusal: Option<Box<CallError>>,
@@ -41,27 +41,28 @@ pub struct Guard {
 impl Guard {
     /// Starts to renew what was granted.
     pub(crate) fn of_grant(
-        asking: Asking,
+        acquire: GuardRequest,
         granted: &Granted,
         terms: &AcquireTerms,
         period: Option<SystemTime>,
     ) -> Self {
         let (end, given_up) = oneshot::channel();
         let (hold, shared) =
-            (Hold::new(asking.client.clone(), granted), asking.repeatable.as_ref().map(Repeatable::begin_use));
+            (Hold::new(acquire.client.clone(), granted), acquire.repeatable.as_ref().map(Repeatable::begin_use));
         let (lease, loss) = (hold.lease.subscribe(), Arc::clone(&hold.loss));
-        let membership =
-            Member { asking, token: Some(granted.answer.token.into()), lease: hold.lease.clone(), loss }.join();
+        let registration =
+            RegisteredGuard { acquire, token: Some(granted.answer.token.into()), lease: hold.lease.clone(), loss }
+                .register();
         let keeper = tokio::spawn(hold.renew_until(given_up, shared));
         let keep_refusal = terms.check_keep().err().map(Box::new);
-        Self { fence: granted.answer.fence.0, membership, period, keep_refusal, lease, end, keeper }
+        Self { fence: granted.answer.fence.0, registration, period, keep_refusal, lease, end, keeper }
     }
 
     /// Holds a lock in a file. The kernel does it, so there is nothing to renew.
-    pub(crate) fn of_file(asking: Asking, lock: FileLock) -> Self {
+    pub(crate) fn of_file(acquire: GuardRequest, lock: FileLock) -> Self {
         let fence = lock.fence();
         let (never_lost, lease) = watch::channel(Lease::endless());
-        let membership = Member { asking, token: None, lease: never_lost, loss: Arc::default() }.join();
+        let registration = RegisteredGuard { acquire, token: None, lease: never_lost, loss: Arc::default() }.register();
         let (end, given_up) = oneshot::channel();
         let keeper = tokio::spawn(async move {
             let end = given_up.await;
@@ -73,7 +74,7 @@ impl Guard {
                 Ok(End::Release(_)) | Err(_) => released,
             }
         });
-        Self { fence, membership, period: None, keep_refusal: None, lease, end, keeper }
+        Self { fence, registration, period: None, keep_refusal: None, lease, end, keeper }
     }
 
     /// The number to send with every write to what the lock protects. It rises with each grant, and stays through
@@ -86,7 +87,7 @@ impl Guard {
     /// The locks that it holds, in the order given: one, and those of [`crate::Lock::also`].
     #[must_use]
     pub fn names(&self) -> &[String] {
-        &self.membership.member.asking.names
+        &self.registration.guard.acquire.names
     }
 
     /// The start of the period that this run is for, if the lock has a [`crate::Lock::schedule`].
@@ -104,7 +105,7 @@ impl Guard {
     /// Why the lock is lost; `None` while it is held.
     #[must_use]
     pub fn lost_reason(&self) -> Option<LostReason> {
-        (!self.is_held()).then(|| self.membership.member.loss.reason().clone())
+        (!self.is_held()).then(|| self.registration.guard.loss.reason().clone())
     }
 
     /// How long to count on the lock if no further renewal succeeds.
@@ -168,8 +169,8 @@ impl Guard {
 
     /// Begins at once. The future only brings the outcome.
     fn end(self, end: End) -> impl Future<Output = Result<(), ReleaseError>> {
-        let Self { membership, end: sender, keeper, .. } = self;
-        drop(membership);
+        let Self { registration, end: sender, keeper, .. } = self;
+        drop(registration);
         let _ended_with_the_runtime = sender.send(end);
         async { keeper.await.unwrap_or_else(|_| Err(CallError::shut_down().into())) }
     }

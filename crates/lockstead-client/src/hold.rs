@@ -110,7 +110,7 @@ impl fmt::Display for LostReason {
 impl Loss {
     /// The reason for a lease that is over. Unless somebody has ended it, it has expired.
     pub(crate) fn reason(&self) -> &LostReason {
-        let last_trouble = || self.router.as_ref().and_then(|router| router.trouble());
+        let last_trouble = || self.router.as_ref().and_then(|router| router.last_failure());
         self.reason.get_or_init(|| LostReason::Expired { last_trouble: last_trouble() })
     }
 
@@ -294,7 +294,7 @@ impl Hold {
                 Ok(RenewOutcome::NotHolder) => return self.loss.end(LostReason::NotHolder, &self.lease),
                 Err(error) => {
                     if let CallError::BadRequest(_) = error {
-                        self.client.router.set_trouble(error.to_string());
+                        self.client.router.set_last_failure(error.to_string());
                     }
                     if self.client.router.may_warn() {
                         tracing::warn!("the lock {:?} can't be renewed: {error}", self.name);

@@ -68,8 +68,8 @@ impl Client {
         let call = post::<ChangeJobAnswer>(path, &ChangeJobBody::new(name, Fence(fence)));
         let mut tries = self.tries();
         let decided = tries.until_decided(|_| plan(&call)).await?;
-        if decided.said.status == StatusCode::OK {
-            return Ok(Reply { outcome: (), body: decided.said.body });
+        if decided.response.status == StatusCode::OK {
+            return Ok(Reply { outcome: (), body: decided.response.body });
         }
         let error = refused(&decided);
         let may_have_forgotten = path == FORGET_JOB_PATH && (decided.left_copy || tries.outcome_was_unknown());

@@ -91,7 +91,7 @@ impl Client {
     async fn change_key(&self, path: &'static str, body: &impl Serialize) -> Result<(), CallError> {
         let call = post::<KeyAnswer>(path, body);
         let decided = self.tries().until_decided(|_| plan(&call)).await?;
-        match decided.said.status {
+        match decided.response.status {
             StatusCode::OK => read::<KeyAnswer>(&decided).map(drop),
             _ => Err(refused(&decided)),
         }

@@ -20,7 +20,7 @@ use crate::files;
 use crate::guard::Guard;
 use crate::not_acquired::NotAcquired;
 use crate::outcome::{Granted, ReleaseOutcome, RenewOutcome, Renewed};
-use crate::process::{Asking, Repeatable, Taker, is_in_its_own_way};
+use crate::process::{Caller, GuardRequest, Repeatable, is_in_its_own_way};
 use crate::request::{Acquire, Claim, Renew, Wait};
 use crate::schedule::parse_time;
 use crate::terms::AcquireTerms;
@@ -234,12 +234,12 @@ impl Lock {
             // Without a task, a drop is known at once. The next call with this id then waits for the withdrawal.
             return self.acquire_explained_unless(pending()).await?.ok_or_else(|| CallError::shut_down().into());
         }
-        let (mut caller, answer) = oneshot::channel();
-        let (lock, taker) = (self.clone(), Taker::current());
+        let (mut sender, answer) = oneshot::channel();
+        let (lock, caller) = (self.clone(), Caller::current());
         tokio::spawn(async move {
-            let acquired = lock.acquire_for(taker, caller.closed()).await;
+            let acquired = lock.acquire_for(caller, sender.closed()).await;
             // If nobody takes the guard, it is dropped and so released.
-            let _nobody = caller.send(acquired);
+            let _nobody = sender.send(acquired);
         });
         answer.await.unwrap_or(Ok(None))?.ok_or_else(|| CallError::shut_down().into())
     }
@@ -253,30 +253,35 @@ impl Lock {
         &self,
         given_up: impl Future<Output = ()>,
     ) -> Result<Option<Guard>, NotAcquired> {
-        self.acquire_for(Taker::current(), given_up).await
+        self.acquire_for(Caller::current(), given_up).await
     }
 
     async fn acquire_for(
         &self,
-        taker: Taker,
+        caller: Caller,
         given_up: impl Future<Output = ()>,
     ) -> Result<Option<Guard>, NotAcquired> {
         let repeatable = Repeatable::of(&self.request, &self.terms);
-        let asking =
-            Asking { client: self.client.clone(), names: self.names(), share: self.terms.share(), taker, repeatable };
-        self.warn_if_it_waits_for_itself(&asking);
+        let acquire = GuardRequest {
+            client: self.client.clone(),
+            names: self.names(),
+            share: self.terms.share(),
+            caller,
+            repeatable,
+        };
+        self.warn_if_it_waits_for_itself(&acquire);
         if let Some(directory) = &self.client.directory {
             let locked = files::acquire(directory, &self.request, &self.terms);
             return tokio::select! {
                 biased;
-                locked = locked => Ok(Some(Guard::of_file(asking, locked?))),
+                locked = locked => Ok(Some(Guard::of_file(acquire, locked?))),
                 () = given_up => Ok(None),
             };
         }
         let mut given_up = pin!(given_up);
         let prepared = async {
             let request = self.checked(self.request.clone()).await?;
-            let begun = asking.repeatable.as_ref().map(|repeatable| repeatable.begin_acquire(&self.client));
+            let begun = acquire.repeatable.as_ref().map(|repeatable| repeatable.begin_acquire(&self.client));
             let in_flight = OptionFuture::from(begun).await;
             Ok::<_, CallError>((request, in_flight))
         };
@@ -298,17 +303,17 @@ impl Lock {
                 self.terms.schedule.warn_of(&request.name, done);
             }
         })?;
-        let said = self.is_scheduled().then(|| serde_json::from_slice::<lockstead_api::Granted>(&reply.body).ok());
-        let period = said.flatten().and_then(|said| parse_time(said.period.as_deref()));
-        Ok(Some(Guard::of_grant(asking, granted, &terms, period)))
+        let body = self.is_scheduled().then(|| serde_json::from_slice::<lockstead_api::Granted>(&reply.body).ok());
+        let period = body.flatten().and_then(|body| parse_time(body.period.as_deref()));
+        Ok(Some(Guard::of_grant(acquire, granted, &terms, period)))
     }
 
     /// A client warns only once, because a task that hands its guards to other tasks does nothing wrong.
-    fn warn_if_it_waits_for_itself(&self, asking: &Asking) {
+    fn warn_if_it_waits_for_itself(&self, acquire: &GuardRequest) {
         let has_warned = &self.client.shared.has_warned_of_own_wait;
         if self.request.wait.length() != Some(Duration::ZERO)
             && !has_warned.load(Ordering::Relaxed)
-            && let Some(name) = asking.names.iter().find(|name| is_in_its_own_way(asking, name))
+            && let Some(name) = acquire.names.iter().find(|name| is_in_its_own_way(acquire, name))
         {
             has_warned.store(true, Ordering::Relaxed);
             tracing::warn!(

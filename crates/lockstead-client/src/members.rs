@@ -34,8 +34,8 @@ impl Client {
             Plan { call: call(request, wait), wait, kind: None }
         };
         let decided = tries.until_decided(plan).await?;
-        match decided.said.status {
-            StatusCode::OK => Ok(Reply { outcome: read(&decided)?, body: decided.said.body }),
+        match decided.response.status {
+            StatusCode::OK => Ok(Reply { outcome: read(&decided)?, body: decided.response.body }),
             _ => Err(refused(&decided)),
         }
     }

@@ -63,7 +63,7 @@ impl Reply<AcquireOutcome> {
         match &self.outcome {
             AcquireOutcome::Granted(granted) => Ok(granted),
             AcquireOutcome::Held(held) => {
-                let more = serde_json::from_slice(&self.body).map(|said: lockstead_api::Refusal| *said.more);
+                let more = serde_json::from_slice(&self.body).map(|body: lockstead_api::Refusal| *body.more);
                 Err(NotAcquired::Held(InTheWay::new(request, held, more.unwrap_or_default())))
             }
             AcquireOutcome::LimitExceeded { message, .. } => Err(NotAcquired::LimitExceeded(message.clone())),

@@ -54,7 +54,7 @@ impl Client {
         let call = post::<BreakAnswer>(BREAK_PATH, request);
         let mut tries = self.tries();
         let decided = tries.until_decided(|_| plan(&call)).await?;
-        let outcome = match decided.said.status {
+        let outcome = match decided.response.status {
             StatusCode::OK => BreakOutcome::Broken(read(&decided)?),
             // A try before may have ended it. One that leaves a cooldown is answered as before.
             StatusCode::CONFLICT if request.holder_is_dead && (decided.left_copy || tries.outcome_was_unknown()) => {
@@ -63,7 +63,7 @@ impl Client {
             StatusCode::CONFLICT => not_holder(&decided, BreakOutcome::NotHolder)?,
             _ => return Err(refused(&decided)),
         };
-        Ok(Reply { outcome, body: decided.said.body })
+        Ok(Reply { outcome, body: decided.response.body })
     }
 
     /// Asks for what changes nothing.
@@ -78,8 +78,8 @@ impl Client {
         }
         let call = get::<T>(path);
         let decided = self.tries().until_decided(|_| plan(&call)).await.map_err(of_a_read)?;
-        match decided.said.status {
-            StatusCode::OK => Ok(Reply { outcome: read(&decided)?, body: decided.said.body }),
+        match decided.response.status {
+            StatusCode::OK => Ok(Reply { outcome: read(&decided)?, body: decided.response.body }),
             _ => Err(refused(&decided)),
         }
     }

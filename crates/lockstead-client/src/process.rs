@@ -34,7 +34,7 @@ static CALL_ENDED: Notify = Notify::const_new();
 #[derive(Default)]
 struct Registry {
     /// The guards under each of their names, by their numbers.
-    guards: HashMap<String, HashMap<u64, Arc<Member>>>,
+    guards: HashMap<String, HashMap<u64, Arc<RegisteredGuard>>>,
     /// Only for request ids that are in use.
     calls: HashMap<Repeatable, Calls>,
     /// The bare tokens whose releases are in flight, each with the number of these.
@@ -62,25 +62,25 @@ struct Calls {
 
 /// The task that takes a lock, or its thread if it is in no task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Taker {
+pub(crate) enum Caller {
     Task(task::Id),
     Thread(ThreadId),
 }
 
 /// An acquire for a guard.
 #[derive(Debug)]
-pub(crate) struct Asking {
+pub(crate) struct GuardRequest {
     pub(crate) client: Client,
     pub(crate) names: Vec<String>,
     pub(crate) share: Share,
-    pub(crate) taker: Taker,
+    pub(crate) caller: Caller,
     pub(crate) repeatable: Option<Repeatable>,
 }
 
 /// A guard, as the registry knows it.
 #[derive(Debug)]
-pub(crate) struct Member {
-    pub(crate) asking: Asking,
+pub(crate) struct RegisteredGuard {
+    pub(crate) acquire: GuardRequest,
     /// `None` for a lock in a file.
     pub(crate) token: Option<Secret>,
     pub(crate) lease: watch::Sender<Lease>,
@@ -89,9 +89,9 @@ pub(crate) struct Member {
 
 /// Keeps a guard in the registry until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Membership {
+pub(crate) struct Registration {
     number: u64,
-    pub(crate) member: Arc<Member>,
+    pub(crate) guard: Arc<RegisteredGuard>,
 }
 
 /// Counts a release by the bare token as in flight until it is dropped.
@@ -134,18 +134,19 @@ async fn until<T>(attempt: impl Fn(&mut Registry) -> Option<T>) -> T {
 }
 
 /// Whether the guards that a task has made leave its next acquire no room on a lock.
-pub(crate) fn is_in_its_own_way(asker: &Asking, name: &str) -> bool {
+pub(crate) fn is_in_its_own_way(request: &GuardRequest, name: &str) -> bool {
     let registry = registry();
-    let is_own = |guard: &&Asking| guard.taker == asker.taker && guard.client.has_the_locks_of(&asker.client);
-    let is_repeated = |guard: &&Asking| guard.repeatable.is_some() && guard.repeatable == asker.repeatable;
-    let own: Vec<_> = registry.holding(name).map(|guard| &guard.asking).filter(is_own).collect();
-    let shares = || own.iter().map(|guard| guard.share).chain([asker.share]);
+    let is_own =
+        |guard: &&GuardRequest| guard.caller == request.caller && guard.client.has_the_locks_of(&request.client);
+    let is_repeated = |guard: &&GuardRequest| guard.repeatable.is_some() && guard.repeatable == request.repeatable;
+    let own: Vec<_> = registry.holding(name).map(|guard| &guard.acquire).filter(is_own).collect();
+    let shares = || own.iter().map(|guard| guard.share).chain([request.share]);
     let permits: u64 = shares().map(|share| u64::from(share.permits())).sum();
     !own.iter().any(is_repeated) && shares().filter_map(Share::limit).any(|limit| permits > limit.into())
 }
 
 impl Registry {
-    fn holding(&self, name: &str) -> impl Iterator<Item = &Member> {
+    fn holding(&self, name: &str) -> impl Iterator<Item = &RegisteredGuard> {
         let guards = self.guards.get(name).into_iter().flat_map(HashMap::values);
         guards.map(AsRef::as_ref).filter(|guard| !guard.lease.borrow().valid_for().is_zero())
     }
@@ -157,8 +158,9 @@ impl Registry {
 
     fn release(&mut self, request: &Repeatable, token: &Secret) -> Release {
         let calls = self.calls.get(request);
-        let shares_it =
-            |guard: &Member| guard.asking.repeatable.as_ref() == Some(request) && guard.token.as_ref() == Some(token);
+        let shares_it = |guard: &RegisteredGuard| {
+            guard.acquire.repeatable.as_ref() == Some(request) && guard.token.as_ref() == Some(token)
+        };
         let kept = calls.and_then(|calls| calls.kept.as_ref());
         if kept.is_some_and(|(kept, since, length)| kept == token && Moment::now().since(*since) < *length)
             || self.holding(&request.names[0]).any(shares_it)
@@ -266,7 +268,7 @@ impl<'a> Freeing<'a> {
     pub(crate) fn begin(name: &'a str, token: Secret) -> Self {
         let mut registry = registry();
         // Only a request id lets the caller learn the token of a guard.
-        let known = registry.holding(name).filter(|guard| guard.asking.repeatable.is_some());
+        let known = registry.holding(name).filter(|guard| guard.acquire.repeatable.is_some());
         for guard in known.filter(|guard| guard.token.as_ref() == Some(&token)) {
             guard.loss.end(LostReason::NotHolder, &guard.lease);
         }
@@ -289,32 +291,32 @@ impl Drop for Freeing<'_> {
     }
 }
 
-impl Taker {
+impl Caller {
     pub(crate) fn current() -> Self {
         task::try_id().map_or_else(|| Self::Thread(thread::current().id()), Self::Task)
     }
 }
 
-impl Member {
-    pub(crate) fn join(self) -> Membership {
+impl RegisteredGuard {
+    pub(crate) fn register(self) -> Registration {
         static NUMBERS: AtomicU64 = AtomicU64::new(0);
-        let (number, member, mut registry) = (NUMBERS.fetch_add(1, Ordering::Relaxed), Arc::new(self), registry());
-        if let Some((request, token)) = member.asking.repeatable.as_ref().zip(member.token.as_ref())
+        let (number, guard, mut registry) = (NUMBERS.fetch_add(1, Ordering::Relaxed), Arc::new(self), registry());
+        if let Some((request, token)) = guard.acquire.repeatable.as_ref().zip(guard.token.as_ref())
             && registry.is_freed(request, token)
         {
-            member.loss.end(LostReason::NotHolder, &member.lease);
+            guard.loss.end(LostReason::NotHolder, &guard.lease);
         }
-        for name in &member.asking.names {
-            registry.guards.entry(name.clone()).or_default().insert(number, Arc::clone(&member));
+        for name in &guard.acquire.names {
+            registry.guards.entry(name.clone()).or_default().insert(number, Arc::clone(&guard));
         }
-        Membership { number, member }
+        Registration { number, guard }
     }
 }
 
-impl Drop for Membership {
+impl Drop for Registration {
     fn drop(&mut self) {
         let mut registry = registry();
-        for name in &self.member.asking.names {
+        for name in &self.guard.acquire.names {
             if let Some(guards) = registry.guards.get_mut(name) {
                 guards.remove(&self.number);
                 if guards.is_empty() {

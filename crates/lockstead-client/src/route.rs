@@ -48,7 +48,7 @@ struct State {
     /// Only of the given endpoints and the hint.
     health: Vec<(Endpoint, Health)>,
     /// What went wrong last, unless a node has answered since.
-    trouble: Option<String>,
+    last_failure: Option<String>,
     warned_at: Option<Instant>,
 }
 
@@ -176,7 +176,7 @@ impl Router {
     /// Takes in that a node has decided a call.
     pub(crate) fn served(&self, endpoint: &Endpoint) {
         let mut state = self.state();
-        state.trouble = None;
+        state.last_failure = None;
         if let Some(health) = state.health_mut(endpoint) {
             health.failed_at = None;
         }
@@ -194,12 +194,12 @@ impl Router {
     }
 
     /// Remembers what went wrong, for guards that expire because of it.
-    pub(crate) fn set_trouble(&self, trouble: String) {
-        self.state().trouble = Some(trouble);
+    pub(crate) fn set_last_failure(&self, failure: String) {
+        self.state().last_failure = Some(failure);
     }
 
-    pub(crate) fn trouble(&self) -> Option<String> {
-        self.state().trouble.clone()
+    pub(crate) fn last_failure(&self) -> Option<String> {
+        self.state().last_failure.clone()
     }
 
     /// Whether the caller may log a warning now.

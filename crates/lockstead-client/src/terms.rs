@@ -92,9 +92,9 @@ impl AcquireTerms {
             } else {
                 "shared locks, semaphores and several locks at once"
             };
-            let said = &mut refusal.body.error.message;
-            *said = format!(
-                "{said}: this node is too old for {what}. Upgrade all nodes, then run `lockstead upgrade finish`"
+            let message = &mut refusal.body.error.message;
+            *message = format!(
+                "{message}: this node is too old for {what}. Upgrade all nodes, then run `lockstead upgrade finish`"
             );
         }
         refusal

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::batch_reply::{Kind, Share};
+use crate::batch_reply::{BatchReply, Kind};
 use crate::batches::Batches;
 use crate::endpoint::Endpoint;
-use crate::exchange::{Call, Connection, Exchange, Said, Sending, Silence};
-use crate::failures::Trouble;
+use crate::exchange::{Call, Connection, Exchange, Response, SendError, Sending};
+use crate::failures::Failure;
 use crate::route::{HINT_CHECK, Router};
-use crate::verdict::trouble_in;
+use crate::verdict::failure_in;
 
 /// When a node that has a waiting request is first asked whether it still answers, and how often after that.
 const PROBE_FIRST: Duration = Duration::from_secs(1);
@@ -22,7 +22,7 @@ const PROBE_TIME_MAX: Duration = Duration::from_secs(6);
 
 /// The connections of a client, and what it knows about its nodes.
 #[derive(Clone, Copy)]
-pub(crate) struct Asker<'a> {
+pub(crate) struct Transport<'a> {
     pub(crate) exchange: &'a Exchange,
     pub(crate) router: &'a Arc<Router>,
     pub(crate) batches: &'a Arc<Batches>,
@@ -36,39 +36,39 @@ pub(crate) struct Plan {
     pub(crate) kind: Option<Kind>,
 }
 
-impl Asker<'_> {
+impl Transport<'_> {
     /// Sends a request; its answer if that decides the call.
-    pub(crate) async fn ask(self, endpoint: &Endpoint, plan: &Plan, sending: &Sending) -> Result<Said, Trouble> {
+    pub(crate) async fn ask(self, endpoint: &Endpoint, plan: &Plan, sending: &Sending) -> Result<Response, Failure> {
         let (cluster, asked) = (self.router.cluster(), Instant::now());
-        let said = match self.send(endpoint, plan, sending).await {
-            Ok(said) => said,
-            Err(silence) => return Err(Box::pin(self.explain(endpoint, silence)).await),
+        let response = match self.send(endpoint, plan, sending).await {
+            Ok(response) => response,
+            Err(error) => return Err(Box::pin(self.explain(endpoint, error)).await),
         };
-        self.learn_cluster(&said)?;
-        if let Some(leader) = &said.leader {
+        self.learn_cluster(&response)?;
+        if let Some(leader) = &response.leader {
             self.router.learn_leader(leader);
         }
-        if let Some(trouble) = trouble_in(&said, &plan.call, cluster) {
-            return Err(trouble);
+        if let Some(failure) = failure_in(&response, &plan.call, cluster) {
+            return Err(failure);
         }
         if plan.wait.is_zero() {
             self.router.learn_round_trip(endpoint, asked.elapsed());
         }
-        Ok(said)
+        Ok(response)
     }
 
     /// Sends a request in a batch if others like it are under way.
-    async fn send(self, endpoint: &Endpoint, plan: &Plan, sending: &Sending) -> Result<Said, Silence> {
+    async fn send(self, endpoint: &Endpoint, plan: &Plan, sending: &Sending) -> Result<Response, SendError> {
         let counted = plan.kind.as_ref().map(|kind| (kind, self.batches.count(kind)));
         if let Some((kind, under_way)) = &counted
-            && under_way.has_company
+            && under_way.has_others
             && self.router.takes_batches(endpoint)
         {
-            let seat = self.batches.join((self.exchange, self.router), endpoint, (kind, &plan.call.body), sending);
-            match seat.share(sending).await {
-                Share::Said(said) => return Ok(said),
-                Share::Silence(silence) => return Err(silence),
-                Share::GoAlone => {}
+            let slot = self.batches.join((self.exchange, self.router), endpoint, (kind, &plan.call.body), sending);
+            match slot.reply(sending).await {
+                BatchReply::Response(response) => return Ok(response),
+                BatchReply::Failed(error) => return Err(error),
+                BatchReply::SendAlone => {}
             }
         }
         Box::pin(self.exchange.send(endpoint, &plan.call, self.router.cluster(), sending)).await
@@ -76,12 +76,12 @@ impl Asker<'_> {
 
     /// Asks for the cluster before a request is sent; whether the response named one. Any response will do: a proxy may
     /// pass on nothing but `/v1`.
-    pub(crate) async fn greet(self, endpoint: &Endpoint, sending: &Sending) -> Result<bool, Trouble> {
+    pub(crate) async fn greet(self, endpoint: &Endpoint, sending: &Sending) -> Result<bool, Failure> {
         match self.is_alive(endpoint, sending).await {
-            Ok(said) => self.learn_cluster(&said).map(|()| said.cluster.is_some()),
-            Err(Silence::Broken(_) | Silence::NotHttp) => Ok(false),
-            Err(Silence::Odd(why)) => Err(Trouble::Odd(why)),
-            Err(Silence::NotSent(why) | Silence::NoAnswer(why)) => Err(Trouble::NotSent(why)),
+            Ok(response) => self.learn_cluster(&response).map(|()| response.cluster.is_some()),
+            Err(SendError::Broken(_) | SendError::NotHttp) => Ok(false),
+            Err(SendError::Misconfigured(why)) => Err(Failure::Misconfigured(why)),
+            Err(SendError::NotSent(why) | SendError::NoAnswer(why)) => Err(Failure::NotSent(why)),
         }
     }
 
@@ -93,8 +93,8 @@ impl Asker<'_> {
             let usual = PROBE_TIME_MIN.max(self.router.round_trip(endpoint) * 3);
             let time_max = usual.saturating_mul(2_u32.saturating_pow(abandoned)).min(PROBE_TIME_MAX);
             let answer = self.is_alive(endpoint, &Sending::new(Connection::Pooled, time_max)).await;
-            if let Err(silence @ (Silence::NotSent(_) | Silence::NoAnswer(_))) = answer {
-                return format!("it stopped answering during the wait: {silence}");
+            if let Err(error @ (SendError::NotSent(_) | SendError::NoAnswer(_))) = answer {
+                return format!("it stopped answering during the wait: {error}");
             }
             sleep(PROBE_INTERVAL).await;
         }
@@ -106,8 +106,11 @@ impl Asker<'_> {
         let (exchange, router, batches) = (self.exchange.without_key(), Arc::clone(self.router), Arc::default());
         tokio::spawn(async move {
             let sending = Sending::new(Connection::Pooled, HINT_CHECK);
-            match (Asker { exchange: &exchange, router: &router, batches: &batches }).is_alive(&hint, &sending).await {
-                Ok(Said { status, cluster: Some(cluster), .. }) if status.is_success() => {
+            match (Transport { exchange: &exchange, router: &router, batches: &batches })
+                .is_alive(&hint, &sending)
+                .await
+            {
+                Ok(Response { status, cluster: Some(cluster), .. }) if status.is_success() => {
                     router.hint_belongs_to(&hint, &cluster);
                 }
                 _ => tracing::debug!("no node answers at the leader's address {hint}, so it is not used"),
@@ -115,29 +118,29 @@ impl Asker<'_> {
         });
     }
 
-    async fn is_alive(self, endpoint: &Endpoint, sending: &Sending) -> Result<Said, Silence> {
+    async fn is_alive(self, endpoint: &Endpoint, sending: &Sending) -> Result<Response, SendError> {
         let asked = Instant::now();
-        let said = self.exchange.send(endpoint, &Call::get_any("/livez"), None, sending).await?;
+        let response = self.exchange.send(endpoint, &Call::get_any("/livez"), None, sending).await?;
         self.router.learn_round_trip(endpoint, asked.elapsed());
-        Ok(said)
+        Ok(response)
     }
 
-    async fn explain(self, endpoint: &Endpoint, silence: Silence) -> Trouble {
-        match silence {
-            Silence::NotSent(why) => Trouble::NotSent(why),
-            Silence::NoAnswer(why) | Silence::Broken(why) => Trouble::Unknown(why),
-            Silence::Odd(why) => Trouble::Odd(why),
-            Silence::NotHttp if Exchange::expects_tls(endpoint).await => Trouble::Odd(silence.to_string()),
-            Silence::NotHttp => Trouble::Stranger("its answer is not HTTP".to_owned()),
+    async fn explain(self, endpoint: &Endpoint, error: SendError) -> Failure {
+        match error {
+            SendError::NotSent(why) => Failure::NotSent(why),
+            SendError::NoAnswer(why) | SendError::Broken(why) => Failure::Unknown(why),
+            SendError::Misconfigured(why) => Failure::Misconfigured(why),
+            SendError::NotHttp if Exchange::expects_tls(endpoint).await => Failure::Misconfigured(error.to_string()),
+            SendError::NotHttp => Failure::NotANode("its answer is not HTTP".to_owned()),
         }
     }
 
-    fn learn_cluster(self, said: &Said) -> Result<(), Trouble> {
-        let Some(found) = &said.cluster else { return Ok(()) };
+    fn learn_cluster(self, response: &Response) -> Result<(), Failure> {
+        let Some(found) = &response.cluster else { return Ok(()) };
         let expected = self.router.learn_cluster(found);
         if expected == &**found {
             return Ok(());
         }
-        Err(Trouble::OtherCluster { expected: expected.to_owned(), found: found.to_string() })
+        Err(Failure::OtherCluster { expected: expected.to_owned(), found: found.to_string() })
     }
 }

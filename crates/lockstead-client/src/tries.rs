@@ -25,9 +25,9 @@ use tokio::time::{Instant, sleep_until};
 use crate::backoff::Backoff;
 use crate::endpoint::Endpoint;
 use crate::error::CallError;
-use crate::exchange::{Connection, Said, Sending};
-use crate::failures::{Trouble, Troubles};
-use crate::transport::{Asker, Plan};
+use crate::exchange::{Connection, Response, Sending};
+use crate::failures::{Failure, Failures};
+use crate::transport::{Plan, Transport};
 
 /// How long after the end of its wait a request may be unanswered: the node's own limit and a second for the way. Cut
 /// earlier, a node that would have said that nothing was changed leaves an unknown outcome.
@@ -56,18 +56,18 @@ pub(crate) enum Copies {
 
 /// An answer that settles a call.
 pub(crate) struct Decided {
-    pub(crate) said: Said,
+    pub(crate) response: Response,
     pub(crate) endpoint: Endpoint,
     /// Another copy of the request was on its way: it may have taken effect too.
     pub(crate) left_copy: bool,
     /// The answers to other copies that had arrived by then.
-    pub(crate) others: Vec<Said>,
+    pub(crate) others: Vec<Response>,
 }
 
 /// The tries of one call: node after node, with pauses, until one decides or the deadline comes. A try that has begun
 /// before it is heard out.
 pub(crate) struct Tries<'a> {
-    asker: Asker<'a>,
+    transport: Transport<'a>,
     copies: Copies,
     started: Instant,
     /// No try begins after this.
@@ -79,7 +79,7 @@ pub(crate) struct Tries<'a> {
     abandoned: u32,
     has_asked: bool,
     backoff: Backoff,
-    troubles: Troubles,
+    failures: Failures,
 }
 
 /// When tries begin and end while nobody answers.
@@ -104,7 +104,7 @@ struct Open<'a> {
     sending: Arc<Sending>,
     /// The router knows that the node is slow.
     is_reported: bool,
-    answer: BoxFuture<'a, Result<Answer, Trouble>>,
+    answer: BoxFuture<'a, Result<Answer, Failure>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -112,12 +112,12 @@ enum Stage {
     Greeting,
     Request,
     /// The request, to an endpoint whose answer to the greeting was no node's.
-    RequestToStranger,
+    RequestToNonNode,
 }
 
 enum Answer {
     Greeted { is_node: bool },
-    Decides(Said),
+    Decides(Response),
 }
 
 /// The next try. A repeat has a new connection: one that was open while packets were lost may stay silent long after
@@ -130,7 +130,7 @@ struct Next {
 
 impl<'a> Tries<'a> {
     /// Tries of a call that waits for `wait`, `None` for ever; they begin until `timeout` after it.
-    pub(crate) fn new(asker: Asker<'a>, copies: Copies, wait: Option<Duration>, timeout: Duration) -> Self {
+    pub(crate) fn new(transport: Transport<'a>, copies: Copies, wait: Option<Duration>, timeout: Duration) -> Self {
         let started = Instant::now();
         let deadline = wait.and_then(|wait| started.checked_add(wait.saturating_add(timeout)));
         let pace = Pace {
@@ -141,13 +141,13 @@ impl<'a> Tries<'a> {
             repeat_age_min: ANSWER_GRACE,
             answer_grace: if wait.is_some() { ANSWER_GRACE.min(timeout) } else { ANSWER_GRACE },
         };
-        let (backoff, troubles) = (Backoff::new(), Troubles::default());
-        Self { asker, copies, started, deadline, timeout, pace, abandoned: 0, has_asked: false, backoff, troubles }
+        let (backoff, failures) = (Backoff::new(), Failures::default());
+        Self { transport, copies, started, deadline, timeout, pace, abandoned: 0, has_asked: false, backoff, failures }
     }
 
     /// Tries of a renewal, until `time_max` has passed. They don't slow down: after an outage a lock has little time
     /// left, so a new one begins after each `silence`.
-    pub(crate) fn of_a_renewal(asker: Asker<'a>, silence: Duration, time_max: Duration) -> Self {
+    pub(crate) fn of_a_renewal(transport: Transport<'a>, silence: Duration, time_max: Duration) -> Self {
         let age = silence * u32::from(RENEWAL_REPEATS_MAX);
         let pace = Pace {
             silence,
@@ -157,7 +157,7 @@ impl<'a> Tries<'a> {
             repeat_age_min: age,
             answer_grace: age,
         };
-        Self { pace, ..Self::new(asker, Copies::Insist, Some(Duration::ZERO), time_max) }
+        Self { pace, ..Self::new(transport, Copies::Insist, Some(Duration::ZERO), time_max) }
     }
 
     /// How long the call has lasted, in whole milliseconds: what is left of a wait is then whole, too.
@@ -172,7 +172,7 @@ impl<'a> Tries<'a> {
 
     /// Whether an earlier try may have taken effect.
     pub(crate) fn outcome_was_unknown(&self) -> bool {
-        self.troubles.may_have_taken_effect()
+        self.failures.may_have_taken_effect()
     }
 
     /// Tries until a node decides; what other nodes still have of the request is then closed. `plan` makes the request
@@ -191,13 +191,13 @@ impl<'a> Tries<'a> {
             tokio::select! {
                 biased;
                 (answered, answer) = first_answer(&mut open) => match answer {
-                    Ok(Answer::Decides(said)) => return Ok(self.decided(said, answered, open)),
+                    Ok(Answer::Decides(response)) => return Ok(self.decided(response, answered, open)),
                     Ok(Answer::Greeted { is_node }) => {
-                        let stage = if is_node { Stage::Request } else { Stage::RequestToStranger };
+                        let stage = if is_node { Stage::Request } else { Stage::RequestToNonNode };
                         open = vec![self.request(answered.endpoint, Connection::Pooled, stage, plan(self.elapsed()))];
                     }
-                    Err(trouble) => {
-                        self.note(&answered, trouble)?;
+                    Err(failure) => {
+                        self.note(&answered, failure)?;
                         let until = Instant::now() + self.backoff.next_pause();
                         paused_until = Some(until);
                         if answered.is_repeat() {
@@ -218,7 +218,7 @@ impl<'a> Tries<'a> {
         if self.has_one_copy() && open.iter().any(|open| open.stage != Stage::Greeting) {
             return None;
         }
-        let endpoint = self.asker.router.pick(|endpoint| open.iter().all(|open| open.endpoint != *endpoint));
+        let endpoint = self.transport.router.pick(|endpoint| open.iter().all(|open| open.endpoint != *endpoint));
         let Some(paused_until) = paused_until else {
             return Some(Next { endpoint: endpoint?, connection: Connection::Pooled, at: Instant::now() });
         };
@@ -237,28 +237,29 @@ impl<'a> Tries<'a> {
         }
         let last_asked = |endpoint: &&Endpoint| open.iter().rposition(|open| open.endpoint == **endpoint);
         // A hint that is silent has to pass its check again.
-        let given = open.iter().map(|open| &open.endpoint).filter(|endpoint| self.asker.router.is_given(endpoint));
+        let given = open.iter().map(|open| &open.endpoint).filter(|endpoint| self.transport.router.is_given(endpoint));
         Some(Next { endpoint: given.min_by_key(last_asked)?.clone(), connection: Connection::New, at })
     }
 
     fn begin(&mut self, mut next: Next, open: &mut Vec<Open<'a>>, plan: impl Fn(Duration) -> Plan) {
         self.note_silence(open);
-        self.asker.check_hint();
+        self.transport.check_hint();
         // Other calls may have learnt more since this try was planned.
-        if let Some(endpoint) = self.asker.router.pick(|endpoint| open.iter().all(|open| open.endpoint != *endpoint))
-            && (next.connection == Connection::Pooled || !self.troubles.has_tried(&endpoint))
+        if let Some(endpoint) =
+            self.transport.router.pick(|endpoint| open.iter().all(|open| open.endpoint != *endpoint))
+            && (next.connection == Connection::Pooled || !self.failures.has_tried(&endpoint))
         {
             (next.endpoint, next.connection) = (endpoint, Connection::Pooled);
         }
         if next.connection == Connection::New {
             self.make_room(open);
         } else {
-            self.troubles.say_so_if_they_last(self.asker.router);
+            self.failures.warn_if_lasting(self.transport.router);
         }
         let greets = match self.copies {
             // An answer that comes at once names the cluster as well.
             Copies::Many | Copies::OnePerNode | Copies::Insist => false,
-            Copies::One => self.asker.router.cluster().is_none(),
+            Copies::One => self.transport.router.cluster().is_none(),
             Copies::Once => true,
         };
         if greets {
@@ -278,14 +279,14 @@ impl<'a> Tries<'a> {
             && let Some(oldest) = open.iter().position(Open::is_repeat)
             && open.remove(oldest).may_take_effect()
         {
-            self.troubles.note_closed_copy();
+            self.failures.note_closed_copy();
         }
     }
 
     fn greeting(&self, endpoint: Endpoint, connection: Connection) -> Open<'a> {
         let sending = Arc::new(Sending::new(connection, self.pace.answer_grace));
-        let (asker, to, how) = (self.asker, endpoint.clone(), Arc::clone(&sending));
-        let answer = async move { asker.greet(&to, &how).await.map(|is_node| Answer::Greeted { is_node }) }.boxed();
+        let (transport, to, how) = (self.transport, endpoint.clone(), Arc::clone(&sending));
+        let answer = async move { transport.greet(&to, &how).await.map(|is_node| Answer::Greeted { is_node }) }.boxed();
         Open { endpoint, asked: Instant::now(), stage: Stage::Greeting, sending, is_reported: false, answer }
     }
 
@@ -295,16 +296,16 @@ impl<'a> Tries<'a> {
             plan.kind = None;
         }
         let sending = Arc::new(Sending::new(connection, self.time_for(plan.wait)));
-        let (asker, to, how) = (self.asker, endpoint.clone(), Arc::clone(&sending));
+        let (transport, to, how) = (self.transport, endpoint.clone(), Arc::clone(&sending));
         let (is_watched, abandoned) = (self.copies == Copies::One, self.abandoned);
         let answer = Box::pin(async move {
             // Boxed, so that only calls that wait pay for its size.
-            let silent = async { Box::pin(asker.until_silent(&to, abandoned)).await };
+            let silent = async { Box::pin(transport.until_silent(&to, abandoned)).await };
             tokio::select! {
                 biased;
-                said = asker.ask(&to, &plan, &how) => said.map(Answer::Decides),
+                response = transport.ask(&to, &plan, &how) => response.map(Answer::Decides),
                 why = silent, if is_watched => {
-                    Err(if how.has_connected() { Trouble::Unknown(why) } else { Trouble::NotSent(why) })
+                    Err(if how.has_connected() { Failure::Unknown(why) } else { Failure::NotSent(why) })
                 }
             }
         });
@@ -323,10 +324,10 @@ impl<'a> Tries<'a> {
         }
     }
 
-    fn decided(&mut self, said: Said, answered: Open<'_>, open: Vec<Open<'_>>) -> Decided {
-        self.asker.router.served(&answered.endpoint);
+    fn decided(&mut self, response: Response, answered: Open<'_>, open: Vec<Open<'_>>) -> Decided {
+        self.transport.router.served(&answered.endpoint);
         self.backoff = Backoff::new();
-        self.troubles.are_over();
+        self.failures.reset();
         let left_copy = open.iter().any(Open::may_take_effect);
         if left_copy {
             // If the call asks again, an answer that is just as slow must leave no copy.
@@ -336,33 +337,33 @@ impl<'a> Tries<'a> {
         // A try that has not connected yet must not be polled: that would send it.
         let arrived = open.into_iter().filter(Open::may_take_effect).filter_map(|open| open.answer.now_or_never());
         let others =
-            arrived.filter_map(|answer| if let Ok(Answer::Decides(said)) = answer { Some(said) } else { None });
-        Decided { said, endpoint: answered.endpoint, left_copy, others: others.collect() }
+            arrived.filter_map(|answer| if let Ok(Answer::Decides(response)) = answer { Some(response) } else { None });
+        Decided { response, endpoint: answered.endpoint, left_copy, others: others.collect() }
     }
 
     /// Takes in a try that settles nothing; an error if no other one can.
-    fn note(&mut self, Open { endpoint, stage, asked, .. }: &Open<'_>, trouble: Trouble) -> Result<(), CallError> {
-        let router = self.asker.router;
-        let trouble = match trouble {
-            Trouble::OtherCluster { expected, found } if router.is_given(endpoint) => {
+    fn note(&mut self, Open { endpoint, stage, asked, .. }: &Open<'_>, failure: Failure) -> Result<(), CallError> {
+        let router = self.transport.router;
+        let failure = match failure {
+            Failure::OtherCluster { expected, found } if router.is_given(endpoint) => {
                 return Err(CallError::OtherCluster { endpoint: endpoint.to_string(), expected, found });
             }
             // Two responses in a row were no node's, so no node has seen the change.
-            Trouble::Stranger(why) if self.copies == Copies::Once && *stage == Stage::RequestToStranger => {
-                Trouble::Odd(why)
+            Failure::NotANode(why) if self.copies == Copies::Once && *stage == Stage::RequestToNonNode => {
+                Failure::Misconfigured(why)
             }
             other => other,
         };
-        if asked.elapsed() >= SILENCE && matches!(trouble, Trouble::Unknown(_) | Trouble::NotSent(_)) {
+        if asked.elapsed() >= SILENCE && matches!(failure, Failure::Unknown(_) | Failure::NotSent(_)) {
             self.abandoned = self.abandoned.saturating_add(1);
         }
         router.failed(endpoint);
-        self.troubles.note(router, endpoint, trouble);
+        self.failures.note(router, endpoint, failure);
         let is_hopeless = match self.copies {
             // Whoever holds a lock goes on for as long as it lasts.
             Copies::Insist => false,
-            Copies::Once if self.troubles.may_have_taken_effect() => true,
-            _ => self.troubles.show_wrong_endpoints(router, self.timeout),
+            Copies::Once if self.failures.may_have_taken_effect() => true,
+            _ => self.failures.show_wrong_endpoints(router, self.timeout),
         };
         if is_hopeless { Err(self.error()) } else { Ok(()) }
     }
@@ -370,14 +371,14 @@ impl<'a> Tries<'a> {
     fn note_silence(&mut self, open: &mut [Open<'_>]) {
         for open in open.iter_mut().filter(|open| !open.is_repeat()) {
             if !std::mem::replace(&mut open.is_reported, true) {
-                self.asker.router.failed(&open.endpoint);
+                self.transport.router.failed(&open.endpoint);
             }
-            self.troubles.note_silence(self.asker.router, &open.endpoint, open.asked);
+            self.failures.note_silence(self.transport.router, &open.endpoint, open.asked);
         }
     }
 
     fn error(&self) -> CallError {
-        self.troubles.error(self.asker.router)
+        self.failures.error(self.transport.router)
     }
 
     fn has_one_copy(&self) -> bool {
@@ -400,7 +401,7 @@ impl Open<'_> {
 }
 
 /// Waits for the first try that ends, and takes it out.
-async fn first_answer<'a>(open: &mut Vec<Open<'a>>) -> (Open<'a>, Result<Answer, Trouble>) {
+async fn first_answer<'a>(open: &mut Vec<Open<'a>>) -> (Open<'a>, Result<Answer, Failure>) {
     poll_fn(|context| {
         for at in 0..open.len() {
             if let Poll::Ready(answer) = open[at].answer.poll_unpin(context) {

@@ -25,8 +25,8 @@ impl Client {
     pub async fn finish_upgrade(&self) -> Result<Reply<FinishUpgradeAnswer>, CallError> {
         let call = post::<FinishUpgradeAnswer>(UPGRADE_FINISH_PATH, &serde_json::Map::new());
         let decided = self.tries_of_a_long_call().until_decided(|_| plan(&call)).await?;
-        match decided.said.status {
-            StatusCode::OK => Ok(Reply { outcome: read(&decided)?, body: decided.said.body }),
+        match decided.response.status {
+            StatusCode::OK => Ok(Reply { outcome: read(&decided)?, body: decided.response.body }),
             _ => Err(refused(&decided)),
         }
     }
@@ -39,8 +39,8 @@ impl Client {
     pub async fn backup_up_to(&self, level_max: u8) -> Result<Bytes, CallError> {
         let call = Call::get_any(format!("{BACKUP_PATH}?level={level_max}"));
         let decided = self.tries_of_a_long_call().until_decided(|_| plan(&call)).await.map_err(of_a_read)?;
-        match decided.said.status {
-            StatusCode::OK => Ok(decided.said.body),
+        match decided.response.status {
+            StatusCode::OK => Ok(decided.response.body),
             // A node of version 0.1.0 takes no query here, and its cluster is at level 1.
             StatusCode::BAD_REQUEST => self.backup_at_default_level().await,
             _ => Err(refused(&decided)),
@@ -51,8 +51,8 @@ impl Client {
     pub(crate) async fn backup_at_default_level(&self) -> Result<Bytes, CallError> {
         let call = Call::get_any(BACKUP_PATH);
         let decided = self.tries_of_a_long_call().until_decided(|_| plan(&call)).await.map_err(of_a_read)?;
-        match decided.said.status {
-            StatusCode::OK => Ok(decided.said.body),
+        match decided.response.status {
+            StatusCode::OK => Ok(decided.response.body),
             _ => Err(refused(&decided)),
         }
     }

@@ -6,36 +6,36 @@ use lockstead_api::{ErrorBody, ErrorCode, NewerCode, Refusal};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::exchange::{Call, Said};
-use crate::failures::Trouble;
+use crate::exchange::{Call, Response};
+use crate::failures::Failure;
 
 /// The most characters of a stranger's text in a message.
 const EXCERPT_CHARS_MAX: usize = 120;
 
 /// What is wrong with a response that decides nothing. `cluster` is the one that the client has heard of, if any.
-pub(crate) fn trouble_in(said: &Said, call: &Call, cluster: Option<&str>) -> Option<Trouble> {
-    let has_header = said.cluster.is_some();
-    if said.status == StatusCode::OK {
+pub(crate) fn failure_in(response: &Response, call: &Call, cluster: Option<&str>) -> Option<Failure> {
+    let has_header = response.cluster.is_some();
+    if response.status == StatusCode::OK {
         // A proxy that drops the header from all responses is no reason to refuse them.
-        let is_usable = (has_header || cluster.is_none()) && (call.check)(&said.body);
-        return (!is_usable).then(|| of_a_stranger(said));
+        let is_usable = (has_header || cluster.is_none()) && (call.check)(&response.body);
+        return (!is_usable).then(|| from_non_node(response));
     }
-    let Some(ErrorBody { error }) = object(&said.body) else { return Some(of_a_stranger(said)) };
-    let is_done = || object::<Refusal>(&said.body).is_some_and(|it| it.newer_code == Some(NewerCode::AlreadyDone));
+    let Some(ErrorBody { error }) = object(&response.body) else { return Some(from_non_node(response)) };
+    let is_done = || object::<Refusal>(&response.body).is_some_and(|it| it.newer_code == Some(NewerCode::AlreadyDone));
     let is_node = has_header
-        || said.status == StatusCode::CONFLICT && is_done()
-        || error.code.http_status() == said.status.as_u16() && needs_no_header(error.code);
-    if !is_node || !(said.status.is_client_error() || said.status.is_server_error()) {
-        return Some(of_a_stranger(said));
+        || response.status == StatusCode::CONFLICT && is_done()
+        || error.code.http_status() == response.status.as_u16() && needs_no_header(error.code);
+    if !is_node || !(response.status.is_client_error() || response.status.is_server_error()) {
+        return Some(from_non_node(response));
     }
-    if said.status.is_client_error() && said.status != StatusCode::REQUEST_TIMEOUT {
+    if response.status.is_client_error() && response.status != StatusCode::REQUEST_TIMEOUT {
         return None;
     }
     let why = format!("{} ({})", error.message.replace(char::is_control, " "), error.code);
     Some(match error.code {
-        ErrorCode::NoLeader | ErrorCode::CatchingUp | ErrorCode::Overloaded => Trouble::NoQuorum(why),
-        ErrorCode::RequestTimeout => Trouble::NotSent(why),
-        _ => Trouble::Unknown(why),
+        ErrorCode::NoLeader | ErrorCode::CatchingUp | ErrorCode::Overloaded => Failure::NoQuorum(why),
+        ErrorCode::RequestTimeout => Failure::NotSent(why),
+        _ => Failure::Unknown(why),
     })
 }
 
@@ -55,14 +55,14 @@ fn needs_no_header(code: ErrorCode) -> bool {
     matches!(code, Held | Done | NotHolder | NotHeld | NoLeader | CatchingUp)
 }
 
-fn of_a_stranger(said: &Said) -> Trouble {
-    let status = said.status.as_u16();
-    let why = match excerpt(&said.body) {
+fn from_non_node(response: &Response) -> Failure {
+    let status = response.status.as_u16();
+    let why = match excerpt(&response.body) {
         text if text.is_empty() => format!("HTTP {status}, which is not a node's answer"),
         text => format!("HTTP {status}, which is not a node's answer: {text}"),
     };
     // A proxy says these when it is in front of the right nodes, and they are down or busy.
-    if matches!(status, 408 | 429 | 500..) { Trouble::Unknown(why) } else { Trouble::Stranger(why) }
+    if matches!(status, 408 | 429 | 500..) { Failure::Unknown(why) } else { Failure::NotANode(why) }
 }
 
 /// The start of a body on one line. Tokens, request ids and keys are left out: a proxy may echo the request, or pass on
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_strangers_text_is_short_and_plain_and_has_no_secrets() {
+    fn an_excerpt_is_short_and_plain_and_has_no_secrets() {
         assert_eq!(excerpt(b"<h1>Bad\r\n\x1b[2J gateway\0</h1>"), "<h1>Bad [2J gateway </h1>");
         assert_eq!(excerpt(&[b'x'; 10_000]).len(), EXCERPT_CHARS_MAX);
         assert_eq!(excerpt(br#"{"name":"l","token":"0001"#), "");

@@ -15,12 +15,12 @@ use crate::backoff::Backoff;
 use crate::client::{Client, of_a_read, percent_encoded, refusal};
 use crate::endpoint::Endpoint;
 use crate::error::CallError;
-use crate::exchange::{Call, Connection, Sending, Silence};
-use crate::failures::{Trouble, Troubles};
+use crate::exchange::{Call, Connection, SendError, Sending};
+use crate::failures::{Failure, Failures};
 use crate::outcome::Reply;
 use crate::random;
 use crate::sse::{Block, Reader};
-use crate::verdict::trouble_in;
+use crate::verdict::failure_in;
 
 /// A stream without a byte for this long is dead.
 const SILENCE_MAX: Duration = Duration::from_millis(3 * WATCH_BEAT_MS);
@@ -211,7 +211,7 @@ impl Watch {
         loop {
             if self.has_outage_to_report() {
                 self.outages = Outages::Disconnected;
-                return Ok(self.notice(EventKind::Disconnected, self.client.router.trouble().unwrap_or_default()));
+                return Ok(self.notice(EventKind::Disconnected, self.client.router.last_failure().unwrap_or_default()));
             }
             let Some(stream) = &mut self.stream else {
                 self.stream = self.open().await?;
@@ -237,7 +237,7 @@ impl Watch {
                 Err(Break::Ended(why)) => {
                     tracing::debug!("a watch moves to another node: {why}");
                     self.tries_in_vain += usize::from(!stream.has_delivered);
-                    self.client.router.set_trouble(why);
+                    self.client.router.set_last_failure(why);
                     if stream.opened.elapsed() >= STEADY_AFTER {
                         self.backoff = Backoff::new();
                     }
@@ -275,14 +275,14 @@ impl Watch {
         // At first, a silent node must leave time for the others.
         let share = time_max.checked_div(u32::try_from(nodes).unwrap_or(u32::MAX)).filter(|_| !self.has_opened);
         let opening_max = share.map_or(OPENING_MAX, |share| share.clamp(OPENING_MIN, OPENING_MAX));
-        let (mut troubles, mut too_old) = (Troubles::default(), 0);
+        let (mut failures, mut too_old) = (Failures::default(), 0);
         while nodes > 0 && (self.has_opened || begun.elapsed() <= time_max) {
             self.turn += 1;
-            let trouble = match self.try_at(self.endpoint(), &call, opening_max).await {
+            let failure = match self.try_at(self.endpoint(), &call, opening_max).await {
                 Ok(Ok(stream)) => return Ok(Some(stream)),
-                Ok(Err(trouble)) => {
+                Ok(Err(failure)) => {
                     too_old = 0;
-                    trouble
+                    failure
                 }
                 Err(CallError::BadRequest(mut refusal)) if refusal.code() == ErrorCode::NotFound => {
                     too_old += 1;
@@ -290,22 +290,22 @@ impl Watch {
                         "these nodes are too old for watch: upgrade them".clone_into(&mut refusal.body.error.message);
                         return Err(CallError::BadRequest(refusal));
                     }
-                    Trouble::NotSent("it is too old for watch".to_owned())
+                    Failure::NotSent("it is too old for watch".to_owned())
                 }
                 Err(refused) => return Err(refused),
             };
-            troubles.note(&self.client.router, self.endpoint(), trouble);
-            if !self.has_opened && troubles.show_wrong_endpoints(&self.client.router, time_max) {
+            failures.note(&self.client.router, self.endpoint(), failure);
+            if !self.has_opened && failures.show_wrong_endpoints(&self.client.router, time_max) {
                 break;
             }
             self.tries_in_vain += usize::from(self.has_opened);
             if self.has_outage_to_report() {
                 return Ok(None);
             }
-            troubles.say_so_if_they_last(&self.client.router);
+            failures.warn_if_lasting(&self.client.router);
             sleep(self.backoff.next_pause()).await;
         }
-        Err(of_a_read(troubles.error(&self.client.router)))
+        Err(of_a_read(failures.error(&self.client.router)))
     }
 
     /// A stream, or trouble that another try may not have, or a node's refusal.
@@ -314,19 +314,21 @@ impl Watch {
         endpoint: &Endpoint,
         call: &Call,
         time_max: Duration,
-    ) -> Result<Result<Stream, Trouble>, CallError> {
+    ) -> Result<Result<Stream, Failure>, CallError> {
         let sending = Sending::new(Connection::Streaming, time_max);
-        let said = match self.client.exchange.send(endpoint, call, None, &sending).await {
-            Ok(said) => said,
-            Err(Silence::NotSent(why)) => return Ok(Err(Trouble::NotSent(why))),
-            Err(Silence::NoAnswer(why) | Silence::Broken(why)) => return Ok(Err(Trouble::Unknown(why))),
-            Err(odd @ (Silence::NotHttp | Silence::Odd(_))) => return Ok(Err(Trouble::Odd(odd.to_string()))),
+        let response = match self.client.exchange.send(endpoint, call, None, &sending).await {
+            Ok(response) => response,
+            Err(SendError::NotSent(why)) => return Ok(Err(Failure::NotSent(why))),
+            Err(SendError::NoAnswer(why) | SendError::Broken(why)) => return Ok(Err(Failure::Unknown(why))),
+            Err(error @ (SendError::NotHttp | SendError::Misconfigured(_))) => {
+                return Ok(Err(Failure::Misconfigured(error.to_string())));
+            }
         };
         if let Some(body) = sending.into_stream() {
             let (unread, reader, opened) = (Bytes::new(), Reader::default(), Instant::now());
             return Ok(Ok(Stream { body, unread, reader, opened, has_delivered: false, held_back: None }));
         }
-        trouble_in(&said, call, None).map(Err).ok_or_else(|| refusal(endpoint, &said))
+        failure_in(&response, call, None).map(Err).ok_or_else(|| refusal(endpoint, &response))
     }
 }
 
