@@ -1,4 +1,4 @@
-//! What a try gives to a batch, and what it gets from it.
+//! The types that pass between a try and the batch that carries it.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -14,16 +14,17 @@ pub(crate) enum Kind {
     Release,
 }
 
-/// What a batch brings for one of its tries.
+/// The result of a batch for one of its tries.
 #[derive(Clone, Debug)]
 pub(crate) enum BatchReply {
     Response(Response),
     Failed(SendError),
-    /// Nothing was changed, and the try is to be sent as a request of its own.
+    /// Nothing was changed, and the try has to be sent as a request of its own.
     SendAlone,
 }
 
-/// The answers to the tries of a call that were dropped while their batches went on.
+/// The replies to acquires that were dropped while their batches went on. The call reads them later, to release grants
+/// that nobody will use.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LateAnswers(Arc<Mutex<Vec<oneshot::Receiver<BatchReply>>>>);
 

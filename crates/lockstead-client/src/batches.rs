@@ -1,7 +1,7 @@
-//! Tries that go to one node at the same time share a request.
+//! Batches: tries that go to one node at the same time share a request.
 //!
-//! Nothing waits for a timer or for another request: a batch takes what the tasks that can run now bring. All else about
-//! a call stays its own: its time limits, its verdict, its further tries.
+//! A batch waits for no timer and for no other request. It takes the tries of the tasks that are ready to run. Each
+//! call keeps its own time limits, verdict and retries.
 //!
 //! Invariants:
 //! 1. A try counts as sent from the moment at which it joins a batch, until the batch is known not to have been sent.
@@ -24,15 +24,15 @@ use crate::exchange::{Call, Connection, Exchange, Response, SendError, Sending, 
 use crate::route::Router;
 use crate::verdict::object;
 
-/// The most that the operations of a batch take. A node reads 64 KiB.
+/// The size limit of the operations of a batch. A node reads at most 64 KiB.
 const BYTES_MAX: usize = 60_000;
-/// How often a batch lets other tasks run while they bring more.
+/// How often a batch yields to other tasks while they keep adding tries.
 const ROUNDS_MAX: usize = 8;
 
 /// The batches of one client that are not sent yet.
 #[derive(Debug, Default)]
 pub(crate) struct Batches {
-    /// How many tries are under way that could share a batch: acquires and releases, and renewals.
+    /// The number of tries in flight that could share a batch: first acquires and releases, then renewals.
     under_way: [AtomicUsize; 2],
     gathering: Mutex<Vec<Batch>>,
 }
@@ -43,36 +43,36 @@ pub(crate) struct UnderWay<'a> {
     pub(crate) has_others: bool,
 }
 
-/// What the tries of a batch have in common.
+/// The properties that all tries of a batch have in common.
 #[derive(Debug, PartialEq, Eq)]
 struct Lane {
     endpoint: Endpoint,
-    /// Renewals stay among themselves, so that nothing else can delay them.
+    /// Renewals have batches of their own, so that nothing else can delay them.
     is_of_renewals: bool,
-    /// A runtime that is blocked or gone must not keep the calls of another.
+    /// Each runtime has its own batches, so that one that is blocked or gone does not hold up the calls of another.
     runtime: Id,
 }
 
 #[derive(Debug)]
 struct Batch {
     lane: Lane,
-    /// Without its end.
+    /// The JSON so far, without its closing brackets.
     body: Vec<u8>,
     replies: Vec<oneshot::Sender<BatchReply>>,
-    /// Whether it may reach the node. Each of its tries holds a receiver.
+    /// Whether the batch may reach the node. Each of its tries holds a receiver.
     may_arrive: watch::Sender<bool>,
 }
 
-/// The task that sends a batch. If it is dropped before, the tries go alone.
+/// The task that sends a batch. If the task is dropped before that, each try is sent alone.
 struct BatchTask {
     batches: Arc<Batches>,
     exchange: Exchange,
     router: Arc<Router>,
-    /// Names the batch.
+    /// Identifies the batch, which has a sender of the same channel.
     may_arrive: watch::Sender<bool>,
 }
 
-/// A try in a batch. If it is dropped, its answer goes to the call's late answers.
+/// A try's slot in a batch. If the slot of an acquire is dropped, its reply goes to the call's [`LateAnswers`].
 pub(crate) struct BatchSlot<'a> {
     reply: Option<oneshot::Receiver<BatchReply>>,
     late: Option<&'a LateAnswers>,
@@ -143,7 +143,6 @@ impl Batch {
         receiver
     }
 
-    /// Tells all tries the same.
     fn reply_to_all(self, reply: &BatchReply) {
         if matches!(reply, BatchReply::SendAlone | BatchReply::Failed(SendError::NotSent(_))) {
             self.may_arrive.send_replace(false);
@@ -153,13 +152,13 @@ impl Batch {
         }
     }
 
-    /// Tells each try its answer.
     fn reply_to_each(self, response: &Response, BatchAnswer { answers, .. }: BatchAnswer<'_>) {
         for (sender, answer) in self.replies.into_iter().zip(answers) {
             let reply = match StatusCode::from_u16(answer.status).unwrap_or(StatusCode::BAD_GATEWAY) {
-                // Alone, a refused key is read from its file again.
+                // A try that is sent alone may fit the size limit, and reads a refused key from its file again.
                 StatusCode::PAYLOAD_TOO_LARGE | StatusCode::UNAUTHORIZED => BatchReply::SendAlone,
-                // A copy, so that an answer that is kept does not keep all others.
+                // The body is copied, so that a caller that keeps its answer does not keep the whole response in
+                // memory.
                 status => {
                     BatchReply::Response(response.with(status, Bytes::copy_from_slice(answer.body.get().as_bytes())))
                 }
@@ -192,7 +191,8 @@ impl BatchTask {
         {
             return batch.reply_to_each(response, answer);
         }
-        // A node that is down, or has no leader, would have failed single calls too.
+        // A node that is down or has no leader would have failed single calls too, so that is no reason to stop sending
+        // it batches.
         let is_down = match &result {
             Ok(response) => response.status == StatusCode::SERVICE_UNAVAILABLE && response.cluster.is_some(),
             Err(error) => matches!(error, SendError::NotSent(_)),
@@ -201,7 +201,8 @@ impl BatchTask {
             self.router.batch_failed(endpoint);
         }
         batch.reply_to_all(&match result {
-            // As from an older node. If the refusal is meant for every call, each will get it.
+            // An older node refuses batches. If the refusal is meant for every call, each will get it when it is sent
+            // alone.
             Ok(response) if response.status.is_client_error() => BatchReply::SendAlone,
             Ok(response) if response.status == StatusCode::OK => {
                 BatchReply::Failed(SendError::Broken("the response to a batch does not have its answers".to_owned()))
@@ -211,7 +212,7 @@ impl BatchTask {
         });
     }
 
-    /// Takes the batch, once the other tasks have had their turn and brought nothing more.
+    /// Takes the batch once the other tasks have run and added no more tries.
     async fn gather(&self) -> Option<Batch> {
         let mut tries = 0;
         for _ in 0..ROUNDS_MAX {
@@ -244,7 +245,7 @@ impl Drop for BatchTask {
 }
 
 impl BatchSlot<'_> {
-    /// Waits for what the batch brings for this try, as long as the try may take.
+    /// Waits for the reply to this try, within the time limit of the try.
     pub(crate) async fn reply(mut self, sending: &Sending) -> BatchReply {
         let Some(reply) = &mut self.reply else { return BatchReply::SendAlone };
         let Some(reply) = within(sending.time_max, reply).await else { return BatchReply::Failed(sending.timed_out()) };

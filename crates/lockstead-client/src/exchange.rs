@@ -1,4 +1,4 @@
-//! One try: one request to one node.
+//! HTTP connections, and the exchange of one request and its response.
 
 use std::borrow::Cow;
 use std::error::Error;
@@ -40,7 +40,7 @@ const LATE: Duration = Duration::from_millis(100);
 const EXTENSIONS_MAX: usize = 3;
 const EXTENSION: Duration = Duration::from_millis(500);
 
-/// What is asked of a node.
+/// An HTTP request to a node.
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
     pub(crate) method: Method,
@@ -94,14 +94,14 @@ impl Sending {
         self.stream.into_inner().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Until then the node knows nothing of the request.
+    /// Whether the request may have reached the node. It cannot before it has a connection.
     pub(crate) fn has_connected(&self) -> bool {
         let captured = self.captured.lock().unwrap_or_else(PoisonError::into_inner);
         captured.as_ref().is_some_and(|captured| captured.connection_metadata().is_some())
             || self.batch.get().is_some_and(|may_arrive| *may_arrive.borrow())
     }
 
-    /// The request is part of a batch, which goes on at least until this is dropped.
+    /// Records that the request is part of a batch. The batch goes on at least until this `Sending` is dropped.
     pub(crate) fn go_with(&self, batch: watch::Receiver<bool>) {
         let _joined_before = self.batch.set(batch);
     }
@@ -120,7 +120,7 @@ impl Sending {
     }
 }
 
-/// What a node said.
+/// An HTTP response. It may be a node's or a proxy's.
 #[derive(Clone, Debug)]
 pub(crate) struct Response {
     pub(crate) status: StatusCode,
@@ -128,18 +128,18 @@ pub(crate) struct Response {
     pub(crate) leader: Option<Endpoint>,
     /// The lineage that the node belongs to.
     pub(crate) cluster: Option<Arc<str>>,
-    /// Read before the request was sent.
+    /// The time just before the request was sent.
     pub(crate) sent: Moment,
 }
 
 impl Response {
-    /// One of the answers within this one.
+    /// The response to one operation of this batch, with the headers of the batch.
     pub(crate) fn with(&self, status: StatusCode, body: Bytes) -> Self {
         Self { status, body, leader: self.leader.clone(), cluster: self.cluster.clone(), sent: self.sent }
     }
 }
 
-/// Why a try brought no answer.
+/// The reason why a request got no whole HTTP response.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum SendError {
     /// No connection: the node knows nothing of the request.
@@ -151,10 +151,10 @@ pub(crate) enum SendError {
     /// The response began, and was cut off or too long.
     #[error("{0}")]
     Broken(String),
-    /// What came back is garbage, or TLS.
+    /// The bytes that came back are garbage, or TLS.
     #[error("it doesn't speak HTTP: try https://")]
     NotHttp,
-    /// Whoever is there can't be talked to, and trying again won't help.
+    /// TLS fails because of a wrong scheme, version or certificate. Trying again won't help.
     #[error("{0}")]
     Misconfigured(String),
 }
@@ -278,8 +278,8 @@ fn over_tls<C>(credentials: &Credentials, connector: C) -> HttpsConnector<C> {
     builder.enable_http1().wrap_connector(connector)
 }
 
-/// What was sent and not received when a connection is closed must never arrive: after an outage the kernel would deliver
-/// a renewal of somebody who has given up long ago.
+/// Makes the kernel discard unsent data when the connection is closed. Otherwise, after an outage, it would deliver a
+/// renewal whose caller gave up long ago.
 fn forget_at_close(stream: Stream) -> Stream {
     let _as_the_kernel_likes = set_socket_linger(stream.inner(), Some(Duration::ZERO));
     stream
@@ -343,7 +343,7 @@ fn misconfiguration(error: &(dyn Error + 'static)) -> Option<String> {
             rustls::Error::AlertReceived(AlertDescription::ProtocolVersion | AlertDescription::HandshakeFailure)
             | rustls::Error::PeerIncompatible(_),
         ) => Some("it shares no TLS version or cipher with this client: if it is a proxy, turn on TLS 1.3".to_owned()),
-        // Passing trouble, perhaps after the request was sent.
+        // These errors are transient, and may come after the request was sent.
         Some(rustls::Error::DecryptError | rustls::Error::AlertReceived(AlertDescription::InternalError)) => None,
         Some(rustls::Error::AlertReceived(alert)) => {
             let advice = match alert {
@@ -363,7 +363,7 @@ fn innermost(error: &(dyn Error + 'static)) -> String {
     cause(error).map_or_else(|| error.to_string(), innermost)
 }
 
-/// An I/O error has as its source not what it wraps, but the source of that.
+/// The next cause of an error. `io::Error::source` skips the error that it wraps, so this looks at that first.
 fn cause<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a (dyn Error + 'static)> {
     match error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
         Some(wrapped) => Some(wrapped),

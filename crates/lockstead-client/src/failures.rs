@@ -1,4 +1,4 @@
-//! Why tries settle nothing, and what a call that gives up says of them.
+//! The failed tries of a call, and the error that the call returns when it gives up.
 
 use std::time::Duration;
 
@@ -10,14 +10,14 @@ use crate::route::Router;
 
 const WARN_AFTER: Duration = Duration::from_secs(1);
 
-/// Why a try settles nothing.
+/// The reason why a try did not decide its call.
 #[derive(Clone)]
 pub(crate) enum Failure {
-    /// The node knows nothing of the request.
+    /// The request did not reach the node.
     NotSent(String),
-    /// The node could not have it decided; nothing was changed.
+    /// The node has no leader, is catching up or is overloaded. Nothing was changed.
     NoQuorum(String),
-    /// It may or may not have taken effect.
+    /// The request may or may not have taken effect.
     Unknown(String),
     /// The response is not a node's. It may be a proxy's, so the request may have taken effect.
     NotANode(String),
@@ -27,7 +27,7 @@ pub(crate) enum Failure {
     OtherCluster { expected: String, found: String },
 }
 
-/// What the tries of one call met.
+/// The failures of the tries of one call.
 #[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts, not states")]
 pub(crate) struct Failures {
@@ -36,9 +36,9 @@ pub(crate) struct Failures {
     quorum_missed: bool,
     outcome_unknown: bool,
     met_non_node: bool,
-    /// Since when the last response of every endpoint has been no node's.
+    /// The time since which the last failure at every given endpoint has shown that it is not a node.
     only_non_nodes_since: Option<Instant>,
-    /// The last trouble with each node, in the order in which they began.
+    /// The last failure at each endpoint, in the order in which the endpoints first failed.
     last: Vec<(Endpoint, Failure)>,
 }
 
@@ -68,23 +68,23 @@ impl Failures {
         self.last.iter().any(|(known, _)| known == endpoint)
     }
 
-    /// A node decided: what comes later is trouble of its own.
+    /// Forgets the last failures after a node has decided. Whether an earlier try may have taken effect is still known.
     pub(crate) fn reset(&mut self) {
         (self.since, self.only_non_nodes_since) = (None, None);
         self.last.clear();
     }
 
-    /// Takes in that a node has not answered since `asked`. It still may.
+    /// Records that a node has not answered since `asked`. The try is still open.
     pub(crate) fn note_silence(&mut self, router: &Router, endpoint: &Endpoint, asked: Instant) {
         self.since.get_or_insert(asked);
         if self.last.iter().any(|(known, failure)| known == endpoint && failure.is_no_node()) {
-            // A slow stranger is still a stranger.
+            // This endpoint has shown that it is not a node, and a slow response does not change that.
             return;
         }
         self.set_last(router, endpoint, Failure::Unknown(format!("no answer for {} ms", asked.elapsed().as_millis())));
     }
 
-    /// Takes in that a try was closed after its request was sent.
+    /// Records that a try was closed after its request was sent, so it may have taken effect.
     pub(crate) fn note_closed_copy(&mut self) {
         self.outcome_unknown = true;
     }
@@ -108,8 +108,9 @@ impl Failures {
         router.set_last_failure(self.last());
     }
 
-    /// Whether the endpoints are so clearly wrong that even a long wait ends. Strangers are no proof if a node has
-    /// answered before, or until they have lasted for `timeout`: a proxy may be in the middle of a reload.
+    /// Whether the endpoints are so clearly wrong that even a long wait should end. A proxy may be in the middle of a
+    /// reload, so responses that are not a node's count only if they have lasted for `timeout` and no node has ever
+    /// answered.
     pub(crate) fn show_wrong_endpoints(&self, router: &Router, timeout: Duration) -> bool {
         self.is_true_of_all(router, |failure| matches!(failure, Failure::Misconfigured(_)))
             || self.only_non_nodes_since.is_some_and(|since| since.elapsed() >= timeout) && router.cluster().is_none()
@@ -120,7 +121,8 @@ impl Failures {
         router.endpoints().iter().all(passes)
     }
 
-    /// A change of leader is over in half a second; only what lasts longer is worth a line, and only one.
+    /// Logs one warning per call if its failures last for a second. A change of leader takes half a second, and needs
+    /// no warning.
     pub(crate) fn warn_if_lasting(&mut self, router: &Router) {
         if !self.has_warned && self.since.is_some_and(|since| since.elapsed() >= WARN_AFTER) {
             self.has_warned = true;
@@ -139,10 +141,11 @@ impl Failures {
         last.join("; ")
     }
 
-    /// What the call ends in if no try settles it.
+    /// The error of the call if no try decides it.
     pub(crate) fn error(&self, router: &Router) -> CallError {
         let last = self.last();
-        // If a node has ever answered, a stranger is probably a proxy in front of it.
+        // If a node has ever answered, a response that is not a node's is probably from a proxy, which may have passed
+        // the request on.
         if self.outcome_unknown || self.met_non_node && router.cluster().is_some() {
             return CallError::OutcomeUnknown { request_id: None, last };
         }

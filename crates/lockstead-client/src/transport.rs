@@ -1,4 +1,5 @@
-//! One try of a call: what goes to one node, and what the client learns from the response.
+//! One try of a call: it sends a request to one node, alone or in a batch, and tells the router what the response
+//! shows.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,10 +14,10 @@ use crate::failures::Failure;
 use crate::route::{HINT_CHECK, Router};
 use crate::verdict::failure_in;
 
-/// When a node that has a waiting request is first asked whether it still answers, and how often after that.
+/// The time until the first liveness probe of a node that has a waiting request, and the time between probes.
 const PROBE_FIRST: Duration = Duration::from_secs(1);
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
-/// The time that it has for the answer, at least and at most.
+/// The bounds of the timeout of a probe.
 const PROBE_TIME_MIN: Duration = Duration::from_secs(1);
 const PROBE_TIME_MAX: Duration = Duration::from_secs(6);
 
@@ -28,16 +29,16 @@ pub(crate) struct Transport<'a> {
     pub(crate) batches: &'a Arc<Batches>,
 }
 
-/// A request and how long it waits at the node.
+/// A request, and how long it waits at the node.
 pub(crate) struct Plan {
     pub(crate) call: Call,
     pub(crate) wait: Duration,
-    /// What it is in a batch, if it may go in one.
+    /// The kind of operation, if the request may go in a batch.
     pub(crate) kind: Option<Kind>,
 }
 
 impl Transport<'_> {
-    /// Sends a request; its answer if that decides the call.
+    /// Sends a request, and returns the response if it decides the call.
     pub(crate) async fn ask(self, endpoint: &Endpoint, plan: &Plan, sending: &Sending) -> Result<Response, Failure> {
         let (cluster, asked) = (self.router.cluster(), Instant::now());
         let response = match self.send(endpoint, plan, sending).await {
@@ -57,7 +58,7 @@ impl Transport<'_> {
         Ok(response)
     }
 
-    /// Sends a request in a batch if others like it are under way.
+    /// Sends a request. It goes in a batch if other requests that could share one are in flight.
     async fn send(self, endpoint: &Endpoint, plan: &Plan, sending: &Sending) -> Result<Response, SendError> {
         let counted = plan.kind.as_ref().map(|kind| (kind, self.batches.count(kind)));
         if let Some((kind, under_way)) = &counted
@@ -74,8 +75,8 @@ impl Transport<'_> {
         Box::pin(self.exchange.send(endpoint, &plan.call, self.router.cluster(), sending)).await
     }
 
-    /// Asks for the cluster before a request is sent; whether the response named one. Any response will do: a proxy may
-    /// pass on nothing but `/v1`.
+    /// Asks for the cluster id before a request is sent, and returns whether the response had one. A response without
+    /// the id is no failure, because a proxy may forward only `/v1`.
     pub(crate) async fn greet(self, endpoint: &Endpoint, sending: &Sending) -> Result<bool, Failure> {
         match self.is_alive(endpoint, sending).await {
             Ok(response) => self.learn_cluster(&response).map(|()| response.cluster.is_some()),
@@ -85,8 +86,9 @@ impl Transport<'_> {
         }
     }
 
-    /// Ends when a node that has a waiting request does not answer any more: the wait alone would not show it. Each wait
-    /// that was `abandoned` before doubles the time for an answer, because the link may only be slow.
+    /// Probes a node that has a waiting request, and returns once the node stops answering. Without probes, a dead node
+    /// would look like a long wait. Each wait that was `abandoned` before doubles the timeout of a probe, because the
+    /// link may only be slow.
     pub(crate) async fn until_silent(self, endpoint: &Endpoint, abandoned: u32) -> String {
         sleep(PROBE_FIRST).await;
         loop {
@@ -100,7 +102,8 @@ impl Transport<'_> {
         }
     }
 
-    /// Finds out in the background whether the leader's address leads to this cluster, if that is due.
+    /// Checks in the background whether the address that the nodes give for the leader leads to this cluster, if a
+    /// check is due.
     pub(crate) fn check_hint(self) {
         let Some(hint) = self.router.hint_to_check() else { return };
         let (exchange, router, batches) = (self.exchange.without_key(), Arc::clone(self.router), Arc::default());

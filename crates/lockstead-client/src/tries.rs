@@ -72,7 +72,7 @@ pub(crate) struct Tries<'a> {
     started: Instant,
     /// No try begins after this.
     deadline: Option<Instant>,
-    /// For how long nothing but strangers may answer a client that has never heard a node.
+    /// How long a client that has never reached a node goes on if all responses are not a node's.
     timeout: Duration,
     pace: Pace,
     /// How many waits were closed without an answer.

@@ -9,10 +9,11 @@ use serde::de::DeserializeOwned;
 use crate::exchange::{Call, Response};
 use crate::failures::Failure;
 
-/// The most characters of a stranger's text in a message.
+/// The most characters that a message quotes from a response that is not a node's.
 const EXCERPT_CHARS_MAX: usize = 120;
 
-/// What is wrong with a response that decides nothing. `cluster` is the one that the client has heard of, if any.
+/// The reason why a response does not decide its call; `None` if it does. `cluster` is the cluster id that the client
+/// knows, if any.
 pub(crate) fn failure_in(response: &Response, call: &Call, cluster: Option<&str>) -> Option<Failure> {
     let has_header = response.cluster.is_some();
     if response.status == StatusCode::OK {

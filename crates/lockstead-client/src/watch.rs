@@ -49,7 +49,7 @@ const STEADY_AFTER: Duration = Duration::from_secs(1);
 /// ```
 #[derive(Debug)]
 pub struct Watch {
-    /// A client of its own, so that its troubles are not taken for those of other calls.
+    /// The watch has a client of its own, so that its failures are not taken for those of other calls.
     client: Client,
     /// Path and query, without `after`.
     path: String,
@@ -308,7 +308,7 @@ impl Watch {
         Err(of_a_read(failures.error(&self.client.router)))
     }
 
-    /// A stream, or trouble that another try may not have, or a node's refusal.
+    /// Returns a stream, or a failure that is worth another try. The outer error is a refusal by a node.
     async fn try_at(
         &self,
         endpoint: &Endpoint,
