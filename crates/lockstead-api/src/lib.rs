@@ -1,9 +1,9 @@
 //! Version 1 of the HTTP interface: every JSON type once, error codes, paths and limits.
 //!
-//! A client writes the `…Request` and `…Body` types. It reads [`Granted`], [`LockState`], [`LockPage`] and the `…Answer`
-//! types, or a [`Refusal`]. These also read the responses of older nodes. A server reads a body by [`parse`], which checks
-//! it and names the field that is wrong, and queries by the `…Query` types. Nodes use the same types for their status, and
-//! for changes of the members.
+//! A client writes the `…Request` and `…Body` types. It reads [`Granted`], [`LockState`], [`LockPage`] and the
+//! `…Answer` types, or a [`Refusal`]. These also read the responses of older nodes. A server reads a body by [`parse`],
+//! which checks it and names the field that is wrong, and queries by the `…Query` types. Nodes use the same types for
+//! their status, and for changes of the members.
 //!
 //! The types of the first releases can't gain fields. So some newer types wrap them, as [`Holder`] wraps [`HolderBody`].
 

@@ -71,8 +71,8 @@ impl Client {
     /// It tries for [`Acquire::wait`] + [`crate::ClientConfig::timeout`]. All tries carry one request id and the time
     /// already waited, so a lost response costs neither the grant nor the place in the queue.
     ///
-    /// If this call is dropped, a grant that it has just got is released in the background. With an [`Acquire::owner`] or an
-    /// [`Acquire::request_id`] the grant is kept, because the same request gets it again.
+    /// If this call is dropped, a grant that it has just got is released in the background. With an [`Acquire::owner`]
+    /// or an [`Acquire::request_id`] the grant is kept, because the same request gets it again.
     ///
     /// # Errors
     /// [`CallError`]; an unknown outcome names the request id. Terms that don't go together are a
