@@ -102,13 +102,6 @@ impl Identity {
         Self::from_stored(host.files.clone(), &stored, data_dir, lock).map_err(|why| OpenError::Damaged { file, why })
     }
 
-    /// Opens a directory of the real host as `Replica::open` does: after its migration.
-    #[cfg(test)]
-    fn open(data_dir: &Path, node_id: Option<NodeId>) -> Result<Self, OpenError> {
-        migrate(data_dir, node_id)?;
-        Self::open_on(&Host::real(), data_dir, node_id)
-    }
-
     /// The level that a build must know to start on this directory.
     pub(crate) fn marked(&self) -> Level {
         Level(self.marked.load(Ordering::SeqCst))
@@ -299,6 +292,14 @@ fn is_used(files: &dyn Files, dir: &Path) -> io::Result<bool> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    impl Identity {
+        /// Opens a directory of the real host as `Replica::open` does: after its migration.
+        pub(super) fn open(data_dir: &Path, node_id: Option<NodeId>) -> Result<Self, OpenError> {
+            migrate(data_dir, node_id)?;
+            Self::open_on(&Host::real(), data_dir, node_id)
+        }
+    }
 
     fn open(dir: &Path, node_id: NodeId) -> Result<Identity, OpenError> {
         Identity::open(dir, Some(node_id))

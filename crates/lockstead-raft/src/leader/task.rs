@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use lockstead_core::lease_clock::ClockReading;
 use lockstead_core::{
-    Arbiter, Caller, Drain, GiveBack, LeaseClock, LeaseTime, Limits, LocalTime, LockKey, Now, Op, Request,
-    RequestNumber,
+    Arbiter, Caller, GiveBack, LeaseClock, LeaseTime, Limits, LocalTime, LockKey, Now, Op, Request, RequestNumber,
+    Round,
 };
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -325,7 +325,7 @@ impl<'a> LeaderTask<'a> {
 
     // ---- what is decided
 
-    fn decide(&mut self) -> Drain {
+    fn decide(&mut self) -> Round {
         loop {
             let drain = self.decide_once();
             let withdrawn = self.mark_logged(&drain);
@@ -341,7 +341,7 @@ impl<'a> LeaderTask<'a> {
         }
     }
 
-    fn decide_once(&mut self) -> Drain {
+    fn decide_once(&mut self) -> Round {
         let lease = self.read_lease_time();
         let lease_latest = self.clock.latest(self.elapsed_us).max(lease);
         let now = Now { lease, lease_latest, local: self.node.local_clock.now(), wall: self.vitals.cluster_time() };
@@ -356,7 +356,7 @@ impl<'a> LeaderTask<'a> {
     }
 
     /// Marks what the drain is about to propose; gives the requests that were withdrawn before.
-    fn mark_logged(&self, drain: &Drain) -> Vec<RequestNumber> {
+    fn mark_logged(&self, drain: &Round) -> Vec<RequestNumber> {
         let logged = drain.decided.iter().filter(|decided| decided.logged);
         logged
             .filter(|decided| self.senders.get(&decided.number).is_some_and(|(sender, _)| !sender.mark_logged()))
@@ -364,7 +364,7 @@ impl<'a> LeaderTask<'a> {
             .collect()
     }
 
-    fn take_back(&mut self, drain: Drain) {
+    fn take_back(&mut self, drain: Round) {
         for decided in drain.decided.iter().filter(|decided| decided.logged) {
             if let Some((sender, _)) = self.senders.get(&decided.number) {
                 sender.mark_queued();
@@ -405,7 +405,7 @@ impl<'a> LeaderTask<'a> {
 
     /// A batch was surely refused: if the term is still mine, its requests are decided afresh after the next quorum
     /// answer.
-    async fn begin_again(&mut self, drain: Drain) -> Result<(), TermEnd> {
+    async fn begin_again(&mut self, drain: Round) -> Result<(), TermEnd> {
         self.take_back(drain);
         self.term.check()?;
         self.quorum_round().await
@@ -441,7 +441,7 @@ impl<'a> LeaderTask<'a> {
 
     // ---- what goes out
 
-    fn deliver(&mut self, drain: Drain) {
+    fn deliver(&mut self, drain: Round) {
         let decided_at = self.decided_at;
         self.linger.answered(drain.answers.len(), self.inbox.requests.len());
         self.node.metrics.expiries.inc_by(drain.expired);
@@ -460,7 +460,7 @@ impl<'a> LeaderTask<'a> {
     }
 
     /// The term ended over a batch that may still commit: whatever was decided together with it is unknown.
-    fn leave_unknown(&mut self, drain: &Drain) {
+    fn leave_unknown(&mut self, drain: &Round) {
         for decided in &drain.decided {
             if let Some((sender, _)) = self.senders.remove(&decided.number) {
                 // A caller that is gone needs no answer, and in the next term nothing is given back.

@@ -142,7 +142,7 @@ impl Machine {
 
     /// The label that a snapshot taken now would have; `None` before the first entry.
     pub(crate) fn label(&self) -> Option<u64> {
-        self.last_applied.map(|last_applied| self.table.label(last_applied.index()))
+        self.last_applied.map(|last_applied| self.table.snapshot_index(last_applied.index()))
     }
 
     /// Snapshots built and installed since this process opened the directory.
@@ -299,7 +299,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let (meta, contents) = (SnapshotMeta::default(), machine.contents());
             return force.then(|| SnapshotBuilder { machine: self.clone(), meta, contents });
         };
-        let index = machine.table.label(last_applied.index());
+        let index = machine.table.snapshot_index(last_applied.index());
         if !force && machine.snapshot_label().is_some_and(|label| label.index() >= index) {
             return None;
         }
