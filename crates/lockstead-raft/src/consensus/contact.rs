@@ -1,7 +1,8 @@
-//! Who leads and which members answer, as this node knows it, and what its log says of that.
+//! Probes that find out which members answer this node, and the log lines about lost members.
 //!
-//! Every node asks every other member, whoever leads. So the one that is left of a lost majority knows whom it waits for,
-//! and since when. This paces elections and informs people. No vote, grant or read rests on it.
+//! Every node probes every other member, even when there is no leader. So a node that has lost its quorum knows which
+//! members are missing, and since when. The results pace elections, inform operators, and tell `members::replace` how
+//! long a member has been silent. No vote, grant or read depends on them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,15 +19,15 @@ use crate::host::millis;
 use crate::peer::Dialer;
 use crate::types::Member;
 
-/// How long to wait between two rounds of questions.
-const ASK_AGAIN: Duration = Duration::from_millis(300);
-/// A member that leaves so many questions in a row unanswered is lost. A single one may be missed on a busy machine.
+/// The pause between two probes of a member.
+const PROBE_AGAIN: Duration = Duration::from_millis(300);
+/// A member is lost after it misses this many probes in a row. A busy machine may miss a single one.
 const MISSED_MAX: u32 = 2;
 
-/// What this node knows of one other member.
+/// This node's contact with one other member.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Contact {
-    /// When it answered last; before its first answer, when it was asked first.
+    /// The time of the member's last answer. Until it has answered, this is the time of the first probe.
     answered: Instant,
     missed: u32,
 }
@@ -36,13 +37,13 @@ impl Contact {
         self.missed >= MISSED_MAX
     }
 
-    /// How long ago it answered last, in milliseconds.
+    /// The time since the member's last answer, in milliseconds.
     pub(crate) fn age_ms(self) -> u64 {
         millis(self.answered.elapsed())
     }
 }
 
-/// What this node knows of all other members. All clones are one.
+/// This node's contact with all other members. Clones share their state.
 #[derive(Clone, Default)]
 pub(crate) struct Contacts(Arc<Mutex<BTreeMap<NodeId, Contact>>>);
 
@@ -55,24 +56,24 @@ impl Contacts {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&id).is_some_and(|contact| contact.is_lost())
     }
 
-    /// Asks all members again and again, and logs what changes, until it is dropped.
+    /// Probes all other members and logs the changes, until the future is dropped.
     pub(crate) async fn keep_asking(self, raft: Raft, dialer: Dialer) {
-        let (me, mut diary) = (*raft.node_id(), Diary::default());
+        let (me, mut losses) = (*raft.node_id(), LoggedLosses::default());
         loop {
             let (voters, others) = members(&raft);
             let asked_at = Instant::now();
             let asking = others.iter().map(async |(id, member)| (*id, dialer.is_there(*id, member).await));
             let answers = futures::future::join_all(asking).await;
-            let contacts = self.take_in(asked_at, &answers);
+            let contacts = self.record_probes(asked_at, &answers);
             let address = |id| others.iter().find(|(other, _)| *other == id).map_or("", |(_, member)| &member.peer);
-            for line in diary.news(me, &voters, &contacts, address) {
+            for line in losses.new_lines(me, &voters, &contacts, address) {
                 tracing::warn!("{line}");
             }
-            sleep(ASK_AGAIN).await;
+            sleep(PROBE_AGAIN).await;
         }
     }
 
-    fn take_in(&self, asked_at: Instant, answers: &[(NodeId, bool)]) -> BTreeMap<NodeId, Contact> {
+    fn record_probes(&self, asked_at: Instant, answers: &[(NodeId, bool)]) -> BTreeMap<NodeId, Contact> {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let contact = |(id, is_there): &(NodeId, bool)| {
             let before = known.get(id).copied().unwrap_or(Contact { answered: asked_at, missed: 0 });
@@ -84,7 +85,7 @@ impl Contacts {
     }
 }
 
-/// The voters of the membership in force (two sets while it is joint), and all members but this node.
+/// Returns the voters of the effective membership (two sets while it is joint), and all members except this node.
 pub(crate) fn members(raft: &Raft) -> (Vec<BTreeSet<NodeId>>, Vec<(NodeId, Member)>) {
     let metrics = raft.server_metrics();
     let metrics = metrics.borrow_watched();
@@ -98,16 +99,16 @@ pub(crate) fn silent(members: &[MemberBody]) -> BTreeSet<NodeId> {
     members.iter().filter(|member| member.reachable == Some(false)).map(|member| member.id).collect()
 }
 
-/// What the log has said so far: each loss and each return is one line.
+/// The losses that are logged already, so that each loss and each return gets only one line.
 #[derive(Debug, Default)]
-struct Diary {
-    /// Lost members, and when they answered last.
+struct LoggedLosses {
+    /// The lost members, each with the time of its last answer.
     lost: BTreeMap<NodeId, Instant>,
-    no_majority_since: Option<Instant>,
+    no_quorum_since: Option<Instant>,
 }
 
-impl Diary {
-    fn news<'a>(
+impl LoggedLosses {
+    fn new_lines<'a>(
         &mut self,
         me: NodeId,
         voters: &[BTreeSet<NodeId>],
@@ -115,7 +116,7 @@ impl Diary {
         address: impl Fn(NodeId) -> &'a str,
     ) -> Vec<String> {
         let mut lines = Vec::new();
-        // Whoever is no member any more is not missed.
+        // A node that was removed from the membership no longer counts as lost.
         self.lost.retain(|id, _| contacts.contains_key(id));
         for (id, contact) in contacts {
             if !contact.is_lost() {
@@ -128,13 +129,13 @@ impl Diary {
         let answers = |id: &&NodeId| **id == me || !self.lost.contains_key(id);
         let missing =
             |voters: &BTreeSet<_>| (voters.len() / 2 + 1).saturating_sub(voters.iter().filter(answers).count());
-        match (voters.iter().map(missing).max().unwrap_or(0), self.no_majority_since) {
+        match (voters.iter().map(missing).max().unwrap_or(0), self.no_quorum_since) {
             (0, Some(since)) => {
-                self.no_majority_since = None;
+                self.no_quorum_since = None;
                 lines.push(format!("majority is back after {}", in_words(millis(since.elapsed()))));
             }
             (missing @ 1.., None) => {
-                self.no_majority_since = Some(Instant::now());
+                self.no_quorum_since = Some(Instant::now());
                 let until =
                     if missing == 1 { "one more node is".to_owned() } else { format!("{missing} more nodes are") };
                 lines.push(format!("no majority: nothing is granted here until {until} back"));
@@ -149,14 +150,15 @@ impl Diary {
 mod tests {
     use super::*;
 
-    /// Plays rounds of ten seconds each, in which these members do not answer node 1, and gives what its log says.
-    async fn log(voters: &[&[NodeId]], others: &[NodeId], rounds: &[&[NodeId]]) -> Vec<Vec<String>> {
+    /// Returns the lines that node 1 logs after each probe. Probes are 10 s apart, and each item of `probes` lists the
+    /// members that miss one.
+    async fn log(voters: &[&[NodeId]], others: &[NodeId], probes: &[&[NodeId]]) -> Vec<Vec<String>> {
         let voters: Vec<BTreeSet<_>> = voters.iter().map(|set| set.iter().copied().collect()).collect();
-        let (contacts, mut diary, mut log) = (Contacts::default(), Diary::default(), Vec::new());
-        for silent in rounds {
+        let (contacts, mut losses, mut log) = (Contacts::default(), LoggedLosses::default(), Vec::new());
+        for silent in probes {
             let answers: Vec<_> = others.iter().map(|id| (*id, !silent.contains(id))).collect();
-            let known = contacts.take_in(Instant::now(), &answers);
-            log.push(diary.news(1, &voters, &known, |_| "h:1"));
+            let known = contacts.record_probes(Instant::now(), &answers);
+            log.push(losses.new_lines(1, &voters, &known, |_| "h:1"));
             tokio::time::advance(Duration::from_secs(10)).await;
         }
         log
@@ -169,15 +171,15 @@ mod tests {
         let said = log(&[&[1, 2, 3]], &[2, 3], &[&[], &[3], &[2, 3], &[2, 3], &[2, 3], &[3], &[3], &[]]).await;
         assert_eq!(said[..2], [NOTHING, NOTHING], "a single miss is none");
         assert_eq!(said[2], ["lost contact with node 3 (h:1)"]);
-        let no_majority = "no majority: nothing is granted here until one more node is back";
-        assert_eq!(said[3], ["lost contact with node 2 (h:1)", no_majority]);
+        let no_quorum = "no majority: nothing is granted here until one more node is back";
+        assert_eq!(said[3], ["lost contact with node 2 (h:1)", no_quorum]);
         assert_eq!(said[4], NOTHING);
         assert_eq!(said[5], ["node 2 is back after 40 s", "majority is back after 20 s"]);
         assert_eq!(said[6..], [NOTHING, &["node 3 is back after 1 min 10 s"]]);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_majority_is_that_of_the_voters() {
+    async fn only_voters_count_towards_the_quorum() {
         let said = log(&[&[1]], &[9], &[&[9], &[9]]).await;
         assert_eq!(said[1], ["lost contact with node 9 (h:1)"], "a learner");
         let said = log(&[&[1, 2, 3, 4, 5]], &[2, 3, 4, 5], &[&[2, 3], &[2, 3], &[2, 3, 4, 5], &[2, 3, 4, 5]]).await;
@@ -191,13 +193,13 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_member_that_was_removed_is_not_missed() {
-        let (contacts, mut diary, voters) = (Contacts::default(), Diary::default(), [[1, 2, 3].into()]);
+        let (contacts, mut losses, voters) = (Contacts::default(), LoggedLosses::default(), [[1, 2, 3].into()]);
         for _ in 0..2 {
-            contacts.take_in(Instant::now(), &[(2, true), (3, false)]);
+            contacts.record_probes(Instant::now(), &[(2, true), (3, false)]);
         }
-        assert_eq!(diary.news(1, &voters, &contacts.get(), |_| "h:1"), ["lost contact with node 3 (h:1)"]);
+        assert_eq!(losses.new_lines(1, &voters, &contacts.get(), |_| "h:1"), ["lost contact with node 3 (h:1)"]);
         assert_eq!(
-            diary.news(1, &[[1, 2].into()], &contacts.take_in(Instant::now(), &[(2, true)]), |_| "h:1"),
+            losses.new_lines(1, &[[1, 2].into()], &contacts.record_probes(Instant::now(), &[(2, true)]), |_| "h:1"),
             NOTHING
         );
     }

@@ -1,11 +1,12 @@
 //! Heartbeats and elections at our own pace.
 //!
-//! openraft uses each of its intervals as a timeout too, so short ones fail on slow links and disks. They are set long
-//! ([`Timing`]), and this task sends heartbeats and starts elections sooner. openraft's own timer serves only a sole voter.
+//! openraft uses each of its intervals as a timeout too, so short intervals fail on slow links and disks. [`Timing`]
+//! makes them long, and this task sends heartbeats and starts elections sooner. Only a sole voter uses openraft's own
+//! election timer.
 //!
 //! Invariants:
 //! 1. Only the moment of an election changes. Every campaign begins with a pre-vote, and openraft checks votes and logs.
-//! 2. A follower may end its leader's lease early. So no read may rest on that lease, only on `ReadIndex`.
+//! 2. A follower may end its leader's lease early. So reads must use `ReadIndex`, and never rely on that lease.
 
 use std::time::Duration;
 
@@ -27,7 +28,7 @@ use crate::types::{TypeConfig, Vote};
 
 /// No node has this id.
 const NOBODY: NodeId = 0;
-/// How often a node without a leader looks whether its turn has come.
+/// The interval at which a node without a leader checks whether it is its turn to campaign.
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
 const EXPLAIN_AFTER: Duration = Duration::from_secs(4);
 const EXPLAIN_AGAIN: Duration = Duration::from_mins(1);
@@ -43,13 +44,14 @@ pub(crate) struct Elections {
 }
 
 impl Elections {
-    /// Runs until it is dropped, or openraft has stopped.
+    /// Runs until the future is dropped or openraft has stopped.
     pub(crate) async fn run(self) -> Result<(), Fatal<TypeConfig>> {
         loop {
             self.leader_contact.allow_silence(self.timing.silence(self.round_trip()));
             if self.leads() {
                 self.raft.trigger().heartbeat().await?;
-                // A leader that is replaced gives its successor the usual time to call.
+                // The leader counts its own heartbeat as a call. If it is replaced, its successor then has the usual
+                // time to call.
                 let _own_call = self.leader_contact.begin_call();
                 sleep(self.timing.heartbeat()).await;
             } else if self.leader_contact.time_left().is_zero() {
@@ -64,19 +66,20 @@ impl Elections {
     async fn find_leader(&self) -> Result<(), Fatal<TypeConfig>> {
         let (mut known, mut campaign_at, mut explain_at) = (None, Instant::now(), Instant::now() + EXPLAIN_AFTER);
         while !self.leads() && self.leader_contact.time_left().is_zero() {
-            // The metrics show a vote only once it is synced.
+            // The vote is read from openraft's state, because the metrics show a vote only once it is synced.
             let (vote, cast) =
                 self.raft.with_raft_state(|state| (*state.vote_ref(), state.vote_last_modified())).await?;
             let turn = self.timing.turn(self.round_trip(), self.sync_time.usual());
-            let (place, voters) = self.place_in_line(&vote);
+            let (position, voters) = self.campaign_position(&vote);
             if known.replace(vote) != Some(vote) {
-                // A transfer to another node does nothing here but end the lease of this vote.
+                // A transfer to another node has only one effect here: it ends the lease of the current vote. If the
+                // vote has changed meanwhile, the next iteration tries again.
                 let _vote_has_changed =
                     self.raft.handle_transfer_leader(TransferLeaderRequest::new(vote, NOBODY, None)).await?;
-                // An election that is under way gets its time.
+                // An uncommitted vote means that an election is under way. This node gives it time to finish.
                 let age = cast.filter(|_| !vote.committed).map_or(Duration::MAX, |cast| cast.elapsed());
                 let first = self.timing.vote().saturating_sub(age) + self.timing.first_turn(self.round_trip());
-                campaign_at = Instant::now() + first + turn * place;
+                campaign_at = Instant::now() + first + turn * position;
             } else if Instant::now() >= campaign_at
                 && self.may_vote.votes()
                 && self.leader_contact.time_left().is_zero()
@@ -97,14 +100,16 @@ impl Elections {
         self.raft.server_metrics().borrow_watched().state.is_leader()
     }
 
-    /// This node's place among the voters, from 0, and their number. They go by id, and the last leader goes last.
-    fn place_in_line(&self, vote: &Vote) -> (u32, u32) {
+    /// Returns this node's position in the order of campaigns, from 0, and the number of voters. Voters campaign in the
+    /// order of their ids, except that the previous leader goes last.
+    fn campaign_position(&self, vote: &Vote) -> (u32, u32) {
         let order = |id: NodeId| (vote.committed && id == vote.leader_id.voted_for, id);
         let own = order(*self.raft.node_id());
-        self.raft.voter_ids().fold((0, 0), |(place, all), id| (place + u32::from(order(id) < own), all + 1))
+        self.raft.voter_ids().fold((0, 0), |(position, all), id| (position + u32::from(order(id) < own), all + 1))
     }
 
-    /// The usual round trip to the slowest voter that answers. The last round trips of a lost one were often slow.
+    /// The usual round trip to the slowest voter that answers. Lost voters are left out, because their last round trips
+    /// were often slow.
     fn round_trip(&self) -> Duration {
         let answering = self.raft.voter_ids().filter(|id| !self.contacts.is_lost(*id));
         answering.map(|id| self.dialer.round_trip(id).usual()).max().unwrap_or_default()

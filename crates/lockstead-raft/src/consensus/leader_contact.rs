@@ -5,20 +5,20 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Clones share their state.
+/// A timer for the leader's silence. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct LeaderContact(Arc<Mutex<State>>);
 
 struct State {
     /// The moment at which this node last answered a leader, or else started.
     answered: Instant,
-    /// The number of the leader's calls that wait for this node. The leader sends no more meanwhile, so that time does
-    /// not count as silence.
+    /// The number of the leader's calls that this node has not answered yet. The leader sends no more calls meanwhile,
+    /// so that time does not count as silence.
     open_calls: usize,
     silence_max: Duration,
 }
 
-/// A call of the leader. Dropping it notes that it was answered.
+/// An open call from the leader. Dropping it marks the call as answered.
 pub(super) struct LeaderCall<'a>(&'a LeaderContact);
 
 impl LeaderContact {

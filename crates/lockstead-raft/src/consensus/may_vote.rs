@@ -1,15 +1,15 @@
-//! Whether this node is still the one that its cluster knows: only then may it vote.
+//! This node's right to vote, which it has only while the other voters accept its identity.
 //!
-//! A node whose data directory was put back from a copy has forgotten votes, and openraft would let it vote again. So a
-//! node that starts asks the other voters first, and goes on asking while it hears of no leader.
+//! A node whose data directory was restored from a copy has forgotten votes, and openraft would let it vote again. So a
+//! node that starts first asks the other voters for their verdict. It asks again whenever it hears no leader.
 //!
 //! Invariants:
-//! 1. A node neither grants votes nor stands for election until every other voter was asked and one has accepted its
-//!    start, nor while one refuses it. A sole voter has nobody to ask.
-//! 2. Nor while a voter reaches this node elsewhere: it was moved, and has to be started there.
-//! 3. A refusal by one voter makes a node abstain; only more than half of the others make it end: one of them may be
-//!    mistaken. A sole voter ends when a member calls that it does not know. And whoever says that this node was
-//!    removed has applied that, and what was applied was committed.
+//! 1. A node neither grants votes nor stands for election until it has asked every other voter and one has accepted its
+//!    start. It also abstains while a voter refuses it. A sole voter has nobody to ask.
+//! 2. A node abstains while a voter knows it under other addresses. The node was moved, and has to be started there.
+//! 3. A refusal stops a node only if it comes from more than half of the other voters, because a single voter may be
+//!    mistaken. There are two exceptions. A sole voter stops when a member that it does not know calls. And a node
+//!    stops when any member says that it was removed: that member has applied the removal, so the removal is committed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,30 +28,30 @@ use crate::peer::{Dialer, PeerVerdict, RefusedWhy};
 use crate::store::StateMachine;
 use crate::types::Member;
 
-/// How soon the voters are asked again while none has accepted this start.
+/// The pause before the voters are asked again, while none has accepted this start.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
-/// How soon they are asked again while one refuses this node, or while no leader is heard.
+/// The pause before they are asked again, while one refuses this node or no leader is heard.
 const ASK_AGAIN_LATER: Duration = Duration::from_secs(1);
-/// How long a leader that was removed is given to hand over.
+/// The time that a removed leader has to hand over leadership before it stops.
 const LEADER_LEAVES_WITHIN: Duration = Duration::from_secs(3);
 
-/// What the other voters say of this node. All clones are one.
+/// The other voters' verdicts on this node, and its resulting right to vote. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct MayVote(Arc<Shared>);
 
 struct Shared {
     node_id: NodeId,
-    /// Where this node is reached.
+    /// This node as a member, with the addresses that it advertises.
     own: Member,
     verdicts: Mutex<Verdicts>,
     votes: AtomicBool,
-    /// When this node began to listen.
+    /// The moment at which this node began to listen.
     since: Instant,
-    /// When a leader called last.
+    /// The moment of the last call from a leader.
     heard: Mutex<Option<Instant>>,
-    /// A verdict has come.
-    news: Notify,
-    /// Why this empty node can't be added: its id belongs to a member with another data directory.
+    /// Wakes [`MayVoteTask`] when a verdict arrives.
+    new_verdict: Notify,
+    /// The reason why this empty node can't be added: its id belongs to a member with another data directory.
     was_member: OnceLock<String>,
     stop_reason: watch::Sender<Option<StopReason>>,
 }
@@ -61,26 +61,26 @@ struct Shared {
 struct Verdicts {
     accepted_by: BTreeSet<NodeId>,
     refused_by: BTreeMap<NodeId, String>,
-    /// Those that were asked, answered or not.
+    /// The voters that were asked, whether or not they answered.
     asked: BTreeSet<NodeId>,
-    /// It was accepted once; from then on only a refusal counts.
+    /// Whether this start was accepted once. From then on, only an objection takes the right to vote away.
     proven: bool,
-    /// Members that reach this node at other addresses than its own, and what they know of it.
+    /// The members that know this node under other addresses than its own, each with its record of this node.
     elsewhere: BTreeMap<NodeId, Member>,
-    /// What was logged of those that refuse this node for another reason than its identity.
+    /// The logged refusals that have another reason than this node's identity.
     complaints: Complaints,
 }
 
-/// What the verdicts amount to.
+/// The conclusion from all verdicts.
 #[derive(Debug, PartialEq, Eq)]
 enum VoteRight {
-    /// Nobody has accepted this start yet.
+    /// No voter has accepted this start yet, or some voters have not been asked.
     Unproven,
-    /// It may vote.
+    /// This node may vote.
     Accepted,
-    /// At least one voter takes it for another, or an older, node.
+    /// A voter refuses this node's identity, or knows it under other addresses. This node abstains.
     Doubted(String),
-    /// Most of them do.
+    /// More than half of the other voters refuse this node's identity. This node stops.
     Refused(String),
 }
 
@@ -93,7 +93,7 @@ impl Verdicts {
             return if are_most { VoteRight::Refused(said) } else { VoteRight::Doubted(said) };
         }
         if let Some((id, known)) = self.elsewhere.iter().find(|(id, _)| others.contains(id)) {
-            return VoteRight::Doubted(is_elsewhere(*id, known));
+            return VoteRight::Doubted(moved_message(*id, known));
         }
         let proven = !others.is_disjoint(&self.accepted_by) && others.is_subset(&self.asked);
         if self.proven || proven || others.is_empty() { VoteRight::Accepted } else { VoteRight::Unproven }
@@ -101,7 +101,7 @@ impl Verdicts {
 }
 
 impl Verdicts {
-    /// Where most of the others reach this node, if that is not where it is.
+    /// Returns a voter's record of this node, if more than half of the other voters know it under other addresses.
     fn elsewhere(&self, others: &BTreeSet<NodeId>) -> Option<&Member> {
         let known: Vec<_> = self.elsewhere.iter().filter(|(id, _)| others.contains(id)).collect();
         known.first().filter(|_| 2 * known.len() > others.len()).map(|(_, known)| *known)
@@ -109,7 +109,7 @@ impl Verdicts {
 }
 
 impl MayVote {
-    /// Of the node with this id that is reached where `own` says.
+    /// Starts without the right to vote. `own` has the addresses that this node advertises.
     pub(crate) fn new(node_id: NodeId, own: Member, stop_reason: watch::Sender<Option<StopReason>>) -> Self {
         Self(Arc::new(Shared {
             node_id,
@@ -118,7 +118,7 @@ impl MayVote {
             votes: AtomicBool::new(false),
             since: Instant::now(),
             heard: Mutex::default(),
-            news: Notify::new(),
+            new_verdict: Notify::new(),
             was_member: OnceLock::new(),
             stop_reason,
         }))
@@ -129,14 +129,14 @@ impl MayVote {
         self.0.votes.load(Ordering::SeqCst)
     }
 
-    /// Why this node does not vote, as a voter puts it.
+    /// A member's objection to this node's identity or addresses, if there is one.
     pub(crate) fn doubt(&self) -> Option<String> {
         let verdicts = self.verdicts();
         let refused = verdicts.refused_by.iter().next().map(|(id, text)| format!("node {id} says: {text}"));
-        refused.or_else(|| verdicts.elsewhere.iter().next().map(|(id, known)| is_elsewhere(*id, known)))
+        refused.or_else(|| verdicts.elsewhere.iter().next().map(|(id, known)| moved_message(*id, known)))
     }
 
-    /// A leader has called, and this node follows it.
+    /// Notes a call from the leader that this node follows.
     pub(crate) fn heard_leader(&self) {
         *self.0.heard.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
     }
@@ -146,8 +146,9 @@ impl MayVote {
         self.heard().is_some_and(|heard| heard.elapsed() <= within)
     }
 
-    /// A sole voter makes every membership itself, so it knows all members, unless its directory is an older copy: from
-    /// before the cluster grew. It has nobody to ask, and would lead on its own.
+    /// Stops a sole voter that was called by a member that it does not know. A sole voter writes every membership
+    /// itself, so its data directory must be a copy from before the cluster grew. It has no voter to ask, and would
+    /// otherwise lead on its own.
     pub(crate) fn stop_as_outgrown(&self, by: NodeId) {
         let why = format!(
             "it takes itself for the only voter, but node {by} is a member, too: its data directory is an older copy"
@@ -155,7 +156,7 @@ impl MayVote {
         stop(&self.0.stop_reason, StopReason::Identity(why));
     }
 
-    /// A node of `cluster` takes this empty node for a member of it that had another directory.
+    /// Notes that `cluster` knows this empty node's id as a member with another data directory.
     pub(crate) fn remember_membership(&self, cluster: ClusterId, incarnation: Incarnation) {
         let node_id = self.0.node_id;
         self.0.was_member.get_or_init(|| {
@@ -166,12 +167,12 @@ impl MayVote {
         });
     }
 
-    /// Why this empty node waits in vain to be added.
+    /// The reason why this empty node can never be added under its id, if a cluster has given one.
     pub(crate) fn was_member(&self) -> Option<&str> {
         self.0.was_member.get().map(String::as_str)
     }
 
-    /// A member says something of this node.
+    /// Records the verdict of the member `by` on this node.
     pub(crate) fn take_verdict(&self, by: NodeId, verdict: PeerVerdict<'_>) {
         match verdict {
             PeerVerdict::Welcome(known) => self.welcomed(by, known),
@@ -196,12 +197,12 @@ impl MayVote {
                 | RefusedWhy::Storage),
                 text,
             ) => {
-                if self.verdicts().complaints.is_news(by, why, Instant::now()) {
+                if self.verdicts().complaints.should_log(by, why, Instant::now()) {
                     tracing::warn!(by, ?why, text, "a peer refused this node's connection");
                 }
             }
         }
-        self.0.news.notify_one();
+        self.0.new_verdict.notify_one();
     }
 
     fn welcomed(&self, by: NodeId, known: Option<&Member>) {
@@ -227,7 +228,7 @@ impl MayVote {
     }
 }
 
-/// Asks the other voters, and lets a node vote or not.
+/// The task that asks the other voters for their verdicts, and turns this node's right to vote on or off.
 pub(crate) struct MayVoteTask {
     pub(crate) may_vote: MayVote,
     pub(crate) raft: Raft,
@@ -238,7 +239,7 @@ pub(crate) struct MayVoteTask {
 }
 
 impl MayVoteTask {
-    /// Runs until it is dropped.
+    /// Runs until the future is dropped or openraft has stopped.
     pub(crate) async fn run(self) {
         let mut metrics = self.raft.server_metrics();
         let mut ask_at = Instant::now();
@@ -256,13 +257,13 @@ impl MayVoteTask {
             }
             tokio::select! {
                 changed = metrics.changed() => if changed.is_err() { return },
-                () = self.may_vote.0.news.notified() => {}
+                () = self.may_vote.0.new_verdict.notified() => {}
                 () = sleep(look_again) => {}
             }
         }
     }
 
-    /// The voters that this node's own membership names beside itself; `None` before it knows one.
+    /// The other voters in this node's membership, or `None` if it has no membership yet.
     fn other_voters(&self) -> Option<BTreeMap<NodeId, Member>> {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
@@ -279,14 +280,14 @@ impl MayVoteTask {
         hears_nobody || self.is_named_elsewhere() || self.may_vote.verdicts().judge(&ids(others)) != VoteRight::Accepted
     }
 
-    /// This node's own membership may be older than its start: what it says of the addresses is a reason to ask, no
-    /// more.
+    /// Whether this node's membership lists it under other addresses. That membership may be out of date, so a
+    /// difference is only a reason to ask the voters.
     fn is_named_elsewhere(&self) -> bool {
         let Shared { node_id, own, .. } = &*self.may_vote.0;
         member(&self.raft, *node_id).is_some_and(|known| !known.is_where(own))
     }
 
-    /// Each answers in its own time; what they say comes to [`MayVote::take_verdict`].
+    /// Asks all other voters in parallel. The dialer passes their verdicts to [`MayVote::take_verdict`].
     async fn ask(&self, others: &BTreeMap<NodeId, Member>) {
         let asking = others.iter().map(|(id, member)| self.dialer.ask_for_verdict(*id, member));
         for ((id, _), asked) in others.iter().zip(futures::future::join_all(asking).await) {
@@ -316,12 +317,13 @@ impl MayVoteTask {
         if self.may_vote.0.votes.swap(votes, Ordering::SeqCst) != votes {
             tracing::debug!(votes, ?judged, "whether this node may vote");
         }
-        // Among several voters, openraft's random timer would cut into the turns of `Elections` and split votes.
+        // Only a sole voter uses openraft's random timer. Among several voters, it would disturb the order in which
+        // `Elections` campaigns, and split votes.
         self.raft.runtime_config().elect(votes && others.is_empty());
         judged
     }
 
-    /// A node that has applied its own removal ends; a leader hands over before that.
+    /// Stops this node if it has applied its own removal. A leader first gets time to hand over.
     async fn leave_if_removed(&self) {
         let me = self.may_vote.0.node_id;
         if !self.machine.with(|state| state.table.is_retired(me)) {
@@ -330,15 +332,15 @@ impl MayVoteTask {
         let mut metrics = self.raft.server_metrics();
         let handed_over =
             async { while metrics.borrow_watched().state.is_leader() && metrics.changed().await.is_ok() {} };
-        // A leader that nobody follows ends all the same.
+        // A leader stops even if no successor takes over in time.
         let _too_long = tokio::time::timeout(LEADER_LEAVES_WITHIN, handed_over).await;
         let why = format!("node {me} has applied its own removal");
         stop(&self.may_vote.0.stop_reason, StopReason::Removed(why));
     }
 }
 
-/// It would be elected, and nobody would find it.
-fn is_elsewhere(by: NodeId, known: &Member) -> String {
+/// Explains that this node was moved. It must abstain, because nobody would find it if it were elected.
+fn moved_message(by: NodeId, known: &Member) -> String {
     format!("node {by} reaches this node at {} and {} (peers): start it there", known.api, known.peer)
 }
 
@@ -350,7 +352,8 @@ fn ids(members: &BTreeMap<NodeId, Member>) -> BTreeSet<NodeId> {
 mod tests {
     use super::*;
 
-    /// What `others` amount to: `+` accepted, `-` refuses, `.` asked in vain, `?` not asked.
+    /// Checks the conclusion from one character for each other voter: `+` accepts, `-` refuses, `.` did not answer, and
+    /// `?` was not asked.
     fn check(others: &str, expected: &str) {
         let mut verdicts = Verdicts::default();
         for (id, verdict) in (2..).zip(others.chars()) {

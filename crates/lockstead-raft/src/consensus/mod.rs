@@ -1,4 +1,14 @@
-//! Raft itself: openraft's start, heartbeats and elections, and this node's right to vote.
+//! Raft itself: the start of openraft, heartbeats and elections, and this node's right to vote.
+//!
+//! - `raft` starts openraft and reads its membership.
+//! - `port` passes Raft's messages from other nodes to openraft.
+//! - `timing` derives the timeouts between nodes from `--election-ms`.
+//! - `election` sends heartbeats and starts elections.
+//! - `leader_contact` measures how long the leader has been silent.
+//! - `contact` probes the other members, and logs when one is lost or back.
+//! - `term` follows one term in which this node leads.
+//! - `may_vote` lets this node vote only while the other voters accept its identity.
+//! - `complaints` limits the log lines about peers that refuse this node's connection.
 
 mod complaints;
 mod contact;

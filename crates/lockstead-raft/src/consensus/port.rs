@@ -1,4 +1,4 @@
-//! Raft's calls from other nodes, on their way from the peer port to openraft.
+//! The adapter that passes Raft's messages from the peer port to openraft.
 
 use lockstead_core::Incarnation;
 use openraft::async_runtime::WatchReceiver as _;
@@ -23,8 +23,8 @@ pub(crate) struct RaftHandle {
 }
 
 impl RaftHandle {
-    /// Notes that the leader has called. A call from an earlier term does not count.
-    fn hear(&self, vote: &Vote) -> Option<LeaderCall<'_>> {
+    /// Notes that the leader has called, unless the call carries an older vote than this node's.
+    fn note_leader_call(&self, vote: &Vote) -> Option<LeaderCall<'_>> {
         let is_leader = *vote >= self.raft.server_metrics().borrow_watched().vote;
         is_leader.then(|| {
             self.may_vote.heard_leader();
@@ -41,7 +41,7 @@ impl RaftPort for RaftHandle {
     }
 
     async fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> Result<AppendEntriesResponse<TypeConfig>, String> {
-        let _until_answered = self.hear(&rpc.vote);
+        let _until_answered = self.note_leader_call(&rpc.vote);
         self.raft.append_entries(rpc).await.map_err(|error| error.to_string())
     }
 
@@ -50,7 +50,8 @@ impl RaftPort for RaftHandle {
     }
 
     async fn pre_vote(&self, rpc: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
-        // openraft's own check is off for the rest of a term once this node has missed its leader.
+        // openraft has a check of its own, but `Elections` ends the leader's lease when the leader is silent, which
+        // turns that check off for the rest of the term.
         let state = self.raft.server_metrics().borrow_watched().state;
         if !state.is_leader() && !self.leader_contact.time_left().is_zero() {
             return Err("this node still hears its leader".to_owned());
@@ -59,7 +60,7 @@ impl RaftPort for RaftHandle {
     }
 
     async fn install_snapshot(&self, vote: Vote, snapshot: Snapshot) -> Result<SnapshotResponse<TypeConfig>, String> {
-        let _until_answered = self.hear(&vote);
+        let _until_answered = self.note_leader_call(&vote);
         self.raft.install_full_snapshot(vote, snapshot).await.map_err(|error| error.to_string())
     }
 

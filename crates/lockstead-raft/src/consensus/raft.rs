@@ -1,4 +1,4 @@
-//! openraft on our log and table, and what its newest membership says.
+//! The configuration and start of openraft, and accessors for its effective membership.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,12 +20,12 @@ pub(crate) fn has_members(membership: &StoredMembership) -> bool {
     membership.membership().nodes().next().is_some()
 }
 
-/// What the node's own effective membership says of a node.
+/// Looks a member up in this node's effective membership, which may not be committed yet.
 pub(crate) fn member(raft: &Raft, node_id: NodeId) -> Option<Member> {
     raft.server_metrics().borrow_watched().membership_config.membership().get_node(&node_id).cloned()
 }
 
-/// The log id of a membership; `None` before there is one.
+/// The log id of a membership, or `None` if the node has no membership yet.
 pub(crate) fn membership_id(membership: &StoredMembership) -> Option<MembershipId> {
     let log_id = membership.log_id().as_ref()?;
     Some(MembershipId { term: log_id.committed_leader_id().term, index: log_id.index() })
@@ -56,8 +56,8 @@ pub(crate) async fn start_raft(
     Ok(raft)
 }
 
-/// Until openraft's task has run once, its metrics show a node that knows nothing: a restarted member would take itself
-/// for an empty node.
+/// Waits until the metrics show the stored membership. They are blank until openraft's task has run once, so a
+/// restarted member would take itself for an empty node.
 async fn show_membership(raft: &Raft) -> Result<(), openraft::error::Fatal<TypeConfig>> {
     let is_member = |state: &openraft::RaftState<TypeConfig>| has_members(state.membership_state.effective());
     if !raft.with_raft_state(is_member).await? {
@@ -75,21 +75,22 @@ async fn show_membership(raft: &Raft) -> Result<(), openraft::error::Fatal<TypeC
 fn raft_config(timing: Timing) -> Config {
     Config {
         cluster_name: "lockstead".to_owned(),
-        // These are openraft's timeouts too. `Elections` sets the pace.
+        // openraft uses these intervals as timeouts too, so they are long. `Elections` sets the real pace.
         heartbeat_interval: millis(timing.heartbeat_answer()),
         election_timeout_min: millis(timing.vote()),
         election_timeout_max: millis(timing.lease()),
-        // A leader without a quorum pauses its heartbeats, or the followers that it still reaches would elect nobody.
+        // A leader without a quorum pauses its heartbeats. Otherwise the followers that it still reaches would never
+        // elect another leader.
         quorum_loss_probe_interval: Some(2 * millis(timing.lease())),
-        // Our own trigger decides when a snapshot pays.
+        // The `snapshots` module decides when to take a snapshot.
         snapshot_policy: SnapshotPolicy::Never,
-        // And our own purges: what openraft keeps on its own it counts in entries, of any size.
+        // That module also purges the log, because openraft's limit counts entries and ignores their size.
         max_in_snapshot_log_to_keep: u64::MAX,
         max_payload_entries: 64,
         enable_pre_vote: Some(true),
-        // Not before a peer has accepted this start: see `may_vote`.
+        // `may_vote` decides when this node may stand for election.
         enable_elect: false,
-        // Whoever leads, leads in a new term, so that its clock can start from the table (ADR 1).
+        // Every leader starts in a new term, so that its clock can start from the table (ADR 1).
         enable_leader_restore: Some(false),
         ..Config::default()
     }

@@ -1,4 +1,4 @@
-//! One term in which this node leads, as openraft tells it.
+//! One term in which this node leads, as openraft's metrics report it.
 
 use std::future::Future;
 
@@ -10,16 +10,16 @@ use openraft::vote::RaftLeaderId as _;
 use super::raft::Raft;
 use crate::types::{CommittedLeaderId, ServerMetricsWatch, TypeConfig};
 
-/// The term is over for this node.
+/// This node no longer leads in the term.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TermLost;
 
-/// Why the task of a term ended.
+/// The reason why the leader's task for a term ended.
 #[derive(Debug)]
 pub(crate) enum TermEnd {
-    /// Its term is over for this node.
+    /// This node no longer leads in the term.
     TermLost,
-    /// openraft stopped; so must the process.
+    /// openraft has stopped, so the process must stop too.
     Fatal(String),
 }
 

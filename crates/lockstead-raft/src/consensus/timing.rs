@@ -1,11 +1,13 @@
 //! The timeouts between nodes.
 //!
-//! Noticing a dead leader should be quick, and waiting for an answer should be patient. `--election-ms` sets the first.
-//! The second has floors that cover round trips of 200 ms and syncs of 300 ms, and grows only with a long `--election-ms`.
+//! A node should notice a dead leader quickly, but wait patiently for a slow answer. `--election-ms` sets the time to
+//! notice a dead leader. The timeouts for answers have floors that cover round trips of 200 ms and syncs of 300 ms, and
+//! they grow only if `--election-ms` is long.
 
 use std::time::Duration;
 
-/// A heartbeat may wait for a round trip and two syncs, and a quorum's answer counts from when it was asked for.
+/// The shortest leader lease. It has to cover a heartbeat's round trip and two syncs, because the lease counts from the
+/// moment at which the heartbeat was sent.
 const LEASE_MIN: Duration = Duration::from_millis(1_500);
 
 /// The timeouts that follow from `--election-ms`.
@@ -15,27 +17,28 @@ pub(crate) struct Timing {
 }
 
 impl Timing {
-    /// The time between two heartbeats. Followers of earlier releases count on it.
+    /// The time between two heartbeats. Followers that run earlier releases rely on this interval.
     pub(crate) fn heartbeat(self) -> Duration {
         self.election / 6
     }
 
-    /// A leader that no quorum has answered for this long takes no writes, and lets its followers go.
+    /// The leader's lease. If no quorum answers for this long, the leader takes no writes and pauses its heartbeats, so
+    /// that its followers can elect another leader.
     pub(crate) fn lease(self) -> Duration {
         LEASE_MIN.max(self.election / 2)
     }
 
-    /// How long a vote may take.
+    /// The timeout of a vote request.
     pub(crate) fn vote(self) -> Duration {
         self.lease() * 4 / 5
     }
 
-    /// How long a heartbeat may take. openraft wants less than for a vote.
+    /// The timeout of a heartbeat. openraft requires it to be shorter than that of a vote request.
     pub(crate) fn heartbeat_answer(self) -> Duration {
         self.lease() * 3 / 4
     }
 
-    /// How long a question to other members may take.
+    /// The timeout of a call to another member.
     pub(crate) fn answer(self) -> Duration {
         LEASE_MIN.max(self.election * 3 / 2)
     }
@@ -45,17 +48,17 @@ impl Timing {
         self.answer() * 4 / 3
     }
 
-    /// A follower gives its leader up after this silence.
+    /// A follower treats its leader as gone after this much silence.
     pub(crate) fn silence(self, round_trip: Duration) -> Duration {
         self.election * 2 / 3 + round_trip * 2
     }
 
-    /// The time before the first campaign: enough for the other followers to give the leader up too.
+    /// The delay before the first campaign. It lets the other followers notice the leader's silence too.
     pub(crate) fn first_turn(self, round_trip: Duration) -> Duration {
         self.election / 6 + round_trip
     }
 
-    /// The time between the campaigns of two followers: enough for the first one's vote request to reach the second.
+    /// The time between the campaigns of two followers. It lets the first one's vote request reach the second.
     pub(crate) fn turn(self, round_trip: Duration, sync: Duration) -> Duration {
         self.election / 6 + round_trip * 2 + sync
     }

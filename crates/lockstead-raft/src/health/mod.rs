@@ -1,4 +1,8 @@
-//! A node's reports about itself: its status, its readiness, and changes of the leader.
+//! A node's reports about itself.
+//!
+//! - `status` builds this node's view of the cluster.
+//! - `readiness` says whether this node should get requests, and runs the probe on which that depends.
+//! - This file logs changes of the leader, and stops the node if openraft has stopped.
 
 mod readiness;
 mod status;
@@ -34,7 +38,7 @@ impl Health {
         Self { node, vitals, leader, requests, last_success: watch::Sender::new(None) }
     }
 
-    /// Logs and counts changes of leader, and ends the node when openraft has stopped by itself.
+    /// Logs and counts changes of the leader, and stops the node when openraft has stopped by itself.
     pub(crate) async fn watch_raft(self: Arc<Self>) {
         let mut metrics = self.node.raft.metrics();
         let mut leader = None;
@@ -49,7 +53,7 @@ impl Health {
                     .node
                     .stop(storage.unwrap_or_else(|| StopReason::Fatal(format!("openraft stopped: {why}"))));
             }
-            // The first snapshot of a cluster comes in the name of node 0.
+            // Node 0 is no real leader: a cluster's first snapshot is installed in its name.
             if let Some((id, term)) = now_leading.filter(|(id, _)| *id != 0 && now_leading != leader) {
                 if id != self.node.id() {
                     tracing::info!("node {id} is the leader now (term {term})");

@@ -33,11 +33,12 @@ impl Health {
         if !self.node.machine.with(Machine::is_complete) {
             return Err(NotReady::CatchingUp);
         }
-        // The pause between two reads, and the time for both.
+        // The limit covers the pause between two probes, and the time that both may take.
         let age_max = self.node.config.election() * 2 + self.node.timing.contact() * 2;
         let is_decided = self.last_success.borrow().is_some_and(|sent| sent.elapsed() <= age_max);
         match self.node.active_leader() {
-            // Only a leader knows whether enough of them vote by now.
+            // Founding is reported only if there is a leader. Without one, this node can't know whether enough founders
+            // vote by now.
             Some(_) if self.node.is_being_founded() => return Err(NotReady::Founding),
             Some(_) if is_decided => {}
             _ => return Err(NotReady::NoLeader),
@@ -50,11 +51,11 @@ impl Health {
         self.last_success.borrow().is_none_or(|sent| sent.elapsed() > CUT_OFF_AFTER)
     }
 
-    /// Keeps finding out whether requests that come to this node are decided, until it is dropped.
+    /// Probes whether requests that come to this node are decided, until the future is dropped.
     ///
-    /// A follower may hear a leader that no quorum follows, and one that it cannot reach itself. So each node asks for a
-    /// read now and then, on the way that its clients' requests take. A leader that takes requests need not: its quorum
-    /// answers tell.
+    /// A follower may hear a leader that has no quorum, or a leader that the follower can't call. So each node
+    /// regularly sends a read along the path that its clients' requests take. A leader that takes requests sends none,
+    /// because the acknowledgements of its quorum prove the same.
     pub(crate) async fn keep_probing(self: Arc<Self>) {
         let name = LockName::parse("is anybody there").expect("a name of 16 bytes");
         let read = Op::Get(Get { lock: LockKey::in_default(&name) });

@@ -27,11 +27,11 @@ impl Health {
         let (tail_entries, tail_bytes) = self.node.log.tail_stats();
         let leader = metrics.current_leader.filter(|leader| self.node.is_active(*leader));
         let members = members(&metrics, leader, &self.node);
-        // Whom a follower does not reach, its leader may. So the leader's word counts, if there is one.
+        // The leader may reach a member that this follower can't reach. So the leader's report wins, if there is one.
         let missed = leader.and_then(|leader| self.vitals.missed_by(leader)).unwrap_or_else(|| silent(&members));
         let failures_tolerated = failures_tolerated(metrics.membership_config.get_joint_config(), &missed);
         ClusterAnswer {
-            // A founder that was interrupted has an id, and no cluster yet.
+            // A founder that was interrupted has a cluster id but no cluster yet, so the id is not shown.
             cluster_id: self.node.cluster_id().filter(|_| self.node.knows_members()).map(|id| id.to_string()),
             node_id: self.node.id(),
             founder,
@@ -58,7 +58,7 @@ impl Health {
     }
 }
 
-/// How many of those not known to be silent may fail so that each of these sets of voters still has a majority.
+/// The number of further voters that may fail while each of these sets of voters keeps a quorum.
 fn failures_tolerated(sets: &[BTreeSet<NodeId>], silent: &BTreeSet<NodeId>) -> u64 {
     let spare = |voters: &BTreeSet<NodeId>| voters.difference(silent).count().saturating_sub(voters.len() / 2 + 1);
     sets.iter().map(spare).min().and_then(|spare| u64::try_from(spare).ok()).unwrap_or(0)
@@ -69,7 +69,7 @@ fn members(metrics: &RaftMetrics, leader: Option<NodeId>, node: &Node) -> Vec<Me
     let membership = metrics.membership_config.membership();
     let voters: Vec<NodeId> = membership.voter_ids().collect();
     let (leads, last_log) = (metrics.state.is_leader(), metrics.last_log_index.unwrap_or(0));
-    // Only a leader knows these of the others.
+    // Only a leader has heartbeat times and replication progress for the other members.
     let heard = metrics.heartbeat.as_ref().filter(|_| leads);
     let replicated = metrics.replication.as_ref().filter(|_| leads);
     let view = |(id, member): (&NodeId, &Member)| {
@@ -85,7 +85,8 @@ fn members(metrics: &RaftMetrics, leader: Option<NodeId>, node: &Node) -> Vec<Me
         let matched = replicated.map(|log_id| log_id.as_ref().map_or(0, LogId::index));
         let matched = if itself && leads { Some(last_log) } else { matched };
         let heard_lately = last_contact_ms.is_some_and(|age_ms| age_ms <= reachable_within_ms);
-        // What a leader has not heard yet, or a node that does not lead.
+        // The probes fill in where there is no heartbeat: on a node that does not lead, or before a member's first
+        // answer to the leader.
         let known = contacts.get(id);
         // A leader without a quorum pauses its heartbeats, but its probes go on.
         let answers_probes = known.is_some_and(|contact| !contact.is_lost() && contact.age_ms() <= reachable_within_ms);
@@ -132,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn as_many_may_fail_as_answer_beyond_a_majority() {
+    fn as_many_may_fail_as_answer_beyond_a_quorum() {
         check(&[], &[], 0);
         check(&[&[1]], &[], 0);
         check(&[&[1, 2]], &[], 0);
@@ -150,12 +151,12 @@ mod tests {
     }
 
     #[test]
-    fn without_a_majority_nothing_is_left_to_fail() {
+    fn without_a_quorum_nothing_is_left_to_fail() {
         check(&[&[1, 2, 3]], &[2, 3], 0);
     }
 
     #[test]
-    fn while_the_voters_change_both_majorities_have_to_stand() {
+    fn a_joint_membership_needs_both_quorums() {
         check(&[&[1, 2, 3, 4, 5], &[1, 2, 3]], &[], 1);
         check(&[&[1, 2, 3], &[1, 2, 3, 4, 5]], &[3], 0);
     }

@@ -1,10 +1,11 @@
-//! Backups: taking one, and what is in its file.
+//! Backups and their file format.
 //!
-//! The file: magic (8), level (1), CRC-32 of all other bytes (4), cluster id (16), wall clock in milliseconds (8),
-//! index and term of the log entry that the label names (8 each), `built_at` (8), then in bincode the residue, the
-//! members, and the job records if there are any. Numbers are little-endian.
+//! The file has these fields, with their sizes in bytes: magic (8), level (1), CRC-32 of all other bytes (4), cluster
+//! id (16), wall clock in milliseconds (8), snapshot index (8), term of the entry at that index (8), and `built_at`
+//! (8). These numbers are little-endian. Then follow, in bincode, the residue, the members, and the job records if
+//! there are any.
 //!
-//! Invariant: what it holds of the table is a residue; no hold, token or owner has a place in it.
+//! Invariant: a backup contains only the residue of the table, so it has no hold, and no hold's token or owner.
 
 use bytes::Buf;
 use lockstead_core::v0::OldResidue;
@@ -20,50 +21,50 @@ const VERSION: u8 = Level::NEWEST.0;
 const CRC_AT: usize = 9;
 const HEAD_BYTES: usize = 61;
 
-/// What a node had to give when it was asked.
+/// A backup of one node's table, without its live records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Backup {
-    /// The lineage it was taken from.
+    /// The lineage from which the backup was taken.
     pub cluster_id: ClusterId,
-    /// When, on the wall clock of the node asked.
+    /// The cluster time at which the backup was taken.
     pub taken_at: WallTime,
-    /// Log index up to which nothing but the residue was in force.
+    /// The snapshot index: no live record lay at or before this log index.
     pub index: u64,
-    /// Term of that entry.
+    /// The term of the entry at `index`.
     pub term: u64,
-    /// The last log index that the residue knows of.
+    /// The index of the last entry that was applied to the residue.
     pub built_at: u64,
-    /// What outlives every hold.
+    /// Everything in the table but the live records.
     pub residue: Residue,
-    /// Who was a member, for people to read.
+    /// The members at the time of the backup. They are only for people to read.
     pub members: Vec<BackupMember>,
 }
 
 /// A member as a backup shows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupMember {
-    /// Its id.
+    /// The member's node id.
     pub id: NodeId,
-    /// Where clients reached it.
+    /// The member's address for clients.
     pub api: String,
-    /// Where peers reached it.
+    /// The member's address for peers.
     pub peer: String,
-    /// Whether it voted.
+    /// Whether the member was a voter.
     pub is_voter: bool,
 }
 
-/// Bytes that are no backup for this build.
+/// The reason why this build can't read some bytes as a backup.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BackupError {
-    /// They begin with something else.
+    /// The bytes don't begin with a backup's magic.
     #[error("it is no backup of lockstead")]
     NoBackup,
-    /// A newer version wrote it: use that.
+    /// A newer version wrote the backup. Use that version.
     #[error(
         "it is of version {0}, and this build knows version {VERSION} at most: a newer version of Lockstead wrote it. Use that version"
     )]
     Version(u8),
-    /// It was cut off or altered: take another one.
+    /// The backup is truncated or altered. Use another one.
     #[error("it is damaged: {0}")]
     Damaged(String),
 }
@@ -93,7 +94,7 @@ impl Backup {
         if beginning.is_empty() || !MAGIC.starts_with(beginning) {
             return Err(BackupError::NoBackup);
         }
-        // Before all that another version may write otherwise.
+        // The version is checked first, because a newer version may lay out the rest differently.
         if let Some(version) = bytes.get(MAGIC.len()).filter(|version| **version > VERSION) {
             return Err(BackupError::Version(*version));
         }
@@ -124,8 +125,8 @@ impl Backup {
         })
     }
 
-    /// The same backup for a reader that knows levels up to `level_max`. One with job records stays at level 2 at least:
-    /// level 1 would lose them.
+    /// Lowers the backup's level for a reader that knows levels up to `level_max`. A backup with job records is not
+    /// lowered to level 1, which would lose them.
     #[must_use]
     pub fn readable_at(mut self, level_max: Level) -> Self {
         let needed = if self.residue.jobs.count() == 0 { Level::ONE } else { Level::TWO };
@@ -133,7 +134,7 @@ impl Backup {
         self
     }
 
-    /// Tells this backup from others: the checksum of its bytes.
+    /// The checksum of the backup's bytes, which tells it from other backups.
     #[must_use]
     pub fn checksum(&self) -> u32 {
         crc(&self.encode())
@@ -146,12 +147,12 @@ impl Backup {
         if !machine.is_complete() {
             return Err(SubmitError::CatchingUp);
         }
-        let label = node.machine.label_now(&machine).ok_or(SubmitError::CatchingUp)?;
+        let snapshot_log_id = node.machine.label_now(&machine).ok_or(SubmitError::CatchingUp)?;
         Ok(Self {
             cluster_id,
             taken_at,
-            index: label.index(),
-            term: label.committed_leader_id().term,
+            index: snapshot_log_id.index(),
+            term: snapshot_log_id.committed_leader_id().term,
             built_at: machine.applied_index(),
             residue: machine.table.residue(),
             members: backup_members(&machine.membership),

@@ -1,4 +1,4 @@
-//! Creates clusters: new ones, and ones that go on from a backup.
+//! The founding of a cluster, from nothing or from a backup.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -12,7 +12,8 @@ use crate::node::Node;
 use crate::store::first_snapshot;
 use crate::types::Vote;
 
-/// In whose name the first snapshot is installed: node ids begin at 1, so nobody waits for this leader for long.
+/// The leader in whose name the first snapshot is installed. Node ids begin at 1, so no node has this id, and a real
+/// election soon follows.
 const NOBODY: u64 = 0;
 
 /// Why no cluster was founded.
@@ -74,10 +75,11 @@ impl Founder {
         self.begin(residue, Some(backup.checksum())).await
     }
 
-    /// Begins a lineage; `restored_from` is the checksum of the backup that it begins with.
+    /// Begins a lineage. `restored_from` is the checksum of its backup, if it has one.
     ///
-    /// The cluster id goes to disk first, with what the lineage comes from. A node that is killed between the two steps
-    /// comes back as an empty one, and goes on with the same id if it begins with the same.
+    /// The cluster id and that checksum are written to disk first, and the first snapshot is installed second. A node
+    /// that is killed between the two steps restarts as an empty node. It keeps the cluster id if it begins again from
+    /// the same source.
     async fn begin(&self, residue: Residue, restored_from: Option<u32>) -> Result<Begun, RestoreError> {
         let failed = |why: &dyn std::fmt::Display| RestoreError::Bootstrap(why.to_string());
         if self.node.knows_members() {

@@ -1,38 +1,37 @@
-//! A new lineage: how a cluster begins, from nothing or from what another, or its own past, left behind.
+//! The residue with which a new lineage begins, from nothing or from the residue of an earlier lineage.
 //!
-//! Why its fences lie above all that were ever issued, those included that nobody is left to tell of:
-//! - The highest fence known never falls, so whatever is in the backup, or in the survivor's log, is passed in any
-//!   case.
-//! - What was granted since the backup, or on the lost nodes only, the wall clock has to cover. The fences of every
-//!   lineage begin at the wall clock in microseconds, and each grant adds one. No cluster grants a million a second, so
-//!   at any time its fences lie below the wall clock in microseconds, as long as that does not run behind the one of its
-//!   beginning.
-//! - A clock set back is no such clock. It shows if it is behind the time of the backup; behind the last writing on the
-//!   survivor, or a hold on it; or behind the highest fence known, which is that of the lineage's beginning or above.
-//!   It is refused then.
-//! - A clock set back to a moment after all of these still covers what was lost, but for grants at more than a million
-//!   a second since the lineage began. A floor is the operator's own word, and the only way if an earlier floor, or a
-//!   clock that was ahead, has lifted the fences above the wall clock.
+//! The new lineage's fencing tokens lie above all earlier ones, even those that no surviving node knows:
+//! - The highest known token never falls. So new tokens always exceed those in the backup or in the survivor's log.
+//! - The wall clock covers the grants that were made after the backup, or only on the lost nodes. The tokens of every
+//!   lineage begin at the wall clock in microseconds, and each grant adds one. No cluster makes a million grants a
+//!   second, so its tokens stay below the wall clock in microseconds, unless the clock is set back.
+//! - A clock that was set back is refused if that can be detected. It is detected if the clock is behind the time of
+//!   the backup, the last write on the survivor, a hold on the survivor, or the highest known token. That token is at
+//!   least the one with which the old lineage began.
+//! - A clock that was set back to a moment after all of these still covers the lost grants, unless they average more
+//!   than a million a second from the old lineage's beginning to that moment.
+//! - The operator can give a floor for the tokens, which is trusted. That is the only way to go on if an earlier floor,
+//!   or a clock that was ahead, has lifted the tokens above the wall clock.
 
 use lockstead_core::{ClusterId, Fence, FencesUsedUp, HoldOff, Residue, WallTime};
 
-/// How a new lineage goes on from an old one's residue.
+/// The operator's settings for a new lineage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NewLineage {
-    /// For how long nothing is granted.
+    /// The time for which the new lineage grants nothing.
     pub hold_off: HoldOff,
-    /// Fences lie above this, whatever else is known; with it the wall clock need not be right. At least the highest
-    /// fence ever issued.
+    /// A number that all new fencing tokens exceed. It must be at least the highest token ever issued. With a floor,
+    /// the wall clock is not checked.
     pub fence_floor: Option<Fence>,
 }
 
 /// Why no new lineage can begin. Nothing was changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LineageError {
-    /// Fences taken from this clock might have been issued before: set the clock, or name a fence floor.
+    /// Fencing tokens taken from this clock might have been issued before. Set the clock, or give a fence floor.
     #[error("the wall clock of this machine is {0} ms behind what it goes on from")]
     ClockBehind(u64),
-    /// No fence is left.
+    /// No fencing token is left.
     #[error(transparent)]
     FencesUsedUp(#[from] FencesUsedUp),
 }
@@ -40,22 +39,24 @@ pub enum LineageError {
 /// A lineage that has begun.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Begun {
-    /// Its id.
+    /// The new cluster id.
     pub cluster_id: ClusterId,
-    /// Its first fence lies above this.
+    /// The lineage's first fencing token lies above this number.
     pub last_fence: Fence,
-    /// For how long nothing is granted, in milliseconds of lease time: a cluster without a leader does not get nearer.
+    /// The time for which nothing is granted, in milliseconds of lease time. It does not run down while the cluster has
+    /// no leader.
     pub hold_off_ms: u64,
 }
 
 impl NewLineage {
-    /// What the lineage begins with if it begins at `now`. `before` was taken at `taken_at`.
+    /// Returns the residue of a lineage that begins at `now`. `before` is the old residue, taken at `taken_at`.
     ///
     /// # Errors
     /// [`LineageError`].
     pub fn residue(&self, before: &Residue, taken_at: WallTime, now: WallTime) -> Result<Residue, LineageError> {
         self.check_clock(taken_at, now)?;
-        // One more, so that it lies above what the same backup began with if it was restored a moment ago.
+        // The extra millisecond lifts the tokens above those of a lineage that was restored from the same backup a
+        // moment ago.
         let by_clock = Fence(now.0.saturating_add(1).saturating_mul(1_000));
         if self.fence_floor.is_none() && by_clock < before.last_fence {
             return Err(LineageError::ClockBehind((before.last_fence.0 - by_clock.0).div_ceil(1_000)));
@@ -64,7 +65,7 @@ impl NewLineage {
         Ok(before.reborn(fence_floor, self.hold_off)?)
     }
 
-    /// Refuses the clock if it is behind `known`, a moment that has been, unless a floor does without it.
+    /// Refuses a clock that is behind `known`, a moment in the past. With a fence floor, any clock is accepted.
     ///
     /// # Errors
     /// [`LineageError::ClockBehind`].

@@ -1,4 +1,9 @@
 //! The beginning of a lineage: from nothing, from a backup, or from one survivor.
+//!
+//! - `found` founds a cluster on a running empty node, from nothing or from a backup.
+//! - `recover` turns a stopped survivor into a cluster of its own.
+//! - `lineage` computes the residue with which both begin, and keeps fencing tokens rising across lineages.
+//! - `backup` takes a backup, and defines its file format.
 
 mod backup;
 mod found;

@@ -1,14 +1,15 @@
-//! Recovery: the one survivor of a lost majority becomes a cluster of its own, offline.
+//! Recovery: after the quorum is lost for good, one survivor becomes a cluster of its own, offline.
 //!
-//! Invariants
-//! 1. Nothing of the old lineage is changed. The new one is written beside it, and `identity.json` then names it, by
-//!    one rename: a process that is killed before that leaves the old lineage, after it the new one.
-//! 2. Everything in the survivor's log counts, also what it did not know to be committed: an acknowledged grant may be
-//!    among it, and its fence must not be granted again.
-//! 3. No hold goes on. Grants that only the lost nodes knew of are covered by the wall clock ([`crate::lifecycle::lineage`]) and
-//!    the hold-off.
-//! 4. The wall clock is compared with the survivor's files before any of them is written, so that a second try with a
-//!    wrong clock is refused as the first was.
+//! Invariants:
+//! 1. The old lineage is not changed. The new one is written beside it, and one rename then makes `identity.json` name
+//!    it. A process that is killed before the rename leaves the old lineage, and one that is killed after it leaves the
+//!    new one.
+//! 2. Every entry in the survivor's log is applied, even if the survivor did not know it to be committed. Such an entry
+//!    may hold an acknowledged grant, whose fencing token must not be issued again.
+//! 3. No hold survives. The wall clock ([`crate::lifecycle::lineage`]) and the hold-off cover the grants that only the
+//!    lost nodes knew of.
+//! 4. The wall clock is compared with the times of the survivor's files before any of them is written. So a second
+//!    attempt with a wrong clock is refused like the first.
 
 use std::path::{Path, PathBuf};
 
@@ -30,21 +31,21 @@ pub enum RecoverError {
     /// The directory cannot be opened.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// There is no node in it.
+    /// The directory holds no node that belongs to a cluster.
     #[error("{0} holds no node that belongs to a cluster")]
     NoNode(PathBuf),
-    /// It belongs to another cluster than was named.
+    /// The node belongs to another cluster than the operator named.
     #[error("the node belongs to cluster {found}, not to {confirmed}")]
     OtherCluster {
-        /// To which it belongs.
+        /// The cluster to which the node belongs.
         found: ClusterId,
-        /// Which was named.
+        /// The cluster that the operator named.
         confirmed: ClusterId,
     },
-    /// It never became a member, so it knows nothing.
+    /// The membership in the node's log does not list the node.
     #[error("node {0} is no member of its cluster by what its log says")]
     NoMember(NodeId),
-    /// Its log cannot be read.
+    /// The node's log cannot be read.
     #[error("the log cannot be read: {0}")]
     Log(std::io::Error),
     /// No lineage can begin now.
@@ -58,20 +59,20 @@ pub enum RecoverError {
 /// A node that is a cluster of its own now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Recovered {
-    /// The node.
+    /// The node's id.
     pub node_id: NodeId,
-    /// Where its clients reach it.
+    /// The node's address for clients.
     pub api: String,
     /// The lineage that has begun.
     pub begun: Begun,
     /// The last log index that was applied, committed or not.
     pub applied: u64,
-    /// Where the old lineage lies: nothing needs it any more.
+    /// The directories of the old lineage. Nothing needs them any more.
     pub left_behind: Vec<PathBuf>,
 }
 
 /// Makes the node in `data_dir`, a member of the cluster `confirmed`, the only member of a new cluster without any
-/// hold. The node must not run.
+/// hold. The node must be stopped.
 ///
 /// # Errors
 /// [`RecoverError`].
@@ -86,7 +87,7 @@ pub async fn recover(data_dir: &Path, confirmed: ClusterId, lineage: NewLineage)
     let identity = identity.migrated(data_dir)?.ok_or_else(|| RecoverError::NoNode(data_dir.to_owned()))?;
     let written_at = written_at(&identity)?;
     lineage.check_clock(written_at, host.clock.wall())?;
-    let machine = whole_state(&host, &identity).await?;
+    let machine = replay_whole_log(&host, &identity).await?;
     let cluster = ClusterId(host.entropy.u128());
     let (member, residue, applied) = machine.with(|state| {
         let member = state.membership.membership().get_node(&identity.node_id()).cloned();
@@ -109,15 +110,15 @@ pub async fn recover(data_dir: &Path, confirmed: ClusterId, lineage: NewLineage)
     Ok(Recovered { node_id: identity.node_id(), api, begun, applied, left_behind })
 }
 
-/// When the node's log, snapshots and identity were last written, by its own wall clock.
+/// The time of the last write to the node's log, snapshots or identity, by its own wall clock.
 fn written_at(identity: &Identity) -> Result<WallTime, OpenError> {
-    let places = [identity.file(), identity.log_dir(), identity.snapshot_dir()];
-    let newest = places.map(|path| newest_writing(&path).map_err(OpenError::at(&path)));
+    let paths = [identity.file(), identity.log_dir(), identity.snapshot_dir()];
+    let newest = paths.map(|path| newest_writing(&path).map_err(OpenError::at(&path)));
     newest.into_iter().try_fold(WallTime::default(), |newest, written| Ok(newest.max(written?)))
 }
 
-/// The state after every entry of the log.
-async fn whole_state(host: &Host, identity: &Identity) -> Result<StateMachine, RecoverError> {
+/// Returns the state machine after it has applied every entry of the log, committed or not.
+async fn replay_whole_log(host: &Host, identity: &Identity) -> Result<StateMachine, RecoverError> {
     let on_fault = |why: String| tracing::error!(why, "the old log cannot be written");
     let log = open_log(host, identity, StoreMetrics::new(), Box::new(on_fault))?;
     let machine = StateMachine::open(host.clone(), &identity.snapshot_dir(), log, identity.cluster_cell())?;

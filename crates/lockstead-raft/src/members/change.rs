@@ -1,4 +1,4 @@
-//! The leader's part: whether a change may be made, and making it.
+//! The leader's side of a membership change: it checks the request, and then makes the change.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,17 +17,17 @@ use crate::consensus::{Term, TermLost, member, membership_id};
 use crate::peer::PeerAnswer;
 use crate::types::{Member, TypeConfig};
 
-/// How long a change that no operator asks for is waited for; it goes on however long it takes.
+/// The longest wait for a change that no operator asked for. The change itself goes on after that time.
 pub(super) const CHANGE_TIME_MAX: Duration = Duration::from_secs(4);
-/// How long another change may take to make room for this one.
+/// The longest wait for another change to finish.
 const TURN_TIME_MAX: Duration = Duration::from_millis(500);
-/// How long to wait before a new node is looked for, or a learner's progress looked at, once more.
+/// The pause between two checks while the leader waits for something, such as a new node or a learner's progress.
 pub(super) const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
-/// A step towards an answer.
+/// The result of one step of a change. `Err` ends the change early, and holds the answer for the caller.
 pub(super) type Step<T> = Result<T, PeerAnswer>;
 
-/// Whoever has it changes the membership: openraft takes one change at a time.
+/// The exclusive right to change the membership. openraft takes one change at a time.
 type Turn = tokio::sync::OwnedMutexGuard<()>;
 
 pub(super) fn refuse<T>(refusal: MemberRefusal) -> Step<T> {
@@ -41,18 +41,19 @@ impl Members {
         self.try_change(&request, ends).await.map_or_else(|answer| answer, PeerAnswer::Changed)
     }
 
-    /// Decides as a leader that a quorum follows, before and, if nothing was changed, afterwards: that rests on what this
-    /// leader knows and on who answers it, and one that was deposed meanwhile may be wrong.
+    /// Confirms leadership with a quorum, and decides. If the request was refused or changed nothing, it confirms
+    /// leadership again. Such an answer rests only on this leader's own view, which may be wrong if it was deposed
+    /// meanwhile.
     async fn try_change(&self, request: &MemberRequest, ends: Instant) -> Step<MemberAnswer> {
         self.check_force(request)?;
         let mut term = Term::current(&self.node.raft).ok_or(PeerAnswer::NotLeader)?;
         self.check_leadership(ends).await?;
         let decided = self.decide(request, &mut term, ends).await;
-        let is_view = match &decided {
+        let rests_on_own_view = match &decided {
             Ok(reply) => !reply.changed,
             Err(answer) => matches!(answer, PeerAnswer::Refused(_)),
         };
-        if is_view {
+        if rests_on_own_view {
             self.check_leadership(ends).await?;
             term.check()?;
         }
@@ -68,9 +69,10 @@ impl Members {
             MemberChange::Add { id, peer, api } => {
                 if member(&self.node.raft, *id).is_none() {
                     self.check_match(request)?;
-                    // A removal would change the membership that the caller expects.
+                    // With `if_match`, no lost member is replaced, because its removal would change the membership that
+                    // the caller expects.
                     if self.node.config.replaces_lost && request.if_match.is_none() {
-                        self.make_room(*id, peer, api, term, ends).await?;
+                        self.remove_lost_member(*id, peer, api, term, ends).await?;
                     }
                     self.check_addresses(*id, (peer, api))?;
                 }
@@ -79,7 +81,7 @@ impl Members {
             MemberChange::Promote { id } => {
                 term.while_leading(self.check_caught_up(*id, request, wait_ends.min(ends))).await??;
             }
-            MemberChange::Move { id, peer, .. } => term.while_leading(self.check_place(*id, peer)).await??,
+            MemberChange::Move { id, peer, .. } => term.while_leading(self.check_move_target(*id, peer)).await??,
             MemberChange::Remove { .. } | MemberChange::Demote { .. } => {}
         }
         let changed = self.in_turn(request, newcomer, ends).await?;
@@ -94,7 +96,7 @@ impl Members {
         Ok(self.reply(changed, to_go))
     }
 
-    /// A request to lead: success is seen by the node that was asked, once the target leads.
+    /// Hands over leadership. Success is reported by the node that took the request, once it sees the new leader.
     async fn lead(&self, request: &MemberRequest, to: Option<NodeId>, ends: Instant) -> Step<MemberAnswer> {
         if to == Some(self.node.id()) {
             return Ok(self.reply(false, None));
@@ -103,7 +105,7 @@ impl Members {
         Err(self.hand_over_to(to, ends).await)
     }
 
-    /// Has the leader's task end the hold-off, and waits until the log says that it is over.
+    /// Asks the leader's task to end the hold-off, and waits until the table shows that it is over.
     async fn end_hold_off(&self, request: &MemberRequest, term: &mut Term, ends: Instant) -> Step<MemberAnswer> {
         let is_over = || self.node.machine.with(|state| state.table.hold_off_end().is_none());
         let (over, held) =
@@ -122,7 +124,7 @@ impl Members {
         };
         match timeout_at(ends, term.while_leading(ended)).await {
             Ok(Ok(Some(()))) => Ok(self.reply(true, None)),
-            // It may be in the log all the same.
+            // The end of the hold-off may have reached the log even so.
             Ok(Ok(None) | Err(TermLost)) | Err(_) => Err(PeerAnswer::OutcomeUnknown),
         }
     }
@@ -138,12 +140,12 @@ impl Members {
         membership_id(&metrics.membership_config).unwrap_or(MembershipId { term: 0, index: 0 })
     }
 
-    /// How long a question to others may take.
+    /// The timeout of a call to another member.
     pub(super) fn answer_time_max(&self) -> Duration {
         self.node.timing.answer()
     }
 
-    // ---- whether it may be made
+    // ---- checks before a change
 
     fn check_force(&self, request: &MemberRequest) -> Step<()> {
         match (request.force, self.node.identity.cluster_id()) {
@@ -152,13 +154,13 @@ impl Members {
         }
     }
 
-    /// Everything committed is applied here, and a quorum takes this node for the leader: only then are the ids that
-    /// were ever used known.
+    /// Confirms that a quorum follows this node, and that it has applied every committed entry. Only then does it know
+    /// all node ids that were ever used.
     pub(super) async fn check_leadership(&self, ends: Instant) -> Step<()> {
         let time_max = self.node.timing.contact().min(ends.saturating_duration_since(Instant::now()));
         let is_led_here = || self.node.leader_id() == Some(self.node.id());
         let led = async {
-            // A leader that has just been stopped for a while has still to hear who leads.
+            // A leader that was paused may not have heard of its successor yet, so a failure is retried.
             while self.node.raft.ensure_linearizable(ReadPolicy::ReadIndex).await.is_err() {
                 if !is_led_here() {
                     return false;
@@ -182,7 +184,7 @@ impl Members {
         }
     }
 
-    /// The node may have been removed while this call waited for it.
+    /// Refuses a node that is not a member. It may have been removed while this request waited for it.
     fn check_member(&self, id: NodeId) -> Step<()> {
         member(&self.node.raft, id).map(drop).ok_or(PeerAnswer::Refused(MemberRefusal::UnknownNode(id)))
     }
@@ -198,13 +200,13 @@ impl Members {
         while !self.is_heard(id).await {
             self.wait_for_learner(id, ends, "does not answer").await?;
         }
-        while self.matched(id).is_none_or(|matched| matched < goal) || !self.is_whole(id).await {
+        while self.matched(id).is_none_or(|matched| matched < goal) || !self.has_complete_table(id).await {
             self.wait_for_learner(id, ends, "lacks part of the log").await?;
         }
         Ok(())
     }
 
-    /// Waits until a learner is looked at once more; refuses to promote it if there is no time for that.
+    /// Pauses before the next check of a learner. Refuses the promotion if there is no time for another check.
     async fn wait_for_learner(&self, id: NodeId, ends: Instant, why: &str) -> Step<()> {
         self.check_member(id)?;
         if Instant::now() + LOOK_AGAIN > ends {
@@ -218,13 +220,13 @@ impl Members {
         answering(&self.node.raft, self.answer_time_max() / 2, |answering| answering.contains(&id)).await.contains(&id)
     }
 
-    async fn is_whole(&self, id: NodeId) -> bool {
+    async fn has_complete_table(&self, id: NodeId) -> bool {
         self.fitness_of(id).await.is_some_and(|fitness| fitness.complete)
     }
 
-    // ---- making it
+    // ---- making a change
 
-    /// Makes the change that is asked for when its turn comes; says whether there was anything to do.
+    /// Makes the requested change once no other change is under way. Returns whether there was anything to do.
     pub(super) async fn in_turn(&self, request: &MemberRequest, newcomer: Option<Member>, ends: Instant) -> Step<bool> {
         let planned = || match self.plan(request, newcomer.clone())? {
             Some(plan) => self.check_match(request).map(|()| Some(Plan { forced: request.force.is_some(), ..plan })),
@@ -233,13 +235,15 @@ impl Members {
         self.in_turn_with(ends, planned).await
     }
 
-    /// Makes what `plan` says when it is this change's turn; says whether there was anything to do.
+    /// Makes the change that `plan` returns, once no other change is under way. Returns whether there was anything to
+    /// do.
     ///
-    /// What a former leader left half done is finished before: nobody plans from a membership that goes away.
+    /// A change that a former leader left half done is finished first, so that `plan` never starts from a joint
+    /// membership.
     pub(super) async fn in_turn_with(&self, ends: Instant, plan: impl FnOnce() -> Step<Option<Plan>>) -> Step<bool> {
         let turn = timeout(TURN_TIME_MAX, Arc::clone(&self.turn).lock_owned()).await;
         let Ok(turn) = turn else { return refuse(MemberRefusal::ChangeInProgress) };
-        let turn = match self.rest_of_a_change() {
+        let turn = match self.unfinished_change() {
             Some(rest) => {
                 let turn = self.make(rest, turn, ends).await?;
                 tracing::info!("finished a change of the members that the last leader had begun");
@@ -254,11 +258,11 @@ impl Members {
         self.make(plan, turn, ends).await.map(|_turn| true)
     }
 
-    /// Makes a change in its turn, and gives the turn back.
+    /// Makes a change while it holds `turn`, and returns `turn` for the next change.
     async fn make(&self, plan: Plan, turn: Turn, ends: Instant) -> Step<Turn> {
         let me = self.node.id();
         if !plan.voters.contains(&me) || (plan.away == Some(me) && !plan.forced) {
-            // Its successor goes on from here.
+            // The change would take this leader away, so it hands over. The request is then sent to its successor.
             drop(turn);
             return match self.best_successor().await {
                 Ok(successor) => Err(self.transfer(successor, ends).await),
@@ -270,7 +274,8 @@ impl Members {
         }
         tracing::info!("updating the list of members: {}", plan.description());
         let before = self.membership_id();
-        // A change that is begun is gone through with, whoever waits for it: it may take two steps.
+        // A change may take two steps. It runs in a task of its own, so that it finishes even if the caller stops
+        // waiting.
         let raft = self.node.raft.clone();
         let made = self.node.tasks.spawn(async move {
             let made = raft.change_membership(plan.change, plan.retain).await;
@@ -278,13 +283,14 @@ impl Members {
         });
         match timeout_at(ends, made).await {
             Ok(Ok(Ok(turn))) => Ok(turn),
-            // Of two steps, the first may have been made.
-            Ok(Ok(Err(why))) if self.membership_id() == before => Err(not_made(&why)),
+            // The error is trusted only if the membership is unchanged. Otherwise the first of two steps may have been
+            // made.
+            Ok(Ok(Err(why))) if self.membership_id() == before => Err(answer_for_error(&why)),
             Ok(Ok(Err(_)) | Err(_)) | Err(_) => Err(PeerAnswer::OutcomeUnknown),
         }
     }
 
-    /// Both the voters of now and those of then have to reach a majority of theirs.
+    /// Checks that the voters that answer now are a quorum of both the current and the planned membership.
     async fn check_quorum(&self, plan: &Plan) -> Step<()> {
         let mut sets = voters_in_force(&self.node.raft);
         if sets.len() == 1 && sets[0] == plan.voters && plan.away.is_none() {
@@ -308,9 +314,10 @@ impl Members {
         refuse(MemberRefusal::WouldLoseQuorum(text + &away.unwrap_or_default()))
     }
 
-    // ---- how far a node is
+    // ---- a node's progress
 
-    /// What a node lacks; waits until that is nothing, it is no member any more, or `ends`.
+    /// Waits until the node has caught up, until it is no longer a member, or until `ends`. Returns how much of the log
+    /// it still lacks.
     async fn progress(&self, id: NodeId, ends: Instant) -> Option<ToGo> {
         loop {
             let to_go = self.to_go(id);
@@ -336,8 +343,8 @@ impl From<TermLost> for PeerAnswer {
     }
 }
 
-/// What to say if openraft did not change the membership.
-fn not_made(why: &RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> PeerAnswer {
+/// Translates openraft's error from a membership change into the answer for the caller.
+fn answer_for_error(why: &RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> PeerAnswer {
     match why {
         RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => PeerAnswer::NotLeader,
         RaftError::APIError(ClientWriteError::ChangeMembershipError(why)) => PeerAnswer::Refused(match why {

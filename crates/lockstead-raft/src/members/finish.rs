@@ -1,4 +1,4 @@
-//! What a lost leader left half done.
+//! The completion of a membership change that a former leader left half done.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,13 +11,13 @@ use super::change::CHANGE_TIME_MAX;
 use super::plan::Plan;
 use super::quorum::voters_in_force;
 
-/// How long to wait before a joint membership is looked at once more.
+/// The pause before the next attempt to finish a joint membership.
 const FINISH_AGAIN: Duration = Duration::from_millis(500);
 
 impl Members {
-    /// Makes a joint membership a plain one whenever this node leads and no change of its own is under way.
+    /// Finishes a joint membership whenever this node leads and no change of its own is under way.
     ///
-    /// Whoever was to be removed stays a learner: the request is repeated by whoever made it, and removes it then.
+    /// A voter that was being removed stays as a learner. It is removed when the caller repeats its request.
     pub(crate) async fn finish_joint_changes(self: Arc<Self>) {
         let mut metrics = self.node.raft.server_metrics();
         loop {
@@ -35,8 +35,8 @@ impl Members {
         }
     }
 
-    /// The rest of a change that a former leader has begun, if it left one behind.
-    pub(super) fn rest_of_a_change(&self) -> Option<Plan> {
+    /// Plans the second step of a change, if a former leader left a joint membership behind.
+    pub(super) fn unfinished_change(&self) -> Option<Plan> {
         match &voters_in_force(&self.node.raft)[..] {
             [_, .., coming] => Some(Plan::finishing(coming.clone())),
             _ => None,
@@ -45,7 +45,7 @@ impl Members {
 
     async fn finish_alone(&self) {
         let ends = Instant::now() + CHANGE_TIME_MAX;
-        // A joint membership has to be committed before it is gone on from.
+        // A joint membership must be committed before the second step, and the leadership check ensures that.
         if self.check_leadership(ends).await.is_ok()
             && let Err(answer) = self.in_turn_with(ends, || Ok(None)).await
         {

@@ -1,4 +1,4 @@
-//! Handing leadership over.
+//! The transfer of leadership to another voter.
 
 use std::future::pending;
 use std::time::Duration;
@@ -14,11 +14,12 @@ use crate::consensus::member;
 use crate::peer::{Fitness, PeerAnswer, PeerCall};
 use crate::types::LogId;
 
-/// How long a successor may take to lead: an election, and the way there.
+/// The longest wait for a successor to lead. It covers the transfer message and an election.
 const SUCCESSION_TIME_MAX: Duration = Duration::from_secs(3);
 
 impl Members {
-    /// Hands leadership over because this node stops, if it leads and another voter can. Takes `time_max` at most.
+    /// Hands over leadership before this node stops, if it leads and another voter can take over. Takes at most
+    /// `time_max`.
     pub(crate) async fn step_down(&self, time_max: Duration) {
         if self.node.leader_id() != Some(self.node.id()) || self.node.raft.voter_ids().nth(1).is_none() {
             return;
@@ -31,7 +32,8 @@ impl Members {
         tracing::info!("stopping without handing over leadership: {why}");
     }
 
-    /// Hands leadership to `to`, or to the best voter; [`PeerAnswer::HandedOver`] once another leads.
+    /// Hands leadership to `to`, or else to the best successor. Returns [`PeerAnswer::HandedOver`] once another node
+    /// leads.
     pub(super) async fn hand_over_to(&self, to: Option<NodeId>, ends: Instant) -> PeerAnswer {
         let found = match to {
             Some(to) => self.check_successor(to).await.map(|()| to),
@@ -43,7 +45,7 @@ impl Members {
         }
     }
 
-    /// The best successor: of the other voters that answer and are ready to lead, the one with the most log.
+    /// Picks the voter with the longest log among the other voters that answer and are ready to lead.
     pub(super) async fn best_successor(&self) -> Result<NodeId, MemberRefusal> {
         let me = self.node.id();
         let voters = coming_voters(&self.node.raft);
@@ -82,7 +84,7 @@ impl Members {
         self.fitness_of(node_id).await.is_some_and(|fitness| fitness.complete && fitness.votes)
     }
 
-    /// Whether another node could lead, as it says itself.
+    /// Asks another node whether its table is complete and whether it may vote. Returns `None` if it does not answer.
     pub(super) async fn fitness_of(&self, node_id: NodeId) -> Option<Fitness> {
         let member = member(&self.node.raft, node_id)?;
         match self.node.links.ask(node_id, &member, PeerCall::Fitness, self.answer_time_max(), pending()).await {
@@ -111,7 +113,7 @@ impl Members {
         }
     }
 
-    /// The last log index known to be on a node, as this leader knows.
+    /// The index of the last entry that this leader knows a node to have.
     pub(super) fn matched(&self, node_id: NodeId) -> Option<u64> {
         let metrics = self.node.raft.metrics();
         let metrics = metrics.borrow_watched();

@@ -1,6 +1,7 @@
-//! How a node gets into a cluster by itself, and what it says of itself after each start.
+//! A node's own way into a cluster, and the announcement of each of its starts.
 //!
-//! It asks for the same changes as an operator would: to be added, and once it has caught up, to be promoted.
+//! The node asks for the same changes as an operator would: first to be added and, once it has caught up, to be
+//! promoted.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,15 +23,15 @@ use crate::peer::{DialError, PeerAnswer, PeerCall, RefusedWhy};
 use crate::store::Machine;
 use crate::types::Member;
 
-/// How long one call may take.
+/// The timeout of one call to a member.
 const CALL_TIME_MAX: Duration = Duration::from_secs(7);
-/// How long one try may take to catch up.
+/// The timeout of each wait during an attempt to join, such as the wait to catch up.
 const TRY_TIME_MAX: Duration = Duration::from_mins(1);
-/// How long a leader waits for a learner to catch up with the log as it was when the call came.
+/// The time for which the leader waits for a learner to catch up with the log as it was at the request.
 const CATCH_UP_WAIT_MS: u64 = 2_000;
-/// How long to wait before the leader is told of this start once more.
+/// The pause before this start is announced to the leader again.
 const TELL_AGAIN_AFTER: Duration = Duration::from_millis(500);
-/// With so many voters, an operator decides whether there is to be one more.
+/// If the cluster has this many voters, a node does not ask for its own promotion. An operator decides.
 const VOTERS_MAX: usize = 7;
 
 impl Members {
@@ -58,12 +59,13 @@ impl Members {
         Ok(())
     }
 
-    /// Whether this node need not join any more. Its vote has to be committed: an uncommitted one may be taken back.
+    /// Whether this node has finished joining. A voter's promotion must be committed, because an uncommitted one may be
+    /// undone.
     fn has_joined(&self) -> bool {
         self.node.knows_members() && (!self.node.identity.is_joining() || self.node.is_committed_voter())
     }
 
-    /// Asks one member after another.
+    /// Asks the members at `peers`, one after another, to add this node.
     async fn be_added(&self, peers: &[String]) -> Result<(), JoinError> {
         let mut last = JoinError::NotYet("no member was named".to_owned());
         let mut leader_said = None;
@@ -72,12 +74,13 @@ impl Members {
             last = match asked {
                 Ok(PeerAnswer::Changed(_)) => return Ok(()),
                 Ok(PeerAnswer::Refused(why)) => refused(leader_said.insert(why).clone()),
-                // Never an advice to empty it: it may hold locks.
+                // This message must never advise emptying that cluster's data directory, because the cluster may hold
+                // locks.
                 Ok(_) => {
                     JoinError::NotYet(format!("{address} has no leader: its cluster waits for more of its members"))
                 }
-                Err(DialError::Refused { why, text }) if is_for_good(why) => {
-                    self.refused_at_hello(why, format!("{address} says: {text}{}", way_out(why)))
+                Err(DialError::Refused { why, text }) if is_final(why) => {
+                    self.refused_at_hello(why, format!("{address} says: {text}{}", advice_for(why)))
                 }
                 Err(why) => JoinError::NotYet(format!("{address}: {why}")),
             };
@@ -85,11 +88,11 @@ impl Members {
                 return Err(last);
             }
         }
-        // The leader's reason says more than that another member is down.
+        // The leader's reason is preferred, because it is more useful than the news that another member is down.
         Err(leader_said.map_or(last, refused))
     }
 
-    /// A node that was a member ends as a removed one; an empty node under a used id is refused.
+    /// Handles a final refusal of the connection. If this node was a member and has been removed, it also stops.
     fn refused_at_hello(&self, why: RefusedWhy, text: String) -> JoinError {
         if why == RefusedWhy::Removed && self.node.knows_members() {
             self.node.stop(StopReason::Removed(text.clone()));
@@ -115,7 +118,8 @@ impl Members {
         }
     }
 
-    /// One voter more while another is silent would make the cluster tolerate fewer failures, not more.
+    /// Returns the reason why this node should not ask for its promotion yet. Adding a voter while another is silent
+    /// would make the cluster tolerate fewer failures, not more.
     async fn why_no_vote_yet(&self) -> Option<String> {
         let voters: Vec<(NodeId, Member)> = {
             let metrics = self.node.raft.server_metrics();
@@ -151,10 +155,10 @@ impl Members {
         in_time.map_err(|_| JoinError::NotYet(format!("it did not {what} in time")))
     }
 
-    // ---- what a member says of itself
+    // ---- recording a member's state
 
-    /// What its log says of this node, its identity says from then on: once it holds a membership, an empty log is
-    /// damage; once this node votes, as was committed, it has joined.
+    /// Copies two facts from the log to this node's identity file. The first is that the log holds a membership, so an
+    /// empty log means damage from then on. The second is that this node has finished joining.
     pub(crate) async fn note_membership(self: Arc<Self>) {
         let mut metrics = self.node.raft.metrics();
         while !self.node.knows_members() {
@@ -177,7 +181,8 @@ impl Members {
         }
     }
 
-    /// Tells the leader of this start until the membership records it: nodes that start later need it, too.
+    /// Announces this start to the leader until the membership records it. Nodes that start later learn of it from the
+    /// membership.
     pub(crate) async fn announce_start(self: Arc<Self>) {
         let mut metrics = self.node.raft.server_metrics();
         loop {
@@ -206,21 +211,22 @@ impl Members {
         known.incarnation == own.incarnation && (known.starts, &known.version) == (own.starts, &own.version)
     }
 
-    /// Records what a member says of itself after a start; where it is reached only an operator changes.
-    pub(crate) async fn record(&self, node_id: NodeId, said: &Member) -> PeerAnswer {
-        let recorded = self.in_turn_with(Instant::now() + CHANGE_TIME_MAX, || Ok(self.plan_record(node_id, said)));
+    /// Records a member's start count and version in the membership. Its addresses stay, because only an operator
+    /// changes them.
+    pub(crate) async fn record(&self, node_id: NodeId, announced: &Member) -> PeerAnswer {
+        let recorded = self.in_turn_with(Instant::now() + CHANGE_TIME_MAX, || Ok(self.plan_record(node_id, announced)));
         recorded.await.map_or_else(|answer| answer, |changed| PeerAnswer::Changed(self.reply(changed, None)))
     }
 
-    fn plan_record(&self, node_id: NodeId, said: &Member) -> Option<Plan> {
-        let known = member(&self.node.raft, node_id).filter(|known| known.incarnation == said.incarnation)?;
-        let newest = Member { peer: known.peer.clone(), api: known.api.clone(), ..said.clone() };
+    fn plan_record(&self, node_id: NodeId, announced: &Member) -> Option<Plan> {
+        let known = member(&self.node.raft, node_id).filter(|known| known.incarnation == announced.incarnation)?;
+        let newest = Member { peer: known.peer.clone(), api: known.api.clone(), ..announced.clone() };
         let voters = self.node.raft.voter_ids().collect();
         (newest.starts >= known.starts && newest != known).then(|| Plan::recording(node_id, newest, voters))
     }
 }
 
-/// Whether time, or an operator, may still change a refusal.
+/// Translates a refusal into a [`JoinError`]. Only a reused id is final: time or an operator may resolve the others.
 fn refused(why: MemberRefusal) -> JoinError {
     match why {
         MemberRefusal::NodeIdReused(text) => JoinError::Refused(text),
@@ -228,8 +234,8 @@ fn refused(why: MemberRefusal) -> JoinError {
     }
 }
 
-/// What an operator can do about a refusal.
-fn way_out(why: RefusedWhy) -> &'static str {
+/// The advice for the operator that is appended to a refusal.
+fn advice_for(why: RefusedWhy) -> &'static str {
     match why {
         RefusedWhy::WrongIncarnation | RefusedWhy::Removed => ". Start this one without --node-id, or with a new one",
         RefusedWhy::WrongCluster => {
@@ -239,6 +245,6 @@ fn way_out(why: RefusedWhy) -> &'static str {
     }
 }
 
-fn is_for_good(why: RefusedWhy) -> bool {
+fn is_final(why: RefusedWhy) -> bool {
     !matches!(why, RefusedWhy::Storage | RefusedWhy::WrongNode | RefusedWhy::Itself)
 }

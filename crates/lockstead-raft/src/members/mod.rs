@@ -1,21 +1,27 @@
-//! Changes of the membership and of who leads, as operators ask for them.
+//! Changes of the membership, of the leader, and of the cluster's level.
 //!
-//! Any node takes a request and passes it to the leader ([`request`]), which decides and performs it ([`plan`],
-//! [`change`], [`handover`]). A node that is to be added is looked at before ([`newcomer`]). A node that joins by itself
-//! asks for the same changes ([`join`]), and may take the place of a lost member ([`replace`]).
-//! Raising the cluster's level takes the same turn as a change ([`upgrade`]).
+//! - `request` takes an operator's request on any node, and sends it to the leader.
+//! - `change` checks the request on the leader, and carries it out.
+//! - `plan` translates a request into a change for openraft.
+//! - `quorum` finds the voters that answer now, and checks whether they are a quorum.
+//! - `newcomer` checks the node at an address before a member is added or moved there.
+//! - `handover` transfers leadership.
+//! - `finish` completes a joint membership that a former leader left behind.
+//! - `join` lets a node ask for its own addition and promotion, and records each of its starts.
+//! - `replace` removes a lost member whose addresses a newcomer has taken.
+//! - `upgrade` raises the cluster's level.
 //!
 //! Invariants:
-//! 1. One change at a time, each through openraft's joint consensus; a joint membership that a lost leader left behind
-//!    is finished by the next one before anything else is changed ([`finish`]).
-//! 2. Nothing is changed that would leave fewer voters answering *now* than a quorum of the old or of the new
-//!    membership; only the cluster's own id forces it.
-//! 3. Only a learner that has caught up with the log as it was at the request, and whose table is complete, is
-//!    promoted.
-//! 4. Whoever leads is neither removed nor demoted nor moved: it hands over first, and its successor does it.
-//! 5. Every call ends by its wait and 5 s, and nothing is begun for it afterwards; it is told that there is no leader
-//!    only if nothing was begun.
-//! 6. A leader refuses only what a quorum lets it refuse: one that follows it in the same term after it has decided.
+//! 1. Changes are made one at a time, through openraft's joint consensus. A new leader finishes a joint membership that
+//!    was left behind before it changes anything else.
+//! 2. A change is refused unless the voters that answer *now* are a quorum of the old and of the new membership. An
+//!    operator can force it only by giving the cluster's id.
+//! 3. A learner is promoted only if it has caught up with the log as it was at the request, and its table is complete.
+//! 4. The leader is not removed or demoted, and it is moved only by force. It hands over leadership first, and its
+//!    successor makes the change.
+//! 5. Every request ends within its `wait_ms` plus 5 s, and nothing is begun for it afterwards. The caller is told that
+//!    there is no leader only if nothing was begun.
+//! 6. A leader returns a refusal only if a quorum still follows it, in the same term, after it has decided.
 
 mod change;
 mod finish;
@@ -40,7 +46,7 @@ pub(crate) struct Members {
     node: Arc<Node>,
     leader: Arc<LocalLeader>,
     requests: Arc<Requests>,
-    /// Held during a change, because openraft takes one change of the membership at a time.
+    /// The lock that is held during a change or an upgrade, because openraft takes one membership change at a time.
     turn: Arc<Mutex<()>>,
 }
 

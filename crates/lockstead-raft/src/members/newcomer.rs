@@ -1,4 +1,6 @@
-//! Looking at a node before it is taken in: it has to be there, and to be the one that is meant.
+//! Checks of the node at an address, before a member is added or moved there.
+//!
+//! A newcomer has to answer, and it has to be the node that the request means.
 
 use lockstead_api::{AddressKind, MemberRefusal};
 use lockstead_core::NodeId;
@@ -11,7 +13,8 @@ use crate::peer::Found;
 use crate::types::Member;
 
 impl Members {
-    /// Who is to be taken in, as it says itself; `None` if it is a member already.
+    /// Asks the node at `peer` for its identity, and returns it as a member. Returns `None` if `id` is a member
+    /// already.
     pub(super) async fn newcomer(&self, id: NodeId, peer: &str, api: &str, ends: Instant) -> Step<Option<Member>> {
         if let Some(known) = member(&self.node.raft, id) {
             return self.check_directory(id, &known).await.map(|()| None);
@@ -19,7 +22,7 @@ impl Members {
         self.check_not_retired(id)?;
         loop {
             let why = match self.node.dialer.look_at(peer).await {
-                Ok(found) => return self.fits(&found, id, peer, api).map(|()| Some(found.as_member())),
+                Ok(found) => return self.check_newcomer(&found, id, peer, api).map(|()| Some(found.as_member())),
                 Err(why) => format!("nobody answers at {peer} as node {id}: {why}"),
             };
             if Instant::now() + LOOK_AGAIN > ends {
@@ -29,8 +32,8 @@ impl Members {
         }
     }
 
-    /// Refuses to move a member to an address where another node runs. Nobody has to run there yet.
-    pub(super) async fn check_place(&self, id: NodeId, peer: &str) -> Step<()> {
+    /// Refuses to move a member to an address where another node runs. It is fine if nothing runs there yet.
+    pub(super) async fn check_move_target(&self, id: NodeId, peer: &str) -> Step<()> {
         let Some(known) = member(&self.node.raft, id).filter(|known| known.peer != peer) else { return Ok(()) };
         match self.node.dialer.look_at(peer).await {
             Ok(Found { card, .. }) if (card.node_id, card.incarnation) != (id, known.incarnation) => {
@@ -41,10 +44,11 @@ impl Members {
         }
     }
 
-    /// A node that waits under a member's id, without its data, is not that member. One that does not answer may be.
+    /// Refuses if the node at a member's address has the member's id but another data directory. If no node answers,
+    /// the check passes, because the member may only be down.
     async fn check_directory(&self, id: NodeId, known: &Member) -> Step<()> {
         match self.node.dialer.look_at(self.node.dialer.address(id, known)).await {
-            // Somebody else's node has the address: this member is away, and whether it comes back is not known.
+            // A node of another cluster has the address. So the member is away, and it may still come back.
             Ok(found) if found.cluster.is_some() && found.cluster != self.node.identity.cluster_id() => Ok(()),
             Ok(Found { card, .. }) if card.node_id == id && card.incarnation != known.incarnation => {
                 let text = format!(
@@ -58,8 +62,9 @@ impl Members {
         }
     }
 
-    /// The addresses must be those that the node advertises: if the membership had others, the node would stop.
-    fn fits(&self, found: &Found, id: NodeId, peer: &str, api: &str) -> Step<()> {
+    /// Checks the newcomer's id, cluster and addresses. The addresses must be those that it advertises, because the
+    /// node would stop if the membership had others.
+    fn check_newcomer(&self, found: &Found, id: NodeId, peer: &str, api: &str) -> Step<()> {
         let unreachable = |text| refuse(MemberRefusal::NodeUnreachable(text));
         let differs = |kind, advertised: &String| {
             refuse(MemberRefusal::AddressDiffers { id, kind, advertised: advertised.clone() })

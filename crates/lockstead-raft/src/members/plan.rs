@@ -1,4 +1,4 @@
-//! What a change amounts to, given the membership in force.
+//! The translation of a request into a change for openraft, given the effective membership.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,21 +13,21 @@ use super::quorum::Voters;
 use crate::consensus::member;
 use crate::types::Member;
 
-/// What openraft is asked for.
+/// A change to ask openraft for, with what the quorum check needs to know about it.
 pub(super) struct Plan {
     pub(super) change: ChangeMembers<NodeId, Member>,
-    /// A voter that loses its vote stays as a learner.
+    /// Whether a voter that loses its vote stays as a learner.
     pub(super) retain: bool,
-    /// Who votes afterwards.
+    /// The voters after the change.
     pub(super) voters: Voters,
-    /// Who does not count as answering while the change is under way.
+    /// The member that is being moved. The quorum check counts it as silent, because it has to restart.
     pub(super) away: Option<NodeId>,
-    /// It is made although the quorum would be lost.
+    /// Whether the change skips the quorum check.
     pub(super) forced: bool,
 }
 
 impl Plan {
-    /// What is about to be done, for people.
+    /// Describes the change for a log line.
     pub(super) fn description(&self) -> String {
         let ids = |ids: &BTreeSet<NodeId>| ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         let nodes = |nodes: &BTreeMap<NodeId, Member>| {
@@ -48,19 +48,19 @@ impl Plan {
         }
     }
 
-    /// The second step of a change: from a joint membership to its latter half.
+    /// Plans the second step of a change, from a joint membership to its new set of voters.
     pub(super) fn finishing(voters: Voters) -> Self {
         Self { change: ChangeMembers::AddVoterIds([].into()), retain: true, voters, away: None, forced: true }
     }
 
-    /// A member says something new of itself.
+    /// Plans to record a member's new start count and version.
     pub(super) fn recording(id: NodeId, member: Member, voters: Voters) -> Self {
         Self { change: ChangeMembers::SetNodes([(id, member)].into()), retain: true, voters, away: None, forced: false }
     }
 }
 
 impl Members {
-    /// What has to be done; `None` if it is so already.
+    /// Plans the requested change. Returns `None` if the membership is already as requested.
     pub(super) fn plan(&self, request: &MemberRequest, newcomer: Option<Member>) -> Step<Option<Plan>> {
         let voters: Voters = self.node.raft.voter_ids().collect();
         match &request.change {
@@ -98,12 +98,12 @@ impl Members {
                 let change = ChangeMembers::AddNodes([(id, newcomer)].into());
                 Ok(Some(Plan { change, retain: true, voters, away: None, forced: false }))
             }
-            // It was a member a moment ago.
+            // The node was a member when the request was checked, and another change has removed it since.
             (None, None) => refuse(MemberRefusal::ChangeInProgress),
         }
     }
 
-    /// The node may have been removed while this call waited for it.
+    /// Refuses the id of a removed node. The removal may have happened while this request waited.
     pub(super) fn check_not_retired(&self, id: NodeId) -> Step<()> {
         if self.node.machine.with(|state| state.table.is_retired(id)) {
             let text = format!("node {id} was removed from this cluster, and its id is never used again");
@@ -120,7 +120,7 @@ impl Members {
         self.check_addresses(id, addresses)?;
         let (peer, api) = (addresses.0.clone(), addresses.1.clone());
         let change = ChangeMembers::SetNodes([(id, Member { peer, api, ..known })].into());
-        // It has to be started there, whichever of the two is new.
+        // The member is away during the move, because it has to restart whichever of its addresses changes.
         Ok(Some(Plan { change, retain: true, voters, away: Some(id), forced: false }))
     }
 
@@ -147,9 +147,9 @@ impl Members {
         }
     }
 
-    /// Two members at one address would get each other's traffic.
+    /// Refuses an address that another member has, because the two would get each other's traffic.
     pub(super) fn check_addresses(&self, id: NodeId, (peer, api): (&String, &String)) -> Step<()> {
-        match self.who_is_at(id, peer, api) {
+        match self.other_member_at(id, peer, api) {
             None => Ok(()),
             Some(other) => {
                 let text = format!(
@@ -161,8 +161,8 @@ impl Members {
         }
     }
 
-    /// Another member that is reached at one of these addresses.
-    fn who_is_at(&self, id: NodeId, peer: &str, api: &str) -> Option<NodeId> {
+    /// Finds a member other than `id` that has one of these addresses.
+    fn other_member_at(&self, id: NodeId, peer: &str, api: &str) -> Option<NodeId> {
         let metrics = self.node.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         let mut members = metrics.membership_config.membership().nodes();

@@ -1,4 +1,4 @@
-//! Who answers now, and whether that is enough.
+//! The nodes that answer the leader now, and the check whether they are a quorum.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,20 +10,21 @@ use tokio::time::{Instant, timeout};
 
 use crate::consensus::Raft;
 
-/// Voters of which more than half have to answer.
+/// A set of voters. More than half of them are a quorum.
 pub(super) type Voters = BTreeSet<NodeId>;
 
-/// The voters of the membership in force; two sets while it is joint.
+/// The voters of the effective membership. There are two sets while it is joint.
 pub(super) fn voters_in_force(raft: &Raft) -> Vec<Voters> {
     raft.server_metrics().borrow_watched().membership_config.get_joint_config().clone()
 }
 
-/// The voters that there are once no change is half made.
+/// The voters after any change that is under way has finished.
 pub(super) fn coming_voters(raft: &Raft) -> Voters {
     voters_in_force(raft).pop().unwrap_or_default()
 }
 
-/// The nodes that have answered this leader after this call, itself included: all of them, or as soon as `enough`.
+/// Collects the nodes that answer this leader after the call, including the leader itself. Returns as soon as they are
+/// `enough`, or after `time_max`.
 pub(super) async fn answering(raft: &Raft, time_max: Duration, enough: impl Fn(&Voters) -> bool) -> Voters {
     let asked_at = Instant::now();
     let mut metrics = raft.metrics();
@@ -42,17 +43,17 @@ pub(super) async fn answering(raft: &Raft, time_max: Duration, enough: impl Fn(&
             }
         }
     };
-    // What has come by then has to do.
+    // A timeout is no error: the caller gets the nodes that have answered by then.
     let _in_time = timeout(time_max, until_enough).await;
     answering
 }
 
-/// Whether each of these sets has a majority among those who answer.
+/// Whether the nodes that answer include a quorum of each of these sets.
 pub(super) fn are_quorums(sets: &[Voters], answering: &Voters) -> bool {
     sets.iter().all(|voters| 2 * voters.intersection(answering).count() > voters.len())
 }
 
-/// What there is to say about a number of voters.
+/// Returns a warning if the number of voters is even.
 pub(super) fn warning_about(voters: usize) -> Option<String> {
     let even = voters.is_multiple_of(2);
     even.then(|| match voters {

@@ -1,12 +1,12 @@
 //! Replacement of a member that has lost its data, by the empty node that now has its addresses.
 //!
-//! The leader removes the lost member when the newcomer asks to be added. That is an ordinary removal, so it takes its
-//! turn and needs a quorum of the old and of the new voters.
+//! The leader removes the lost member when the newcomer asks to be added. That is an ordinary removal, so it waits for
+//! other changes, and needs a quorum of the old and of the new voters.
 //!
 //! Invariants:
-//! 1. The lost member is named by its id. An address only finds it.
-//! 2. It has been silent for [`SILENCE_MIN`], and the newcomer answers at its address. So a member that is merely down, or
-//!    whose name resolves to another host for a while, is never removed.
+//! 1. The removal names the lost member by its id. The addresses only serve to find that id.
+//! 2. The lost member has been silent for [`SILENCE_MIN`], and the newcomer answers at its address. So a member that is
+//!    merely down, or whose name resolves to another host for a while, is never removed.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ const SILENCE_MIN: Duration = Duration::from_secs(30);
 
 impl Members {
     /// Removes the member that has both addresses of the newcomer `id`, if there is one and it is lost.
-    pub(super) async fn make_room(
+    pub(super) async fn remove_lost_member(
         &self,
         id: NodeId,
         peer: &str,

@@ -1,13 +1,13 @@
 //! The switch to a higher cluster level.
 //!
-//! The leader holds the turn for membership changes and, within one term:
+//! The leader blocks membership changes and, within one term:
 //! 1. asks every member for its version, since the one in the membership is stale after a rollback;
 //! 2. has every member mark its directory, so that no older build starts there again;
-//! 3. proposes an empty batch of the new level.
+//! 3. proposes an entry of the new level, without records.
 //!
 //! Every step can be repeated, so a new leader starts over.
 //!
-//! Invariant: no batch is proposed that a member can't read. A majority that refuses a batch would stall the cluster.
+//! Invariant: no entry is proposed that a member can't read. A quorum that refuses an entry would stall the cluster.
 
 use std::future::pending;
 use std::time::Duration;
@@ -26,11 +26,11 @@ use crate::consensus::Term;
 use crate::peer::{LinkError, PeerAnswer, PeerCall};
 use crate::types::{BatchBytes, Member, TypeConfig};
 
-/// How long finishing may take: as long as any request that does not wait.
+/// The timeout for finishing an upgrade. It is the same as for any request that does not wait.
 const FINISH_TIME_MAX: Duration = Duration::from_secs(5);
-/// How long a member may take to mark its directory.
+/// The time that a member has to mark its directory.
 const MARK_TIME_MAX: Duration = Duration::from_secs(3);
-/// How long a member may take to say its version, and the leader to confirm the level.
+/// The time that a member has to report its version, and the leader to confirm the level.
 const ASK_TIME_MAX: Duration = Duration::from_secs(2);
 
 impl Members {
@@ -87,12 +87,12 @@ impl Members {
         }
         term.while_leading(self.check_versions(goal)).await?.or_else(refuse)?;
         term.while_leading(self.mark_all(goal)).await.map_err(|_| PeerAnswer::OutcomeUnknown)??;
-        // This batch has no records and moves no clock, so it may pass the arbiter's batch in flight.
-        let batch = BatchEncoder::at_level(goal, term.number(), LeaseTime(0)).into_bytes();
+        // This entry has no records and does not advance lease time, so it may overtake the arbiter's entry in flight.
+        let entry = BatchEncoder::at_level(goal, term.number(), LeaseTime(0)).into_bytes();
         let (responder, applied) = ProgressResponder::<TypeConfig, _>::complete_only();
-        let write = self.node.raft.write(BatchBytes(batch.into())).with_leader(term.committed()).responder(responder);
+        let write = self.node.raft.write(BatchBytes(entry.into())).with_leader(term.committed()).responder(responder);
         write.await.map_err(|_| PeerAnswer::OutcomeUnknown)?;
-        // However the wait ends, the table tells whether the batch was applied.
+        // However the wait ends, the table tells whether the entry was applied.
         let _ended = timeout_at(ends, term.while_leading(applied)).await;
         if self.node.level() < goal {
             return Err(PeerAnswer::OutcomeUnknown);
@@ -115,7 +115,8 @@ impl Members {
         join_all(others.map(|(id, member)| self.mark_member(id, member, goal))).await.into_iter().collect()
     }
 
-    /// Retries, because the first call to a node that has just restarted may still meet its old link.
+    /// Asks a member to mark its directory. It retries, because the first call to a node that has just restarted may
+    /// still use the old link.
     async fn mark_member(&self, id: NodeId, member: Member, goal: Level) -> Step<()> {
         let ends = Instant::now() + MARK_TIME_MAX;
         while let Some(time_left) = ends.checked_duration_since(Instant::now()) {

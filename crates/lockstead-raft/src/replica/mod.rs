@@ -1,6 +1,8 @@
-//! The public face of this crate. `start` builds the rooms, and `service` passes the calls of peers to them.
+//! [`Replica`], the public interface of this crate.
 //!
-//! The methods here only delegate. Logic and state belong to a room.
+//! - `start` opens the data directory, builds the other modules' parts and starts their tasks.
+//! - `service` passes the calls of peers to those parts.
+//! - This file has the other public methods. They only delegate: logic and state belong to the other modules.
 
 mod service;
 mod start;
@@ -30,7 +32,7 @@ use crate::requests::{Reply, Requests, Undelivered};
 use crate::snapshots::{SnapshotError, Snapshots};
 use crate::vitals::VitalsPoll;
 
-/// A node's part in its cluster: log, table, and the way to the leader.
+/// The part of a node that runs Raft, keeps the table, and routes requests to the leader.
 pub struct Replica {
     pub(crate) node: Arc<Node>,
     vitals: Arc<VitalsPoll>,
@@ -45,26 +47,26 @@ pub struct Replica {
 impl Replica {
     // ---- identity and membership
 
-    /// Says who uses a data directory if another process does ([`OpenError::InUse`]). Blocks, and does not count as a start of
-    /// the node.
+    /// Returns [`OpenError::InUse`] if another process uses the data directory. The call blocks, and does not count as
+    /// a start of the node.
     #[must_use]
     pub fn in_use(data_dir: &Path) -> Option<OpenError> {
         Identity::reopen(data_dir).err().filter(|error| matches!(error, OpenError::InUse { .. }))
     }
 
-    /// Its id.
+    /// This node's id.
     #[must_use]
     pub fn id(&self) -> NodeId {
         self.node.id()
     }
 
-    /// The lineage, once joined.
+    /// The id of this node's cluster, or `None` if it has none yet.
     #[must_use]
     pub fn cluster_id(&self) -> Option<ClusterId> {
         self.node.cluster_id()
     }
 
-    /// Whether this node belongs to a cluster already and need not join (any more).
+    /// Whether this node belongs to a cluster already, and so does not need to join one.
     #[must_use]
     pub fn is_initialised(&self) -> bool {
         // A voter has joined, even if the response that said so was lost.
@@ -77,20 +79,20 @@ impl Replica {
         self.node.knows_members()
     }
 
-    /// Whether its membership counts this node as a voter.
+    /// Whether this node's membership lists it as a voter.
     #[must_use]
     pub fn is_voter(&self) -> bool {
         self.node.is_voter()
     }
 
-    /// Why this empty node can never be added under its id: a cluster knows the id as a member with another data
-    /// directory. `None` if no cluster has said so.
+    /// The reason why this empty node can never be added under its id: a cluster knows the id as a member with another
+    /// data directory. It is `None` if no cluster has said so.
     #[must_use]
     pub fn was_member(&self) -> Option<&str> {
         self.node.may_vote.was_member()
     }
 
-    /// Whether nodes know each other by certificates.
+    /// Whether the nodes authenticate each other with mutual TLS.
     #[must_use]
     pub fn has_tls(&self) -> bool {
         self.node.config.tls.is_some()
@@ -98,7 +100,7 @@ impl Replica {
 
     // ---- requests
 
-    /// Carries somebody's request to the leader, wherever it is, and waits for its outcome, `time_left` at most.
+    /// Sends a request to the leader, on this node or another, and waits up to `time_left` for its outcome.
     ///
     /// Dropping the future withdraws the request: it is not decided later, or its grant is given back.
     ///
@@ -121,8 +123,8 @@ impl Replica {
         self.requests.submit_undelivered(by, op, time_left)
     }
 
-    /// Shows this node's table as it is at some moment after the call, in `time_left` at most. `show` is called once, and
-    /// holds up every change of the table meanwhile.
+    /// Reads this node's table at some moment after the call, so the read is linearizable. Waits up to `time_left`.
+    /// `show` is called once, and blocks every change of the table while it runs.
     ///
     /// # Errors
     /// [`SubmitError::NoLeader`], or [`SubmitError::CatchingUp`] if this node is too far behind.
@@ -130,7 +132,7 @@ impl Replica {
         self.requests.read(show, time_left).await
     }
 
-    /// Waits until this node has applied all that was committed `age_max` before the call, in `time_left` at most.
+    /// Waits up to `time_left` until this node has applied every entry that was committed `age_max` before the call.
     ///
     /// # Errors
     /// As [`Replica::read`].
@@ -138,7 +140,7 @@ impl Replica {
         self.requests.catch_up(age_max, time_left).await
     }
 
-    /// Who waits for what, with `shown_max` locks at most.
+    /// Lists the waiters of at most `shown_max` locks.
     ///
     /// # Errors
     /// [`SubmitError::NoLeader`].
@@ -146,7 +148,7 @@ impl Replica {
         self.requests.waits(shown_max, time_left).await
     }
 
-    /// Shows this node's own table as it is now, which may be old: see [`Replica::read`].
+    /// Reads this node's table as it is now, which may be stale. [`Replica::read`] is linearizable.
     ///
     /// # Errors
     /// [`SubmitError::CatchingUp`].
@@ -163,7 +165,7 @@ impl Replica {
         if state.is_complete() { Ok(show(&state.table, &mut state.feed)) } else { Err(SubmitError::CatchingUp) }
     }
 
-    /// Shows the keys as this node knows them, which may be old.
+    /// Reads this node's copy of the API keys, which may be stale.
     pub fn with_keys<T>(&self, show: impl FnOnce(&Keys) -> T) -> T {
         self.node.machine.with(|state| show(state.table.keys()))
     }
@@ -176,7 +178,7 @@ impl Replica {
         self.health.view(self.founder.named())
     }
 
-    /// Voter, caught up, knows a leader.
+    /// Checks that this node is a voter, has caught up, and gets its requests decided by a leader.
     ///
     /// # Errors
     /// [`NotReady`] with the first reason that applies.
@@ -190,13 +192,13 @@ impl Replica {
         self.health.is_cut_off()
     }
 
-    /// Who leads, as far as this node has heard of it lately.
+    /// The leader, if this node has heard from it recently. A node names itself only while a quorum answers it.
     #[must_use]
     pub fn leader(&self) -> Option<LeaderView> {
         self.node.active_leader()
     }
 
-    /// What this node has measured lately of the members in its `view`. Never blocks.
+    /// This node's latest measurements of the members in `view`. Never blocks.
     #[must_use]
     pub fn vitals(&self, view: &ClusterAnswer) -> Vec<MemberVitals> {
         self.vitals.of_members(view)
@@ -220,18 +222,19 @@ impl Replica {
 
     // ---- members
 
-    /// Asks the members at `peers` (peer addresses) once to take this node in, and waits until it has caught up and,
-    /// as a voter, is promoted. Repeating it is harmless: what the log says of an earlier try counts.
+    /// Makes one attempt to join through the members at the peer addresses `peers`. A learner waits until it is added.
+    /// A voter also waits until it has caught up and is promoted. Repeating the call is harmless: it goes on from what
+    /// an earlier attempt achieved.
     ///
     /// # Errors
-    /// [`JoinError::NotYet`]: try again after a while; [`JoinError::Refused`]: never.
+    /// After [`JoinError::NotYet`], try again later. [`JoinError::Refused`] is final.
     pub async fn join(&self, peers: &[String], join_as: JoinAs) -> Result<(), JoinError> {
         self.members.join(peers, join_as).await
     }
 
-    /// Has the leader, wherever it is, change the membership or who leads; takes `wait_ms` and 5 s at most.
+    /// Asks the leader to change the membership or to hand over leadership. Takes at most `wait_ms` plus 5 s.
     ///
-    /// Repeating a request is harmless: what has taken effect is answered with success and changes nothing. Dropping
+    /// Repeating a request is harmless: a change that has taken effect already succeeds and changes nothing. Dropping
     /// the future does not undo a change that was begun.
     ///
     /// # Errors
@@ -257,7 +260,7 @@ impl Replica {
 
     // ---- founding, snapshots and backups
 
-    /// Says, in `bootstrapping` of its view of the cluster, that this node was started to found a cluster.
+    /// Notes that this node was started to found a cluster. [`Replica::is_bootstrapping`] reports it.
     pub fn announce_bootstrap(&self) {
         self.founder.announce_bootstrap();
     }
@@ -268,13 +271,13 @@ impl Replica {
         self.founder.is_bootstrapping()
     }
 
-    /// Says, in `founder` of its view of the cluster, whom this empty node takes for the founder of its cluster.
+    /// Notes which node this empty node expects to found the cluster. [`Replica::view`] shows it as `founder`.
     pub fn name_founder(&self, founder: Option<NodeId>) {
         self.founder.name_founder(founder);
     }
 
-    /// Founds a cluster of this node, which so many nodes are to join, itself included: it grants nothing before more
-    /// than half of them vote. A cancelled or failed call may be repeated.
+    /// Founds a cluster that expects `founders` nodes, including this one. The cluster grants nothing until more than
+    /// half of them are voters. A cancelled or failed call may be repeated.
     ///
     /// # Errors
     /// [`RestoreError`] if the node belongs to a cluster already.
@@ -282,23 +285,23 @@ impl Replica {
         self.founder.found(founders).await
     }
 
-    /// Founds a cluster of this node alone that goes on from a backup, without any hold. A cancelled or failed call may
-    /// be repeated with the same backup.
+    /// Founds a cluster from a backup, with this node as its only member and without any hold. A cancelled or failed
+    /// call may be repeated with the same backup.
     ///
     /// # Errors
-    /// [`RestoreError`] if the backup does not do, or if the node belongs to a cluster already.
+    /// [`RestoreError`] if the backup can't be used, or if the node belongs to a cluster already.
     pub async fn restore(&self, backup: &Backup, lineage: NewLineage) -> Result<Begun, RestoreError> {
         self.founder.restore(backup, lineage).await
     }
 
-    /// [`Backup::checksum`] of the backup with which this node founded its cluster, if it did so from one.
+    /// The [`Backup::checksum`] of the backup from which this node founded its cluster, if there was one.
     #[must_use]
     pub fn restored_from(&self) -> Option<u32> {
         self.node.identity.restored_from()
     }
 
-    /// Has the leader log every live record once more, takes a snapshot here and purges the log behind it, in
-    /// `time_max` at most. Repeating it is harmless; dropping the future leaves what was begun going on.
+    /// Has the leader restate every live record, then takes a snapshot here and purges the log behind it. Takes at most
+    /// `time_max`. Repeating the call is harmless. Dropping the future does not stop work that has begun.
     ///
     /// # Errors
     /// [`SnapshotError`].
@@ -306,7 +309,7 @@ impl Replica {
         self.snapshots.snapshot(time_max).await
     }
 
-    /// What this node has to give to a backup now: no hold is in it.
+    /// Takes a backup of this node's table. It contains no hold.
     ///
     /// # Errors
     /// [`SubmitError::CatchingUp`].
@@ -317,8 +320,8 @@ impl Replica {
 
     // ---- stopping
 
-    /// Hands leadership to the voter with the most log, if this node leads and another can; then ends what still waits
-    /// here with [`SubmitError::NoLeader`]. Returns when another leads or after `time_max`.
+    /// Hands leadership to the voter with the longest log, if this node leads and another voter can take over. Then
+    /// fails the requests that still wait here with [`SubmitError::NoLeader`]. Takes at most `time_max`.
     pub async fn hand_over(&self, time_max: Duration) {
         self.members.step_down(time_max).await;
         self.node.draining.cancel();
@@ -329,7 +332,7 @@ impl Replica {
         self.node.stopped().await
     }
 
-    /// Stops the node: no request is taken, files are synced.
+    /// Stops the node. It takes no more requests, and syncs its files.
     pub async fn shutdown(&self) {
         self.node.shutdown().await;
     }

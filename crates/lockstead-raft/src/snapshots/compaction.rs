@@ -1,11 +1,12 @@
-//! Keeps the log short on every node: takes a snapshot when one pays, and purges the log behind it.
+//! Log compaction. Every node takes a snapshot when one is due, and purges the log behind it.
 //!
 //! Invariants:
-//! 1. A snapshot is asked for only if its label would rise.
-//! 2. The log is never purged past the newest snapshot's label: that one is checked by openraft once more.
-//! 3. Nothing here waits for a disk but the walk over the data directory, which has a thread of its own.
+//! 1. This task asks for a snapshot only if the snapshot index would rise.
+//! 2. The log is never purged past the newest snapshot index. openraft checks this too.
+//! 3. Only the measurement of the data directory waits for a disk, and it runs on a thread of its own.
 //!
-//! What makes labels rise is the leader: it restates old records once the tail is too long (`leader::restating`).
+//! The leader makes the snapshot index rise: it restates old live records when the log's tail is too long
+//! (`leader::restating`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,25 +22,25 @@ use crate::node::Node;
 use crate::store::Machine;
 use crate::types::{LogId, RaftMetrics, TypeConfig};
 
-/// How often a node looks whether a snapshot pays.
-const ROUND: Duration = Duration::from_millis(100);
-/// How often it looks whether one that was asked for is there, so that the log behind it goes soon.
+/// The interval at which a node checks whether a snapshot is due.
+const CHECK_EVERY: Duration = Duration::from_millis(100);
+/// The shorter interval while a snapshot is being built, so that the log is purged soon after it.
 const WHILE_BUILDING: Duration = Duration::from_millis(10);
-/// How often it looks what its data directory occupies.
+/// The interval at which a node measures the size of its data directory.
 const DISK_EVERY: Duration = Duration::from_secs(5);
-/// The most entries that are kept before a label, so that a node that was away for a moment needs no snapshot.
+/// The most entries that are kept before the snapshot index, so that a node that was briefly away needs no snapshot.
 const KEPT_ENTRIES_MAX: u64 = 1_000;
 
 impl Snapshots {
-    /// Runs until it is dropped, or openraft has stopped.
+    /// Runs until the future is dropped or openraft has stopped.
     pub(crate) async fn keep_compacting(self: Arc<Self>) {
         tokio::select! {
-            ended = self.rounds() => tracing::debug!(?ended, "compaction ended with openraft"),
+            ended = self.compact_when_due() => tracing::debug!(?ended, "compaction ended with openraft"),
             () = self.watch_disk() => {}
         }
     }
 
-    async fn rounds(&self) -> Result<(), Fatal<TypeConfig>> {
+    async fn compact_when_due(&self) -> Result<(), Fatal<TypeConfig>> {
         let (mut last_made, mut counted) = (Instant::now(), (0, 0));
         loop {
             let made = self.node.machine.with(Machine::snapshots_made);
@@ -48,20 +49,21 @@ impl Snapshots {
                 self.node.metrics.compaction.count(counted, made);
                 counted = made;
             }
-            self.show_figures(last_made);
+            self.update_metrics(last_made);
             let (next, newest) = self.node.machine.with(|state| (state.label(), state.snapshot_view()));
             let newest = newest.map(|snapshot| snapshot.index);
-            let pays = self.pays(next, newest, last_made.elapsed());
-            if pays {
+            let is_due = self.is_due(next, newest, last_made.elapsed());
+            if is_due {
                 self.node.raft.trigger().snapshot().await?;
             }
             self.purge(newest).await?;
-            sleep(if pays { WHILE_BUILDING } else { ROUND }).await;
+            sleep(if is_due { WHILE_BUILDING } else { CHECK_EVERY }).await;
         }
     }
 
-    /// Whether a snapshot pays that would have the label `next`. The newest one has the label `newest`, and this `age`.
-    fn pays(&self, next: Option<u64>, newest: Option<u64>, age: Duration) -> bool {
+    /// Whether a snapshot is due. `next` is the snapshot index that it would have. `newest` and `age` are the index and
+    /// the age of the newest snapshot.
+    fn is_due(&self, next: Option<u64>, newest: Option<u64>, age: Duration) -> bool {
         let Some(next) = next.filter(|next| newest.is_none_or(|newest| *next > newest)) else { return false };
         let entries = next - newest.unwrap_or(0);
         let bytes_behind_newest =
@@ -85,14 +87,15 @@ impl Snapshots {
 
     /// The index up to which the log may be purged behind a snapshot with this index. That is `wanted`, but a leader
     /// keeps up to `snapshot_bytes` more for followers that answer. A follower that lags further gets the snapshot.
-    pub(super) fn purge_end(&self, label: u64, wanted: u64) -> u64 {
+    pub(super) fn purge_end(&self, snapshot_index: u64, wanted: u64) -> u64 {
         let Node { raft, log, config, timing, .. } = &*self.node;
         let needed = needed_from(&raft.metrics().borrow_watched(), *raft.node_id(), timing.answer());
-        let floor = log.index_before_last(log.bytes_after(label).saturating_add(config.snapshot_bytes)).unwrap_or(0);
-        end_of(label, wanted, needed, floor)
+        let floor =
+            log.index_before_last(log.bytes_after(snapshot_index).saturating_add(config.snapshot_bytes)).unwrap_or(0);
+        bounded_purge_end(snapshot_index, wanted, needed, floor)
     }
 
-    fn show_figures(&self, last_made: Instant) {
+    fn update_metrics(&self, last_made: Instant) {
         let (entries, bytes) = self.node.log.tail_stats();
         let (live, live_bytes, snapshot) =
             self.node.machine.with(|state| (state.table.places(), state.table.live_bytes(), state.snapshot_view()));
@@ -125,12 +128,13 @@ impl Snapshots {
     }
 }
 
-/// Not past the label, not below the floor, and between the two not past what is needed.
-fn end_of(label: u64, wanted: u64, needed: Option<u64>, floor: u64) -> u64 {
-    wanted.min(needed.unwrap_or(wanted)).max(floor).min(label)
+/// Lowers `wanted` to what followers still need, but not below `floor`. The result never exceeds the snapshot index.
+fn bounded_purge_end(snapshot_index: u64, wanted: u64, needed: Option<u64>, floor: u64) -> u64 {
+    wanted.min(needed.unwrap_or(wanted)).max(floor).min(snapshot_index)
 }
 
-/// The last entry that every follower within reach of this leader has.
+/// The index of the last entry that all followers have which answered within `reach`. It is `None` if there is no such
+/// follower, or if this node does not lead.
 fn needed_from(metrics: &RaftMetrics, me: NodeId, reach: Duration) -> Option<u64> {
     let (replication, heard) = (metrics.replication.as_ref()?, metrics.heartbeat.as_ref()?);
     let within_reach = |id: &NodeId| heard.get(id).and_then(Option::as_ref).is_some_and(|at| at.elapsed() <= reach);
@@ -152,13 +156,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_log_goes_to_the_label_but_not_past_what_is_needed_unless_that_is_too_much() {
-        assert_eq!(end_of(100, 60, None, 0), 60, "some entries are kept for those who were away for a moment");
-        assert_eq!(end_of(100, 100, None, 0), 100);
-        assert_eq!(end_of(100, 100, Some(200), 0), 100, "never past the label");
-        assert_eq!(end_of(100, 100, Some(40), 0), 40);
-        assert_eq!(end_of(100, 100, Some(40), 70), 70, "a follower so far behind gets the snapshot");
-        assert_eq!(end_of(100, 60, Some(200), 300), 100);
+    fn the_log_is_purged_to_the_snapshot_index_but_keeps_a_bounded_part_for_followers() {
+        assert_eq!(
+            bounded_purge_end(100, 60, None, 0),
+            60,
+            "some entries are kept for those who were away for a moment"
+        );
+        assert_eq!(bounded_purge_end(100, 100, None, 0), 100);
+        assert_eq!(bounded_purge_end(100, 100, Some(200), 0), 100, "never past the label");
+        assert_eq!(bounded_purge_end(100, 100, Some(40), 0), 40);
+        assert_eq!(bounded_purge_end(100, 100, Some(40), 70), 70, "a follower so far behind gets the snapshot");
+        assert_eq!(bounded_purge_end(100, 60, Some(200), 300), 100);
     }
 
     #[test]

@@ -1,4 +1,7 @@
 //! The decision when to take a snapshot and purge the log. `store` writes the snapshot itself.
+//!
+//! - `compaction` is the background task that does both, and reports the sizes of the log and the data directory.
+//! - `on_request` takes a snapshot when an operator asks for one.
 
 mod compaction;
 mod on_request;

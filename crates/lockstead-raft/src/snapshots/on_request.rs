@@ -1,6 +1,8 @@
-//! A snapshot that an operator asks for: the leader restates every live record, then the node asked builds and purges.
+//! A snapshot that an operator asks for. The leader restates every live record, and then the node that was asked takes
+//! a snapshot and purges its log.
 //!
-//! Each step may be repeated. A call that ran out of time leaves the leader restating; the next call joins that.
+//! Each step may be repeated. If a request times out, the leader goes on restating, and the next request waits for the
+//! same work.
 
 use std::time::Duration;
 
@@ -11,9 +13,9 @@ use super::Snapshots;
 use crate::peer::{LinkError, PeerAnswer, PeerCall, Restated};
 use crate::store::Machine;
 
-/// How long to wait before something is looked at once more.
+/// The pause between two checks of the snapshot's or the purge's progress.
 const AGAIN_AFTER: Duration = Duration::from_millis(20);
-/// How long a purge may take to happen; replication that is under way may hold it up.
+/// The longest wait for a purge. Replication that is under way may delay one.
 const PURGE_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// Why a snapshot on request was not taken. Asking again is harmless.
@@ -22,10 +24,10 @@ pub enum SnapshotError {
     /// No leader with a quorum was found in time.
     #[error("no leader with a majority was found in time; no snapshot was taken")]
     NoLeader,
-    /// This node has not replayed enough of the log. Ask another, or later.
+    /// This node has not replayed enough of the log. Ask another node, or ask again later.
     #[error("this node is still reading the log")]
     CatchingUp,
-    /// It takes longer than the request may; what was begun goes on.
+    /// The request timed out. The work that it began goes on.
     #[error("the snapshot is not done yet; ask again to wait for it")]
     NotInTime,
 }
@@ -37,9 +39,10 @@ impl Snapshots {
         if !self.node.machine.with(Machine::is_complete) {
             return Err(SnapshotError::CatchingUp);
         }
-        let Restated { upto, applied } = self.restated(ends).await?;
-        let label = timeout_at(ends, self.built(upto, applied)).await.map_err(|_| SnapshotError::NotInTime)??;
-        self.purge_to(label, ends).await;
+        let Restated { upto, applied } = self.restate_on_leader(ends).await?;
+        let snapshot_index =
+            timeout_at(ends, self.build_snapshot(upto, applied)).await.map_err(|_| SnapshotError::NotInTime)??;
+        self.purge_to(snapshot_index, ends).await;
         let snapshot = self.node.machine.with(Machine::snapshot_view).ok_or(SnapshotError::NotInTime)?;
         Ok(SnapshotAnswer {
             index: snapshot.index,
@@ -49,8 +52,8 @@ impl Snapshots {
         })
     }
 
-    /// Has the leader restate, wherever it is.
-    async fn restated(&self, ends: Instant) -> Result<Restated, SnapshotError> {
+    /// Asks the leader, on this node or another, to restate every live record.
+    async fn restate_on_leader(&self, ends: Instant) -> Result<Restated, SnapshotError> {
         let (mut leaders, mut begun) = (self.node.leaders(ends), false);
         while let Some(leader) = leaders.next().await {
             match self.node.ask(&leader, PeerCall::Restate, ends, |time_left| self.leader.restate(time_left)).await {
@@ -62,23 +65,24 @@ impl Snapshots {
         Err(if begun { SnapshotError::NotInTime } else { SnapshotError::NoLeader })
     }
 
-    /// Waits until `applied` is, and takes a snapshot whose label is `upto` or above; gives that label.
-    async fn built(&self, upto: u64, applied: u64) -> Result<u64, SnapshotError> {
+    /// Waits until the entry `applied` is applied here, and takes a snapshot whose index is at least `upto`. Returns
+    /// that snapshot index.
+    async fn build_snapshot(&self, upto: u64, applied: u64) -> Result<u64, SnapshotError> {
         loop {
             let (reached, newest) = self.node.machine.with(|state| (state.applied_index(), state.snapshot_view()));
             if let Some(snapshot) = newest.filter(|snapshot| snapshot.index >= upto) {
                 return Ok(snapshot.index);
             }
             if reached >= applied {
-                // One that is being built already may be of an earlier moment: then the next look asks again.
+                // A snapshot that is being built already may have too low an index. The next iteration then asks again.
                 self.node.raft.trigger().snapshot().await.map_err(|_| SnapshotError::NotInTime)?;
             }
             sleep(AGAIN_AFTER).await;
         }
     }
 
-    async fn purge_to(&self, label: u64, ends: Instant) {
-        let upto = self.purge_end(label, label);
+    async fn purge_to(&self, snapshot_index: u64, ends: Instant) {
+        let upto = self.purge_end(snapshot_index, snapshot_index);
         let purged = async {
             while self.node.log.purged().is_none_or(|purged| purged.index() < upto) {
                 if self.node.raft.trigger().purge_log(upto).await.is_err() {
@@ -87,7 +91,7 @@ impl Snapshots {
                 sleep(AGAIN_AFTER).await;
             }
         };
-        // What is not purged by then is purged by the compaction's own rounds.
+        // If the purge does not finish in time, the background compaction does it later.
         let _ = timeout_at(ends.min(Instant::now() + PURGE_TIME_MAX), purged).await;
     }
 }

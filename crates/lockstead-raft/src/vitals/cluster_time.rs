@@ -2,15 +2,15 @@
 
 use lockstead_core::WallTime;
 
-/// With this many clocks, the median lies between two right ones if only one is wrong.
+/// With this many clocks, a single wrong clock can't move the median outside the range of the correct ones.
 const CLOCKS_MIN: usize = 3;
-/// A node uses its own clock while that is this close to the median, which jitters with the network.
+/// A node uses its own clock while it is this close to the median, because the median jitters with network delays.
 const TOLERANCE_MS: u64 = 1_000;
 
 /// The wall clocks that a node knows, all at one moment.
 pub(crate) struct WallClocks {
     pub(crate) own: WallTime,
-    /// Those of the voters, in rising order.
+    /// The voters' clocks, in ascending order.
     voters: Vec<WallTime>,
     /// The median as another node knows it. It helps a node that has started while a voter is down.
     reported: Option<WallTime>,
@@ -28,7 +28,8 @@ impl WallClocks {
         if median.0.abs_diff(self.own.0) <= TOLERANCE_MS { self.own } else { median }
     }
 
-    /// Between two middle clocks, it is the time nearest to the reported one, or else to this node's.
+    /// The median of the voters' clocks. With an even number of clocks, it is the time between the middle two that is
+    /// nearest to the reported median, or to this node's clock if none was reported.
     pub(crate) fn median(&self) -> WallTime {
         let preferred = self.reported.unwrap_or(self.own);
         match self.voters.len() {
@@ -37,12 +38,14 @@ impl WallClocks {
         }
     }
 
-    /// The median, if this node has read enough clocks itself. So no report rests on another report.
+    /// The median to report to other nodes. It is `None` unless this node has read enough clocks itself, so that a
+    /// report is never taken from another report alone.
     pub(crate) fn to_report(&self) -> Option<WallTime> {
         (self.voters.len() >= CLOCKS_MIN).then(|| self.median())
     }
 
-    /// Whether one wrong clock is outvoted, as far as a cluster of so many voters can do that.
+    /// Whether enough clocks are known to outvote a wrong one. A cluster of fewer than three `voters` can't do that,
+    /// and needs only one clock for each voter.
     pub(crate) fn are_enough(&self, voters: usize) -> bool {
         self.voters.len() + usize::from(self.reported.is_some()) >= voters.min(CLOCKS_MIN)
     }

@@ -1,7 +1,9 @@
-//! The members' wall clocks and sync times, and whom the leader misses. Every node polls every other member for them.
+//! The members' vitals: their wall clocks, their sync times, and the members that don't answer the leader.
 //!
-//! A wall clock that was read runs on by this node's elapsed time. So it still counts while its member is down, and a step
-//! of this node's own wall clock is outvoted at once.
+//! This file polls every other member for its vitals. `cluster_time` computes the median of the clocks.
+//!
+//! A node advances each clock reading by its own elapsed time. So a reading still counts while its member is down, and
+//! a step of this node's own wall clock is outvoted at once.
 
 mod cluster_time;
 
@@ -25,22 +27,22 @@ use crate::node::Node;
 use crate::peer::{CallLinks, PeerAnswer, PeerCall, Vitals, lock};
 use crate::types::Member;
 
-/// The pause between two rounds.
+/// The interval between two polls of a member.
 const POLL_AGAIN: Duration = Duration::from_millis(300);
 
 /// The last vitals of each other member.
 pub(crate) struct VitalsPoll {
     node: Arc<Node>,
-    /// Links of its own: behind forwarded requests, a clock's reading would be late.
+    /// The polls have links of their own, because a clock reading would be late if it queued behind forwarded requests.
     links: CallLinks,
     readings: Mutex<BTreeMap<NodeId, Reading>>,
-    /// All members were asked while a quorum was up. Waiting for more clocks is pointless from then on.
+    /// Whether all members were polled while there was a quorum. From then on, it is pointless to wait for more clocks.
     has_asked_all: AtomicBool,
 }
 
 struct Reading {
     vitals: Vitals,
-    /// Halfway between question and answer, on `CLOCK_BOOTTIME`.
+    /// The moment halfway between the call and its answer, on `CLOCK_BOOTTIME`.
     taken_us: u64,
 }
 
@@ -90,7 +92,7 @@ impl VitalsPoll {
         view.members.iter().map(of_member).collect()
     }
 
-    /// The members that don't answer another node, if it has said so lately as the leader.
+    /// The members that don't answer `leader`, if that node has reported them recently.
     pub(crate) fn missed_by(&self, leader: NodeId) -> Option<BTreeSet<NodeId>> {
         self.readings().get(&leader).filter(|reading| self.is_fresh(reading))?.vitals.missed.clone()
     }
@@ -101,7 +103,8 @@ impl VitalsPoll {
         Vitals { wall: clocks.own, median: clocks.to_report(), sync_us: self.sync_us(), missed }
     }
 
-    /// Polls all members again and again, until it is dropped. Each has its own pace, so a silent one delays no other.
+    /// Polls all other members until the future is dropped. The polls are independent, so a silent member delays no
+    /// other.
     pub(crate) async fn keep_polling(&self) {
         let (mut polls, mut busy, mut asked) = (FuturesUnordered::new(), BTreeSet::new(), BTreeSet::new());
         loop {
@@ -128,12 +131,12 @@ impl VitalsPoll {
         }
     }
 
-    /// The link sends nothing to a member of level 1.
+    /// Polls one member and stores its reading. The link sends nothing to a member of level 1.
     async fn poll(&self, id: NodeId, member: &Member) {
         let (time_max, sent_us) = (self.node.timing.answer(), self.boottime_us());
         let answer = self.links.ask(id, member, PeerCall::Vitals, time_max, pending()).await;
         let took_us = self.boottime_us().saturating_sub(sent_us);
-        // If this process was paused, the answer can be of any age.
+        // A late answer is dropped: if this process was paused, the reading can be of any age.
         if let Ok(PeerAnswer::Vitals(vitals)) = answer
             && Duration::from_micros(took_us) <= time_max
         {
@@ -155,7 +158,7 @@ impl VitalsPoll {
         (view.leader == Some(self.node.id())).then(|| silent(&view.members))
     }
 
-    /// One poll may be lost on a busy machine, so a reading may be older than one timeout.
+    /// Whether a reading is recent. The limit is longer than one timeout, because a busy machine may lose a poll.
     fn is_fresh(&self, reading: &Reading) -> bool {
         self.age(reading) <= self.node.timing.contact() * 2
     }
@@ -182,7 +185,7 @@ impl VitalsPoll {
     }
 }
 
-/// Zero stands for no measurement.
+/// Converts a measurement to microseconds. A duration of zero means that nothing was measured.
 fn measured_us(usual: Duration) -> Option<u64> {
     u64::try_from(usual.as_micros()).ok().filter(|_| !usual.is_zero())
 }
