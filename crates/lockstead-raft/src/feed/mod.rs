@@ -6,8 +6,8 @@
 //! 1. No event is made while the table is incomplete.
 //! 2. A watcher has no buffer here, only its [`Cursor`]. One that falls out of the ring has to begin again.
 
-mod bells;
 mod past;
+mod wakers;
 
 use std::sync::Arc;
 
@@ -15,8 +15,8 @@ use lockstead_core::events::{Change, Event, Position, Ring, Watched};
 use lockstead_core::history::History;
 use lockstead_core::{Hold, LeaseTime, LockKey};
 
-use bells::{Bell, Bells};
 use past::Past;
+use wakers::{Bell, Bells};
 
 use crate::host::Clock;
 
