@@ -16,7 +16,7 @@ use lockstead_core::history::History;
 use lockstead_core::{Hold, LeaseTime, LockKey};
 
 use past::Past;
-use wakers::{Bell, Bells};
+use wakers::{Wakers, Wakeup};
 
 use crate::host::Clock;
 
@@ -29,7 +29,7 @@ pub struct Feed {
     /// The last entry whose events are in the ring.
     applied: u64,
     /// For watchers that want renewals, and for those that don't.
-    bells: [Bells; 2],
+    wakers: [Wakers; 2],
     past: Past,
 }
 
@@ -43,7 +43,7 @@ pub struct Cursor {
     /// The watcher knows all up to here. This may lie between two locks of one event.
     after: Position,
     /// Set while it has read all events.
-    bell: Option<Bell>,
+    wakeup: Option<Wakeup>,
 }
 
 /// An event on one lock.
@@ -63,7 +63,7 @@ impl Cursor {
     /// A cursor that is not placed yet.
     #[must_use]
     pub fn new(watched: Watched, has_renewals: bool) -> Self {
-        Self { watched, has_renewals, next: None, after: Position::default(), bell: None }
+        Self { watched, has_renewals, next: None, after: Position::default(), wakeup: None }
     }
 
     /// The locks that it watches.
@@ -80,34 +80,34 @@ impl Cursor {
 
     /// Resolves once there may be something to read.
     pub async fn readable(&mut self) {
-        if let Some(bell) = &mut self.bell {
-            bell.rings().await;
+        if let Some(wakeup) = &mut self.wakeup {
+            wakeup.wait().await;
         }
     }
 }
 
 impl Feed {
     pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
-        Self { ring: Ring::default(), applied: 0, bells: Default::default(), past: Past::new(clock) }
+        Self { ring: Ring::default(), applied: 0, wakers: Default::default(), past: Past::new(clock) }
     }
 
     /// Places a cursor at the table's present state.
     pub fn place_now(&self, cursor: &mut Cursor) {
-        (cursor.next, cursor.after, cursor.bell) = (Some(self.ring.next_number()), self.position(), None);
+        (cursor.next, cursor.after, cursor.wakeup) = (Some(self.ring.next_number()), self.position(), None);
     }
 
     /// Places a cursor after `position`. False if this node doesn't know all events from there on.
     pub fn place_after(&self, cursor: &mut Cursor, position: Position) -> bool {
         cursor.next = self.ring.number_after(position).filter(|_| position <= self.position());
-        (cursor.after, cursor.bell) = (position, None);
+        (cursor.after, cursor.wakeup) = (position, None);
         cursor.next.is_some()
     }
 
     /// The next events of a watcher, which take about `bytes_max` at most. `None` if its cursor has to be placed first.
     pub fn read(&mut self, cursor: &mut Cursor, bytes_max: usize) -> Option<Vec<Seen>> {
-        if let Some(bell) = cursor.bell.take() {
+        if let Some(wakeup) = cursor.wakeup.take() {
             // The events before the one that rang were for others, so it doesn't matter if they are forgotten.
-            cursor.next = Some(bell.rung_by().unwrap_or(self.ring.next_number()));
+            cursor.next = Some(wakeup.woken_by().unwrap_or(self.ring.next_number()));
         }
         let next = cursor.next.as_mut()?;
         let (mut seen, mut bytes) = (Vec::new(), 0);
@@ -127,7 +127,7 @@ impl Feed {
         }
         if *next == self.ring.next_number() {
             cursor.after = self.position();
-            cursor.bell = Some(self.bells[usize::from(!cursor.has_renewals)].of(&cursor.watched));
+            cursor.wakeup = Some(self.wakers[usize::from(!cursor.has_renewals)].subscribe(&cursor.watched));
         }
         Some(seen)
     }
@@ -150,9 +150,9 @@ impl Feed {
     /// Takes an event of an entry with this lease time.
     pub(crate) fn push(&mut self, time: LeaseTime, event: Event) {
         self.past.note(time, &event);
-        let wanting = if event.change == Change::Renewed { &mut self.bells[..1] } else { &mut self.bells[..] };
-        for bells in wanting.iter_mut().filter(|bells| !bells.is_empty()) {
-            event.locks().for_each(|(_, lock)| bells.ring(lock.name(), self.ring.next_number()));
+        let wanting = if event.change == Change::Renewed { &mut self.wakers[..1] } else { &mut self.wakers[..] };
+        for wakers in wanting.iter_mut().filter(|wakers| !wakers.is_empty()) {
+            event.locks().for_each(|(_, lock)| wakers.wake(lock.name(), self.ring.next_number()));
         }
         self.ring.push(event);
     }
@@ -164,8 +164,8 @@ impl Feed {
 
     /// Notes that the events up to this entry are unknown, because a snapshot stands for them.
     pub(crate) fn skip_to(&mut self, index: u64) {
-        for bells in &mut self.bells {
-            bells.ring_all(self.ring.next_number());
+        for wakers in &mut self.wakers {
+            wakers.wake_all(self.ring.next_number());
         }
         self.ring.restart(index);
         // A cluster is founded and joined by a snapshot too. That leaves no gap.

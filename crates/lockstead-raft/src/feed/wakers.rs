@@ -14,64 +14,64 @@ const UNUSED_MAX: usize = 1_024;
 type ByText = BTreeMap<Vec<u8>, watch::Sender<Option<u64>>>;
 
 #[derive(Default)]
-pub(super) struct Bells {
+pub(super) struct Wakers {
     names: ByText,
     prefixes: ByText,
     kept: usize,
 }
 
 #[derive(Debug)]
-pub(super) struct Bell(watch::Receiver<Option<u64>>);
+pub(super) struct Wakeup(watch::Receiver<Option<u64>>);
 
-impl Bell {
-    pub(super) async fn rings(&mut self) {
+impl Wakeup {
+    pub(super) async fn wait(&mut self) {
         // Without a sender the node has stopped, which the next read tells.
         let _stopped = self.0.wait_for(Option::is_some).await;
     }
 
     /// The number of the event that rang.
-    pub(super) fn rung_by(&self) -> Option<u64> {
+    pub(super) fn woken_by(&self) -> Option<u64> {
         *self.0.borrow()
     }
 }
 
-impl Bells {
+impl Wakers {
     pub(super) fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
     /// The bell that rings at the next event of these locks.
-    pub(super) fn of(&mut self, watched: &Watched) -> Bell {
+    pub(super) fn subscribe(&mut self, watched: &Watched) -> Wakeup {
         if self.len() >= self.kept + UNUSED_MAX {
-            self.names.retain(|_, bell| !bell.is_closed());
-            self.prefixes.retain(|_, bell| !bell.is_closed());
+            self.names.retain(|_, waker| !waker.is_closed());
+            self.prefixes.retain(|_, waker| !waker.is_closed());
             self.kept = self.len();
         }
-        let (bells, text) = match watched {
+        let (wakers, text) = match watched {
             Watched::Name(name) => (&mut self.names, name.as_str()),
             Watched::Prefix(prefix) => (&mut self.prefixes, prefix.as_str()),
         };
-        Bell(bells.entry(text.into()).or_default().subscribe())
+        Wakeup(wakers.entry(text.into()).or_default().subscribe())
     }
 
     /// Rings for the event `number` of the lock `name`.
-    pub(super) fn ring(&mut self, name: &str, number: u64) {
+    pub(super) fn wake(&mut self, name: &str, number: u64) {
         let mut rest = name.as_bytes();
-        ring(&mut self.names, rest, number);
+        wake(&mut self.names, rest, number);
         // A prefix of the name is also a prefix of every text that lies between the two. So each step removes a bell
         // or shortens `rest`.
         while let Some((text, _)) =
             self.prefixes.range::<[u8], _>((Bound::Unbounded, Bound::Included(rest))).next_back()
         {
             rest = &rest[..text.iter().zip(rest).take_while(|(one, other)| one == other).count()];
-            ring(&mut self.prefixes, rest, number);
+            wake(&mut self.prefixes, rest, number);
         }
     }
 
-    pub(super) fn ring_all(&mut self, number: u64) {
+    pub(super) fn wake_all(&mut self, number: u64) {
         let Self { names, prefixes, kept: _ } = std::mem::take(self);
-        for bell in names.into_values().chain(prefixes.into_values()) {
-            bell.send_replace(Some(number));
+        for waker in names.into_values().chain(prefixes.into_values()) {
+            waker.send_replace(Some(number));
         }
     }
 
@@ -80,8 +80,8 @@ impl Bells {
     }
 }
 
-fn ring(bells: &mut ByText, text: &[u8], number: u64) {
-    if let Some(bell) = bells.remove(text) {
-        bell.send_replace(Some(number));
+fn wake(wakers: &mut ByText, text: &[u8], number: u64) {
+    if let Some(waker) = wakers.remove(text) {
+        waker.send_replace(Some(number));
     }
 }

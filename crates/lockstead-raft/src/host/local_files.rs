@@ -16,7 +16,7 @@ use super::files::{DirLock, Files};
 use crate::OpenError;
 
 /// What others may do, among the bits of a mode.
-const OTHERS: u32 = 0o077;
+const GROUP_AND_OTHER_BITS: u32 = 0o077;
 const LOCK_FILE: &str = "lock";
 
 #[derive(Debug)]
@@ -113,7 +113,7 @@ pub(crate) fn check_private(dir: &Path) -> Result<(), OpenError> {
             "belongs to uid {owner}, and this is uid {me}: run it as uid {owner}; if it is to run as uid {me} from now on, \
              first run: chown -R {me} '{shown}'"
         )
-    } else if found.mode() & OTHERS != 0 {
+    } else if found.mode() & GROUP_AND_OTHER_BITS != 0 {
         // Kubernetes opens a volume to its fsGroup at every mount.
         tracing::warn!("other users could read {shown}, which holds the tokens of locks: its mode is 0700 again");
         return std::fs::set_permissions(dir, Permissions::from_mode(0o700)).map_err(OpenError::at(dir));

@@ -9,13 +9,13 @@ use std::time::Duration;
 /// The longest wait.
 const LINGER_MAX: Duration = Duration::from_micros(500);
 /// How many drains do without after one waited in vain.
-const REST_AFTER_MISS: u32 = 8;
+const SKIPS_AFTER_MISS: u32 = 8;
 
 /// What the last drains teach about the next.
 #[derive(Debug, Default)]
 pub(crate) struct Linger {
     expected: usize,
-    rest: u32,
+    skips_left: u32,
 }
 
 impl Linger {
@@ -36,8 +36,8 @@ impl Linger {
         if goal <= 1 {
             return None;
         }
-        if self.rest > 0 {
-            self.rest -= 1;
+        if self.skips_left > 0 {
+            self.skips_left -= 1;
             return None;
         }
         Some((goal, LINGER_MAX))
@@ -45,7 +45,7 @@ impl Linger {
 
     /// The goal was not reached in time.
     pub(crate) fn missed(&mut self) {
-        self.rest = REST_AFTER_MISS;
+        self.skips_left = SKIPS_AFTER_MISS;
     }
 }
 

@@ -15,7 +15,7 @@ use lockstead_core::Restating;
 use crate::store::{ENTRY_EXTRA_BYTES, LogStore, Machine};
 
 /// The most bytes restated with one batch: a renewal in the same batch waits no longer for it than for its sync.
-const PIECE_BYTES_MAX: usize = 16 << 10;
+const RESTATED_BYTES_MAX: usize = 16 << 10;
 
 /// Decides what has to be restated. Clones are one.
 #[derive(Clone)]
@@ -47,7 +47,7 @@ impl RestatingRule {
         let oldest = state.table.oldest_statement()?;
         let by_length = self.log.index_before_last(self.bound(state)).unwrap_or(0);
         let upto = by_length.max(self.asked_upto.load(Ordering::SeqCst));
-        (oldest <= upto).then_some(Restating { upto, bytes_max: PIECE_BYTES_MAX })
+        (oldest <= upto).then_some(Restating { upto, bytes_max: RESTATED_BYTES_MAX })
     }
 
     /// What live records take is counted as if each were an entry of its own, so that a log of nothing else is never

@@ -32,7 +32,7 @@ use crate::node::Node;
 use crate::vitals::VitalsPoll;
 
 /// How long to wait before another quorum round is asked for after one that failed.
-const QUORUM_RETRY: Duration = Duration::from_millis(20);
+const CONFIRM_RETRY: Duration = Duration::from_millis(20);
 /// The most requests taken in at once.
 const REQUESTS_AT_ONCE: usize = 4_096;
 /// Quorum answers that come within this always count in full, however short the election timeout: else locks would last
@@ -60,10 +60,10 @@ pub(crate) struct LeaderTask<'a> {
     elapsed_us: u64,
     /// Each with its lock, if the request is an acquire.
     senders: BTreeMap<RequestNumber, (AnswerSender, Option<LockKey>)>,
-    last_batch: Instant,
+    last_applied_at: Instant,
     linger: Linger,
     tokens: Tokens,
-    notes_numbered: u64,
+    give_backs_submitted: u64,
 }
 
 /// Whether openraft took a batch.
@@ -84,7 +84,7 @@ impl<'a> LeaderTask<'a> {
                 Confirmation::OtherTerm => return Err(TermEnd::TermLost),
                 Confirmation::Failed(why) => tracing::debug!(term = term.number(), %why, "no quorum round yet"),
             }
-            term.while_leading(sleep(QUORUM_RETRY)).await?;
+            term.while_leading(sleep(CONFIRM_RETRY)).await?;
         }
         term.while_leading(node.until_founded()).await?;
         // API keys are checked only with TLS.
@@ -124,10 +124,10 @@ impl<'a> LeaderTask<'a> {
             decided_at: clocks,
             elapsed_us: 0,
             senders: BTreeMap::new(),
-            last_batch: Instant::now(),
+            last_applied_at: Instant::now(),
             linger: Linger::default(),
             tokens: Tokens::default(),
-            notes_numbered: 0,
+            give_backs_submitted: 0,
         }
     }
 
@@ -142,27 +142,27 @@ impl<'a> LeaderTask<'a> {
 
     async fn step(&mut self) -> Result<(), TermEnd> {
         self.receive().await?;
-        let mut drain = self.decide();
-        for number in drain.overdue.drain(..) {
+        let mut round = self.decide();
+        for number in round.overdue.drain(..) {
             self.senders.remove(&number);
         }
-        match drain.batch.take() {
-            Some(batch) => {
-                let records = u32::try_from(batch.records()).unwrap_or(u32::MAX);
+        match round.batch.take() {
+            Some(entry) => {
+                let records = u32::try_from(entry.records()).unwrap_or(u32::MAX);
                 self.node.metrics.batch_records.observe(f64::from(records));
-                match self.propose(batch.into_bytes()).await {
-                    Ok(Proposal::Applied) => self.deliver(drain),
-                    Ok(Proposal::Refused) => self.begin_again(drain).await?,
+                match self.propose(entry.into_bytes()).await {
+                    Ok(Proposal::Applied) => self.deliver(round),
+                    Ok(Proposal::Refused) => self.retry_round(round).await?,
                     Err(end) => {
-                        self.leave_unknown(&drain);
+                        self.deliver_unknown(&round);
                         return Err(end);
                     }
                 }
             }
-            None if drain.answers.is_empty() => {}
+            None if round.answers.is_empty() => {}
             None => {
-                self.quorum_round().await?;
-                self.deliver(drain);
+                self.confirm_term().await?;
+                self.deliver(round);
             }
         }
         let now = self.node.local_clock.now();
@@ -175,7 +175,7 @@ impl<'a> LeaderTask<'a> {
     async fn receive(&mut self) -> Result<(), TermEnd> {
         let before = self.senders.len();
         if !self.arbiter.has_pending() && !self.has_to_restate() {
-            self.await_news().await?;
+            self.wait_for_work().await?;
         }
         self.take_requests();
         self.let_others_send(before).await;
@@ -203,22 +203,22 @@ impl<'a> LeaderTask<'a> {
     /// Lets those run who were just answered and are about to send their next request, until two rounds bring none. That
     /// costs less than a batch more.
     async fn let_others_send(&mut self, before: usize) {
-        let (ends, mut rounds_without) = (Instant::now() + LET_OTHERS_SEND_MAX, 0);
-        while rounds_without < 2
+        let (ends, mut empty_yields) = (Instant::now() + LET_OTHERS_SEND_MAX, 0);
+        while empty_yields < 2
             && self.senders.len().saturating_sub(before) < self.linger.expected()
             && Instant::now() < ends
         {
             let taken = self.senders.len();
             yield_now().await;
             self.take_requests();
-            rounds_without = if self.senders.len() == taken { rounds_without + 1 } else { 0 };
+            empty_yields = if self.senders.len() == taken { empty_yields + 1 } else { 0 };
         }
     }
 
     /// Waits a little for those who were just answered.
     async fn linger_for_more(&mut self, mut taken: usize) -> Result<(), TermEnd> {
-        let Some((goal, most)) = self.linger.goal() else { return Ok(()) };
-        let end = sleep(most);
+        let Some((goal, wait_max)) = self.linger.goal() else { return Ok(()) };
+        let end = sleep(wait_max);
         tokio::pin!(end);
         while taken < goal {
             tokio::select! {
@@ -238,7 +238,7 @@ impl<'a> LeaderTask<'a> {
     }
 
     /// Waits for a request, a note or the next moment at which something is due.
-    async fn await_news(&mut self) -> Result<(), TermEnd> {
+    async fn wait_for_work(&mut self) -> Result<(), TermEnd> {
         loop {
             let wake = self.next_wake();
             let sample = Instant::now() + self.gap_max / 3;
@@ -305,8 +305,8 @@ impl<'a> LeaderTask<'a> {
     fn submit_give_back(&mut self, give_back: GiveBack) {
         let now = self.node.local_clock.now();
         // Numbers from the top down cannot meet those of requests, which count from 1 up.
-        self.notes_numbered += 1;
-        let number = RequestNumber(u64::MAX - self.notes_numbered);
+        self.give_backs_submitted += 1;
+        let number = RequestNumber(u64::MAX - self.give_backs_submitted);
         let (ends, by, op) = (LocalTime(u64::MAX), Caller::Trusted, Op::GiveBack(give_back));
         self.arbiter.submit(Request { number, arrived: now, ends, by, op });
     }
@@ -319,7 +319,7 @@ impl<'a> LeaderTask<'a> {
         let lease_now = self.read_lease_time();
         let (end, ticking) = self.node.machine.with(|state| (state.table.next_end(), state.table.needs_ticks()));
         let expiry = end.map(|end| now + Duration::from_millis(end.ms_since(lease_now)));
-        let tick = ticking.then(|| self.last_batch + self.tick);
+        let tick = ticking.then(|| self.last_applied_at + self.tick);
         [wait_end, expiry, tick].into_iter().flatten().min().unwrap_or(far)
     }
 
@@ -327,13 +327,13 @@ impl<'a> LeaderTask<'a> {
 
     fn decide(&mut self) -> Round {
         loop {
-            let drain = self.decide_once();
-            let withdrawn = self.mark_logged(&drain);
+            let round = self.decide_once();
+            let withdrawn = self.mark_logged(&round);
             if withdrawn.is_empty() {
-                return drain;
+                return round;
             }
             // Nothing was proposed yet, so what was decided together with a request that is gone is decided again.
-            self.take_back(drain);
+            self.take_back(round);
             for number in withdrawn {
                 self.arbiter.cancel(number);
                 self.senders.remove(&number);
@@ -346,31 +346,31 @@ impl<'a> LeaderTask<'a> {
         let lease_latest = self.clock.latest(self.elapsed_us).max(lease);
         let now = Now { lease, lease_latest, local: self.node.local_clock.now(), wall: self.vitals.cluster_time() };
         self.decided_at = self.clocks;
-        let Self { node, restating, arbiter, last_batch, tick, tokens, .. } = self;
+        let Self { node, restating, arbiter, last_applied_at, tick, tokens, .. } = self;
         node.machine.with(|state| {
             let restating = restating.due(state);
-            arbiter.decide(&state.table, now, last_batch.elapsed() >= *tick, restating, &mut || {
+            arbiter.decide(&state.table, now, last_applied_at.elapsed() >= *tick, restating, &mut || {
                 tokens.take(&*node.host.entropy)
             })
         })
     }
 
     /// Marks what the drain is about to propose; gives the requests that were withdrawn before.
-    fn mark_logged(&self, drain: &Round) -> Vec<RequestNumber> {
-        let logged = drain.decided.iter().filter(|decided| decided.logged);
+    fn mark_logged(&self, round: &Round) -> Vec<RequestNumber> {
+        let logged = round.decided.iter().filter(|decided| decided.logged);
         logged
             .filter(|decided| self.senders.get(&decided.number).is_some_and(|(sender, _)| !sender.mark_logged()))
             .map(|decided| decided.number)
             .collect()
     }
 
-    fn take_back(&mut self, drain: Round) {
-        for decided in drain.decided.iter().filter(|decided| decided.logged) {
+    fn take_back(&mut self, round: Round) {
+        for decided in round.decided.iter().filter(|decided| decided.logged) {
             if let Some((sender, _)) = self.senders.get(&decided.number) {
                 sender.mark_queued();
             }
         }
-        self.arbiter.take_back(drain);
+        self.arbiter.take_back(round);
     }
 
     /// Reads lease time, and the newest quorum answer into it.
@@ -385,13 +385,13 @@ impl<'a> LeaderTask<'a> {
 
     // ---- what makes a decision stand
 
-    async fn propose(&mut self, batch: Vec<u8>) -> Result<Proposal, TermEnd> {
+    async fn propose(&mut self, entry: Vec<u8>) -> Result<Proposal, TermEnd> {
         let started = Instant::now();
-        let verdict = self.hold(self.quorum.propose(self.term.committed(), batch)).await??;
+        let verdict = self.wait_in_term(self.quorum.propose(self.term.committed(), entry)).await??;
         self.node.metrics.commit_seconds.observe(started.elapsed().as_secs_f64());
         match verdict {
             Verdict::Applied => {
-                self.last_batch = Instant::now();
+                self.last_applied_at = Instant::now();
                 Ok(Proposal::Applied)
             }
             Verdict::Refused => Ok(Proposal::Refused),
@@ -405,26 +405,26 @@ impl<'a> LeaderTask<'a> {
 
     /// A batch was surely refused: if the term is still mine, its requests are decided afresh after the next quorum
     /// answer.
-    async fn begin_again(&mut self, drain: Round) -> Result<(), TermEnd> {
-        self.take_back(drain);
+    async fn retry_round(&mut self, round: Round) -> Result<(), TermEnd> {
+        self.take_back(round);
         self.term.check()?;
-        self.quorum_round().await
+        self.confirm_term().await
     }
 
     /// Returns once a quorum has answered in this term to a round asked for after this call.
-    async fn quorum_round(&mut self) -> Result<(), TermEnd> {
+    async fn confirm_term(&mut self) -> Result<(), TermEnd> {
         loop {
-            match self.hold(self.quorum.confirm(self.term.number())).await? {
+            match self.wait_in_term(self.quorum.confirm(self.term.number())).await? {
                 Confirmation::Confirmed => return Ok(()),
                 Confirmation::OtherTerm => return Err(TermEnd::TermLost),
                 Confirmation::Failed(why) => tracing::debug!(term = self.term.number(), %why, "no quorum round"),
             }
-            self.hold(sleep(QUORUM_RETRY)).await?;
+            self.wait_in_term(sleep(CONFIRM_RETRY)).await?;
         }
     }
 
     /// Waits for `future` while the term lasts, and goes on earning lease time meanwhile.
-    async fn hold<F: Future>(&mut self, future: F) -> Result<F::Output, TermEnd> {
+    async fn wait_in_term<F: Future>(&mut self, future: F) -> Result<F::Output, TermEnd> {
         tokio::pin!(future);
         loop {
             let sample = sleep(self.gap_max / 3);
@@ -441,12 +441,12 @@ impl<'a> LeaderTask<'a> {
 
     // ---- what goes out
 
-    fn deliver(&mut self, drain: Round) {
+    fn deliver(&mut self, round: Round) {
         let decided_at = self.decided_at;
-        self.linger.answered(drain.answers.len(), self.inbox.requests.len());
-        self.node.metrics.expiries.inc_by(drain.expired);
-        self.node.metrics.compaction.restated.inc_by(drain.restated);
-        for answer in drain.answers {
+        self.linger.answered(round.answers.len(), self.inbox.requests.len());
+        self.node.metrics.expiries.inc_by(round.expired);
+        self.node.metrics.compaction.restated.inc_by(round.restated);
+        for answer in round.answers {
             self.node.metrics.count(&answer);
             let Some((sender, lock)) = self.senders.remove(&answer.number) else {
                 continue;
@@ -460,8 +460,8 @@ impl<'a> LeaderTask<'a> {
     }
 
     /// The term ended over a batch that may still commit: whatever was decided together with it is unknown.
-    fn leave_unknown(&mut self, drain: &Round) {
-        for decided in &drain.decided {
+    fn deliver_unknown(&mut self, round: &Round) {
+        for decided in &round.decided {
             if let Some((sender, _)) = self.senders.remove(&decided.number) {
                 // A caller that is gone needs no answer, and in the next term nothing is given back.
                 let _ = sender.deliver(Delivery::Unknown);

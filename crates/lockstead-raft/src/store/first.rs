@@ -57,7 +57,7 @@ impl StateMachine {
 
     /// The log entry that the label of a snapshot taken now names.
     pub(crate) fn label_now(&self, machine: &Machine) -> Option<LogId> {
-        self.label(machine, machine.label()?)
+        self.log_id_at(machine, machine.label()?)
     }
 }
 

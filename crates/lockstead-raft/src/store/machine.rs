@@ -68,8 +68,8 @@ impl StateMachine {
     pub(crate) fn open(host: Host, dir: &Path, log: LogStore, cluster: ClusterCell) -> Result<Self, OpenError> {
         let files = SnapshotFiles::open(host.files.clone(), dir, cluster)?;
         let snapshot = files.load(log.purged())?;
-        let label = snapshot.as_ref().and_then(|snapshot| snapshot.meta.last_log_id);
-        if log.is_blank() && label.is_some_and(|label| label.index() > 0) {
+        let log_id = snapshot.as_ref().and_then(|snapshot| snapshot.meta.last_log_id);
+        if log.is_blank() && log_id.is_some_and(|log_id| log_id.index() > 0) {
             let why = "there is a snapshot of a log, and the log beside it is empty: it was removed or lost";
             return Err(OpenError::Damaged { file: dir.to_owned(), why: why.to_owned() });
         }
@@ -91,8 +91,8 @@ impl StateMachine {
         read(&self.lock())
     }
 
-    pub(super) fn label(&self, machine: &Machine, index: u64) -> Option<LogId> {
-        let known = [machine.last_applied, machine.snapshot_label()];
+    pub(super) fn log_id_at(&self, machine: &Machine, index: u64) -> Option<LogId> {
+        let known = [machine.last_applied, machine.snapshot_log_id()];
         let known = known.into_iter().flatten().find(|log_id| log_id.index() == index);
         known.or_else(|| {
             let found = self.log.log_id_at(index);
@@ -153,18 +153,18 @@ impl Machine {
     /// The newest snapshot on disk.
     pub(crate) fn snapshot_view(&self) -> Option<SnapshotBody> {
         let snapshot = self.snapshot.as_ref()?;
-        let index = self.snapshot_label()?.index();
+        let index = self.snapshot_log_id()?.index();
         Some(SnapshotBody { index, built_at: self.snapshot_built_at, bytes: snapshot.file_bytes })
     }
 
-    fn snapshot_label(&self) -> Option<LogId> {
+    fn snapshot_log_id(&self) -> Option<LogId> {
         self.snapshot.as_ref().and_then(|snapshot| snapshot.meta.last_log_id)
     }
 
     pub(super) fn apply(&mut self, entry: Entry) -> io::Result<EntryApplied> {
         let applied = match entry.payload {
             EntryPayload::Blank => Applied::Done,
-            EntryPayload::Normal(batch) => self.apply_batch(entry.log_id, &batch)?,
+            EntryPayload::Normal(bytes) => self.apply_records(entry.log_id, &bytes)?,
             EntryPayload::Membership(membership) => {
                 // A node that is a member no more never becomes one again.
                 let known = self.membership.membership().nodes();
@@ -184,7 +184,7 @@ impl Machine {
         Ok(EntryApplied(applied))
     }
 
-    fn apply_batch(&mut self, log_id: LogId, bytes: &BatchBytes) -> io::Result<Applied> {
+    fn apply_records(&mut self, log_id: LogId, bytes: &BatchBytes) -> io::Result<Applied> {
         let (index, term) = (log_id.index(), log_id.committed_leader_id().term);
         let was_complete = self.is_complete();
         let applied = self.table.apply_with_events(index, term, &bytes.0, &mut |time, event| {
@@ -210,15 +210,15 @@ impl Machine {
 
     /// Makes a snapshot the current one; the state stays.
     fn adopt(&mut self, built_at: u64, snapshot: StoredSnapshot) {
-        let label = snapshot.meta.last_log_id;
-        self.memberships.retain(|membership| *membership.log_id() > label);
+        let log_id = snapshot.meta.last_log_id;
+        self.memberships.retain(|membership| *membership.log_id() > log_id);
         self.memberships.push_front(snapshot.meta.last_membership.clone());
         self.snapshot_built_at = built_at;
         self.snapshot = Some(snapshot);
     }
 
-    fn membership_at(&self, label: LogId) -> StoredMembership {
-        let upto = |membership: &&StoredMembership| *membership.log_id() <= Some(label);
+    fn membership_at(&self, log_id: LogId) -> StoredMembership {
+        let upto = |membership: &&StoredMembership| *membership.log_id() <= Some(log_id);
         self.memberships.iter().rev().find(upto).cloned().unwrap_or_default()
     }
 
@@ -238,7 +238,7 @@ pub(crate) fn check_entries(before: Option<LogId>, entries: &[Entry]) -> Result<
         let checked = match &entry.payload {
             _ if entry.log_id.index() != next => Err(format!("entry {next} is missing before it")),
             EntryPayload::Blank => Ok(()),
-            EntryPayload::Normal(batch) => Batch::decode(&batch.0).map(drop).map_err(|error| error.to_string()),
+            EntryPayload::Normal(bytes) => Batch::decode(&bytes.0).map(drop).map_err(|error| error.to_string()),
             EntryPayload::Membership(membership) => check_membership(membership),
         };
         checked.map_err(|why| format!("log entry {}: {why}", entry.log_id))?;
@@ -300,11 +300,11 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             return force.then(|| SnapshotBuilder { machine: self.clone(), meta, contents });
         };
         let index = machine.table.snapshot_index(last_applied.index());
-        if !force && machine.snapshot_label().is_some_and(|label| label.index() >= index) {
+        if !force && machine.snapshot_log_id().is_some_and(|log_id| log_id.index() >= index) {
             return None;
         }
-        let label = self.label(&machine, index)?;
-        let meta = SnapshotMeta { last_log_id: Some(label), last_membership: machine.membership_at(label) };
+        let log_id = self.log_id_at(&machine, index)?;
+        let meta = SnapshotMeta { last_log_id: Some(log_id), last_membership: machine.membership_at(log_id) };
         Some(SnapshotBuilder { machine: self.clone(), meta, contents: machine.contents() })
     }
 

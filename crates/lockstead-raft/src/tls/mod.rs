@@ -42,11 +42,11 @@ use crate::error::NotReady;
 pub const ADMIN_NAME: &str = "admin.lockstead";
 
 /// How often the files are looked at. A mounted Secret changes by a link, which no notification shows.
-const LOOK_EVERY: Duration = Duration::from_secs(10);
-const SAY_DISTRUST_AGAIN: Duration = Duration::from_mins(1);
+const RELOAD_EVERY: Duration = Duration::from_secs(10);
+const LOG_REFUSED_PEER_EVERY: Duration = Duration::from_mins(1);
 const DAY: Duration = Duration::from_hours(24);
 /// How long before a certificate expires the daily warnings begin.
-const SAY_BEFORE: Duration = Duration::from_hours(20 * 24);
+const WARN_BEFORE_EXPIRY: Duration = Duration::from_hours(20 * 24);
 
 /// Why certificates can't be used.
 #[derive(Debug, thiserror::Error)]
@@ -78,7 +78,7 @@ struct Shared {
     /// Why the files on disk are not in force.
     refused: Mutex<Option<String>>,
     /// When it was last said that another node's certificate is wrong.
-    distrust_said: Mutex<Option<Instant>>,
+    refused_peer_logged_at: Mutex<Option<Instant>>,
 }
 
 /// What the files say.
@@ -144,7 +144,7 @@ impl Tls {
         let certificates = Files::read(dir)?.parse()?;
         certificates.warn();
         let (dir, in_force) = (dir.to_owned(), Mutex::new(Arc::new(certificates)));
-        Ok(Self(Arc::new(Shared { dir, in_force, refused: Mutex::default(), distrust_said: Mutex::default() })))
+        Ok(Self(Arc::new(Shared { dir, in_force, refused: Mutex::default(), refused_peer_logged_at: Mutex::default() })))
     }
 
     /// For calls to the client port of other nodes: how to begin a connection, and the name in their certificates.
@@ -231,18 +231,18 @@ impl Tls {
 
     /// Reloads the files every few seconds, until it is dropped.
     pub(crate) async fn keep_reading(self) {
-        let mut said = SystemTime::now();
+        let mut logged_at = SystemTime::now();
         let mut was_ready = true;
         loop {
-            sleep(LOOK_EVERY).await;
+            sleep(RELOAD_EVERY).await;
             self.reload();
             let readiness = self.readiness(SystemTime::now());
             if was_ready && let Err(why) = &readiness {
                 tracing::error!("this node is not ready: {why}");
             }
             was_ready = readiness.is_ok();
-            if said.elapsed().is_ok_and(|since| since >= DAY) {
-                said = SystemTime::now();
+            if logged_at.elapsed().is_ok_and(|since| since >= DAY) {
+                logged_at = SystemTime::now();
                 self.in_force().warn();
             }
         }
@@ -281,9 +281,9 @@ impl Tls {
         let dialed = TlsConnector::from(Arc::clone(&self.in_force().to_peers)).connect(node_name(), stream).await;
         let wrong = dialed.as_ref().err().and_then(|error| error.get_ref()?.downcast_ref::<rustls::Error>());
         if let Some(wrong @ rustls::Error::InvalidCertificate(_)) = wrong {
-            let mut said = self.0.distrust_said.lock().unwrap_or_else(PoisonError::into_inner);
-            if said.is_none_or(|said| said.elapsed() >= SAY_DISTRUST_AGAIN) {
-                *said = Some(Instant::now());
+            let mut logged_at = self.0.refused_peer_logged_at.lock().unwrap_or_else(PoisonError::into_inner);
+            if logged_at.is_none_or(|logged_at| logged_at.elapsed() >= LOG_REFUSED_PEER_EVERY) {
+                *logged_at = Some(Instant::now());
                 tracing::error!(
                     "the certificate of the node at {at} was refused: {wrong}. Do both nodes belong to one cluster?"
                 );
@@ -431,13 +431,13 @@ impl Certificates {
             }
         }
         let now = UnixTime::now().as_secs();
-        if let Some(expiry) = self.expiry.public_unix_s.filter(|expiry| *expiry < now + SAY_BEFORE.as_secs()) {
+        if let Some(expiry) = self.expiry.public_unix_s.filter(|expiry| *expiry < now + WARN_BEFORE_EXPIRY.as_secs()) {
             tracing::warn!("clients refuse public.pem after {}: get a new one", date(expiry));
         }
         for ((file, _), expiry) in
             [(&self.files.certificate, self.expiry.node_unix_s), (&self.files.ca, self.expiry.ca_unix_s)]
         {
-            if expiry < now + SAY_BEFORE.as_secs() {
+            if expiry < now + WARN_BEFORE_EXPIRY.as_secs() {
                 tracing::warn!(
                     "a certificate in {} expires on {}. Without a new one the cluster stops: see `lockstead cert \
                      renew --help`",

@@ -58,7 +58,7 @@ struct Log {
 }
 
 /// Where entries go next.
-struct Place {
+struct TargetTree {
     tree: sled::Tree,
     /// The first index of the tree.
     first: u64,
@@ -68,7 +68,7 @@ struct Place {
     bytes_max: u64,
 }
 
-impl Place {
+impl TargetTree {
     /// Whether an entry goes here; if so, it counts.
     fn takes(&mut self, entry: &EncodedEntry) -> bool {
         let has_room = self.has_room_for(entry.log_id.index());
@@ -114,36 +114,36 @@ impl Trees {
     fn insert(&self, entries: Vec<EncodedEntry>) -> sled::Result<()> {
         let mut rest = entries.into_iter().peekable();
         while let Some(next) = rest.peek() {
-            let mut place = self.place(next.log_id.index())?;
-            let now = std::iter::from_fn(|| rest.next_if(|entry| place.takes(entry)));
+            let mut target = self.target_for(next.log_id.index())?;
+            let now = std::iter::from_fn(|| rest.next_if(|entry| target.takes(entry)));
             let values = now.flat_map(|entry| entry.parts).collect();
-            insert_into(&place.tree, values)?;
-            self.lock().insert(place.first, Log { tree: place.tree, bytes: Some(place.bytes) });
+            insert_into(&target.tree, values)?;
+            self.lock().insert(target.first, Log { tree: target.tree, bytes: Some(target.bytes) });
         }
         Ok(())
     }
 
     /// Where the entry at `index`, the next of the log, goes.
-    fn place(&self, index: u64) -> sled::Result<Place> {
+    fn target_for(&self, index: u64) -> sled::Result<TargetTree> {
         let Some((first, log, next)) = self.tree_before(index) else { return self.begin(index, u64::MAX) };
         let bytes = log.bytes.map_or_else(|| count(&log.tree), Ok)?;
         let end = next.min(first.saturating_add(TREE_ENTRIES));
-        let place = Place { tree: log.tree, first, end, bytes, bytes_max: TREE_BYTES };
-        if place.has_room_for(index) {
-            return Ok(place);
+        let target = TargetTree { tree: log.tree, first, end, bytes, bytes_max: TREE_BYTES };
+        if target.has_room_for(index) {
+            return Ok(target);
         }
         // A crash may leave entries of the journal here that are now written again: they stay in their tree.
-        match last_index(&place.tree)? {
-            Some(last) if last >= index => Ok(Place { end: next.min(last + 1), bytes_max: u64::MAX, ..place }),
+        match last_index(&target.tree)? {
+            Some(last) if last >= index => Ok(TargetTree { end: next.min(last + 1), bytes_max: u64::MAX, ..target }),
             _ => self.begin(index, next),
         }
     }
 
     /// Begins a tree.
-    fn begin(&self, first: u64, next: u64) -> sled::Result<Place> {
+    fn begin(&self, first: u64, next: u64) -> sled::Result<TargetTree> {
         let tree = self.db.open_tree(name_of(first))?;
         let end = next.min(first.saturating_add(TREE_ENTRIES));
-        Ok(Place { tree, first, end, bytes: 0, bytes_max: TREE_BYTES })
+        Ok(TargetTree { tree, first, end, bytes: 0, bytes_max: TREE_BYTES })
     }
 
     /// Removes the entries from `from` on, the last one first, so that what a crash leaves has no hole.
