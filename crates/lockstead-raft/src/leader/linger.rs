@@ -1,17 +1,17 @@
-//! How long a leader waits for more requests before it decides: larger batches make each sync worth more.
+//! The leader's short wait for more requests before a round. With larger entries, one sync serves more requests.
 //!
-//! Clients that were just answered tend to come back at once and together. So a drain waits for about as many requests
-//! as the last one answered, for half a millisecond at most (rounded up by the timer), and not at all for a while after
-//! it waited in vain. A client alone never waits.
+//! Clients that have just got an answer tend to send their next requests at once. So a round waits for about as many
+//! requests as the last round answered, for at most half a millisecond (which the timer rounds up). After a wait that
+//! timed out, the next few rounds don't wait. A single client never waits.
 
 use std::time::Duration;
 
 /// The longest wait.
 const LINGER_MAX: Duration = Duration::from_micros(500);
-/// How many drains do without after one waited in vain.
+/// The number of waits that are skipped after one timed out.
 const SKIPS_AFTER_MISS: u32 = 8;
 
-/// What the last drains teach about the next.
+/// An estimate of the size of the next round, from the rounds before it.
 #[derive(Debug, Default)]
 pub(crate) struct Linger {
     expected: usize,
@@ -19,19 +19,20 @@ pub(crate) struct Linger {
 }
 
 impl Linger {
-    /// A drain answered so many requests, with so many others waiting in the queue already.
+    /// Records that a round has answered `answers` requests, while `queued` more were in the queue already.
     pub(crate) fn answered(&mut self, answers: usize, queued: usize) {
         self.expected = answers + queued;
     }
 
-    /// How many requests may come in the time of one drain.
+    /// The number of requests that the next round can expect.
     pub(crate) fn expected(&self) -> usize {
         self.expected
     }
 
-    /// How many requests a drain should have, and how long it may wait for them; `None`: decide at once.
+    /// Returns how many requests the next round should wait for, and for how long. `None` means that it should not
+    /// wait.
     pub(crate) fn goal(&mut self) -> Option<(usize, Duration)> {
-        // Nine of ten: the last few are not worth the wait of the others.
+        // The goal is 90% of the expected requests, because the last few are not worth delaying all the others.
         let goal = self.expected * 9 / 10;
         if goal <= 1 {
             return None;
@@ -43,7 +44,7 @@ impl Linger {
         Some((goal, LINGER_MAX))
     }
 
-    /// The goal was not reached in time.
+    /// Records that a wait timed out before it reached its goal.
     pub(crate) fn missed(&mut self) {
         self.skips_left = SKIPS_AFTER_MISS;
     }

@@ -34,12 +34,14 @@ pub(crate) struct Leading {
 }
 
 impl Leading {
-    /// Runs until it is dropped, or the node has to stop. `queue` shows the queue of the task that takes requests.
+    /// Runs until it is dropped or the node has to stop. While a task takes requests, its queue is published in
+    /// `queue`.
     pub(crate) async fn run(self, queue: watch::Sender<Option<LeaderQueue>>) {
         let mut last_term = 0;
         while let Some(term) = Term::begun_after(&self.node.raft, last_term).await {
             last_term = term.number();
-            // Before the first grant of a cluster with one node: if its log is lost later, it must not pass for a new node.
+            // The node records that it has a log before it grants anything. Otherwise the only node of a cluster could
+            // lose its log later and pass for a new node.
             if let Err(why) = self.node.write_identity(Identity::set_has_log).await {
                 return self.node.stop(StopReason::Storage(why.to_string()));
             }
@@ -49,7 +51,8 @@ impl Leading {
         }
     }
 
-    /// Nobody gets a lock for a while after a restore or a recovery; that must not look like a fault.
+    /// Logs a warning if no locks are granted yet after a restore or a recovery, so that this doesn't look like a
+    /// fault.
     fn announce_hold_off(&self) {
         let hold_off_ms = self.node.machine.with(|state| state.table.no_grant_before().ms_since(state.table.time()));
         if hold_off_ms > 0 {

@@ -1,11 +1,12 @@
 //! The leader task's queue: how a request gets there, and how its answer gets back to the caller.
 //!
-//! Invariants
-//! 1. A request is in one of three states: queued, logged (a record of its own was proposed), withdrawn. Only
-//!    queued → logged and queued → withdrawn exist, each by one atomic step, so a request that its caller gave up is
-//!    never proposed afterwards, and a caller never hears "nothing was changed" of a request that was.
-//! 2. A fresh grant whose caller is gone is given back by exactly one of the two ends: by the leader if the answer
-//!    could not be handed over, by the caller's end if it was handed over and never taken.
+//! Invariants:
+//! 1. A request is queued, logged (the task proposes a record of it) or withdrawn. Only a queued request can become
+//!    logged or withdrawn, each in one atomic step. A logged request is queued again only if its round is undone. So a
+//!    withdrawn request is never proposed, and a caller is never told "nothing was changed" about a request that may
+//!    take effect.
+//! 2. If the caller of a fresh grant is gone, exactly one end gives the grant back. The leader task does so if it could
+//!    not send the answer. The [`AnswerReceiver`] does so if the answer was sent but never read.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -22,7 +23,7 @@ const QUEUED: u8 = 0;
 const LOGGED: u8 = 1;
 const WITHDRAWN: u8 = 2;
 
-/// Where requests go while this node leads.
+/// The sending end of the queue, valid for one term.
 #[derive(Clone, Debug)]
 pub(crate) struct LeaderQueue {
     pub(crate) term: u64,
@@ -54,27 +55,27 @@ pub(crate) struct QueuedRequest {
     pub(crate) sender: AnswerSender,
 }
 
-/// What the leader's task is told. Each request sends at most one, so the channel needs no bound of its own.
+/// A message to the leader task that is not a request. Each caller sends at most one, so the channel needs no bound.
 #[derive(Debug)]
 pub(crate) enum Note {
-    /// The caller is gone or was told that nothing was changed.
+    /// The caller of this request is gone, or was told that nothing was changed.
     Withdrawn(RequestNumber),
-    /// A grant reached nobody.
+    /// The caller left before it read its grant.
     GiveBack(GiveBack),
-    /// There may be something to restate.
+    /// There may be live records to restate.
     Restate,
     /// An operator says that all holders from before a restore are dead.
     EndHoldOff,
-    /// Somebody wants to know who waits for what.
+    /// A caller asks for a list of the waiters.
     ShowWaits {
-        /// The most locks shown.
+        /// The most locks to list.
         shown_max: usize,
-        /// Where the answer goes.
+        /// The channel for the list.
         to: oneshot::Sender<Waits>,
     },
 }
 
-/// Where requests and notes for a task come in.
+/// The receiving end of the queue, which the leader task owns.
 pub(crate) struct Inbox {
     pub(crate) requests: mpsc::Receiver<QueuedRequest>,
     pub(crate) notes: mpsc::UnboundedReceiver<Note>,
@@ -88,10 +89,10 @@ pub(crate) struct Decision {
     pub(crate) decided_at: ClockPair,
 }
 
-/// What the leader's task sends back.
+/// The leader task's reply to a request.
 #[derive(Debug)]
 pub(crate) enum Delivery {
-    /// It was decided, and the decision stands.
+    /// The request was decided, and the decision is final.
     Decided(Decision),
     /// This node does not lead any more, and the request changed nothing.
     NotLeader,
@@ -99,7 +100,7 @@ pub(crate) enum Delivery {
     Unknown,
 }
 
-/// The leader's end.
+/// The leader task's end of one request.
 #[derive(Debug)]
 pub(crate) struct AnswerSender {
     state: Arc<AtomicU8>,
@@ -107,13 +108,13 @@ pub(crate) struct AnswerSender {
 }
 
 impl AnswerSender {
-    /// Marks the request as proposed; `false` if its caller withdrew it before.
+    /// Marks the request as logged, before its entry is proposed. Returns `false` if the caller has withdrawn it.
     pub(crate) fn mark_logged(&self) -> bool {
         self.state.compare_exchange(QUEUED, LOGGED, Ordering::SeqCst, Ordering::SeqCst).unwrap_or_else(|was| was)
             != WITHDRAWN
     }
 
-    /// A refused batch left the request as it was before it was proposed.
+    /// Marks a logged request as queued again, because its round was undone.
     pub(crate) fn mark_queued(&self) {
         let _ = self.state.compare_exchange(LOGGED, QUEUED, Ordering::SeqCst, Ordering::SeqCst);
     }
@@ -122,19 +123,19 @@ impl AnswerSender {
         self.state.load(Ordering::SeqCst) == WITHDRAWN
     }
 
-    /// Hands the answer over; gives it back if the caller is gone.
+    /// Sends the answer. Returns it as the error if the caller is gone.
     pub(crate) fn deliver(self, delivery: Delivery) -> Result<(), Delivery> {
         self.reply.send(delivery)
     }
 
-    /// The term is over.
+    /// Tells the caller that the term is over, and whether the request may still take effect.
     pub(crate) fn close(self) {
         let logged = self.state.load(Ordering::SeqCst) == LOGGED;
         let _ = self.reply.send(if logged { Delivery::Unknown } else { Delivery::NotLeader });
     }
 }
 
-/// The caller's end. Dropping it withdraws the request, or gives its grant back.
+/// The caller's end of one request. Dropping it withdraws the request, or gives an unread grant back.
 #[derive(Debug)]
 pub(crate) struct AnswerReceiver {
     number: RequestNumber,
@@ -163,11 +164,11 @@ impl AnswerReceiver {
         let Some(reply) = &mut self.reply else { return Delivery::Unknown };
         let delivery = reply.await;
         self.reply = None;
-        // The sender was dropped without an answer: the term ended in the middle.
+        // If the sender was dropped without an answer, the task has ended, and the state tells what may have happened.
         delivery.unwrap_or_else(|_| if self.is_logged() { Delivery::Unknown } else { Delivery::NotLeader })
     }
 
-    /// Gives the request up: `true` if it surely changes nothing from now on.
+    /// Withdraws the request if it is queued. Returns `true` if so: the request will then never take effect.
     pub(crate) fn withdraw(&self) -> bool {
         self.state.compare_exchange(QUEUED, WITHDRAWN, Ordering::SeqCst, Ordering::SeqCst).is_ok()
     }
@@ -192,7 +193,8 @@ impl Drop for AnswerReceiver {
             }
         };
         if let Some(note) = note {
-            // No receiver: the term is over, in which a grant may be given back.
+            // Sending fails only if the term is over. A grant can be given back only within its term, so the note is
+            // not needed then.
             let _ = self.notes.send(note);
         }
     }

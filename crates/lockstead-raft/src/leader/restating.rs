@@ -1,9 +1,9 @@
-//! When the leader logs old records again, so that the log before them can be dropped.
+//! The rule for when the leader restates old live records, so that the log before them can be purged.
 //!
-//! A label lies before the oldest live record, so one lock that is held for long would keep the whole log. Once the log
-//! behind the label it could have is longer than the bound, the oldest records are restated at its head, a few with
-//! each batch, as a log-structured store cleans its segments. The bound is never below twice what all live records take
-//! in the log: of the bytes that go by, at most every second one is a restated one.
+//! The snapshot index lies before the oldest live record, so one lock that is held for a long time would keep the whole
+//! log. Once the log from that record on is larger than a bound, the leader writes the oldest records again, a few with
+//! each entry. A log-structured store cleans its segments in the same way. The bound is at least twice the size of all
+//! live records in the log, so restated records make up at most half of the bytes written.
 //!
 //! Sources: Rosenblum and Ousterhout, "The Design and Implementation of a Log-Structured File System" (1992), 3.
 
@@ -14,26 +14,28 @@ use lockstead_core::Restating;
 
 use crate::store::{ENTRY_EXTRA_BYTES, LogStore, Machine};
 
-/// The most bytes restated with one batch: a renewal in the same batch waits no longer for it than for its sync.
+/// The most bytes that one entry restates. This keeps the delay for a renewal in the same entry below the time of a
+/// sync.
 const RESTATED_BYTES_MAX: usize = 16 << 10;
 
-/// Decides what has to be restated. Clones are one.
+/// Decides which records have to be restated. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct RestatingRule {
     log: LogStore,
     tail_bytes_max: u64,
-    /// Up to where an operator wants everything restated.
+    /// An operator has asked to restate all live records up to this log index.
     asked_upto: Arc<AtomicU64>,
 }
 
 impl RestatingRule {
-    /// A tail of at most `tail_bytes_max` bytes, or twice the live records if they are more.
+    /// Creates a rule that bounds the log's tail by `tail_bytes_max`, or by twice the size of the live records if that
+    /// is more.
     pub(crate) fn new(log: LogStore, tail_bytes_max: u64) -> Self {
         Self { log, tail_bytes_max, asked_upto: Arc::default() }
     }
 
-    /// Wants all live records restated; gives the log index up to which. While an earlier wish is not fulfilled, it is
-    /// that one: whoever asks again and again must see an end.
+    /// Asks for all live records to be restated, and returns the log index up to which they will be. While an earlier
+    /// request is unfinished, it returns that request's index, so that a caller that keeps retrying sees the work end.
     pub(crate) fn ask(&self, state: &Machine) -> u64 {
         let asked = self.asked_upto.load(Ordering::SeqCst);
         if state.table.oldest_statement().is_some_and(|oldest| oldest <= asked) {
@@ -42,7 +44,7 @@ impl RestatingRule {
         self.asked_upto.fetch_max(state.applied_index(), Ordering::SeqCst).max(state.applied_index())
     }
 
-    /// What the next batch has to restate.
+    /// Returns what the next entry has to restate, if anything.
     pub(crate) fn due(&self, state: &Machine) -> Option<Restating> {
         let oldest = state.table.oldest_statement()?;
         let by_length = self.log.index_before_last(self.bound(state)).unwrap_or(0);
@@ -50,8 +52,9 @@ impl RestatingRule {
         (oldest <= upto).then_some(Restating { upto, bytes_max: RESTATED_BYTES_MAX })
     }
 
-    /// What live records take is counted as if each were an entry of its own, so that a log of nothing else is never
-    /// above half the bound: or restating would make room for restating.
+    /// Returns the size of the tail above which records are restated. Each live record counts as an entry of its own,
+    /// so a log of restated records alone never exceeds half the bound. Otherwise restating could cause more restating
+    /// without end.
     fn bound(&self, state: &Machine) -> u64 {
         let records = u64::try_from(state.table.live_records()).unwrap_or(u64::MAX);
         let live_bytes = state.table.live_bytes().saturating_add(records.saturating_mul(ENTRY_EXTRA_BYTES));

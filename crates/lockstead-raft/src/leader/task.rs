@@ -1,13 +1,18 @@
-//! The one task that decides all requests of a term in which this node leads.
+//! The leader task, which decides all requests of one term. Mutual exclusion depends on its invariants.
 //!
-//! Invariants
-//! 1. A task serves one term. The next one starts in a higher term, after this one has ended.
-//! 2. One batch is in flight. The next is decided after it was applied or surely refused.
-//! 3. Within its term a batch is never given up: the task waits for openraft's answer as long as the term lasts.
-//! 4. Every answer leaves after its drain's batch was applied or, without a batch, after a quorum round of this very
-//!    term that was asked for after the decision.
+//! The task repeats one step. It passes the queued requests to the arbiter, which decides them as one round. It then
+//! proposes the round's entry or, if there is none, has a quorum confirm the term. Only then does it send the answers.
 //!
-//! Sources: Ongaro, "Consensus: Bridging Theory and Practice" (2014), 6.4 for the quorum round (`ReadIndex`).
+//! Invariants:
+//! 1. A task serves one term. The next task starts in a higher term, after this one has ended.
+//! 2. At most one entry is in flight. The next round is decided only after that entry was applied or is certain never
+//!    to take effect. So the arbiter always sees the effects of its earlier decisions in the table.
+//! 3. The task never gives up on an entry within its term, because the entry might still commit. It waits for
+//!    openraft's result for as long as the term lasts.
+//! 4. A round's answers are sent only after its entry was applied. A round without an entry needs a confirmation of
+//!    this same term by a quorum, requested after the decision. So a deposed leader never answers from a stale table.
+//!
+//! Sources: Ongaro, "Consensus: Bridging Theory and Practice" (2014), 6.4 for the confirmation (`ReadIndex`).
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -31,14 +36,14 @@ use crate::host::{ClockPair, Tokens};
 use crate::node::Node;
 use crate::vitals::VitalsPoll;
 
-/// How long to wait before another quorum round is asked for after one that failed.
+/// The pause after a failed confirmation, before the task asks a quorum again.
 const CONFIRM_RETRY: Duration = Duration::from_millis(20);
-/// The most requests taken in at once.
+/// The most requests that one call of `take_requests` takes from the queue.
 const REQUESTS_AT_ONCE: usize = 4_096;
-/// Quorum answers that come within this always count in full, however short the election timeout: else locks would last
-/// longer on slow disks.
+/// The lower bound of `gap_max`. A gap of up to this length between two acknowledgements by a quorum counts in full as
+/// lease time, however short the election timeout is. Otherwise locks would last longer on slow disks.
 const LEASE_GAP_MIN: Duration = Duration::from_millis(300);
-/// For how long others may run before a decision.
+/// The longest time for which the task yields to other tasks before it decides a round.
 const LET_OTHERS_SEND_MAX: Duration = Duration::from_micros(500);
 
 /// The task of one term.
@@ -47,35 +52,39 @@ pub(crate) struct LeaderTask<'a> {
     quorum: &'a dyn Quorum,
     vitals: &'a VitalsPoll,
     restating: &'a RestatingRule,
-    /// The most lease time earned between two quorum answers.
+    /// The most lease time that can pass between two acknowledgements by a quorum.
     gap_max: Duration,
+    /// The time without an entry after which a tick is due.
     tick: Duration,
     term: Term,
     inbox: Inbox,
     arbiter: Arbiter,
     clock: LeaseClock,
+    /// The latest reading of the host's clocks.
     clocks: ClockPair,
-    /// The clocks as lease time was read for the last decision: what is left of a hold counts from here.
+    /// The reading of the host's clocks for the last round. The time left of a hold in an answer counts from here.
     decided_at: ClockPair,
+    /// The time from the start of this task to the reading in `clocks`.
     elapsed_us: u64,
-    /// Each with its lock, if the request is an acquire.
+    /// The senders of the requests that have no answer yet. An acquire also has its lock here, for a give-back.
     senders: BTreeMap<RequestNumber, (AnswerSender, Option<LockKey>)>,
+    /// The moment at which this task's last entry was applied, or at which the task started.
     last_applied_at: Instant,
     linger: Linger,
     tokens: Tokens,
     give_backs_submitted: u64,
 }
 
-/// Whether openraft took a batch.
+/// The result of proposing an entry, if it is known.
 enum Proposal {
     Applied,
-    /// Surely not in the log, and never will be.
+    /// The entry has changed nothing, and never will: it was not appended, or it is void.
     Refused,
 }
 
 impl<'a> LeaderTask<'a> {
-    /// Begins to decide in `term`: every earlier entry is applied here and a quorum answered in this very term before the
-    /// clock's origin is read.
+    /// Creates the task for `term`. It first waits until a quorum has confirmed this term and this node has applied
+    /// every earlier entry. Only then is the table up to date, and lease time can start from the table's time.
     pub(crate) async fn open(leading: &'a Leading, mut term: Term, inbox: Inbox) -> Result<Self, TermEnd> {
         let node = &leading.node;
         loop {
@@ -87,7 +96,7 @@ impl<'a> LeaderTask<'a> {
             term.while_leading(sleep(CONFIRM_RETRY)).await?;
         }
         term.while_leading(node.until_founded()).await?;
-        // API keys are checked only with TLS.
+        // API keys are checked only with TLS, so only then must the task learn cluster time first.
         if node.config.tls.is_some() {
             term.while_leading(leading.vitals.learn_cluster_time()).await?;
         }
@@ -131,7 +140,7 @@ impl<'a> LeaderTask<'a> {
         }
     }
 
-    /// Decides until the term is over.
+    /// Decides rounds until the term is over.
     pub(crate) async fn serve(&mut self) -> TermEnd {
         loop {
             if let Err(end) = self.step().await {
@@ -140,6 +149,7 @@ impl<'a> LeaderTask<'a> {
         }
     }
 
+    /// Decides one round, and sends its answers once that is safe (invariant 4).
     async fn step(&mut self) -> Result<(), TermEnd> {
         self.receive().await?;
         let mut round = self.decide();
@@ -170,8 +180,9 @@ impl<'a> LeaderTask<'a> {
         Ok(())
     }
 
-    // ---- what comes in
+    // ---- receiving requests and notes
 
+    /// Waits until there is work, and passes the queued requests and notes to the arbiter.
     async fn receive(&mut self) -> Result<(), TermEnd> {
         let before = self.senders.len();
         if !self.arbiter.has_pending() && !self.has_to_restate() {
@@ -200,8 +211,9 @@ impl<'a> LeaderTask<'a> {
         }
     }
 
-    /// Lets those run who were just answered and are about to send their next request, until two rounds bring none. That
-    /// costs less than a batch more.
+    /// Yields to other tasks, so that callers that have just got an answer can send their next request. That costs less
+    /// than another entry. It stops when two yields in a row bring no request, the expected number has arrived, or the
+    /// time is up. `before` is the number of senders at the start of this step.
     async fn let_others_send(&mut self, before: usize) {
         let (ends, mut empty_yields) = (Instant::now() + LET_OTHERS_SEND_MAX, 0);
         while empty_yields < 2
@@ -215,7 +227,7 @@ impl<'a> LeaderTask<'a> {
         }
     }
 
-    /// Waits a little for those who were just answered.
+    /// Waits briefly for more requests, if [`Linger`] expects more than the `taken` ones that have arrived.
     async fn linger_for_more(&mut self, mut taken: usize) -> Result<(), TermEnd> {
         let Some((goal, wait_max)) = self.linger.goal() else { return Ok(()) };
         let end = sleep(wait_max);
@@ -237,7 +249,8 @@ impl<'a> LeaderTask<'a> {
         Ok(())
     }
 
-    /// Waits for a request, a note or the next moment at which something is due.
+    /// Waits for a request, a note or the next moment at which something is due. It keeps reading lease time meanwhile,
+    /// as [`Self::wait_in_term`] does.
     async fn wait_for_work(&mut self) -> Result<(), TermEnd> {
         loop {
             let wake = self.next_wake();
@@ -276,23 +289,23 @@ impl<'a> LeaderTask<'a> {
         match note {
             Note::Withdrawn(number) => {
                 self.arbiter.cancel(number);
-                // A request whose batch is in flight is not the arbiter's to cancel; its sender hears of the dead
-                // caller.
+                // Notes are read only between rounds, so no entry is in flight. If the request was granted before this
+                // note was read, `deliver` found the caller gone and submitted a give-back.
                 self.senders.remove(&number);
             }
             Note::GiveBack(give_back) => self.submit_give_back(give_back),
-            // The next look at the log finds it.
+            // This note only wakes the task. The next round asks `RestatingRule` what is due.
             Note::Restate => {}
             Note::EndHoldOff => self.end_hold_off(),
             Note::ShowWaits { shown_max, to } => {
-                // Who asked may have left.
+                // The caller may have left, and then needs no answer.
                 let _ = to.send(self.arbiter.waits(shown_max, self.node.local_clock.now()));
             }
         }
     }
 
-    /// Moves lease time to the end of the hold-off. The batch decided next says so in the log, and grants to whoever was
-    /// put off. Nobody holds anything in a hold-off, so nothing ends early.
+    /// Moves lease time forward to the end of the hold-off. The next entry records that time, and grants locks to the
+    /// waiters. The jump is made only if the table has no live record, so it can't end a hold early.
     fn end_hold_off(&mut self) {
         let end =
             self.node.machine.with(|state| state.table.hold_off_end().filter(|_| state.table.live_records() == 0));
@@ -304,14 +317,15 @@ impl<'a> LeaderTask<'a> {
 
     fn submit_give_back(&mut self, give_back: GiveBack) {
         let now = self.node.local_clock.now();
-        // Numbers from the top down cannot meet those of requests, which count from 1 up.
+        // Give-backs are numbered from the top down, so they can't collide with requests, which count up from 1.
         self.give_backs_submitted += 1;
         let number = RequestNumber(u64::MAX - self.give_backs_submitted);
         let (ends, by, op) = (LocalTime(u64::MAX), Caller::Trusted, Op::GiveBack(give_back));
         self.arbiter.submit(Request { number, arrived: now, ends, by, op });
     }
 
-    /// The moment at which something is due even if nobody writes.
+    /// Returns the next moment at which a round is due without a new request: a wait ends, a hold expires, or a tick is
+    /// due.
     fn next_wake(&mut self) -> Instant {
         let now = Instant::now();
         let far = now + Duration::from_hours(1);
@@ -323,8 +337,9 @@ impl<'a> LeaderTask<'a> {
         [wait_end, expiry, tick].into_iter().flatten().min().unwrap_or(far)
     }
 
-    // ---- what is decided
+    // ---- deciding a round
 
+    /// Decides a round whose entry has no record of a withdrawn request.
     fn decide(&mut self) -> Round {
         loop {
             let round = self.decide_once();
@@ -332,7 +347,8 @@ impl<'a> LeaderTask<'a> {
             if withdrawn.is_empty() {
                 return round;
             }
-            // Nothing was proposed yet, so what was decided together with a request that is gone is decided again.
+            // A withdrawn request must not take effect, and other decisions of the round may depend on it. Nothing was
+            // proposed yet, so the task undoes the whole round and decides again without that request.
             self.take_back(round);
             for number in withdrawn {
                 self.arbiter.cancel(number);
@@ -355,7 +371,8 @@ impl<'a> LeaderTask<'a> {
         })
     }
 
-    /// Marks what the drain is about to propose; gives the requests that were withdrawn before.
+    /// Marks each request that has a record in the round's entry as logged, so that its caller can't withdraw it any
+    /// more. Returns those of them that were withdrawn already.
     fn mark_logged(&self, round: &Round) -> Vec<RequestNumber> {
         let logged = round.decided.iter().filter(|decided| decided.logged);
         logged
@@ -364,6 +381,7 @@ impl<'a> LeaderTask<'a> {
             .collect()
     }
 
+    /// Undoes a round whose entry will never take effect. Its requests can be withdrawn again.
     fn take_back(&mut self, round: Round) {
         for decided in round.decided.iter().filter(|decided| decided.logged) {
             if let Some((sender, _)) = self.senders.get(&decided.number) {
@@ -373,7 +391,8 @@ impl<'a> LeaderTask<'a> {
         self.arbiter.take_back(round);
     }
 
-    /// Reads lease time, and the newest quorum answer into it.
+    /// Returns the current lease time. It passes the elapsed time and the latest acknowledgement by a quorum to the
+    /// lease clock.
     fn read_lease_time(&mut self) -> LeaseTime {
         let clocks = self.node.host.clock.elapsed();
         self.elapsed_us += clocks.us_since_at_least(self.clocks);
@@ -383,8 +402,10 @@ impl<'a> LeaderTask<'a> {
         self.clock.issue(ClockReading { elapsed_us: self.elapsed_us, quorum_age_us, sole_voter })
     }
 
-    // ---- what makes a decision stand
+    // ---- committing an entry, or confirming the term
 
+    /// Proposes an entry and waits for the result. If the result is unknown, the task can't safely decide another round
+    /// (invariant 2), so it waits for the term to end.
     async fn propose(&mut self, entry: Vec<u8>) -> Result<Proposal, TermEnd> {
         let started = Instant::now();
         let verdict = self.wait_in_term(self.quorum.propose(self.term.committed(), entry)).await??;
@@ -403,15 +424,16 @@ impl<'a> LeaderTask<'a> {
         }
     }
 
-    /// A batch was surely refused: if the term is still mine, its requests are decided afresh after the next quorum
-    /// answer.
+    /// Undoes a round whose entry was refused. The next step decides its requests again, once a quorum has confirmed
+    /// that this node still leads in this term.
     async fn retry_round(&mut self, round: Round) -> Result<(), TermEnd> {
         self.take_back(round);
         self.term.check()?;
         self.confirm_term().await
     }
 
-    /// Returns once a quorum has answered in this term to a round asked for after this call.
+    /// Waits until a quorum confirms this term. The confirmation is requested here, so it is newer than every decision
+    /// so far.
     async fn confirm_term(&mut self) -> Result<(), TermEnd> {
         loop {
             match self.wait_in_term(self.quorum.confirm(self.term.number())).await? {
@@ -423,7 +445,8 @@ impl<'a> LeaderTask<'a> {
         }
     }
 
-    /// Waits for `future` while the term lasts, and goes on earning lease time meanwhile.
+    /// Waits for `future`, or fails when the term ends. It keeps reading lease time meanwhile: the lease clock counts
+    /// at most `gap_max` between two acknowledgements that it is told of, so it would lose time in a long wait.
     async fn wait_in_term<F: Future>(&mut self, future: F) -> Result<F::Output, TermEnd> {
         tokio::pin!(future);
         loop {
@@ -439,8 +462,9 @@ impl<'a> LeaderTask<'a> {
         }
     }
 
-    // ---- what goes out
+    // ---- sending answers
 
+    /// Sends a round's answers. If the caller of a fresh grant is gone, the grant is given back.
     fn deliver(&mut self, round: Round) {
         let decided_at = self.decided_at;
         self.linger.answered(round.answers.len(), self.inbox.requests.len());
@@ -459,17 +483,20 @@ impl<'a> LeaderTask<'a> {
         }
     }
 
-    /// The term ended over a batch that may still commit: whatever was decided together with it is unknown.
+    /// Tells the callers of a round that their outcome is unknown, because the term ended while its entry may still
+    /// commit. That includes requests without a record of their own, whose answers may depend on the entry.
     fn deliver_unknown(&mut self, round: &Round) {
         for decided in &round.decided {
             if let Some((sender, _)) = self.senders.remove(&decided.number) {
-                // A caller that is gone needs no answer, and in the next term nothing is given back.
+                // A caller that is gone needs no answer. There is no give-back, since that is safe only within the term
+                // of the grant.
                 let _ = sender.deliver(Delivery::Unknown);
             }
         }
     }
 
-    /// Tells every request that is left what it may count on.
+    /// Closes the queue at the end of the term, and tells each remaining caller whether its request may have taken
+    /// effect.
     pub(crate) fn close(mut self) {
         self.inbox.requests.close();
         while let Ok(request) = self.inbox.requests.try_recv() {
