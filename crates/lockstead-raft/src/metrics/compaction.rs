@@ -1,4 +1,5 @@
-//! What a node shows of its log, its snapshots and its disk. Set by the compaction task, up to one of its rounds old.
+//! Metrics of the log, the snapshots and the disk. The compaction task sets the gauges, so they are as old as its last
+//! check.
 
 use std::sync::atomic::AtomicU64;
 
@@ -6,7 +7,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
 
-/// The figures of log, snapshots and disk. Clones are one.
+/// The metrics of compaction. Clones share their values.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CompactionMetrics {
     pub(crate) tail_entries: Gauge,

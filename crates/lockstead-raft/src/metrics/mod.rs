@@ -1,4 +1,16 @@
-//! What a node counts. No label ever holds a name, a token or an owner.
+//! The metrics of a replica: its decisions as leader, its log and its snapshots. No Prometheus label ever contains a
+//! lock's name, a token or an owner.
+//!
+//! To add a metric:
+//! 1. Add a field to [`ReplicaMetrics`], and create it in [`ReplicaMetrics::new`]. A metric of the journal belongs in
+//!    [`StoreMetrics`], and one of snapshots or purging in [`CompactionMetrics`].
+//! 2. Give it a name and a help text in [`ReplicaMetrics::register`] or [`CompactionMetrics::register`]. The registry
+//!    adds the prefix `lockstead_`, the unit, and `_total` for a counter. A released name has to stay.
+//! 3. Update it where the event happens, through `node.metrics`. Outcomes are counted in [`ReplicaMetrics::count`].
+//! 4. Add it to the table in `docs/metrics.md`. A test compares that table with a running node.
+//!
+//! Metrics of HTTP and Redis, and gauges that are read at each scrape, are in the `metrics` folder of
+//! `lockstead-server`.
 
 mod compaction;
 mod recent;
@@ -15,11 +27,11 @@ use prometheus_client::registry::{Registry, Unit};
 use self::compaction::CompactionMetrics;
 pub(crate) use self::recent::Recent;
 
-/// Their series begin at 0, because Prometheus's `increase()` can't see a counter's first value.
+/// The codes of refusals. Each series starts at 0, because Prometheus's `increase()` can't see a counter's first value.
 const REFUSAL_CODES: [&str; 6] =
     ["held", "limit_exceeded", "request_id_reused", "not_holder", "unauthenticated", "forbidden"];
 
-/// What a node counts of its terms as leader and of its log. Clones count together.
+/// All metrics of a replica. Clones share their values.
 #[derive(Clone, Debug)]
 pub(crate) struct ReplicaMetrics {
     grants: Counter,
@@ -38,11 +50,11 @@ pub(crate) struct ReplicaMetrics {
     pub(crate) compaction: CompactionMetrics,
 }
 
-/// Who waits for locks on this leader.
+/// Metrics of the requests that wait for locks on this leader.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct WaitMetrics {
     requests: Gauge,
-    /// Since when the oldest of them has waited, on the node's own clock.
+    /// The moment at which the oldest request began to wait, on the node's local clock.
     oldest_since_ms: Gauge,
 }
 
@@ -57,7 +69,7 @@ impl WaitMetrics {
         u64::try_from(self.requests.get()).unwrap_or(0)
     }
 
-    /// How long the oldest of them has waited, in milliseconds; `None` if nobody waits.
+    /// How long the oldest request has waited, in milliseconds. Returns `None` if no request waits.
     pub(crate) fn longest_wait_ms(&self, now: LocalTime) -> Option<u64> {
         let waited_ms = signed(now.0).saturating_sub(self.oldest_since_ms.get());
         (self.requests() > 0).then(|| u64::try_from(waited_ms).unwrap_or(0))
@@ -159,12 +171,12 @@ impl ReplicaMetrics {
     }
 }
 
-/// What a node counts of its log. Clones count together.
+/// Metrics of the journal. Clones share their values.
 #[derive(Clone, Debug)]
 pub(crate) struct StoreMetrics {
-    /// How long one write and sync of the journal took, in seconds; their count is the number of groups.
+    /// The time of each write and sync of the journal, in seconds. There is one sample for each group of changes.
     pub(crate) sync_seconds: Histogram,
-    /// The last of those times.
+    /// The last few of those times, which stretch the timeouts of elections.
     pub(crate) sync_time: Recent,
     /// How many appends, votes, truncations and purges one sync made durable.
     pub(crate) group_size: Histogram,

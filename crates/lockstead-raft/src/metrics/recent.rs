@@ -18,7 +18,7 @@ impl Recent {
         samples.push_front(sample);
     }
 
-    /// Their median, which one stall does not move. Zero before the first.
+    /// Returns the median of the measurements, which a single stall does not move. It is zero if there are none.
     pub(crate) fn usual(&self) -> Duration {
         let mut samples = Vec::from(self.0.lock().unwrap_or_else(PoisonError::into_inner).clone());
         samples.sort_unstable();

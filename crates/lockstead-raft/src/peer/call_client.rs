@@ -1,9 +1,9 @@
-//! The asking end of a connection for calls: many calls in flight, answered in any order.
+//! The asking end of a connection for calls. Many calls can be in flight, and their answers come in any order.
 //!
 //! Invariants:
 //! 1. A call that fails with [`LinkError::NotSent`] was never handed to the socket.
-//! 2. Each call handed over keeps its entry until its one answer arrives, also when nobody waits for it any more.
-//! 3. A fresh grant that arrives for a call nobody waits for is given back over the link.
+//! 2. A call that was handed to the socket stays in `calls` until its answer arrives, even if its caller has left.
+//! 3. If a fresh grant arrives after its caller has left, the client gives it back over the same connection.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -21,21 +21,21 @@ use super::frame::{Connection, FrameReader, FrameWriter, append_frame, malformed
 use super::{PeerAnswer, PeerCall, lock};
 use crate::host::millis;
 
-/// Why a call has no answer.
+/// The reason why a call has no answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum LinkError {
-    /// Nothing of it left this node: it may be sent again.
+    /// The call never left this node, so it is safe to send it again.
     #[error("nothing was sent")]
     NotSent,
-    /// It may have arrived.
+    /// The call may have reached the other node.
     #[error("the connection was lost, or no answer came in time")]
     Lost,
 }
 
-/// How a link tells a silent peer from an idle one.
+/// The timing of pings, by which a link tells a dead peer from an idle one.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LinkTiming {
-    /// The dialer asks for a sign of life this often.
+    /// The dialer sends a ping this often.
     pub(super) ping_every: Duration,
     /// A link on which nothing arrives, or nothing can be written, for this long is lost.
     pub(super) silence_max: Duration,
@@ -50,9 +50,9 @@ impl Default for LinkTiming {
 /// One connection and the calls on it.
 pub(super) struct CallClient {
     pub(super) state: Mutex<CallClientState>,
-    /// Something was queued.
+    /// Wakes the writer when a message was queued.
     wake: Notify,
-    /// The highest level of the other node.
+    /// The highest level that the other node supports.
     level: Level,
 }
 
@@ -60,13 +60,13 @@ pub(super) struct CallClient {
 pub(super) struct CallClientState {
     calls_made: u64,
     pub(super) calls: BTreeMap<u64, Call>,
-    /// At most one entry per call and kind, so it is bounded by the calls.
+    /// The messages to send. Each call adds at most one of each kind, so the number of calls bounds this queue.
     queue: Vec<Queued>,
     closed: bool,
 }
 
 pub(super) struct Call {
-    /// What is asked; `None` once its bytes were handed to the socket, or are about to be.
+    /// The call itself. It is `None` once the writer has taken it, and from then on the call counts as sent.
     unsent: Option<PeerCall>,
     lock: Option<LockKey>,
     ends: Instant,
@@ -74,20 +74,20 @@ pub(super) struct Call {
 }
 
 pub(super) enum Queued {
-    /// Dropped when its turn comes if the call is gone.
+    /// The writer skips this message if the call was withdrawn meanwhile.
     Ask(u64),
     Cancel(u64),
     GiveBack(GiveBack),
 }
 
-/// An answer, and what to do if nobody takes it.
+/// An answer, with the give-back to send if the caller never reads it.
 pub(super) struct Delivered {
     pub(super) answer: PeerAnswer,
     give_back: Option<GiveBack>,
 }
 
 impl CallClient {
-    /// A client and the task that runs it. When that task ends or is dropped, the client is closed.
+    /// Returns a client and the future that runs it. When that future ends or is dropped, the client is closed.
     pub(super) fn new(connection: Connection, timing: LinkTiming) -> (Arc<Self>, impl Future<Output = ()> + Send) {
         let client = Arc::new(Self { state: Mutex::default(), wake: Notify::new(), level: connection.level });
         let closing = Closing(Arc::clone(&client));
@@ -118,7 +118,8 @@ impl CallClient {
 
     async fn write_calls(&self, mut writer: FrameWriter, timing: LinkTiming) -> io::Result<()> {
         let mut buffer = Vec::new();
-        // Pings go out between calls too: waiting calls get no answers, and only a pong shows that the peer lives.
+        // Pings are sent even while calls are in flight. A call that waits for a lock gets no answer for a long time,
+        // so only a pong shows that the peer is alive.
         let mut pings = interval_at(Instant::now() + timing.ping_every, timing.ping_every);
         pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -160,7 +161,7 @@ impl CallClient {
         }
     }
 
-    /// Encodes all that is queued, as one write.
+    /// Encodes all queued messages into `buffer`, for one write.
     fn hand_over(&self, buffer: &mut Vec<u8>) -> io::Result<()> {
         let mut state = lock(&self.state);
         let CallClientState { calls, queue, .. } = &mut *state;
@@ -201,7 +202,7 @@ impl CallClient {
         }
     }
 
-    /// Nobody waits for a call any more. Without an entry it was answered.
+    /// Cancels a call whose caller has left. A call that is not in `calls` has ended already.
     fn cancel(&self, number: u64) {
         let mut state = lock(&self.state);
         match state.calls.get(&number).map(Call::is_sent) {
@@ -215,7 +216,8 @@ impl CallClient {
         }
     }
 
-    /// Gives a call up; what that means for its caller. One that was not sent never will be.
+    /// Returns the error for a caller that stops waiting. If the call is still unsent, it is removed and will never be
+    /// sent.
     pub(super) fn give_up(&self, number: u64) -> LinkError {
         let mut state = lock(&self.state);
         match state.calls.get(&number).map(Call::is_sent) {
@@ -233,7 +235,7 @@ impl CallClient {
         state.queue.clear();
         for (_, call) in std::mem::take(&mut state.calls) {
             let error = if call.is_sent() { LinkError::Lost } else { LinkError::NotSent };
-            // Nobody waits for it any more: nothing to tell.
+            // Sending fails only if the caller has left, and then it needs no error.
             drop(call.answer.send(Err(error)));
         }
     }
@@ -245,7 +247,7 @@ impl Call {
     }
 }
 
-/// Closes the client however its task ends, by an abort too.
+/// Closes the client when it is dropped, so also when the client's task is aborted.
 struct Closing(Arc<CallClient>);
 
 impl Drop for Closing {
@@ -254,7 +256,7 @@ impl Drop for Closing {
     }
 }
 
-/// A call whose answer is awaited; dropping it withdraws the call.
+/// A call that waits for its answer. Dropping it withdraws the call.
 pub(super) struct Pending {
     pub(super) client: Arc<CallClient>,
     pub(super) number: u64,
@@ -265,7 +267,7 @@ impl Drop for Pending {
     fn drop(&mut self) {
         self.answer.close();
         match self.answer.try_recv() {
-            // It had arrived, but was never read.
+            // The answer has arrived, but the caller never read it.
             Ok(Ok(untaken)) => self.client.give_back(untaken),
             Ok(Err(_)) => {}
             Err(_) => self.client.cancel(self.number),

@@ -2,10 +2,11 @@
 //!
 //! Invariants:
 //! 1. Each `Ask` gets exactly one `LinkAnswer`, unless the connection ends.
-//! 2. A cancelled call's future is dropped, which gives it up.
-//! 3. All that has arrived is read before any call in it is begun: none is whose cancel, or the end of the connection,
-//!    lay behind it.
-//! 4. A fresh grant whose answer was not handed to the socket is given back here; after that only the dialer may ask.
+//! 2. The future of a cancelled call is dropped, which withdraws the call.
+//! 3. The server reads all buffered frames before it starts any of their calls. So a call never starts if its cancel,
+//!    or the end of the connection, has arrived already.
+//! 4. The server gives a fresh grant back if its answer was never handed to the socket. After that the caller may have
+//!    got the grant, so only the dialer may ask for a give-back.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -28,10 +29,10 @@ use super::{PeerAnswer, PeerCall, PeerService, lock};
 
 /// The most calls in flight on one link.
 pub(super) const CALLS_MAX: usize = 65_536;
-/// With so many answer bytes unsent, no further call is read.
+/// The server reads no more calls while this many bytes of answers are unsent.
 const ANSWER_BYTES_MAX: usize = 4 << 20;
 
-/// What the dialer sends.
+/// A message from the node that dialed the connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum LinkCall<'a> {
     Ask {
@@ -47,7 +48,7 @@ pub(super) enum LinkCall<'a> {
     Ping,
 }
 
-/// What the acceptor sends.
+/// A message from the node that accepted the connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum LinkAnswer {
     Answered {
@@ -61,7 +62,7 @@ pub(super) enum LinkAnswer {
     Pong,
 }
 
-/// Serves a link for calls to its end.
+/// Answers the calls on a connection until the connection ends.
 pub(super) async fn serve_calls<P: PeerService>(
     connection: Connection,
     service: P,
@@ -77,13 +78,13 @@ pub(super) async fn serve_calls<P: PeerService>(
     }
 }
 
-/// One link at its acceptor.
+/// The accepting node's state for one connection.
 struct CallServer<P: PeerService> {
     service: P,
     state: Mutex<CallServerState>,
-    /// There is something to write.
+    /// Wakes the writer when there are answers to send.
     wake: Notify,
-    /// Something was taken to be written.
+    /// Wakes the reader when the writer has taken the unsent answers.
     room: Notify,
 }
 
@@ -92,12 +93,12 @@ struct CallServerState {
     running: BTreeMap<u64, AbortHandle>,
     /// Encoded answers, not yet handed to the socket.
     unsent: Vec<u8>,
-    /// The fresh grants among them.
+    /// The give-backs for the fresh grants in `unsent`, in case the connection ends first.
     unsent_grants: Vec<GiveBack>,
     closed: bool,
 }
 
-/// Closes the server however its connection ends, by cancellation too.
+/// Closes the server when it is dropped, so also when the connection's task is cancelled.
 struct Closing<P: PeerService>(Arc<CallServer<P>>);
 
 impl<P: PeerService> Drop for Closing<P> {
@@ -195,7 +196,8 @@ impl<P: PeerService> CallServer<P> {
         }
     }
 
-    /// A call that is no longer running has its answer on the way; the dialer deals with it.
+    /// Cancels a running call. If the call has finished, its answer is on the way, and the dialer gives back any grant
+    /// in it.
     fn cancel(&self, number: u64) -> io::Result<()> {
         let mut state = lock(&self.state);
         let Some(task) = state.running.remove(&number) else { return Ok(()) };

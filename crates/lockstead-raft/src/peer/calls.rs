@@ -1,4 +1,14 @@
-//! What nodes ask each other beside the calls of Raft, and the node behind the peer port, which answers.
+//! The calls that nodes make to each other, apart from Raft's own, and [`PeerService`], which answers them.
+//!
+//! To add a call:
+//! 1. Add a variant at the end of [`PeerCall`] and, if it needs a new answer, at the end of [`PeerAnswer`]. A variant
+//!    is encoded by its position, so released variants must keep their order and their fields.
+//! 2. Give it a level in [`PeerCall::level`]. Every version that announces that level must know the call, so a level
+//!    that is released already won't do (see `lockstead_core::level`).
+//! 3. Add its bytes to `calls_lie_in_these_bytes` in `peer/golden_tests.rs`, and those of a new answer to
+//!    `answers_lie_in_these_bytes`.
+//! 4. Add an arm to `answer` in `replica/service.rs`, which passes the call to the room that it belongs to.
+//! 5. Send it with `node.links.ask`. If the other node's level is too low, that fails with `LinkError::NotSent`.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -14,29 +24,29 @@ use serde::{Deserialize, Serialize};
 use super::hello::{Advertised, NodeCard};
 use crate::types::Member;
 
-/// What a node asks another. All but `Lock` and `Lock2` may be repeated without harm.
+/// A call from one node to another. All but `Lock` and `Lock2` are safe to repeat.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum PeerCall {
-    /// Asks the leader to decide a request about a lock or a key, for somebody. Made by [`PeerCall::decide`].
+    /// Asks the leader to decide a client's request about a lock or a key. Made by [`PeerCall::decide`].
     Lock(Caller, #[serde(with = "v1::Op")] Op),
-    /// Asks the leader to change the membership, or who leads.
+    /// Asks the leader to change the membership, or to transfer leadership.
     Change(MemberRequest),
-    /// Asks the leader to record what a member says of itself after a start.
+    /// Asks the leader to record a member's current details after that member has started.
     Record {
-        /// Which member.
+        /// The member's id.
         node_id: NodeId,
-        /// What it says.
+        /// The details, as the member reports them.
         member: Member,
     },
-    /// Asks the leader to log every live record once more.
+    /// Asks the leader to restate every live record.
     Restate,
     /// Asks a node whether it could lead.
     Fitness,
-    /// Asks the leader up to where the log is committed.
+    /// Asks the leader for the log index that a linearizable read has to wait for.
     ReadPoint,
-    /// Asks the leader who waits for what.
+    /// Asks the leader for a list of the waiters.
     Waits {
-        /// The most locks shown.
+        /// The most locks to list.
         shown_max: usize,
     },
     /// Asks the leader to raise the cluster to this level.
@@ -50,12 +60,13 @@ pub(crate) enum PeerCall {
 }
 
 impl PeerCall {
-    /// Asks the leader to decide a request, in the oldest form that carries it whole.
+    /// Returns the call for a request, in the oldest form that can carry all of it.
     pub(crate) fn decide(by: Caller, op: Op) -> Self {
         if op.level() == Level::ONE { Self::Lock(by, op) } else { Self::Lock2(by, op) }
     }
 
-    /// The level that the other node must have announced. It closes the whole link at a call that it does not know.
+    /// The level that the other node must have announced. A node closes the whole connection if it gets a call that it
+    /// doesn't know.
     pub(super) fn level(&self) -> Level {
         match self {
             Self::Lock(..)
@@ -69,30 +80,30 @@ impl PeerCall {
         }
     }
 
-    /// The lock that is asked for.
+    /// The lock, if the call is an acquire.
     pub(super) fn lock(&self) -> Option<&LockKey> {
         if let Self::Lock(_, op) | Self::Lock2(_, op) = self { op.acquired_lock() } else { None }
     }
 }
 
-/// What a node answers.
+/// The answer to a [`PeerCall`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum PeerAnswer {
     /// A request about a lock was decided. Made by [`PeerAnswer::decided`].
     Decided {
-        /// What became of it.
+        /// The leader's decision.
         #[serde(with = "v1::Outcome")]
         outcome: Outcome,
-        /// How long the request lay with the answering node before the decision, in milliseconds.
+        /// How long the request waited on the answering node before the decision, in milliseconds.
         waited_ms: u64,
     },
-    /// The membership, or who leads, is as it was to be.
+    /// The membership or the leader is now as requested.
     Changed(MemberAnswer),
-    /// Nothing was changed.
+    /// The change was refused, and nothing was changed.
     Refused(MemberRefusal),
-    /// Leadership was handed over because of this change: ask whoever leads now.
+    /// The leader has transferred leadership because of this change. The caller should ask the new leader.
     HandedOver,
-    /// Every live record was logged once more.
+    /// Every live record was restated.
     Restated(Restated),
     /// Whether the node could lead.
     Fitness(Fitness),
@@ -100,24 +111,24 @@ pub(crate) enum PeerAnswer {
     NotLeader,
     /// No quorum answered this leader in time; nothing was changed.
     NoQuorum,
-    /// It may or may not have taken effect.
+    /// The call may or may not have taken effect.
     OutcomeUnknown,
-    /// Too few of the founders vote; nothing was changed.
+    /// Too few of the founders are voters yet; nothing was changed.
     Founding,
-    /// Whoever has applied the log up to this index knows all that was committed before the question.
+    /// A node that has applied the log up to this index has everything that was committed before the call.
     ReadPoint {
         /// The log index.
         index: u64,
     },
-    /// Who waits for what.
+    /// The list of the waiters.
     Waits(Waits),
-    /// The cluster is raised, or the directory is marked.
+    /// The cluster was raised to the level, or the directory was marked with it.
     AtLevel,
     /// The node's wall clock and health.
     Vitals(Vitals),
-    /// As `Decided`, for an outcome of level 2. A cluster with an older node has none.
+    /// As `Decided`, for an outcome of level 2. Such outcomes don't occur in a cluster with an older node.
     Decided2 {
-        /// What became of the request.
+        /// The leader's decision.
         outcome: Outcome,
         /// As in `Decided`.
         waited_ms: u64,
@@ -125,7 +136,7 @@ pub(crate) enum PeerAnswer {
 }
 
 impl PeerAnswer {
-    /// Reports an outcome, in the oldest form that carries it whole.
+    /// Returns the answer for an outcome, in the oldest form that can carry all of it.
     pub(crate) fn decided(outcome: Outcome, waited_ms: u64) -> Self {
         if outcome.level() == Level::ONE {
             Self::Decided { outcome, waited_ms }
@@ -134,7 +145,7 @@ impl PeerAnswer {
         }
     }
 
-    /// The give-back that this answer calls for if it reaches nobody.
+    /// Returns the give-back to send if this answer is a fresh grant that never reaches its caller.
     pub(super) fn give_back(&self, lock: Option<&LockKey>) -> Option<GiveBack> {
         if let Self::Decided { outcome, .. } | Self::Decided2 { outcome, .. } = self {
             outcome.give_back(lock?)
@@ -144,16 +155,16 @@ impl PeerAnswer {
     }
 }
 
-/// Up to where every live record was logged once more.
+/// The result of restating every live record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Restated {
-    /// No live record was stated last at or before this log index.
+    /// Every live record was last written after this log index.
     pub(crate) upto: u64,
-    /// On every node that has applied so far.
+    /// A node has the restated records once it has applied the log up to this index.
     pub(crate) applied: u64,
 }
 
-/// Whether a node could lead. (What `lockstead status` shows is in `status.rs`.)
+/// A node's report on whether it could lead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Fitness {
     /// It has replayed enough of the log to serve reads from its table.
@@ -175,57 +186,58 @@ pub(crate) struct Vitals {
     pub(crate) missed: Option<BTreeSet<NodeId>>,
 }
 
-/// A call as it travels: borrowed by who sends it.
+/// A call in a frame. The sender borrows it, and the receiver owns it.
 pub(super) type SentCall<'a> = Cow<'a, PeerCall>;
 
-/// What the peer port needs of the node behind it.
+/// The interface through which the peer port reaches its node.
 pub(crate) trait PeerService: Clone + Send + Sync + 'static {
-    /// Who this node is.
+    /// This node's identity.
     fn card(&self) -> NodeCard;
 
-    /// Where it wants to be reached.
+    /// The addresses at which this node wants to be reached.
     fn advertised(&self) -> Advertised;
 
-    /// The lineage it belongs to; `None` before it has joined one.
+    /// The id of this node's cluster, or `None` before it has joined one.
     fn cluster(&self) -> Option<ClusterId>;
 
-    /// Makes a lineage its own, durably: a member of it names this very data directory as a member.
+    /// Durably adopts a cluster's id. This is called when a member of that cluster lists this data directory as a
+    /// member.
     ///
     /// # Errors
-    /// Why that is impossible; the connection is refused then.
+    /// The id can't be adopted. The connection is refused then.
     fn adopt_cluster(&self, cluster: ClusterId) -> Result<(), String>;
 
-    /// The level that its directory is marked with. It works with no node that is too old for that level.
+    /// The level that this node's directory is marked with. The node refuses peers that are too old for that level.
     fn marked(&self) -> Level;
 
-    /// Raises that mark, durably.
+    /// Durably marks the directory with a higher level.
     fn mark(&self, level: Level) -> impl Future<Output = Result<(), String>> + Send;
 
-    /// What this node's own membership says of a node; `None` if it is no member.
+    /// Looks a node up in this node's membership. Returns `None` if it is not a member.
     fn member(&self, node_id: NodeId) -> Option<Member>;
 
     /// Whether a node was a member and was removed, as far as this node has applied.
     fn is_retired(&self, node_id: NodeId) -> bool;
 
-    /// A node of this lineage has called that this node's membership does not name. Must not block.
+    /// Reports a call from a node of this cluster that is not in this node's membership. Must not block.
     fn called_by_unknown(&self, node_id: NodeId);
 
-    /// A node of a lineage takes this empty node for one of its members, which had another data directory. Must not
+    /// Reports that a cluster takes this empty node for one of its members, which had another data directory. Must not
     /// block.
     fn called_as_member(&self, cluster: ClusterId, incarnation: Incarnation);
 
-    /// Whether this very process answers where the membership says that the node is.
+    /// Checks that `process` is the process that answers at the node's address in the membership.
     fn answers_as(&self, node_id: NodeId, process: u64) -> impl Future<Output = bool> + Send;
 
-    /// Answers a call, in `time_left` at most.
+    /// Answers a call within `time_left`.
     ///
-    /// Dropping the future gives the call up: a request is withdrawn, and if its grant was already made but not yet
-    /// returned by the future, the drop gives that grant back; a change that is not begun never is.
+    /// Dropping the future cancels the call. A request is withdrawn then, and a grant that the future has not returned
+    /// yet is given back. A change of the membership that has not begun never begins.
     fn answer(&self, call: PeerCall, time_left: Duration) -> impl Future<Output = PeerAnswer> + Send;
 
     /// Gives back a grant that reached nobody. Must not block.
     fn give_back(&self, give_back: GiveBack);
 
-    /// Has the leader take in a new node that is reached there.
+    /// Asks the leader to add a new node with these addresses.
     fn take_in(&self, node_id: NodeId, at: Advertised) -> impl Future<Output = PeerAnswer> + Send;
 }
