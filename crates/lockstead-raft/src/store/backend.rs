@@ -17,7 +17,7 @@ use crate::types::{Entry, LogId, TypeConfig, Vote};
 /// Called once, from any thread, when storage has failed. It must not drop the last handle of the log.
 pub(crate) type OnFault = Box<dyn FnOnce(String) + Send>;
 
-/// A host's place for logs.
+/// A host's storage for logs.
 pub(crate) trait LogStorage: Send + Sync {
     /// Opens or creates the log in `dir`, and reads and checks all of it. Blocks.
     ///

@@ -1,4 +1,4 @@
-//! What happens to a log, and what is known of it afterwards.
+//! Changes of the log, and the summaries by which the journal and sled check each other.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,19 +10,19 @@ use crate::types::{LogId, Vote};
 pub(super) enum Change {
     Entry(EncodedEntry),
     Vote(Vote),
-    /// The entries from `from` on go; `last` is the last log id then.
+    /// Removes the entries from `from` on. `last` is the last log id afterwards.
     Truncate {
         from: u64,
         last: Option<LogId>,
     },
-    /// The entries up to `upto` go; `last` is the last log id then.
+    /// Removes the entries up to `upto`. `last` is the last log id afterwards.
     Purge {
         upto: LogId,
         last: Option<LogId>,
     },
 }
 
-/// What must be found again, whatever else is.
+/// The vote and both ends of the log. Recovery compares them with what it reads, to detect lost data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Witness {
     pub(super) vote: Option<Vote>,
@@ -41,20 +41,20 @@ impl Witness {
     }
 }
 
-/// What sled says of itself and of the journal in front of it. Synced together with what it speaks of.
+/// sled's record of how much of the journal it has. It is synced together with the data that it describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Checkpoint {
     /// The journal's id.
     pub(super) journal: u64,
-    /// Segments that exist.
+    /// The number of segments that exist.
     pub(super) segments: usize,
     /// Everything up to this group of the journal is in sled.
     pub(super) filled: u64,
-    /// What was known of the log as of that group.
+    /// The vote and the ends of the log as of that group.
     pub(super) witness: Witness,
 }
 
-/// A log id as messages show it.
+/// Formats a log id for a message.
 pub(super) fn shown(log_id: Option<LogId>) -> String {
     log_id.map_or_else(|| "none".to_owned(), |log_id| log_id.to_string())
 }

@@ -1,4 +1,4 @@
-//! How log entries, and the facts beside them, lie in sled and in the journal.
+//! The encoding of log entries and of facts (such as the vote) in sled and in the journal.
 //!
 //! An entry is one value, or several parts if it is large: a leaf with large values would go to a blob file, which sled
 //! never syncs. Part 0 has the index as its key (8 bytes, big-endian), part n the index followed by n (2 bytes,
@@ -30,7 +30,7 @@ const KIND_BLANK: u8 = 0;
 const KIND_BATCH: u8 = 1;
 const KIND_MEMBERSHIP: u8 = 2;
 
-/// An entry as it lies in journal and sled. Encoded once for both.
+/// An entry in its stored form. It is encoded once, for both the journal and sled.
 #[derive(Debug)]
 pub(super) struct EncodedEntry {
     pub(super) log_id: LogId,
@@ -45,7 +45,7 @@ impl EncodedEntry {
     }
 }
 
-/// An entry as it lies in journal and sled.
+/// Encodes an entry for the journal and sled.
 pub(super) fn encode_entry(entry: &Entry) -> EncodedEntry {
     let (kind, body) = body(entry);
     let parts = body.len().div_ceil(PART_BYTES_MAX).max(1);
@@ -94,14 +94,14 @@ pub(super) fn decode_fact<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Why> {
     Ok(encoding::decode(&bytes[FACT_HEAD_BYTES..])?)
 }
 
-/// Puts the parts of entries, given in the order of their keys, together again.
+/// Reassembles entries from their parts, which must come in the order of their keys.
 #[derive(Default)]
 pub(super) struct Assembler {
     partial: Option<(Head, Vec<u8>)>,
 }
 
 impl Assembler {
-    /// Takes the next part; gives the entry that it completes.
+    /// Adds the next part. Returns the entry if this part completes it.
     pub(super) fn push(&mut self, key: &[u8], value: &[u8]) -> Result<Option<Entry>, Why> {
         let (head, body) = Head::parse(value)?;
         if key != self::key(head.index, head.part) {
@@ -110,7 +110,7 @@ impl Assembler {
         self.push_parsed(head, body)
     }
 
-    /// Takes the next part, which has no key.
+    /// As `push`, for a part from the journal, which stores no keys.
     pub(super) fn push_part(&mut self, value: &[u8]) -> Result<Option<Entry>, Why> {
         let (head, body) = Head::parse(value)?;
         self.push_parsed(head, body)
@@ -135,7 +135,7 @@ impl Assembler {
         }
     }
 
-    /// Says so if the last entry is not complete.
+    /// Fails if the last entry is incomplete.
     pub(super) fn finish(&self) -> Result<(), Why> {
         self.partial.as_ref().map_or(Ok(()), |(head, _)| Err(format!("entry {} lacks a part", head.index).into()))
     }

@@ -1,8 +1,8 @@
-//! The first snapshot of a lineage that goes on from another's residue.
+//! The first snapshot of a lineage that starts from the residue of another lineage.
 //!
-//! A plain founder's log begins with the membership at index 0. Here this entry counts as purged, behind a snapshot
-//! that names it as its label and holds the residue: whoever joins gets the residue, since the log lacks what comes
-//! before index 1.
+//! A new cluster's log normally begins with the membership at index 0. Here that entry counts as purged, and a snapshot
+//! with the snapshot index 0 holds the residue. Since the log begins at index 1, every node that joins has to install
+//! this snapshot, and so gets the residue.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -38,7 +38,7 @@ pub(crate) fn write_first_snapshot(dir: &Path, cluster: ClusterId, snapshot: &Sn
 }
 
 impl StateMachine {
-    /// Applies all that the log has, committed or not. Only for a log that nobody appends to any more.
+    /// Applies every entry of the log, committed or not. Use it only on a log that nothing appends to any more.
     ///
     /// # Errors
     /// The log cannot be read, or holds what this build does not understand.
@@ -55,14 +55,14 @@ impl StateMachine {
         }
     }
 
-    /// The log entry that the label of a snapshot taken now names.
+    /// The log id at the snapshot index of a snapshot taken now.
     pub(crate) fn label_now(&self, machine: &Machine) -> Option<LogId> {
         self.log_id_at(machine, machine.label()?)
     }
 }
 
 impl Machine {
-    /// The newest moment on any wall clock that the table knows of.
+    /// The latest wall time at which any hold in the table was acquired.
     pub(crate) fn newest_wall_time(&self) -> WallTime {
         self.table.all_holds().map(|hold| hold.acquired_at).max().unwrap_or_default()
     }

@@ -1,4 +1,4 @@
-//! The log and the vote, as openraft wants them.
+//! The log and the vote, behind openraft's storage traits.
 
 use std::fmt::Debug;
 use std::io;
@@ -14,14 +14,14 @@ use super::change::Witness;
 use super::tail::Tail;
 use crate::types::{Entry, LogId, TypeConfig, Vote};
 
-/// Bytes that one call of replication reads, at most (but one entry at least).
+/// The most bytes that one read for replication returns. It always returns at least one entry.
 const READ_BYTES_MAX: u64 = 1 << 20;
 /// The bytes of queued changes that one permit stands for.
 const PERMIT_BYTES: u64 = 1_024;
 /// The queue holds 64 MiB at most. openraft has far less in flight, so this is only a safety limit.
 const PERMITS_MAX: u32 = 65_536;
 
-/// A node's log and vote. Cheap to clone; all clones are one log.
+/// A node's log and vote. Clones are cheap, and share one log.
 ///
 /// Dropping the last clone waits until the back end has saved what is left.
 #[derive(Clone)]
@@ -51,12 +51,13 @@ impl LogStore {
         self.backend.tail().bytes_after(index)
     }
 
-    /// The first index that at most `bytes_max` bytes of entries follow; `None` if that is all of an unpurged log.
+    /// The lowest index that at most `bytes_max` bytes of entries follow. `None` if the log was never purged and fits
+    /// whole.
     pub(crate) fn index_before_last(&self, bytes_max: u64) -> Option<u64> {
         self.backend.tail().index_before_last(bytes_max)
     }
 
-    /// Nothing was ever written: no vote, no entry.
+    /// Whether the log has never had a vote or an entry.
     pub(crate) fn is_blank(&self) -> bool {
         self.backend.tail().witness() == Witness::default()
     }
@@ -86,7 +87,7 @@ impl LogStore {
                 return Ok(plan.hot);
             }
             let entries = self.backend.read(plan.cold.start, plan.cold.end);
-            // What was read from the back end counts only if nothing was cut off meanwhile.
+            // The entries from the back end are valid only if the log was not truncated or purged meanwhile.
             if self.backend.tail().cuts() != plan.cuts {
                 continue;
             }
@@ -99,7 +100,7 @@ impl LogStore {
         }
     }
 
-    /// Changes the tail and queues what that means for the disk, in one order.
+    /// Changes the tail and queues the same change for the back end, so that both see changes in the same order.
     async fn submit(&self, bytes: u64, change: impl FnOnce(&mut Tail) -> io::Result<Op>) -> io::Result<()> {
         self.backend.check()?;
         let units = u32::try_from(bytes / PERMIT_BYTES + 1).unwrap_or(PERMITS_MAX).min(PERMITS_MAX);
@@ -164,7 +165,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         .await
     }
 
-    /// Only notes it: the writer saves it with the next group, or when it is idle, and wakes up for neither.
+    /// Only notes the log id in memory, and wakes no thread. The filler saves it with its next sync, or when it is
+    /// idle.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         self.backend.tail().set_committed(committed);
         Ok(())

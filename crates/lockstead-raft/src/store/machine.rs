@@ -1,11 +1,11 @@
 //! The replicated table as openraft's state machine. It is in memory only: a restart loads the newest snapshot and
-//! replays the log behind it.
+//! replays the log after it.
 //!
 //! Invariants:
 //! 1. `table`, `feed`, `last_applied` and `membership` change together, under one lock that is never held over an await.
-//! 2. A snapshot's label is an index from which replaying the log rebuilds every live record; its log id is in the log,
-//!    or is the last purged or last applied.
-//! 3. Below `built_at` the table is the state of no moment ([`Machine::is_complete`]).
+//! 2. Replaying the log from the snapshot index rebuilds every live record. The log id at that index is always known:
+//!    it is in the log, or it is the last one purged or applied.
+//! 3. Until the replay reaches `built_at`, the table may show a state that never existed ([`Machine::is_complete`]).
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
@@ -29,18 +29,18 @@ use crate::types::{
     TypeConfig,
 };
 
-/// The table and what belongs to it. Clones are one machine.
+/// The table with its feed, its membership and its snapshots. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct StateMachine {
     host: Host,
     machine: Arc<Mutex<Machine>>,
     pub(super) log: LogStore,
     files: Arc<SnapshotFiles>,
-    /// Why a snapshot could not be written.
+    /// The reason why a snapshot could not be written, if that has happened.
     fault: Arc<OnceLock<String>>,
 }
 
-/// The state of one moment.
+/// The state that results from the entries applied so far.
 pub(crate) struct Machine {
     /// The locks.
     pub(crate) table: Table,
@@ -50,7 +50,7 @@ pub(crate) struct Machine {
     pub(crate) last_applied: Option<LogId>,
     /// The last membership applied.
     pub(crate) membership: StoredMembership,
-    /// From this log index on the table is whole.
+    /// The table is complete once the log is applied up to this index.
     pub(crate) built_at: u64,
     snapshot: Option<StoredSnapshot>,
     snapshot_built_at: u64,
@@ -64,7 +64,7 @@ impl StateMachine {
     /// Loads the newest snapshot of the directory `dir`, which is made if missing. Blocks.
     ///
     /// # Errors
-    /// [`OpenError::Damaged`] if a snapshot is, or if none reaches what the log has purged.
+    /// [`OpenError::Damaged`] if a snapshot is damaged, or if no snapshot covers the purged part of the log.
     pub(crate) fn open(host: Host, dir: &Path, log: LogStore, cluster: ClusterCell) -> Result<Self, OpenError> {
         let files = SnapshotFiles::open(host.files.clone(), dir, cluster)?;
         let snapshot = files.load(log.purged())?;
@@ -81,16 +81,17 @@ impl StateMachine {
         Ok(Self { host, machine: Arc::new(Mutex::new(machine)), log, files: Arc::new(files), fault: Arc::default() })
     }
 
-    /// The state, which does not move while the guard lives. Not to be held over an await.
+    /// Locks the state, so that no entry is applied while the guard lives. The guard must not be kept over an await.
     pub(crate) fn lock(&self) -> MutexGuard<'_, Machine> {
         self.machine.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What `read` makes of the state.
+    /// Calls `read` with the locked state.
     pub(crate) fn with<R>(&self, read: impl FnOnce(&Machine) -> R) -> R {
         read(&self.lock())
     }
 
+    /// Returns the log id at `index`, from the last applied entry, the current snapshot or the log.
     pub(super) fn log_id_at(&self, machine: &Machine, index: u64) -> Option<LogId> {
         let known = [machine.last_applied, machine.snapshot_log_id()];
         let known = known.into_iter().flatten().find(|log_id| log_id.index() == index);
@@ -108,7 +109,7 @@ impl StateMachine {
         })
     }
 
-    /// Why a snapshot could not be written; openraft has stopped then, and so must the process.
+    /// The reason why a snapshot could not be written. openraft has stopped then, and the process must stop too.
     pub(crate) fn fault(&self) -> Option<&str> {
         self.fault.get().map(String::as_str)
     }
@@ -130,7 +131,8 @@ impl Machine {
         }
     }
 
-    /// The table is the state of a moment: reads, key checks, backups and promotion may rest on it.
+    /// Whether the replay has reached `built_at`. Before that the table may show a state that never existed, so reads,
+    /// key checks, backups and promotion must not use it.
     pub(crate) fn is_complete(&self) -> bool {
         self.applied_index() >= self.built_at
     }
@@ -140,7 +142,7 @@ impl Machine {
         self.last_applied.map_or(0, |log_id| log_id.index())
     }
 
-    /// The label that a snapshot taken now would have; `None` before the first entry.
+    /// The snapshot index that a snapshot taken now would have. It is `None` before the first entry.
     pub(crate) fn label(&self) -> Option<u64> {
         self.last_applied.map(|last_applied| self.table.snapshot_index(last_applied.index()))
     }
@@ -166,12 +168,12 @@ impl Machine {
             EntryPayload::Blank => Applied::Done,
             EntryPayload::Normal(bytes) => self.apply_records(entry.log_id, &bytes)?,
             EntryPayload::Membership(membership) => {
-                // A node that is a member no more never becomes one again.
+                // A removed node is retired, so that its id never becomes a member again.
                 let known = self.membership.membership().nodes();
                 for (gone, _) in known.filter(|(id, _)| membership.get_node(id).is_none()) {
                     self.table.retire(*gone);
                 }
-                // While the voters change, both sets have to be large enough.
+                // During a joint consensus the smaller set of voters counts, because both sets have to be large enough.
                 let voters = membership.get_joint_config().iter().map(BTreeSet::len).min().unwrap_or(0);
                 self.table.note_voters(u64::try_from(voters).unwrap_or(u64::MAX));
                 self.membership = StoredMembership::new(Some(entry.log_id), membership);
@@ -198,7 +200,7 @@ impl Machine {
         })
     }
 
-    /// Puts what a snapshot says in the place of everything.
+    /// Replaces the whole state with that of a snapshot.
     fn replace(&mut self, contents: &Contents, snapshot: StoredSnapshot) {
         self.table = Table::from_residue(&contents.residue);
         self.last_applied = snapshot.meta.last_log_id;
@@ -208,7 +210,7 @@ impl Machine {
         self.adopt(contents.built_at, snapshot);
     }
 
-    /// Makes a snapshot the current one; the state stays.
+    /// Makes a snapshot the current one, without changing the table.
     fn adopt(&mut self, built_at: u64, snapshot: StoredSnapshot) {
         let log_id = snapshot.meta.last_log_id;
         self.memberships.retain(|membership| *membership.log_id() > log_id);
@@ -227,11 +229,11 @@ impl Machine {
     }
 }
 
-/// Whether entries from another node can go into the log behind `before`: one that cannot be applied would end this node
-/// at every start from then on.
+/// Checks that entries from another node can be appended after `before`. An entry that can't be applied must not get
+/// into the log, because it would stop this node at every start.
 ///
 /// # Errors
-/// Why not, with the entry's log id.
+/// The reason, with the entry's log id.
 pub(crate) fn check_entries(before: Option<LogId>, entries: &[Entry]) -> Result<(), String> {
     let mut next = before.map_or(0, |before| before.index().saturating_add(1));
     for entry in entries {
@@ -247,10 +249,10 @@ pub(crate) fn check_entries(before: Option<LogId>, entries: &[Entry]) -> Result<
     Ok(())
 }
 
-/// Whether a snapshot from another node can be installed.
+/// Checks that a snapshot from another node can be installed.
 ///
 /// # Errors
-/// Why not.
+/// The reason why it can't.
 pub(crate) fn check_snapshot(meta: &SnapshotMeta, data: &[u8]) -> Result<(), String> {
     let contents = Contents::decode(data).map(drop).map_err(|why| why.to_string());
     contents
@@ -258,7 +260,8 @@ pub(crate) fn check_snapshot(meta: &SnapshotMeta, data: &[u8]) -> Result<(), Str
         .map_err(|why| format!("a snapshot: {why}"))
 }
 
-/// openraft takes a membership without voters for one that agrees to everything.
+/// Checks that a membership has voters, and that all of them are members. Without voters, openraft would assume a
+/// quorum for everything.
 fn check_membership(membership: &Membership) -> Result<(), String> {
     let sets = membership.get_joint_config();
     let has_voters = !sets.is_empty() && sets.iter().all(|set| !set.is_empty());
@@ -291,7 +294,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Ok(())
     }
 
-    /// `force` comes only when a purged log has no snapshot.
+    /// openraft sets `force` only when a purged log has no snapshot.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
         let machine = self.lock();
         let Some(last_applied) = machine.last_applied else {
@@ -340,7 +343,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         let snapshot = self.machine.persist(&self.meta, self.contents.encode()).await?;
         let mut machine = self.machine.lock();
         match &machine.snapshot {
-            // One that was installed meanwhile reaches further.
+            // A snapshot that was installed meanwhile is newer, so it stays the current one.
             Some(current) if current.meta.last_log_id > self.meta.last_log_id => Ok(snapshot_of(current)),
             _ => {
                 let built = snapshot_of(&snapshot);

@@ -1,7 +1,7 @@
-//! What a node keeps on disk: the log in sled with a journal in front of it, snapshots in files.
+//! A node's storage: the log in sled with a journal in front of it, and snapshots in files.
 //!
 //! Invariants:
-//! 1. Nothing is reported durable before the journal's sync has returned ([`disk::writer`]); sled follows behind
+//! 1. Nothing is reported durable before the journal's sync has returned ([`disk::writer`]). sled is filled afterwards
 //!    ([`disk::filler`]).
 //! 2. A failed write, insert, flush or sync is final: it is reported once, and no sync follows it.
 //! 3. On disk the log is contiguous from `last_purged + 1`, or from 0 if nothing was purged.
@@ -31,5 +31,5 @@ pub(crate) use log_store::LogStore;
 pub(crate) use machine::{Machine, StateMachine, check_entries, check_snapshot};
 pub(crate) use tail::Tail;
 
-/// What an entry of ours takes in the log beside its records, in bytes.
+/// The bytes that an entry takes in the log in addition to its records.
 pub(crate) const ENTRY_EXTRA_BYTES: u64 = (codec::HEAD_BYTES + BATCH_HEADER_BYTES) as u64;

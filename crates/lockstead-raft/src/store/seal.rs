@@ -1,13 +1,13 @@
-//! Version and checksum of what lies on disk, and why bytes are refused.
+//! The version and checksum of data on disk, and the reasons for refusing such data.
 
 use std::path::PathBuf;
 
 use crate::error::{OpenError, newer};
 
-/// Why bytes cannot be read.
+/// The reason why bytes can't be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Why {
-    /// They are not what was written.
+    /// The bytes differ from those that were written.
     #[error("{0}")]
     Damaged(String),
     /// A newer version of this program wrote them.
@@ -16,7 +16,7 @@ pub(super) enum Why {
 }
 
 impl Why {
-    /// The same, said at more length.
+    /// Rewrites the message, and keeps the kind of error.
     pub(super) fn map(self, more: impl FnOnce(String) -> String) -> Self {
         match self {
             Self::Damaged(why) => Self::Damaged(more(why)),
@@ -24,7 +24,7 @@ impl Why {
         }
     }
 
-    /// What that means for a file.
+    /// Converts this to the error for opening `file`.
     pub(super) fn refuse(self, file: PathBuf) -> OpenError {
         match self {
             Self::Damaged(why) => OpenError::Damaged { file, why },
@@ -45,7 +45,7 @@ impl From<&str> for Why {
     }
 }
 
-/// Where a format has its version, one byte, and behind it the CRC-32 of all its other bytes, four.
+/// The offsets of a format's version (1 byte) and, after it, the CRC-32 of all its other bytes (4 bytes).
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Seal {
     /// The version that this build knows.
@@ -55,15 +55,15 @@ pub(super) struct Seal {
 }
 
 impl Seal {
-    /// Puts version and checksum in their places.
+    /// Writes the version and the checksum into `bytes`.
     pub(super) fn put(self, bytes: &mut [u8]) {
         bytes[self.version_at] = self.version;
         let crc = self.crc(bytes);
         bytes[self.crc_at..self.crc_at + 4].copy_from_slice(&crc);
     }
 
-    /// Judges bytes. The version comes first, as another one may have its checksum elsewhere; but if the checksum is
-    /// right for the version that this build knows, only the version was damaged.
+    /// Checks the version and the checksum. A higher version counts as newer data, because it may have its checksum
+    /// elsewhere. But if the checksum is right for the version that this build knows, the version byte is damaged.
     pub(super) fn check(self, bytes: &[u8]) -> Result<(), Why> {
         let found = bytes.get(self.version_at).copied().unwrap_or_default();
         let said = bytes.get(self.crc_at..self.crc_at + 4);

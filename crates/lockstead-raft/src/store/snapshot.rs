@@ -1,10 +1,11 @@
 //! Snapshots as files.
 //!
-//! `snapshots/<index>-<term>.snap` of the label's log id, 20 digits each: magic (7), version (1), cluster id (16, 0
-//! until known), CRC-32 of all other bytes (4), bincode of openraft's meta, then the data as it travels between nodes:
-//! level (1), bincode of `built_at`, the residue, and the job records if there are any. Numbers are little-endian.
+//! A file is named `snapshots/<index>-<term>.snap` after the log id at its snapshot index, with 20 digits for each
+//! number. It holds: magic (7), version (1), cluster id (16, 0 until known), CRC-32 of all other bytes (4), bincode of
+//! openraft's meta, and the data as it travels between nodes. The data is: level (1), bincode of `built_at`, the
+//! residue, and the job records if there are any. Numbers are little-endian.
 //!
-//! Invariant: what a snapshot holds is a residue; no hold, token or owner has a place in it.
+//! Invariant: a snapshot holds only the residue, and never a hold, a token or an owner.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -21,15 +22,15 @@ use crate::host::Files;
 use crate::identity::ClusterCell;
 use crate::types::{LogId, SnapshotData, SnapshotMeta};
 
-/// Other bytes at the beginning are damage, whatever version they would name.
+/// A file that begins with other bytes is damaged, whatever its version byte says.
 const MAGIC: &[u8; 7] = b"LOCKSNP";
 const SEAL: Seal = Seal { version: 1, version_at: 7, crc_at: 24 };
 const CLUSTER_AT: usize = 8;
 const HEAD_BYTES: usize = 28;
-/// Files kept: the newest and the one before.
+/// The number of files to keep: the newest snapshot and the one before it.
 const FILES_MAX: usize = 2;
 
-/// A snapshot on disk, and what it says.
+/// A snapshot that is on disk, with its data.
 #[derive(Clone, Debug)]
 pub(super) struct StoredSnapshot {
     pub(super) meta: SnapshotMeta,
@@ -37,10 +38,10 @@ pub(super) struct StoredSnapshot {
     pub(super) file_bytes: u64,
 }
 
-/// What a snapshot's data says.
+/// The decoded data of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Contents {
-    /// The log index below which a table built from it is the state of no moment.
+    /// Until the replay reaches this log index, a table built from the snapshot may show a state that never existed.
     pub(super) built_at: u64,
     pub(super) residue: Residue,
 }
@@ -73,11 +74,11 @@ impl Contents {
     }
 }
 
-/// Why a file is no snapshot for this node.
+/// The reason why this node can't use a snapshot file.
 enum Unusable {
-    /// It is not what was written: an older one may do.
+    /// The file is damaged. An older snapshot may be used instead.
     Damaged(String),
-    /// It is intact, but of another version or cluster: nothing else will do.
+    /// The file is intact, but of another version or cluster. The node must not fall back to an older snapshot.
     Foreign(Why),
 }
 
@@ -95,25 +96,25 @@ pub(super) struct SnapshotFiles {
     files: Arc<dyn Files>,
     dir: PathBuf,
     cluster: ClusterCell,
-    /// One write at a time.
+    /// Allows only one write at a time.
     writing: Mutex<()>,
 }
 
 impl SnapshotFiles {
-    /// Makes the directory if it is missing, and removes what was never finished.
+    /// Creates the directory if it is missing, and removes unfinished files.
     pub(super) fn open(files: Arc<dyn Files>, dir: &Path, cluster: ClusterCell) -> Result<Self, OpenError> {
         let prepared = files.create_dir_all(dir).and_then(|()| files.remove_unfinished(dir, "tmp"));
         prepared.map_err(OpenError::at(dir))?;
         Ok(Self { files, dir: dir.to_owned(), cluster, writing: Mutex::new(()) })
     }
 
-    /// The newest intact snapshot, if there is one. It reaches `purged`, up to which the log is gone.
+    /// Loads the newest intact snapshot, if there is one. It must cover the log up to `purged`.
     ///
-    /// A damaged one is set aside under the suffix `damaged` if an older one will do as well.
+    /// If an older snapshot can be used instead of a damaged one, the damaged file gets the extension `damaged`.
     ///
     /// # Errors
-    /// [`OpenError::Damaged`] with the file's name if none will, or if a file is of a cluster that is not ours;
-    /// [`OpenError::Newer`] if one is of a version that is newer than ours.
+    /// [`OpenError::Damaged`] if no intact snapshot covers the purged log, if all files are damaged, or if a file
+    /// belongs to another cluster. [`OpenError::Newer`] if a newer version wrote a file.
     pub(super) fn load(&self, purged: Option<LogId>) -> Result<Option<StoredSnapshot>, OpenError> {
         let mut damaged: Vec<(PathBuf, String)> = Vec::new();
         let mut found = None;
@@ -162,7 +163,7 @@ impl SnapshotFiles {
         paths.iter().try_for_each(|path| self.files.remove(path))
     }
 
-    /// The snapshot files, oldest label first.
+    /// The snapshot files, with the lowest snapshot index first.
     fn names(&self) -> io::Result<Vec<PathBuf>> {
         let mut paths = self.files.list_with_extension(&self.dir, "snap")?;
         paths.sort();

@@ -1,4 +1,4 @@
-//! The log as memory knows it: where it begins and ends, how large it is, and its newest entries.
+//! The log's state in memory: its first and last index, its size, and a window of its newest entries.
 //!
 //! Invariants:
 //! 1. An entry leaves the window only once it is in sled, so every entry of the log is in one of the two.
@@ -18,7 +18,7 @@ const WINDOW_ENTRIES_MAX: usize = 20_000;
 /// The most bytes of entries kept in memory beyond those not yet in sled.
 const WINDOW_BYTES_MAX: u64 = 16 << 20;
 
-/// Names an append; rises with each.
+/// The number of an append. It rises with each append.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct AppendNumber(u64);
 
@@ -26,9 +26,9 @@ pub(crate) struct AppendNumber(u64);
 pub(crate) struct Tail {
     /// Index of the first entry, if there is one.
     first: u64,
-    /// Where each entry ends, in bytes of all that this process has seen before it.
+    /// The byte offset at which each entry ends. Offsets count all entries that this process has seen.
     ends: VecDeque<u64>,
-    /// Where the first entry begins.
+    /// The byte offset at which the first entry begins.
     begin: u64,
     window: VecDeque<(AppendNumber, Entry)>,
     window_bytes: u64,
@@ -36,14 +36,14 @@ pub(crate) struct Tail {
     last: Option<LogId>,
     appended: AppendNumber,
     written: AppendNumber,
-    /// Rises whenever entries go, so that a reader of sled sees that it read too late.
+    /// Counts truncations and purges, so that a reader of sled can tell that its result is stale.
     cuts: u64,
     pub(super) vote: Option<Vote>,
     committed: Option<LogId>,
     committed_unsaved: bool,
 }
 
-/// What a read has to fetch from sled, and what follows it from memory.
+/// The plan for a read: the range to fetch from sled, and the entries from memory that follow it.
 pub(super) struct ReadPlan {
     pub(super) cold: Range<u64>,
     pub(super) hot: Vec<Entry>,
@@ -74,13 +74,13 @@ impl Tail {
         Ok(())
     }
 
-    /// Everything up to this append is in sled.
+    /// Notes that sled has everything up to this append.
     pub(crate) fn written(&mut self, append: AppendNumber) {
         self.written = self.written.max(append);
         self.evict();
     }
 
-    /// Takes the entries above `keep` away; gives the first index that goes.
+    /// Removes the entries after `keep`. Returns the index from which the log is cut.
     pub(super) fn truncate_after(&mut self, keep: Option<LogId>) -> u64 {
         let from = keep.map_or(0, |keep| keep.index() + 1).max(self.purged.map_or(0, |purged| purged.index() + 1));
         if from < self.next_index() {
@@ -93,7 +93,7 @@ impl Tail {
         from
     }
 
-    /// Takes the entries up to `purged` away.
+    /// Removes the entries up to `purged`.
     pub(super) fn purge(&mut self, purged: LogId) {
         if self.purged >= Some(purged) {
             return;
@@ -116,7 +116,7 @@ impl Tail {
         self.last
     }
 
-    /// Its ends and the vote.
+    /// The vote and both ends of the log.
     pub(super) fn witness(&self) -> Witness {
         Witness { vote: self.vote, purged: self.purged, last: self.last }
     }
@@ -168,8 +168,8 @@ impl Tail {
         self.committed
     }
 
-    /// How to read the entries from `start` up to and without `end` that the log has, `bytes_max` of them and at least
-    /// one.
+    /// Plans a read of the entries from `start` up to, but without, `end`. It stops early at `bytes_max`, but includes
+    /// at least one entry if the log has any in that range.
     pub(super) fn plan(&self, start: u64, end: u64, bytes_max: u64) -> ReadPlan {
         let start = start.max(self.first);
         let end = self.limit(start, end.min(self.next_index()).max(start), bytes_max);
@@ -195,12 +195,13 @@ impl Tail {
         self.first + self.ends.len() as u64
     }
 
-    /// Where the log ends.
+    /// The byte offset at which the log ends.
     fn end(&self) -> u64 {
         self.ends.back().copied().unwrap_or(self.begin)
     }
 
-    /// Where the entry before `index` ends; where the log begins or ends, if it lies beyond that.
+    /// The byte offset at which the entry before `index` ends. An index outside the log gives the nearer end of the
+    /// log.
     fn end_before(&self, index: u64) -> u64 {
         match usize::try_from(index.saturating_sub(self.first)).unwrap_or(usize::MAX) {
             0 => self.begin,
@@ -288,7 +289,7 @@ mod tests {
     use crate::store::ENTRY_EXTRA_BYTES;
     use crate::types::BatchBytes;
 
-    /// An entry with a batch of `bytes`.
+    /// An entry with `bytes` bytes of content.
     fn entry(index: u64, bytes: usize) -> Entry {
         let payload = EntryPayload::Normal(BatchBytes(Arc::from(vec![0; bytes])));
         Entry { log_id: LogId::new_term_index(1, index), payload }

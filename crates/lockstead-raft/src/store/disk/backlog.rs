@@ -1,6 +1,6 @@
-//! Between the thread that writes the journal and the one that fills sled: what is in the journal and not yet in sled.
+//! The queue from the writer to the filler: the changes that are in the journal but not yet in sled.
 //!
-//! Its length is bounded by the journal, which is not used again before sled has it.
+//! The journal's size bounds this queue, because a segment is not reused before sled has all of it.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -11,20 +11,20 @@ use std::time::{Duration, Instant};
 use crate::store::change::Change;
 use crate::store::tail::AppendNumber;
 
-/// Sled gets what it lacks this long after the first of it, at the latest if it keeps up.
+/// The longest time for which the filler collects changes before it writes them to sled.
 const PERIOD: Duration = Duration::from_millis(300);
-/// And earlier if nothing more came for this time.
+/// The filler stops collecting earlier if no change arrives for this long.
 const QUIET: Duration = Duration::from_millis(30);
 
-/// What the journal holds up to a group, and sled has to get.
+/// Changes that are in the journal, and that sled has to get.
 #[derive(Default)]
 pub(in crate::store) struct SledBatch {
-    /// The group.
+    /// The last group of the journal that these changes come from.
     pub(in crate::store) sequence: u64,
     pub(in crate::store) changes: Vec<Change>,
-    /// About how many bytes that is.
+    /// The approximate size of the changes.
     pub(in crate::store) bytes: usize,
-    /// With it, everything up to this append is in sled.
+    /// Once sled has these changes, it has everything up to this append.
     pub(in crate::store) append: Option<AppendNumber>,
 }
 
@@ -37,19 +37,19 @@ impl SledBatch {
     }
 }
 
-/// What the filler does next.
+/// The filler's next job.
 pub(in crate::store) enum Next {
     SledBatch(SledBatch),
-    /// The journal waits for room.
+    /// The writer waits for a free segment.
     Hurry,
-    /// Nothing came for so long.
+    /// No change has arrived within the timeout.
     Quiet,
-    /// Nothing will come any more.
+    /// The writer has ended, and the queue is empty.
     Ended,
 }
 
 pub(in crate::store) struct Backlog {
-    /// So much is worth a sync of sled.
+    /// The number of bytes that is worth a sync of sled.
     batch_bytes: usize,
     state: Mutex<State>,
     for_filler: Condvar,
@@ -88,7 +88,7 @@ impl Backlog {
         Self { batch_bytes, state, for_filler: Condvar::new(), for_writer: Condvar::new() }
     }
 
-    /// The filler is woken for the first batch and for a full one, not for each.
+    /// Queues changes. It wakes the filler only if the queue was empty or has reached `batch_bytes`.
     pub(in crate::store) fn push(&self, batch: SledBatch) {
         let mut state = self.lock();
         state.queued_bytes += batch.bytes;
@@ -108,7 +108,7 @@ impl Backlog {
         std::mem::take(&mut self.lock().spares)
     }
 
-    /// Waits until sled has more than up to the group `filled`, or there is another segment. Fails if sled never will.
+    /// Waits until sled has synced a group after `filled`, or there is a new segment. Fails if the store has failed.
     pub(in crate::store) fn wait_for_room(&self, filled: u64) -> io::Result<()> {
         let mut state = self.lock();
         while state.filled == filled && state.spares.is_empty() {
@@ -123,19 +123,19 @@ impl Backlog {
         Ok(())
     }
 
-    /// Nothing will be pushed any more.
+    /// Tells the filler that the writer will push nothing more.
     pub(in crate::store) fn end(&self) {
         self.lock().has_ended = true;
         self.for_filler.notify_one();
     }
 
-    /// Nothing will be filled any more.
+    /// Tells a waiting writer that the store has failed, so that sled will get nothing more.
     pub(in crate::store) fn fail(&self) {
         self.lock().has_failed = true;
         self.for_writer.notify_one();
     }
 
-    /// Waits for something to do, `patience` at most. What sled lacks is collected for a while.
+    /// Waits up to `patience` for the filler's next job. Once a change has arrived, it collects more for a short time.
     #[expect(clippy::disallowed_methods, reason = "a thread that paces its own system calls")]
     pub(in crate::store) fn next(&self, patience: Duration) -> Next {
         let wait = |state, time_max, idle: &dyn Fn(&mut State) -> bool| {
@@ -156,7 +156,7 @@ impl Backlog {
         }
     }
 
-    /// Sled has synced everything up to this group.
+    /// Notes that sled has synced everything up to this group.
     pub(in crate::store) fn set_filled(&self, filled: u64) {
         self.lock().filled = filled;
         self.for_writer.notify_one();

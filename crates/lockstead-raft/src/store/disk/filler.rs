@@ -1,9 +1,9 @@
-//! The thread behind the journal: it puts into sled what the journal holds, and makes it durable there now and then, so
-//! that the journal can be used again.
+//! The filler: the thread that copies the journal's changes into sled and syncs sled, so that the journal's segments
+//! can be reused.
 //!
 //! Invariants:
 //! 1. Sled gets only what the journal has synced.
-//! 2. The checkpoint is put after all that it speaks of, and counts only once flush and sync have returned.
+//! 2. The checkpoint is inserted after the data that it describes, and counts only once flush and sync have returned.
 //! 3. Trees are dropped only after the `last_purged` that covers them is durable.
 //! 4. After the first failure, here or at the journal, nothing is inserted, flushed or synced any more.
 
@@ -26,11 +26,11 @@ pub(in crate::store) struct Filler {
     pub(in crate::store) disk: Box<dyn Disk>,
     pub(in crate::store) shared: Arc<Shared>,
     pub(in crate::store) segments: SegmentFiles,
-    /// What sled says, or will once it is synced.
+    /// The checkpoint that sled has, or will have after the next sync.
     pub(in crate::store) checkpoint: Checkpoint,
-    /// Something was inserted after the last sync.
+    /// Whether anything was inserted after the last sync.
     pub(in crate::store) unsynced: bool,
-    /// Up to where trees can be dropped after the next sync.
+    /// The index up to which trees can be dropped after the next sync.
     pub(in crate::store) purged: Option<u64>,
 }
 
@@ -89,7 +89,8 @@ impl Filler {
         self.purged.take().map_or(Ok(()), |purged| self.trees.drop_purged(purged)).map_err(io_error)
     }
 
-    /// The writer had to wait: another segment, if there may be one. Sled knows of it before it is used.
+    /// Adds a segment because the writer had to wait, unless the journal has its maximum size. sled's checkpoint
+    /// records the segment before the writer gets it.
     fn grow(&mut self) -> io::Result<()> {
         if self.checkpoint.segments == self.segments.layout().segments_max {
             return Ok(());
@@ -102,7 +103,8 @@ impl Filler {
         Ok(())
     }
 
-    /// Only what sled has: openraft may know of a commit before this node's own journal has it.
+    /// Saves the committed log id, but only if sled has that entry. openraft may know of a commit before this node has
+    /// stored the entry.
     fn put_committed(&mut self) -> io::Result<()> {
         let committed = self.shared.tail().take_unsaved_committed(self.checkpoint.witness.last);
         if let Some(committed) = committed {

@@ -27,7 +27,7 @@ use crate::error::OpenError;
 use crate::metrics::StoreMetrics;
 use crate::types::Entry;
 
-/// The real host's place for logs.
+/// The real host's storage for logs.
 pub(crate) struct DiskLog;
 
 impl LogStorage for DiskLog {
@@ -48,7 +48,7 @@ impl DiskLog {
         let Recovered { trees, disk, tail, segments, journal, checkpoint } = recover(dir, layout)?;
         let found = (journal.end, journal.segments.len(), journal.last);
         let (disk, medium) = wrap(disk, Segments::new(journal.segments));
-        // Half a segment at a time, so that the writer finds another half free.
+        // sled gets half a segment at a time, so that the writer still has the other half to write to.
         let backlog = Arc::new(Backlog::new(checkpoint.filled, layout.segment_bytes / 2));
         let piece = WriteGroup::default();
         let shared = Arc::new(Shared::new(tail, Arc::clone(&backlog), on_fault));

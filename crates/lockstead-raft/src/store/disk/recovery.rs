@@ -1,8 +1,8 @@
-//! Opening what a node keeps of its log: sled, the journal in front of it, and each as the witness of the other.
+//! Recovery: opening sled and the journal, and checking each against the other.
 //!
-//! What the journal has and sled lacks is put into sled; then the log is read and checked whole, and its ends and the
-//! vote have to be what the two say. Sled behind what the journal saw synced, or a journal that lacks what sled has, is
-//! damage.
+//! Changes that are only in the journal are first copied into sled. Then the whole log is read and checked. Its ends
+//! and the vote must match the checkpoint and the journal. The log is damaged if sled lacks data that the journal saw
+//! it sync, or if the journal lacks a group that sled has.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ use crate::store::change::{Change, Checkpoint, Witness, shown};
 use crate::store::tail::Tail;
 
 const JOURNAL_DIR: &str = "journal";
-/// How often, and how long after the last time, it is tried whether an earlier sled of this process is gone.
+/// The number of checks whether an earlier sled of this process has released its file. `FREE_PAUSE` lies between them.
 const FREE_TRIES: u32 = 1_000;
 const FREE_PAUSE: Duration = Duration::from_millis(5);
 
@@ -30,7 +30,7 @@ pub(in crate::store) struct Recovered {
     pub(in crate::store) tail: Tail,
     pub(in crate::store) segments: SegmentFiles,
     pub(in crate::store) journal: Found,
-    /// What sled says, durably.
+    /// sled's checkpoint, which is durable.
     pub(in crate::store) checkpoint: Checkpoint,
 }
 
@@ -73,7 +73,7 @@ fn make_durable(disk: &mut SledDisk) -> io::Result<()> {
     disk.sync()
 }
 
-/// The witness after these changes, if it was this before them.
+/// Returns `witness`, updated by these changes.
 fn witness_after(mut witness: Witness, changes: &[Change]) -> Witness {
     for change in changes {
         witness.note(change);
@@ -81,7 +81,7 @@ fn witness_after(mut witness: Witness, changes: &[Change]) -> Witness {
     witness
 }
 
-/// The log must be what the journal, and sled's own checkpoint below it, say.
+/// Checks that the log that was read matches what sled's checkpoint and the journal's later changes say.
 fn compare(dir: &Path, expected: &Witness, found: &Witness) -> Result<(), OpenError> {
     if found == expected {
         return Ok(());
@@ -116,7 +116,7 @@ pub(in crate::store) fn open_sled(dir: &Path) -> Result<sled::Db, OpenError> {
         // A leaf with values above a quarter of this would go to a blob file, which is never synced.
         .segment_size(8 << 20)
         .cache_capacity(8 << 20)
-        // The thread behind it collects garbage too.
+        // sled's flush thread stays on, because it also collects garbage.
         .flush_every_ms(Some(500))
         .open()
         .map_err(|error| sled_refuses(dir, error))
@@ -158,7 +158,7 @@ fn prepare(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Syncs the files that opening made, and the names of them.
+/// Syncs the files that opening has created, and their directory entries.
 fn durable_from_start(dir: &Path, db: &sled::Db) -> io::Result<SledDisk> {
     let mut disk = SledDisk::open(db.clone(), &dir.join("db"))?;
     make_durable(&mut disk)?;
@@ -176,7 +176,7 @@ fn durable_from_start(dir: &Path, db: &sled::Db) -> io::Result<SledDisk> {
 fn sled_refuses(dir: &Path, error: sled::Error) -> OpenError {
     let file: PathBuf = dir.join("db");
     let why = match error {
-        // Sled's own findings have no number of the system's.
+        // Errors that sled detects itself have no OS error code.
         sled::Error::Io(source) => match (source.raw_os_error(), source.kind()) {
             (None, io::ErrorKind::UnexpectedEof) => "it was cut off",
             (None, io::ErrorKind::InvalidData) => "some of it makes no sense",

@@ -1,4 +1,4 @@
-//! The durable edge of sled: what makes inserted values survive a power cut.
+//! The flush and the sync that make sled's inserted values survive a power cut.
 
 use std::fs::File;
 use std::io;
@@ -9,7 +9,8 @@ pub(crate) trait Disk: Send {
     /// Hands everything inserted so far to the system.
     fn flush(&mut self) -> io::Result<()>;
 
-    /// Has the system write it to the device. sled's own flush ends in `sync_file_range`, which is no sync.
+    /// Makes the system write the flushed data to the device. sled's own flush ends in `sync_file_range`, which is not
+    /// durable.
     fn sync(&mut self) -> io::Result<()>;
 }
 
@@ -35,7 +36,7 @@ impl Disk for SledDisk {
     }
 }
 
-/// sled's error as the system's where it is one.
+/// Converts an error of sled. An I/O error inside it is passed on as it is.
 pub(in crate::store) fn io_error(error: sled::Error) -> io::Error {
     match error {
         sled::Error::Io(error) => error,

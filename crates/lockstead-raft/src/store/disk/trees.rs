@@ -1,11 +1,11 @@
-//! The log's place in sled: rolling trees of entries, and one tree of facts beside them.
+//! The layout of the log in sled: a series of trees with entries, and one tree with facts such as the vote.
 //!
 //! Tree `log-<first index, 16 hex digits>` holds the entries from its first index on, up to that of the next tree. It
 //! is full with [`TREE_ENTRIES`] entries or [`TREE_BYTES`], and the next entry begins another. A purge drops whole
 //! trees; what it leaves below `last_purged` in the first tree is never read.
 //!
-//! Invariant: no entry lies in two trees. A tree begins only at an index from which on the tree before it holds
-//! nothing.
+//! Invariant: no entry is in two trees. A new tree begins at an index only if the tree before it has no entry at or
+//! after that index.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,9 +21,9 @@ use crate::store::codec::{self, Assembler, EncodedEntry};
 use crate::store::seal::Why;
 use crate::types::{Entry, LogId, Vote};
 
-/// The most entries of one tree.
+/// The most entries in one tree.
 const TREE_ENTRIES: u64 = 10_000;
-/// A tree whose values have so many bytes takes no further entry.
+/// A tree is full once its values have this many bytes.
 const TREE_BYTES: u64 = 4 << 20;
 const FACTS: &str = "facts";
 const PURGED: &str = "purged";
@@ -37,11 +37,11 @@ pub(in crate::store) struct Facts {
     pub(in crate::store) purged: Option<LogId>,
     pub(in crate::store) vote: Option<Vote>,
     pub(in crate::store) committed: Option<LogId>,
-    /// None before there was a journal.
+    /// This is `None` until the journal has been created.
     pub(in crate::store) checkpoint: Option<Checkpoint>,
 }
 
-/// Handles of one database. Written by one thread, read by any.
+/// The handles of one database. One thread writes, and any thread may read.
 #[derive(Clone)]
 pub(in crate::store) struct Trees {
     db: sled::Db,
@@ -53,23 +53,23 @@ pub(in crate::store) struct Trees {
 #[derive(Clone)]
 struct Log {
     tree: sled::Tree,
-    /// Bytes of its values: what was written twice counts twice. None until they are counted.
+    /// The bytes of the tree's values, or `None` until they are counted. A value that was written twice counts twice.
     bytes: Option<u64>,
 }
 
-/// Where entries go next.
+/// The tree that the next entries are inserted into, with its limits.
 struct TargetTree {
     tree: sled::Tree,
     /// The first index of the tree.
     first: u64,
-    /// Entries from here on go elsewhere.
+    /// Entries from this index on belong in another tree.
     end: u64,
     bytes: u64,
     bytes_max: u64,
 }
 
 impl TargetTree {
-    /// Whether an entry goes here; if so, it counts.
+    /// Returns whether the tree has room for an entry, and adds the entry's bytes if so.
     fn takes(&mut self, entry: &EncodedEntry) -> bool {
         let has_room = self.has_room_for(entry.log_id.index());
         if has_room {
@@ -94,7 +94,7 @@ impl Trees {
         Ok(Self { facts: db.open_tree(FACTS)?, logs: Arc::new(Mutex::new(logs)), db })
     }
 
-    /// Does what the changes say. Doing it again, from the first, ends in the same.
+    /// Applies the changes in order. Applying the same changes again, from the first, gives the same result.
     pub(in crate::store) fn apply(&self, changes: Vec<Change>) -> sled::Result<()> {
         let mut entries = Vec::new();
         for change in changes {
@@ -123,7 +123,7 @@ impl Trees {
         Ok(())
     }
 
-    /// Where the entry at `index`, the next of the log, goes.
+    /// Returns the tree for the entry at `index`, which is the next entry of the log.
     fn target_for(&self, index: u64) -> sled::Result<TargetTree> {
         let Some((first, log, next)) = self.tree_before(index) else { return self.begin(index, u64::MAX) };
         let bytes = log.bytes.map_or_else(|| count(&log.tree), Ok)?;
@@ -132,21 +132,22 @@ impl Trees {
         if target.has_room_for(index) {
             return Ok(target);
         }
-        // A crash may leave entries of the journal here that are now written again: they stay in their tree.
+        // After a crash, the journal replays entries that this full tree may have already. They must go to the same
+        // tree again.
         match last_index(&target.tree)? {
             Some(last) if last >= index => Ok(TargetTree { end: next.min(last + 1), bytes_max: u64::MAX, ..target }),
             _ => self.begin(index, next),
         }
     }
 
-    /// Begins a tree.
+    /// Creates the tree that begins at `first`. `next` is the first index of the tree after it.
     fn begin(&self, first: u64, next: u64) -> sled::Result<TargetTree> {
         let tree = self.db.open_tree(name_of(first))?;
         let end = next.min(first.saturating_add(TREE_ENTRIES));
         Ok(TargetTree { tree, first, end, bytes: 0, bytes_max: TREE_BYTES })
     }
 
-    /// Removes the entries from `from` on, the last one first, so that what a crash leaves has no hole.
+    /// Removes the entries from `from` on. It removes the last one first, so that a crash leaves no hole.
     fn remove_from(&self, from: u64) -> sled::Result<()> {
         for (first, tree, _) in self.trees_of(0..u64::MAX).into_iter().rev() {
             while let Some((key, _)) = tree.last()? {
@@ -195,7 +196,7 @@ impl Trees {
         Ok(())
     }
 
-    /// The entries from `start` up to and without `end`, as far as they lie here.
+    /// Reads the entries from `start` up to, but without, `end`, as far as sled has them.
     pub(in crate::store) fn read(&self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let mut entries = Vec::new();
         for (_, tree, _) in self.trees_of(start..end) {
@@ -236,8 +237,8 @@ impl Trees {
         fact.map_err(|why| ScanError::Unreadable(why.map(|why| format!("{name}: {why}"))))
     }
 
-    /// The tree that an entry at `index` lies in, if it lies anywhere: its first index, the tree, and where the next
-    /// begins.
+    /// Finds the tree whose range includes `index`. Returns its first index, the tree, and the first index of the next
+    /// tree.
     fn tree_before(&self, index: u64) -> Option<(u64, Log, u64)> {
         let logs = self.lock();
         let (first, log) = logs.range(..=index).next_back()?;
@@ -245,7 +246,7 @@ impl Trees {
         Some((*first, log.clone(), next))
     }
 
-    /// The trees that entries at these indexes lie in, each with its first index and that of the next.
+    /// Returns the trees whose ranges overlap `indexes`, each with its first index and that of the next tree.
     fn trees_of(&self, indexes: Range<u64>) -> Vec<(u64, sled::Tree, u64)> {
         let logs = self.lock();
         let nexts = logs.keys().skip(1).copied().chain([u64::MAX]);
@@ -258,10 +259,10 @@ impl Trees {
     }
 }
 
-/// Why the database could not be read.
+/// The reason why the database could not be read.
 #[derive(Debug)]
 pub(in crate::store) enum ScanError {
-    /// What lies there cannot be understood.
+    /// The stored bytes can't be decoded.
     Unreadable(Why),
     /// sled could not read it.
     Sled(sled::Error),
@@ -272,7 +273,7 @@ fn insert_into(tree: &sled::Tree, mut values: Vec<(Vec<u8>, Vec<u8>)>) -> sled::
         let (key, value) = values.remove(0);
         return tree.insert(key, value).map(|_| ());
     }
-    // One atomic batch: a crash leaves no entry without some of its parts.
+    // The values go into one atomic sled batch, so that a crash can't leave an entry with only some of its parts.
     let mut batch = sled::Batch::default();
     for (key, value) in values {
         batch.insert(key, value);
@@ -280,7 +281,7 @@ fn insert_into(tree: &sled::Tree, mut values: Vec<(Vec<u8>, Vec<u8>)>) -> sled::
     tree.apply_batch(batch)
 }
 
-/// Bytes of a tree's values, as far as they matter.
+/// Counts the bytes of a tree's values. It stops at [`TREE_BYTES`], where the tree is full.
 fn count(tree: &sled::Tree) -> sled::Result<u64> {
     let mut bytes = 0;
     for value in tree.iter().values() {
@@ -292,7 +293,7 @@ fn count(tree: &sled::Tree) -> sled::Result<u64> {
     Ok(bytes)
 }
 
-/// The index of a tree's last entry; none too if its key is none of ours, which opening finds.
+/// The index of a tree's last entry. It is also `None` if the key is malformed, which the scan at opening reports.
 fn last_index(tree: &sled::Tree) -> sled::Result<Option<u64>> {
     Ok(tree.last()?.and_then(|(key, _)| codec::index_of(&key).ok()))
 }

@@ -1,11 +1,11 @@
-//! The one thread that writes the journal: it takes all that is queued, writes it, makes it durable once, and only then
-//! says so. Sled gets it behind that ([`super::filler`]).
+//! The writer: the one thread that writes the journal. It takes all queued changes, writes them, syncs once, and only
+//! then reports them as durable. The filler copies them into sled afterwards ([`super::filler`]).
 //!
 //! Invariants:
-//! 1. Order: write, sync, answers. A group that a truncation belongs to ends with it, so that the truncation is durable
-//!    before anything that follows it.
-//! 2. After the first failure, here or in sled, nothing is written or synced any more; whatever is queued is answered
-//!    with it.
+//! 1. The order is always write, sync, answer. A truncation ends its group, so that it is durable before anything that
+//!    follows it.
+//! 2. After the first failure, here or in sled, nothing is written or synced any more. Every queued change gets that
+//!    failure as its result.
 
 use std::io;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -22,10 +22,10 @@ use crate::store::codec::encode_entry;
 use crate::store::tail::{AppendNumber, Tail};
 use crate::types::Entry;
 
-/// When nothing came for this time, the journal's mark is synced.
+/// The writer syncs the journal's mark when no change has arrived for this long.
 pub(in crate::store) const QUIET: Duration = Duration::from_millis(20);
 
-/// What the threads and the handles of the log store share.
+/// The state that the writer, the filler and the log store share.
 pub(in crate::store) struct Shared {
     tail: Mutex<Tail>,
     fault: OnceLock<String>,
@@ -42,12 +42,12 @@ impl Shared {
         self.tail.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The error of a store that has failed.
+    /// Returns the store's error if it has failed.
     pub(in crate::store) fn check(&self) -> io::Result<()> {
         self.fault.get().map_or(Ok(()), |why| Err(io::Error::other(why.clone())))
     }
 
-    /// The first failure is the end.
+    /// Stops the store for good. Only the first failure is reported to `on_fault`.
     pub(in crate::store) fn fail(&self, error: &io::Error) {
         let why = self.fault.get_or_init(|| format!("the log could not be written: {error}"));
         self.backlog.fail();
@@ -64,11 +64,11 @@ pub(in crate::store) struct Writer {
     pub(in crate::store) shared: Arc<Shared>,
     pub(in crate::store) metrics: StoreMetrics,
     pub(in crate::store) filler: JoinHandle<()>,
-    /// What was not written yet.
+    /// The changes that were taken from the queue but are not written yet.
     pub(in crate::store) piece: WriteGroup,
 }
 
-/// What is written and synced together, and goes to sled together.
+/// Changes that are written and synced together, and go to sled together.
 #[derive(Default)]
 pub(in crate::store) struct WriteGroup {
     records: Records,
@@ -87,7 +87,7 @@ impl Writer {
     /// Writes until every handle is gone.
     pub(in crate::store) fn run(mut self, queue: &Receiver<Queued>) {
         loop {
-            // Settled means that there is nothing to be said on disk until something comes.
+            // A settled journal has no mark left to write or sync, so the writer can wait without a timeout.
             let next = if self.journal.is_settled() || self.shared.check().is_err() {
                 queue.recv().map_err(|_| RecvTimeoutError::Disconnected)
             } else {
@@ -158,7 +158,8 @@ impl Writer {
                 return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
             }
             self.piece.push(Change::Entry(entry));
-            // The journal is not used again before sled has it, so it must get it before the journal is full.
+            // A segment is reused only after sled has it. So a large append is written in pieces, and sled gets the
+            // first ones before the journal is full.
             if self.piece.records.bytes() >= self.layout.segment_bytes / 4 {
                 self.write_piece()?;
             }
@@ -167,7 +168,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Makes what was taken durable, and gives it to sled.
+    /// Makes the collected changes durable, and queues them for sled.
     fn write_piece(&mut self) -> io::Result<()> {
         let piece = &mut self.piece;
         let sequence = self.journal.write(&piece.records)?;

@@ -26,7 +26,7 @@ pub(in crate::store) struct Journal {
 }
 
 impl Journal {
-    /// Goes on where the journal ends. Sled has all of it by now.
+    /// Continues a journal at its end. sled must have all of its groups by now.
     pub(in crate::store) fn new(
         id: u64,
         layout: Layout,
@@ -41,8 +41,8 @@ impl Journal {
         Self { id, layout, medium, backlog, lasts, end, next: last + 1, mark, is_mark_synced, unsynced_before }
     }
 
-    /// Writes the records and makes them durable; gives the last group that they went to. Waits for sled if no segment
-    /// is free.
+    /// Writes the records and makes them durable. Returns the last group that they went to. Waits for sled if no
+    /// segment is free.
     pub(in crate::store) fn write(&mut self, records: &Records) -> io::Result<u64> {
         let mut from = 0;
         while from < records.len() {
@@ -57,7 +57,7 @@ impl Journal {
         Ok(self.next - 1)
     }
 
-    /// Says beside the groups how far they are durable, without a sync of its own.
+    /// Writes the mark, which says how far the groups are durable. It does not sync the mark.
     pub(in crate::store) fn mark(&mut self) -> io::Result<()> {
         let (Some(end), durable) = (&mut self.end, self.next - 1) else { return Ok(()) };
         if durable < end.header.first {
@@ -78,7 +78,8 @@ impl Journal {
         Ok(())
     }
 
-    /// Makes the mark durable. That of the segment before first: with both gone, the group would pass for torn.
+    /// Makes the marks durable. The previous segment's mark is synced first: if both were lost, a damaged first group
+    /// would pass for a torn one.
     pub(in crate::store) fn sync_mark(&mut self) -> io::Result<()> {
         self.mark()?;
         if let Some(slot) = self.unsynced_before.take() {
@@ -91,7 +92,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Whether there is nothing to say that the mark on disk does not say.
+    /// Whether the mark on disk is final: it is synced, it covers the last group, and it says that sled has that group.
     pub(in crate::store) fn is_settled(&self) -> bool {
         let Some(end) = &self.end else { return true };
         let durable = self.next - 1;
@@ -124,7 +125,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Turns to another segment. Its header is written with its first group.
+    /// Switches to a free segment. Its header is written with its first group.
     fn begin_segment(&mut self) -> io::Result<()> {
         let slot = self.free_slot()?;
         let before = self.end.as_ref().map(|end| (end.slot, end.header));
@@ -136,7 +137,7 @@ impl Journal {
         Ok(())
     }
 
-    /// The segment, not the current one, whose groups are the oldest of those that sled has.
+    /// Returns the oldest segment that sled has completely, other than the current one. Waits if there is none.
     fn free_slot(&mut self) -> io::Result<usize> {
         let current = self.end.as_ref().map(|end| end.slot);
         loop {

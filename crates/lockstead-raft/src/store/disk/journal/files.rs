@@ -44,7 +44,7 @@ impl Medium for Segments {
     }
 }
 
-/// Where the segments of a journal lie.
+/// The directory of a journal's segments.
 #[derive(Clone, Debug)]
 pub(in crate::store) struct SegmentFiles {
     pub(super) dir: PathBuf,
@@ -52,7 +52,7 @@ pub(in crate::store) struct SegmentFiles {
 }
 
 impl SegmentFiles {
-    /// Makes the directory if it is missing, and removes what a crash left of a segment in the making.
+    /// Creates the directory if it is missing, and removes any unfinished segment that a crash has left.
     pub(in crate::store) fn prepare(dir: &Path, layout: Layout) -> io::Result<Self> {
         if !dir.is_dir() {
             std::fs::create_dir(dir)?;
@@ -78,7 +78,7 @@ impl SegmentFiles {
         Ok(segments.iter().filter_map(|path| path.file_stem()?.to_str()?.parse().ok()).max().unwrap_or(0))
     }
 
-    /// A segment that is there.
+    /// Opens an existing segment.
     pub(super) fn open(&self, slot: usize) -> io::Result<File> {
         OpenOptions::new().read(true).write(true).open(self.path(slot))
     }

@@ -1,5 +1,5 @@
-//! How a segment's bytes lie. Numbers are little-endian; every CRC-32 begins with the journal's id, which nobody
-//! outside knows, so that no payload can look like a group.
+//! The byte layout of a segment. Numbers are little-endian. Every CRC-32 begins with the journal's id, which no client
+//! knows, so that no payload can look like a group.
 //!
 //! Page 0 holds the header (magic 8, version 1, zeros 3, CRC 4, id 8, generation 8, first sequence 8, filled 8) and, in
 //! a sector of its own, the mark (magic 4, CRC 4, generation 8, durable 8, filled 8); the rest of it is zero. Groups
@@ -23,13 +23,13 @@ const MARK_AT: usize = 512;
 const MARK_BYTES: usize = 32;
 const GROUP_MAGIC: [u8; 4] = *b"GRUP";
 const ALIGNMENT: usize = 8;
-/// No journal counts this far, and whoever counts on from here stays within 64 bits.
+/// The limit of the counters. No real journal reaches it, and counting on from it can't overflow 64 bits.
 const COUNT_MAX: u64 = 1 << 62;
 
-/// Whose a segment is, and which of its uses this is.
+/// A segment's header, which says which journal it belongs to and which use of the segment this is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Header {
-    /// The journal's.
+    /// The journal's id.
     pub(super) id: u64,
     /// Rises by one with each use of any segment.
     pub(super) generation: u64,
@@ -38,17 +38,17 @@ pub(super) struct Header {
     pub(super) filled: u64,
 }
 
-/// How far the journal is known to be durable.
+/// A record of how far the journal is known to be durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Mark {
-    /// Of the segment that it stands in.
+    /// The generation of the segment that holds this mark.
     pub(super) generation: u64,
     /// The last sequence that was synced.
     pub(super) durable: u64,
     pub(super) filled: u64,
 }
 
-/// What one write made durable.
+/// The data that one write made durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Group<'a> {
     pub(super) generation: u64,
@@ -81,7 +81,7 @@ pub(super) fn first_page(header: Header, mark: Option<Mark>) -> Vec<u8> {
     page
 }
 
-/// The header and the mark of a segment; none if it was never used.
+/// Parses the header and the mark of a segment. Returns `None` if the segment was never used.
 pub(super) fn parse_first_page(page: &[u8]) -> Result<Option<(Header, Option<Mark>)>, Why> {
     let header = &page[..HEADER_BYTES];
     if header.iter().all(|byte| *byte == 0) {
@@ -99,7 +99,7 @@ pub(super) fn parse_first_page(page: &[u8]) -> Result<Option<(Header, Option<Mar
     Ok(Some((header, parse_mark(header, &page[MARK_AT..MARK_AT + MARK_BYTES])?)))
 }
 
-/// A mark of an earlier use of the segment is none.
+/// Parses a mark. Returns `None` if there is none, or if it is from an earlier use of the segment.
 fn parse_mark(header: Header, bytes: &[u8]) -> Result<Option<Mark>, Why> {
     if bytes.iter().all(|byte| *byte == 0) {
         return Ok(None);
@@ -111,7 +111,7 @@ fn parse_mark(header: Header, bytes: &[u8]) -> Result<Option<Mark>, Why> {
     Ok((mark.generation == header.generation).then_some(mark))
 }
 
-/// Adds a group to bytes that end where it may begin.
+/// Appends a group to `bytes`, which must end at an aligned offset.
 pub(super) fn push_group(bytes: &mut Vec<u8>, id: u64, group: Group<'_>) {
     let start = bytes.len();
     bytes.extend(GROUP_MAGIC);
@@ -132,13 +132,13 @@ pub(super) fn group_bytes(body: usize) -> usize {
     (GROUP_HEAD_BYTES + body).next_multiple_of(ALIGNMENT)
 }
 
-/// The longest body of a group in so many bytes.
+/// The length of the longest body of a group that fits in `room` bytes.
 pub(super) fn body_max(room: usize) -> usize {
     (room - room % ALIGNMENT).saturating_sub(GROUP_HEAD_BYTES)
 }
 
-/// The group at the beginning of these bytes, if a whole one of this generation is there. What is not whole may be
-/// torn, whatever its version says: a version with another layout tells by the segment's header.
+/// Parses the group at the start of `bytes`, if a complete one of this generation is there. An incomplete group may be
+/// torn, so its version byte is ignored. A version with another layout is detected by the segment's header.
 pub(super) fn group_at(bytes: &[u8], header: Header) -> Option<Result<Group<'_>, Why>> {
     if bytes.len() < GROUP_HEAD_BYTES || bytes[..4] != GROUP_MAGIC || long(bytes, 16) != header.generation {
         return None;

@@ -1,24 +1,25 @@
-//! The write-ahead journal in front of sled: what makes entries, truncations, purges and votes durable, with one write
-//! and one sync for all that is queued.
+//! The write-ahead journal in front of sled. It makes entries, truncations, purges and votes durable, with one write
+//! and one sync for all queued changes. The data of one such write is a group.
 //!
-//! `journal/<n>.seg` are segments of one size, filled with zeros when made and used again and again: a write into
-//! blocks that were written before changes no metadata, so its sync is one write to the device. sled is filled behind
-//! the journal; a segment is used again once sled holds all of it, durably.
+//! The files `journal/<n>.seg` are segments of equal size. They are filled with zeros when they are created, and then
+//! reused. Overwriting existing blocks changes no metadata, so a sync is a single write to the device. sled is filled
+//! from the journal in the background.
 //!
 //! Invariants:
-//! 1. A group is written only after the one before it was synced. So whatever stands behind a group proves that it was
+//! 1. A group is written only after the one before it was synced. So a later group proves that the earlier ones were
 //!    durable, and only the last group of a journal may be torn.
-//! 2. A segment is used again only when sled has synced every group in it. Its generation tells its groups from the
-//!    older bytes behind them.
-//! 3. The journal is ahead of sled, always: sled gets only what was synced here.
-//! 4. A mark, written after a group's sync and apart from it, says how far the journal is durable. What is missing
-//!    below it was acknowledged and is damage; what is torn above it was not. For the first group of a segment the
-//!    segment before it gets a mark too: a first page that is lost takes header and mark with it.
+//! 2. A segment is reused only when sled has synced every group in it. The segment's generation tells its new groups
+//!    from the old bytes after them.
+//! 3. The journal is always ahead of sled, because sled gets only what was synced here.
+//! 4. A mark says how far the journal is durable. It is written separately, after a group's sync. A group that is
+//!    missing up to the mark was acknowledged, so that is damage. A torn group after the mark counts as never
+//!    acknowledged. For the first group of a segment, the segment before it gets a mark too, because a lost first page
+//!    loses both the header and the mark.
 //!
-//! What a reader can tell: every damage to a group that another follows, that a mark or sled's checkpoint covers, or
-//! that lies in an earlier segment. A last group that the mark does not cover yet looks the same whether it was torn
-//! before its sync or damaged after it. The mark follows each group at once, and is synced with the next group or after
-//! [`super::writer::QUIET`]; a killed process loses none, a power cut only that of the last group.
+//! Recovery detects damage to a group if another group follows it, if a mark or sled's checkpoint covers it, or if it
+//! is in an earlier segment. A last group that no mark covers yet looks the same whether it was torn before its sync or
+//! damaged after it. The mark is written right after each group, and is synced with the next group or after
+//! [`super::writer::QUIET`]. So a killed process loses no mark, and a power cut loses only that of the last group.
 
 mod append;
 mod files;
@@ -36,7 +37,7 @@ pub(in crate::store) use format::PAGE;
 pub(in crate::store) use records::Records;
 pub(in crate::store) use scan::{Found, scan};
 
-/// How large a journal is.
+/// The size of a journal.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Layout {
     /// Bytes of a segment, a multiple of [`format::PAGE`].
@@ -65,8 +66,8 @@ pub(in crate::store) struct End {
     header: format::Header,
     /// Where the bytes of `pending` lie in the segment; a multiple of [`format::PAGE`].
     base: usize,
-    /// What the page that the next group begins in holds already.
+    /// The bytes that are already in the page in which the next group begins.
     pending: Vec<u8>,
-    /// The segment before, until its mark says that this one has a group.
+    /// The previous segment. It is kept here until its mark says that this segment has a group.
     before: Option<(usize, format::Header)>,
 }

@@ -1,5 +1,5 @@
-//! What a group holds: records, one after the other. A record is its kind (1), the length of its payload (4) and the
-//! payload, which carries a version and a checksum of its own: a part of an entry or a fact, as they lie in sled.
+//! The body of a group, which is a series of journal records. A record is its kind (1), the length of its payload (4)
+//! and the payload. The payload is a part of an entry or a fact, encoded as in sled, with its own version and checksum.
 
 use crate::store::change::Change;
 use crate::store::codec::{self, Assembler};
@@ -22,7 +22,7 @@ pub(in crate::store) struct Records {
 }
 
 impl Records {
-    /// Adds what a change says.
+    /// Adds the records for a change.
     pub(in crate::store) fn push(&mut self, change: &Change) {
         match change {
             Change::Entry(entry) => {
@@ -52,7 +52,8 @@ impl Records {
         self.ends.push(self.bytes.len());
     }
 
-    /// From the record at `from` on, as many as fit in `bytes_max`: their bytes, and the next record.
+    /// Takes as many records from index `from` on as fit in `bytes_max`. Returns their bytes and the index of the next
+    /// record.
     pub(super) fn slice(&self, from: usize, bytes_max: usize) -> (&[u8], usize) {
         let start = if from == 0 { 0 } else { self.ends[from - 1] };
         let next = from + self.ends[from..].partition_point(|end| end - start <= bytes_max);
@@ -85,8 +86,8 @@ impl Reader {
         if body.is_empty() { Ok(()) } else { Err("a group ends within a record".into()) }
     }
 
-    /// An entry whose last parts are missing stands at the end, and was never acknowledged. Nobody reads past it: once
-    /// the log is open, sled's checkpoint covers what is left of it.
+    /// Decodes one record. An entry whose last parts are missing can only be at the end of the journal, and was never
+    /// acknowledged. No later recovery reads its parts: once the log is open, sled's checkpoint covers them.
     fn change(&mut self, kind: u8, payload: &[u8]) -> Result<Option<Change>, Why> {
         Ok(match kind {
             PART => self.assembler.push_part(payload)?.map(|entry| Change::Entry(codec::encode_entry(&entry))),

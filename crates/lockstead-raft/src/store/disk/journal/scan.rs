@@ -11,14 +11,14 @@ use crate::OpenError;
 use crate::store::change::{Change, Checkpoint};
 use crate::store::seal::Why;
 
-/// What a journal holds.
+/// The contents of a journal.
 pub(in crate::store) struct Found {
     /// Its segments, by number. Those with groups that sled may lack are synced.
     pub(in crate::store) segments: Vec<File>,
     pub(in crate::store) end: Option<End>,
     /// The last group.
     pub(in crate::store) last: u64,
-    /// What sled may lack, in order.
+    /// The changes that sled may lack, in order.
     pub(in crate::store) changes: Vec<Change>,
 }
 
@@ -29,8 +29,8 @@ struct Used {
     mark: Option<Mark>,
 }
 
-/// Reads what sled may lack, as its checkpoint says; without one, the journal must be new. Changes no byte, but writes
-/// what it read once more.
+/// Reads the changes after sled's checkpoint. Without a checkpoint, the journal must be new. The scan changes no byte,
+/// but writes and syncs again what it has read.
 ///
 /// # Errors
 /// [`OpenError`].
@@ -59,7 +59,7 @@ pub(in crate::store) fn scan(files: &SegmentFiles, checkpoint: Option<&Checkpoin
     }
 }
 
-/// Every segment, whole.
+/// Opens every segment, and checks that it is complete.
 fn open_all(files: &SegmentFiles, expected: usize) -> Result<Vec<File>, OpenError> {
     let count = files.count().map_err(OpenError::at(&files.dir))?;
     (0..count.max(expected)).map(|slot| open_whole(files, slot)).collect()
@@ -92,7 +92,8 @@ fn used(files: &SegmentFiles, segments: &[File]) -> Result<Vec<Used>, OpenError>
     Ok(used)
 }
 
-/// The segments that hold what sled may lack: from the one with the first such group, or the last one.
+/// Returns the segments that sled may not have completely: from the one with the first group after the checkpoint, or
+/// else only the newest.
 fn live<'a>(files: &SegmentFiles, used: &'a [Used], checkpoint: &Checkpoint) -> Result<&'a [Used], OpenError> {
     if used.is_empty() {
         if checkpoint.filled > 0 {
@@ -114,7 +115,8 @@ fn live<'a>(files: &SegmentFiles, used: &'a [Used], checkpoint: &Checkpoint) -> 
     Ok(live)
 }
 
-/// The segment before the last one if that has no group yet; of the groups that were read, sled's checkpoint tells.
+/// Returns the segment before the newest, if the newest has no group yet, because it will need a mark then. If the
+/// newest has groups, sled's checkpoint will cover them.
 fn before(used: &[Used], end: &End) -> Option<(usize, Header)> {
     let is_empty = end.base == PAGE && end.pending.is_empty();
     let before = used.iter().find(|segment| segment.header.generation + 1 == end.header.generation);
@@ -127,11 +129,11 @@ struct Scanner<'a> {
     checkpoint: &'a Checkpoint,
     found: &'a mut Found,
     reader: Reader,
-    /// The next group, if there is one.
+    /// The sequence that the next group must have.
     next: u64,
-    /// What the journal says that sled had synced.
+    /// The last group that sled had synced, according to the journal.
     filled: u64,
-    /// What the marks say that was synced.
+    /// The last group that was synced, according to the marks.
     durable: u64,
 }
 
@@ -157,7 +159,8 @@ impl Scanner<'_> {
     fn segment(&mut self, segment: &Used, after: Option<&Used>) -> Result<(), OpenError> {
         let (slot, header) = (segment.slot, segment.header);
         if header.first != self.next {
-            // The segment before ends too early: this one was begun only after all of that was synced.
+            // The previous segment ends too early. That is damage, because this segment was begun only after all of the
+            // previous one was synced.
             let why = format!("group {} is missing before segment {}", self.next, slot + 1);
             return Err(OpenError::Damaged { file: self.files.dir.clone(), why });
         }
@@ -166,8 +169,8 @@ impl Scanner<'_> {
         let bytes = read(self.files, slot, file, self.files.layout.segment_bytes)?;
         let at = self.groups(slot, header, &bytes)?;
         self.judge_end(segment, after, &bytes[at..])?;
-        // What was read may be in memory only: a killed process leaves there what it did not sync, and a failed sync
-        // what it could not write, which no later sync would try again. The next process must not build on either.
+        // The bytes that were read may be only in the page cache: a killed process leaves unsynced data there, and a
+        // failed sync leaves data that no later sync would retry. So they are written and synced again.
         let file = &self.found.segments[slot];
         let again = file.write_all_at(&bytes[..at], 0).and_then(|()| file.sync_data());
         again.map_err(OpenError::at(&self.files.path(slot)))?;
@@ -176,7 +179,7 @@ impl Scanner<'_> {
         Ok(())
     }
 
-    /// Reads the groups of a segment; gives where they end.
+    /// Reads the groups of a segment, and returns the offset at which they end.
     fn groups(&mut self, slot: usize, header: Header, bytes: &[u8]) -> Result<usize, OpenError> {
         let mut at = PAGE;
         while let Some(group) = format::group_at(&bytes[at..], header) {
@@ -196,12 +199,13 @@ impl Scanner<'_> {
         Ok(at)
     }
 
-    /// What stands behind the last whole group is torn, and was not acknowledged, unless something proves that it was.
+    /// Checks the bytes after the last complete group. They count as a torn write that was never acknowledged, unless a
+    /// mark or a later group proves otherwise.
     fn judge_end(&mut self, segment: &Used, after: Option<&Used>, rest: &[u8]) -> Result<(), OpenError> {
         if let Some(mark) = segment.mark {
             self.filled = self.filled.max(mark.filled);
         }
-        // A mark may speak of the first group of the next segment too.
+        // A mark may also cover the first group of the next segment, which is then not missing from this one.
         let is_due_here = after.is_none_or(|after| self.next < after.header.first);
         let proof = if is_due_here && self.durable >= self.next {
             Some("a mark says that it was durable".to_owned())
@@ -214,7 +218,8 @@ impl Scanner<'_> {
         })
     }
 
-    /// A segment without a header was never used, or is the torn beginning of the newest: of one group, then.
+    /// Checks the segments without a header. Such a segment was never used, or its first write was torn. So it must not
+    /// hold any group after that first one.
     fn judge_unused(&self, live: &[Used], used: &[Used]) -> Result<(), OpenError> {
         let generation = live.last().map_or(1, |newest| newest.header.generation + 1);
         let header = Header { id: self.checkpoint.journal, generation, first: self.next, filled: self.filled };
@@ -243,7 +248,7 @@ fn damaged(files: &SegmentFiles, slot: usize, why: &str) -> OpenError {
     unreadable(files, slot, why.into())
 }
 
-/// The journal is whole, but sled, which lies beside it, is behind what it had synced.
+/// Returns the error for a journal that is intact while sled lacks data that it had synced.
 fn sled_is_behind(files: &SegmentFiles, why: &str) -> OpenError {
     OpenError::Damaged { file: files.dir.with_file_name("db"), why: why.to_owned() }
 }
