@@ -1,10 +1,10 @@
-//! The feed of a node: the events that applying the log makes, for watchers, the history and the log of locks.
+//! The feed of a node: the events that result from applying the log, for watchers, the history and `--log-locks`.
 //!
-//! It shares the table's lock, so a reader sees both at one moment.
+//! The feed and the table are under one mutex, so a reader sees both at the same moment.
 //!
 //! Invariants:
 //! 1. No event is made while the table is incomplete.
-//! 2. A watcher has no buffer here, only its [`Cursor`]. One that falls out of the ring has to begin again.
+//! 2. A watcher has no buffer here, only its [`Cursor`]. If its next event has left the ring, it has to start again.
 
 mod past;
 mod wakers;
@@ -20,29 +20,29 @@ use wakers::{Wakers, Wakeup};
 
 use crate::host::Clock;
 
-/// One read looks at no more events than this, because the table's lock is held meanwhile.
+/// The most events that one read examines. The limit is needed because the table's mutex is locked during the read.
 const LOOKED_AT_MAX: usize = 4_096;
 
 /// The latest events of a node, and its history.
 pub struct Feed {
     ring: Ring,
-    /// The last entry whose events are in the ring.
+    /// The index of the last entry whose events are in the ring.
     applied: u64,
-    /// For watchers that want renewals, and for those that don't.
+    /// The first set wakes the watchers that want renewals, and the second wakes those that don't.
     wakers: [Wakers; 2],
     past: Past,
 }
 
-/// A watcher's subject, and its place in the feed.
+/// The locks that a watcher watches, and its position in the feed.
 #[derive(Debug)]
 pub struct Cursor {
     watched: Watched,
     has_renewals: bool,
-    /// The number of the next event. `None` until it is placed.
+    /// The number of the next event to read. It is `None` until the cursor is placed.
     next: Option<u64>,
-    /// The watcher knows all up to here. This may lie between two locks of one event.
+    /// The watcher knows all events up to this position, which may lie between two locks of one event.
     after: Position,
-    /// Set while it has read all events.
+    /// This is set when the watcher has read all events, and waits for the next.
     wakeup: Option<Wakeup>,
 }
 
@@ -103,10 +103,12 @@ impl Feed {
         cursor.next.is_some()
     }
 
-    /// The next events of a watcher, which take about `bytes_max` at most. `None` if its cursor has to be placed first.
+    /// Returns a watcher's next events, up to about `bytes_max` bytes. Returns `None` if its cursor has to be placed
+    /// first.
     pub fn read(&mut self, cursor: &mut Cursor, bytes_max: usize) -> Option<Vec<Seen>> {
         if let Some(wakeup) = cursor.wakeup.take() {
-            // The events before the one that rang were for others, so it doesn't matter if they are forgotten.
+            // The events before the one that woke this watcher were for others, so it doesn't matter if they have left
+            // the ring.
             cursor.next = Some(wakeup.woken_by().unwrap_or(self.ring.next_number()));
         }
         let next = cursor.next.as_mut()?;
@@ -142,12 +144,13 @@ impl Feed {
         Position::end_of(self.applied)
     }
 
-    /// Begins the history and the log of locks. What was applied before has been logged by an earlier process.
+    /// Starts the history and `--log-locks`. Entries that were applied before this call were logged by an earlier
+    /// process.
     pub(crate) fn begin_recording(&mut self, history_bytes: u64, logged_prefixes: Vec<String>) {
         self.past.begin(history_bytes, logged_prefixes);
     }
 
-    /// Takes an event of an entry with this lease time.
+    /// Adds an event, and wakes its watchers. `time` is the lease time of its entry.
     pub(crate) fn push(&mut self, time: LeaseTime, event: Event) {
         self.past.note(time, &event);
         let wanting = if event.change == Change::Renewed { &mut self.wakers[..1] } else { &mut self.wakers[..] };
@@ -162,13 +165,14 @@ impl Feed {
         self.applied = self.applied.max(index);
     }
 
-    /// Notes that the events up to this entry are unknown, because a snapshot stands for them.
+    /// Notes that the events up to this entry are unknown, because a snapshot has replaced the entries.
     pub(crate) fn skip_to(&mut self, index: u64) {
         for wakers in &mut self.wakers {
             wakers.wake_all(self.ring.next_number());
         }
         self.ring.restart(index);
-        // A cluster is founded and joined by a snapshot too. That leaves no gap.
+        // A node also starts from a snapshot when it founds or joins a cluster. It has applied nothing then, so its log
+        // lines have no gap.
         if std::mem::replace(&mut self.applied, index) > 0 {
             self.past.warn_of_gap();
         }

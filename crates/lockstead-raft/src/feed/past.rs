@@ -58,8 +58,9 @@ impl Past {
         }
     }
 
-    /// The log has wall times only for grants, so an end is counted from the latest one. This node's own clock would be
-    /// wrong whenever it catches up. Lease time stands still without a leader, so the result may be early, but never late.
+    /// Estimates the wall time of a lease time. The log has wall times only for grants, so this counts from the latest
+    /// grant. This node's own clock would be wrong whenever the node catches up. Lease time stands still without a
+    /// leader, so the result may be early, but never late.
     fn wall_time_of(&self, time: LeaseTime) -> WallTime {
         self.last_grant
             .map_or_else(|| self.clock.wall(), |(lease, wall)| WallTime(wall.0.saturating_add(time.ms_since(lease))))

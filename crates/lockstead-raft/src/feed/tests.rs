@@ -1,4 +1,4 @@
-//! The feed, driven by batches that go through a real table.
+//! Tests of the feed, with entries that are applied to a real table.
 
 use std::collections::BTreeSet;
 
@@ -29,7 +29,7 @@ impl Node {
         node
     }
 
-    /// Each batch comes a second after the one before.
+    /// Applies an entry, one second of lease time after the one before.
     fn apply(&mut self, records: impl IntoIterator<Item = Record>) {
         self.index += 1;
         let batch = Batch { term: 1, time: LeaseTime(self.index * 1_000), records: records.into_iter().collect() };

@@ -1,5 +1,6 @@
-//! Bells that wake watchers. Those who watch the same locks share one, and each bell rings once. So an event costs
-//! nothing for the watchers of other locks, nor for those that have yet to read.
+//! Wakers for watchers that have read all their events. Watchers of the same name or prefix share one waker, which
+//! fires once and is then removed. So an event costs nothing for watchers of other locks, or for those that are awake
+//! already.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -7,29 +8,31 @@ use std::ops::Bound;
 use lockstead_core::events::Watched;
 use tokio::sync::watch;
 
-/// Unused bells are removed once there are this many more than after the last removal.
+/// Wakers without watchers are removed once the number of wakers has grown by this much since the last removal.
 const UNUSED_MAX: usize = 1_024;
 
-/// The sender gives the number of the event that rang.
+/// Wakers by lock name or by prefix. A waker sends the number of the event that fired it.
 type ByText = BTreeMap<Vec<u8>, watch::Sender<Option<u64>>>;
 
 #[derive(Default)]
 pub(super) struct Wakers {
     names: ByText,
     prefixes: ByText,
+    /// The number of wakers that the last removal left.
     kept: usize,
 }
 
+/// One watcher's subscription to a waker.
 #[derive(Debug)]
 pub(super) struct Wakeup(watch::Receiver<Option<u64>>);
 
 impl Wakeup {
     pub(super) async fn wait(&mut self) {
-        // Without a sender the node has stopped, which the next read tells.
+        // The wait fails only if the node has stopped. The watcher finds that out at its next read.
         let _stopped = self.0.wait_for(Option::is_some).await;
     }
 
-    /// The number of the event that rang.
+    /// The number of the event that fired the waker, if it has fired.
     pub(super) fn woken_by(&self) -> Option<u64> {
         *self.0.borrow()
     }
@@ -40,7 +43,7 @@ impl Wakers {
         self.len() == 0
     }
 
-    /// The bell that rings at the next event of these locks.
+    /// Subscribes to the next event of these locks.
     pub(super) fn subscribe(&mut self, watched: &Watched) -> Wakeup {
         if self.len() >= self.kept + UNUSED_MAX {
             self.names.retain(|_, waker| !waker.is_closed());
@@ -54,12 +57,12 @@ impl Wakers {
         Wakeup(wakers.entry(text.into()).or_default().subscribe())
     }
 
-    /// Rings for the event `number` of the lock `name`.
+    /// Wakes the watchers of the lock `name` and of all its prefixes, for the event `number`.
     pub(super) fn wake(&mut self, name: &str, number: u64) {
         let mut rest = name.as_bytes();
         wake(&mut self.names, rest, number);
-        // A prefix of the name is also a prefix of every text that lies between the two. So each step removes a bell
-        // or shortens `rest`.
+        // The loop takes the last key that sorts at or before `rest`. Any remaining prefix of the name is also a prefix
+        // of that key, so `rest` can be cut to what the two share. Each step removes a waker or shortens `rest`.
         while let Some((text, _)) =
             self.prefixes.range::<[u8], _>((Bound::Unbounded, Bound::Included(rest))).next_back()
         {

@@ -30,23 +30,24 @@ impl Clock for SystemClock {
     }
 }
 
-/// One reading of a machine's two elapsed clocks, in microseconds from origins of their own.
+/// One reading of a machine's two clocks of elapsed time, in microseconds. Each clock has its own origin.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ClockPair {
-    /// `CLOCK_BOOTTIME`: counts on during suspend, steered by NTP's rate.
+    /// `CLOCK_BOOTTIME`, which keeps running during suspend. NTP adjusts its rate.
     pub(crate) boottime_us: u64,
-    /// `CLOCK_MONOTONIC_RAW`: the hardware's own rate, stands still during suspend.
+    /// `CLOCK_MONOTONIC_RAW`, which runs at the hardware's own rate and stops during suspend.
     pub(crate) monotonic_raw_us: u64,
 }
 
 impl ClockPair {
-    /// Microseconds from `earlier` to this reading on the clock that ran slower: what a server may count as passed.
+    /// Microseconds since `earlier`, on the clock that ran slower. Lease time uses this, so that no hold expires early.
     pub(crate) fn us_since_at_least(self, earlier: Self) -> u64 {
         let (boottime_us, monotonic_raw_us) = self.us_since(earlier);
         boottime_us.min(monotonic_raw_us)
     }
 
-    /// Microseconds from `earlier` to this reading on the clock that ran faster: what a holder must count as passed.
+    /// Microseconds since `earlier`, on the clock that ran faster. The time left of a hold is reduced by this, so that
+    /// a holder never counts on too much.
     pub(crate) fn us_since_at_most(self, earlier: Self) -> u64 {
         let (boottime_us, monotonic_raw_us) = self.us_since(earlier);
         boottime_us.max(monotonic_raw_us)
@@ -70,14 +71,15 @@ fn micros(time: Timespec) -> u64 {
     whole_us + u64::try_from(time.tv_nsec).unwrap_or(0) / 1_000
 }
 
-/// This machine's wall clock: for people, for its share in cluster time, and for where fences begin.
+/// Reads this machine's wall clock. It is used for display, as this node's input to cluster time, and to choose the
+/// first fencing token.
 #[must_use]
 pub fn wall_time() -> WallTime {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     WallTime(millis(since_epoch))
 }
 
-/// A node's own clock for waits and deadlines of requests: milliseconds since the node started.
+/// A node's local clock for the waits and deadlines of requests. It counts milliseconds since the node started.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LocalClock {
     origin: Instant,
@@ -93,18 +95,19 @@ impl LocalClock {
         LocalTime(millis(self.origin.elapsed()))
     }
 
-    /// The current moment, rounded up: as an arrival, so that no wait counts as longer than it was.
+    /// The current moment, rounded up. This is the arrival time of a request, so that no wait counts as longer than it
+    /// was.
     pub(crate) fn arrival(self) -> LocalTime {
         self.now().plus_ms(1)
     }
 
-    /// A moment of this clock as tokio's.
+    /// Converts a moment of this clock to tokio's clock.
     pub(crate) fn instant(self, time: LocalTime) -> Instant {
-        // Bounded, since an Instant that far away would overflow.
+        // The time is capped, because an `Instant` in the far future would overflow.
         self.origin + Duration::from_millis(time.0.min(1 << 40))
     }
 
-    /// A moment of tokio's clock as this one's, rounded down.
+    /// Converts a moment of tokio's clock to this clock, rounded down.
     pub(crate) fn local(self, instant: Instant) -> LocalTime {
         LocalTime(millis(instant.saturating_duration_since(self.origin)))
     }

@@ -15,7 +15,7 @@ use super::clock::millis;
 use super::files::{DirLock, Files};
 use crate::OpenError;
 
-/// What others may do, among the bits of a mode.
+/// The bits of a file mode that give access to the group and to other users.
 const GROUP_AND_OTHER_BITS: u32 = 0o077;
 const LOCK_FILE: &str = "lock";
 
@@ -83,7 +83,8 @@ impl Files for LocalFiles {
     }
 }
 
-/// `parent` may belong to another user, as a mounted volume does. All new names are synced.
+/// Creates the directory `name` in `parent` for this user only, and syncs the two directories above it. `parent` may
+/// belong to another user, as a mounted volume does.
 fn make_private_dir(parent: &Path, name: &str) -> Result<PathBuf, OpenError> {
     std::fs::create_dir_all(parent).map_err(OpenError::at(parent))?;
     let dir = parent.join(name);
@@ -91,14 +92,14 @@ fn make_private_dir(parent: &Path, name: &str) -> Result<PathBuf, OpenError> {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(OpenError::at(&dir)(error)),
         _ => check_private(&dir)?,
     }
-    // A bare name has no parent to speak of but the current directory.
+    // The parent of a bare name is the empty path, which stands for the current directory.
     let above = parent.parent().filter(|above| !above.as_os_str().is_empty()).unwrap_or(Path::new("."));
     sync_dir(above).map_err(OpenError::at(above))?;
     sync_dir(parent).map_err(OpenError::at(parent))?;
     Ok(dir)
 }
 
-/// Sees to it that a directory that is there is for this user only.
+/// Checks that an existing directory belongs to this user. If others have access to it, its mode is reset to 0700.
 ///
 /// # Errors
 /// [`OpenError::Unsafe`] if it is a link or belongs to another user; [`OpenError::Io`].
@@ -114,7 +115,7 @@ pub(crate) fn check_private(dir: &Path) -> Result<(), OpenError> {
              first run: chown -R {me} '{shown}'"
         )
     } else if found.mode() & GROUP_AND_OTHER_BITS != 0 {
-        // Kubernetes opens a volume to its fsGroup at every mount.
+        // This is repaired and not refused, because Kubernetes opens a volume to its fsGroup at every mount.
         tracing::warn!("other users could read {shown}, which holds the tokens of locks: its mode is 0700 again");
         return std::fs::set_permissions(dir, Permissions::from_mode(0o700)).map_err(OpenError::at(dir));
     } else {
@@ -123,8 +124,8 @@ pub(crate) fn check_private(dir: &Path) -> Result<(), OpenError> {
     Err(OpenError::Unsafe { path: dir.to_owned(), why })
 }
 
-/// A new, empty file for this user only. What lies there, left by a crash or put there by somebody, goes; a symlink is
-/// not followed.
+/// Creates an empty file for this user only. It first removes any file that a crash or another user has left at `path`.
+/// A symlink is not followed.
 fn create_anew(path: &Path) -> io::Result<File> {
     match std::fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -133,8 +134,8 @@ fn create_anew(path: &Path) -> io::Result<File> {
     File::options().read(true).write(true).create_new(true).mode(0o600).open(path)
 }
 
-/// Makes a file durably, in one step: a crash leaves all that `write` writes or nothing new under the name. Until it is
-/// whole, it lies beside that with the extension `unfinished`. Blocks.
+/// Creates a file atomically and durably: after a crash, `path` has either all that `write` wrote or nothing new. The
+/// file is written with the extension `unfinished`, and then renamed. Blocks.
 pub(crate) fn create_whole(
     path: &Path,
     unfinished: &str,
@@ -154,11 +155,11 @@ pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
-/// When a file, or any of the files below a directory, was last written, by the wall clock of this machine then. What
-/// is missing was never written.
+/// Returns the modification time of a file, or the latest one of all files below a directory. A missing path has the
+/// time zero.
 ///
 /// # Errors
-/// The system refuses to say.
+/// The metadata or a directory can't be read.
 pub(crate) fn newest_writing(path: &Path) -> io::Result<WallTime> {
     let metadata = match std::fs::metadata(path) {
         Ok(metadata) => metadata,
@@ -176,7 +177,7 @@ pub(crate) fn newest_writing(path: &Path) -> io::Result<WallTime> {
     Ok(newest)
 }
 
-/// What the files below `dir` occupy on disk, in bytes. Files that vanish meanwhile count as nothing.
+/// Returns the disk space of the files below `dir`, in bytes. Files that are removed meanwhile are not counted.
 ///
 /// # Errors
 /// The directory cannot be read.
@@ -208,7 +209,7 @@ mod tests {
         std::fs::set_permissions(path, Permissions::from_mode(mode)).unwrap();
     }
 
-    /// Why a directory is refused, and what is to be done.
+    /// Returns the message with which the directory is refused.
     fn refused(parent: &Path) -> String {
         match make_private_dir(parent, "own").unwrap_err() {
             error @ OpenError::Unsafe { .. } => error.to_string(),

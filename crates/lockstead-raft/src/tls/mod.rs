@@ -1,13 +1,13 @@
-//! TLS for both ports of a node, from one directory of files that are read anew while it runs.
+//! TLS for both ports of a node. The certificates come from one directory, and are reloaded while the node runs.
 //!
-//! Nodes know each other by the name `peer.lockstead` in their certificates, not by their addresses, which may change. Who
-//! has a certificate with the name `admin.lockstead` may do everything. So the CA must sign for nothing else.
-//! Clients that ask for a name in `public.pem` get that certificate, which any CA may have signed.
+//! Nodes recognize each other by the name `peer.lockstead` in their certificates, not by their addresses, which may
+//! change. A client whose certificate has the name `admin.lockstead` may do everything. So the CA must not be used for
+//! anything else. Clients that ask for a name in `public.pem` get that certificate, which any CA may have signed.
 //!
 //! Invariants:
-//! 1. What does not fit together is never used: the files before it stay in force.
-//! 2. New files bring no new flaw (see [`Certificates::flaws`]).
-//! 3. A new file counts for new connections; those that are open go on.
+//! 1. Files that don't match each other are never used. The previous files stay in use then.
+//! 2. New files are refused if they have a flaw that the previous ones don't have (see [`Certificates::flaws`]).
+//! 3. New files apply only to new connections. Open connections are not affected.
 
 mod chain;
 mod x509;
@@ -41,14 +41,15 @@ use crate::error::NotReady;
 /// The name in the certificate of an operator who may do everything.
 pub const ADMIN_NAME: &str = "admin.lockstead";
 
-/// How often the files are looked at. A mounted Secret changes by a link, which no notification shows.
+/// How often the files are read. They are polled, because Kubernetes updates a mounted Secret by swapping a symlink,
+/// which a watch on the file would miss.
 const RELOAD_EVERY: Duration = Duration::from_secs(10);
 const LOG_REFUSED_PEER_EVERY: Duration = Duration::from_mins(1);
 const DAY: Duration = Duration::from_hours(24);
 /// How long before a certificate expires the daily warnings begin.
 const WARN_BEFORE_EXPIRY: Duration = Duration::from_hours(20 * 24);
 
-/// Why certificates can't be used.
+/// The reason why certificates can't be used.
 #[derive(Debug, thiserror::Error)]
 #[error("{}: {why}", file.display())]
 pub struct TlsError {
@@ -58,16 +59,16 @@ pub struct TlsError {
     pub why: String,
 }
 
-/// Whom a certificate names.
+/// The role that a certificate gives to its owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     /// A node of the cluster.
     Node,
-    /// Who may do everything.
+    /// An operator who may do everything.
     Admin,
 }
 
-/// The certificates of a node. Clones are one.
+/// The certificates of a node. Clones share them.
 #[derive(Clone, Debug)]
 pub struct Tls(Arc<Shared>);
 
@@ -75,13 +76,13 @@ pub struct Tls(Arc<Shared>);
 struct Shared {
     dir: PathBuf,
     in_force: Mutex<Arc<Certificates>>,
-    /// Why the files on disk are not in force.
+    /// The reason why the files on disk were refused, if they were.
     refused: Mutex<Option<String>>,
-    /// When it was last said that another node's certificate is wrong.
+    /// The last time that this node logged that it refused another node's certificate.
     refused_peer_logged_at: Mutex<Option<Instant>>,
 }
 
-/// What the files say.
+/// The parsed certificates, and the TLS configurations that are built from them.
 #[derive(Debug)]
 struct Certificates {
     for_clients: Arc<ServerConfig>,
@@ -89,29 +90,29 @@ struct Certificates {
     to_peers: Arc<ClientConfig>,
     node: Chain,
     public: Option<Chain>,
-    /// The CA that the node's chain leads to. Of several, a valid one that lasts longest.
+    /// The CA that the node's chain leads to. If there are several, this is the valid one that expires last.
     own_ca: CertificateInfo,
-    /// Why other nodes refuse this one when it dials them.
+    /// The reason why other nodes will refuse this node's certificate when it dials them, if there is one.
     refused_as_client: Option<String>,
     expiry: Expiry,
     files: Files,
 }
 
-/// When the certificates expire, in seconds since 1970.
+/// The expiry times of the certificates, in seconds since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Expiry {
-    /// That of the node, or an intermediate certificate that it needs, whichever is first.
+    /// The earliest expiry of the node's certificate and the intermediate certificates that it needs.
     pub node_unix_s: u64,
-    /// The first of the CA's.
+    /// The earliest expiry of the certificates in the CA file.
     pub ca_unix_s: u64,
-    /// That in `public.pem` or its issuer, if there is such a file.
+    /// The expiry of the certificate in `public.pem` or of its issuer, if that file exists.
     pub public_unix_s: Option<u64>,
 }
 
 /// The files as they were read.
 #[derive(Clone, PartialEq, Eq)]
 struct Files {
-    /// The certificate and those that lead to the CA, their key, and the CA. Key and certificate may be one file.
+    /// The node's certificate with its intermediate certificates. This may be the same file as `key`.
     certificate: (PathBuf, Vec<u8>),
     key: (PathBuf, Vec<u8>),
     ca: (PathBuf, Vec<u8>),
@@ -139,21 +140,27 @@ impl Tls {
     /// `ca.crt`; and `public.pem` if it is there.
     ///
     /// # Errors
-    /// What is wrong, and with which file.
+    /// A file can't be read or used. The error names the file and the reason.
     pub fn open(dir: &Path) -> Result<Self, TlsError> {
         let certificates = Files::read(dir)?.parse()?;
         certificates.warn();
         let (dir, in_force) = (dir.to_owned(), Mutex::new(Arc::new(certificates)));
-        Ok(Self(Arc::new(Shared { dir, in_force, refused: Mutex::default(), refused_peer_logged_at: Mutex::default() })))
+        Ok(Self(Arc::new(Shared {
+            dir,
+            in_force,
+            refused: Mutex::default(),
+            refused_peer_logged_at: Mutex::default(),
+        })))
     }
 
-    /// For calls to the client port of other nodes: how to begin a connection, and the name in their certificates.
+    /// Returns the TLS configuration for requests to the client port of other nodes, and the name in their
+    /// certificates.
     #[must_use]
     pub fn to_nodes(&self) -> (Arc<ClientConfig>, ServerName<'static>) {
         (Arc::clone(&self.in_force().to_peers), node_name())
     }
 
-    /// Whether a certificate of this node is for a host of this name or address.
+    /// Whether one of this node's certificates is valid for this host name or IP address.
     #[must_use]
     pub fn has_name(&self, host: &str) -> bool {
         let in_force = self.in_force();
@@ -196,7 +203,7 @@ impl Tls {
 
     /// Reads the files now, and uses them if they have changed. If they can't be used, the log says why, once.
     pub fn reload(&self) {
-        // Held throughout, so that older files never replace newer ones.
+        // The mutex stays locked during the whole reload, so that older files never replace newer ones.
         let mut refused = self.0.refused.lock().unwrap_or_else(PoisonError::into_inner);
         let why = self.use_new_files().err().map(|why| why.to_string());
         if why != *refused
@@ -248,10 +255,10 @@ impl Tls {
         }
     }
 
-    /// Begins a client's connection. A client may have no certificate; with one of another CA it gets no connection.
+    /// Accepts a client's TLS handshake. A client needs no certificate, but one from another CA is refused.
     ///
     /// # Errors
-    /// Why there is none.
+    /// The handshake failed.
     pub async fn accept<S>(&self, stream: S) -> io::Result<(server::TlsStream<S>, Option<Role>)>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -261,7 +268,7 @@ impl Tls {
         Ok((stream, role))
     }
 
-    /// Begins a connection that another node has dialed.
+    /// Accepts the TLS handshake of another node, which must show a node's certificate.
     pub(crate) async fn accept_peer<S>(&self, stream: S) -> io::Result<server::TlsStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -273,7 +280,8 @@ impl Tls {
         }
     }
 
-    /// Begins a connection to another node. If its certificate is refused, the log says so: trying again won't help.
+    /// Makes the TLS handshake with another node. If that node's certificate is refused, it logs an error, because
+    /// retrying won't help.
     pub(crate) async fn dial_peer<S>(&self, stream: S, at: &str) -> io::Result<tokio_rustls::client::TlsStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -306,7 +314,7 @@ fn role(certificates: Option<&[CertificateDer<'_>]>) -> Option<Role> {
     }
 }
 
-/// They hold a private key.
+/// The contents are left out, because they include a private key.
 impl fmt::Debug for Files {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Files(..)")
@@ -360,10 +368,10 @@ fn wrong(file: &Path) -> impl FnOnce(String) -> TlsError {
     move |why| TlsError { file: file.to_owned(), why }
 }
 
-/// The certificates in a PEM file, in its order: at least one. They are not verified.
+/// Returns the certificates of a PEM file in their order. There is at least one. They are not verified.
 ///
 /// # Errors
-/// Why the file can't be read.
+/// The file can't be read or parsed.
 pub fn certificates_in(file: &Path) -> Result<Vec<CertificateInfo>, TlsError> {
     let pem = fs::read(file).map_err(|error| error.to_string());
     pem.and_then(|pem| certificates(&pem)?.iter().map(CertificateInfo::parse).collect()).map_err(wrong(file))
@@ -372,7 +380,7 @@ pub fn certificates_in(file: &Path) -> Result<Vec<CertificateInfo>, TlsError> {
 /// When the first certificate in a file expires, in seconds since 1970. No CA is needed for that.
 ///
 /// # Errors
-/// Why the file can't be read.
+/// The file can't be read or parsed.
 pub fn expiry_of(file: &Path, _ca: &Path) -> Result<u64, TlsError> {
     Ok(certificates_in(file)?[0].not_after_unix_s)
 }
@@ -406,7 +414,7 @@ fn configs(roots: &Arc<RootCertStore>, node: &Chain, public: Option<&Chain>) -> 
 }
 
 impl Certificates {
-    /// Why some connections fail, for the node's certificate, the CA and `public.pem`.
+    /// Returns the flaws of the node's certificate, the CA and `public.pem`. A flaw makes some connections fail.
     ///
     /// A flaw does not stop a start, because other connections work: a single node dials nobody, and rustls, unlike
     /// OpenSSL, ignores the dates of a CA.
@@ -420,7 +428,7 @@ impl Certificates {
         ]
     }
 
-    /// Says what will go wrong, and what may.
+    /// Logs the flaws, any key that all users can read, and any certificate that expires soon.
     fn warn(&self) {
         for flaw in self.flaws().into_iter().flatten() {
             tracing::error!("other nodes or clients will refuse this node: {flaw}");
