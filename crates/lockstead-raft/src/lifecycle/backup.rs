@@ -147,7 +147,7 @@ impl Backup {
         if !machine.is_complete() {
             return Err(SubmitError::CatchingUp);
         }
-        let snapshot_log_id = node.machine.label_now(&machine).ok_or(SubmitError::CatchingUp)?;
+        let snapshot_log_id = node.machine.next_snapshot_log_id(&machine).ok_or(SubmitError::CatchingUp)?;
         Ok(Self {
             cluster_id,
             taken_at,

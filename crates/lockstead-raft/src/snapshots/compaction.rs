@@ -50,7 +50,7 @@ impl Snapshots {
                 counted = made;
             }
             self.update_metrics(last_made);
-            let (next, newest) = self.node.machine.with(|state| (state.label(), state.snapshot_view()));
+            let (next, newest) = self.node.machine.with(|state| (state.next_snapshot_index(), state.snapshot_view()));
             let newest = newest.map(|snapshot| snapshot.index);
             let is_due = self.is_due(next, newest, last_made.elapsed());
             if is_due {

@@ -56,8 +56,8 @@ impl StateMachine {
     }
 
     /// The log id at the snapshot index of a snapshot taken now.
-    pub(crate) fn label_now(&self, machine: &Machine) -> Option<LogId> {
-        self.log_id_at(machine, machine.label()?)
+    pub(crate) fn next_snapshot_log_id(&self, machine: &Machine) -> Option<LogId> {
+        self.log_id_at(machine, machine.next_snapshot_index()?)
     }
 }
 

@@ -143,7 +143,7 @@ impl Machine {
     }
 
     /// The snapshot index that a snapshot taken now would have. It is `None` before the first entry.
-    pub(crate) fn label(&self) -> Option<u64> {
+    pub(crate) fn next_snapshot_index(&self) -> Option<u64> {
         self.last_applied.map(|last_applied| self.table.snapshot_index(last_applied.index()))
     }
 
