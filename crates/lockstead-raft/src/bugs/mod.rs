@@ -4,6 +4,7 @@
 //! Instead, the start of a replica wraps one real part in a faulty one.
 
 mod follower;
+mod kind;
 mod leader;
 mod log;
 mod queue;
@@ -15,89 +16,16 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use self::follower::{FaultyPort, keep_expiring};
+pub(crate) use self::kind::Bug;
 use self::leader::FaultyQuorum;
 use self::log::{EarlyAck, NoSync};
 use self::queue::Relay;
 use crate::consensus::RaftHandle;
-use crate::error::OpenError;
 use crate::host::Host;
 use crate::leader::{LeaderQueue, Quorum};
 use crate::node::Node;
 
-const VARIABLE: &str = "LOCKSTEAD_BUG";
-
-/// A bug that can be switched on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Bug {
-    /// A node that does not lead ends holds by its own clock, which runs fast, without a log entry.
-    FollowerExpires,
-    /// A new leader's lease time stands still, as if its clock had restarted at zero and had to catch up with the table.
-    LeaseRestarts,
-    /// Refusals and reads are answered without a confirmation by a quorum.
-    StaleDenial,
-    /// An entry is given up within its term, and its requests are decided again, although it may still commit.
-    BatchGivenUp,
-    /// A request whose connection died is neither cancelled nor is its grant given back.
-    DeadWaiterGranted,
-    /// A node that does not lead forgets the request ids of holds.
-    RequestIdForgotten,
-    /// The log says that entries are durable a while before it writes them.
-    AckBeforeSync,
-    /// Neither the journal nor sled is synced.
-    NoSync,
-    /// A new leader decides before it has applied all committed entries.
-    LeadsTooEarly,
-    /// A request that was withdrawn a moment ago is still proposed, and its grant is not given back.
-    WithdrawnProposed,
-    /// A lock that is broken is free at once, although its holder may still count on it.
-    BreakFrees,
-    /// API keys are checked only on arrival, so a waiter whose key was revoked still gets its lock.
-    KeysOnArrival,
-    /// A node that does not lead forgets that keys were revoked.
-    RevocationForgotten,
-    /// A semaphore grants one permit more than its limit.
-    PermitTooMany,
-    /// A request for several locks gets only the first half of them.
-    HalfOfSet,
-    /// A successful run is recorded as a failure, so that its period succeeds twice.
-    DoubleSuccess,
-}
-
-const NAMED: [(&str, Bug); 16] = [
-    ("follower-expires", Bug::FollowerExpires),
-    ("lease-restarts", Bug::LeaseRestarts),
-    ("stale-denial", Bug::StaleDenial),
-    ("batch-given-up", Bug::BatchGivenUp),
-    ("dead-waiter-granted", Bug::DeadWaiterGranted),
-    ("request-id-forgotten", Bug::RequestIdForgotten),
-    ("ack-before-sync", Bug::AckBeforeSync),
-    ("no-sync", Bug::NoSync),
-    ("leads-too-early", Bug::LeadsTooEarly),
-    ("withdrawn-proposed", Bug::WithdrawnProposed),
-    ("break-frees", Bug::BreakFrees),
-    ("keys-on-arrival", Bug::KeysOnArrival),
-    ("revocation-forgotten", Bug::RevocationForgotten),
-    ("permit-too-many", Bug::PermitTooMany),
-    ("half-of-set", Bug::HalfOfSet),
-    ("double-success", Bug::DoubleSuccess),
-];
-
 impl Bug {
-    /// The bug that the environment names, which is also logged. A release build always returns `None`.
-    ///
-    /// # Errors
-    /// [`OpenError::Bug`] for an unknown name.
-    pub(crate) fn from_env() -> Result<Option<Self>, OpenError> {
-        if !cfg!(debug_assertions) {
-            return Ok(None);
-        }
-        let bug = parse(&std::env::var_os(VARIABLE).unwrap_or_default().to_string_lossy())?;
-        if let Some(bug) = bug {
-            tracing::warn!(?bug, "A BUG IS SWITCHED ON ({VARIABLE}): this node breaks its promises on purpose");
-        }
-        Ok(bug)
-    }
-
     pub(crate) fn wrap_host(self, real: Host) -> Host {
         match self {
             Self::AckBeforeSync => {
@@ -127,35 +55,5 @@ impl Bug {
             node.spawn(keep_expiring(node.clone()));
         }
         FaultyPort { bug: self, real, started: Instant::now() }
-    }
-}
-
-fn parse(said: &str) -> Result<Option<Bug>, OpenError> {
-    if said.is_empty() {
-        return Ok(None);
-    }
-    let found = NAMED.iter().find(|(name, _)| *name == said);
-    found
-        .map(|(_, bug)| Some(*bug))
-        .ok_or_else(|| OpenError::Bug { said: said.to_owned(), allowed: NAMED.map(|(name, _)| name).join(", ") })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_bug_is_switched_on_by_its_name_and_none_without_one() {
-        for (name, bug) in NAMED {
-            assert_eq!(parse(name).unwrap(), Some(bug));
-        }
-        assert_eq!(parse("").unwrap(), None);
-    }
-
-    #[test]
-    fn an_unknown_bug_is_refused_with_the_names_of_all() {
-        let why = parse("Stale-Denial").unwrap_err().to_string();
-        assert!(why.contains("\"Stale-Denial\""), "{why}");
-        assert!(NAMED.iter().all(|(name, _)| why.contains(name)), "{why}");
     }
 }

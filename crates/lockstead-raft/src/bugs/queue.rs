@@ -76,8 +76,8 @@ impl Relay {
     fn detach(&self, request: QueuedRequest, queue: &LeaderQueue) -> QueuedRequest {
         let (sender, mut receiver) = pair(request.number, None, queue.notes.clone());
         let caller = request.sender;
-        // The real caller can't know whether the request was proposed, so it must assume that it was.
-        if !caller.mark_logged() {
+        // A caller that can still withdraw is told that nothing was changed. That lie belongs to one of the bugs only.
+        if caller.is_withdrawn() || (self.bug == Bug::DeadWaiterGranted && !caller.mark_logged()) {
             receiver.withdraw();
         }
         self.node.spawn(async move { drop(caller.deliver(receiver.answer().await)) });

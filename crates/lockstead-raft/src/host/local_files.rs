@@ -13,7 +13,7 @@ use rustix::process::geteuid;
 
 use super::clock::millis;
 use super::files::{DirLock, Files};
-use crate::OpenError;
+use crate::error::OpenError;
 
 /// The bits of a file mode that give access to the group and to other users.
 const GROUP_AND_OTHER_BITS: u32 = 0o077;

@@ -21,7 +21,7 @@ use lockstead_core::{ClusterId, Incarnation, Level, NodeId};
 pub(crate) use self::migrate::run as migrate;
 pub use self::offline::has_node;
 use self::stored::{JoinState, Stored, read, write};
-use crate::OpenError;
+use crate::error::OpenError;
 use crate::host::{DirLock, Files, Host};
 
 /// The node's own directory in the data directory, which may be a volume that belongs to somebody else.

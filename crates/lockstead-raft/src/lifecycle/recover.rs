@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use lockstead_core::{ClusterId, NodeId, WallTime};
 
 use super::lineage::{Begun, LineageError, NewLineage};
-use crate::OpenError;
+use crate::error::OpenError;
 use crate::host::Host;
 use crate::host::local_files::newest_writing;
 use crate::identity::{Identity, SetClusterError};

@@ -14,7 +14,7 @@ use openraft::storage::RaftLogReader as _;
 
 use super::snapshot::{Contents, SnapshotFiles};
 use super::{Machine, StateMachine};
-use crate::OpenError;
+use crate::error::OpenError;
 use crate::host::local_files::{LocalFiles, sync_dir};
 use crate::types::{LogId, Member, Membership, Snapshot, SnapshotMeta, StoredMembership};
 

@@ -16,8 +16,7 @@ use lockstead_core::{ClusterId, Jobs, Level, Residue, encoding};
 
 use super::change::shown;
 use super::seal::{Seal, Why};
-use crate::OpenError;
-use crate::error::newer;
+use crate::error::{OpenError, newer};
 use crate::host::Files;
 use crate::identity::ClusterCell;
 use crate::types::{LogId, SnapshotData, SnapshotMeta};

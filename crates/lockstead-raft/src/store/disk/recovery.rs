@@ -13,7 +13,7 @@ use std::{fs::TryLockError, io};
 use super::journal::{self, Found, Layout, SegmentFiles};
 use super::sled_file::{Disk, SledDisk};
 use super::trees::{ScanError, Trees};
-use crate::OpenError;
+use crate::error::OpenError;
 use crate::host::local_files::sync_dir;
 use crate::store::change::{Change, Checkpoint, Witness, shown};
 use crate::store::tail::Tail;

@@ -7,7 +7,7 @@ use std::os::unix::fs::FileExt;
 use super::format::{self, Header, Mark, PAGE};
 use super::records::Reader;
 use super::{End, SegmentFiles};
-use crate::OpenError;
+use crate::error::OpenError;
 use crate::store::change::{Change, Checkpoint};
 use crate::store::seal::Why;
 
