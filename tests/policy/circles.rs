@@ -15,13 +15,13 @@ type Module = Vec<String>;
 
 /// A file: what it defines, and the paths by which it names others.
 #[derive(Default)]
-pub(crate) struct Source {
+struct Source {
     names: BTreeSet<String>,
-    pub(crate) paths: Vec<Vec<String>>,
+    paths: Vec<Vec<String>>,
 }
 
 /// The files of a folder by their modules. Tests are left out.
-pub(crate) fn modules(folder: &str) -> BTreeMap<Module, Source> {
+fn modules(folder: &str) -> BTreeMap<Module, Source> {
     let folder_path = root().join(folder);
     let files = sources(folder).into_iter().filter_map(|path| {
         let module = module_of(path.strip_prefix(&folder_path).expect("a file of the folder"));

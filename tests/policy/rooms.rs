@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use crate::circles::modules;
 use crate::{code_lines, read, root, sources};
 
 const RAFT: &str = "crates/lockstead-raft/src";
@@ -33,7 +32,7 @@ const ROOMS: [&str; 21] = [
 ];
 
 /// Calls that go past the host. The order of a hash map differs from run to run, so it is entropy too.
-const PAST_THE_HOST: [&str; 23] = [
+const PAST_THE_HOST: &[&str] = &[
     "SystemTime",
     "std::time::Instant",
     "UnixTime",
@@ -50,6 +49,10 @@ const PAST_THE_HOST: [&str; 23] = [
     ".exists()",
     ".is_dir()",
     ".is_file()",
+    ".metadata()",
+    ".read_dir()",
+    ".try_exists()",
+    "DiskLog",
     "local_files",
     "lockstead_flock",
     "thread",
@@ -60,11 +63,12 @@ const PAST_THE_HOST: [&str; 23] = [
 ];
 
 /// The files that may make such calls, by the beginning of their paths, and the calls. An empty list allows all.
-const EXEMPT: [(&str, &[&str]); 10] = [
+const EXEMPT: [(&str, &[&str]); 11] = [
     // These are the real host.
     ("host/", &[]),
     ("store/disk/", &[]),
-    // Certificates are loaded before a replica exists, and a replica without them runs none of this.
+    ("store/mod.rs", &["DiskLog"]),
+    // Certificates come from real files, and expire by the real clock. A replica without TLS runs none of this.
     ("tls/", &[]),
     // These run while no replica does.
     ("identity/migrate.rs", &[]),
@@ -74,46 +78,60 @@ const EXEMPT: [(&str, &[&str]); 10] = [
     ("compat.rs", &["SystemClock"]),
     // `Replica::open` chooses the real host, and reads the planted bug.
     ("replica/start.rs", &["Tcp", "tokio::net", "Host::real"]),
-    ("bugs/", &["std::env", "fs::"]),
+    ("bugs/", &["std::env", "fs::", "DiskLog"]),
 ];
+
+/// Each file of the crate by its path, with its text up to its tests. Files of tests are left out.
+fn files() -> Vec<(String, String)> {
+    let files = sources(RAFT).into_iter().map(|path| {
+        let name = path.strip_prefix(root().join(RAFT)).expect("a file of the crate").to_string_lossy().into_owned();
+        (name, read(&path).split("#[cfg(test)]\nmod tests {").next().unwrap_or_default().to_owned())
+    });
+    let files: Vec<_> = files.filter(|(name, _)| !name.contains("tests") && !name.ends_with("fakes.rs")).collect();
+    assert!(files.len() > 80, "the source is elsewhere");
+    files
+}
 
 #[test]
 fn a_room_names_only_the_rooms_below_it() {
     let rank = |room: &str| ROOMS.iter().position(|known| *known == room);
     let mut upwards = BTreeSet::new();
-    for (module, source) in modules(RAFT) {
-        let Some(room) = module.first().filter(|room| *room != "compat") else { continue };
-        let own = rank(room).unwrap_or_else(|| panic!("{room} is missing in ROOMS"));
-        let named = source.paths.iter().filter(|path| path[0] == "crate").filter_map(|path| path.get(1));
-        let above = named.filter(|other| rank(other).is_some_and(|other| other > own));
-        upwards.extend(above.map(|other| format!("{} names {other}", module.join("/"))));
+    for (name, text) in files().into_iter().filter(|(name, _)| name != "lib.rs" && name != "compat.rs") {
+        let module: Vec<_> = name.trim_end_matches(".rs").trim_end_matches("/mod").split('/').collect();
+        let own = rank(module[0]).unwrap_or_else(|| panic!("{} is missing in ROOMS", module[0]));
+        let roots = ["crate::".to_owned(), "super::".repeat(module.len())];
+        for (_, line) in code_lines(&text) {
+            for rest in roots.iter().flat_map(|root| line.split(root.as_str()).skip(1)) {
+                // A name that is no room comes through the crate's root, which could export anything.
+                let other = rest.split(|letter: char| !letter.is_alphanumeric()).next().unwrap();
+                if rank(other).is_none_or(|other| other > own) {
+                    upwards.insert(format!("{name} names {other}"));
+                }
+            }
+        }
     }
     // The host hands out the log's storage, whose interface is written in the terms of the store.
-    assert_eq!(upwards, ["host names store".to_owned()].into());
+    assert_eq!(upwards, ["host/mod.rs names store".to_owned()].into());
 }
 
 #[test]
 fn a_replica_reaches_its_machine_only_through_the_host() {
-    let (mut found, mut checked) = (Vec::new(), 0);
-    for path in sources(RAFT) {
-        let name = path.strip_prefix(root().join(RAFT)).unwrap().to_str().unwrap().to_owned();
+    let mut found = Vec::new();
+    for (name, text) in files() {
         let exempt = EXEMPT.iter().find(|(start, _)| name.starts_with(start)).map(|(_, calls)| *calls);
-        if name.contains("tests") || name.ends_with("fakes.rs") || exempt.is_some_and(<[_]>::is_empty) {
+        if exempt.is_some_and(<[_]>::is_empty) {
             continue;
         }
-        checked += 1;
-        let text = read(&path);
-        for (number, line) in code_lines(text.split("#[cfg(test)]\nmod tests {").next().unwrap()) {
+        for (number, line) in code_lines(&text) {
             let has = |call: &str| {
                 line.match_indices(call).any(|(at, _)| call.starts_with('.') || !line[..at].ends_with('_'))
             };
             let calls = PAST_THE_HOST.iter().filter(|call| has(call) && !exempt.unwrap_or_default().contains(call));
             found.extend(calls.map(|call| format!("{name}:{number} uses {call}")));
-            if ["static ", "pub(crate) static ", "pub(super) static "].iter().any(|start| line.starts_with(start)) {
+            if line.split(' ').any(|word| word == "static") {
                 found.push(format!("{name}:{number} has state that all replicas of a process would share"));
             }
         }
     }
-    assert!(checked > 50, "the source is elsewhere");
     assert_eq!(found, [""; 0]);
 }
