@@ -102,8 +102,25 @@ enum StoredMode {
 
 impl From<Hold> for StoredHold {
     fn from(hold: Hold) -> Self {
-        let Hold { lock, fence, token, owner, request_id, key, mode, extent, .. } = hold;
-        let Hold { ttl, deadline, delay_ms, acquired_at, metadata, cooldown, done, .. } = hold;
+        // Every field is named, so that a new one can't be left out of the log. `StoredHold` is released and can't gain
+        // a field: store it in a new variant of `StoredMode` or of the extent, and give that a level in `Record::level`.
+        let Hold {
+            lock,
+            fence,
+            token,
+            owner,
+            request_id,
+            key,
+            mode,
+            extent,
+            ttl,
+            deadline,
+            delay_ms,
+            acquired_at,
+            metadata,
+            cooldown,
+            done,
+        } = hold;
         let mode = match mode {
             _ if !extent.is_empty() => StoredMode::Extended(mode, extent),
             Mode::Exclusive => StoredMode::Exclusive,

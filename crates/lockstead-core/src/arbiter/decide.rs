@@ -113,7 +113,7 @@ impl<'a> RoundBuilder<'a> {
 
     /// Whether the round may do more work on the queues. If not, this asks for another round at once.
     pub(super) fn may_examine_more(&mut self) -> bool {
-        let may = self.has_room() && self.examined <= EXAMINED_MAX;
+        let may = self.entry_has_space() && self.examined <= EXAMINED_MAX;
         self.arbiter.has_work_left |= !may;
         may
     }
@@ -124,7 +124,7 @@ impl<'a> RoundBuilder<'a> {
         if self.view.table().expired(self.now.lease).next().is_some() {
             self.full_bytes -= self.full_bytes / 4;
         }
-        while !self.arbiter.pending.is_empty() && self.has_room() {
+        while !self.arbiter.pending.is_empty() && self.entry_has_space() {
             let Some(request) = self.arbiter.pop_pending() else { return };
             if request.ends <= self.now.local {
                 self.overdue.push(request.number);
@@ -145,7 +145,7 @@ impl<'a> RoundBuilder<'a> {
             if self.expired_hold(lock, fence).is_none() {
                 continue;
             }
-            if swept == self.arbiter.limits.sweep_max || !self.has_room() {
+            if swept == self.arbiter.limits.sweep_max || !self.entry_has_space() {
                 self.arbiter.has_work_left = self.entry.records() > 0;
                 return;
             }
@@ -178,7 +178,7 @@ impl<'a> RoundBuilder<'a> {
 
     /// Whether the entry has room for another step: a request, an expiry or a grant. If not, this asks for another
     /// round at once. The first step after restating always has room, so every round makes progress.
-    pub(super) fn has_room(&mut self) -> bool {
+    pub(super) fn entry_has_space(&mut self) -> bool {
         let is_full = self.entry.len_bytes() >= self.full_bytes;
         let has_room = !is_full || self.entry.records() == self.head_records;
         self.arbiter.has_work_left |= !has_room;
@@ -198,8 +198,8 @@ impl<'a> RoundBuilder<'a> {
                 return true;
             }
         };
-        let mut is_decided =
-            matches!(request.op, Op::Get(_)) || (request.op.locks().all(|lock| self.expire(lock)) && self.has_room());
+        let mut is_decided = matches!(request.op, Op::Get(_))
+            || (request.op.locks().all(|lock| self.expire(lock)) && self.entry_has_space());
         if is_decided {
             match &request.op {
                 Op::Acquire(acquire) => is_decided = self.acquire(request, acquire, key.as_ref()),
@@ -394,7 +394,7 @@ impl<'a> RoundBuilder<'a> {
             let expired: Vec<_> = self.view.of(lock).expired(self.now.lease).take(EXPIRED_AT_ONCE).cloned().collect();
             let are_all = expired.len() < EXPIRED_AT_ONCE;
             for hold in expired {
-                if !self.has_room() {
+                if !self.entry_has_space() {
                     return false;
                 }
                 self.end_expired(hold);

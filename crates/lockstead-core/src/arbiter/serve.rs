@@ -25,7 +25,8 @@
 //!
 //! `serve` examines only the waiters that the freed load has made fit. It skips those that already fitted on this lock.
 //! Something else blocks them, usually another lock, and the release of that lock will make its own queue due. This
-//! keeps a release cheap when many requests wait for several locks each.
+//! keeps a release cheap when many requests wait for several locks each. If one of the three cases above blocks a
+//! waiter, its queue becomes due with [`Load::FULL`] as the freed load, and then `serve` skips nobody.
 //!
 //! For example, a semaphore `s` has a limit of 2 and one holder, and the lock `x` has an exclusive holder. A waits for
 //! one permit each of `s` and `x`. Behind it, B and C each wait for one permit of `s`. A fits on `s`. B does not,
@@ -198,7 +199,7 @@ impl RoundBuilder<'_> {
         }
     }
 
-    /// Grants to a waiter for which the caller has found room on all its locks. Returns false only if the entry is
+    /// Grants to a waiter that fits on all its locks, as the caller has checked. Returns false only if the entry is
     /// full.
     ///
     /// The waiter stays in the queue if its position is only kept for its next request, or if its owner has a hold, or
@@ -213,7 +214,7 @@ impl RoundBuilder<'_> {
         }) {
             return true;
         }
-        if !self.has_room() {
+        if !self.entry_has_space() {
             return false;
         }
         let Some(waiter) = self.arbiter.queues.remove(position) else { return true };

@@ -8,7 +8,8 @@
 //! 3. Add its bytes to `calls_lie_in_these_bytes` in `peer/golden_tests.rs`, and those of a new answer to
 //!    `answers_lie_in_these_bytes`.
 //! 4. Add an arm to `answer` in `replica/service.rs`, which passes the call to the room that it belongs to.
-//! 5. Send it with `node.links.ask`. If the other node's level is too low, that fails with `LinkError::NotSent`.
+//! 5. Send it to the leader with `Node::ask`, or to any member with `node.links.ask`. If the other node's level is too
+//!    low, that fails with `LinkError::NotSent`.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;

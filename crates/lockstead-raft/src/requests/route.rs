@@ -1,7 +1,8 @@
 //! The route of a request about a lock, from the node that a client called to the leader.
 //!
 //! If this node leads, its own leader task decides the request. Otherwise this node forwards it, and the leader never
-//! forwards it further. If the node that was tried does not lead, the next leader is tried, until the time is over.
+//! forwards it further. If the node that was tried does not lead, the leader is looked up again, until the time is
+//! over. That may be the same node, after a short pause.
 //!
 //! Invariants:
 //! 1. A request is sent again only if it surely had no effect. Only `Op::Get`, which changes nothing, is also sent again
@@ -23,8 +24,8 @@ use crate::leader::{DRAIN_GRACE, Decision, Undecided};
 use crate::node::Leader;
 use crate::peer::{LinkError, PeerAnswer, PeerCall};
 
-/// Each hop of a forwarded request ends this much earlier than the hop before it. So the leader's own "time is over"
-/// arrives before the forwarding node gives up, which would leave the outcome unknown.
+/// Each hop of a forwarded request ends up to this much earlier than the hop before it. So the leader's own "time is
+/// over" arrives before the forwarding node gives up, which would leave the outcome unknown.
 const FORWARD_MARGIN: Duration = Duration::from_millis(50);
 
 /// A client's request, with the state that it keeps from one attempt to the next.
@@ -169,8 +170,8 @@ impl LockRequest {
     }
 
     /// The request for another node. The time that an acquire has spent here is taken off its wait, and added to
-    /// `queued_ms`, which keeps its position in the lock's queue. A client's own `queued_ms` counts only with its own
-    /// request id.
+    /// `queued_ms`, which keeps its position in the lock's queue. If the client sent no request id, its own `queued_ms`
+    /// is discarded.
     fn forwarded_op(&mut self, waited_here_ms: u64, entropy: &dyn Entropy) -> Op {
         let mut op = self.op.clone();
         if let Op::Acquire(acquire) = &mut op {
