@@ -12,7 +12,7 @@ use openraft::raft::{
 };
 use tokio::time::{Instant, sleep};
 
-use super::Bug;
+use super::kind::Bug;
 use crate::consensus::{RaftHandle, Term};
 use crate::node::Node;
 use crate::peer::RaftPort;

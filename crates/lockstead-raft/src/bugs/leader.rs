@@ -8,7 +8,7 @@ use lockstead_core::{Batch, LeaseTime};
 use openraft::EntryPayload;
 use tokio::time::{Instant, timeout};
 
-use super::Bug;
+use super::kind::Bug;
 use crate::consensus::TermEnd;
 use crate::leader::{Confirmation, Quorum, Verdict};
 use crate::node::Node;

@@ -8,7 +8,7 @@ use lockstead_core::{Caller, Extent, Op, Share, Terms};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::Bug;
+use super::kind::Bug;
 use crate::leader::{Inbox, LeaderQueue, Note, QueuedRequest, pair};
 use crate::node::Node;
 
