@@ -93,6 +93,9 @@ impl Source {
 }
 
 impl Visit<'_> for Source {
+    /// `pub(super)` names a module, but takes nothing from it.
+    fn visit_visibility(&mut self, _: &Visibility) {}
+
     fn visit_path(&mut self, path: &syn::Path) {
         let names: Vec<String> = path.segments.iter().map(|segment| segment.ident.to_string()).collect();
         if names[0] == "crate" || names[0] == "super" {
