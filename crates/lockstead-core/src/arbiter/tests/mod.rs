@@ -1,7 +1,13 @@
 //! Scripts: input lines, each followed by the lines (`> `) that it must print.
 
 mod model;
+mod model_draw;
+mod model_jobs;
+mod model_locks;
+mod model_swap;
 mod properties;
+mod properties_jobs;
+mod properties_swap;
 mod script_acquire;
 mod script_bounds;
 mod script_cooldown;
@@ -13,6 +19,7 @@ mod script_restate;
 mod script_swap;
 mod script_take_back;
 mod script_terms;
+mod seed;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -44,7 +51,7 @@ const WALL_START_MS: u64 = 1_700_000_000_000;
 ///   `#bad` for what is no token; `N break LOCK #FENCE [dead]`
 /// - `N key NAME new SECRET SCOPE [locks=]`, `N key NAME rotate SECRET [overlap=]`, `N key NAME revoke`
 /// - `N swap ID STEP…`, each step `LOCK,EXPECTED[,CHANGE]`: `free`, `taken`, or `#1a` for fence 1 and id a; `take=TTL`,
-///   `retime=TTL` or `end`
+///   `retime=TTL` or `end`; the first two may be followed by `,label=VALUE`
 /// - any of these with `by=SECRET`: on behalf of that key; with `by=admin`: by who has the admin certificate
 /// - `cancel N`
 /// - `decide`: prints the batch and the answers (`*` = logged); `tick` is the same with a tick due; both, and `go`,
@@ -130,16 +137,17 @@ fn request_id(text: &str) -> RequestId {
 
 fn step(text: &str) -> Step {
     let words: Vec<_> = text.split(',').collect();
-    let expected = match words[1].as_bytes() {
-        b"free" => Standing::Free,
-        [b'#', fence, _] => {
-            Standing::Open { fence: Fence((fence - b'0').into()), request_id: request_id(&words[1][2..]) }
+    let expected = match words[1].strip_prefix('#') {
+        Some(open) => {
+            let (fence, id) = open.split_at(open.find(char::is_alphabetic).unwrap());
+            Standing::Open { fence: Fence(fence.parse().unwrap()), request_id: request_id(id) }
         }
-        _ => Standing::Taken,
+        None if words[1] == "free" => Standing::Free,
+        None => Standing::Taken,
     };
     let change = words.get(2).map(|word| match word.split_once('=') {
-        Some(("take", ms)) => Change::Take(ttl(ms.parse().unwrap()), Metadata::default()),
-        Some((_, ms)) => Change::Retime(ttl(ms.parse().unwrap()), Metadata::default()),
+        Some(("take", ms)) => Change::Take(ttl(ms.parse().unwrap()), labels(&words)),
+        Some((_, ms)) => Change::Retime(ttl(ms.parse().unwrap()), labels(&words)),
         None => Change::End,
     });
     Step { lock: lock_key(words[0]), expected, change }

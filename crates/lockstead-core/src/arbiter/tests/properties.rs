@@ -1,9 +1,15 @@
 //! Random histories against a naive map of locks: what must hold whatever comes, and whatever is refused.
+//!
+//! Unlike in `model.rs`, limits are tight, requests time out, and holds expire in the same round as requests for their
+//! locks. The rules for the records of swaps and jobs are in `properties_swap.rs` and `properties_jobs.rs`.
 
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 
+use super::properties_jobs::{self, JobRules};
+use super::properties_swap::{self, SwapRules};
+use super::seed::check_random;
 use super::*;
 use crate::record::DropReason;
 
@@ -12,7 +18,7 @@ const LOCKS: [&str; 4] = ["K", "L", "M", "other/L"];
 /// One thing that happens.
 #[derive(Clone, Debug)]
 enum Step {
-    /// An operation, as a script line without its number.
+    /// An operation, as a script line without its number. A `?` is filled in from the table when it is submitted.
     Submit(String),
     /// The clocks go on, in milliseconds.
     Pass(u64),
@@ -33,9 +39,11 @@ fn step() -> impl Strategy<Value = Step> {
         1 => lock().prop_map(|lock| Step::Submit(format!("get {lock}"))),
         1 => (lock(), 1_u64..25, prop::sample::select(&["", " dead"][..]))
             .prop_map(|(lock, fence, dead)| Step::Submit(format!("break {lock} #{fence}{dead}"))),
-        2 => (0_u64..500).prop_map(Step::Pass),
+        4 => properties_swap::line(lock).prop_map(Step::Submit),
+        6 => properties_jobs::line().prop_map(Step::Submit),
+        3 => (0_u64..500).prop_map(Step::Pass),
         1 => (0_u64..8).prop_map(Step::Cancel),
-        5 => (0_u8..3, prop::option::of((0_u64..6, 0_usize..400))).prop_map(|(refusals, restating)| Step::Go(refusals, restating)),
+        8 => (0_u8..3, prop::option::of((0_u64..6, 0_usize..400))).prop_map(|(refusals, restating)| Step::Go(refusals, restating)),
     ]
 }
 
@@ -57,6 +65,11 @@ fn acquire() -> impl Strategy<Value = String> {
     })
 }
 
+/// A request of a round that is refused, or one that arrives meanwhile.
+fn request() -> impl Strategy<Value = String> {
+    prop_oneof![3 => acquire(), 1 => properties_swap::line(lock), 1 => properties_jobs::line()]
+}
+
 /// The naive model: one map, and what every batch and answer must respect.
 #[derive(Default)]
 struct Model {
@@ -69,6 +82,8 @@ struct Model {
     may_end: BTreeSet<u64>,
     /// Requests that waited before the round: none of them is passed in it.
     queued: BTreeSet<u64>,
+    swaps: SwapRules,
+    jobs: JobRules,
 }
 
 impl Model {
@@ -86,6 +101,8 @@ impl Model {
     }
 
     fn take(&mut self, now: LeaseTime, record: Record) {
+        let is_of_swap = self.swaps.take(now, &record, &self.holds);
+        self.jobs.take(now, &record, &self.holds);
         match record {
             Record::Hold(hold) if hold.cooldown.is_some() => self.cool_down(now, hold),
             Record::Hold(hold) => {
@@ -101,7 +118,7 @@ impl Model {
                     assert!(before.cooldown.is_none(), "a cooldown was renewed");
                     let is_news =
                         before.deadline < hold.deadline || is_only_delayed && before.deadline == hold.deadline;
-                    assert!(is_news, "a renewal lets a hold end sooner, or says nothing");
+                    assert!(is_news || is_of_swap, "a renewal lets a hold end sooner, or says nothing");
                 } else {
                     assert!(hold.fence.0 > self.fence_max, "a fence did not rise");
                     self.fence_max = hold.fence.0;
@@ -112,9 +129,11 @@ impl Model {
                 let hold = self.holds.remove(&lock).expect("a drop of nothing");
                 assert_eq!(hold.fence, fence);
                 assert_eq!(now >= hold.deadline, reason == DropReason::Expired, "{reason:?} at {now:?}: {hold:?}");
-                assert!(reason == DropReason::Expired || self.may_end.contains(&fence.0), "nobody ended #{fence:?}");
+                let is_asked_for = is_of_swap || self.may_end.contains(&fence.0);
+                assert!(reason == DropReason::Expired || is_asked_for, "nobody ended #{fence:?}");
             }
-            Record::Key(_) | Record::Job(_) | Record::ForgetJob(_) => unreachable!("nobody makes keys or jobs here"),
+            Record::Job(_) | Record::ForgetJob(_) => {}
+            Record::Key(_) => unreachable!("nobody makes keys here"),
             Record::Restate(Live::Hold(hold)) => {
                 assert!(now < hold.deadline, "an expired hold was restated");
                 assert_eq!(self.holds.get(&hold.lock), Some(&hold), "what was restated is not in force");
@@ -170,17 +189,25 @@ struct World {
     script: Script,
     model: Model,
     submitted: u64,
+    ops: BTreeMap<RequestNumber, Op>,
     cancelled: BTreeSet<u64>,
 }
 
 impl World {
-    fn new(limits: Limits) -> Self {
-        let script = Script::new(7, limits, &Residue::default());
-        Self { script, model: Model::default(), submitted: 0, cancelled: BTreeSet::new() }
+    fn new(limits: Limits, level: Level) -> Self {
+        let script = Script::new(7, limits, &Residue { level, ..Residue::default() });
+        Self { script, model: Model::default(), submitted: 0, ops: BTreeMap::new(), cancelled: BTreeSet::new() }
     }
 
     fn submit(&mut self, request_line: &str) {
+        let request_line = &if request_line.starts_with("swap") {
+            properties_swap::fill_in(request_line, &self.script.table)
+        } else {
+            properties_jobs::fill_in(request_line, &self.script.table)
+        };
         self.submitted += 1;
+        let op = self.script.op(&request_line.split_whitespace().collect::<Vec<_>>());
+        self.ops.insert(RequestNumber(self.submitted), op);
         self.model.submitted(self.submitted, request_line, self.script.now_ms);
         self.script.run(&format!("{} {request_line}", self.submitted));
     }
@@ -256,6 +283,9 @@ impl World {
             _ => None,
         };
         let ended = records.iter().filter_map(released).collect();
+        let logged = round.decided.iter().filter(|decided| decided.logged).map(|decided| &self.ops[&decided.number]);
+        self.model.swaps.begin_round(logged.clone());
+        self.model.jobs.begin_round(logged);
         for record in records {
             let is_grant = matches!(&record, Record::Hold(hold) if !self.model.holds.contains_key(&hold.lock));
             self.model.take(now, record);
@@ -264,6 +294,8 @@ impl World {
             let live_bytes: u64 = self.model.holds.values().map(Record::restated_bytes).sum();
             assert!(!is_grant || live_bytes <= bytes_max, "{live_bytes} of {bytes_max}: {printed:?}");
         }
+        self.model.swaps.end_round();
+        self.model.jobs.end_round(self.script.arbiter.limits.jobs_max);
         for answer in &round.answers {
             self.model.answer(answer, &ended, &self.script.arbiter);
         }
@@ -278,6 +310,7 @@ impl World {
             assert_eq!(self.model.holds.get(&hold.lock), Some(hold));
         }
         for lock in LOCKS.map(lock_key) {
+            assert_eq!(self.script.table.jobs().get(&lock), self.model.jobs.record(&lock));
             let (arbiter, waiters) = (&self.script.arbiter, self.script.arbiter.queues.len(&lock));
             let is_next = arbiter.has_pending() && arbiter.due_queues.contains_key(&lock);
             let is_held = !self.script.table.holds(&lock).is_empty();
@@ -312,23 +345,26 @@ fn memory(arbiter: &Arbiter) -> String {
 
 fn limits() -> impl Strategy<Value = Limits> {
     let bytes_max = prop_oneof![3 => Just(1_u64 << 30), 1 => 60_u64..400];
-    (1_u64..5, bytes_max, prop_oneof![Just(32_768_usize), 1_usize..600], 1_usize..4).prop_map(
-        |(locks_max, bytes_max, batch_full_bytes, sweep_max)| Limits {
+    (1_u64..5, bytes_max, prop_oneof![Just(32_768_usize), 1_usize..600], 1_usize..4, 1_u64..4).prop_map(
+        |(locks_max, bytes_max, batch_full_bytes, sweep_max, jobs_max)| Limits {
             locks_max,
             bytes_max,
             batch_full_bytes,
             sweep_max,
-            ..Limits::default()
+            jobs_max,
         },
     )
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig { cases: 600, failure_persistence: None, ..ProptestConfig::default() })]
+/// A cluster of level 1 refuses swaps and jobs, and writes its log in the older format.
+fn level() -> impl Strategy<Value = Level> {
+    prop_oneof![3 => Just(Level::TWO), 1 => Just(Level::ONE)]
+}
 
-    #[test]
-    fn no_history_breaks_the_promises_of_a_lock(limits in limits(), steps in prop::collection::vec(step(), 1..120)) {
-        let mut world = World::new(limits);
+#[test]
+fn no_history_breaks_the_promises_of_a_lock() {
+    check_random(600, &(limits(), level(), prop::collection::vec(step(), 1..170)), |(limits, level, steps)| {
+        let mut world = World::new(limits, level);
         for step in steps {
             match step {
                 Step::Submit(line) => world.submit(&line),
@@ -338,45 +374,49 @@ proptest! {
             }
         }
         world.close();
-    }
+    });
+}
 
-    #[test]
-    fn a_refused_round_with_cancels_and_arrivals_meanwhile_is_as_if_it_never_was(
-        before in prop::collection::vec(step(), 1..60),
-        decided in prop::collection::vec(acquire(), 1..10),
-        meanwhile in prop::collection::vec(acquire(), 0..4),
-        cancels in prop::collection::vec(0_u64..16, 0..6),
-    ) {
-        let mut outcomes = Vec::new();
-        let restating = Some(Restating { upto: u64::MAX, bytes_max: 150 });
-        for refused in [true, false] {
-            let mut world = World::new(Limits { locks_max: 3, ..Limits::default() });
-            for step in &before {
-                match step {
-                    Step::Submit(line) => world.submit(line),
-                    Step::Pass(ms) => world.script.now_ms += ms,
-                    Step::Cancel(newest) => world.cancel(*newest),
-                    Step::Go(_, restating) => world.go(0, *restating),
+#[test]
+fn a_refused_round_with_cancels_and_arrivals_meanwhile_is_as_if_it_never_was() {
+    let before = prop::collection::vec(step(), 1..80);
+    let (decided, meanwhile) = (prop::collection::vec(request(), 1..10), prop::collection::vec(request(), 0..4));
+    let cancels = prop::collection::vec(0_u64..16, 0..6);
+    check_random(
+        600,
+        &(level(), before, decided, meanwhile, cancels),
+        |(level, before, decided, meanwhile, cancels)| {
+            let mut outcomes = Vec::new();
+            let restating = Some(Restating { upto: u64::MAX, bytes_max: 150 });
+            for refused in [true, false] {
+                let mut world = World::new(Limits { locks_max: 3, ..Limits::default() }, level);
+                for step in &before {
+                    match step {
+                        Step::Submit(line) => world.submit(line),
+                        Step::Pass(ms) => world.script.now_ms += ms,
+                        Step::Cancel(newest) => world.cancel(*newest),
+                        Step::Go(_, restating) => world.go(0, *restating),
+                    }
                 }
+                for line in &decided {
+                    world.submit(line);
+                }
+                if refused {
+                    world.script.decide(false, restating);
+                }
+                for line in &meanwhile {
+                    world.submit(line);
+                }
+                for newest in &cancels {
+                    world.cancel(*newest);
+                }
+                if refused {
+                    world.script.run("refuse");
+                }
+                let printed = world.script.decide(false, restating);
+                outcomes.push((printed, memory(&world.script.arbiter)));
             }
-            for line in &decided {
-                world.submit(line);
-            }
-            if refused {
-                world.script.decide(false, restating);
-            }
-            for line in &meanwhile {
-                world.submit(line);
-            }
-            for newest in &cancels {
-                world.cancel(*newest);
-            }
-            if refused {
-                world.script.run("refuse");
-            }
-            let printed = world.script.decide(false, restating);
-            outcomes.push((printed, memory(&world.script.arbiter)));
-        }
-        prop_assert_eq!(&outcomes[0], &outcomes[1]);
-    }
+            assert_eq!(outcomes[0], outcomes[1]);
+        },
+    );
 }

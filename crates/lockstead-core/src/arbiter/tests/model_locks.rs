@@ -1,0 +1,284 @@
+//! The model's holds and queues. It follows the queue rule word for word.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use super::*;
+use crate::terms::Via;
+
+/// An answer, as far as the model predicts it.
+#[derive(Clone, Debug)]
+pub(super) enum Said {
+    Granted {
+        fence: Fence,
+        renewed: bool,
+    },
+    Held {
+        running_period: Option<WallTime>,
+    },
+    Renewed,
+    Broken,
+    /// The right descriptions of each lock of a swap.
+    Seen(Vec<Vec<Found>>),
+    Exactly(Outcome),
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Holder {
+    pub(super) fence: Fence,
+    pub(super) asked: Acquire,
+    pub(super) since: u64,
+    pub(super) deadline: u64,
+    pub(super) is_cooldown: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Queued {
+    position: (i64, u64),
+    pub(super) asked: Acquire,
+    /// Its requests, each with the end of its wait.
+    requests: Vec<(u64, u64)>,
+}
+
+/// The new fences in the log. They are all that the model takes from the arbiter, because no rule orders the grants of
+/// one moment on different locks. If the arbiter made no such hold, the model gets fence 0, and the comparison fails.
+#[derive(Default)]
+pub(super) struct Fences {
+    pub(super) last: Fence,
+    /// The fences of acquires that the model has not used yet.
+    granted: BTreeSet<Fence>,
+    by_request: BTreeMap<u64, Fence>,
+    /// The fences of swaps that the model has not used yet, oldest first.
+    taken: VecDeque<Fence>,
+}
+
+#[derive(Default)]
+pub(super) struct Model {
+    pub(super) now: u64,
+    pub(super) holds: Vec<Holder>,
+    pub(super) queue: Vec<Queued>,
+    pub(super) jobs: BTreeMap<LockKey, Job>,
+    pub(super) fences: Fences,
+    /// The answers since the last comparison.
+    pub(super) said: BTreeMap<u64, Said>,
+}
+
+fn overlap(one: &Acquire, other: &Acquire) -> bool {
+    one.terms().locks().any(|lock| takes(other, lock))
+}
+
+pub(super) fn takes(asked: &Acquire, lock: &LockKey) -> bool {
+    asked.terms().locks().any(|taken| taken == lock)
+}
+
+fn has_same_owner(one: &Acquire, other: &Acquire) -> bool {
+    one.owner.is_some() && one.owner == other.owner
+}
+
+pub(super) fn respects_all_limits(shares: &[Share]) -> bool {
+    let taken: u32 = shares.iter().map(|share| share.permits()).sum();
+    shares.iter().filter_map(|share| share.limit()).all(|limit| taken <= limit)
+}
+
+impl Holder {
+    pub(super) fn is_of_swap(&self) -> bool {
+        self.asked.terms().via == Via::Redis
+    }
+}
+
+impl Fences {
+    pub(super) fn learn(&mut self, records: &[Record], answers: &[Answer]) {
+        for record in records {
+            let Record::Hold(hold) = record else { continue };
+            if hold.fence > self.last {
+                self.last = hold.fence;
+                if hold.terms().via == Via::Redis {
+                    self.taken.push_back(hold.fence);
+                } else {
+                    self.granted.insert(hold.fence);
+                }
+            }
+        }
+        for answer in answers {
+            if let Outcome::Granted(grant) = &answer.outcome {
+                self.by_request.insert(answer.number.0, grant.fence);
+            }
+        }
+    }
+
+    pub(super) fn of_next_take(&mut self) -> Fence {
+        self.taken.pop_front().unwrap_or_default()
+    }
+
+    pub(super) fn are_all_used(&self) -> bool {
+        self.granted.is_empty() && self.taken.is_empty()
+    }
+
+    fn of_grant(&mut self, number: u64) -> Fence {
+        self.by_request.get(&number).and_then(|fence| self.granted.take(fence)).unwrap_or_default()
+    }
+}
+
+impl Model {
+    /// Decides a request. `fence` is the one that its script line names, which stands for the token too.
+    pub(super) fn decide(&mut self, number: u64, op: &Op, fence: Fence) {
+        let said = match op {
+            Op::Acquire(asked) => self.acquire(number, asked.clone()),
+            Op::Release(_) | Op::Renew(_) | Op::Break(_) => Some(self.change_hold(op, fence)),
+            Op::Job(change) => Some(Said::Exactly(self.change_job(change))),
+            Op::Swap(swap) => Some(self.swap(swap)),
+            Op::Get(_) | Op::GiveBack(_) | Op::Key(_) => unreachable!("{op:?} is never drawn"),
+        };
+        self.said.extend(said.map(|said| (number, said)));
+        self.serve();
+        self.end_waits();
+    }
+
+    pub(super) fn position(&self, number: u64, asked: &Acquire) -> (i64, u64) {
+        (i64::try_from(self.now).unwrap() - i64::try_from(asked.queued_ms).unwrap(), number)
+    }
+
+    fn fits(&self, Queued { position, asked, .. }: &Queued) -> bool {
+        let earlier = || self.queue.iter().filter(|other| other.position < *position).map(|other| &other.asked);
+        let fits_on = |lock| {
+            let all = self.holds.iter().map(|hold| &hold.asked).chain(earlier()).chain([asked]);
+            respects_all_limits(
+                &all.filter(|other| takes(other, lock)).map(|other| other.terms().share).collect::<Vec<_>>(),
+            )
+        };
+        let live = self.holds.iter().filter(|hold| !hold.is_cooldown).map(|hold| &hold.asked);
+        let mut rivals = live.chain(earlier().filter(|other| other.terms() != asked.terms()));
+        asked.terms().locks().all(fits_on) && !rivals.any(|other| has_same_owner(asked, other) && overlap(asked, other))
+    }
+
+    pub(super) fn serve(&mut self) {
+        self.queue.sort_by_key(|waiter| waiter.position);
+        while let Some(at) = self.queue.iter().position(|waiter| self.fits(waiter)) {
+            let waiter = self.queue.remove(at);
+            if let Some(refusal) = self.run_refusal(&waiter.asked) {
+                self.tell(&waiter, &refusal);
+                continue;
+            }
+            let fence = self.fences.of_grant(waiter.requests[0].0);
+            self.tell(&waiter, &Said::Granted { fence, renewed: false });
+            let mut asked = waiter.asked;
+            let is_twin =
+                |other: &mut Queued| has_same_owner(&asked, &other.asked) && other.asked.terms() == asked.terms();
+            for twin in self.queue.extract_if(.., is_twin).collect::<Vec<_>>() {
+                (asked.ttl, asked.delay_ms) = (asked.ttl.max(twin.asked.ttl), asked.delay_ms.max(twin.asked.delay_ms));
+                self.tell(&twin, &Said::Granted { fence, renewed: true });
+            }
+            self.start_run(&asked, fence);
+            let deadline = self.now + asked.ttl.as_ms();
+            self.holds.push(Holder { fence, asked, since: self.now, deadline, is_cooldown: false });
+        }
+    }
+
+    pub(super) fn tell(&mut self, waiter: &Queued, said: &Said) {
+        self.said.extend(waiter.requests.iter().map(|(number, _)| (*number, said.clone())));
+    }
+
+    /// Returns `None` if the request has entered the queue.
+    fn acquire(&mut self, number: u64, asked: Acquire) -> Option<Said> {
+        let (position, request) = (self.position(number, &asked), (number, self.now + asked.wait_ms));
+        let is_retry_of = |other: &Acquire| {
+            asked.request_id.is_some() && asked.request_id == other.request_id && overlap(&asked, other)
+        };
+        let is_same = |other: &Acquire| {
+            asked.owner == other.owner && asked.terms() == other.terms() && asked.period() == other.period()
+        };
+        let (live, reused) = (|hold: &&mut Holder| !hold.is_cooldown, Said::Exactly(Outcome::RequestIdReused));
+        if let Some(waiter) = self.queue.iter_mut().find(|waiter| is_retry_of(&waiter.asked)) {
+            if !is_same(&waiter.asked) {
+                return Some(reused);
+            }
+            (waiter.position, waiter.asked) = (waiter.position.min(position), asked);
+            waiter.requests.push(request);
+            None
+        } else if let Some(hold) = self.holds.iter_mut().filter(live).find(|hold| is_retry_of(&hold.asked)) {
+            Some(if is_same(&hold.asked) { Said::Granted { fence: hold.fence, renewed: false } } else { reused })
+        } else if let Some(refusal) = self.run_refusal(&asked) {
+            Some(refusal)
+        } else if let Some(hold) =
+            self.holds.iter_mut().filter(live).find(|hold| asked.owner.is_some() && is_same(&hold.asked))
+        {
+            hold.deadline = hold.deadline.max(self.now + asked.ttl.as_ms());
+            hold.asked.delay_ms = hold.asked.delay_ms.max(asked.delay_ms);
+            Some(Said::Granted { fence: hold.fence, renewed: true })
+        } else {
+            self.queue.push(Queued { position, asked, requests: vec![request] });
+            None
+        }
+    }
+
+    fn change_hold(&mut self, op: &Op, fence: Fence) -> Said {
+        // No client has the token of a cooldown or of a swap's hold. Only a break needs none.
+        let is_found = |hold: &Holder| {
+            hold.fence == fence && (matches!(op, Op::Break(_)) || !(hold.is_cooldown || hold.is_of_swap()))
+        };
+        let Some(at) = self.holds.iter().position(is_found) else { return Said::Exactly(Outcome::NotHolder) };
+        match op {
+            Op::Release(Release { result, .. }) => {
+                let hold = self.holds.remove(at);
+                if let Some(result) = result {
+                    self.end_run(&hold, *result);
+                }
+                Said::Exactly(Outcome::Released)
+            }
+            Op::Renew(Renew { ttl: Some(ttl), .. }) => {
+                self.holds[at].deadline = self.holds[at].deadline.max(self.now + ttl.as_ms());
+                Said::Renewed
+            }
+            Op::Break(Break { holder_is_dead, .. }) => {
+                self.cool_down(at);
+                if *holder_is_dead {
+                    self.holds.remove(at);
+                }
+                Said::Broken
+            }
+            _ => unreachable!("{op:?} is never drawn for a hold"),
+        }
+    }
+
+    /// Ends a hold against its will, which fails its run. A cooldown stays as it is.
+    fn cool_down(&mut self, at: usize) {
+        self.end_run(&self.holds[at].clone(), RunResult::Failed);
+        let hold = &mut self.holds[at];
+        if !hold.is_cooldown {
+            (hold.deadline, hold.is_cooldown) = (hold.deadline + hold.asked.delay_ms, true);
+        }
+    }
+
+    pub(super) fn leave(&mut self, number: u64) {
+        self.queue.retain_mut(|waiter| {
+            waiter.requests.retain(|(waiting, _)| *waiting != number);
+            !waiter.requests.is_empty()
+        });
+    }
+
+    pub(super) fn waiting(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.queue.iter().flat_map(|waiter| waiter.requests.iter().copied())
+    }
+
+    fn end_waits(&mut self) {
+        while let Some((number, _)) = self.waiting().filter(|(_, ends)| *ends <= self.now).min() {
+            let has_it = |waiter: &&Queued| waiter.requests.iter().any(|(waiting, _)| *waiting == number);
+            let asked = &self.queue.iter().find(has_it).unwrap().asked;
+            let running_period = asked.period().and(self.running_period(&asked.lock));
+            self.leave(number);
+            self.said.insert(number, Said::Held { running_period });
+            self.serve();
+        }
+    }
+
+    pub(super) fn pass(&mut self, ms: u64) {
+        self.now += ms;
+        for at in 0..self.holds.len() {
+            if self.holds[at].deadline == self.now {
+                self.cool_down(at);
+            }
+        }
+        self.holds.retain(|hold| hold.deadline > self.now);
+        self.serve();
+        self.end_waits();
+    }
+}
