@@ -3,6 +3,7 @@
 use super::Undo;
 use super::decide::RoundBuilder;
 use super::queue::{QueuePosition, Waiter, WaitingRequest};
+use crate::lease_clock::drift_of_wait_ms;
 use crate::name::{KeyName, Metadata, OwnerName};
 use crate::record::{Hold, Record};
 use crate::request::{Acquire, Grant, Outcome, Request};
@@ -185,7 +186,13 @@ impl RoundBuilder<'_> {
         let delay_ms = asked().map(|other| other.delay_ms).fold(acquire.delay_ms, u64::max);
         let labels = asked().map(|other| &other.metadata).rfind(|labels| labels.len_bytes().is_some());
         let metadata = labels.unwrap_or(&acquire.metadata).clone();
-        let hold = Hold { delay_ms, metadata, key: key.cloned(), ..self.new_hold(acquire, ttl) };
+        // The hold lasts a little longer after a wait. To report a shorter wait instead could use up a short TTL.
+        let sharing = others.iter().filter_map(|position| self.arbiter.queues.at(*position));
+        let answered = requests.iter().chain(sharing.flat_map(|waiter| &waiter.requests));
+        let waited_ms = answered.map(|waiting| self.now.local.ms_since(waiting.arrived)).max().unwrap_or(0);
+        let hold = self.new_hold(acquire, ttl);
+        let deadline = hold.deadline.plus_ms(drift_of_wait_ms(waited_ms));
+        let hold = Hold { deadline, delay_ms, metadata, key: key.cloned(), ..hold };
         self.check_limits(&hold)?;
         if let Some(due) = &acquire.due {
             self.put_job(self.started_job(due, &hold)?);

@@ -19,6 +19,7 @@ use super::view::{View, is_expired};
 use super::{Arbiter, Decided, Now, Round, Undo};
 use crate::jobs::{JobChange, RunResult};
 use crate::keys::{Caller, Denied, KeyChange, Target, Verb};
+use crate::lease_clock::drift_of_wait_ms;
 use crate::name::{KeyName, LockKey};
 use crate::record::{BATCH_BYTES_MAX, BatchEncoder, Cooldown, DropReason, Hold, Mode, Record};
 use crate::request::{
@@ -461,9 +462,11 @@ impl<'a> RoundBuilder<'a> {
         to_outcome: impl Fn(Grant) -> Outcome,
     ) {
         self.claim(hold.fence);
-        let waited_ms = self.waited_ms(request);
+        let waited_ms = self.waited_ms(request) - drift_of_wait_ms(self.waited_ms(request));
         let deadline = self.now.lease_latest.plus_ms(asked.ttl.as_ms());
-        let (ttl, deadline) = if deadline > hold.deadline { (asked.ttl, deadline) } else { (hold.ttl, hold.deadline) };
+        // A hold that was waited for lasts longer than its TTL, so it may outlast a longer TTL too.
+        let (ttl, deadline) =
+            if deadline > hold.deadline { (asked.ttl, deadline) } else { (hold.ttl.max(asked.ttl), hold.deadline) };
         let extended = Hold { key: hold.key.as_ref().or(key).cloned(), ttl, deadline, ..asked };
         let outcome = to_outcome(self.grant_of(&extended));
         if extended == *hold {

@@ -134,10 +134,7 @@ impl Requests {
             Ok(PeerAnswer::Decided { outcome, waited_ms } | PeerAnswer::Decided2 { outcome, waited_ms }) => {
                 let passed_ms = self.node.host.clock.elapsed().ms_since_at_most(sent_at);
                 let give_back = request.op.acquired_lock().and_then(|lock| outcome.give_back(lock));
-                // The leader decided no earlier than `waited_ms` after the call was sent. So the hold lasts at least
-                // `waited_ms + left_ms` from the sending, however slow the network was.
-                let reply = Reply { outcome, waited_ms: waited_here_ms + waited_ms }
-                    .aged(|left_ms| (waited_ms + left_ms).saturating_sub(passed_ms));
+                let reply = Reply { outcome, waited_ms }.forwarded(waited_here_ms, passed_ms);
                 // If no time is left, the client won't learn of the grant, so it is given back.
                 if let (Err(_), Some(give_back)) = (&reply, give_back) {
                     self.node.links.give_back_to(to.id, &to.member, give_back);

@@ -58,6 +58,8 @@ pub(super) struct Model {
     pub(super) queue: Vec<Queued>,
     pub(super) jobs: BTreeMap<LockKey, Job>,
     pub(super) fences: Fences,
+    /// The arrival of each request.
+    arrived: BTreeMap<u64, u64>,
     /// The answers since the last comparison.
     pub(super) said: BTreeMap<u64, Said>,
 }
@@ -80,6 +82,16 @@ pub(super) fn respects_all_limits(shares: &[Share]) -> bool {
 }
 
 impl Holder {
+    fn extend(&mut self, now: u64, ttl: Ttl) {
+        self.asked.ttl = if now + ttl.as_ms() > self.deadline { ttl } else { ttl.max(self.asked.ttl) };
+        self.deadline = self.deadline.max(now + ttl.as_ms());
+    }
+
+    pub(super) fn left_ms(&self, now: u64) -> u64 {
+        let is_within_ttl = !self.is_cooldown && !self.is_of_swap();
+        (self.deadline - now).min(if is_within_ttl { self.asked.ttl.as_ms() } else { u64::MAX })
+    }
+
     pub(super) fn is_of_swap(&self) -> bool {
         self.asked.terms().via == Via::Redis
     }
@@ -121,6 +133,7 @@ impl Fences {
 impl Model {
     /// Decides a request. `fence` is the one that its script line names, which stands for the token too.
     pub(super) fn decide(&mut self, number: u64, op: &Op, fence: Fence) {
+        self.arrived.insert(number, self.now);
         let said = match op {
             Op::Acquire(asked) => self.acquire(number, asked.clone()),
             Op::Release(_) | Op::Renew(_) | Op::Break(_) => Some(self.change_hold(op, fence)),
@@ -160,15 +173,17 @@ impl Model {
             }
             let fence = self.fences.of_grant(waiter.requests[0].0);
             self.tell(&waiter, &Said::Granted { fence, renewed: false });
-            let mut asked = waiter.asked;
+            let (mut asked, mut answered) = (waiter.asked, waiter.requests);
             let is_twin =
                 |other: &mut Queued| has_same_owner(&asked, &other.asked) && other.asked.terms() == asked.terms();
             for twin in self.queue.extract_if(.., is_twin).collect::<Vec<_>>() {
                 (asked.ttl, asked.delay_ms) = (asked.ttl.max(twin.asked.ttl), asked.delay_ms.max(twin.asked.delay_ms));
                 self.tell(&twin, &Said::Granted { fence, renewed: true });
+                answered.extend(twin.requests);
             }
             self.start_run(&asked, fence);
-            let deadline = self.now + asked.ttl.as_ms();
+            let waited_ms = answered.iter().map(|(number, _)| self.now - self.arrived[number]).max().unwrap();
+            let deadline = self.now + asked.ttl.as_ms() + waited_ms * 9 / 1_000;
             self.holds.push(Holder { fence, asked, since: self.now, deadline, is_cooldown: false });
         }
     }
@@ -201,7 +216,7 @@ impl Model {
         } else if let Some(hold) =
             self.holds.iter_mut().filter(live).find(|hold| asked.owner.is_some() && is_same(&hold.asked))
         {
-            hold.deadline = hold.deadline.max(self.now + asked.ttl.as_ms());
+            hold.extend(self.now, asked.ttl);
             hold.asked.delay_ms = hold.asked.delay_ms.max(asked.delay_ms);
             Some(Said::Granted { fence: hold.fence, renewed: true })
         } else {
@@ -225,7 +240,7 @@ impl Model {
                 Said::Exactly(Outcome::Released)
             }
             Op::Renew(Renew { ttl: Some(ttl), .. }) => {
-                self.holds[at].deadline = self.holds[at].deadline.max(self.now + ttl.as_ms());
+                self.holds[at].extend(self.now, *ttl);
                 Said::Renewed
             }
             Op::Break(Break { holder_is_dead, .. }) => {
@@ -273,7 +288,9 @@ impl Model {
     pub(super) fn pass(&mut self, ms: u64) {
         self.now += ms;
         for at in 0..self.holds.len() {
-            if self.holds[at].deadline == self.now {
+            if self.holds[at].deadline <= self.now {
+                // A delay counts from the round that finds the hold expired.
+                self.holds[at].deadline = self.now;
                 self.cool_down(at);
             }
         }

@@ -55,7 +55,7 @@ impl Model {
         let without_hold = Found { standing: self.standing(lock), left_ms: 0, metadata: Metadata::default() };
         let describe = |hold: &Holder| Found {
             standing: without_hold.standing.clone(),
-            left_ms: hold.deadline - self.now,
+            left_ms: hold.left_ms(self.now),
             metadata: if hold.is_cooldown { Metadata::default() } else { hold.asked.metadata.clone() },
         };
         let found: Vec<_> = self.holds.iter().filter(|hold| takes(&hold.asked, lock)).map(describe).collect();

@@ -107,9 +107,12 @@ impl Model {
             Record::Hold(hold) if hold.cooldown.is_some() => self.cool_down(now, hold),
             Record::Hold(hold) => {
                 let before = self.holds.get(&hold.lock);
-                let is_only_delayed = before.is_some_and(|before| before.delay_ms < hold.delay_ms);
+                let has_longer_terms =
+                    before.is_some_and(|before| before.delay_ms < hold.delay_ms || before.ttl < hold.ttl);
+                // A grant lasts longer by 0.9 % of its wait, and no wait is older than the history.
+                let (ends, longer_ms) = (now.plus_ms(hold.ttl.as_ms()), before.map_or(now.0 * 9 / 1_000, |_| 0));
                 assert!(
-                    hold.deadline == now.plus_ms(hold.ttl.as_ms()) || is_only_delayed,
+                    (ends..=ends.plus_ms(longer_ms)).contains(&hold.deadline) || has_longer_terms,
                     "the TTL counts from now: {hold:?}"
                 );
                 if let Some(before) = before {
@@ -117,7 +120,7 @@ impl Model {
                     assert!(now < before.deadline, "an expired hold was renewed");
                     assert!(before.cooldown.is_none(), "a cooldown was renewed");
                     let is_news =
-                        before.deadline < hold.deadline || is_only_delayed && before.deadline == hold.deadline;
+                        before.deadline < hold.deadline || has_longer_terms && before.deadline == hold.deadline;
                     assert!(is_news || is_of_swap, "a renewal lets a hold end sooner, or says nothing");
                 } else {
                     assert!(hold.fence.0 > self.fence_max, "a fence did not rise");

@@ -60,7 +60,7 @@ fn a_try_never_passes_the_queue_even_when_the_hold_has_expired() {
          3 acquire - L
          4 acquire - L wait=100
          go
-         > log L#1 Expired, L#2 until 2000
+         > log L#1 Expired, L#2 until 2009
          > 2 granted #2 ttl=1000 left=1000 fresh waited=1000 *
          > 3 held by [#2 - left=1000] queue=0",
     );
@@ -197,7 +197,7 @@ fn a_retry_takes_over_the_place_of_a_waiting_request_and_both_are_answered() {
          time 200
          6 release L #1
          go
-         > log L#1 Released, L#2 until 2200
+         > log L#1 Released, L#2 until 2201
          > 6 Released *
          > 2 granted #2 ttl=2000 left=2000 waited=200 *
          > 4 granted #2 ttl=2000 left=2000 waited=100 *

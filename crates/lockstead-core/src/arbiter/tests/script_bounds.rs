@@ -37,7 +37,7 @@ fn a_full_cluster_drops_what_has_expired_before_it_refuses() {
          5 acquire - O
          6 release L #1
          go
-         > log M#2 Expired, N#3 until 2000, L#1 Expired, L#4 until 6000
+         > log M#2 Expired, N#3 until 2000, L#1 Expired, L#4 until 6009
          > 4 granted #3 ttl=1000 left=1000 fresh *
          > 5 Locks limit 2 current 2
          > 6 NotHolder
@@ -162,7 +162,7 @@ fn nothing_is_granted_before_the_hold_off_ends_and_then_the_queue_first() {
          5 acquire - L
          6 acquire - M
          tick
-         > log L#1 until 2000, M#2 until 2000
+         > log L#1 until 2009, M#2 until 2000
          > 2 granted #1 ttl=1000 left=1000 fresh waited=1000 *
          > 5 held by [#1 A left=1000] queue=0
          > 6 granted #2 ttl=1000 left=1000 fresh *
@@ -175,7 +175,7 @@ fn nothing_is_granted_before_the_hold_off_ends_and_then_the_queue_first() {
          go
          time 1000
          go
-         > log L#1 until 2000
+         > log L#1 until 2009
          > 1 granted #1 ttl=1000 left=1000 fresh waited=1000 *
          tick
          > log tick",
@@ -195,12 +195,12 @@ fn the_first_decision_after_a_hold_off_serves_who_waits_and_logs_that_it_is_over
          apply
          time 1003
          decide
-         > log L#1 until 2003
+         > log L#1 until 2009
          > 1 granted #1 ttl=1000 left=1000 fresh waited=703 *
          refuse
          time 1004
          go
-         > log L#1 until 2004
+         > log L#1 until 2010
          > 1 granted #1 ttl=1000 left=1000 fresh waited=704 *
          2 release L #1
          go
@@ -327,7 +327,7 @@ fn expiries_and_waits_cut_by_a_full_batch_go_on_in_the_next() {
     let sizes = decide_all(&mut script);
     assert!(sizes.len() > 5 && sizes.iter().all(|bytes| *bytes <= 400), "{sizes:?}");
     assert_eq!(script.arbiter.waiting(), 0);
-    assert!(script.table.all_holds().all(|hold| hold.deadline == LeaseTime(91_000)));
+    assert!(script.table.all_holds().all(|hold| hold.deadline == LeaseTime(91_009)));
     assert_eq!(script.table.live_records(), 60);
 }
 
@@ -412,13 +412,13 @@ fn an_expiry_that_fills_the_batch_lets_nobody_pass_and_ends_no_wait() {
          go
          > log L#1 Expired
          decide
-         > log L#2 until 2000
+         > log L#2 until 2009
          > 2 granted #2 ttl=1000 left=1000 fresh waited=1000 *
          refuse
          state
          > waiting=1 pending=true wait_end=Some(1000) live=0
          go
-         > log L#2 until 2000
+         > log L#2 until 2009
          > 2 granted #2 ttl=1000 left=1000 fresh waited=1000 *
          go
          > 3 held by [#2 - left=1000] queue=0",
@@ -461,7 +461,7 @@ fn a_waiter_that_leaves_before_its_postponed_grant_is_passed_by() {
          cancel 3
          time 200
          go
-         > log L#2 until 1200
+         > log L#2 until 1201
          > 4 granted #2 ttl=1000 left=1000 fresh waited=200 *
          > 2 overdue
          state

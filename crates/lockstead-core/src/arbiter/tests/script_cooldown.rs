@@ -27,7 +27,7 @@ fn a_hold_with_a_delay_keeps_its_lock_taken_after_it_has_expired_and_not_after_a
          > 6 got [#1 - expired left=1] waiting [6099]
          time 6100
          go
-         > log L#1 Expired, L#4 until 7100
+         > log L#1 Expired, L#4 until 7154
          > 3 granted #4 ttl=1000 left=1000 fresh waited=6100 *",
     );
 }
@@ -96,7 +96,7 @@ fn a_broken_hold_keeps_its_lock_taken_for_as_long_as_its_holder_may_count_on_it(
          > 7 NotHolder
          time 23000
          go
-         > log L#1 Expired, L#2 until 24000
+         > log L#1 Expired, L#2 until 24207
          > 2 granted #2 ttl=1000 left=1000 fresh waited=23000 *",
     );
 }

@@ -159,7 +159,7 @@ fn a_renewal_too_late_hands_over_to_the_waiter() {
          time 1010
          3 renew L #1
          go
-         > log L#1 Expired, L#2 until 2010
+         > log L#1 Expired, L#2 until 2019
          > 3 NotHolder
          > 2 granted #2 ttl=1000 left=1000 fresh waited=1010 *",
     );
@@ -255,7 +255,7 @@ fn the_sweep_grants_to_waiters_and_is_chunked() {
          > 3 granted #3 ttl=1002 left=1002 fresh *
          time 2000
          go
-         > log A#1 Expired, B#2 Expired, B#4 until 3000
+         > log A#1 Expired, B#2 Expired, B#4 until 3018
          > 4 granted #4 ttl=1000 left=1000 fresh waited=2000 *
          state
          > waiting=0 pending=true wait_end=None live=2
@@ -277,7 +277,7 @@ fn a_wait_that_ends_as_the_hold_expires_is_granted() {
          > 1 granted #1 ttl=1000 left=1000 fresh *
          time 1000
          go
-         > log L#1 Expired, L#2 until 2000
+         > log L#1 Expired, L#2 until 2009
          > 2 granted #2 ttl=1000 left=1000 fresh waited=1000 *
          > 3 held by [#2 - left=1000] queue=0 waited=1000",
     );
@@ -306,8 +306,27 @@ fn who_would_do_the_work_is_refused_once_it_is_done() {
          time 8000
          8 acquire - L unless-done
          go
-         > log L#1 Expired, L#2 until 9000
+         > log L#1 Expired, L#2 until 9072
          > 3 granted #2 ttl=1000 left=1000 fresh waited=8000 *
          > 8 held by [#2 - left=1000] queue=0",
+    );
+}
+
+#[test]
+fn a_hold_outlasts_its_ttl_by_what_clocks_may_drift_in_its_wait_and_still_takes_a_longer_ttl() {
+    check(
+        "1 acquire - L ttl=100000
+         2 acquire - L ttl=1000 wait=200000
+         go
+         > log L#1 until 100000
+         > 1 granted #1 ttl=100000 left=100000 fresh *
+         time 100000
+         go
+         > log L#1 Expired, L#2 until 101900
+         > 2 granted #2 ttl=1000 left=1000 fresh waited=100000 *
+         3 renew L #2 ttl=1500
+         go
+         > log L#2 until 101900
+         > 3 renewed #2 ttl=1500 left=1500 *",
     );
 }

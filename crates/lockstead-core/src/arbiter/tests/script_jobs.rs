@@ -56,11 +56,11 @@ fn a_run_that_fails_expires_or_is_broken_is_one_failure_and_may_be_repeated() {
          > 7 held by [#2 - expired left=100] queue=2
          time 1100
          go
-         > log J#2 Expired, job J #3/-/#2 done=-, J#3 until 2100
+         > log J#2 Expired, job J #3/-/#2 done=-, J#3 until 2109
          > 3 granted #3 ttl=1000 left=1000 fresh waited=1100 *
          8 break J #3 dead
          go
-         > log job J #3/-/#3 done=-, J#3 broken until 2100, J#3 Broken, job J #4/-/#3 done=-, J#4 until 2100
+         > log job J #3/-/#3 done=-, J#3 broken until 2109, J#3 Broken, job J #4/-/#3 done=-, J#4 until 2109
          > 8 broke #3 left=0 *
          > 4 granted #4 ttl=1000 left=1000 fresh waited=1100 *
          9 release J #4

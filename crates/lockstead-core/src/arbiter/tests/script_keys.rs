@@ -50,7 +50,7 @@ fn nothing_is_granted_renewed_or_released_under_a_revoked_key() {
          > 8 Denied(UnknownKey)
          time 1000
          go
-         > log L#1 Expired, L#2 until 2000
+         > log L#1 Expired, L#2 until 2009
          > 4 Denied(UnknownKey) waited=1000
          > 5 granted #2 ttl=1000 left=1000 fresh waited=1000 *",
     );

@@ -52,7 +52,7 @@ fn a_place_is_kept_for_two_seconds_and_only_after_a_long_request() {
          > waiting=1 pending=false wait_end=Some(52000) live=1
          time 52000
          go
-         > log L#2 until 61000
+         > log L#2 until 61468
          > 3 granted #2 ttl=9000 left=9000 fresh waited=52000 *
          state
          > waiting=0 pending=false wait_end=None live=2",
@@ -77,23 +77,23 @@ fn those_who_wait_for_a_lock_that_was_unused_for_a_minute_pass_in_their_order() 
          go
          time 60000
          go
-         > log L#2 until 61000
+         > log L#2 until 61270
          > 4 granted #2 ttl=1000 left=1000 fresh waited=30000 *
          6 acquire - L wait=900000 ttl=5000
          7 release L #2
          go
-         > log L#2 Released, L+M#3 until 61000
+         > log L#2 Released, L+M#3 until 61270
          > 7 Released *
          > 5 granted #3 ttl=1000 left=1000 fresh waited=30000 *
-         time 61000
+         time 61270
          go
          > log L#3 Expired
-         time 120999
+         time 121269
          go
-         time 121000
+         time 121270
          go
-         > log L#4 until 126000
-         > 6 granted #4 ttl=5000 left=5000 fresh waited=61000 *",
+         > log L#4 until 126821
+         > 6 granted #4 ttl=5000 left=5000 fresh waited=61270 *",
     );
 }
 
@@ -111,7 +111,7 @@ fn a_waiter_that_was_passed_is_served_first_as_soon_as_it_fits() {
          > 1 granted #1 ttl=900000 left=900000 fresh *
          time 60000
          go
-         > log L#2 until 61000
+         > log L#2 until 61540
          > 3 granted #2 ttl=1000 left=1000 fresh waited=60000 *
          6 release K #1
          go
@@ -119,7 +119,7 @@ fn a_waiter_that_was_passed_is_served_first_as_soon_as_it_fits() {
          > 6 Released *
          7 release L #2
          go
-         > log L#2 Released, K+L#3 until 61000
+         > log L#2 Released, K+L#3 until 61540
          > 7 Released *
          > 2 granted #3 ttl=1000 left=1000 fresh waited=60000 *",
     );
@@ -137,7 +137,7 @@ fn an_owner_passes_its_own_wait_for_several_locks() {
          > 1 granted #1 ttl=900000 left=900000 fresh *
          time 60000
          go
-         > log L#2 until 61000
+         > log L#2 until 61540
          > 3 granted #2 ttl=1000 left=1000 fresh waited=60000 *",
     );
 }
@@ -157,13 +157,13 @@ fn those_who_pass_on_several_locks_keep_their_order_and_readers_pass_together() 
          > 1 granted #1 ttl=900000 left=900000 fresh *
          time 60000
          go
-         > log L+M#2 until 61000, L+M#3 until 61000
+         > log L+M#2 until 61540, L+M#3 until 61540
          > 3 granted #2 ttl=1000 left=1000 fresh waited=60000 *
          > 4 granted #3 ttl=1000 left=1000 fresh waited=60000 *
-         time 61000
+         time 61540
          go
-         > log L#2 Expired, L#3 Expired, M#4 until 62000
-         > 5 granted #4 ttl=1000 left=1000 fresh waited=61000 *",
+         > log L#2 Expired, L#3 Expired, M#4 until 63093
+         > 5 granted #4 ttl=1000 left=1000 fresh waited=61540 *",
     );
 }
 

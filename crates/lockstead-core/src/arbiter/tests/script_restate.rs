@@ -72,7 +72,7 @@ fn a_hold_past_its_deadline_is_dropped_and_one_that_is_waited_for_goes_to_its_wa
          time 1000
          6 acquire - M
          go upto=1
-         > log again K#1 until 9000, M#3 Expired, N#4 Expired, M#5 until 2000, L#2 Expired, L#6 until 10000
+         > log again K#1 until 9000, M#3 Expired, N#4 Expired, M#5 until 2000, L#2 Expired, L#6 until 10009
          > 6 granted #5 ttl=1000 left=1000 fresh *
          > 5 granted #6 ttl=9000 left=9000 fresh waited=1000 *",
     );

@@ -72,7 +72,7 @@ fn waiters_stay_behind_a_new_value_and_get_the_lock_before_the_next_swap() {
          time 1000
          4 swap c L,free,take=1000
          go
-         > log L#2 Expired, L#3 until 2000
+         > log L#2 Expired, L#3 until 2009
          > 4 seen taken left=0
          > 2 granted #3 ttl=1000 left=1000 fresh waited=1000 *",
     );

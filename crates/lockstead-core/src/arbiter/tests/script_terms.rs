@@ -61,7 +61,7 @@ fn the_lowest_limit_counts_while_it_holds_or_waits_ahead() {
          > 4 granted #4 ttl=1000 left=1000 fresh *
          time 1000
          go
-         > log L#2 Expired, L#3 Expired, L#4 Expired, L#5 until 2000
+         > log L#2 Expired, L#3 Expired, L#4 Expired, L#5 until 2009
          > 5 granted #5 ttl=1000 left=1000 fresh waited=1000 *",
     );
 }
@@ -116,7 +116,7 @@ fn the_cooldown_of_a_reader_keeps_out_only_writers() {
          > log L#2 Expired
          time 1500
          go
-         > log L#1 Expired, L#3 until 2500
+         > log L#1 Expired, L#3 until 2504
          > 3 granted #3 ttl=1000 left=1000 fresh waited=500 *",
     );
 }
