@@ -7,7 +7,7 @@ use crate::{code_lines, read, root, sources};
 const RAFT: &str = "crates/lockstead-raft/src";
 
 /// The folders and loose files, from the bottom up. Each names only those before it.
-const ROOMS: [&str; 21] = [
+const ROOMS: [&str; 22] = [
     "types",
     "error",
     "metrics",
@@ -29,6 +29,7 @@ const ROOMS: [&str; 21] = [
     "health",
     "bugs",
     "replica",
+    "sim",
 ];
 
 /// Calls that go past the host. The order of a hash map differs from run to run, so it is entropy too.

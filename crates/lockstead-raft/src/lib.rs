@@ -22,6 +22,8 @@ mod node;
 mod peer;
 mod replica;
 mod requests;
+#[doc(hidden)]
+pub mod sim;
 mod snapshots;
 mod store;
 #[cfg(test)]

@@ -4,7 +4,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use lockstead_core::{Applied, Incarnation, NodeId};
-use openraft::impls::leader_id_std;
+use openraft::impls::{TokioRuntime, leader_id_std};
+use openraft::rt::deterministic_rng::DeterministicRng;
 use serde::{Deserialize, Serialize};
 
 /// What the membership says of a node.
@@ -57,6 +58,10 @@ impl fmt::Display for BatchBytes {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct EntryApplied(pub(crate) Applied);
 
+/// tokio, with openraft's random numbers drawn from a seed, so that they come from the host too. Whatever makes openraft
+/// spawn a task has to run in [`DeterministicRng::scope`]. Of the calls that we use, only `Raft::new` does.
+pub(crate) type SeededRuntime = DeterministicRng<TokioRuntime>;
+
 openraft::declare_raft_types!(
     pub(crate) TypeConfig:
         D = BatchBytes,
@@ -65,6 +70,7 @@ openraft::declare_raft_types!(
         Node = Member,
         Term = u64,
         LeaderId = leader_id_std::LeaderId<u64, NodeId>,
+        AsyncRuntime = SeededRuntime,
 );
 
 pub(crate) type Entry = openraft::alias::EntryOf<TypeConfig>;

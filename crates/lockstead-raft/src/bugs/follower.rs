@@ -81,8 +81,12 @@ fn edit_records(entries: &mut [Entry], edit: impl Fn(&mut Vec<Record>)) {
         if let EntryPayload::Normal(bytes) = &mut entry.payload
             && let Ok(mut batch) = Batch::decode(&bytes.0)
         {
+            let before = batch.records.clone();
             edit(&mut batch.records);
-            *bytes = BatchBytes(batch.encode().into());
+            // Encoding may change the batch's level, which is not the bug.
+            if batch.records != before {
+                *bytes = BatchBytes(batch.encode().into());
+            }
         }
     }
 }

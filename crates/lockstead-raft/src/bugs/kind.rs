@@ -39,9 +39,11 @@ pub(crate) enum Bug {
     HalfOfSet,
     /// A successful run is recorded as a failure, so that its period succeeds twice.
     DoubleSuccess,
+    /// A leader without a quorum goes on sending heartbeats, so the followers that it still reaches elect nobody else.
+    QuorumLossIgnored,
 }
 
-const NAMED: [(&str, Bug); 16] = [
+const NAMED: [(&str, Bug); 17] = [
     ("follower-expires", Bug::FollowerExpires),
     ("lease-restarts", Bug::LeaseRestarts),
     ("stale-denial", Bug::StaleDenial),
@@ -58,6 +60,7 @@ const NAMED: [(&str, Bug); 16] = [
     ("permit-too-many", Bug::PermitTooMany),
     ("half-of-set", Bug::HalfOfSet),
     ("double-success", Bug::DoubleSuccess),
+    ("quorum-loss-ignored", Bug::QuorumLossIgnored),
 ];
 
 impl Bug {
@@ -77,7 +80,8 @@ impl Bug {
     }
 }
 
-fn parse(said: &str) -> Result<Option<Bug>, OpenError> {
+/// The bug with this name, or `None` for an empty one.
+pub(crate) fn parse(said: &str) -> Result<Option<Bug>, OpenError> {
     if said.is_empty() {
         return Ok(None);
     }

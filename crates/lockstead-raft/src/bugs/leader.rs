@@ -3,10 +3,10 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures::future::{BoxFuture, ready};
+use futures::future::{BoxFuture, FutureExt as _, ready};
 use lockstead_core::{Batch, LeaseTime};
 use openraft::EntryPayload;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::kind::Bug;
 use crate::consensus::TermEnd;
@@ -59,7 +59,8 @@ impl Quorum for FaultyQuorum {
 
     fn confirm(&self, term: u64) -> BoxFuture<'_, Confirmation> {
         match self.bug {
-            Bug::StaleDenial => Box::pin(ready(Confirmation::Confirmed)),
+            // Without any pause, a leader whose entries are refused would try again and again in no time.
+            Bug::StaleDenial => Box::pin(sleep(Duration::from_millis(1)).map(|()| Confirmation::Confirmed)),
             _ => self.real.confirm(term),
         }
     }

@@ -11,12 +11,13 @@ mod queue;
 
 use std::sync::Arc;
 
+use openraft::Config;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use self::follower::{FaultyPort, keep_expiring};
-pub(crate) use self::kind::Bug;
+pub(crate) use self::kind::{Bug, parse};
 use self::leader::FaultyQuorum;
 use self::log::{EarlyAck, NoSync};
 use self::queue::Relay;
@@ -32,6 +33,13 @@ impl Bug {
                 Host { log: Arc::new(EarlyAck { real: real.log, runtime: Handle::current() }), ..real }
             }
             Self::NoSync => Host { log: Arc::new(NoSync), ..real },
+            _ => real,
+        }
+    }
+
+    pub(crate) fn wrap_config(self, real: Config) -> Config {
+        match self {
+            Self::QuorumLossIgnored => Config { quorum_loss_probe_interval: None, ..real },
             _ => real,
         }
     }

@@ -25,6 +25,6 @@ pub(crate) use election::Elections;
 pub(crate) use leader_contact::LeaderContact;
 pub(crate) use may_vote::{MayVote, MayVoteTask};
 pub(crate) use port::RaftHandle;
-pub(crate) use raft::{Raft, has_members, last_quorum_ack, member, membership_id, start_raft};
+pub(crate) use raft::{Raft, has_members, last_quorum_ack, member, membership_id, raft_config, start_raft};
 pub(crate) use term::{Term, TermEnd, TermLost};
 pub(crate) use timing::Timing;

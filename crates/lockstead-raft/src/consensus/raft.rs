@@ -12,7 +12,7 @@ use super::timing::Timing;
 use crate::host::millis;
 use crate::peer::PeerNetworkFactory;
 use crate::store::{LogStore, StateMachine};
-use crate::types::{Member, StoredMembership, TypeConfig};
+use crate::types::{Member, SeededRuntime, StoredMembership, TypeConfig};
 
 pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
@@ -44,13 +44,14 @@ pub(crate) fn last_quorum_ack(raft: &Raft) -> (Option<Duration>, bool) {
 /// Starts openraft, and returns once its metrics show the stored membership.
 pub(crate) async fn start_raft(
     node_id: NodeId,
-    timing: Timing,
+    raft_config: Config,
+    seed: u64,
     network: PeerNetworkFactory,
     log: LogStore,
     machine: StateMachine,
 ) -> Result<Raft, String> {
-    let raft_config = raft_config(timing).validate().map_err(|why| why.to_string())?;
-    let raft = Raft::new(node_id, Arc::new(raft_config), network, log, machine).await;
+    let raft_config = raft_config.validate().map_err(|why| why.to_string())?;
+    let raft = SeededRuntime::scope(seed, Raft::new(node_id, Arc::new(raft_config), network, log, machine)).await;
     let raft = raft.map_err(|why| why.to_string())?;
     show_membership(&raft).await.map_err(|why| why.to_string())?;
     Ok(raft)
@@ -72,7 +73,7 @@ async fn show_membership(raft: &Raft) -> Result<(), openraft::error::Fatal<TypeC
     Ok(())
 }
 
-fn raft_config(timing: Timing) -> Config {
+pub(crate) fn raft_config(timing: Timing) -> Config {
     Config {
         cluster_name: "lockstead".to_owned(),
         // openraft uses these intervals as timeouts too, so they are long. `Elections` sets the real pace.

@@ -7,7 +7,7 @@ use rustix::time::{ClockId, Timespec, clock_gettime};
 use tokio::time::Instant;
 
 /// The clocks of a machine.
-pub(crate) trait Clock: Send + Sync {
+pub trait Clock: Send + Sync {
     /// Reads both clocks of elapsed time.
     fn elapsed(&self) -> ClockPair;
 
@@ -32,11 +32,11 @@ impl Clock for SystemClock {
 
 /// One reading of a machine's two clocks of elapsed time, in microseconds. Each clock has its own origin.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ClockPair {
+pub struct ClockPair {
     /// `CLOCK_BOOTTIME`, which keeps running during suspend. NTP adjusts its rate.
-    pub(crate) boottime_us: u64,
+    pub boottime_us: u64,
     /// `CLOCK_MONOTONIC_RAW`, which runs at the hardware's own rate and stops during suspend.
-    pub(crate) monotonic_raw_us: u64,
+    pub monotonic_raw_us: u64,
 }
 
 impl ClockPair {

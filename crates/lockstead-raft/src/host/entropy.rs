@@ -3,15 +3,18 @@
 use lockstead_core::Token;
 
 /// A source of random bytes.
-pub(crate) trait Entropy: Send + Sync {
+pub trait Entropy: Send + Sync {
+    /// Overwrites all these bytes.
     fn fill(&self, bytes: &mut [u8]);
 
+    /// Draws 16 bytes as a number.
     fn u128(&self) -> u128 {
         let mut bytes = [0; 16];
         self.fill(&mut bytes);
         u128::from_be_bytes(bytes)
     }
 
+    /// Draws 8 bytes as a number.
     fn u64(&self) -> u64 {
         let mut bytes = [0; 8];
         self.fill(&mut bytes);

@@ -1,7 +1,7 @@
 //! The host: everything that a replica takes from its machine.
 //!
-//! A replica reads clocks, draws random numbers, opens sockets and touches files only through its [`Host`]. So a test can
-//! run several replicas in one thread, on a host of its own. Timers and tasks are tokio's, which a test can control too.
+//! A replica reads clocks, draws random numbers, opens sockets and touches files only through its [`Host`]. So the
+//! simulator can run several replicas in one thread. Timers and tasks are tokio's, which it controls too.
 //! `tests/policy` keeps direct calls out of the other rooms.
 
 mod clock;
@@ -15,15 +15,16 @@ use std::sync::Arc;
 
 use tokio::sync::{Semaphore, oneshot};
 
-pub use self::clock::wall_time;
-pub(crate) use self::clock::{Clock, ClockPair, LocalClock, SystemClock, millis};
-pub(crate) use self::entropy::{Entropy, Tokens};
+pub use self::clock::{Clock, ClockPair, wall_time};
+pub(crate) use self::clock::{LocalClock, SystemClock, millis};
+pub use self::entropy::Entropy;
+pub(crate) use self::entropy::Tokens;
 pub(crate) use self::files::{DirLock, Files};
-pub(crate) use self::network::{Listener, Network, Socket};
+pub use self::network::{Listener, Network, Socket};
 use crate::store::{DiskLog, LogStorage};
 
 /// See [`Host::frame_budget`].
-const FRAME_BUDGET_BYTES: usize = 64 << 20;
+pub(crate) const FRAME_BUDGET_BYTES: usize = 64 << 20;
 
 /// One machine, as a replica sees it. Clones share it.
 #[derive(Clone)]

@@ -8,18 +8,22 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 
 /// A stream of bytes in both directions, such as TCP, or TLS over it.
-pub(crate) trait Socket: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
+pub trait Socket: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Socket for T {}
 
 /// The dialing side of the network.
-pub(crate) trait Network: Send + Sync {
+pub trait Network: Send + Sync {
     /// Connects to `host:port`.
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Socket>>>;
 }
 
 /// A port that is bound already.
-pub(crate) trait Listener: Send {
+pub trait Listener: Send {
+    /// The address that it is bound to.
+    ///
+    /// # Errors
+    /// It has none, as in the simulator.
     fn address(&self) -> io::Result<SocketAddr>;
 
     /// Waits for the next connection. The port stays usable after an error.

@@ -415,7 +415,10 @@ impl<'a> LeaderTask<'a> {
                 self.last_applied_at = Instant::now();
                 Ok(Proposal::Applied)
             }
-            Verdict::Refused => Ok(Proposal::Refused),
+            Verdict::Refused => {
+                tracing::debug!(term = self.term.number(), "a batch was refused");
+                Ok(Proposal::Refused)
+            }
             Verdict::Unknown => {
                 tracing::info!(term = self.term.number(), "the outcome of a batch is unknown");
                 self.term.lost().await;

@@ -15,7 +15,7 @@ use super::Replica;
 use crate::bugs::Bug;
 use crate::config::ReplicaConfig;
 use crate::consensus::{
-    Contacts, Elections, LeaderContact, MayVote, MayVoteTask, Raft, RaftHandle, Timing, member, start_raft,
+    Contacts, Elections, LeaderContact, MayVote, MayVoteTask, Raft, RaftHandle, Timing, member, raft_config, start_raft,
 };
 use crate::error::{OpenError, StopReason, stop};
 use crate::health::Health;
@@ -66,7 +66,7 @@ impl Replica {
             Some(bug) => bug.wrap_host(host),
             None => host,
         };
-        let node = open_node(host, config).await?;
+        let node = open_node(host, bug, config).await?;
         check_not_moved(&node)?;
         Ok(Self::start(Arc::new(node), bug, listener))
     }
@@ -138,7 +138,7 @@ impl Replica {
 }
 
 /// Opens the data directory, and starts openraft on it.
-async fn open_node(host: Host, config: ReplicaConfig) -> Result<Node, OpenError> {
+async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Result<Node, OpenError> {
     let (metrics, stop_reason) = (ReplicaMetrics::new(config.locks_max, config.bytes_max), watch::Sender::new(None));
     let DataDir { identity, log, machine } = open_data_dir(&host, &config, &metrics, stop_reason.clone()).await?;
     let identity = Arc::new(identity);
@@ -149,7 +149,9 @@ async fn open_node(host: Host, config: ReplicaConfig) -> Result<Node, OpenError>
     let dialer = dialer(&host, &config, &identity, card, move |by, verdict| judged.take_verdict(by, verdict));
     dialer.require(identity.marked());
     let (timing, network) = (Timing { election: config.election() }, PeerNetworkFactory::new(dialer.clone()));
-    let raft = start_raft(card.node_id, timing, network.clone(), log.clone(), machine.clone()).await;
+    let settings = bug.map_or_else(|| raft_config(timing), |bug| bug.wrap_config(raft_config(timing)));
+    let raft =
+        start_raft(card.node_id, settings, host.entropy.u64(), network.clone(), log.clone(), machine.clone()).await;
     let raft =
         raft.map_err(|why| OpenError::Io { path: config.data_dir.clone(), source: std::io::Error::other(why) })?;
     // openraft has now replayed what this node had applied before its start, so later events are new.

@@ -6,7 +6,7 @@ use crate::error::{OpenError, newer};
 
 /// The reason why bytes can't be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Why {
+pub(crate) enum Why {
     /// The bytes differ from those that were written.
     #[error("{0}")]
     Damaged(String),
@@ -25,7 +25,7 @@ impl Why {
     }
 
     /// Converts this to the error for opening `file`.
-    pub(super) fn refuse(self, file: PathBuf) -> OpenError {
+    pub(crate) fn refuse(self, file: PathBuf) -> OpenError {
         match self {
             Self::Damaged(why) => OpenError::Damaged { file, why },
             Self::Newer(why) => OpenError::Newer { file, why },

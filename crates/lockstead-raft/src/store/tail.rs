@@ -67,7 +67,7 @@ impl Tail {
     }
 
     /// Adds an entry found in sled.
-    pub(super) fn load(&mut self, entry: Entry) -> Result<(), Why> {
+    pub(crate) fn load(&mut self, entry: Entry) -> Result<(), Why> {
         self.check_loaded(entry.log_id)?;
         self.push(entry);
         self.evict();
@@ -160,7 +160,7 @@ impl Tail {
     }
 
     /// The committed log id if it was not saved since it changed and is not beyond `upto`.
-    pub(super) fn take_unsaved_committed(&mut self, upto: Option<LogId>) -> Option<LogId> {
+    pub(crate) fn take_unsaved_committed(&mut self, upto: Option<LogId>) -> Option<LogId> {
         if !self.committed_unsaved || self.committed > upto {
             return None;
         }

@@ -4,7 +4,6 @@ mod cluster;
 mod leadership;
 mod lineages;
 mod links;
-mod memory_host;
 mod requests;
 mod snapshots;
 mod upgrades;

@@ -8,7 +8,7 @@ use super::open;
 use crate::host::Host;
 use crate::identity::ClusterCell;
 use crate::store::{LogStore, StateMachine};
-use crate::types::TypeConfig;
+use crate::types::{SeededRuntime, TypeConfig};
 
 struct Builder;
 
@@ -25,5 +25,6 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for Builder {
 
 #[tokio::test]
 async fn the_store_passes_the_suite_of_openraft() {
-    Suite::<TypeConfig, LogStore, StateMachine, Builder, TempDir>::test_all(Builder).await.unwrap();
+    let suite = Suite::<TypeConfig, LogStore, StateMachine, Builder, TempDir>::test_all(Builder);
+    SeededRuntime::scope(0, Box::pin(suite)).await.unwrap();
 }

@@ -1,0 +1,144 @@
+//! The door for `lockstead-sim`: a replica on a simulated machine, and a look inside it.
+//!
+//! This module is no interface of the crate, and may change with any commit. The disk is here and not in the simulator,
+//! because a log is written in openraft's types.
+
+mod disk;
+mod files;
+mod log;
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use lockstead_api::MembershipId;
+use lockstead_core::{ClusterId, HoldOff, NodeId, Residue, Table, WallTime};
+use openraft::EntryPayload;
+use tokio::sync::Semaphore;
+
+pub use self::disk::{MemoryDisk, Syncs};
+use crate::bugs::parse;
+use crate::config::ReplicaConfig;
+use crate::consensus::Term;
+use crate::error::OpenError;
+pub use crate::host::{Clock, ClockPair, Entropy, Listener, Network, Socket};
+use crate::host::{FRAME_BUDGET_BYTES, Host};
+use crate::lifecycle::{Backup, Begun, NewLineage, RestoreError};
+use crate::replica::Replica;
+use crate::types::{BatchBytes, Entry};
+
+/// All that one process takes from its simulated machine.
+pub struct Parts {
+    pub clock: Arc<dyn Clock>,
+    pub entropy: Arc<dyn Entropy>,
+    pub network: Arc<dyn Network>,
+    pub listener: Box<dyn Listener>,
+    pub disk: MemoryDisk,
+}
+
+/// A log entry, without openraft's types.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LogEntry {
+    pub index: u64,
+    pub term: u64,
+    pub payload: Payload,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Payload {
+    Blank,
+    /// An encoded [`lockstead_core::Batch`].
+    Batch(Arc<[u8]>),
+    Members(Members),
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Members {
+    pub id: Option<MembershipId>,
+    /// One set of voters, or two during a change.
+    pub voters: Vec<Vec<NodeId>>,
+    /// The voters and the learners.
+    pub all: Vec<NodeId>,
+}
+
+/// A replica's state machine.
+pub struct Inside<'a> {
+    /// The table, which shows a state that never existed while `applied` is below `built_at`.
+    pub table: &'a Table,
+    /// The index of the last entry applied. It is `None` until the node has a snapshot or an entry.
+    pub applied: Option<u64>,
+    pub built_at: u64,
+    pub snapshots_built: u64,
+    pub snapshots_installed: u64,
+}
+
+/// Starts a replica with the planted bug of this name, or without one if the name is empty.
+#[inline(never)]
+pub fn open(
+    parts: Parts,
+    bug: &'static str,
+    config: ReplicaConfig,
+) -> BoxFuture<'static, Result<Arc<Replica>, OpenError>> {
+    let Parts { clock, entropy, network, listener, disk } = parts;
+    let (disk, frame_budget) = (Arc::new(disk), Arc::new(Semaphore::new(FRAME_BUDGET_BYTES)));
+    let host = Host { clock, entropy, network, files: disk.clone(), log: disk, frame_budget };
+    Box::pin(async move { Replica::open_on(host, parse(bug)?, config, listener).await })
+}
+
+/// Checks the name of a planted bug.
+///
+/// # Errors
+/// [`OpenError::Bug`], which lists all names.
+pub fn check_bug(name: &str) -> Result<(), OpenError> {
+    parse(name).map(drop)
+}
+
+/// Founds a cluster of level 1, as an earlier release would have.
+///
+/// # Errors
+/// As [`Replica::restore`].
+pub async fn found_at_level_one(replica: &Replica) -> Result<Begun, RestoreError> {
+    let (cluster_id, taken_at, residue) = (ClusterId(1), WallTime(0), Residue::default());
+    let backup = Backup { cluster_id, taken_at, index: 0, term: 0, built_at: 0, residue, members: Vec::new() };
+    replica.restore(&backup, NewLineage { hold_off: HoldOff::HoldersAreDead, fence_floor: None }).await
+}
+
+/// Shows a replica's state machine. Needs no runtime.
+pub fn inside<T>(replica: &Replica, show: impl FnOnce(Inside<'_>) -> T) -> T {
+    replica.node.machine.with(|state| {
+        let (snapshots_built, snapshots_installed) = state.snapshots_made();
+        let applied = state.last_applied.map(|log_id| log_id.index());
+        show(Inside { table: &state.table, applied, built_at: state.built_at, snapshots_built, snapshots_installed })
+    })
+}
+
+/// The term in which this replica leads, as far as it knows. Needs no runtime.
+#[must_use]
+pub fn leads(replica: &Replica) -> Option<u64> {
+    Term::current(&replica.node.raft).map(|term| term.number())
+}
+
+/// The entries from `first` to `last`, as far as the replica's log has them. Needs no runtime.
+#[must_use]
+pub fn entries(replica: &Replica, first: u64, last: u64) -> Vec<LogEntry> {
+    replica.node.log.read(first, last + 1, u64::MAX).unwrap_or_default().into_iter().map(plain).collect()
+}
+
+/// Proposes a batch past the leader task, as if a proposal of an earlier term had been taken in this one.
+pub async fn propose_late(replica: &Replica, batch: Arc<[u8]>) {
+    // A node that does not lead refuses, and then there is nothing to see.
+    let _ = replica.node.raft.client_write(BatchBytes(batch)).await;
+}
+
+fn plain(entry: Entry) -> LogEntry {
+    let (index, term) = (entry.log_id.index(), entry.log_id.committed_leader_id().term);
+    let payload = match entry.payload {
+        EntryPayload::Blank => Payload::Blank,
+        EntryPayload::Normal(bytes) => Payload::Batch(bytes.0),
+        EntryPayload::Membership(membership) => Payload::Members(Members {
+            id: Some(MembershipId { term, index }),
+            voters: membership.get_joint_config().iter().map(|set| set.iter().copied().collect()).collect(),
+            all: membership.nodes().map(|(id, _)| *id).collect(),
+        }),
+    };
+    LogEntry { index, term, payload }
+}
