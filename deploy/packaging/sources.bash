@@ -45,7 +45,8 @@ make_ruby() {
 
 # Not verified here, because that compiles everything once more. .ci/packages builds from these files.
 make_crates() {
-    quietly cargo package --locked --workspace --exclude lockstead-chaos --no-verify --allow-dirty \
+    quietly cargo package --locked --workspace --exclude lockstead-chaos --exclude lockstead-sim \
+        --no-verify --allow-dirty \
         --target-dir "$work/cargo"
     mv "$work"/cargo/package/*.crate "$made"
 }

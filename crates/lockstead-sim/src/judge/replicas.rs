@@ -1,0 +1,109 @@
+//! The look inside each replica, after each millisecond.
+
+use lockstead_core::{NodeId, Table};
+use lockstead_raft::Replica;
+use lockstead_raft::sim::{self, Inside, LogEntry, MemoryDisk, Payload};
+
+use super::{Judge, position};
+use crate::report::{Rule, Topic};
+use crate::tally::Rare;
+use crate::trace::{count, fail, note};
+use crate::workload::HOLD_MARKS;
+
+/// What the judge has seen of one process.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Progress {
+    applied: Option<u64>,
+    built_at: u64,
+    live_records: usize,
+    snapshots_built: u64,
+    snapshots_installed: u64,
+}
+
+impl Judge {
+    pub(crate) fn forget_process(&mut self, id: NodeId) {
+        self.processes.remove(&id);
+    }
+
+    pub(crate) fn look_at(&mut self, replica: &Replica, disk: &MemoryDisk) {
+        let id = replica.id();
+        let progress =
+            sim::inside(replica, |Inside { table, applied, built_at, snapshots_built, snapshots_installed }| {
+                Progress { applied, built_at, live_records: table.live_records(), snapshots_built, snapshots_installed }
+            });
+        let before = self.processes.insert(id, progress).unwrap_or_default();
+        let Some(applied) = progress.applied.filter(|_| progress != before) else { return };
+        if let Some(term) = sim::leads(replica)
+            && let Some(other) = self.leaders.insert(term, id).filter(|other| *other != id)
+        {
+            fail(Rule::Agreement, None, format!("the nodes {other} and {id} both lead in term {term}"));
+        }
+        if self.entries.is_empty() {
+            self.entries.push(LogEntry { index: 0, term: 0, payload: Payload::Blank });
+            self.tables.push(sim::inside(replica, |inside| inside.table.clone()));
+        }
+        for entry in sim::entries(replica, before.applied.unwrap_or(0) + 1, applied) {
+            self.learn(id, entry);
+        }
+        let Some(committed) = self.tables.get(position(applied)) else {
+            return fail(Rule::Agreement, None, format!("node {id} has applied entry {applied}, which no log has"));
+        };
+        if applied >= progress.built_at
+            && let Some(part) = sim::inside(replica, |inside| difference(inside.table, committed))
+        {
+            fail(Rule::Agreement, None, format!("after entry {applied}, node {id} has other {part} than the log says"));
+        }
+        if progress.snapshots_installed > before.snapshots_installed && applied > 0 {
+            let built_at = progress.built_at;
+            note(Topic::Cluster, format!("node {id} installs a snapshot: applied {applied}, built at {built_at}"));
+            if applied < built_at {
+                count(Rare::SnapshotBelowBuiltAt);
+            }
+        }
+        if progress.snapshots_built > before.snapshots_built {
+            self.check_snapshots(id, disk);
+        }
+    }
+
+    /// Takes in an entry that a node has applied.
+    fn learn(&mut self, id: NodeId, entry: LogEntry) {
+        let LogEntry { index, term, .. } = entry;
+        match self.entries.get(position(index)) {
+            None if index == self.committed() + 1 => self.commit(entry),
+            Some(known) if known.term != term => {
+                let text =
+                    format!("node {id} applies entry {index} of term {term}, others that of term {}", known.term);
+                fail(Rule::Agreement, None, text);
+            }
+            Some(known) if *known != entry => {
+                fail(Rule::Agreement, None, format!("node {id} applies entry {index} with other contents than others"));
+            }
+            _ => {}
+        }
+    }
+
+    fn check_snapshots(&self, id: NodeId, disk: &MemoryDisk) {
+        let tokens = self.holds.values().map(|hold| &hold.token.0[..]);
+        let secrets: Vec<&[u8]> = HOLD_MARKS.iter().map(|mark| mark.as_bytes()).chain(tokens).collect();
+        for file in disk.snapshots() {
+            if let Some(secret) = secrets.iter().find(|secret| file.windows(secret.len()).any(|part| part == **secret))
+            {
+                fail(Rule::BareSnapshots, None, format!("a snapshot of node {id} has \"{}\"", secret.escape_ascii()));
+            }
+        }
+    }
+}
+
+/// The part in which two tables differ. What follows from the membership is left out, which the judge does not apply.
+fn difference(table: &Table, other: &Table) -> Option<&'static str> {
+    let same = [
+        (table.all_holds().eq(other.all_holds()) && table.by_statement().eq(other.by_statement()), "holds"),
+        (table.places() == other.places() && table.live_bytes() == other.live_bytes(), "totals"),
+        (table.keys() == other.keys(), "keys"),
+        (table.jobs() == other.jobs(), "jobs"),
+        (table.time() == other.time(), "lease time"),
+        (table.last_fence() == other.last_fence(), "fencing tokens"),
+        (table.level() == other.level(), "formats"),
+    ];
+    same.into_iter().find(|(is_same, _)| !is_same).map(|(_, part)| part)
+}

@@ -1,0 +1,56 @@
+//! A deterministic simulator: real replicas, openraft included, in one thread on simulated time.
+//!
+//! A seed picks the configuration, the requests, the faults and every random choice of the nodes. So the same seed gives
+//! the same run. The simulator knows true time and the committed log, and checks the promises of [`Rule`] against them.
+//!
+//! | module | job |
+//! |---|---|
+//! | `plan`, `script` | the configuration of a run, and its phases |
+//! | `world` | machines, processes and the network |
+//! | `workload`, `faults`, `operator` | what is done to the cluster |
+//! | `judge` | the checks |
+//! | `trace`, `tally`, `report` | the record of a run |
+
+mod dice;
+mod faults;
+mod judge;
+mod operator;
+mod plan;
+mod report;
+mod script;
+mod tally;
+mod trace;
+mod workload;
+mod world;
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::rc::Rc;
+
+use tokio::task::LocalSet;
+
+use self::dice::Dice;
+use self::plan::Plan;
+pub use self::report::{Line, Report, Rule, Violation, replay_command};
+pub use self::tally::Tally;
+use self::world::{World, runtime, sleep_ms};
+
+/// Runs one seed until its end or its first violation. `bug` names a planted bug, or is empty.
+#[must_use]
+pub fn run(seed: u64, bug: &'static str) -> Report {
+    let dice = Dice::new(seed);
+    let plan = Plan::draw(&dice);
+    let shown_plan = plan.to_string();
+    let (outside, tasks) = (runtime(&dice), LocalSet::new());
+    trace::begin();
+    let world = Rc::new(World::new(plan, dice, bug));
+    let script = tasks.spawn_local(script::play(world.clone()));
+    // The panic hook has recorded a panic as a violation.
+    let _ = catch_unwind(AssertUnwindSafe(|| {
+        while !script.is_finished() && !trace::has_failed() {
+            world.step();
+            tasks.block_on(&outside, sleep_ms(1));
+        }
+    }));
+    let trace::Record { now_ms, lines, tally, violation, .. } = trace::end();
+    Report { seed, bug, plan: shown_plan, simulated_ms: now_ms, trace: lines, tally, violation }
+}

@@ -1,0 +1,209 @@
+//! The operator, who founds the cluster, changes its members, takes snapshots and finishes upgrades, faults or not.
+//!
+//! The operator makes one change of the membership at a time, and repeats it until it is committed. A node is wiped only
+//! while the others are a majority without it. So every run can end with a working cluster.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use lockstead_api::{MemberChange, MemberRequest};
+use lockstead_core::{Level, NodeId};
+use lockstead_raft::JoinAs;
+use lockstead_raft::sim::Members;
+use tokio::task::JoinSet;
+
+use crate::report::Topic;
+use crate::script::until;
+use crate::tally::Rare;
+use crate::trace::{count, note};
+use crate::world::{Death, Node, Start, World, machine_of, sleep_ms};
+
+const VOTERS_MAX: usize = 7;
+/// The time that a request gives the cluster, and the operator's patience with it.
+const WAIT_MS: u64 = 2_000;
+const PATIENCE_MS: u64 = 8_000;
+const AGAIN_MS: u64 = 200;
+
+/// The operator at work.
+pub(crate) struct Shift {
+    operator: Rc<Operator>,
+    tasks: JoinSet<()>,
+}
+
+struct Operator {
+    world: Rc<World>,
+    /// Goes into the id of each new node, so that no id is used twice.
+    generation: Cell<u64>,
+    is_over: Cell<bool>,
+}
+
+/// Starts the planned nodes, and waits until all vote.
+pub(crate) async fn found(world: &World) {
+    let founders = world.plan.nodes as u64;
+    let first = if world.plan.starts_at_level_one { Start::FoundAtLevelOne } else { Start::Found { founders } };
+    for id in 1..=founders {
+        install(world, id, if id == 1 { first } else { Start::Join(JoinAs::Voter) });
+    }
+    until(|| world.judge.lock().committed() > 0).await;
+    until(|| world.judge.lock().members().voters == [(1..=founders).collect::<Vec<_>>()]).await;
+}
+
+pub(crate) fn start(world: &Rc<World>) -> Shift {
+    let operator = Rc::new(Operator { world: world.clone(), generation: Cell::new(0), is_over: Cell::new(false) });
+    let mut tasks = JoinSet::new();
+    tasks.spawn_local(operator.clone().do_chores());
+    if world.plan.changes_members {
+        tasks.spawn_local(operator.clone().change_members());
+    }
+    Shift { operator, tasks }
+}
+
+impl Shift {
+    /// Begins nothing new, and waits for what was begun.
+    pub(crate) async fn finish(self) {
+        self.operator.is_over.set(true);
+        self.tasks.join_all().await;
+    }
+}
+
+fn install(world: &World, id: NodeId, start: Start) {
+    world.machine(machine_of(id)).node = Some(Node { id, start, is_leaving: false });
+    world.start(machine_of(id));
+}
+
+fn say(what: &str) {
+    note(Topic::Cluster, format!("operator: {what}"));
+}
+
+impl Operator {
+    /// Pauses, and says whether there is more to do.
+    async fn pause(&self) -> bool {
+        sleep_ms(self.world.dice.magnitude(100..=4_000)).await;
+        !self.is_over.get()
+    }
+
+    fn members(&self) -> Members {
+        self.world.judge.lock().members().clone()
+    }
+
+    fn any_member(&self) -> usize {
+        machine_of(self.world.dice.pick(&self.members().all))
+    }
+
+    async fn do_chores(self: Rc<Self>) {
+        let world = &self.world;
+        while self.pause().await {
+            let (number, is_old) = (self.any_member(), world.judge.lock().table().level() < Level::NEWEST);
+            match world.dice.within(1..=6) {
+                1 | 2 if is_old => {
+                    let done = world.call(number, PATIENCE_MS, |replica| async move { replica.finish_upgrade().await });
+                    say(&format!("upgrade finish at m{number}: {:?}", done.await));
+                }
+                3 => {
+                    let time_max = Duration::from_millis(WAIT_MS);
+                    let done =
+                        world.call(number, PATIENCE_MS, |replica| async move { replica.snapshot(time_max).await });
+                    say(&format!("snapshot at m{number}: {:?}", done.await.map(|taken| taken.map(drop))));
+                }
+                4 => self.ask(MemberChange::Lead { to: world.dice.pick_any(&self.members().voters[0]) }).await,
+                _ => {}
+            }
+        }
+    }
+
+    async fn change_members(self: Rc<Self>) {
+        let dice = &self.world.dice;
+        while self.pause().await {
+            until(|| self.members().voters.len() == 1).await;
+            let Members { voters, all, .. } = self.members();
+            let (id, voters) = (dice.pick(&all), &voters[0]);
+            let (is_voter, has_room) = (voters.contains(&id), voters.len() < VOTERS_MAX);
+            let spare = self.world.numbers().find(|number| self.world.machine(*number).node.is_none());
+            match (dice.within(1..=6), spare) {
+                (1 | 2, Some(number)) => self.add(number, has_room && dice.percent(75)).await,
+                (3, _) if !is_voter || voters.len() > 1 => self.remove(id).await,
+                (4, _) if is_voter && voters.len() > 1 => {
+                    self.insist(MemberChange::Demote { id }, |members| !members.voters[0].contains(&id)).await;
+                }
+                (5, _) if !is_voter || voters.len() > 2 => self.replace(id, is_voter).await,
+                _ if !is_voter && has_room => self.promote(id).await,
+                _ => {}
+            }
+        }
+    }
+
+    async fn add(&self, number: usize, is_voter: bool) {
+        self.generation.set(self.generation.get() + 1);
+        let id = self.generation.get() * 10 + number as u64;
+        say(&format!("starts the new node {id}"));
+        until(|| !self.world.machine(number).is_taken).await;
+        let asks_for_vote = is_voter && self.world.dice.percent(50);
+        install(&self.world, id, Start::Join(if asks_for_vote { JoinAs::Voter } else { JoinAs::Learner }));
+        until(|| self.members().all.contains(&id)).await;
+        if is_voter {
+            self.promote(id).await;
+        }
+    }
+
+    async fn promote(&self, id: NodeId) {
+        self.insist(MemberChange::Promote { id }, |members| members.voters[0].contains(&id)).await;
+    }
+
+    /// Removes a node. It runs on for a while, if it does not learn of that.
+    async fn remove(&self, id: NodeId) {
+        self.let_leave(id);
+        self.insist(MemberChange::Remove { id }, |members| !members.all.contains(&id)).await;
+        self.pause().await;
+        self.wipe(id).await;
+        self.world.machine(machine_of(id)).node = None;
+    }
+
+    /// Wipes a node, which comes back empty under its old id. Then a new node takes its place.
+    async fn replace(&self, id: NodeId, is_voter: bool) {
+        let number = machine_of(id);
+        self.wipe(id).await;
+        install(&self.world, id, Start::Join(JoinAs::Voter));
+        self.let_leave(id);
+        self.pause().await;
+        self.remove(id).await;
+        self.add(number, is_voter).await;
+        count(Rare::Replacement);
+    }
+
+    fn let_leave(&self, id: NodeId) {
+        if let Some(node) = &mut self.world.machine(machine_of(id)).node {
+            node.is_leaving = true;
+        }
+    }
+
+    async fn wipe(&self, id: NodeId) {
+        let number = machine_of(id);
+        until(|| !self.world.machine(number).is_taken).await;
+        say(&format!("wipes node {id}"));
+        self.world.stop(number, Death::PowerCut);
+        self.world.machine(number).wipe();
+    }
+
+    /// Asks for a change until the committed membership is as it should be.
+    async fn insist(&self, change: MemberChange, is_done: impl Fn(&Members) -> bool) {
+        let is_settled = |members: Members| members.voters.len() == 1 && is_done(&members);
+        while !is_settled(self.members()) {
+            self.ask(change.clone()).await;
+            sleep_ms(AGAIN_MS).await;
+        }
+    }
+
+    async fn ask(&self, change: MemberChange) {
+        let (number, what) = (self.any_member(), format!("{change:?}"));
+        // With `if_match`, a request that lay in a stopped node can't undo a later change.
+        let request = MemberRequest { change, if_match: self.members().id, wait_ms: WAIT_MS, force: None };
+        let done = self.world.call(number, PATIENCE_MS, |replica| async move { replica.change_members(request).await });
+        let result = match done.await {
+            Ok(Ok(_)) => "done".to_owned(),
+            Ok(Err(why)) => why.to_string(),
+            Err(why) => format!("{why:?}"),
+        };
+        say(&format!("{what} at m{number}: {result}"));
+    }
+}

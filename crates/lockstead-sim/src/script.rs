@@ -1,0 +1,78 @@
+//! The phases of a run: the cluster is founded, goes through a storm of faults, limps with a lasting one, and heals.
+//!
+//! The judge checks safety all the time. This file checks progress, where a majority is left in peace.
+
+use std::future::Future;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join;
+use lockstead_raft::{Replica, sim};
+use tokio::time::timeout;
+
+use crate::report::{Rule, Topic};
+use crate::trace::{fail, note};
+use crate::workload::{HOLD_MS_MAX, Workload};
+use crate::world::{World, machine_of, sleep_ms};
+use crate::{faults, operator};
+
+/// The time in which a majority has to grant a lock. It includes packets that wait to be sent again.
+const GRANT_MS: u64 = 10_000;
+/// The time in which the operator's last change has to be done, once there is no fault.
+const CHANGE_MS: u64 = 60_000;
+/// The time by which a lock may end late in a cluster without faults.
+const LATE_MS: u64 = 2_000;
+/// The time from the beginning of a lasting fault to the first probe, so that no entry under way passes for progress.
+const SETTLE_MS: u64 = 500;
+
+pub(crate) async fn play(world: Rc<World>) {
+    within(CHANGE_MS, "the cluster is founded", operator::found(&world)).await;
+    let workload = Workload::start(&world);
+
+    let operator = operator::start(&world);
+    faults::storm(&world).await;
+    note(Topic::Cluster, "the storm is over".to_owned());
+    let all: Vec<_> = world.numbers().collect();
+    let grant = within(GRANT_MS, "a lock is granted after the storm", workload.probe(&all));
+    join(grant, within(CHANGE_MS, "the operator's last change is done", operator.finish())).await;
+
+    let (majority, lasting) = faults::lasting(&world);
+    sleep_ms(SETTLE_MS).await;
+    let what = format!("a lock is granted by the machines {majority:?}, which reach each other");
+    within(GRANT_MS, &what, workload.probe(&majority)).await;
+    lasting.undo(&world);
+    note(Topic::Cluster, "all faults are over".to_owned());
+
+    within(CHANGE_MS, "all calls of clients return", workload.finish()).await;
+    let members: Vec<_> = world.judge.lock().members().all.iter().copied().map(machine_of).collect();
+    for number in &members {
+        let what = format!("a lock is granted through m{number}");
+        within(GRANT_MS, &what, workload.probe(&[*number])).await;
+    }
+    within(HOLD_MS_MAX + LATE_MS, "all locks expire", until(|| world.judge.lock().table().live_records() == 0)).await;
+    let last = Some(world.judge.lock().committed());
+    for number in members {
+        within(GRANT_MS, &format!("m{number} catches up and is ready"), until_ready(&world, number, last)).await;
+    }
+}
+
+/// Waits until a member has applied this entry and, if it votes, says that it is ready.
+async fn until_ready(world: &World, number: usize, index: Option<u64>) {
+    let is_ready = |replica: Arc<Replica>| async move {
+        sim::inside(&replica, |inside| inside.applied >= index) && (!replica.is_voter() || replica.readiness().is_ok())
+    };
+    while world.call(number, GRANT_MS, is_ready).await != Ok(true) {}
+}
+
+async fn within(bound_ms: u64, what: &str, work: impl Future<Output = ()>) {
+    if timeout(Duration::from_millis(bound_ms), work).await.is_err() {
+        fail(Rule::Progress, None, format!("this did not happen within {bound_ms} ms: {what}"));
+    }
+}
+
+pub(crate) async fn until(is_so: impl Fn() -> bool) {
+    while !is_so() {
+        sleep_ms(10).await;
+    }
+}

@@ -1,0 +1,74 @@
+//! Counts of the rare paths that runs have reached. A clean run proves little about a path that it never took.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Rare {
+    RefusedBatch,
+    UnknownOutcome,
+    VoidBatch,
+    GiveBack,
+    Restate,
+    SnapshotBelowBuiltAt,
+    LostWrites,
+    RetryFoundGrant,
+    OrderJudged,
+    LimitReached,
+    KeyDenied,
+    PeriodDone,
+    Swap,
+    WatchResumed,
+    JointConsensus,
+    Replacement,
+    Upgrade,
+}
+
+const NAMED: [(Rare, &str); 17] = [
+    (Rare::RefusedBatch, "a refused batch"),
+    (Rare::UnknownOutcome, "an unknown outcome"),
+    (Rare::VoidBatch, "a void batch"),
+    (Rare::GiveBack, "a give-back"),
+    (Rare::Restate, "a restate"),
+    (Rare::SnapshotBelowBuiltAt, "a snapshot installed below built_at"),
+    (Rare::LostWrites, "a crash that lost unsynced writes"),
+    (Rare::RetryFoundGrant, "a retry that found its grant"),
+    (Rare::OrderJudged, "a grant whose place in the queue was checked"),
+    (Rare::LimitReached, "a limit reached"),
+    (Rare::KeyDenied, "a revoked key refused"),
+    (Rare::PeriodDone, "a period refused as done"),
+    (Rare::Swap, "a swap"),
+    (Rare::WatchResumed, "a watch resumed"),
+    (Rare::JointConsensus, "a joint consensus"),
+    (Rare::Replacement, "a wiped node replaced"),
+    (Rare::Upgrade, "an upgrade finished"),
+];
+
+/// How often each rare path was reached.
+#[derive(Clone, Debug, Default)]
+pub struct Tally(BTreeMap<Rare, u64>);
+
+impl Tally {
+    pub(crate) fn count(&mut self, path: Rare) {
+        *self.0.entry(path).or_default() += 1;
+    }
+
+    /// Adds the counts of another run.
+    pub fn add(&mut self, other: &Self) {
+        for (path, count) in &other.0 {
+            *self.0.entry(*path).or_default() += count;
+        }
+    }
+
+    /// The names of the paths that were never reached.
+    #[must_use]
+    pub fn unreached(&self) -> Vec<&'static str> {
+        NAMED.iter().filter(|(path, _)| !self.0.contains_key(path)).map(|(_, name)| *name).collect()
+    }
+}
+
+impl fmt::Display for Tally {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        NAMED.iter().try_for_each(|(path, name)| writeln!(f, "{:>10}  {name}", self.0.get(path).unwrap_or(&0)))
+    }
+}

@@ -1,0 +1,138 @@
+//! The clients. They call replicas where the HTTP server would, and count time as `docs/writing-a-client.md` says.
+
+mod client;
+mod holder;
+mod keys;
+mod reader;
+mod redis;
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+use lockstead_core::{Caller, LockKey, LockName, Op, Outcome, RequestId, Share, Ttl};
+use tokio::task::JoinSet;
+
+use self::client::{Call, Client};
+use self::holder::{DELAY_MS_MAX, TTL_MS_MAX, plain_acquire};
+use crate::judge::{Request, Serial};
+use crate::trace::now;
+use crate::world::{World, sleep_ms};
+
+/// The longest time for which a lock stays taken after its last grant or renewal.
+pub(crate) const HOLD_MS_MAX: u64 = TTL_MS_MAX + DELAY_MS_MAX;
+
+const LOCK_PREFIX: &str = "lock/";
+const OWNER_PREFIX: &str = "owner-";
+const REQUEST_ID_PREFIX: &str = "request-";
+/// Texts that occur in holds and nowhere else. The names of jobs are not among them, since job records are residue.
+pub(crate) const HOLD_MARKS: [&str; 3] = [LOCK_PREFIX, OWNER_PREFIX, REQUEST_ID_PREFIX];
+
+/// What clients do, besides taking exclusive locks and reading them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Shared,
+    Semaphore,
+    Set,
+    Owner,
+    Job,
+    Redis,
+    Delay,
+    /// A caller leaves, or gives the node very little time.
+    Cancel,
+    Break,
+    Keys,
+    List,
+    Watch,
+}
+
+impl Kind {
+    pub(crate) const ALL: [Self; 12] = [
+        Self::Shared,
+        Self::Semaphore,
+        Self::Set,
+        Self::Owner,
+        Self::Job,
+        Self::Redis,
+        Self::Delay,
+        Self::Cancel,
+        Self::Break,
+        Self::Keys,
+        Self::List,
+        Self::Watch,
+    ];
+}
+
+pub(crate) struct Workload {
+    prober: Client,
+    is_over: Rc<Cell<bool>>,
+    tasks: RefCell<JoinSet<()>>,
+}
+
+impl Workload {
+    pub(crate) fn start(world: &Rc<World>) -> Self {
+        let (is_over, mut tasks) = (Rc::new(Cell::new(false)), JoinSet::new());
+        let client = || Client::new(world.clone(), is_over.clone());
+        for _ in 0..world.plan.clients {
+            tasks.spawn_local(client().keep_locking());
+        }
+        tasks.spawn_local(client().keep_reading());
+        if world.plan.kinds.contains(&Kind::Watch) {
+            tasks.spawn_local(client().keep_watching());
+        }
+        if world.plan.kinds.contains(&Kind::Keys) {
+            tasks.spawn_local(client().keep_changing_keys());
+        }
+        Self { prober: client(), is_over, tasks: RefCell::new(tasks) }
+    }
+
+    /// Asks these machines in turn for a new lock, until one is granted. A full table counts too, since a quorum has to
+    /// confirm that refusal.
+    pub(crate) async fn probe(&self, machines: &[usize]) {
+        let client = &self.prober;
+        for number in machines.iter().cycle() {
+            let lock = lock(&format!("{LOCK_PREFIX}probe-{}", now()));
+            let request = Request { locks: vec![lock.clone()], share: Share::EXCLUSIVE, ..Request::default() };
+            let serial = client.world.judge.lock().register(request);
+            let op = Op::Acquire(plain_acquire(lock, serial, ttl(500)));
+            let call = Call { number: *number, time_left_ms: 700, patience_ms: 1_000, serial: Some(serial) };
+            if let Ok(Outcome::Granted(_) | Outcome::LimitExceeded { .. }) =
+                client.send(call, &Caller::Trusted, op).await.map(|reply| reply.outcome)
+            {
+                return;
+            }
+            sleep_ms(20).await;
+        }
+    }
+
+    /// Lets the clients begin nothing new, and waits until they are done.
+    pub(crate) async fn finish(&self) {
+        self.is_over.set(true);
+        let tasks = self.tasks.take();
+        tasks.join_all().await;
+    }
+}
+
+impl Client {
+    async fn keep_locking(self) {
+        while self.pause(1..=400).await {
+            if self.sometimes(Kind::Redis, 15) {
+                self.hold_as_redis().await;
+            } else {
+                self.hold().await;
+            }
+        }
+    }
+}
+
+fn lock(name: &str) -> LockKey {
+    LockKey::in_default(&LockName::parse(name).expect("a short name"))
+}
+
+fn ttl(ttl_ms: u64) -> Ttl {
+    Ttl::from_request(Some(ttl_ms.cast_signed()), u64::MAX).expect("at least the shortest TTL")
+}
+
+/// The id of a request. A Redis client has one for each step.
+fn request_id(serial: Serial, step: u64) -> RequestId {
+    RequestId::parse(&format!("{REQUEST_ID_PREFIX}{serial:06}-{step}")).expect("16 bytes or a few more")
+}

@@ -1,0 +1,118 @@
+//! Clients that hold nothing: they get, list and watch. What they see, they sometimes break or reset.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use lockstead_core::events::{Position, Watched};
+use lockstead_core::jobs::{JobAction, JobChange};
+use lockstead_core::{Caller, Get, LockKey, LockView, Op, Outcome, Table};
+use lockstead_raft::{Cursor, Replica};
+use tokio::time::{Instant, timeout_at};
+
+use super::client::{Call, Client};
+use super::holder::{RESET_JOB, break_of};
+use super::{Kind, lock};
+use crate::judge::{Serial, Watching, serial_of};
+use crate::tally::Rare;
+use crate::trace::count;
+
+/// A waiter counts as earlier only by this much. Nodes measure the time that a request has waited on their own clocks,
+/// so two requests that began at almost the same moment may be in either order.
+const SENIORITY_MS: u64 = 200;
+
+impl Client {
+    pub(super) async fn keep_reading(self) {
+        while self.pause(4..=300).await {
+            if self.sometimes(Kind::List, 40) {
+                self.list().await;
+                continue;
+            }
+            let lock = self.any_lock();
+            let holder = self.get(&lock).await.and_then(|view| self.dice.pick_any(&view.holders));
+            if let Some(holder) = holder.filter(|_| self.sometimes(Kind::Break, 10)) {
+                self.ask(None, &Caller::Trusted, Op::Break(break_of(lock, holder.fence))).await;
+            }
+        }
+    }
+
+    /// The requests that wait for a lock, each with the term in which it does.
+    pub(super) async fn waiters_of(&self, lock: &LockKey) -> Vec<(Serial, u64)> {
+        let term = self.world.judge.lock().term();
+        let view = self.get(lock).await.filter(|_| self.world.judge.lock().term() == term).unwrap_or_default();
+        let waiters = view.waiters.iter().filter(|waiter| waiter.waiting_ms >= SENIORITY_MS);
+        waiters.map(|waiter| (serial_of(&waiter.metadata), term)).collect()
+    }
+
+    /// A call that doesn't prefer the leader, so that it also reaches nodes that are cut off.
+    fn read_call(&self) -> Call {
+        Call { number: self.dice.pick(&self.world.in_use()), time_left_ms: 300, patience_ms: 2_000, serial: None }
+    }
+
+    async fn get(&self, lock: &LockKey) -> Option<LockView> {
+        let since = self.world.judge.lock().committed();
+        let reply = self.send(self.read_call(), &Caller::Trusted, Op::Get(Get { lock: lock.clone() })).await.ok()?;
+        let view = if let Outcome::Got(view) = reply.outcome { view } else { LockView::default() };
+        self.world.judge.lock().check_holders(since, lock, &view.holders);
+        Some(view)
+    }
+
+    async fn list(&self) {
+        let (call, since) = (self.read_call(), self.world.judge.lock().committed());
+        let time_left = Duration::from_millis(call.time_left_ms);
+        let read = |replica: Arc<Replica>| async move { replica.read(Table::clone, time_left).await };
+        let Ok(Ok(table)) = self.world.call(call.number, call.patience_ms, read).await else { return };
+        self.world.judge.lock().check_list(since, &table);
+        if let Some(job) = table.jobs().get(&lock(RESET_JOB)).filter(|_| self.dice.percent(10)) {
+            let action = self.dice.pick(&[JobAction::Reset, JobAction::Forget]);
+            let change = JobChange { lock: job.lock.clone(), fence: job.last_start.fence, action };
+            self.ask(None, &Caller::Trusted, Op::Job(change)).await;
+        }
+    }
+
+    /// Watches at one node after another, and goes on from its last position where the node can.
+    pub(super) async fn keep_watching(self) {
+        let mut position = None;
+        while self.pause(1..=500).await {
+            let watched =
+                Watched::Prefix(if self.dice.percent(50) { String::new() } else { self.any_lock().name().to_owned() });
+            let (has_renewals, length_ms) = (self.dice.percent(50), self.dice.magnitude(50..=3_000));
+            let work = |replica| watch(replica, watched, has_renewals, position, length_ms);
+            if let Ok(Some(watching)) = self.world.call(self.read_call().number, 2 * length_ms, work).await {
+                if position.replace(watching.upto) == Some(watching.after) {
+                    count(Rare::WatchResumed);
+                }
+                self.world.judge.lock().check_watch(watching);
+            }
+        }
+    }
+}
+
+/// Follows a node's feed as a stream of the HTTP API does, until the time is over or the node has a gap.
+async fn watch(
+    replica: Arc<Replica>,
+    watched: Watched,
+    has_renewals: bool,
+    position: Option<Position>,
+    length_ms: u64,
+) -> Option<Watching> {
+    let (mut cursor, ends) =
+        (Cursor::new(watched.clone(), has_renewals), Instant::now() + Duration::from_millis(length_ms));
+    let placed = replica.with_feed(|_, feed| {
+        if !position.is_some_and(|position| feed.place_after(&mut cursor, position)) {
+            feed.place_now(&mut cursor);
+        }
+    });
+    placed.ok()?;
+    let after = cursor.position();
+    let mut watching = Watching { watched, has_renewals, after, upto: after, seen: Vec::new() };
+    while let Ok(Some(seen)) = replica.with_feed(|_, feed| feed.read(&mut cursor, 1 << 10)) {
+        watching.seen.extend(seen);
+        watching.upto = cursor.position();
+        if Instant::now() >= ends {
+            break;
+        }
+        // The last read comes without a wakeup. It would skip an event that has woken nobody, and the judge sees that.
+        let _ = timeout_at(ends, cursor.readable()).await;
+    }
+    Some(watching)
+}

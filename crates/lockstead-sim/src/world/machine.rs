@@ -1,0 +1,119 @@
+//! A machine: its clocks, its disk, and the node that is installed on it.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
+
+use futures::future::BoxFuture;
+use lockstead_core::{NodeId, WallTime};
+use lockstead_raft::JoinAs;
+use lockstead_raft::sim::{Clock, ClockPair, MemoryDisk, Syncs};
+
+use super::process::Process;
+use super::sleep_ms;
+use crate::dice::Dice;
+use crate::plan::Plan;
+
+/// The true wall clock at the start of a run, in milliseconds. It lies in 2001, far from the real one.
+pub(crate) const EPOCH_MS: u64 = 1_000_000_000_000;
+
+pub(crate) struct Machine {
+    pub(crate) clocks: Arc<Clocks>,
+    pub(crate) pace: Arc<Pace>,
+    pub(crate) disk: MemoryDisk,
+    pub(crate) node: Option<Node>,
+    pub(crate) process: Option<Process>,
+    pub(crate) freeze: Option<Freeze>,
+    /// A fault or the operator is starting or stopping the process, so nobody else may.
+    pub(crate) is_taken: bool,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Node {
+    pub(crate) id: NodeId,
+    pub(crate) start: Start,
+    /// The node was wiped or is being removed, so it may stop by itself.
+    pub(crate) is_leaving: bool,
+}
+
+/// The way of an empty node into the cluster.
+#[derive(Clone, Copy)]
+pub(crate) enum Start {
+    Found { founders: u64 },
+    FoundAtLevelOne,
+    Join(JoinAs),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Freeze {
+    /// As SIGSTOP: all clocks go on, and the timers that were missed fire at once afterwards.
+    Stopped,
+    /// As a suspend: only `CLOCK_BOOTTIME` and the wall clock go on.
+    Suspended,
+}
+
+pub(crate) struct Clocks {
+    /// The nanoseconds of these clocks in one true millisecond.
+    rate: u64,
+    boottime_ns: AtomicU64,
+    monotonic_ns: AtomicU64,
+    pub(crate) wall_error_ms: AtomicI64,
+}
+
+/// The speed of a machine's disk.
+#[derive(Debug)]
+pub(crate) struct Pace {
+    dice: Dice,
+    usual_ms: u64,
+    /// The time that faults add to each sync.
+    pub(crate) extra_ms: AtomicU64,
+}
+
+impl Machine {
+    pub(crate) fn new(plan: &Plan, dice: &Dice) -> Self {
+        let (boottime_ns, monotonic_ns, wall_error_ms) = Default::default();
+        let clocks = Arc::new(Clocks { rate: plan.clock_rate(dice), boottime_ns, monotonic_ns, wall_error_ms });
+        let pace = Arc::new(Pace { dice: dice.fork(), usual_ms: plan.sync_ms, extra_ms: AtomicU64::new(0) });
+        let disk = MemoryDisk::new(pace.clone());
+        Self { clocks, pace, disk, node: None, process: None, freeze: None, is_taken: false }
+    }
+
+    /// Lets one millisecond of true time pass.
+    pub(crate) fn step(&mut self) {
+        let Clocks { rate, boottime_ns, monotonic_ns, .. } = &*self.clocks;
+        boottime_ns.fetch_add(*rate, Relaxed);
+        if self.freeze != Some(Freeze::Suspended) {
+            monotonic_ns.fetch_add(*rate, Relaxed);
+        }
+        if let (Some(process), None) = (&mut self.process, self.freeze) {
+            process.run_until(self.clocks.monotonic_ms());
+        }
+    }
+
+    pub(crate) fn wipe(&mut self) {
+        self.disk = MemoryDisk::new(self.pace.clone());
+    }
+}
+
+impl Clocks {
+    pub(super) fn monotonic_ms(&self) -> u64 {
+        self.monotonic_ns.load(Relaxed) / 1_000_000
+    }
+}
+
+impl Clock for Clocks {
+    fn elapsed(&self) -> ClockPair {
+        let micros = |nanos: &AtomicU64| nanos.load(Relaxed) / 1_000;
+        ClockPair { boottime_us: micros(&self.boottime_ns), monotonic_raw_us: micros(&self.monotonic_ns) }
+    }
+
+    fn wall(&self) -> WallTime {
+        let right = EPOCH_MS + self.boottime_ns.load(Relaxed) / 1_000_000;
+        WallTime(right.saturating_add_signed(self.wall_error_ms.load(Relaxed)))
+    }
+}
+
+impl Syncs for Pace {
+    fn sync(&self) -> BoxFuture<'static, ()> {
+        Box::pin(sleep_ms(self.dice.within(self.usual_ms..=2 * self.usual_ms) + self.extra_ms.load(Relaxed)))
+    }
+}

@@ -1,0 +1,192 @@
+//! The simulated world: machines, the network between them, and the calls that reach a node from outside.
+//!
+//! True time moves in steps of one millisecond. In each step the network delivers what is due, each process runs until
+//! it has nothing to do, and the judge looks at every replica. Then clients, faults and the operator have their turn.
+//! Work takes no time: only the network, disks and timers do.
+
+mod machine;
+mod net;
+mod process;
+
+use std::cell::{RefCell, RefMut};
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+
+use lockstead_core::NodeId;
+use lockstead_raft::Replica;
+use lockstead_raft::sim::{self, Parts};
+use tokio::sync::oneshot;
+use tokio::time::{sleep, timeout};
+
+pub(crate) use self::machine::{EPOCH_MS, Freeze, Machine, Node, Start};
+use self::net::Net;
+pub(crate) use self::process::runtime;
+use self::process::{Command, Process};
+use crate::dice::Dice;
+use crate::judge::SharedJudge;
+use crate::plan::Plan;
+use crate::report::{Rule, Topic};
+use crate::tally::Rare;
+use crate::trace::{self, count, fail, note};
+
+pub(crate) struct World {
+    pub(crate) plan: Plan,
+    pub(crate) dice: Dice,
+    pub(crate) net: Net,
+    pub(crate) judge: SharedJudge,
+    bug: &'static str,
+    machines: Vec<RefCell<Machine>>,
+    /// The processes that have ended in this step. A runtime can't be dropped from within a task.
+    ended: RefCell<Vec<Process>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Death {
+    /// The kernel closes the sockets, and still writes what it was given.
+    Kill,
+    PowerCut,
+}
+
+/// The reason why a call has no result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NoResponse {
+    /// No node runs on the machine, so the call had no effect.
+    ConnectionRefused,
+    /// The node died, or the caller's patience ended.
+    ConnectionLost,
+}
+
+/// The machine of a node. Machines are numbered from 1, and the nodes 3, 13 and 23 follow each other on machine 3.
+pub(crate) fn machine_of(id: NodeId) -> usize {
+    usize::try_from(id % 10).expect("one digit")
+}
+
+pub(crate) fn peer_address(id: NodeId) -> String {
+    format!("m{}:7400", machine_of(id))
+}
+
+pub(crate) fn api_address(id: NodeId) -> String {
+    format!("m{}:7401", machine_of(id))
+}
+
+fn machine_at(address: &str) -> Option<usize> {
+    address.strip_prefix('m')?.split_once(':')?.0.parse().ok()
+}
+
+pub(crate) async fn sleep_ms(length_ms: u64) {
+    sleep(Duration::from_millis(length_ms)).await;
+}
+
+impl World {
+    pub(crate) fn new(plan: Plan, dice: Dice, bug: &'static str) -> Self {
+        let machines = (0..plan.machines()).map(|_| RefCell::new(Machine::new(&plan, &dice))).collect();
+        let (net, judge) = (Net::new(dice.fork(), plan.latency_ms), SharedJudge::new(&plan));
+        Self { plan, dice, net, judge, bug, machines, ended: RefCell::default() }
+    }
+
+    /// Lets one millisecond pass for the network and the machines.
+    pub(crate) fn step(&self) {
+        self.ended.take();
+        trace::advance();
+        self.net.deliver();
+        for number in self.numbers() {
+            let mut machine = self.machine(number);
+            trace::enter(number);
+            machine.step();
+            trace::enter(0);
+            let (Some(process), Some(node)) = (&machine.process, machine.node) else { continue };
+            if let Some(replica) = process.replica() {
+                self.judge.lock().look_at(replica, &machine.disk);
+            }
+            if let Some(why) = process.exit().cloned() {
+                drop(machine);
+                note(Topic::Cluster, format!("node {} exits: {why}", node.id));
+                if !node.is_leaving {
+                    fail(Rule::NoExit, None, format!("node {} exits: {why}", node.id));
+                }
+                self.stop(number, Death::Kill);
+            }
+        }
+    }
+
+    pub(crate) fn numbers(&self) -> std::ops::RangeInclusive<usize> {
+        1..=self.machines.len()
+    }
+
+    /// The borrow must not be kept over an await.
+    pub(crate) fn machine(&self, number: usize) -> RefMut<'_, Machine> {
+        self.machines[number - 1].borrow_mut()
+    }
+
+    pub(crate) fn replica(&self, number: usize) -> Option<Arc<Replica>> {
+        self.machine(number).process.as_ref()?.replica().cloned()
+    }
+
+    /// The machines that have a node, whether it runs or not.
+    pub(crate) fn in_use(&self) -> Vec<usize> {
+        self.numbers().filter(|number| self.machine(*number).node.is_some()).collect()
+    }
+
+    /// The machine whose node leads in the highest term, as far as the nodes know.
+    pub(crate) fn leader(&self) -> Option<usize> {
+        let terms = self.numbers().filter_map(|number| Some((sim::leads(&*self.replica(number)?)?, number)));
+        terms.max().map(|(_, number)| number)
+    }
+
+    /// Starts the machine's node, if it has one that does not run.
+    pub(crate) fn start(&self, number: usize) {
+        let mut machine = self.machine(number);
+        let (Some(node), None) = (machine.node, &machine.process) else { return };
+        let card = self.net.listen(number);
+        let parts = Parts {
+            clock: machine.clocks.clone(),
+            entropy: Arc::new(self.dice.fork()),
+            network: Arc::new(card.clone()),
+            listener: Box::new(card),
+            disk: machine.disk.clone(),
+        };
+        let (config, judge) = (self.plan.config(node.id), self.judge.clone());
+        let command = Command { parts, bug: self.bug, config, start: node.start, judge };
+        self.judge.lock().forget_process(node.id);
+        machine.process = Some(Process::start(command, &self.dice, machine.clocks.monotonic_ms()));
+    }
+
+    /// Ends the machine's process at once, if it has one.
+    pub(crate) fn stop(&self, number: usize, death: Death) {
+        let mut machine = self.machine(number);
+        self.ended.borrow_mut().extend(machine.process.take());
+        match death {
+            Death::Kill => self.net.close_all(number),
+            Death::PowerCut => self.net.forget_all(number),
+        }
+        let kept = |written| if death == Death::Kill { written } else { self.dice.upto(written) };
+        if machine.disk.crash(kept) > 0 {
+            count(Rare::LostWrites);
+        }
+    }
+
+    /// Has a node do some work, as an HTTP request would. The way there and back takes time. If the caller's patience
+    /// ends first, the work is dropped, as when a client closes its connection.
+    pub(crate) async fn call<F: Future<Output: Send> + Send + 'static>(
+        &self,
+        number: usize,
+        patience_ms: u64,
+        work: impl FnOnce(Arc<Replica>) -> F,
+    ) -> Result<F::Output, NoResponse> {
+        let way_ms = || if self.dice.percent(1) { self.dice.magnitude(4..=400) } else { self.dice.within(1..=3) };
+        sleep_ms(way_ms()).await;
+        let work = work(self.replica(number).ok_or(NoResponse::ConnectionRefused)?);
+        let (mut result_in, result) = oneshot::channel();
+        self.machine(number).process.as_ref().ok_or(NoResponse::ConnectionRefused)?.spawn(async move {
+            tokio::select! {
+                biased;
+                () = result_in.closed() => {}
+                result = work => drop(result_in.send(result)),
+            }
+        });
+        let result = timeout(Duration::from_millis(patience_ms), result).await;
+        sleep_ms(way_ms()).await;
+        result.ok().and_then(Result::ok).ok_or(NoResponse::ConnectionLost)
+    }
+}

@@ -1,0 +1,125 @@
+//! A node's process: one replica on a tokio runtime of its own, whose clock moves only when the simulator says so.
+
+use std::future::{Future, pending};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use lockstead_raft::sim::{self, Parts};
+use lockstead_raft::{JoinError, Replica, ReplicaConfig};
+use tokio::runtime::Runtime;
+
+use super::machine::Start;
+use super::{peer_address, sleep_ms};
+use crate::dice::Dice;
+use crate::judge::SharedJudge;
+
+const JOIN_AGAIN_MS: u64 = 200;
+
+pub(crate) struct Process {
+    runtime: Runtime,
+    /// The machine's monotonic time that the runtime's clock has reached.
+    clock_ms: u64,
+    state: Arc<State>,
+}
+
+#[derive(Default)]
+struct State {
+    replica: OnceLock<Arc<Replica>>,
+    exit: OnceLock<String>,
+}
+
+/// What a process is started with.
+pub(super) struct Command {
+    pub(super) parts: Parts,
+    pub(super) bug: &'static str,
+    pub(super) config: ReplicaConfig,
+    pub(super) start: Start,
+    /// The source of the members' addresses, for a node that joins.
+    pub(super) judge: SharedJudge,
+}
+
+/// A runtime with a paused clock, whose random choices follow from the dice.
+#[cfg(tokio_unstable)]
+pub(crate) fn runtime(dice: &Dice) -> Runtime {
+    use tokio::runtime::{Builder, RngSeed};
+
+    let seed = RngSeed::from_bytes(&dice.within(0..=u64::MAX).to_be_bytes());
+    let runtime = Builder::new_current_thread().enable_time().start_paused(true).rng_seed(seed).build();
+    runtime.expect("a runtime without I/O needs nothing of the system")
+}
+
+#[cfg(not(tokio_unstable))]
+pub(crate) fn runtime(_: &Dice) -> Runtime {
+    panic!(
+        "no run could be replayed: RUSTFLAGS replaces the flags in .cargo/config.toml. Add --cfg tokio_unstable to it"
+    )
+}
+
+impl Process {
+    pub(super) fn start(command: Command, dice: &Dice, clock_ms: u64) -> Self {
+        let (runtime, state) = (runtime(dice), Arc::<State>::default());
+        let own = state.clone();
+        runtime.spawn(async move { own.exit.set(serve(command, &own.replica).await) });
+        Self { runtime, clock_ms, state }
+    }
+
+    /// The replica, once it has opened its directory.
+    pub(crate) fn replica(&self) -> Option<&Arc<Replica>> {
+        self.state.replica.get()
+    }
+
+    /// The reason why the process has ended by itself.
+    pub(super) fn exit(&self) -> Option<&String> {
+        self.state.exit.get()
+    }
+
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.runtime.spawn(task);
+    }
+
+    /// Runs the tasks until none has anything to do before this moment of the machine's monotonic clock.
+    pub(super) fn run_until(&mut self, clock_ms: u64) {
+        let passed_ms = clock_ms - std::mem::replace(&mut self.clock_ms, clock_ms);
+        match passed_ms {
+            0 => {}
+            1 | 2 => self.runtime.block_on(sleep_ms(passed_ms)),
+            // The process was stopped. No task may see a moment in between.
+            _ => self.runtime.block_on(tokio::time::advance(Duration::from_millis(passed_ms))),
+        }
+    }
+}
+
+/// Does what `lockstead serve` does with a replica. Returns the reason why the node ends.
+async fn serve(command: Command, shown: &OnceLock<Arc<Replica>>) -> String {
+    let replica = match sim::open(command.parts, command.bug, command.config).await {
+        Ok(replica) => shown.get_or_init(|| replica),
+        Err(why) => return why.to_string(),
+    };
+    let refused = async {
+        match enter(replica, command.start, &command.judge).await {
+            Ok(()) => pending().await,
+            Err(why) => why,
+        }
+    };
+    tokio::select! {
+        why = replica.stopped() => why.to_string(),
+        why = refused => why,
+    }
+}
+
+async fn enter(replica: &Replica, start: Start, judge: &SharedJudge) -> Result<(), String> {
+    match start {
+        _ if replica.is_initialised() => Ok(()),
+        Start::Found { founders } => replica.found(founders).await.map(drop).map_err(|why| why.to_string()),
+        Start::FoundAtLevelOne => sim::found_at_level_one(replica).await.map(drop).map_err(|why| why.to_string()),
+        Start::Join(join_as) => loop {
+            let members = judge.lock().members().all.clone();
+            let peers: Vec<_> = members.into_iter().filter(|id| *id != replica.id()).map(peer_address).collect();
+            match replica.join(&peers, join_as).await {
+                Ok(()) => return Ok(()),
+                Err(JoinError::Refused(why)) => return Err(why),
+                Err(JoinError::NotYet(_)) => sleep_ms(JOIN_AGAIN_MS).await,
+            }
+        },
+    }
+}

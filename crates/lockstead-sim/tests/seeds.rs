@@ -1,0 +1,107 @@
+//! Fixed seeds: they are clean, they replay, and they find each planted bug.
+//!
+//! Any change to a replica or to the simulator makes other runs of these seeds. So a fault that a seed has found also
+//! gets a test of its own, next to its fix.
+
+use std::process::{Command, Output};
+
+use lockstead_sim::{Rule, Tally, run};
+
+/// The most seeds that may be needed to find a planted bug.
+const SEEDS_PER_BUG: u64 = 60;
+
+fn simulator(args: &[&str]) -> (Option<i32>, String) {
+    let Output { status, stdout, stderr } =
+        Command::new(env!("CARGO_BIN_EXE_lockstead-sim")).args(args).output().expect("the simulator runs");
+    (status.code(), String::from_utf8_lossy(&[stdout, stderr].concat()).into_owned())
+}
+
+fn clean(seeds: impl IntoIterator<Item = u64>) -> Tally {
+    let mut tally = Tally::default();
+    for report in seeds.into_iter().map(|seed| run(seed, "")) {
+        assert!(report.violation.is_none(), "{}", report.failure().unwrap_or_default());
+        tally.add(&report.tally);
+    }
+    tally
+}
+
+#[test]
+fn the_first_seeds_are_clean_and_reach_every_rare_path() {
+    let mut tally = clean(1..=6);
+    for seed in 7..=100 {
+        if tally.unreached().is_empty() {
+            return;
+        }
+        tally.add(&clean([seed]));
+    }
+    panic!("no seed has reached {:?}", tally.unreached());
+}
+
+#[test]
+fn a_lock_does_not_end_early_after_a_wait_on_a_faster_clock() {
+    clean([70, 83]);
+}
+
+#[test]
+fn the_same_seed_gives_the_same_trace_in_another_process() {
+    let report = run(8, "");
+    let trace: Vec<_> = report.trace.iter().map(ToString::to_string).collect();
+    assert!(trace.len() > 1_000 && trace.iter().any(|line| line.contains("fault: ")), "{trace:#?}");
+    let (code, printed) = simulator(&["--seed", "8", "--trace"]);
+    assert_eq!(code, Some(0));
+    let printed: Vec<_> = printed.lines().skip(report.plan.lines().count()).collect();
+    assert!(printed.len() > trace.len());
+    for (number, (line, again)) in trace.iter().zip(printed).enumerate() {
+        assert_eq!(line, again, "line {number}");
+    }
+}
+
+#[test]
+fn a_failure_is_short_and_names_the_command_that_replays_it() {
+    let (code, printed) = simulator(&["--seed", "1", "--seeds", "60", "--jobs", "1", "--bug", "half-of-set"]);
+    assert_eq!(code, Some(1), "{printed}");
+    assert!(printed.lines().count() < 80, "{printed}");
+    let violation = printed.lines().find(|line| line.contains("VIOLATION")).unwrap();
+    let replay = printed.lines().find_map(|line| line.strip_prefix("Replay it: cargo run -p lockstead-sim -- "));
+    let (code, again) = simulator(&replay.unwrap().split(' ').collect::<Vec<_>>());
+    assert_eq!(code, Some(1));
+    assert!(again.lines().any(|line| line == violation), "{again}");
+}
+
+#[test]
+fn a_bug_that_is_unknown_or_not_simulated_is_refused() {
+    for (bug, cause) in [("stale-denail", "stale-denial"), ("no-sync", "not simulated")] {
+        let (code, printed) = simulator(&["--bug", bug]);
+        assert!(code == Some(2) && printed.contains(cause), "{printed}");
+    }
+}
+
+/// Each test begins at a seed that has found its bug, to save time.
+macro_rules! finds {
+    ($($test:ident: $bug:literal from $seed:literal breaks $rule:ident,)*) => {$(
+        #[test]
+        fn $test() {
+            let mut violations = ($seed..$seed + SEEDS_PER_BUG).filter_map(|seed| run(seed, $bug).violation);
+            assert!(violations.any(|violation| violation.rule == Rule::$rule), "{} is not found", $bug);
+        }
+    )*};
+}
+
+finds! {
+    a_follower_that_ends_holds_is_found: "follower-expires" from 1 breaks Agreement,
+    a_lease_clock_that_restarts_is_found: "lease-restarts" from 1 breaks Progress,
+    a_refusal_without_a_quorum_is_found: "stale-denial" from 8 breaks Linearizable,
+    a_batch_that_is_given_up_is_found: "batch-given-up" from 1 breaks Agreement,
+    a_grant_to_a_dead_waiter_is_found: "dead-waiter-granted" from 2 breaks NoGhostHolds,
+    a_forgotten_request_id_is_found: "request-id-forgotten" from 1 breaks Agreement,
+    an_acknowledgement_before_the_sync_is_found: "ack-before-sync" from 3 breaks Agreement,
+    a_leader_that_decides_too_early_is_found: "leads-too-early" from 2 breaks Linearizable,
+    a_withdrawn_request_that_takes_effect_is_found: "withdrawn-proposed" from 2 breaks NoGhostHolds,
+    a_break_that_frees_at_once_is_found: "break-frees" from 1 breaks NoEarlyEnd,
+    a_grant_to_a_revoked_key_is_found: "keys-on-arrival" from 2 breaks Keys,
+    a_forgotten_revocation_is_found: "revocation-forgotten" from 2 breaks Agreement,
+    a_permit_too_many_is_found: "permit-too-many" from 2 breaks Terms,
+    half_of_a_set_is_found: "half-of-set" from 1 breaks Terms,
+    a_second_success_is_found: "double-success" from 1 breaks OneSuccess,
+    a_leader_that_keeps_one_follower_is_found: "quorum-loss-ignored" from 5 breaks Progress,
+}
