@@ -20,7 +20,7 @@ use crate::types::{Member, TypeConfig};
 /// The longest wait for a change that no operator asked for. The change itself goes on after that time.
 pub(super) const CHANGE_TIME_MAX: Duration = Duration::from_secs(4);
 /// The longest wait for another change to finish.
-const TURN_TIME_MAX: Duration = Duration::from_millis(500);
+pub(super) const TURN_TIME_MAX: Duration = Duration::from_millis(500);
 /// The pause between two checks while the leader waits for something, such as a new node or a learner's progress.
 pub(super) const LOOK_AGAIN: Duration = Duration::from_millis(50);
 

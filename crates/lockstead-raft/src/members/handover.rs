@@ -9,6 +9,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, timeout};
 
 use super::Members;
+use super::change::{Step, TURN_TIME_MAX, refuse};
 use super::quorum::{Voters, answering, coming_voters};
 use crate::consensus::member;
 use crate::peer::{Fitness, PeerAnswer, PeerCall};
@@ -96,14 +97,9 @@ impl Members {
         }
     }
 
-    pub(super) async fn transfer(&self, successor: NodeId, ends: Instant) -> PeerAnswer {
-        if Instant::now() >= ends {
-            return PeerAnswer::NoQuorum;
-        }
-        tracing::info!("handing leadership to node {successor}");
-        if self.node.raft.trigger().transfer_leader(successor).await.is_err() {
-            // openraft has stopped.
-            return PeerAnswer::NoQuorum;
+    pub(crate) async fn transfer(&self, successor: NodeId, ends: Instant) -> PeerAnswer {
+        if let Err(answer) = self.begin_transfer(successor, ends).await {
+            return answer;
         }
         let succeeded = self.node.until_another_leads();
         match timeout(SUCCESSION_TIME_MAX, succeeded).await {
@@ -111,6 +107,27 @@ impl Members {
             // The successor may still be about to lead.
             Err(_) => PeerAnswer::OutcomeUnknown,
         }
+    }
+
+    /// openraft never gives a transfer up: the leader takes no writes until another voter is elected. If the successor
+    /// was the only other voter and has lost its vote since it was chosen, that would be for ever. So its vote is checked
+    /// once more, while no change of the membership can begin.
+    async fn begin_transfer(&self, successor: NodeId, ends: Instant) -> Step<()> {
+        let Ok(_turn) = timeout(TURN_TIME_MAX, self.turn.lock()).await else {
+            return refuse(MemberRefusal::ChangeInProgress);
+        };
+        let raft = &self.node.raft;
+        let votes =
+            raft.with_raft_state(move |state| state.membership_state.effective().voter_ids().any(|id| id == successor));
+        // An error of openraft means that it has stopped.
+        if !votes.await.map_err(|_| PeerAnswer::NoQuorum)? {
+            return refuse(MemberRefusal::ChangeInProgress);
+        }
+        if Instant::now() >= ends {
+            return Err(PeerAnswer::NoQuorum);
+        }
+        tracing::info!("handing leadership to node {successor}");
+        raft.trigger().transfer_leader(successor).await.map_err(|_| PeerAnswer::NoQuorum)
     }
 
     /// The index of the last entry that this leader knows a node to have.

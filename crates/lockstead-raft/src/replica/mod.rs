@@ -38,7 +38,7 @@ pub struct Replica {
     vitals: Arc<VitalsPoll>,
     leader: Arc<LocalLeader>,
     requests: Arc<Requests>,
-    members: Arc<Members>,
+    pub(crate) members: Arc<Members>,
     snapshots: Arc<Snapshots>,
     health: Arc<Health>,
     founder: Founder,

@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use lockstead_api::{MemberChange, MemberRefusal, MemberRequest};
 use lockstead_core::{Caller, NodeId, Outcome};
 use tokio::time::{Instant, timeout};
 
 use super::cluster::{Cluster, acquire, get, lock, release, renew, until};
+use crate::peer::PeerAnswer;
 use crate::{NotReady, Reply, SubmitError};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -290,4 +292,16 @@ async fn a_request_whose_link_breaks_after_it_was_sent_is_unknown_and_not_sent_a
     timeout(Duration::from_secs(20), queued).await.expect("the leader has it");
     cluster.isolate(follower, true);
     assert_eq!(waiting.await.unwrap().unwrap_err(), SubmitError::OutcomeUnknown);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_goes_on_if_its_successor_has_lost_its_vote_since_it_was_chosen() {
+    let cluster = Cluster::start(2).await;
+    let leader = cluster.leader().await;
+    let id = cluster.others(leader)[0];
+    let demote = MemberRequest { change: MemberChange::Demote { id }, if_match: None, wait_ms: 10_000, force: None };
+    cluster.node(leader).change_members(demote).await.unwrap();
+    let answer = cluster.node(leader).members.transfer(id, Instant::now() + Duration::from_secs(10)).await;
+    assert!(matches!(answer, PeerAnswer::Refused(MemberRefusal::ChangeInProgress)), "{answer:?}");
+    cluster.grant(leader, acquire("L").op()).await;
 }
