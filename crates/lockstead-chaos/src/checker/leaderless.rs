@@ -3,7 +3,8 @@
 use super::limits::Limits;
 use crate::history::{History, Leaderless};
 
-/// From the end of a hold's last tick to the answer that shows it: the commit, and the way of the answer.
+/// From the end of a hold's last tick to the answer that shows it: the commit, the way of the answer, and the 0.9 %
+/// of its wait by which a hold lasts longer.
 const LATE_MS: u64 = 500;
 
 /// From one moment to another.

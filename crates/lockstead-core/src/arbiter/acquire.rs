@@ -186,7 +186,8 @@ impl RoundBuilder<'_> {
         let delay_ms = asked().map(|other| other.delay_ms).fold(acquire.delay_ms, u64::max);
         let labels = asked().map(|other| &other.metadata).rfind(|labels| labels.len_bytes().is_some());
         let metadata = labels.unwrap_or(&acquire.metadata).clone();
-        // The hold lasts a little longer after a wait. To report a shorter wait instead could use up a short TTL.
+        // The client adds the wait to its deadline, and its clock may be slower. So the hold lasts a little longer. To
+        // report a shorter wait instead could use up a short TTL.
         let sharing = others.iter().filter_map(|position| self.arbiter.queues.at(*position));
         let answered = requests.iter().chain(sharing.flat_map(|waiter| &waiter.requests));
         let waited_ms = answered.map(|waiting| self.now.local.ms_since(waiting.arrived)).max().unwrap_or(0);

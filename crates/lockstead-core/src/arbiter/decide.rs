@@ -339,7 +339,7 @@ impl<'a> RoundBuilder<'a> {
         let found = self.view.hold(lock, *fence).cloned();
         let Some(hold) = self.authorized_hold(request, Verb::Admin, found) else { return };
         let waited_ms = self.waited_ms(request);
-        let left_ms = if *holder_is_dead { 0 } else { hold.left_ms(self.now.lease) + hold.delay_ms };
+        let left_ms = if *holder_is_dead { 0 } else { hold.deadline.ms_since(self.now.lease) + hold.delay_ms };
         let broken = Broken { fence: *fence, left_ms };
         let outcome = if hold.terms().has_several() {
             Outcome::BrokenSeveral(broken, hold.terms().locks().cloned().collect())
@@ -450,7 +450,7 @@ impl<'a> RoundBuilder<'a> {
 
     /// Replaces a hold with `asked`, moves its deadline to `asked.ttl` from now, and answers the request.
     ///
-    /// The deadline never moves back: a hold that lasts longer already keeps its deadline and its TTL, because the
+    /// The deadline never moves back: a hold that lasts longer already keeps its deadline and no shorter TTL, because the
     /// request may be a delayed copy of an older one. The fence is claimed, because this is a second answer that
     /// carries it.
     pub(super) fn extend_hold(

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use lockstead_api::{AcquireRequest, ErrorBody, ErrorCode, NewerCode, REQUEST_GRACE_MS, Refusal, rfc3339};
 use lockstead_core::jobs::{AHEAD_MS_MAX, Due, JobRefusal};
+use lockstead_core::lease_clock::drift_of_wait_ms;
 use lockstead_core::units::in_words;
 use lockstead_core::{Acquire, Caller, Op, Outcome, WallTime};
 use lockstead_raft::Undelivered;
@@ -62,7 +63,11 @@ impl Scheduled {
                     waited_ms += reply.peek().waited_ms;
                     due.agreeing_zones.push(zone.clone());
                 }
-                _ => return Ok((reply, Box::new(Run { due, period, waited_before_ms: waited_ms }))),
+                _ => {
+                    // The leader has not lengthened the hold for the earlier waits, so they are reported shorter.
+                    let waited_before_ms = waited_ms - drift_of_wait_ms(waited_ms);
+                    return Ok((reply, Box::new(Run { due, period, waited_before_ms })));
+                }
             }
         }
     }

@@ -1,5 +1,7 @@
 //! What each outcome looks like.
 
+use lockstead_core::jobs::JobRefusal;
+use lockstead_core::name::ZoneName;
 use lockstead_core::{
     Fence, HeldBy, Limited, LockView, Metadata, Outcome, OwnerName, Renewal, TermsView, Ttl, Unshown, WaiterView,
 };
@@ -26,6 +28,15 @@ async fn a_grant_shows_token_fence_and_what_is_left() {
         r#"{{"name":"a/b","token":"{TOKEN}","fence":41,"ttl_ms":30000,"expires_in_ms":29000,"waited_ms":3,"renewed":false}}"#
     );
     check("/v1/locks/acquire", r#"{"name":"a/b"}"#, answer(grant(29_000)), 200, &expected).await;
+}
+
+#[tokio::test]
+async fn a_wait_before_a_job_was_asked_for_again_is_reported_less_what_clocks_may_drift() {
+    let outcome = Outcome::JobRefused(JobRefusal::OtherZone(ZoneName::parse("Asia/Tokyo").unwrap()));
+    let refusal = Script::Answer(Ok(Reply { outcome, waited_ms: 100_000 }));
+    let server = Server::start(vec![refusal, answer(grant(29_000))]).await;
+    let granted = server.post("/v1/locks/acquire", r#"{"name":"a","schedule":"* * * * *","wait_ms":200000}"#).await;
+    assert!(granted.body.contains(r#""waited_ms":99103,"#), "{}", granted.body);
 }
 
 #[tokio::test]

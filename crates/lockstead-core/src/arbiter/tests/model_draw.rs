@@ -3,7 +3,8 @@
 //! A request is drawn without fences. It gets them from the model at the start of its round, so an earlier request of
 //! the same round can make it stale.
 //!
-//! Holds end at multiples of 200 ms and waits 100 ms later, so that the order within one moment never matters.
+//! Holds end at multiples of 200 ms and waits 100 ms later, so that the order within one moment rarely matters. A hold
+//! that was waited for ends a few milliseconds later, and so with the waits. It ends first then.
 
 use proptest::prelude::*;
 use proptest::sample::{Index, select};

@@ -327,6 +327,10 @@ fn a_hold_outlasts_its_ttl_by_what_clocks_may_drift_in_its_wait_and_still_takes_
          3 renew L #2 ttl=1500
          go
          > log L#2 until 101900
-         > 3 renewed #2 ttl=1500 left=1500 *",
+         > 3 renewed #2 ttl=1500 left=1500 *
+         4 break L #2
+         go
+         > log L#2 broken until 101900
+         > 4 broke #2 left=1900 *",
     );
 }
