@@ -59,7 +59,8 @@ impl fmt::Display for BatchBytes {
 pub(crate) struct EntryApplied(pub(crate) Applied);
 
 /// tokio, with openraft's random numbers drawn from a seed, so that they come from the host too. Whatever makes openraft
-/// spawn a task has to run in [`DeterministicRng::scope`]. Of the calls that we use, only `Raft::new` does.
+/// spawn a task has to run in [`DeterministicRng::scope`]. That is `Raft::new`, and three calls that we
+/// don't use: `stream_append`, `on_leader_change` and `on_cluster_leader_change`. They would panic outside of it.
 pub(crate) type SeededRuntime = DeterministicRng<TokioRuntime>;
 
 openraft::declare_raft_types!(

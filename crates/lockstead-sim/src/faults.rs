@@ -149,7 +149,7 @@ async fn jolt(world: &World, fault: Fault, victim: usize) {
 }
 
 async fn terminate(world: &World, number: usize) {
-    note(Topic::Cluster, format!("m{number} is told to end"));
+    note(Topic::Cluster, format!("m{number} gets SIGTERM"));
     let end = |replica: Arc<Replica>| async move {
         replica.hand_over(Duration::from_millis(HAND_OVER_MS)).await;
         replica.shutdown().await;

@@ -32,7 +32,15 @@ use self::dice::Dice;
 use self::plan::Plan;
 pub use self::report::{Line, Report, Rule, Violation, replay_command};
 pub use self::tally::Tally;
-use self::world::{World, runtime, sleep_ms};
+use self::world::{UNSEEDED, World, runtime, sleep_ms};
+
+/// Checks that this build and its environment can run seeds.
+///
+/// # Errors
+/// The reason why not, and what to do.
+pub fn check_setup() -> Result<(), String> {
+    if cfg!(tokio_unstable) { trace::further_targets().map(drop) } else { Err(UNSEEDED.to_owned()) }
+}
 
 /// Runs one seed until its end or its first violation. `bug` names a planted bug, or is empty.
 #[must_use]

@@ -10,7 +10,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::Parser;
-use lockstead_sim::{Report, Tally, replay_command, run};
+use clap::builder::PossibleValuesParser;
+use lockstead_sim::{Report, Tally, check_setup, replay_command, run};
 
 /// With this many seeds or more, a rare path that none has reached is a failure.
 const MANY_SEEDS: u64 = 200;
@@ -28,13 +29,13 @@ struct Args {
     /// The number of seeds [default: 1 with --seed, else 200]
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..), conflicts_with = "time")]
     seeds: Option<u64>,
-    /// Begin new seeds for this long, such as 10m
+    /// Keep starting new seeds for this long, such as 10m
     #[arg(long, value_parser = humantime::parse_duration)]
     time: Option<Duration>,
     /// Plant the bug of this name in every node
-    #[arg(long, value_parser = bug)]
+    #[arg(long, value_parser = PossibleValuesParser::new(lockstead_raft::sim::bugs()))]
     bug: Option<String>,
-    /// Print all that happens
+    /// Print the full trace of each run when it ends
     #[arg(long)]
     trace: bool,
     /// Go on after a violation
@@ -53,20 +54,20 @@ struct Totals {
     tally: Tally,
 }
 
-fn bug(name: &str) -> Result<String, String> {
-    if name == "no-sync" {
-        return Err("this bug is in the journal and sled, which are not simulated".to_owned());
-    }
-    lockstead_raft::sim::check_bug(name).map(|()| name.to_owned()).map_err(|why| why.to_string())
-}
-
 fn main() -> ExitCode {
-    match run_all(&Args::parse()) {
+    let args = Args::parse();
+    if let Err(why) = check_setup() {
+        eprintln!("lockstead-sim: {why}");
+        return ExitCode::from(2);
+    }
+    match run_all(&args) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
+        // As if SIGPIPE had ended it.
+        Err(why) if why.kind() == io::ErrorKind::BrokenPipe => ExitCode::from(141),
         Err(why) => {
             eprintln!("lockstead-sim: {why}");
-            ExitCode::FAILURE
+            ExitCode::from(2)
         }
     }
 }

@@ -124,7 +124,8 @@ fn requests_in(text: &str) -> impl Iterator<Item = &str> {
 #[must_use]
 pub fn replay_command(seed: u64, bug: &str) -> String {
     let bug = if bug.is_empty() { String::new() } else { format!(" --bug {bug}") };
-    format!("cargo run -p lockstead-sim -- --seed {seed}{bug} --trace")
+    let profile = if cfg!(debug_assertions) { "" } else { " --release" };
+    format!("cargo run{profile} -p lockstead-sim -- --seed {seed}{bug} --trace")
 }
 
 impl fmt::Display for Line {

@@ -88,6 +88,11 @@ pub(crate) fn has_failed() -> bool {
     with(|record| record.violation.is_some()).unwrap_or(true)
 }
 
+pub(crate) fn further_targets() -> Result<Targets, String> {
+    let Some(text) = std::env::var_os(LOG_VARIABLE).filter(|text| !text.is_empty()) else { return Ok(Targets::new()) };
+    text.to_string_lossy().parse().map_err(|why| format!("{LOG_VARIABLE} must be like lockstead_raft=debug: {why}"))
+}
+
 fn install() {
     let usual = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| match with(|record| record.machine) {
@@ -95,11 +100,10 @@ fn install() {
         Some(machine) => fail(Rule::NoPanic, None, format!("m{machine} {panic}")),
         None => usual(panic),
     }));
-    let further = std::env::var(LOG_VARIABLE).ok().and_then(|text| text.parse::<Targets>().ok());
     let targets = Targets::new()
         .with_target("lockstead_raft", Level::INFO)
         .with_target("lockstead_raft::leader::task", Level::DEBUG)
-        .with_targets(further.unwrap_or_default());
+        .with_targets(further_targets().unwrap_or_default());
     let subscriber = tracing_subscriber::registry().with(targets).with(NodeLog);
     tracing::subscriber::set_global_default(subscriber).expect("nothing else in this process takes log lines");
 }

@@ -1,6 +1,6 @@
 //! Fixed seeds: they are clean, they replay, and they find each planted bug.
 //!
-//! Any change to a replica or to the simulator makes other runs of these seeds. So a fault that a seed has found also
+//! Any change to a replica or to the simulator alters what these seeds do. So a fault that a seed has found also
 //! gets a test of its own, next to its fix.
 
 use std::process::{Command, Output};
@@ -43,6 +43,11 @@ fn a_lock_does_not_end_early_after_a_wait_on_a_faster_clock() {
 }
 
 #[test]
+fn a_leader_does_not_wait_for_a_successor_that_was_just_removed() {
+    clean([490_841_667_039]);
+}
+
+#[test]
 fn the_same_seed_gives_the_same_trace_in_another_process() {
     let report = run(8, "");
     let trace: Vec<_> = report.trace.iter().map(ToString::to_string).collect();
@@ -62,7 +67,9 @@ fn a_failure_is_short_and_names_the_command_that_replays_it() {
     assert_eq!(code, Some(1), "{printed}");
     assert!(printed.lines().count() < 80, "{printed}");
     let violation = printed.lines().find(|line| line.contains("VIOLATION")).unwrap();
-    let replay = printed.lines().find_map(|line| line.strip_prefix("Replay it: cargo run -p lockstead-sim -- "));
+    let replay = printed
+        .lines()
+        .find_map(|line| Some(line.strip_prefix("Replay it: cargo run")?.split_once(" -p lockstead-sim -- ")?.1));
     let (code, again) = simulator(&replay.unwrap().split(' ').collect::<Vec<_>>());
     assert_eq!(code, Some(1));
     assert!(again.lines().any(|line| line == violation), "{again}");
@@ -70,9 +77,9 @@ fn a_failure_is_short_and_names_the_command_that_replays_it() {
 
 #[test]
 fn a_bug_that_is_unknown_or_not_simulated_is_refused() {
-    for (bug, cause) in [("stale-denail", "stale-denial"), ("no-sync", "not simulated")] {
+    for bug in ["stale-denail", "no-sync"] {
         let (code, printed) = simulator(&["--bug", bug]);
-        assert!(code == Some(2) && printed.contains(cause), "{printed}");
+        assert!(code == Some(2) && printed.contains("stale-denial"), "{printed}");
     }
 }
 

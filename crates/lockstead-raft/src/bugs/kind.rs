@@ -43,7 +43,7 @@ pub(crate) enum Bug {
     QuorumLossIgnored,
 }
 
-const NAMED: [(&str, Bug); 17] = [
+pub(crate) const NAMED: [(&str, Bug); 17] = [
     ("follower-expires", Bug::FollowerExpires),
     ("lease-restarts", Bug::LeaseRestarts),
     ("stale-denial", Bug::StaleDenial),

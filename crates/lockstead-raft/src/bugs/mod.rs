@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use self::follower::{FaultyPort, keep_expiring};
-pub(crate) use self::kind::{Bug, parse};
+pub(crate) use self::kind::{Bug, NAMED, parse};
 use self::leader::FaultyQuorum;
 use self::log::{EarlyAck, NoSync};
 use self::queue::Relay;

@@ -1,4 +1,4 @@
-//! The door for `lockstead-sim`: a replica on a simulated machine, and a look inside it.
+//! Hooks for `lockstead-sim`: a replica on a simulated machine, and a look inside it.
 //!
 //! This module is no interface of the crate, and may change with any commit. The disk is here and not in the simulator,
 //! because a log is written in openraft's types.
@@ -16,7 +16,7 @@ use openraft::EntryPayload;
 use tokio::sync::Semaphore;
 
 pub use self::disk::{MemoryDisk, Syncs};
-use crate::bugs::parse;
+use crate::bugs::{Bug, NAMED, parse};
 use crate::config::ReplicaConfig;
 use crate::consensus::Term;
 use crate::error::OpenError;
@@ -84,12 +84,9 @@ pub fn open(
     Box::pin(async move { Replica::open_on(host, parse(bug)?, config, listener).await })
 }
 
-/// Checks the name of a planted bug.
-///
-/// # Errors
-/// [`OpenError::Bug`], which lists all names.
-pub fn check_bug(name: &str) -> Result<(), OpenError> {
-    parse(name).map(drop)
+/// The names of the planted bugs that can be simulated. The others are in the real disk.
+pub fn bugs() -> impl Iterator<Item = &'static str> {
+    NAMED.into_iter().filter(|(_, bug)| *bug != Bug::NoSync).map(|(name, _)| name)
 }
 
 /// Founds a cluster of level 1, as an earlier release would have.

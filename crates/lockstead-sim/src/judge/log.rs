@@ -19,7 +19,10 @@ impl Judge {
             Payload::Blank => note(Topic::Cluster, format!("entry {index} begins term {term}")),
             Payload::Members(members) => {
                 if (&members.voters, &members.all) != (&self.members.voters, &self.members.all) {
-                    note(Topic::Cluster, format!("entry {index}: {:?} vote, of {:?}", members.voters, members.all));
+                    note(
+                        Topic::Cluster,
+                        format!("entry {index}: voters {:?}, members {:?}", members.voters, members.all),
+                    );
                 }
                 if members.voters.len() > 1 {
                     count(Rare::JointConsensus);
@@ -73,7 +76,11 @@ impl Judge {
                 Record::Restate(Live::Hold(hold)) => {
                     count(Rare::Restate);
                     if self.holds.get(&hold.fence) != Some(&hold) {
-                        fail(Rule::Agreement, Some(&hold.lock), format!("entry {index} restates what is not so"));
+                        fail(
+                            Rule::Agreement,
+                            Some(&hold.lock),
+                            format!("entry {index} restates a hold that does not match the log"),
+                        );
                     }
                 }
                 Record::Drop { fence, reason, .. } => self.end(index, fence, reason),
@@ -128,6 +135,7 @@ impl Judge {
     }
 
     fn note_states(&mut self, index: u64, hold: &Hold) {
+        self.places.push((index, self.holds.values().map(|hold| hold.terms().places()).sum()));
         for lock in hold.terms().locks() {
             let fences = self.holds_of(lock).map(|hold| hold.fence).collect();
             self.states.entry(lock.clone()).or_default().push((index, fences));

@@ -47,6 +47,8 @@ pub(crate) struct Judge {
     last_fence: Option<Fence>,
     /// For each lock, the fences on it after each change, with the index of that change.
     states: BTreeMap<LockKey, Vec<(u64, Vec<Fence>)>>,
+    /// The number of locks that are taken after each change, with the index of that change.
+    places: Vec<(u64, u64)>,
     events: Vec<WatchEvent>,
     leaders: BTreeMap<u64, NodeId>,
     processes: BTreeMap<NodeId, Progress>,

@@ -1,4 +1,4 @@
-//! The look inside each replica, after each millisecond.
+//! The checks of each replica. The judge looks after each millisecond, and compares whatever has changed.
 
 use lockstead_core::{NodeId, Table};
 use lockstead_raft::Replica;
@@ -27,17 +27,17 @@ impl Judge {
 
     pub(crate) fn look_at(&mut self, replica: &Replica, disk: &MemoryDisk) {
         let id = replica.id();
+        if let Some(term) = sim::leads(replica)
+            && let Some(other) = self.leaders.insert(term, id).filter(|other| *other != id)
+        {
+            fail(Rule::Agreement, None, format!("the nodes {other} and {id} both lead in term {term}"));
+        }
         let progress =
             sim::inside(replica, |Inside { table, applied, built_at, snapshots_built, snapshots_installed }| {
                 Progress { applied, built_at, live_records: table.live_records(), snapshots_built, snapshots_installed }
             });
         let before = self.processes.insert(id, progress).unwrap_or_default();
         let Some(applied) = progress.applied.filter(|_| progress != before) else { return };
-        if let Some(term) = sim::leads(replica)
-            && let Some(other) = self.leaders.insert(term, id).filter(|other| *other != id)
-        {
-            fail(Rule::Agreement, None, format!("the nodes {other} and {id} both lead in term {term}"));
-        }
         if self.entries.is_empty() {
             self.entries.push(LogEntry { index: 0, term: 0, payload: Payload::Blank });
             self.tables.push(sim::inside(replica, |inside| inside.table.clone()));

@@ -74,7 +74,7 @@ impl Judge {
     /// Notes that every try of a request has ended with an answer that says: nothing was changed.
     pub(crate) fn refused(&mut self, serial: Serial) {
         self.requests[serial].facts.is_refused = true;
-        self.check_refusal(serial);
+        self.check_no_effect(serial);
     }
 
     /// Notes that a node has dropped a try without passing a decision on.
@@ -107,7 +107,7 @@ impl Judge {
                 format!("request {serial} is granted after its key {key:?} was revoked"),
             );
         }
-        self.check_refusal(serial);
+        self.check_no_effect(serial);
         if request.period.is_some() {
             (0..self.requests.len()).for_each(|earlier| self.check_period(earlier, serial));
         }
@@ -119,7 +119,7 @@ impl Judge {
         }
     }
 
-    fn check_refusal(&self, serial: Serial) {
+    fn check_no_effect(&self, serial: Serial) {
         let Request { locks, facts, .. } = &self.requests[serial];
         if let Some(granted) = facts.grants.first().filter(|_| facts.is_refused) {
             let text = format!("request {serial} was told that it had no effect, and got {}", short(granted.fence));

@@ -133,7 +133,11 @@ fn asked(op: &Op) -> String {
     match op {
         Op::Acquire(acquire) => {
             let (share, ttl_ms, wait_ms) = (acquire.terms().share, acquire.ttl.as_ms(), acquire.wait_ms);
-            let share = share.limit().map_or("shared".to_owned(), |limit| format!("{} of {limit}", share.permits()));
+            let share = match share.limit() {
+                None => "shared".to_owned(),
+                Some(1) => "exclusive".to_owned(),
+                Some(limit) => format!("{} of {limit} permits", share.permits()),
+            };
             format!("acquire {names}, {share}, TTL {ttl_ms} ms, wait {wait_ms} ms, delay {} ms", acquire.delay_ms)
         }
         Op::Renew(renew) => format!("renew {names}, {:?}, done: {}", renew.ttl, renew.done),

@@ -1,10 +1,10 @@
 //! The life of one hold: an acquire with its retries, some renewals, and one of its ends.
 
-use lockstead_core::jobs::{Due, JobRefusal, RunResult, Schedule};
+use lockstead_core::jobs::{Due, RunResult, Schedule};
 use lockstead_core::name::{CronExpression, ZoneName};
 use lockstead_core::{
-    Acquire, Break, BreakReason, Caller, Extent, Fence, Grant, KeyName, LockKey, Mode, Op, Outcome, OwnerName, Proof,
-    Release, Renew, Share, Ttl, WallTime,
+    Acquire, Break, BreakReason, Caller, Extent, Fence, Grant, LockKey, Mode, Op, Outcome, OwnerName, Proof, Release,
+    Renew, Share, Ttl, WallTime,
 };
 
 use super::client::{Client, Undecided};
@@ -29,7 +29,6 @@ struct Wish {
     serial: Serial,
     acquire: Acquire,
     by: Caller,
-    key: Option<KeyName>,
 }
 
 /// The parts of an answer from which a client computes its deadline.
@@ -115,7 +114,7 @@ impl Client {
         let behind = if dice.percent(40) { self.waiters_of(&locks[0]).await } else { Vec::new() };
         let (by, key) = self.any_key();
         let period = due.as_ref().map(|due| due.period).filter(|_| locks[0].name() != RESET_JOB);
-        let request = Request { locks: locks.clone(), share, key: key.clone(), period, behind, ..Request::default() };
+        let request = Request { locks: locks.clone(), share, key, period, behind, ..Request::default() };
         let serial = self.world.judge.lock().register(request);
         let has_owner = due.is_none() && self.sometimes(Kind::Owner, 25);
         let plain = plain_acquire(locks.remove(0), serial, ttl(dice.magnitude(100..=TTL_MS_MAX)));
@@ -129,7 +128,7 @@ impl Client {
             due: due.map(Box::new),
             ..plain
         };
-        Wish { serial, acquire, by, key }
+        Wish { serial, acquire, by }
     }
 
     /// A run of a job, by a wall clock that is up to two periods behind.
@@ -167,7 +166,7 @@ impl Client {
                         self.count_on(wish, &grant, &Promise { sent, waited_ms, left_ms, ttl: grant.ttl, lasts_until });
                         return Some(grant);
                     }
-                    self.check_refusal(wish, since, &reply.outcome);
+                    self.world.judge.lock().check_refusal(serial, since, &reply.outcome);
                     break;
                 }
                 Err(why) => is_refused &= why == Undecided::NoEffect,
@@ -181,22 +180,6 @@ impl Client {
             self.world.judge.lock().refused(serial);
         }
         None
-    }
-
-    fn check_refusal(&self, wish: &Wish, since: u64, outcome: &Outcome) {
-        let (judge, first) = (self.world.judge.lock(), &wish.acquire.lock);
-        match (outcome, &wish.key) {
-            (Outcome::Held(held), _) => judge.check_holders(since, held.lock.as_ref().unwrap_or(first), &held.holders),
-            (Outcome::LimitExceeded { .. }, _) => count(Rare::LimitReached),
-            (Outcome::JobRefused(JobRefusal::AlreadyDone(_)), _) => count(Rare::PeriodDone),
-            (Outcome::JobRefused(JobRefusal::Ahead(_)), _) => {}
-            (Outcome::NeedsUpgrade, _) => judge.check_level(since),
-            (Outcome::Denied(_), Some(key)) => {
-                count(Rare::KeyDenied);
-                judge.check_denial(key);
-            }
-            (other, _) => fail(Rule::Terms, Some(first), format!("request {} is answered {other:?}", wish.serial)),
-        }
     }
 
     fn count_on(&self, wish: &Wish, grant: &Grant, promise: &Promise) {

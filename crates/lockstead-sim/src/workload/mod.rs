@@ -95,12 +95,12 @@ impl Workload {
             let serial = client.world.judge.lock().register(request);
             let op = Op::Acquire(plain_acquire(lock, serial, ttl(500)));
             let call = Call { number: *number, time_left_ms: 700, patience_ms: 1_000, serial: Some(serial) };
-            if let Ok(Outcome::Granted(_) | Outcome::LimitExceeded { .. }) =
-                client.send(call, &Caller::Trusted, op).await.map(|reply| reply.outcome)
-            {
-                return;
+            let since = client.world.judge.lock().committed();
+            match client.send(call, &Caller::Trusted, op).await.map(|reply| reply.outcome) {
+                Ok(Outcome::Granted(_)) => return,
+                Ok(refusal) => return client.world.judge.lock().check_refusal(serial, since, &refusal),
+                Err(_) => sleep_ms(20).await,
             }
-            sleep_ms(20).await;
         }
     }
 

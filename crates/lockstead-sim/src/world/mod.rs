@@ -21,8 +21,8 @@ use tokio::time::{sleep, timeout};
 
 pub(crate) use self::machine::{EPOCH_MS, Freeze, Machine, Node, Start};
 use self::net::Net;
-pub(crate) use self::process::runtime;
 use self::process::{Command, Process};
+pub(crate) use self::process::{UNSEEDED, runtime};
 use crate::dice::Dice;
 use crate::judge::SharedJudge;
 use crate::plan::Plan;

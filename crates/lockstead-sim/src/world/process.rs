@@ -14,6 +14,7 @@ use crate::dice::Dice;
 use crate::judge::SharedJudge;
 
 const JOIN_AGAIN_MS: u64 = 200;
+pub(crate) const UNSEEDED: &str = "no run could be replayed, because RUSTFLAGS has replaced the flags in .cargo/config.toml. Add --cfg tokio_unstable to it";
 
 pub(crate) struct Process {
     runtime: Runtime,
@@ -50,9 +51,7 @@ pub(crate) fn runtime(dice: &Dice) -> Runtime {
 
 #[cfg(not(tokio_unstable))]
 pub(crate) fn runtime(_: &Dice) -> Runtime {
-    panic!(
-        "no run could be replayed: RUSTFLAGS replaces the flags in .cargo/config.toml. Add --cfg tokio_unstable to it"
-    )
+    panic!("{UNSEEDED}")
 }
 
 impl Process {
