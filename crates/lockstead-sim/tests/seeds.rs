@@ -48,6 +48,16 @@ fn a_leader_does_not_wait_for_a_successor_that_was_just_removed() {
 }
 
 #[test]
+fn a_follower_with_a_slow_clock_promises_no_more_than_the_ttl() {
+    clean([21]);
+}
+
+#[test]
+fn a_leader_gives_back_a_grant_that_ran_out_while_it_was_suspended() {
+    clean([498_898_170_612]);
+}
+
+#[test]
 fn the_same_seed_gives_the_same_trace_in_another_process() {
     let report = run(8, "");
     let trace: Vec<_> = report.trace.iter().map(ToString::to_string).collect();

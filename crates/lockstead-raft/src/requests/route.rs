@@ -113,6 +113,12 @@ impl Requests {
         let decision = self.leader.decide(request.by.clone(), request.local_op(), request.arrived, request.ends);
         let Decision { outcome, waited_ms, decided_at } = decision.await?;
         let passed_ms = self.node.host.clock.elapsed().ms_since_at_most(decided_at);
+        // If no time is left, the client won't learn of the grant, so it is given back.
+        if matches!(&outcome, Outcome::Granted(grant) if grant.left_ms <= passed_ms)
+            && let Some(give_back) = request.op.acquired_lock().and_then(|lock| outcome.give_back(lock))
+        {
+            self.leader.give_back(give_back);
+        }
         Ok(Reply { outcome, waited_ms }.aged(|left_ms| left_ms.saturating_sub(passed_ms))?)
     }
 

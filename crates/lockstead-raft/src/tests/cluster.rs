@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use lockstead_core::{
@@ -131,7 +131,12 @@ impl Cluster {
 
     /// Makes a node's wall clock wrong until the node restarts.
     pub(super) fn set_clock(&self, node_id: NodeId, error_ms: i64) {
-        self.clocks[&node_id].0.store(error_ms, Ordering::SeqCst);
+        self.clocks[&node_id].wall_error_ms.store(error_ms, Ordering::SeqCst);
+    }
+
+    /// Lets a node's machine seem to be suspended for this long between any two readings of its clocks.
+    pub(super) fn keep_suspending(&self, node_id: NodeId, length: Duration) {
+        self.clocks[&node_id].suspend_us.store(length.as_micros().try_into().unwrap(), Ordering::SeqCst);
     }
 
     /// Stops a node and starts it again on its directory and at its address.
@@ -256,17 +261,25 @@ pub(super) fn config(node_id: NodeId, port: u16, data_dir: PathBuf, limits: LogL
     }
 }
 
-/// The real clocks, with this error of the wall clock in milliseconds.
+/// The real clocks, with errors.
 #[derive(Default)]
-struct WrongClock(AtomicI64);
+struct WrongClock {
+    wall_error_ms: AtomicI64,
+    /// The length of a suspend that comes before each reading.
+    suspend_us: AtomicU64,
+    suspended_us: AtomicU64,
+}
 
 impl Clock for WrongClock {
     fn elapsed(&self) -> ClockPair {
-        SystemClock.elapsed()
+        let suspend_us = self.suspend_us.load(Ordering::SeqCst);
+        let suspended_us = self.suspended_us.fetch_add(suspend_us, Ordering::SeqCst) + suspend_us;
+        let real = SystemClock.elapsed();
+        ClockPair { boottime_us: real.boottime_us + suspended_us, ..real }
     }
 
     fn wall(&self) -> WallTime {
-        WallTime(SystemClock.wall().0.saturating_add_signed(self.0.load(Ordering::SeqCst)))
+        WallTime(SystemClock.wall().0.saturating_add_signed(self.wall_error_ms.load(Ordering::SeqCst)))
     }
 }
 

@@ -36,6 +36,16 @@ async fn every_node_takes_every_request() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_grant_that_runs_out_before_the_leader_answers_is_given_back() {
+    let cluster = Cluster::start(1).await;
+    cluster.keep_suspending(1, Duration::from_hours(2));
+    let late = cluster.submit(1, acquire("a").ttl_ms(3_600_000).op()).await;
+    assert_eq!(late, Err(SubmitError::OutcomeUnknown));
+    cluster.keep_suspending(1, Duration::ZERO);
+    cluster.grant(1, acquire("a").wait_ms(2_000).op()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_grant_is_given_back_unless_it_is_delivered() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
