@@ -19,13 +19,13 @@ impl Reply {
     /// Turns the leader's reply into that of the node which forwarded the request. The request had waited there for
     /// `waited_here_ms` before it was sent, and the reply came `passed_ms` after that.
     pub(super) fn forwarded(self, waited_here_ms: u64, passed_ms: u64) -> Result<Self, SubmitError> {
-        let waited_there_ms = self.waited_ms;
+        let at_leader_ms = self.waited_ms;
         // The leader has not lengthened the hold for the wait here, so that wait is reported shorter.
-        let waited_ms = waited_here_ms - drift_of_wait_ms(waited_here_ms) + waited_there_ms;
+        let waited_ms = waited_here_ms - drift_of_wait_ms(waited_here_ms) + at_leader_ms;
         // The leader decided no earlier than its wait after the call was sent. So the hold lasts at least that wait plus
         // `left_ms` from the sending, however slow the network was. If this node's clock is slower than the leader's,
         // more than `left_ms` may seem to be left, which is not so.
-        Self { waited_ms, ..self }.aged(|left_ms| (waited_there_ms + left_ms).saturating_sub(passed_ms).min(left_ms))
+        Self { waited_ms, ..self }.aged(|left_ms| (at_leader_ms + left_ms).saturating_sub(passed_ms).min(left_ms))
     }
 
     /// Lowers the time that is left of the caller's own hold: `age` turns the old `left_ms` into the new one. If nothing
