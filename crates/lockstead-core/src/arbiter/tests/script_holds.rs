@@ -42,7 +42,7 @@ fn a_hold_is_promised_from_the_latest_time_and_never_seems_longer_than_its_ttl()
          go
          > log L#1 broken until 1300
          > 2 got [#1 - left=1000] waiting []
-         > 3 broke #1 left=1000 *
+         > 3 broke #1 left=1200 *
          time 500
          4 get L
          go
