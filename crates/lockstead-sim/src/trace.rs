@@ -113,6 +113,8 @@ struct NodeLog;
 
 impl<S: Subscriber> Layer<S> for NodeLog {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        // The tasks of a process that has ended are dropped in no fixed order, and a dead process writes no log.
+        let Some(machine @ 1..) = with(|record| record.machine) else { return };
         let mut fields = Fields(String::new());
         event.record(&mut fields);
         let text = fields.0;
@@ -121,7 +123,7 @@ impl<S: Subscriber> Layer<S> for NodeLog {
             count(Rare::RefusedBatch);
         }
         let topic = if *event.metadata().level() <= Level::INFO { Topic::Cluster } else { Topic::Other };
-        note(topic, format!("m{}:{text}", with(|record| record.machine).unwrap_or(0)));
+        note(topic, format!("m{machine}:{text}"));
     }
 }
 

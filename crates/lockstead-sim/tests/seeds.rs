@@ -58,8 +58,10 @@ fn a_leader_gives_back_a_grant_that_ran_out_while_it_was_suspended() {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_trace_in_another_process() {
+fn the_same_seed_gives_the_same_trace_beside_other_runs_and_in_another_process() {
+    let beside = std::thread::spawn(|| run(8, "").trace);
     let report = run(8, "");
+    assert!(beside.join().unwrap() == report.trace, "two runs in one process differ");
     let trace: Vec<_> = report.trace.iter().map(ToString::to_string).collect();
     assert!(trace.len() > 1_000 && trace.iter().any(|line| line.contains("fault: ")), "{trace:#?}");
     let (code, printed) = simulator(&["--seed", "8", "--trace"]);
@@ -107,12 +109,12 @@ macro_rules! finds {
 finds! {
     a_follower_that_ends_holds_is_found: "follower-expires" from 1 breaks Agreement,
     a_lease_clock_that_restarts_is_found: "lease-restarts" from 1 breaks Progress,
-    a_refusal_without_a_quorum_is_found: "stale-denial" from 8 breaks Linearizable,
+    a_refusal_without_a_quorum_is_found: "stale-denial" from 17 breaks Linearizable,
     a_batch_that_is_given_up_is_found: "batch-given-up" from 1 breaks Agreement,
     a_grant_to_a_dead_waiter_is_found: "dead-waiter-granted" from 2 breaks NoGhostHolds,
     a_forgotten_request_id_is_found: "request-id-forgotten" from 1 breaks Agreement,
     an_acknowledgement_before_the_sync_is_found: "ack-before-sync" from 3 breaks Agreement,
-    a_leader_that_decides_too_early_is_found: "leads-too-early" from 2 breaks Linearizable,
+    a_leader_that_decides_too_early_is_found: "leads-too-early" from 1 breaks Agreement,
     a_withdrawn_request_that_takes_effect_is_found: "withdrawn-proposed" from 2 breaks NoGhostHolds,
     a_break_that_frees_at_once_is_found: "break-frees" from 1 breaks NoEarlyEnd,
     a_grant_to_a_revoked_key_is_found: "keys-on-arrival" from 2 breaks Keys,
@@ -120,5 +122,5 @@ finds! {
     a_permit_too_many_is_found: "permit-too-many" from 2 breaks Terms,
     half_of_a_set_is_found: "half-of-set" from 1 breaks Terms,
     a_second_success_is_found: "double-success" from 1 breaks OneSuccess,
-    a_leader_that_keeps_one_follower_is_found: "quorum-loss-ignored" from 5 breaks Progress,
+    a_leader_that_keeps_one_follower_is_found: "quorum-loss-ignored" from 2 breaks Progress,
 }

@@ -17,7 +17,7 @@ use lockstead_core::NodeId;
 use lockstead_raft::Replica;
 use lockstead_raft::sim::{self, Parts};
 use tokio::sync::oneshot;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 pub(crate) use self::machine::{EPOCH_MS, Freeze, Machine, Node, Start};
 use self::net::Net;
@@ -155,7 +155,10 @@ impl World {
     /// Ends the machine's process at once, if it has one.
     pub(crate) fn stop(&self, number: usize, death: Death) {
         let mut machine = self.machine(number);
-        self.ended.borrow_mut().extend(machine.process.take());
+        if let Some(mut process) = machine.process.take() {
+            process.close_connections();
+            self.ended.borrow_mut().push(process);
+        }
         match death {
             Death::Kill => self.net.close_all(number),
             Death::PowerCut => self.net.forget_all(number),
@@ -178,15 +181,20 @@ impl World {
         sleep_ms(way_ms()).await;
         let work = work(self.replica(number).ok_or(NoResponse::ConnectionRefused)?);
         let (mut result_in, result) = oneshot::channel();
-        self.machine(number).process.as_ref().ok_or(NoResponse::ConnectionRefused)?.spawn(async move {
+        let closed = self.machine(number).process.as_mut().ok_or(NoResponse::ConnectionRefused)?.serve(async move {
             tokio::select! {
                 biased;
                 () = result_in.closed() => {}
                 result = work => drop(result_in.send(result)),
             }
         });
-        let result = timeout(Duration::from_millis(patience_ms), result).await;
+        let result = tokio::select! {
+            biased;
+            result = result => result.ok(),
+            _ = closed => None,
+            () = sleep_ms(patience_ms) => None,
+        };
         sleep_ms(way_ms()).await;
-        result.ok().and_then(Result::ok).ok_or(NoResponse::ConnectionLost)
+        result.ok_or(NoResponse::ConnectionLost)
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use lockstead_raft::sim::{self, Parts};
 use lockstead_raft::{JoinError, Replica, ReplicaConfig};
 use tokio::runtime::Runtime;
+use tokio::sync::oneshot;
 
 use super::machine::Start;
 use super::{peer_address, sleep_ms};
@@ -21,6 +22,8 @@ pub(crate) struct Process {
     /// The machine's monotonic time that the runtime's clock has reached.
     clock_ms: u64,
     state: Arc<State>,
+    /// The connections of callers, oldest first.
+    connections: Vec<oneshot::Sender<()>>,
 }
 
 #[derive(Default)]
@@ -59,7 +62,7 @@ impl Process {
         let (runtime, state) = (runtime(dice), Arc::<State>::default());
         let own = state.clone();
         runtime.spawn(async move { own.exit.set(serve(command, &own.replica).await) });
-        Self { runtime, clock_ms, state }
+        Self { runtime, clock_ms, state, connections: Vec::new() }
     }
 
     /// The replica, once it has opened its directory.
@@ -72,8 +75,19 @@ impl Process {
         self.state.exit.get()
     }
 
-    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+    /// Runs a task for a caller. The receiver resolves when the process has ended.
+    pub(super) fn serve(&mut self, task: impl Future<Output = ()> + Send + 'static) -> oneshot::Receiver<()> {
         self.runtime.spawn(task);
+        let (connection, closed) = oneshot::channel();
+        self.connections.retain(|connection| !connection.is_closed());
+        self.connections.push(connection);
+        closed
+    }
+
+    /// Wakes the callers, in their order. A runtime drops its tasks in an order that depends on their ids, which all
+    /// threads share. So nothing outside of the process may learn of its end that way.
+    pub(super) fn close_connections(&mut self) {
+        self.connections.clear();
     }
 
     /// Runs the tasks until none has anything to do before this moment of the machine's monotonic clock.
