@@ -143,3 +143,13 @@ fn the_values_of_a_newer_node_are_shown_as_it_says_them() {
         assert!(shown.contains(word) && !shown.contains("expired"), "{args:?}: {shown}");
     }
 }
+
+#[test]
+fn a_huge_file_is_not_read_as_a_certificate() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    file.as_file().set_len(17 << 20).unwrap();
+    for option in ["--ca", "--cert"] {
+        let ran = run(&[], &["get", "L", "--endpoints=https://127.0.0.1:1", option, file.path().to_str().unwrap()]);
+        assert!(ran.must_exit(2).stderr.contains("it is larger than 16 MiB"), "{option}");
+    }
+}
