@@ -68,7 +68,8 @@ class BatchTest < TestCase
   end
 
   def test_a_lost_connection_or_an_election_does_not_pause_batches
-    election = -> { eventually('single calls have begun') { alone.any? } && nil }
+    # If the late batch renewed one lock and a single call the other, the two would never be due together again.
+    election = -> { renewed(*@locks) && nil }
     [-> { :close }, -> { FakeNode.error(503, 'no_leader') }, election].each do |failure|
       @node.requests.clear
       take(%w[a b], Lockstead::Client.new(@node.url)) { |call| failure.call if call == 'batch' && alone.empty? }
