@@ -5,6 +5,9 @@
 #           info     = depends on what the locks are used for: keep, change or drop it.
 # runbook:  what it means and what to do.
 #
+# A summary that names a member looks its address up in lockstead_peer_info. So the alert itself needs no join, and
+# also fires for nodes that lack that metric.
+#
 # The thresholds fit the default timing. It is made for round trips up to 200 ms and syncs up to 300 ms. On a fast
 # network with fast disks, lower those of the three alerts that end in Slow.
 
@@ -75,7 +78,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: member {{ $labels.member }} does not answer the Lockstead leader"
+          summary: "{{ $labels.cluster }}: member {{ $labels.member }}{{ with printf `lockstead_peer_info{cluster=%q, peer=%q}` $labels.cluster $labels.member | query }} ({{ . | first | label `address` }}){{ end }} does not answer the Lockstead leader"
           runbook: docs/operations.md#members-out-of-reach-or-behind
 
       - alert: LocksteadMemberLags
@@ -90,7 +93,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: Lockstead member {{ $labels.member }} is {{ $value }} log entries behind"
+          summary: "{{ $labels.cluster }}: Lockstead member {{ $labels.member }}{{ with printf `lockstead_peer_info{cluster=%q, peer=%q}` $labels.cluster $labels.member | query }} ({{ . | first | label `address` }}){{ end }} is {{ $value }} log entries behind"
           runbook: docs/operations.md#members-out-of-reach-or-behind
 
       - alert: LocksteadNotScraped
@@ -161,7 +164,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: the wall clock of Lockstead member {{ $labels.peer }} is off by {{ $value | humanizeDuration }}"
+          summary: "{{ $labels.cluster }}: the wall clock of Lockstead member {{ $labels.peer }}{{ with printf `lockstead_peer_info{cluster=%q, peer=%q}` $labels.cluster $labels.peer | query }} ({{ . | first | label `address` }}){{ end }} is off by {{ $value | humanizeDuration }}"
           runbook: docs/operations.md#a-wrong-wall-clock
 
       - alert: LocksteadRestarting
@@ -243,21 +246,25 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} of {{ $labels.cluster }}: a round trip to member {{ $labels.peer }} takes {{ $value | humanizeDuration }}"
+          summary: "{{ $labels.instance }} of {{ $labels.cluster }}: a round trip to member {{ $labels.peer }}{{ with printf `lockstead_peer_info{cluster=%q, peer=%q}` $labels.cluster $labels.peer | query }} ({{ . | first | label `address` }}){{ end }} takes {{ $value | humanizeDuration }}"
           runbook: docs/operations.md#slow-disk-or-network
 
       - alert: LocksteadDiskFullSoon
-        # Of node_exporter. At the growth of the last six hours full within a day, or nearly full now.
+        # Nearly full now, or full within a day at the growth of the last six hours. A disk that is mostly empty is left
+        # out of that forecast, because a new node grows fast at first. The last values count for an hour, so that the
+        # alert outlasts a node that has stopped on its full disk.
         expr: |
-          predict_linear(node_filesystem_avail_bytes{job="lockstead-hosts", mountpoint=~"/|/var|/var/lib(/.+)?"}[6h], 86400) < 0
+          last_over_time(lockstead_disk_free_bytes{job="lockstead"}[1h])
+            / last_over_time(lockstead_disk_capacity_bytes{job="lockstead"}[1h]) < 0.05
           or
-          node_filesystem_avail_bytes{job="lockstead-hosts", mountpoint=~"/|/var|/var/lib(/.+)?"}
-            / node_filesystem_size_bytes{job="lockstead-hosts", mountpoint=~"/|/var|/var/lib(/.+)?"} < 0.05
+          last_over_time(lockstead_disk_free_bytes{job="lockstead"}[1h])
+            / last_over_time(lockstead_disk_capacity_bytes{job="lockstead"}[1h]) < 0.6
+          and predict_linear(lockstead_disk_free_bytes{job="lockstead"}[6h], 86400) < 0
         for: 15m
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} of {{ $labels.cluster }}: {{ $labels.mountpoint }} is full, or will be within a day"
+          summary: "{{ $labels.instance }} of {{ $labels.cluster }}: the disk is nearly full, or will be full within a day ({{ $value | humanizePercentage }} free)"
           runbook: docs/operations.md#full-disk
 
       - alert: LocksteadLogLong

@@ -129,6 +129,12 @@ tests:
         values: "1x100"
       - series: lockstead_member_reachable{job="lockstead", cluster="main", instance="a:1", member="3"}
         values: "1x4 0x40 1x60"
+      - series: lockstead_peer_info{job="lockstead", cluster="main", instance="a:1", peer="3", address="c:1"}
+        values: "1x60"
+      - series: lockstead_peer_info{job="lockstead", cluster="main", instance="a:1", peer="2", address="b:1"}
+        values: "1x60"
+      - series: lockstead_peer_info{job="lockstead", cluster="another", instance="a:1", peer="3", address="a:9"}
+        values: "1x60"
       - series: lockstead_member_reachable{job="lockstead", cluster="main", instance="a:1", member="2"}
         values: "1x100"
     promql_expr_test:
@@ -172,7 +178,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: main, member: "3"}
             exp_annotations:
-              summary: "main: member 3 does not answer the Lockstead leader"
+              summary: "main: member 3 (c:1) does not answer the Lockstead leader"
               runbook: docs/operations.md#members-out-of-reach-or-behind
 
   - name: one node of five is down, which the cluster can bear
@@ -612,35 +618,43 @@ tests:
               summary: "a:1 of main: p99 log sync latency is 389.3ms"
               runbook: docs/operations.md#slow-disk-or-network
 
-  - name: one disk fills within a day, one is nearly full, one has weeks left, and one is not the data's
+  - name: one disk fills within a day, one has stopped its node, one has weeks left, and one is new
     interval: 1m
     input_series:
       - series: up{job="lockstead", cluster="main", instance="a:1"}
         values: "1x120"
-      - series: node_filesystem_avail_bytes{job="lockstead-hosts", cluster="main", instance="fills:9100", mountpoint="/var/lib"}
+      - series: lockstead_disk_free_bytes{job="lockstead", cluster="main", instance="fills:1"}
         values: "50000000000-50000000x120"
-      - series: node_filesystem_size_bytes{job="lockstead-hosts", cluster="main", instance="fills:9100", mountpoint="/var/lib"}
+      - series: lockstead_disk_capacity_bytes{job="lockstead", cluster="main", instance="fills:1"}
         values: "100000000000x120"
-      - series: node_filesystem_avail_bytes{job="lockstead-hosts", cluster="main", instance="full:9100", mountpoint="/"}
-        values: "4000000000x120"
-      - series: node_filesystem_size_bytes{job="lockstead-hosts", cluster="main", instance="full:9100", mountpoint="/"}
-        values: "100000000000x120"
-      - series: node_filesystem_avail_bytes{job="lockstead-hosts", cluster="main", instance="grows:9100", mountpoint="/"}
+      - series: lockstead_disk_free_bytes{job="lockstead", cluster="main", instance="full:1"}
+        values: "4000000000x10 stale"
+      - series: lockstead_disk_capacity_bytes{job="lockstead", cluster="main", instance="full:1"}
+        values: "100000000000x10 stale"
+      - series: lockstead_disk_free_bytes{job="lockstead", cluster="main", instance="grows:1"}
         values: "50000000000-1000000x120"
-      - series: node_filesystem_size_bytes{job="lockstead-hosts", cluster="main", instance="grows:9100", mountpoint="/"}
+      - series: lockstead_disk_capacity_bytes{job="lockstead", cluster="main", instance="grows:1"}
         values: "100000000000x120"
-      - series: node_filesystem_avail_bytes{job="lockstead-hosts", cluster="main", instance="other:9100", mountpoint="/home"}
-        values: "0x120"
-      - series: node_filesystem_size_bytes{job="lockstead-hosts", cluster="main", instance="other:9100", mountpoint="/home"}
-        values: "100000000000x120"
+      - series: lockstead_disk_free_bytes{job="lockstead", cluster="main", instance="new:1"}
+        values: "2000000000-10000000x15 1850000000x100"
+      - series: lockstead_disk_capacity_bytes{job="lockstead", cluster="main", instance="new:1"}
+        values: "2000000000x120"
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 14m
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples:
-          - {labels: '{alertname="LocksteadDiskFullSoon", instance="fills:9100"}', value: 1}
-          - {labels: '{alertname="LocksteadDiskFullSoon", instance="full:9100"}', value: 1}
+          - {labels: '{alertname="LocksteadDiskFullSoon", instance="fills:1"}', value: 1}
+          - {labels: '{alertname="LocksteadDiskFullSoon", instance="full:1"}', value: 1}
+    alert_rule_test:
+      - alertname: LocksteadDiskFullSoon
+        eval_time: 100m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: lockstead, cluster: main, instance: "fills:1"}
+            exp_annotations:
+              summary: "fills:1 of main: the disk is nearly full, or will be full within a day (45% free)"
+              runbook: docs/operations.md#full-disk
 
   - name: one log is not shortened; another is as long, of a hundred thousand locks
     interval: 1m
@@ -887,6 +901,10 @@ tests:
         values: "2+0x20"
       - series: lockstead_peer_clock_skew_seconds{job="lockstead", cluster="main", instance="a:1", peer="3"}
         values: "-60+0x20"
+      - series: lockstead_peer_info{job="lockstead", cluster="main", instance="a:1", peer="2", address="b:1"}
+        values: "1x20"
+      - series: lockstead_peer_info{job="lockstead", cluster="main", instance="a:1", peer="3", address="c:1"}
+        values: "1x20"
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 9m
@@ -895,6 +913,21 @@ tests:
         exp_samples:
           - {labels: '{alertname="LocksteadRoundTripSlow", peer="2"}', value: 1}
           - {labels: '{alertname="LocksteadClockSkew", peer="3"}', value: 1}
+    alert_rule_test:
+      - alertname: LocksteadRoundTripSlow
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: lockstead, cluster: main, instance: "a:1", peer: "2"}
+            exp_annotations:
+              summary: "a:1 of main: a round trip to member 2 (b:1) takes 250ms"
+              runbook: docs/operations.md#slow-disk-or-network
+      - alertname: LocksteadClockSkew
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: main, peer: "3"}
+            exp_annotations:
+              summary: "main: the wall clock of Lockstead member 3 (c:1) is off by 1m 0s"
+              runbook: docs/operations.md#a-wrong-wall-clock
 
   - name: two jobs are overdue until they succeed, and a node that is not ready does not count
     interval: 1m

@@ -32,14 +32,6 @@ scrape_configs:
       #     cluster: main
       #     vote: "no"
 
-  # The free space of the hosts, from node_exporter (Debian: prometheus-node-exporter). Without it LocksteadDiskFullSoon
-  # is silent, and nothing else warns of a full disk.
-  - job_name: lockstead-hosts
-    static_configs:
-      - targets: ["10.0.0.1:9100", "10.0.0.2:9100", "10.0.0.3:9100"]
-        labels:
-          cluster: main
-
 # Where alerts go is for your Alertmanager to say:
 # alerting:
 #   alertmanagers:

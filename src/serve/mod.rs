@@ -184,6 +184,7 @@ async fn start(config: &NodeConfig, tls: Option<Tls>) -> Result<(Node, Addresses
         names: names(&config.options),
         drain_grace: SHUTDOWN_GRACE,
         log_lines: STDERR.counts().clone(),
+        data_dir: Some(data_dir.clone()),
         tls,
         ..ServerConfig::default()
     };

@@ -1,13 +1,14 @@
 //! What an operator sees who watches nothing but `/metrics`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde_json::json;
 
 use crate::harness::api::Api;
 use crate::harness::clock::{eventually, secs};
-use crate::harness::cluster::Cluster;
+use crate::harness::cluster::{Cluster, Setup};
+use crate::harness::http::Conn;
 use crate::harness::locker::{insist, take, take_from_any};
 
 const WITHIN: Duration = secs(20);
@@ -153,6 +154,36 @@ fn metrics_and_the_view_of_the_cluster_say_the_same_and_cost_no_log_entry() {
     });
 }
 
+#[test]
+fn a_node_shows_its_process_its_disk_its_version_and_the_addresses_of_members() {
+    let begun = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+    let mut cluster = Setup::of(1).with_descriptors(1, 500).start();
+    let (api, node) = (cluster.api(1), cluster.node(1));
+    let disk = rustix::fs::statvfs(std::env::temp_dir()).unwrap();
+    let number = |count: u64| count.to_string().parse::<f64>().unwrap();
+    let _sockets: Vec<_> = (0..100).map(|_| Conn::open(api.address).unwrap()).collect();
+    let shown = eventually("the metrics are what the operating system says", WITHIN, || {
+        let page = page(api)?;
+        let value = |name: &str| page.lines().find_map(|line| line.strip_prefix(name)?.trim().parse::<f64>().ok());
+        let is_near =
+            |name: &str, real: f64, error_max: f64| value(name).is_some_and(|it| (it - real).abs() <= error_max);
+        let descriptors = std::fs::read_dir(format!("/proc/{}/fd", node.pid())).unwrap().count();
+        let free_bytes = rustix::fs::statvfs(std::env::temp_dir()).unwrap().f_bavail * disk.f_frsize;
+        let agrees = is_near("process_resident_memory_bytes", number(node.resident_kib() * 1_024), 200_000.0)
+            && is_near("process_cpu_seconds_total", node.cpu_time().as_secs_f64(), 0.03)
+            && is_near("process_open_fds", number(descriptors as u64), 2.0)
+            && is_near("process_max_fds", 500.0, 0.0)
+            && is_near("process_start_time_seconds", begun.as_secs_f64(), 60.0)
+            && is_near("lockstead_disk_capacity_bytes", number(disk.f_blocks * disk.f_frsize), 0.0)
+            // Other tests write to the same disk.
+            && is_near("lockstead_disk_free_bytes", number(free_bytes), 1e9);
+        agrees.then(|| Scrape::of(api))?
+    });
+    let version = format!(r#"build_info{{version="{}"}}"#, env!("CARGO_PKG_VERSION"));
+    let address = format!(r#"peer_info{{peer="1",address="{}"}}"#, api.address);
+    assert!(shown.shows(&[(&version, 1.0), (&address, 1.0)]), "{shown:?}");
+}
+
 /// Each metric and its labels, as pages show them.
 fn metrics_on(pages: &[String]) -> BTreeMap<String, BTreeSet<String>> {
     let mut found: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
@@ -175,7 +206,7 @@ fn metrics_on(pages: &[String]) -> BTreeMap<String, BTreeSet<String>> {
 fn metrics_in_the_manual() -> BTreeMap<String, BTreeSet<String>> {
     let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/metrics.md")).unwrap();
     let quoted = |cell: &str| cell.split('`').skip(1).step_by(2).map(str::to_owned).collect::<BTreeSet<_>>();
-    let rows = manual.lines().filter(|line| line.starts_with("| `lockstead_"));
+    let rows = manual.lines().filter(|line| line.starts_with("| `lockstead_") || line.starts_with("| `process_"));
     let metrics = rows.flat_map(|row| {
         let cells: Vec<_> = row.split('|').collect();
         let labels = quoted(cells[2]);

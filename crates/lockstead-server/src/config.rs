@@ -1,5 +1,6 @@
 //! The limits and settings of the servers.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use lockstead_core::Ttl;
@@ -41,6 +42,8 @@ pub struct ServerConfig {
     pub tls: Option<Tls>,
     /// The metrics of this process's logging, for `/metrics` to show.
     pub log_lines: LogLines,
+    /// The directory whose free space `/metrics` shows. `None`: it shows none.
+    pub data_dir: Option<PathBuf>,
 }
 
 impl Default for ServerConfig {
@@ -58,6 +61,7 @@ impl Default for ServerConfig {
             redis_default_ttl_ms: None,
             tls: None,
             log_lines: LogLines::default(),
+            data_dir: None,
         }
     }
 }

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join;
+use futures::future::join3;
 use lockstead_raft::Replica;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
@@ -68,7 +68,8 @@ pub async fn serve_with_redis<N: Node>(
         }
         None => None,
     };
-    let service = HttpService::new(node, config, gate, metrics, address.ip(), shutdown.clone());
+    let measuring = metrics.disk.measure(config.data_dir.clone());
+    let service = HttpService::new(node, config, gate, Arc::clone(&metrics), address.ip(), shutdown.clone());
     let tracker = TaskTracker::new();
     info!("listening for clients on {address}");
     let http = accept_all(listener, &connections, |stream, handle| {
@@ -82,7 +83,7 @@ pub async fn serve_with_redis<N: Node>(
         };
         accept_all(listener, &connections, serve).await;
     };
-    shutdown.run_until_cancelled(join(http, redis)).await;
+    shutdown.run_until_cancelled(join3(http, redis, measuring)).await;
     tracker.close();
     tracker.wait().await;
     Ok(())

@@ -38,6 +38,7 @@ impl<N: Node> Collector for ClusterMetrics<N> {
         if let Ok(fence) = self.node.read_now(|table| table.last_fence().0) {
             gauges.gauge("last_fence", "The highest fencing token granted. Each grant raises it by one.", fence)?;
         }
+        gauges.addresses(&view.members)?;
         gauges.vitals(&self.node.vitals(&view))?;
         if let Some(tls) = &self.tls {
             gauges.certificates(tls)?;
@@ -89,6 +90,19 @@ impl Gauges<'_> {
         self.family("member_reachable", text, "member", reachable)?;
         let lag = members.iter().filter_map(|member| Some((member.id, member.lag?)));
         self.family("member_lag_entries", "Log entries of this leader that the member lacks.", "member", lag)
+    }
+
+    fn addresses(&mut self, members: &[MemberBody]) -> fmt::Result {
+        if members.is_empty() {
+            return Ok(());
+        }
+        let text = "1, with the address at which clients reach the member.";
+        let mut family = self.0.encode_descriptor("peer_info", text, None, MetricType::Gauge)?;
+        members.iter().try_for_each(|member| {
+            // The encoder escapes nothing.
+            let address = member.api.replace('\\', r"\\").replace('"', r#"\""#).replace('\n', r"\n");
+            family.encode_family(&[("peer", member.id.to_string()), ("address", address)])?.encode_gauge(&1_u64)
+        })
     }
 
     fn vitals(&mut self, peers: &[MemberVitals]) -> fmt::Result {

@@ -1,14 +1,16 @@
 //! The metrics that `GET /metrics` shows, and their registry.
 //!
 //! `requests` counts the responses of both protocols, and `log_lines` the lines that the process could not log.
-//! `cluster` and `jobs` are gauges that are read from the node at each scrape. The metrics of Raft and of the store
-//! belong to `lockstead-raft`, and the node registers them here.
+//! `cluster` and `jobs` are gauges that are read from the node at each scrape. `process` and `disk` ask the operating
+//! system. The metrics of Raft and of the store belong to `lockstead-raft`, and the node registers them here.
 //!
 //! To add a metric, put it into the file of its subject. A gauge that another folder sets is a field of [`Metrics`].
 
 mod cluster;
+mod disk;
 mod jobs;
 mod log_lines;
+mod process;
 mod requests;
 
 use prometheus_client::encoding::text::encode;
@@ -16,8 +18,10 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
 use self::cluster::ClusterMetrics;
+use self::disk::DiskMetrics;
 use self::jobs::JobMetrics;
 pub use self::log_lines::LogLines;
+use self::process::ProcessMetrics;
 use self::requests::RequestMetrics;
 use crate::config::ServerConfig;
 use crate::node::Node;
@@ -30,6 +34,7 @@ pub(crate) struct Metrics {
     pub(crate) connections: Gauge,
     /// The open streams of events.
     pub(crate) watchers: Gauge,
+    pub(crate) disk: DiskMetrics,
 }
 
 impl Metrics {
@@ -37,13 +42,16 @@ impl Metrics {
         let (mut registry, connections, watchers) = (Registry::default(), Gauge::default(), Gauge::default());
         let requests = RequestMetrics::register(&mut registry);
         registry.register("lockstead_http_connections", "Open connections", connections.clone());
+        registry.register_collector(Box::new(ProcessMetrics::new()));
         let prefixed = registry.sub_registry_with_prefix("lockstead");
         node.register_metrics(prefixed);
         config.log_lines.register(prefixed);
         prefixed.register_collector(Box::new(ClusterMetrics { node: node.clone(), tls: config.tls.clone() }));
         prefixed.register_collector(Box::new(JobMetrics::new(node.clone(), config.overdue_after)));
         prefixed.register("watchers", "Open streams of watch", watchers.clone());
-        Self { registry, requests, connections, watchers }
+        let disk = DiskMetrics::default();
+        prefixed.register_collector(Box::new(disk.clone()));
+        Self { registry, requests, connections, watchers, disk }
     }
 
     /// The current values, in the `OpenMetrics` text format.
