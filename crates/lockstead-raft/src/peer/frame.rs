@@ -14,7 +14,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf, split};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::starts::PeerProcess;
 use crate::host::Socket;
@@ -102,15 +102,17 @@ impl FrameReader {
             if let Some(content) = self.take_frame()? {
                 return decode(&content);
             }
-            let has_begun = !self.arrived.is_empty();
-            let room = self.make_room()?;
-            let mut arrived = (&mut self.arrived).limit(room);
-            let reading = self.socket.read_buf(&mut arrived);
-            let read = if has_begun { timeout(STALL_MAX, reading).await?? } else { reading.await? };
-            if read == 0 {
-                return Err(io::ErrorKind::UnexpectedEof.into());
-            }
+            self.read_more().await?;
         }
+    }
+
+    async fn read_more(&mut self) -> io::Result<()> {
+        let has_begun = !self.arrived.is_empty();
+        let room = self.make_room()?;
+        let mut arrived = (&mut self.arrived).limit(room);
+        let reading = self.socket.read_buf(&mut arrived);
+        let read = if has_begun { timeout(STALL_MAX, reading).await?? } else { reading.await? };
+        if read == 0 { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(()) }
     }
 
     /// The bytes of the next frame, once its length has arrived.
@@ -196,13 +198,40 @@ impl Connection {
 
     /// Writes a message. If the future is dropped, the connection is of no use any more.
     pub(super) async fn send<T: Serialize>(&mut self, message: &T) -> io::Result<()> {
-        self.buffer.clear();
-        append_frame(&mut self.buffer, message)?;
-        self.writer.write(&self.buffer).await?;
-        if self.buffer.capacity() > BUFFER_BYTES_KEPT {
-            self.buffer = Vec::new();
+        self.sending(message).0.await
+    }
+
+    /// As [`Self::send`], and lends the reader for the time that the writing takes.
+    pub(super) fn sending<'a, T: Serialize>(
+        &'a mut self,
+        message: &T,
+    ) -> (impl Future<Output = io::Result<()>> + use<'a, T>, &'a mut FrameReader) {
+        let Self { reader, writer, buffer, .. } = self;
+        buffer.clear();
+        let encoded = append_frame(buffer, message);
+        let sent = async move {
+            encoded?;
+            writer.write(buffer).await?;
+            if buffer.capacity() > BUFFER_BYTES_KEPT {
+                *buffer = Vec::new();
+            }
+            Ok(())
+        };
+        (sent, reader)
+    }
+
+    /// Receives a message, or returns `None` if its bytes have kept arriving for `time_max` and more are to come.
+    pub(super) async fn receive_part<T: DeserializeOwned>(&mut self, time_max: Duration) -> io::Result<Option<T>> {
+        let mut began = None;
+        loop {
+            if let Some(content) = self.reader.take_frame()? {
+                return decode(&content).map(Some);
+            }
+            if !self.reader.arrived.is_empty() && began.get_or_insert_with(Instant::now).elapsed() >= time_max {
+                return Ok(None);
+            }
+            self.reader.read_more().await?;
         }
-        Ok(())
     }
 
     /// See [`FrameReader::receive`].

@@ -7,6 +7,9 @@
 //! A network that openraft drops leaves its connection to the next
 //! one: between nodes that are far apart, a vote that first had to open one would come too late.
 //!
+//! An append or a snapshot has no time limit as a whole, because a thin link may need minutes for it. It fails when the
+//! target has reported no progress for a while.
+//!
 //! openraft keeps a network for as long as its node leads, so where the target is reached is looked up at each call.
 //! What is connected elsewhere is left: a member that was moved is away until it is where it shall be, and counts as
 //! that.
@@ -19,6 +22,7 @@ use std::mem;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
+use futures::future::try_join;
 use futures::{Stream, StreamExt as _, stream};
 use lockstead_core::NodeId;
 use openraft::base::{BoxFuture, BoxStream};
@@ -35,18 +39,21 @@ use super::dial::{DialError, Dialer};
 use super::frame::{Connection, malformed};
 use super::hello::Purpose;
 use super::starts::{Position, lock};
-use super::wire::{RaftAnswer, RaftCall, SnapshotCall};
+use super::wire::{PROGRESS, RaftAnswer, RaftCall, SnapshotCall};
 use crate::types::{Entry, LogId, Member, Snapshot, SnapshotData, TypeConfig, Vote};
 
-/// The least time for an append: to send it again whenever a follower's disk is slow would make that slower. Heartbeats,
-/// which tell whether the follower lives, go over another connection.
+/// The least time that an append may go without progress. Heartbeats, which tell whether the follower lives, go over
+/// another connection.
 const APPEND_TIME_MIN: Duration = Duration::from_secs(2);
-/// The least time for a snapshot, which the target writes and syncs before it answers.
+/// The same for a snapshot. A target below level 3 reports no progress, so this has to cover its write and its sync.
 const SNAPSHOT_TIME_MIN: Duration = Duration::from_secs(5);
 /// How much later a follower may hear how far the log is committed. Nobody waits for that: under load the next entries
 /// bring it.
 const COMMIT_NEWS_LATE_MAX: Duration = Duration::from_millis(10);
-/// Entries beyond these bytes are left to the next append.
+/// The size of the first append, and of the next one after a failure. The first ones may only search for the end of the
+/// follower's log, and be thrown away.
+const APPEND_BYTES_MIN: usize = 64 << 10;
+/// The size up to which appends grow while they succeed.
 const APPEND_BYTES_MAX: usize = 4 << 20;
 /// What an entry may take beside its batch; memberships are counted as this.
 const ENTRY_EXTRA_BYTES: usize = 256;
@@ -105,6 +112,7 @@ impl RaftNetworkFactory<TypeConfig> for PeerNetworkFactory {
             made_for: node.clone(),
             connection: PeerConnection::default(),
             calls: 0,
+            append_bytes: APPEND_BYTES_MIN,
         }
     }
 }
@@ -117,6 +125,8 @@ pub(crate) struct PeerNetwork {
     made_for: Member,
     connection: PeerConnection,
     calls: u64,
+    /// Entries beyond these bytes are left to the next append.
+    append_bytes: usize,
 }
 
 /// A connection to a member, open or being opened.
@@ -144,7 +154,7 @@ enum CallError {
 
 impl PeerNetwork {
     async fn call(&mut self, call: RaftCall, time_max: Duration) -> Result<RaftAnswer, CallError> {
-        match timeout(time_max, self.call_unlimited(call)).await {
+        match timeout(time_max, self.call_patiently(call, time_max)).await {
             Ok(answered) => answered,
             Err(elapsed) => Err(CallError::Lost(elapsed.into())),
         }
@@ -157,12 +167,13 @@ impl PeerNetwork {
         answered
     }
 
-    async fn call_unlimited(&mut self, call: RaftCall) -> Result<RaftAnswer, CallError> {
+    /// Waits for as long as the target reports progress at least once in `silence_max`.
+    async fn call_patiently(&mut self, call: RaftCall, silence_max: Duration) -> Result<RaftAnswer, CallError> {
         let (address, mut connection) = self.take_connection().await.map_err(CallError::Dial)?;
         self.calls += 1;
         let promise = Acknowledged::of(&call);
         let peer = connection.peer().cloned();
-        let exchanged = exchange(&mut connection, self.calls, call);
+        let exchanged = exchange(&mut connection, self.calls, call, silence_max);
         let overtaken = peer.as_ref().map(|peer| peer.overtaken().clone()).unwrap_or_default();
         let answered = overtaken.run_until_cancelled(exchanged).await;
         // What an overtaken process says does not count any more, also if it came in the same moment.
@@ -256,13 +267,23 @@ impl Acknowledged {
     }
 }
 
-async fn exchange(connection: &mut Connection, number: u64, call: RaftCall) -> io::Result<Result<RaftAnswer, String>> {
-    connection.send(&(number, call)).await?;
-    let (answers, answer): (u64, _) = connection.receive().await?;
-    if answers != number {
-        return Err(malformed(format!("an answer to call {answers} instead of {number}")));
-    }
-    Ok(answer)
+async fn exchange(
+    connection: &mut Connection,
+    number: u64,
+    call: RaftCall,
+    silence_max: Duration,
+) -> io::Result<Result<RaftAnswer, String>> {
+    let (sent, reader) = connection.sending(&(number, call));
+    let answered = async {
+        loop {
+            match timeout(silence_max, reader.receive::<(u64, _)>()).await?? {
+                frame if frame == PROGRESS => {}
+                (answers, answer) if answers == number => return Ok(answer),
+                (answers, _) => return Err(malformed(format!("an answer to call {answers} instead of {number}"))),
+            }
+        }
+    };
+    try_join(sent, answered).await.map(|((), answer)| answer)
 }
 
 impl From<CallError> for RPCError<TypeConfig> {
@@ -288,9 +309,11 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         mut rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let sent_up_to = cut_to_size(&mut rpc.entries);
-        match self.call(RaftCall::Append(rpc), option.hard_ttl().max(APPEND_TIME_MIN)).await? {
+        let sent_up_to = cut_to_size(&mut rpc.entries, self.append_bytes);
+        let answer = self.call_patiently(RaftCall::Append(rpc), option.hard_ttl().max(APPEND_TIME_MIN)).await;
+        match answer.inspect_err(|_| self.append_bytes = APPEND_BYTES_MIN)? {
             RaftAnswer::Append(AppendEntriesResponse::Success) if sent_up_to.is_some() => {
+                self.append_bytes = (self.append_bytes * 2).min(APPEND_BYTES_MAX);
                 Ok(AppendEntriesResponse::PartialSuccess(sent_up_to))
             }
             RaftAnswer::Append(response) => Ok(response),
@@ -344,7 +367,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         let call = RaftCall::Snapshot(SnapshotCall { vote, meta: snapshot.meta, data: snapshot.snapshot });
         let answer = tokio::select! {
             closed = cancel => return Err(StreamingError::Closed(closed)),
-            answer = self.call(call, option.hard_ttl().max(SNAPSHOT_TIME_MIN)) => answer,
+            answer = self.call_patiently(call, option.hard_ttl().max(SNAPSHOT_TIME_MIN)) => answer,
         };
         match answer.map_err(RPCError::from)? {
             RaftAnswer::Snapshot(response) => Ok(response),
@@ -385,12 +408,12 @@ where
     })
 }
 
-/// Drops the entries that would pass [`APPEND_BYTES_MAX`], the first never; tells the last one kept if any was dropped.
-fn cut_to_size(entries: &mut Vec<Entry>) -> Option<LogId> {
+/// Drops the entries that would pass `bytes_max`, the first never; tells the last one kept if any was dropped.
+fn cut_to_size(entries: &mut Vec<Entry>, bytes_max: usize) -> Option<LogId> {
     let mut bytes = 0;
     let fitting = entries.iter().take_while(|entry| {
         bytes += entry_bytes(entry);
-        bytes <= APPEND_BYTES_MAX
+        bytes <= bytes_max
     });
     let kept = fitting.count().max(1);
     if kept >= entries.len() {

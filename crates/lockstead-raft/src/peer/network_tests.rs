@@ -252,18 +252,20 @@ async fn entries_too_large_for_one_append_go_in_several() {
     let raft = FakeRaft::default();
     let node = serve_raft(FakeNode::new(1, Some(HOME)), raft.clone()).await;
     let mut network = network(&node.member).await;
-    let half = APPEND_BYTES_MAX / 2;
+    let half = APPEND_BYTES_MIN / 2;
     let input = futures::stream::iter([append_of(&[half, half / 2, half, 1])]);
     let answers: Vec<_> = network.stream_append(input, option()).await.unwrap().collect().await;
     assert!(matches!(&answers[..], [Ok(Ok(Some(last)))] if *last == log_id(2)), "{answers:?}");
     assert_eq!(*lock(&raft.appended), [Some(log_id(2))]);
+    let larger = network.append_entries(append_of(&[half, half / 2, half, 1]), option()).await;
+    assert_eq!(larger.unwrap(), AppendEntriesResponse::Success, "appends grow while they succeed");
 }
 
 #[test]
 fn one_entry_is_always_sent_and_what_fits_is_not_cut() {
     let cut = |sizes: &[usize]| {
         let mut entries = append_of(sizes).entries;
-        (cut_to_size(&mut entries), entries.len())
+        (cut_to_size(&mut entries, APPEND_BYTES_MAX), entries.len())
     };
     assert_eq!(cut(&[]), (None, 0));
     assert_eq!(cut(&[1, 2, 3]), (None, 3));

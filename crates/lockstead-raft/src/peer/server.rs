@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::future::Future;
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,7 +24,7 @@ use super::call_server::serve_calls;
 use super::frame::Connection;
 use super::hello::{Hello, HelloAnswer, Purpose, answer_hello};
 use super::starts::{PeerProcess, SeenStarts};
-use super::wire::{RaftAnswer, RaftCall};
+use super::wire::{PROGRESS, RaftAnswer, RaftCall};
 use crate::host::{Listener, Socket};
 use crate::store::{check_entries, check_snapshot};
 use crate::tls::Tls;
@@ -32,6 +33,10 @@ use crate::types::{Snapshot, TypeConfig, Vote};
 /// A Raft connection on which nothing came for so long is closed: its dialer may be gone without a sign, and dials anew
 /// when it needs to.
 const RAFT_SILENCE_MAX: Duration = Duration::from_mins(10);
+/// While a call arrives or waits for the disk, its dialer hears so at this interval.
+const PROGRESS_EVERY: Duration = Duration::from_millis(250);
+/// The longest wait for Raft's answer. Without it, a disk that hangs would keep every connection that a leader opens.
+const ANSWER_TIME_MAX: Duration = Duration::from_mins(1);
 /// The most peer connections at a time; more are closed at once.
 const CONNECTIONS_MAX: usize = 1_024;
 /// How many connections may be open that have not said whose they are.
@@ -174,7 +179,7 @@ impl<P: PeerService, R: RaftPort> PeerServer<P, R> {
 
     async fn serve_purpose(self, hello: Hello, mut connection: Connection) -> io::Result<()> {
         match hello.purpose {
-            Purpose::Raft => self.serve_raft(hello.from.node_id, connection).await,
+            Purpose::Raft => self.serve_raft(&hello, connection).await,
             Purpose::Calls => serve_calls(connection, self.service, self.tracker, LinkTiming::default()).await,
             Purpose::Join => {
                 let at = timeout(HELLO_TIME_MAX, connection.receive()).await??;
@@ -201,14 +206,15 @@ impl<P: PeerService, R: RaftPort> PeerServer<P, R> {
         }
     }
 
-    async fn serve_raft(&self, from: NodeId, mut connection: Connection) -> io::Result<()> {
-        let mut was_said = false;
+    async fn serve_raft(&self, hello: &Hello, connection: Connection) -> io::Result<()> {
+        let (from, mut was_said) = (hello.from.node_id, false);
+        let mut caller = Caller { connection, knows_progress: Level::announced_in(&hello.version) >= Level::THREE };
         loop {
-            let (number, call): (u64, RaftCall) = timeout(RAFT_SILENCE_MAX, connection.receive()).await??;
+            let (number, call) = caller.next_call().await?;
             let answered = match check_call(from, &call) {
                 Ok(()) => {
                     self.service.mark(level_of(&call)).await.map_err(io::Error::other)?;
-                    answer(&self.raft, call).await
+                    caller.wait_for(answer(&self.raft, call)).await?
                 }
                 Err(why) => {
                     if !std::mem::replace(&mut was_said, true) {
@@ -217,8 +223,41 @@ impl<P: PeerService, R: RaftPort> PeerServer<P, R> {
                     Err(why)
                 }
             };
-            connection.send(&(number, answered)).await?;
+            caller.connection.send(&(number, answered)).await?;
         }
+    }
+}
+
+/// The dialer of a Raft connection. It can't see whether its bytes move or lie in a buffer, so it is told.
+struct Caller {
+    connection: Connection,
+    knows_progress: bool,
+}
+
+impl Caller {
+    async fn next_call(&mut self) -> io::Result<(u64, RaftCall)> {
+        loop {
+            match timeout(RAFT_SILENCE_MAX, self.connection.receive_part(PROGRESS_EVERY)).await?? {
+                Some(call) => return Ok(call),
+                None => self.tell_progress().await?,
+            }
+        }
+    }
+
+    async fn wait_for<F: Future>(&mut self, work: F) -> io::Result<F::Output> {
+        let (mut work, ends) = (pin!(work), Instant::now() + ANSWER_TIME_MAX);
+        loop {
+            match timeout(PROGRESS_EVERY, &mut work).await {
+                Ok(output) => return Ok(output),
+                Err(elapsed) if Instant::now() >= ends => return Err(elapsed.into()),
+                // The work goes on if the dialer has left: until it is done, this node owes its leader an answer.
+                Err(_) => self.knows_progress &= self.tell_progress().await.is_ok(),
+            }
+        }
+    }
+
+    async fn tell_progress(&mut self) -> io::Result<()> {
+        if self.knows_progress { timeout(ANSWER_TIME_MAX, self.connection.send(&PROGRESS)).await? } else { Ok(()) }
     }
 }
 

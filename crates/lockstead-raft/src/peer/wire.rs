@@ -51,7 +51,13 @@ pub(super) enum RaftAnswer {
     PreVote(#[serde(with = "VoteAnswer")] VoteResponse<TypeConfig>),
     Snapshot(#[serde(with = "SnapshotAnswer")] SnapshotResponse<TypeConfig>),
     Transfer(TransferLeaderResponse<TypeConfig>),
+    /// No answer yet: the call's bytes are still arriving, or the disk is still at work. Only a dialer of level 3 gets
+    /// this.
+    Progress,
 }
+
+/// The frame of [`RaftAnswer::Progress`]. It has no call's number, because that may not have been read yet.
+pub(super) const PROGRESS: (u64, Result<RaftAnswer, String>) = (0, Ok(RaftAnswer::Progress));
 
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "AppendEntriesRequest<TypeConfig>")]
