@@ -63,7 +63,7 @@ impl DiskLog {
             purged: None,
         };
         let filler = spawn("log-filler", || filler.run()).map_err(OpenError::at(dir))?;
-        let writer = Writer { journal, layout, shared: Arc::clone(&shared), metrics, filler, piece };
+        let writer = Writer { journal, layout, shared: Arc::clone(&shared), metrics, filler, piece, warned: None };
         let (queue, queued) = mpsc::channel();
         let writer = spawn("log-writer", move || writer.run(&queued)).map_err(OpenError::at(dir))?;
         Ok(Box::new(OpenLog { shared, trees, queue: Some(queue), writer: Some(writer) }))

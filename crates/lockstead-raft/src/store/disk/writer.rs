@@ -24,6 +24,10 @@ use crate::types::Entry;
 
 /// The writer syncs the journal's mark when no change has arrived for this long.
 pub(in crate::store) const QUIET: Duration = Duration::from_millis(20);
+/// A sync that takes this long is logged.
+const SLOW: Duration = Duration::from_millis(500);
+/// The shortest time between two of those lines.
+const WARN_AGAIN: Duration = Duration::from_secs(10);
 
 /// The state that the writer, the filler and the log store share.
 pub(in crate::store) struct Shared {
@@ -66,6 +70,8 @@ pub(in crate::store) struct Writer {
     pub(in crate::store) filler: JoinHandle<()>,
     /// The changes that were taken from the queue but are not written yet.
     pub(in crate::store) piece: WriteGroup,
+    /// The start of the last slow sync that was logged.
+    pub(in crate::store) warned: Option<Instant>,
 }
 
 /// Changes that are written and synced together, and go to sled together.
@@ -134,6 +140,10 @@ impl Writer {
         }
         self.write_piece()?;
         let took = start.elapsed();
+        if took >= SLOW && self.warned.is_none_or(|warned| start - warned >= WARN_AGAIN) {
+            self.warned = Some(start);
+            tracing::warn!("slow disk: a sync of the log took {} ms", took.as_millis());
+        }
         self.metrics.sync_seconds.observe(took.as_secs_f64());
         self.metrics.sync_time.add(took);
         self.metrics.group_size.observe(f64::from(u32::try_from(group.len()).unwrap_or(u32::MAX)));
