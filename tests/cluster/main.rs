@@ -18,6 +18,7 @@ mod failover;
 mod founding;
 mod growth;
 mod guards;
+mod half_broken;
 mod half_changes;
 mod herd;
 mod hold_offs;

@@ -29,8 +29,7 @@ pub struct ClusterAnswer {
     pub applied: u64,
     /// The clock of the locks, in milliseconds, as far as this node has applied it.
     pub lease_ms: u64,
-    /// How many more voters may fail before the majority is lost. Those that don't answer the leader count as failed.
-    /// Without word from a leader, those that don't answer this node do.
+    /// How many more voters may fail before the majority is lost. Those that are not healthy count as failed.
     pub failures_tolerated: u64,
     /// Its newest snapshot.
     pub snapshot: Option<SnapshotBody>,
@@ -168,5 +167,25 @@ impl MemberVitals {
     #[must_use]
     pub fn new(id: NodeId) -> Self {
         Self { id, answers_leader: None, round_trip_us: None, sync_us: None, clock_skew_ms: None }
+    }
+}
+
+/// A member that the cluster can't count on.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct UnhealthyMember {
+    /// Its id.
+    pub id: NodeId,
+    /// The cause in one word: `silent`, `refused`, `disk`, `catching_up`, `behind`, `no_commit` or `link`. More may come.
+    pub reason: String,
+    /// The same, for people.
+    pub message: String,
+}
+
+impl UnhealthyMember {
+    /// A member with the cause of its bad health.
+    #[must_use]
+    pub fn new(id: NodeId, reason: String, message: String) -> Self {
+        Self { id, reason, message }
     }
 }

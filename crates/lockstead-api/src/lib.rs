@@ -32,6 +32,7 @@ pub use acquire::{AcquireRequest, Granted};
 pub use batch::{BATCH_OPERATIONS_MAX, BatchAnswer, BatchBody, Operation, OperationAnswer};
 pub use cluster::{
     ClusterAnswer, HealthAnswer, MemberBody, MemberRole, MemberVitals, SnapshotAnswer, SnapshotBody, TailBody,
+    UnhealthyMember,
 };
 #[doc(hidden)]
 pub use compat::{

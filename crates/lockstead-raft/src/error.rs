@@ -151,6 +151,9 @@ pub enum NotReady {
         /// The day, in UTC.
         date: String,
     },
+    /// It is no healthy voter for this reason, and a majority of the voters is healthy.
+    #[error("this node is not healthy: {0}")]
+    Unhealthy(String),
 }
 
 /// Why a running node has to stop.

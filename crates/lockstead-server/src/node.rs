@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use lockstead_api::{
     ClusterAnswer, FinishUpgradeAnswer, MemberAnswer, MemberError, MemberRequest, MemberVitals, REQUEST_GRACE_MS,
-    SnapshotAnswer, UpgradeAnswer,
+    SnapshotAnswer, UnhealthyMember, UpgradeAnswer,
 };
 use lockstead_core::{Caller, ClusterId, Keys, Level, Op, Table, Waits, WallTime};
 use lockstead_raft::{Feed, LeaderView, NotReady, Replica, Reply, SnapshotError, SubmitError, Undelivered, wall_time};
@@ -130,6 +130,11 @@ pub trait Admin: Clone + Send + Sync + 'static {
         Vec::new()
     }
 
+    /// As [`Replica::unhealthy`]. By default all members are healthy.
+    fn unhealthy(&self) -> Vec<UnhealthyMember> {
+        Vec::new()
+    }
+
     /// As [`Replica::readiness`].
     ///
     /// # Errors
@@ -162,6 +167,7 @@ pub(crate) fn not_ready_reason(not_ready: &NotReady) -> &'static str {
         NotReady::NoLeader => "no_leader",
         NotReady::Unproven => "unproven",
         NotReady::CertificateExpired { .. } => "certificate_expired",
+        NotReady::Unhealthy(_) => "unhealthy",
     }
 }
 
@@ -260,6 +266,10 @@ impl Admin for Arc<Replica> {
 
     fn vitals(&self, view: &ClusterAnswer) -> Vec<MemberVitals> {
         Replica::vitals(self, view)
+    }
+
+    fn unhealthy(&self) -> Vec<UnhealthyMember> {
+        Replica::unhealthy(self)
     }
 
     fn readiness(&self) -> Result<(), NotReady> {

@@ -1,8 +1,8 @@
 //! Probes that find out which members answer this node, and the log lines about lost members.
 //!
 //! Every node probes every other member, even when there is no leader. So a node that has lost its quorum knows which
-//! members are missing, and since when. The results pace elections, inform operators, and tell `members::replace` how
-//! long a member has been silent. No vote, grant or read depends on them.
+//! members are missing, and since when. The results pace elections, count towards a member's health, and tell
+//! `members::replace` how long a member has been silent. No vote, grant or read depends on them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -121,7 +121,7 @@ impl LoggedLosses {
         for (id, contact) in contacts {
             if !contact.is_lost() {
                 let away = self.lost.remove(id).map(|since| in_words(millis(since.elapsed())));
-                lines.extend(away.map(|away| format!("node {id} is back after {away}")));
+                lines.extend(away.map(|away| format!("node {id} is back after {away} ({})", address(*id))));
             } else if self.lost.insert(*id, contact.answered).is_none() {
                 lines.push(format!("lost contact with node {id} ({})", address(*id)));
             }
@@ -174,8 +174,8 @@ mod tests {
         let no_quorum = "no majority: nothing is granted here until one more node is back";
         assert_eq!(said[3], ["lost contact with node 2 (h:1)", no_quorum]);
         assert_eq!(said[4], NOTHING);
-        assert_eq!(said[5], ["node 2 is back after 40 s", "majority is back after 20 s"]);
-        assert_eq!(said[6..], [NOTHING, &["node 3 is back after 1 min 10 s"]]);
+        assert_eq!(said[5], ["node 2 is back after 40 s (h:1)", "majority is back after 20 s"]);
+        assert_eq!(said[6..], [NOTHING, &["node 3 is back after 1 min 10 s (h:1)"]]);
     }
 
     #[tokio::test(start_paused = true)]

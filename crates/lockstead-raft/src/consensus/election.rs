@@ -8,23 +8,26 @@
 //! 1. Only the moment of an election changes. Every campaign begins with a pre-vote, and openraft checks votes and logs.
 //! 2. A follower may end its leader's lease early. So reads must use `ReadIndex`, and never rely on that lease.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use lockstead_core::NodeId;
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::errors::Fatal;
-use openraft::raft::TransferLeaderRequest;
+use openraft::errors::{Fatal, RaftError};
+use openraft::raft::{TransferLeaderRequest, VoteRequest};
 use tokio::time::{Instant, sleep};
 
 use super::contact::Contacts;
 use super::leader_contact::LeaderContact;
 use super::may_vote::MayVote;
 use super::raft::Raft;
+use super::start_point::StartPoint;
 use super::timing::Timing;
 use crate::metrics::Recent;
 use crate::peer::Dialer;
-use crate::types::{TypeConfig, Vote};
+use crate::types::{CommittedLeaderId, LogId, TypeConfig, Vote};
 
 /// No node has this id.
 const NOBODY: NodeId = 0;
@@ -41,6 +44,34 @@ pub(crate) struct Elections {
     pub(crate) contacts: Contacts,
     pub(crate) dialer: Dialer,
     pub(crate) sync_time: Recent,
+    pub(crate) start_point: StartPoint,
+    pub(crate) stand_back: StandBack,
+}
+
+/// Whether this node leaves elections to the other voters. It still campaigns now and then, because it may be needed
+/// after all. Clones share their state.
+#[derive(Clone, Default)]
+pub(crate) struct StandBack(Arc<AtomicBool>);
+
+impl StandBack {
+    pub(crate) fn set(&self, stands_back: bool) {
+        self.0.store(stands_back, Ordering::SeqCst);
+    }
+
+    fn get(&self) -> bool {
+        self.0.load(Ordering::SeqCst)
+    }
+}
+
+/// Ends this node's leadership in `term`, so that the followers elect one of themselves.
+///
+/// openraft has no call for that, and a transfer never ends if the successor lacks the last entry. So this node votes
+/// for nobody in the next term, which Raft always allows. If it has voted in that term already, nothing changes.
+pub(crate) async fn resign(raft: &Raft, term: u64) -> Result<(), RaftError<TypeConfig>> {
+    let longest_log = Some(LogId::new(CommittedLeaderId::new(term + 1), 0));
+    let request =
+        VoteRequest { vote: Vote::new(term + 1, NOBODY), last_log_id: longest_log, leadership_transfer: true };
+    raft.vote(request).await.map(drop)
 }
 
 impl Elections {
@@ -49,6 +80,7 @@ impl Elections {
         loop {
             self.leader_contact.allow_silence(self.timing.silence(self.round_trip()));
             if self.leads() {
+                self.start_point.note_leading();
                 self.raft.trigger().heartbeat().await?;
                 // The leader counts its own heartbeat as a call. If it is replaced, its successor then has the usual
                 // time to call.
@@ -65,6 +97,7 @@ impl Elections {
     /// Campaigns in turn with the other voters, until this node leads or hears a leader.
     async fn find_leader(&self) -> Result<(), Fatal<TypeConfig>> {
         let (mut known, mut campaign_at, mut explain_at) = (None, Instant::now(), Instant::now() + EXPLAIN_AFTER);
+        let mut needed_at = Instant::now() + self.timing.stand_back();
         while !self.leads() && self.leader_contact.time_left().is_zero() {
             // The vote is read from openraft's state, because the metrics show a vote only once it is synced.
             let (vote, cast) =
@@ -77,15 +110,18 @@ impl Elections {
                 let _vote_has_changed =
                     self.raft.handle_transfer_leader(TransferLeaderRequest::new(vote, NOBODY, None)).await?;
                 // An uncommitted vote means that an election is under way. This node gives it time to finish.
-                let age = cast.filter(|_| !vote.committed).map_or(Duration::MAX, |cast| cast.elapsed());
+                let is_under_way = !vote.committed && vote.leader_id.voted_for != NOBODY;
+                let age = cast.filter(|_| is_under_way).map_or(Duration::MAX, |cast| cast.elapsed());
                 let first = self.timing.vote().saturating_sub(age) + self.timing.first_turn(self.round_trip());
                 campaign_at = Instant::now() + first + turn * position;
             } else if Instant::now() >= campaign_at
+                && (!self.stand_back.get() || Instant::now() >= needed_at)
                 && self.may_vote.votes()
                 && self.leader_contact.time_left().is_zero()
             {
                 self.raft.trigger().elect(true).await?;
                 campaign_at = Instant::now() + turn * voters.max(2);
+                needed_at = Instant::now() + self.timing.stand_back();
             }
             if Instant::now() >= explain_at && voters > 0 {
                 tracing::warn!("no leader is elected (term {}): {}", vote.leader_id.term, self.reason());

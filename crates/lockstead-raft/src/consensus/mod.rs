@@ -6,6 +6,8 @@
 //! - `election` sends heartbeats and starts elections.
 //! - `leader_contact` measures how long the leader has been silent.
 //! - `contact` probes the other members, and logs when one is lost or back.
+//! - `quorum` finds the voters that answer a leader now, and checks whether they are a quorum.
+//! - `start_point` notes what was committed before this process started.
 //! - `term` follows one term in which this node leads.
 //! - `may_vote` lets this node vote only while the other voters accept its identity.
 //! - `complaints` limits the log lines about peers that refuse this node's connection.
@@ -16,15 +18,19 @@ mod election;
 mod leader_contact;
 mod may_vote;
 mod port;
+mod quorum;
 mod raft;
+mod start_point;
 mod term;
 mod timing;
 
 pub(crate) use contact::{Contacts, members, silent};
-pub(crate) use election::Elections;
+pub(crate) use election::{Elections, StandBack, resign};
 pub(crate) use leader_contact::LeaderContact;
 pub(crate) use may_vote::{MayVote, MayVoteTask};
 pub(crate) use port::RaftHandle;
+pub(crate) use quorum::{Voters, answering, are_quorums, coming_voters, voters_in_force, warning_about};
 pub(crate) use raft::{Raft, has_members, last_quorum_ack, member, membership_id, raft_config, start_raft};
+pub(crate) use start_point::StartPoint;
 pub(crate) use term::{Term, TermEnd, TermLost};
 pub(crate) use timing::Timing;

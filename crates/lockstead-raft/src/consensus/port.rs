@@ -10,6 +10,7 @@ use openraft::raft::{
 use super::leader_contact::{LeaderCall, LeaderContact};
 use super::may_vote::MayVote;
 use super::raft::{Raft, member};
+use super::start_point::StartPoint;
 use crate::peer::RaftPort;
 use crate::types::{Snapshot, TypeConfig, Vote};
 
@@ -20,6 +21,7 @@ pub(crate) struct RaftHandle {
     pub(crate) incarnation: Incarnation,
     pub(crate) may_vote: MayVote,
     pub(crate) leader_contact: LeaderContact,
+    pub(crate) start_point: StartPoint,
 }
 
 impl RaftHandle {
@@ -41,7 +43,10 @@ impl RaftPort for RaftHandle {
     }
 
     async fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> Result<AppendEntriesResponse<TypeConfig>, String> {
-        let _until_answered = self.note_leader_call(&rpc.vote);
+        let until_answered = self.note_leader_call(&rpc.vote);
+        if until_answered.is_some() {
+            self.start_point.note_commit(&rpc.vote, rpc.leader_commit.as_ref());
+        }
         self.raft.append_entries(rpc).await.map_err(|error| error.to_string())
     }
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 /// The shortest leader lease. It has to cover a heartbeat's round trip and two syncs, because the lease counts from the
 /// moment at which the heartbeat was sent.
 const LEASE_MIN: Duration = Duration::from_millis(1_500);
+const SIGN_MIN: Duration = Duration::from_secs(3);
 
 /// The timeouts that follow from `--election-ms`.
 #[derive(Clone, Copy, Debug)]
@@ -46,6 +47,17 @@ impl Timing {
     /// A node that has been silent for this long is shown as unreachable.
     pub(crate) fn contact(self) -> Duration {
         self.answer() * 4 / 3
+    }
+
+    /// A sign of bad health counts once it has lasted this long, or longer in a cluster that is usually slow. A lock
+    /// with a TTL of 10 s outlasts the default and an election.
+    pub(crate) fn sign(self, usual_commit: Duration) -> Duration {
+        SIGN_MIN.max(self.contact()).max(usual_commit * 6)
+    }
+
+    /// The time for which a voter that is not healthy leaves an election to the others. It covers one split vote.
+    pub(crate) fn stand_back(self) -> Duration {
+        self.contact() * 2
     }
 
     /// A follower treats its leader as gone after this much silence.

@@ -2,9 +2,11 @@
 //!
 //! - `status` builds this node's view of the cluster.
 //! - `readiness` says whether this node should get requests, and runs the probe on which that depends.
+//! - `self_check` acts on this node's own bad health: it logs the cause, and leaves leadership to others.
 //! - This file logs changes of the leader, and stops the node if openraft has stopped.
 
 mod readiness;
+mod self_check;
 mod status;
 
 use std::sync::Arc;
@@ -56,7 +58,7 @@ impl Health {
             // Node 0 is no real leader: a cluster's first snapshot is installed in its name.
             if let Some((id, term)) = now_leading.filter(|(id, _)| *id != 0 && now_leading != leader) {
                 if id != self.node.id() {
-                    tracing::info!("node {id} is the leader now (term {term})");
+                    tracing::info!("{} is the leader now (term {term})", self.node.named(id));
                 }
                 leader = now_leading;
                 self.node.metrics.leader_changes.inc();

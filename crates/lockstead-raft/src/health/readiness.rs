@@ -8,7 +8,6 @@ use tokio::time::{Instant, sleep};
 
 use super::Health;
 use crate::error::NotReady;
-use crate::store::Machine;
 
 /// The pause after a probe that failed.
 const READ_AGAIN: Duration = Duration::from_millis(50);
@@ -30,8 +29,14 @@ impl Health {
         if let Some(doubt) = self.node.may_vote.doubt() {
             return Err(NotReady::Doubted(doubt));
         }
-        if !self.node.machine.with(Machine::is_complete) {
+        let start_point = self.node.start_point.index();
+        if !self.node.machine.with(|state| state.is_complete() && state.applied_index() >= start_point.unwrap_or(0)) {
             return Err(NotReady::CatchingUp);
+        }
+        // Without a healthy majority, a load balancer would drop a cluster that may still serve.
+        let verdict = self.vitals.verdict();
+        if let Some(trouble) = self.own_trouble(&verdict).filter(|_| verdict.has_quorum()) {
+            return Err(NotReady::Unhealthy(trouble.to_string()));
         }
         // The limit covers the pause between two probes, and the time that both may take.
         let age_max = self.node.config.election() * 2 + self.node.timing.contact() * 2;
@@ -40,7 +45,7 @@ impl Health {
             // Founding is reported only if there is a leader. Without one, this node can't know whether enough founders
             // vote by now.
             Some(_) if self.node.is_being_founded() => return Err(NotReady::Founding),
-            Some(_) if is_decided => {}
+            Some(_) if is_decided && start_point.is_some() => {}
             _ => return Err(NotReady::NoLeader),
         }
         if self.node.may_vote.votes() { Ok(()) } else { Err(NotReady::Unproven) }

@@ -12,8 +12,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::Members;
 use super::plan::Plan;
-use super::quorum::{Voters, answering, are_quorums, coming_voters, voters_in_force, warning_about};
-use crate::consensus::{Term, TermLost, member, membership_id};
+use crate::consensus::{Term, TermLost, answering, coming_voters, member, membership_id, warning_about};
 use crate::peer::PeerAnswer;
 use crate::types::{Member, TypeConfig};
 
@@ -288,30 +287,6 @@ impl Members {
             Ok(Ok(Err(why))) if self.membership_id() == before => Err(answer_for_error(&why)),
             Ok(Ok(Err(_)) | Err(_)) | Err(_) => Err(PeerAnswer::OutcomeUnknown),
         }
-    }
-
-    /// Checks that the voters that answer now are a quorum of both the current and the planned membership.
-    async fn check_quorum(&self, plan: &Plan) -> Step<()> {
-        let mut sets = voters_in_force(&self.node.raft);
-        if sets.len() == 1 && sets[0] == plan.voters && plan.away.is_none() {
-            return Ok(());
-        }
-        sets.push(plan.voters.clone());
-        let there = |answering: &Voters| {
-            let mut there = answering.clone();
-            plan.away.map(|away| there.remove(&away));
-            there
-        };
-        let enough = |answering: &Voters| are_quorums(&sets, &there(answering));
-        let answering = answering(&self.node.raft, self.answer_time_max(), enough).await;
-        if enough(&answering) {
-            return Ok(());
-        }
-        let silent: Vec<_> = plan.voters.difference(&answering).collect();
-        let text = format!("of the voters {:?} that there would be, {silent:?} do not answer now", plan.voters);
-        let away = plan.away.filter(|away| plan.voters.contains(away));
-        let away = away.map(|away| format!(", and node {away} will be away until it is started at its new addresses"));
-        refuse(MemberRefusal::WouldLoseQuorum(text + &away.unwrap_or_default()))
     }
 
     // ---- a node's progress

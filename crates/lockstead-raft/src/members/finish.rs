@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use super::Members;
 use super::change::CHANGE_TIME_MAX;
 use super::plan::Plan;
-use super::quorum::voters_in_force;
+use crate::consensus::voters_in_force;
 
 /// The pause before the next attempt to finish a joint membership.
 const FINISH_AGAIN: Duration = Duration::from_millis(500);

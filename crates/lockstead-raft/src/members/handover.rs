@@ -10,8 +10,7 @@ use tokio::time::{Instant, timeout};
 
 use super::Members;
 use super::change::{Step, TURN_TIME_MAX, refuse};
-use super::quorum::{Voters, answering, coming_voters};
-use crate::consensus::member;
+use crate::consensus::{Voters, answering, coming_voters, member};
 use crate::peer::{Fitness, PeerAnswer, PeerCall};
 use crate::types::LogId;
 
@@ -46,7 +45,7 @@ impl Members {
         }
     }
 
-    /// Picks the voter with the longest log among the other voters that answer and are ready to lead.
+    /// Picks the voter with the longest log among the other voters that answer, are healthy and are ready to lead.
     pub(super) async fn best_successor(&self) -> Result<NodeId, MemberRefusal> {
         let me = self.node.id();
         let voters = coming_voters(&self.node.raft);
@@ -55,6 +54,13 @@ impl Members {
         let all = |answering: &Voters| answering.iter().filter(|id| wanted(id)).count() == expected;
         let mut candidates: Vec<_> =
             answering(&self.node.raft, self.answer_time_max(), all).await.into_iter().filter(wanted).collect();
+        let verdict = self
+            .settled(
+                || self.vitals.verdict(),
+                |verdict| candidates.is_empty() || candidates.iter().any(|id| verdict.trouble(*id).is_none()),
+            )
+            .await;
+        candidates.retain(|id| verdict.trouble(*id).is_none());
         candidates.sort_by_key(|id| self.matched(*id));
         while let Some(candidate) = candidates.pop() {
             if self.can_lead(candidate).await {
@@ -77,7 +83,8 @@ impl Members {
         if !answers.contains(&to) || !self.can_lead(to).await {
             return refused(format!("node {to} does not answer, or is not ready to lead"));
         }
-        Ok(())
+        let verdict = self.settled(|| self.vitals.verdict(), |verdict| verdict.trouble(to).is_none()).await;
+        verdict.trouble(to).map_or(Ok(()), |trouble| refused(self.not_healthy(to, trouble)))
     }
 
     /// Whether a node says that it could lead.
@@ -126,7 +133,7 @@ impl Members {
         if Instant::now() >= ends {
             return Err(PeerAnswer::NoQuorum);
         }
-        tracing::info!("handing leadership to node {successor}");
+        tracing::info!("handing leadership to {}", self.node.named(successor));
         raft.trigger().transfer_leader(successor).await.map_err(|_| PeerAnswer::NoQuorum)
     }
 

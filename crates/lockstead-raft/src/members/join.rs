@@ -22,6 +22,7 @@ use crate::node::Leader;
 use crate::peer::{DialError, PeerAnswer, PeerCall, RefusedWhy};
 use crate::store::Machine;
 use crate::types::Member;
+use crate::vitals::Trouble;
 
 /// The timeout of one call to a member.
 const CALL_TIME_MAX: Duration = Duration::from_secs(7);
@@ -119,7 +120,7 @@ impl Members {
     }
 
     /// Returns the reason why this node should not ask for its promotion yet. Adding a voter while another is silent
-    /// would make the cluster tolerate fewer failures, not more.
+    /// or not healthy would make the cluster tolerate fewer failures, not more.
     async fn why_no_vote_yet(&self) -> Option<String> {
         let voters: Vec<(NodeId, Member)> = {
             let metrics = self.node.raft.server_metrics();
@@ -134,12 +135,17 @@ impl Members {
         }
         let asking = voters.iter().map(async |(id, member)| (*id, self.node.dialer.is_there(*id, member).await));
         let silent = futures::future::join_all(asking).await.into_iter().find(|(_, is_there)| !is_there);
-        silent.map(|(id, _)| {
-            format!(
+        if let Some((id, _)) = silent {
+            return Some(format!(
                 "it has no vote as long as node {id} does not answer: if that one is gone for good, remove it with lockstead \
                  member remove {id}"
-            )
-        })
+            ));
+        }
+        let verdict = self.vitals.verdict();
+        // Founders catch up side by side, and need not wait for each other.
+        let lasts = |trouble: &&Trouble| !matches!(trouble, Trouble::CatchingUp | Trouble::Silent);
+        let (id, trouble) = voters.iter().find_map(|(id, _)| Some((*id, verdict.trouble(*id).filter(lasts)?)))?;
+        Some(format!("it has no vote as long as {}", self.not_healthy(id, trouble)))
     }
 
     async fn wait_until(&self, what: &str, reached: impl Fn() -> bool) -> Result<(), JoinError> {

@@ -3,7 +3,7 @@
 //! - `request` takes an operator's request on any node, and sends it to the leader.
 //! - `change` checks the request on the leader, and carries it out.
 //! - `plan` translates a request into a change for openraft.
-//! - `quorum` finds the voters that answer now, and checks whether they are a quorum.
+//! - `healthy` checks that enough voters answer now and are healthy.
 //! - `newcomer` checks the node at an address before a member is added or moved there.
 //! - `handover` transfers leadership.
 //! - `finish` completes a joint membership that a former leader left behind.
@@ -14,8 +14,8 @@
 //! Invariants:
 //! 1. Changes are made one at a time, through openraft's joint consensus. A new leader finishes a joint membership that
 //!    was left behind before it changes anything else.
-//! 2. A change is refused unless the voters that answer *now* are a quorum of the old and of the new membership. An
-//!    operator can force it only by giving the cluster's id.
+//! 2. A change is refused unless the healthy voters that answer *now* are a quorum of the old and of the new
+//!    membership. An operator can force it only by giving the cluster's id.
 //! 3. A learner is promoted only if it has caught up with the log as it was at the request, and its table is complete.
 //! 4. The leader is not removed or demoted, and it is moved only by force. It hands over leadership first, and its
 //!    successor makes the change.
@@ -26,10 +26,10 @@
 mod change;
 mod finish;
 mod handover;
+mod healthy;
 mod join;
 mod newcomer;
 mod plan;
-mod quorum;
 mod replace;
 mod request;
 mod upgrade;
@@ -41,9 +41,11 @@ use tokio::sync::Mutex;
 use crate::leader::LocalLeader;
 use crate::node::Node;
 use crate::requests::Requests;
+use crate::vitals::VitalsPoll;
 
 pub(crate) struct Members {
     node: Arc<Node>,
+    vitals: Arc<VitalsPoll>,
     leader: Arc<LocalLeader>,
     requests: Arc<Requests>,
     /// The lock that is held during a change or an upgrade, because openraft takes one membership change at a time.
@@ -51,7 +53,12 @@ pub(crate) struct Members {
 }
 
 impl Members {
-    pub(crate) fn new(node: Arc<Node>, leader: Arc<LocalLeader>, requests: Arc<Requests>) -> Self {
-        Self { node, leader, requests, turn: Arc::default() }
+    pub(crate) fn new(
+        node: Arc<Node>,
+        vitals: Arc<VitalsPoll>,
+        leader: Arc<LocalLeader>,
+        requests: Arc<Requests>,
+    ) -> Self {
+        Self { node, vitals, leader, requests, turn: Arc::default() }
     }
 }

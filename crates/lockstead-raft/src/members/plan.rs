@@ -9,8 +9,7 @@ use openraft::async_runtime::WatchReceiver as _;
 
 use super::Members;
 use super::change::{Step, refuse};
-use super::quorum::Voters;
-use crate::consensus::member;
+use crate::consensus::{Voters, member};
 use crate::types::Member;
 
 /// A change to ask openraft for, with what the quorum check needs to know about it.

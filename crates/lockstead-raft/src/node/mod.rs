@@ -4,6 +4,7 @@
 
 mod data_dir;
 mod leaders;
+mod members;
 
 use std::future::Future;
 use std::sync::Arc;
@@ -19,7 +20,7 @@ pub(crate) use self::data_dir::{DataDir, open_log};
 pub(crate) use self::leaders::Leader;
 pub use self::leaders::LeaderView;
 use crate::config::ReplicaConfig;
-use crate::consensus::{Contacts, MayVote, Raft, Timing, has_members};
+use crate::consensus::{Contacts, MayVote, Raft, StandBack, StartPoint, Timing, has_members};
 use crate::error::{StopReason, stop};
 use crate::host::{Host, LocalClock};
 use crate::identity::{Identity, SetClusterError};
@@ -42,6 +43,8 @@ pub(crate) struct Node {
     pub(crate) links: CallLinks,
     pub(crate) may_vote: MayVote,
     pub(crate) contacts: Contacts,
+    pub(crate) start_point: StartPoint,
+    pub(crate) stand_back: StandBack,
     pub(crate) metrics: ReplicaMetrics,
     pub(crate) stop_reason: watch::Sender<Option<StopReason>>,
     /// Cancelled once the node takes no more requests.

@@ -12,7 +12,7 @@
 //!    low, that fails with `LinkError::NotSent`.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::time::Duration;
 
@@ -58,6 +58,8 @@ pub(crate) enum PeerCall {
     Vitals,
     /// As `Lock`, for a request of level 2.
     Lock2(Caller, Op),
+    /// Asks a node for the signs of its health.
+    Signs,
 }
 
 impl PeerCall {
@@ -78,6 +80,7 @@ impl PeerCall {
             | Self::ReadPoint
             | Self::Waits { .. } => Level::ONE,
             Self::Raise(_) | Self::Mark(_) | Self::Vitals | Self::Lock2(..) => Level::TWO,
+            Self::Signs => Level::THREE,
         }
     }
 
@@ -134,6 +137,8 @@ pub(crate) enum PeerAnswer {
         /// As in `Decided`.
         waited_ms: u64,
     },
+    /// The signs of the node's health.
+    Signs(Signs),
 }
 
 impl PeerAnswer {
@@ -185,6 +190,25 @@ pub(crate) struct Vitals {
     pub(crate) sync_us: Option<u64>,
     /// If it leads, the members that don't answer it.
     pub(crate) missed: Option<BTreeSet<NodeId>>,
+}
+
+/// A node's report on its progress. The node that reads it decides what is too slow.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Signs {
+    /// How long its process has run.
+    pub(crate) up_ms: u64,
+    /// How long the oldest change of its log has waited for the disk.
+    pub(crate) unsynced_ms: u64,
+    /// If it leads, how long its oldest entry has waited for a quorum.
+    pub(crate) uncommitted_ms: u64,
+    /// The index of the last entry that it has applied.
+    pub(crate) applied: u64,
+    /// The commit index at its start, or 0 if it has met no leader yet.
+    pub(crate) start_point: u64,
+    /// The members that it fails to call, each with the milliseconds since the last answer.
+    pub(crate) lost: BTreeMap<NodeId, u64>,
+    /// The objection of a voter, for which it abstains.
+    pub(crate) doubt: Option<String>,
 }
 
 /// A call in a frame. The sender borrows it, and the receiver owns it.

@@ -71,6 +71,8 @@ struct Parts {
     on_verdict: Box<OnVerdict>,
     seen: SeenStarts,
     round_trips: Mutex<BTreeMap<NodeId, Recent>>,
+    /// See [`Dialer::refusal`].
+    refusals: Mutex<BTreeMap<NodeId, String>>,
     dial_time_max: Duration,
     tls: Option<Tls>,
     /// See [`Dialer::require`].
@@ -96,6 +98,17 @@ pub(crate) enum DialError {
     Stranger(String),
 }
 
+impl DialError {
+    /// The reason, if somebody answered and one side refused the other.
+    fn refusal(&self) -> Option<String> {
+        match self {
+            Self::Refused { text, .. } | Self::Stranger(text) => Some(text.clone()),
+            // TLS reports a certificate that it refuses in this way.
+            Self::Io(error) => (error.kind() == io::ErrorKind::InvalidData).then(|| error.to_string()),
+        }
+    }
+}
+
 impl Dialer {
     /// `cluster` tells the lineage of this node at the moment; `routes` are addresses that go before those of the
     /// membership; `on_verdict` is told what each member says of this node when it is dialed; `election` is the
@@ -114,6 +127,7 @@ impl Dialer {
         let (seen, level_min) = (SeenStarts::default(), AtomicU8::new(Level::ONE.0));
         Self(Arc::new(Parts {
             round_trips: Mutex::default(),
+            refusals: Mutex::default(),
             host,
             card,
             cluster,
@@ -151,6 +165,20 @@ impl Dialer {
         lock(&self.0.round_trips).entry(node_id).or_default().clone()
     }
 
+    /// The reason why a connection to a member was refused, by either side, if none was opened since. A node that is
+    /// refused often exits, so the reason outlasts its silence.
+    pub(crate) fn refusal(&self, node_id: NodeId) -> Option<String> {
+        lock(&self.0.refusals).get(&node_id).cloned()
+    }
+
+    fn note_refusal<T>(&self, node_id: NodeId, dialed: &Result<T, DialError>) {
+        let mut refusals = lock(&self.0.refusals);
+        match dialed {
+            Ok(_) => drop(refusals.remove(&node_id)),
+            Err(error) => refusals.extend(error.refusal().map(|why| (node_id, why))),
+        }
+    }
+
     /// Opens a connection to a member.
     pub(super) async fn dial(
         &self,
@@ -166,9 +194,12 @@ impl Dialer {
             Err(DialError::Refused { why, text }) => (self.0.on_verdict)(target, PeerVerdict::Refused(*why, text)),
             Err(DialError::Io(_) | DialError::Stranger(_)) => {}
         }
-        let (mut connection, welcome) = dialed?;
-        connection.met(self.meet(welcome.card, member)?);
-        Ok(connection)
+        let met = dialed.and_then(|(mut connection, welcome)| {
+            connection.met(self.meet(welcome.card, member)?);
+            Ok(connection)
+        });
+        self.note_refusal(target, &met);
+        met
     }
 
     /// Has a member say what it thinks of this node.
@@ -192,6 +223,7 @@ impl Dialer {
     pub(crate) async fn version_of(&self, target: NodeId, member: &Member, time_max: Duration) -> Option<String> {
         let to = Some((target, member.incarnation));
         let probed = self.dial_at(self.address(target, member), to, Purpose::Probe, time_max).await;
+        self.note_refusal(target, &probed);
         probed.ok().map(|(_, welcome)| welcome.version)
     }
 

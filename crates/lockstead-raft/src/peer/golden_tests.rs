@@ -191,6 +191,7 @@ fn answers_of_raft_lie_in_these_bytes() {
     check(RaftAnswer::Transfer(Err(changed)), &format!("04 01 00 {VOTE} {VOTE}"));
     let behind = TransferLeaderError::LogNotFlushed { expected: Some(log_id()), actual: None };
     check(RaftAnswer::Transfer(Err(behind)), &format!("04 01 01 01 {LOG_ID} 00"));
+    check_equal(&super::wire::PROGRESS, "00 00 05");
     check_equal(&(7_u64, Err::<RaftAnswer, _>(no())), &format!("07 01 {TEXT}"));
 }
 
@@ -244,6 +245,7 @@ fn calls_lie_in_these_bytes() {
     check_call(PeerCall::Raise(Level::TWO), "07 02");
     check_call(PeerCall::Mark(Level::TWO), "08 02");
     check_call(PeerCall::Vitals, "09");
+    check_call(PeerCall::Signs, "0b");
 }
 
 #[test]
@@ -350,6 +352,9 @@ fn answers_lie_in_these_bytes() {
     let vitals =
         super::Vitals { wall: WallTime(5), median: Some(WallTime(6)), sync_us: Some(7), missed: Some([3].into()) };
     check(PeerAnswer::Vitals(vitals), "0d 05 01 06 01 07 01 01 03");
+    let (lost, doubt) = ([(6, 7)].into(), Some(no()));
+    let signs = super::Signs { up_ms: 1, unsynced_ms: 2, uncommitted_ms: 3, applied: 4, start_point: 5, lost, doubt };
+    check(PeerAnswer::Signs(signs), &format!("0f 01 02 03 04 05 01 06 07 01 {TEXT}"));
     check_equal(&LinkAnswer::Withdrawn { number: 6 }, "01 06");
     check_equal(&LinkAnswer::Pong, "02");
 }

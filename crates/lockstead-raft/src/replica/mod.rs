@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use lockstead_api::{
     ClusterAnswer, FinishUpgradeAnswer, MemberAnswer, MemberError, MemberRequest, MemberVitals, SnapshotAnswer,
-    UpgradeAnswer,
+    UnhealthyMember, UpgradeAnswer,
 };
 use lockstead_core::{Caller, ClusterId, Keys, NodeId, Op, Table, Waits, WallTime};
 use prometheus_client::registry::Registry;
@@ -178,7 +178,7 @@ impl Replica {
         self.health.view(self.founder.named())
     }
 
-    /// Checks that this node is a voter, has caught up, and gets its requests decided by a leader.
+    /// Checks that this node is a healthy voter, has caught up, and gets its requests decided by a leader.
     ///
     /// # Errors
     /// [`NotReady`] with the first reason that applies.
@@ -202,6 +202,12 @@ impl Replica {
     #[must_use]
     pub fn vitals(&self, view: &ClusterAnswer) -> Vec<MemberVitals> {
         self.vitals.of_members(view)
+    }
+
+    /// The members that are not healthy as this node sees it, each with the cause. Never blocks.
+    #[must_use]
+    pub fn unhealthy(&self) -> Vec<UnhealthyMember> {
+        self.vitals.verdict().unhealthy()
     }
 
     /// The median of the voters' wall clocks, by which API keys expire. Never blocks.

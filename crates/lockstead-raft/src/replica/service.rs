@@ -84,6 +84,7 @@ impl PeerService for Arc<Replica> {
                 self.node.mark(level).await.map_or(PeerAnswer::OutcomeUnknown, |()| PeerAnswer::AtLevel)
             }
             PeerCall::Vitals => PeerAnswer::Vitals(self.own_vitals()),
+            PeerCall::Signs => PeerAnswer::Signs(self.vitals.own_signs()),
             PeerCall::Fitness => PeerAnswer::Fitness(Fitness {
                 complete: self.node.machine.with(Machine::is_complete),
                 votes: self.node.may_vote.votes(),
@@ -109,6 +110,6 @@ impl PeerService for Arc<Replica> {
 
 impl Replica {
     pub(crate) fn own_vitals(&self) -> Vitals {
-        self.vitals.own(&self.view())
+        self.vitals.own()
     }
 }

@@ -15,7 +15,8 @@ use super::Replica;
 use crate::bugs::Bug;
 use crate::config::ReplicaConfig;
 use crate::consensus::{
-    Contacts, Elections, LeaderContact, MayVote, MayVoteTask, Raft, RaftHandle, Timing, member, raft_config, start_raft,
+    Contacts, Elections, LeaderContact, MayVote, MayVoteTask, Raft, RaftHandle, StandBack, StartPoint, Timing, member,
+    raft_config, start_raft,
 };
 use crate::error::{OpenError, StopReason, stop};
 use crate::health::Health;
@@ -88,7 +89,7 @@ impl Replica {
         let leader = Arc::new(LocalLeader::new(node.clone(), queue, restating));
         let requests = Arc::new(Requests::new(node.clone(), leader.clone()));
         let replica = Arc::new(Self {
-            members: Arc::new(Members::new(node.clone(), leader.clone(), requests.clone())),
+            members: Arc::new(Members::new(node.clone(), vitals.clone(), leader.clone(), requests.clone())),
             snapshots: Arc::new(Snapshots::new(node.clone(), leader.clone())),
             health: Arc::new(Health::new(node.clone(), vitals.clone(), leader.clone(), requests.clone())),
             founder: Founder::new(node.clone()),
@@ -131,6 +132,7 @@ impl Replica {
         node.spawn(self.members.clone().note_membership());
         node.spawn(self.health.clone().keep_probing());
         node.spawn(self.health.clone().watch_raft());
+        node.spawn(self.health.clone().keep_checking());
         if let Some(tls) = &node.config.tls {
             node.spawn(tls.clone().keep_reading());
         }
@@ -162,6 +164,8 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
         links: CallLinks::new(dialer.clone(), tasks.clone(), stopping.clone()),
         local_clock: LocalClock::start(),
         contacts: Contacts::default(),
+        start_point: StartPoint::default(),
+        stand_back: StandBack::default(),
         draining: CancellationToken::new(),
         host,
         config,
@@ -225,10 +229,13 @@ fn start_consensus(node: &Node) -> RaftHandle {
         contacts: contacts.clone(),
         dialer: dialer.clone(),
         sync_time: node.metrics.store.sync_time.clone(),
+        start_point: node.start_point.clone(),
+        stand_back: node.stand_back.clone(),
     };
     node.spawn(elections.run());
     node.spawn(contacts.clone().keep_asking(raft.clone(), dialer.clone()));
-    RaftHandle { raft: raft.clone(), incarnation: node.card.incarnation, may_vote: may_vote.clone(), leader_contact }
+    let (incarnation, start_point) = (node.card.incarnation, node.start_point.clone());
+    RaftHandle { raft: raft.clone(), incarnation, may_vote: may_vote.clone(), leader_contact, start_point }
 }
 
 /// Looks members up without holding on to `raft`, which owns the network that keeps this function.

@@ -10,6 +10,7 @@ use openraft::storage::IOFlushed;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::tail::{AppendNumber, Tail};
+use super::unsynced::UnsyncedChange;
 use crate::error::OpenError;
 use crate::metrics::StoreMetrics;
 use crate::types::{Entry, LogId, TypeConfig, Vote};
@@ -67,8 +68,10 @@ pub(crate) enum Op {
     },
 }
 
-/// A change, with its share of the limit on queued bytes. Dropping it frees that share.
+/// A change, with its share of the limit on queued bytes. Dropping it frees that share, and ends its time as an
+/// unsynced change.
 pub(crate) struct Queued {
     pub(crate) op: Op,
     pub(crate) _permit: OwnedSemaphorePermit,
+    pub(crate) _unsynced: UnsyncedChange,
 }

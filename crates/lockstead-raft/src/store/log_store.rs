@@ -4,6 +4,7 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
+use std::time::Duration;
 
 use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
@@ -12,6 +13,7 @@ use tokio::sync::{Semaphore, oneshot};
 use super::backend::{Done, LogBackend, Op, Queued};
 use super::change::Witness;
 use super::tail::Tail;
+use super::unsynced::Unsynced;
 use crate::types::{Entry, LogId, TypeConfig, Vote};
 
 /// The most bytes that one read for replication returns. It always returns at least one entry.
@@ -28,11 +30,18 @@ const PERMITS_MAX: u32 = 65_536;
 pub(crate) struct LogStore {
     backend: Arc<dyn LogBackend>,
     queue_limit: Arc<Semaphore>,
+    unsynced: Unsynced,
 }
 
 impl LogStore {
     pub(crate) fn new(backend: Box<dyn LogBackend>) -> Self {
-        Self { backend: backend.into(), queue_limit: Arc::new(Semaphore::new(PERMITS_MAX as usize)) }
+        let queue_limit = Arc::new(Semaphore::new(PERMITS_MAX as usize));
+        Self { backend: backend.into(), queue_limit, unsynced: Unsynced::default() }
+    }
+
+    /// How long the oldest change has waited for the disk. Zero if all are durable.
+    pub(crate) fn unsynced_age(&self) -> Duration {
+        self.unsynced.age()
     }
 
     /// Entries and bytes of the log from `last_purged` on.
@@ -107,7 +116,7 @@ impl LogStore {
         let permit = Arc::clone(&self.queue_limit).acquire_many_owned(units).await.map_err(io::Error::other)?;
         let mut tail = self.backend.tail();
         let op = change(&mut tail)?;
-        self.backend.write(Queued { op, _permit: permit })
+        self.backend.write(Queued { op, _permit: permit, _unsynced: self.unsynced.add() })
     }
 
     async fn submit_and_wait(&self, change: impl FnOnce(&mut Tail, Done) -> Op) -> io::Result<()> {

@@ -21,6 +21,7 @@ mod snapshot;
 mod tail;
 #[cfg(test)]
 mod tests;
+mod unsynced;
 
 pub(crate) use backend::{LogBackend, LogStorage, OnFault, Op as LogOp, Queued};
 pub(crate) use disk::DiskLog;

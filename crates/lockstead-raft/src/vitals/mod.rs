@@ -6,6 +6,9 @@
 //! a step of this node's own wall clock is outvoted at once.
 
 mod cluster_time;
+mod facts;
+mod progress;
+mod verdict;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
@@ -15,16 +18,20 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures::StreamExt as _;
+use futures::future::join;
 use futures::stream::FuturesUnordered;
 use lockstead_api::{ClusterAnswer, MemberBody, MemberVitals};
 use lockstead_core::{NodeId, WallTime};
+use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::sleep;
 
 use self::cluster_time::WallClocks;
+use self::progress::Progress;
+pub(crate) use self::verdict::{Trouble, Verdict};
 use crate::consensus::{members, silent};
 use crate::host::millis;
 use crate::node::Node;
-use crate::peer::{CallLinks, PeerAnswer, PeerCall, Vitals, lock};
+use crate::peer::{CallLinks, PeerAnswer, PeerCall, Signs, Vitals, lock};
 use crate::types::Member;
 
 /// The interval between two polls of a member.
@@ -38,17 +45,21 @@ pub(crate) struct VitalsPoll {
     readings: Mutex<BTreeMap<NodeId, Reading>>,
     /// Whether all members were polled while there was a quorum. From then on, it is pointless to wait for more clocks.
     has_asked_all: AtomicBool,
+    progress: Mutex<Progress>,
 }
 
 struct Reading {
     vitals: Vitals,
+    /// `None` for a member below level 3.
+    signs: Option<Signs>,
     /// The moment halfway between the call and its answer, on `CLOCK_BOOTTIME`.
     taken_us: u64,
 }
 
 impl VitalsPoll {
     pub(crate) fn new(node: Arc<Node>, links: CallLinks) -> Self {
-        Self { node, links, readings: Mutex::default(), has_asked_all: AtomicBool::new(false) }
+        let progress = Mutex::new(Progress::new());
+        Self { node, links, readings: Mutex::default(), has_asked_all: AtomicBool::new(false), progress }
     }
 
     /// The median of the voters' wall clocks.
@@ -93,13 +104,15 @@ impl VitalsPoll {
     }
 
     /// The members that don't answer `leader`, if that node has reported them recently.
-    pub(crate) fn missed_by(&self, leader: NodeId) -> Option<BTreeSet<NodeId>> {
+    fn missed_by(&self, leader: NodeId) -> Option<BTreeSet<NodeId>> {
         self.readings().get(&leader).filter(|reading| self.is_fresh(reading))?.vitals.missed.clone()
     }
 
     /// The answer to [`PeerCall::Vitals`].
-    pub(crate) fn own(&self, view: &ClusterAnswer) -> Vitals {
-        let (missed, clocks) = (self.missed_here(view), self.clocks());
+    pub(crate) fn own(&self) -> Vitals {
+        let (metrics, me) = (self.node.raft.metrics().borrow_watched().clone(), self.node.id());
+        let leads = metrics.current_leader == Some(me) && self.node.is_active(me);
+        let (missed, clocks) = (leads.then(|| silent(&self.node.members(&metrics, Some(me)))), self.clocks());
         Vitals { wall: clocks.own, median: clocks.to_report(), sync_us: self.sync_us(), missed }
     }
 
@@ -131,16 +144,18 @@ impl VitalsPoll {
         }
     }
 
-    /// Polls one member and stores its reading. The link sends nothing to a member of level 1.
+    /// Polls one member and stores its reading. The link sends no call that is above the member's level.
     async fn poll(&self, id: NodeId, member: &Member) {
         let (time_max, sent_us) = (self.node.timing.answer(), self.boottime_us());
-        let answer = self.links.ask(id, member, PeerCall::Vitals, time_max, pending()).await;
+        let ask = |call| self.links.ask(id, member, call, time_max, pending());
+        let (answer, signs) = join(ask(PeerCall::Vitals), ask(PeerCall::Signs)).await;
+        let signs = if let Ok(PeerAnswer::Signs(signs)) = signs { Some(signs) } else { None };
         let took_us = self.boottime_us().saturating_sub(sent_us);
         // A late answer is dropped: if this process was paused, the reading can be of any age.
         if let Ok(PeerAnswer::Vitals(vitals)) = answer
             && Duration::from_micros(took_us) <= time_max
         {
-            self.readings().insert(id, Reading { vitals, taken_us: sent_us + took_us / 2 });
+            self.readings().insert(id, Reading { vitals, signs, taken_us: sent_us + took_us / 2 });
         }
     }
 

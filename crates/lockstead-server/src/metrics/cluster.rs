@@ -6,7 +6,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use lockstead_api::{ClusterAnswer, MemberBody, MemberRole, MemberVitals};
+use lockstead_api::{ClusterAnswer, MemberBody, MemberRole, MemberVitals, UnhealthyMember};
 use lockstead_raft::{NotReady, Tls};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue, EncodeLabelValue};
@@ -39,6 +39,7 @@ impl<N: Node> Collector for ClusterMetrics<N> {
             gauges.gauge("last_fence", "The highest fencing token granted. Each grant raises it by one.", fence)?;
         }
         gauges.addresses(&view.members)?;
+        gauges.health(&view.members, &self.node.unhealthy())?;
         gauges.vitals(&self.node.vitals(&view))?;
         if let Some(tls) = &self.tls {
             gauges.certificates(tls)?;
@@ -61,7 +62,7 @@ impl Gauges<'_> {
         let text = "1 if this node leads, and a majority has answered it lately.";
         self.gauge("leading", text, u64::from(view.leader == Some(view.node_id)))?;
         self.gauge("term", "The term of this node.", view.term)?;
-        let text = "How many more voters may fail. Silent ones count as failed.";
+        let text = "How many more voters may fail. Those that are not healthy count as failed.";
         self.gauge("failures_tolerated", text, view.failures_tolerated)?;
         let voters = view.members.iter().filter(|member| member.role != MemberRole::Learner).count();
         self.gauge("voters", "Members that vote, as this node knows.", voters)?;
@@ -102,6 +103,20 @@ impl Gauges<'_> {
             // The encoder escapes nothing.
             let address = member.api.replace('\\', r"\\").replace('"', r#"\""#).replace('\n', r"\n");
             family.encode_family(&[("peer", member.id.to_string()), ("address", address)])?.encode_gauge(&1_u64)
+        })
+    }
+
+    fn health(&mut self, members: &[MemberBody], unhealthy: &[UnhealthyMember]) -> fmt::Result {
+        if members.is_empty() {
+            return Ok(());
+        }
+        let text = "1 if the member is healthy. Else 0, with the reason.";
+        let mut family = self.0.encode_descriptor("peer_healthy", text, None, MetricType::Gauge)?;
+        members.iter().try_for_each(|member| {
+            let reason = unhealthy.iter().find(|other| other.id == member.id).map(|found| found.reason.clone());
+            let is_healthy = u64::from(reason.is_none());
+            let labels = [("peer", member.id.to_string()), ("reason", reason.unwrap_or_default())];
+            family.encode_family(&labels)?.encode_gauge(&is_healthy)
         })
     }
 

@@ -135,6 +135,13 @@ impl Admin for FakeNode {
         self.known.lock().unwrap().view.clone()
     }
 
+    fn unhealthy(&self) -> Vec<lockstead_api::UnhealthyMember> {
+        let silent = self.view().members.into_iter().filter(|member| member.reachable == Some(false));
+        silent
+            .map(|member| lockstead_api::UnhealthyMember::new(member.id, "silent".to_owned(), String::new()))
+            .collect()
+    }
+
     fn readiness(&self) -> Result<(), NotReady> {
         self.known.lock().unwrap().readiness.clone()
     }

@@ -10,6 +10,7 @@ use axum::response::IntoResponse;
 use axum::routing::{get, post};
 use lockstead_api::{
     BACKUP_PATH, CLUSTER_PATH, ClusterAnswer, ErrorBody, ErrorCode, MemberVitals, SNAPSHOT_PATH, SnapshotAnswer,
+    UnhealthyMember,
 };
 use lockstead_core::Level;
 use lockstead_core::level::ANNOUNCED_VERSION;
@@ -90,13 +91,17 @@ struct View {
     /// The network, disk and wall clock of each member. Values that are not known are null.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     vitals: Vec<MemberVitals>,
+    /// The members that are not healthy, each with the cause. Absent if all are healthy.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    unhealthy: Vec<UnhealthyMember>,
 }
 
 async fn cluster<N: Admin>(State(shared): State<Arc<Shared<N>>>, request: Request) -> HttpResult {
     refuse_query(request.uri())?;
     // Read in this order, so that a node that has just founded a cluster never looks empty and idle.
     let (bootstrapping, cluster) = (shared.node.is_bootstrapping(), shared.node.view());
-    let view = View { vitals: shared.node.vitals(&cluster), cluster, bootstrapping };
+    let view =
+        View { vitals: shared.node.vitals(&cluster), unhealthy: shared.node.unhealthy(), cluster, bootstrapping };
     Ok(with_etag(response::ok(&view), view.cluster.membership))
 }
 

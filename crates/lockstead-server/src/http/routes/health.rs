@@ -23,7 +23,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
         .add(Need::Nothing, Method::GET, "/livez", "Say whether the process answers, nothing more.", get(livez))
         .responds::<HealthAnswer>(&json!({"status": "live"}))
         .fails_with(&[]);
-    let about = "Say whether this node is ready: it has a vote, its data is complete, and it reaches a leader that has a \
+    let about = "Say whether this node is ready: it is a healthy voter, has caught up, and reaches a leader that has a \
                  majority. If not, the answer is 503 with the reason.";
     routes
         .add(Need::Nothing, Method::GET, "/readyz", about, get(readyz::<N>))

@@ -8,24 +8,24 @@ use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, timeout};
 
-use crate::consensus::Raft;
+use super::raft::Raft;
 
 /// A set of voters. More than half of them are a quorum.
-pub(super) type Voters = BTreeSet<NodeId>;
+pub(crate) type Voters = BTreeSet<NodeId>;
 
 /// The voters of the effective membership. There are two sets while it is joint.
-pub(super) fn voters_in_force(raft: &Raft) -> Vec<Voters> {
+pub(crate) fn voters_in_force(raft: &Raft) -> Vec<Voters> {
     raft.server_metrics().borrow_watched().membership_config.get_joint_config().clone()
 }
 
 /// The voters after any change that is under way has finished.
-pub(super) fn coming_voters(raft: &Raft) -> Voters {
+pub(crate) fn coming_voters(raft: &Raft) -> Voters {
     voters_in_force(raft).pop().unwrap_or_default()
 }
 
 /// Collects the nodes that answer this leader after the call, including the leader itself. Returns as soon as they are
 /// `enough`, or after `time_max`.
-pub(super) async fn answering(raft: &Raft, time_max: Duration, enough: impl Fn(&Voters) -> bool) -> Voters {
+pub(crate) async fn answering(raft: &Raft, time_max: Duration, enough: impl Fn(&Voters) -> bool) -> Voters {
     let asked_at = Instant::now();
     let mut metrics = raft.metrics();
     let mut answering = Voters::new();
@@ -49,12 +49,12 @@ pub(super) async fn answering(raft: &Raft, time_max: Duration, enough: impl Fn(&
 }
 
 /// Whether the nodes that answer include a quorum of each of these sets.
-pub(super) fn are_quorums(sets: &[Voters], answering: &Voters) -> bool {
+pub(crate) fn are_quorums(sets: &[Voters], answering: &Voters) -> bool {
     sets.iter().all(|voters| 2 * voters.intersection(answering).count() > voters.len())
 }
 
 /// Returns a warning if the number of voters is even.
-pub(super) fn warning_about(voters: usize) -> Option<String> {
+pub(crate) fn warning_about(voters: usize) -> Option<String> {
     let even = voters.is_multiple_of(2);
     even.then(|| match voters {
         2 => "2 voters: the loss of either stops the cluster; 3 tolerate one".to_owned(),

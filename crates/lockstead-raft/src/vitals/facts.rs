@@ -1,0 +1,146 @@
+//! The facts that a node knows of each member, from its own measurements and from the members' reports. Here each sign
+//! is compared with the time after which it counts. [`Verdict`] draws the conclusions.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use lockstead_api::MemberBody;
+use lockstead_core::NodeId;
+use openraft::async_runtime::WatchReceiver as _;
+
+use super::VitalsPoll;
+use super::progress::LeaderLog;
+use super::verdict::{Facts, Trouble, Verdict};
+use crate::consensus::{Voters, silent, voters_in_force};
+use crate::host::millis;
+use crate::peer::{Signs, lock};
+use crate::types::{LogId, RaftMetrics};
+
+/// The recent signs of members, this node's included, each with its age.
+type Reports = BTreeMap<NodeId, (Signs, Duration)>;
+
+impl VitalsPoll {
+    /// The health of all members.
+    pub(crate) fn verdict(&self) -> Verdict {
+        self.verdict_on(voters_in_force(&self.node.raft))
+    }
+
+    /// The health of all members, if these were the voters.
+    pub(crate) fn verdict_on(&self, voters: Vec<Voters>) -> Verdict {
+        let metrics = self.node.raft.metrics().borrow_watched().clone();
+        let leader = metrics.current_leader.filter(|leader| self.node.is_active(*leader));
+        let (members, reports, limit) =
+            (self.node.members(&metrics, leader), self.reports(&metrics), self.sign_limit());
+        let applied = reports.values().map(|(signs, _)| signs.applied).max().unwrap_or(0);
+        lock(&self.progress).note_committed(applied.max(committed(&metrics)), limit + self.node.timing.contact() * 2);
+        let silent = match leader.and_then(|leader| self.missed_by(leader)) {
+            Some(missed) => missed,
+            None if metrics.state.is_leader() => silent(&members),
+            None => silent_for_all(silent(&members), &reports),
+        };
+        let troubles = members.iter().filter_map(|member| {
+            let report = reports.get(&member.id);
+            let trouble = report.and_then(|(signs, _)| reported_trouble(signs, limit));
+            let trouble = trouble.or_else(|| silent.contains(&member.id).then(|| self.why_silent(member.id)));
+            let lag = || self.lag(member, report, limit).filter(|_| leader.is_some());
+            Some((member.id, trouble.or_else(lag)?))
+        });
+        let members_ids = members.iter().map(|member| member.id).collect();
+        let failed_calls = failed_calls(&reports, limit);
+        Verdict::new(Facts { members: members_ids, voters, leader, troubles: troubles.collect(), failed_calls })
+    }
+
+    /// The time after which a sign counts. A commit takes as long as the slowest voter of the fastest majority.
+    pub(crate) fn sign_limit(&self) -> Duration {
+        let (voters, readings) = (self.node.raft.voter_ids(), self.readings());
+        let time_of = |id| match readings.get(&id) {
+            _ if id == self.node.id() => self.node.metrics.store.sync_time.usual(),
+            Some(reading) => {
+                self.node.dialer.round_trip(id).usual() + Duration::from_micros(reading.vitals.sync_us.unwrap_or(0))
+            }
+            None => Duration::ZERO,
+        };
+        let mut times: Vec<_> = voters.map(time_of).collect();
+        times.sort_unstable();
+        self.node.timing.sign(times.get(times.len() / 2).copied().unwrap_or_default())
+    }
+
+    /// The answer to [`crate::peer::PeerCall::Signs`].
+    pub(crate) fn own_signs(&self) -> Signs {
+        let metrics = self.node.raft.metrics().borrow_watched().clone();
+        self.signs(&metrics)
+    }
+
+    fn signs(&self, metrics: &RaftMetrics) -> Signs {
+        let log = LeaderLog { term: metrics.current_term, last: metrics.last_log_index.unwrap_or(0) };
+        let (up, uncommitted) = {
+            let mut progress = lock(&self.progress);
+            let log = Some(log).filter(|_| metrics.state.is_leader());
+            (progress.started.elapsed(), progress.uncommitted_age(log, committed(metrics)))
+        };
+        let lost = self.node.contacts.get().into_iter().filter(|(_, contact)| contact.is_lost());
+        Signs {
+            up_ms: millis(up),
+            unsynced_ms: millis(self.node.log.unsynced_age()),
+            uncommitted_ms: millis(uncommitted),
+            applied: metrics.last_applied.as_ref().map_or(0, LogId::index),
+            start_point: self.node.start_point.index().unwrap_or(0),
+            lost: lost.map(|(id, contact)| (id, contact.age_ms())).collect(),
+            doubt: self.node.may_vote.doubt(),
+        }
+    }
+
+    fn reports(&self, metrics: &RaftMetrics) -> Reports {
+        let mut reports = Reports::from([(self.node.id(), (self.signs(metrics), Duration::ZERO))]);
+        let readings = self.readings();
+        let fresh = readings.iter().filter(|(_, reading)| self.is_fresh(reading));
+        reports.extend(fresh.filter_map(|(id, reading)| Some((*id, (reading.signs.clone()?, self.age(reading))))));
+        reports
+    }
+
+    fn why_silent(&self, id: NodeId) -> Trouble {
+        self.links.refusal(id).or_else(|| self.node.dialer.refusal(id)).map_or(Trouble::Silent, Trouble::Refused)
+    }
+
+    /// Whether a member lacks entries that it should have by now. The leader's `matched` is newer than any report, and
+    /// is all that is known of a member below level 3.
+    fn lag(&self, member: &MemberBody, report: Option<&(Signs, Duration)>, limit: Duration) -> Option<Trouble> {
+        let reported = report.map(|(signs, age)| (signs.applied, *age));
+        let positions: Vec<_> =
+            member.matched.map(|index| (index, Duration::ZERO)).into_iter().chain(reported).collect();
+        let index = positions.iter().map(|(index, _)| *index).max()?;
+        if report.is_some_and(|(signs, _)| index < signs.start_point) {
+            return Some(Trouble::CatchingUp);
+        }
+        let progress = lock(&self.progress);
+        if positions.iter().all(|(index, age)| *index < progress.committed_before(limit + *age)) {
+            return Some(Trouble::Behind { limit_ms: millis(limit) });
+        }
+        let waited_ms = report?.0.uncommitted_ms;
+        (waited_ms >= millis(limit)).then_some(Trouble::NoCommit { waited_ms })
+    }
+}
+
+fn committed(metrics: &RaftMetrics) -> u64 {
+    metrics.local_committed.as_ref().map_or(0, LogId::index)
+}
+
+/// These come before silence: a follower whose disk hangs answers no heartbeat.
+fn reported_trouble(signs: &Signs, limit: Duration) -> Option<Trouble> {
+    let disk = (signs.unsynced_ms >= millis(limit)).then_some(Trouble::Disk { waited_ms: signs.unsynced_ms });
+    disk.or_else(|| signs.doubt.clone().map(Trouble::Refused))
+}
+
+/// Of the members that don't answer this node, those that answer no other member either, as far as it knows.
+fn silent_for_all(silent_here: BTreeSet<NodeId>, reports: &Reports) -> BTreeSet<NodeId> {
+    let witnesses: Vec<_> = reports.iter().filter(|(id, _)| !silent_here.contains(id)).collect();
+    let is_lost = |id: &NodeId| witnesses.iter().all(|(_, (signs, _))| signs.lost.contains_key(id));
+    silent_here.into_iter().filter(is_lost).collect()
+}
+
+/// The pairs of a caller and a member that it has failed to call for `limit`. Calls to an earlier process don't count.
+fn failed_calls(reports: &Reports, limit: Duration) -> BTreeSet<(NodeId, NodeId)> {
+    let is_new = |id: &NodeId| reports.get(id).is_some_and(|(signs, _)| signs.up_ms < millis(limit));
+    let calls = reports.iter().flat_map(|(by, (signs, _))| signs.lost.iter().map(move |(id, ms)| (*by, *id, *ms)));
+    calls.filter(|(_, id, lost_ms)| *lost_ms >= millis(limit) && !is_new(id)).map(|(by, id, _)| (by, id)).collect()
+}

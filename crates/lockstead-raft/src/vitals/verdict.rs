@@ -1,0 +1,219 @@
+//! The one definition of health, as a pure function.
+//!
+//! The healthy voters are the largest group of voters that all store what is committed, and that can all call each
+//! other. Any majority of that group can elect a leader and commit, whichever of them has the longest log. So the
+//! cluster survives the loss of as many of them as the group has beyond a majority.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use lockstead_api::UnhealthyMember;
+use lockstead_core::NodeId;
+use lockstead_core::units::in_words;
+
+use crate::consensus::{Voters, are_quorums};
+
+/// The reason why a member is not healthy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Trouble {
+    Silent,
+    /// Somebody answers at its address, but one side refuses the other for this reason.
+    Refused(String),
+    Disk {
+        waited_ms: u64,
+    },
+    CatchingUp,
+    Behind {
+        limit_ms: u64,
+    },
+    /// It leads, and its entries reach no quorum.
+    NoCommit {
+        waited_ms: u64,
+    },
+    NotCalledBy(Vec<NodeId>),
+    CannotCall(Vec<NodeId>),
+}
+
+/// The input of a [`Verdict`].
+pub(super) struct Facts {
+    pub(super) members: Vec<NodeId>,
+    /// One set of voters, or two during a change.
+    pub(super) voters: Vec<Voters>,
+    pub(super) leader: Option<NodeId>,
+    /// The troubles that concern one member alone.
+    pub(super) troubles: BTreeMap<NodeId, Trouble>,
+    /// The pairs of a caller and a member that it fails to call.
+    pub(super) failed_calls: BTreeSet<(NodeId, NodeId)>,
+}
+
+/// The health of all members.
+pub(crate) struct Verdict {
+    pub(crate) voters: Vec<Voters>,
+    /// The active leader.
+    pub(crate) leader: Option<NodeId>,
+    pub(crate) healthy_voters: Voters,
+    troubles: BTreeMap<NodeId, Trouble>,
+}
+
+impl Verdict {
+    pub(super) fn new(facts: Facts) -> Self {
+        let sound = facts.voters.iter().flatten().copied().filter(|id| !facts.troubles.contains_key(id));
+        let healthy_voters = facts.best_group(sound.collect());
+        let others = facts.members.iter().filter(|id| !healthy_voters.contains(id));
+        let mut troubles: BTreeMap<_, _> =
+            others.filter_map(|id| Some((*id, facts.link_trouble(*id, &healthy_voters)?))).collect();
+        troubles.extend(facts.troubles);
+        Self { voters: facts.voters, leader: facts.leader, healthy_voters, troubles }
+    }
+
+    pub(crate) fn trouble(&self, id: NodeId) -> Option<&Trouble> {
+        self.troubles.get(&id)
+    }
+
+    /// Whether the healthy voters are a quorum.
+    pub(crate) fn has_quorum(&self) -> bool {
+        are_quorums(&self.voters, &self.healthy_voters)
+    }
+
+    /// The number of further voters that may fail while each set of voters keeps a healthy quorum.
+    pub(crate) fn failures_tolerated(&self) -> u64 {
+        let spare = |set: &Voters| set.intersection(&self.healthy_voters).count().saturating_sub(set.len() / 2 + 1);
+        self.voters.iter().map(spare).min().and_then(|spare| u64::try_from(spare).ok()).unwrap_or(0)
+    }
+
+    pub(crate) fn unhealthy(&self) -> Vec<UnhealthyMember> {
+        let shown = |(id, trouble): (&NodeId, &Trouble)| {
+            UnhealthyMember::new(*id, trouble.reason().to_owned(), trouble.to_string())
+        };
+        self.troubles.iter().map(shown).collect()
+    }
+}
+
+impl Facts {
+    /// The best part of `group` in which all can call each other: a quorum, then the largest, then one with the leader.
+    fn best_group(&self, group: Voters) -> Voters {
+        let broken = self.failed_calls.iter().find(|(by, to)| group.contains(by) && group.contains(to));
+        let Some(&(by, to)) = broken else { return group };
+        let without = |id| self.best_group(group.iter().copied().filter(|other| *other != id).collect());
+        // Below a quorum the search has nothing to win. Its cost would double with each further voter.
+        if !are_quorums(&self.voters, &group) {
+            return without(if Some(to) == self.leader { by } else { to });
+        }
+        let rank = |group: &Voters| {
+            (are_quorums(&self.voters, group), group.len(), self.leader.is_some_and(|leader| group.contains(&leader)))
+        };
+        let (keeps_caller, drops_caller) = (without(to), without(by));
+        if rank(&drops_caller) > rank(&keeps_caller) { drops_caller } else { keeps_caller }
+    }
+
+    fn link_trouble(&self, id: NodeId, healthy: &Voters) -> Option<Trouble> {
+        let those = |pair: &dyn Fn(NodeId) -> (NodeId, NodeId)| {
+            let ids: Vec<_> =
+                healthy.iter().copied().filter(|other| self.failed_calls.contains(&pair(*other))).collect();
+            Some(ids).filter(|ids| !ids.is_empty())
+        };
+        those(&|other| (other, id))
+            .map(Trouble::NotCalledBy)
+            .or_else(|| those(&|other| (id, other)).map(Trouble::CannotCall))
+    }
+}
+
+impl Trouble {
+    /// The word for programs.
+    pub(crate) fn reason(&self) -> &'static str {
+        match self {
+            Self::Silent => "silent",
+            Self::Refused(_) => "refused",
+            Self::Disk { .. } => "disk",
+            Self::CatchingUp => "catching_up",
+            Self::Behind { .. } => "behind",
+            Self::NoCommit { .. } => "no_commit",
+            Self::NotCalledBy(_) | Self::CannotCall(_) => "link",
+        }
+    }
+
+    /// Whether the member still stores the leader's entries.
+    pub(crate) fn is_of_link(&self) -> bool {
+        matches!(self, Self::NotCalledBy(_) | Self::CannotCall(_))
+    }
+}
+
+impl fmt::Display for Trouble {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let seconds = |length_ms: &u64| in_words(length_ms / 1_000 * 1_000);
+        let nodes = |ids: &[NodeId]| ids.iter().map(|id| format!("node {id}")).collect::<Vec<_>>().join(" and ");
+        match self {
+            Self::Silent => write!(f, "it does not answer"),
+            Self::Refused(why) => write!(f, "a connection was refused: {why}"),
+            Self::Disk { waited_ms } => write!(f, "a write has waited {} for its disk", seconds(waited_ms)),
+            Self::CatchingUp => write!(f, "it is still catching up after its start"),
+            Self::Behind { limit_ms } => write!(f, "its log is more than {} behind", seconds(limit_ms)),
+            Self::NoCommit { waited_ms } => write!(f, "it leads, but has committed nothing for {}", seconds(waited_ms)),
+            Self::NotCalledBy(ids) => write!(f, "{} can't call it", nodes(ids)),
+            Self::CannotCall(ids) => write!(f, "it can't call {}", nodes(ids)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Node 1 leads, and node 9 is a learner. Returns the failures tolerated, and the troubles.
+    fn judge(voters: &[&[NodeId]], silent: &[NodeId], failed_calls: &[(NodeId, NodeId)]) -> (u64, Vec<String>) {
+        let members: BTreeSet<_> = voters.concat().into_iter().chain([9]).collect();
+        let verdict = Verdict::new(Facts {
+            members: members.into_iter().collect(),
+            voters: voters.iter().map(|set| set.iter().copied().collect()).collect(),
+            leader: Some(1),
+            troubles: silent.iter().map(|id| (*id, Trouble::Silent)).collect(),
+            failed_calls: failed_calls.iter().copied().collect(),
+        });
+        let troubles = verdict.unhealthy().into_iter().map(|member| format!("{}: {}", member.id, member.message));
+        (verdict.failures_tolerated(), troubles.collect())
+    }
+
+    #[test]
+    fn as_many_may_fail_as_are_healthy_beyond_a_quorum() {
+        let tolerated = |voters: &[&[NodeId]], silent: &[NodeId]| judge(voters, silent, &[]).0;
+        assert_eq!(tolerated(&[], &[]), 0);
+        assert_eq!([1, 2, 3, 4, 5].map(|count| tolerated(&[&[1, 2, 3, 4, 5][..count]], &[])), [0, 0, 1, 1, 2]);
+        assert_eq!([0, 1, 2, 3].map(|count| tolerated(&[&[1, 2, 3, 4, 5]], &[3, 4, 5][..count])), [2, 1, 0, 0]);
+        assert_eq!(tolerated(&[&[1, 2, 3]], &[9]), 1, "a learner counts for nothing");
+        assert_eq!(tolerated(&[&[1, 2, 3, 4, 5], &[1, 2, 3]], &[]), 1, "a joint membership needs both quorums");
+        assert_eq!(tolerated(&[&[1, 2, 3], &[1, 2, 3, 4, 5]], &[3]), 0);
+    }
+
+    #[test]
+    fn failed_calls_are_blamed_on_as_few_voters_as_possible_and_last_on_the_leader() {
+        let check = |voters: &[NodeId], calls: &[(NodeId, NodeId)], tolerated: u64, trouble: &str| {
+            assert_eq!(judge(&[voters], &[], calls), (tolerated, vec![trouble.to_owned()]), "{calls:?}");
+        };
+        check(&[1, 2, 3], &[(2, 1), (3, 1)], 0, "1: node 2 and node 3 can't call it");
+        check(&[1, 2, 3], &[(2, 1), (2, 3)], 0, "2: it can't call node 1 and node 3");
+        check(&[1, 2, 3], &[(2, 1)], 0, "2: it can't call node 1");
+        check(&[1, 2, 3], &[(2, 3), (3, 2)], 0, "3: node 2 can't call it");
+        check(&[1, 2, 3], &[(2, 9)], 1, "9: node 2 can't call it");
+        check(&[1, 2, 3, 4, 5], &[(4, 5)], 1, "5: node 4 can't call it");
+    }
+
+    #[test]
+    fn calls_to_and_from_a_silent_voter_count_against_nobody_else() {
+        let calls = [(1, 3), (2, 3), (3, 1), (3, 2)];
+        assert_eq!(judge(&[&[1, 2, 3]], &[3], &calls), (0, vec!["3: it does not answer".to_owned()]));
+    }
+
+    #[test]
+    fn a_majority_that_can_call_each_other_is_always_found() {
+        let pairs: Vec<(NodeId, NodeId)> = (1..=5).flat_map(|by| (by + 1..=5).map(move |to| (by, to))).collect();
+        for broken in 0..1_u32 << pairs.len() {
+            let calls: Vec<_> =
+                (0..).zip(&pairs).filter(|(bit, _)| broken >> bit & 1 == 1).map(|(_, pair)| *pair).collect();
+            let groups =
+                (0..32_u32).filter(|group| calls.iter().all(|(by, to)| group >> (by - 1) & group >> (to - 1) & 1 == 0));
+            let largest = groups.map(u32::count_ones).max().unwrap();
+            let healthy = 5 - judge(&[&[1, 2, 3, 4, 5]], &[], &calls).1.len();
+            assert!(if largest >= 3 { healthy == largest as usize } else { healthy < 3 }, "{calls:?}");
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! Nodes that still answer heartbeats, but can't do their work.
+
+use serde_json::{Value, json};
+
+use crate::harness::api::Api;
+use crate::harness::clock::{eventually, secs};
+use crate::harness::cluster::{Cluster, Setup};
+use crate::harness::locker::{insist, take};
+use crate::harness::proxy::Mode;
+
+/// Waits until a node shows exactly one member as not healthy, for this reason. Returns its view.
+fn shows_unhealthy(api: Api, id: u64, reason: &str) -> Value {
+    eventually(&format!("node {id} is shown as {reason}"), secs(30), || {
+        let view = api.cluster().ok()?.body.clone();
+        let [shown] = &view["unhealthy"].as_array()?[..] else { return None };
+        (shown["id"] == id && shown["reason"] == reason).then(|| view.clone())
+    })
+}
+
+fn until_all_healthy(cluster: &Cluster) {
+    eventually("all are healthy", secs(30), || {
+        cluster
+            .apis()
+            .iter()
+            .all(|api| api.cluster().is_ok_and(|view| view.body["failures_tolerated"] == 1))
+            .then_some(())
+    });
+}
+
+#[test]
+fn a_leader_that_nobody_can_call_gives_way_and_is_no_spare() {
+    let cluster = Setup::of(3).with_proxied_peers().start();
+    let (old, others @ [first, second]) = cluster.leader_and_others();
+    let held = take(&cluster.api(first), "L", secs(60));
+    others.iter().for_each(|other| cluster.link(*other, old).set(Mode::Cut));
+    insist(&cluster.apis_without(old), secs(30), |api| api.renew("L", &held.token, 60_000)).must_be_ok();
+
+    let new = cluster.leader_among(&others);
+    assert_eq!(shows_unhealthy(cluster.api(new), old, "silent")["failures_tolerated"], 0);
+    let view = shows_unhealthy(cluster.api(old), old, "link");
+    assert_eq!(view["unhealthy"][0]["message"], format!("node {first} and node {second} can't call it"));
+    assert_eq!(cluster.api(old).reason_not_ready().as_deref(), Some("unhealthy"));
+
+    others.iter().for_each(|other| cluster.link(*other, old).set(Mode::Pass));
+    until_all_healthy(&cluster);
+}
+
+#[test]
+fn of_two_followers_that_cannot_call_each_other_one_is_no_spare_and_no_successor() {
+    let cluster = Setup::steady(3).with_proxied_peers().start();
+    let (leader, [first, second]) = cluster.leader_and_others();
+    cluster.link(first, second).set(Mode::Cut);
+    let api = cluster.api(leader);
+    assert_eq!(shows_unhealthy(api, second, "link")["failures_tolerated"], 0);
+    assert_eq!(api.metric("peer_healthy"), Some(2.0));
+    for refused in [api.transfer(Some(second)).unwrap(), api.remove(leader).unwrap()] {
+        assert!(refused.status >= 400 && refused.body.to_string().contains("can't call it"), "{refused:?}");
+    }
+    api.remove(first).unwrap().must_be_ok();
+}
+
+#[test]
+fn a_voter_on_a_thin_link_catches_up_and_is_not_ready_before() {
+    let mut cluster = Setup::steady(3).with_proxied_peers().start();
+    let (leader, [far, _]) = cluster.leader_and_others();
+    cluster.node(far).kill();
+    // One entry takes longer than an append may go without progress.
+    let labels: serde_json::Map<_, _> = (0..12).map(|key| (key.to_string(), json!("x".repeat(250)))).collect();
+    let locks: Vec<_> = (0..16).map(|n| json!({"acquire": {"name": format!("L{n}"), "metadata": labels}})).collect();
+    let api = cluster.api(leader);
+    api.post("/v1/locks/batch", &json!({"operations": locks})).unwrap().must_be_ok();
+    let goal = api.cluster().unwrap().body["committed"].as_u64().unwrap();
+    cluster.link(leader, far).slow(Some(12_000));
+    cluster.node(far).start();
+
+    assert_eq!(shows_unhealthy(api, far, "catching_up")["failures_tolerated"], 0);
+    eventually("the voter is ready", secs(60), || cluster.api(far).is_ready().then_some(()));
+    assert!(cluster.api(far).cluster().unwrap().body["applied"].as_u64().unwrap() >= goal);
+    until_all_healthy(&cluster);
+}
+
+#[test]
+fn a_member_whose_address_answers_as_another_node_is_shown_with_the_refusal() {
+    let mut cluster = Cluster::start(3);
+    let (leader, [wiped, _]) = cluster.leader_and_others();
+    cluster.node(wiped).kill();
+    cluster.node(wiped).wipe();
+    cluster.restart_as(wiped, &["--standby"]);
+    let view = shows_unhealthy(cluster.api(leader), wiped, "refused");
+    assert!(view["unhealthy"][0]["message"].as_str().unwrap().contains("with directory"), "{view}");
+}
