@@ -81,6 +81,18 @@ groups:
           summary: "{{ $labels.cluster }}: member {{ $labels.member }}{{ with printf `lockstead_peer_info{cluster=%q, peer=%q}` $labels.cluster $labels.member | query }} ({{ . | first | label `address` }}){{ end }} does not answer the Lockstead leader"
           runbook: docs/operations.md#members-out-of-reach-or-behind
 
+      - alert: LocksteadMemberUnhealthy
+        # A silent member has its alert above. A node that is cut off takes all others for silent.
+        expr: |
+          max by (cluster, peer, reason) (lockstead_peer_healthy{job="lockstead", reason!="silent"}) == 0
+        # Longer than catching up after a restart.
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.cluster }}: Lockstead member {{ $labels.peer }}{{ with printf `lockstead_peer_info{cluster=%q, peer=%q}` $labels.cluster $labels.peer | query }} ({{ . | first | label `address` }}){{ end }} is not healthy: {{ $labels.reason }}"
+          runbook: docs/operations.md#health
+
       - alert: LocksteadMemberLags
         # A healthy member lacks some tens of entries at most. One that is not reached has its alert above.
         expr: |

@@ -358,6 +358,30 @@ tests:
       - expr: count by (alertname, cluster, member) (ALERTS{alertstate="firing"})
         eval_time: 10m
 
+  - name: one member's disk hangs, another catches up after a restart, and a third is silent
+    interval: 15s
+    input_series:
+      - series: up{job="lockstead", cluster="main", instance="a:1"}
+        values: "1x20"
+      - series: lockstead_peer_healthy{job="lockstead", cluster="main", instance="a:1", peer="2", reason="disk"}
+        values: "0x20"
+      - series: lockstead_peer_healthy{job="lockstead", cluster="main", instance="a:1", peer="3", reason="catching_up"}
+        values: "0x4 stale"
+      - series: lockstead_peer_healthy{job="lockstead", cluster="main", instance="a:1", peer="4", reason="silent"}
+        values: "0x20"
+      - series: lockstead_peer_info{job="lockstead", cluster="main", instance="a:1", peer="2", address="b:1"}
+        values: "1x20"
+    alert_rule_test:
+      - alertname: LocksteadMemberUnhealthy
+        eval_time: 1m45s
+      - alertname: LocksteadMemberUnhealthy
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: main, peer: "2", reason: disk}
+            exp_annotations:
+              summary: "main: Lockstead member 2 (b:1) is not healthy: disk"
+              runbook: docs/operations.md#health
+
   - name: one member stays behind, another catches up, a third lacks a thousand entries, and a fourth is not reached
     interval: 15s
     input_series:

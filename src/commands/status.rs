@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use futures::future::join_all;
-use lockstead_client::api::{ClusterAnswer, MemberBody, MemberRole, MemberVitals};
+use lockstead_client::api::{ClusterAnswer, MemberBody, MemberRole, MemberVitals, UnhealthyMember};
 use lockstead_client::{CallError, Client, Endpoint, Reply};
 use lockstead_core::units::in_words;
 use serde::Deserialize;
@@ -15,13 +15,18 @@ use crate::output::{Exit, Failure, escaped, table};
 use crate::runtime::{block_on, print, print_refusal, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "\
-Exit codes: 0 the cluster has a leader and a quorum; 69 it doesn't, or nobody answers.
+Exit codes: 0 the cluster has a healthy leader and a quorum; 69 it doesn't, or nobody answers.
 With --ready: 0 the node is ready; 69 it isn't, or doesn't answer.
 
 Examples:
   lockstead status
   lockstead status --endpoints http://10.0.0.1:7401,http://10.0.0.2:7401
   lockstead status --ready --timeout 2s";
+
+const WITHOUT_A_MAJORITY: &str = "
+Start the missing nodes on their own data. If that data is lost for good, see
+  lockstead recover --help
+";
 
 /// How long a node may take to send its view of the cluster. It answers without asking other nodes.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(3);
@@ -60,7 +65,7 @@ pub(crate) fn run(args: &StatusArgs) -> Result<Exit, Failure> {
         return block_on(check_ready(&args.api));
     }
     show(&args.api, |views| {
-        let description = description(&views.best.outcome, &views.new_roles);
+        let description = description(&views.best.outcome, &views.new_roles, &views.unhealthy);
         format!("{description}{}{}", measurements(&views.vitals), views.others())
     })
 }
@@ -79,8 +84,8 @@ fn show(api: &ApiArgs, describe: fn(&Views) -> String) -> Result<Exit, Failure> 
             print(describe(&views).as_bytes()).await?;
         }
         let cluster = &views.best.outcome;
-        let grants =
-            cluster.leader.is_some() && voters_surely_missing(cluster, &views.new_roles) == 0 && cluster.founders == 0;
+        let is_led = cluster.leader.is_some() && !has_unhealthy_leader(cluster, &views.unhealthy);
+        let grants = is_led && voters_surely_missing(cluster, &views.new_roles) == 0 && cluster.founders == 0;
         Ok(if grants { Exit::Done } else { Exit::Unavailable })
     })
 }
@@ -108,6 +113,7 @@ struct Views {
     best: Reply<ClusterAnswer>,
     /// The measurements of the node that sent `best`.
     vitals: Vec<MemberVitals>,
+    unhealthy: Vec<UnhealthyMember>,
     new_roles: NewRoles,
     /// The response of each endpoint.
     all: Vec<(Endpoint, Result<Reply<ClusterAnswer>, CallError>)>,
@@ -115,8 +121,10 @@ struct Views {
 
 /// The part of a view that nodes of earlier releases don't send.
 #[derive(Default, Deserialize)]
+#[serde(default)]
 struct Measured {
     vitals: Vec<MemberVitals>,
+    unhealthy: Vec<UnhealthyMember>,
 }
 
 impl Views {
@@ -131,9 +139,9 @@ impl Views {
             None => client.cluster().await.map_err(|error| print_refusal(error, api))?,
         };
         let mut best = of_the_leader(&client, &best.outcome, time_max).await.unwrap_or(best);
-        let Measured { vitals } = serde_json::from_slice(&best.body).unwrap_or_default();
+        let Measured { vitals, unhealthy } = serde_json::from_slice(&best.body).unwrap_or_default();
         adopt_leaders_verdict(&mut best.outcome, &vitals);
-        Ok(Self { new_roles: new_roles(&best.body), best, vitals, all })
+        Ok(Self { new_roles: new_roles(&best.body), best, vitals, unhealthy, all })
     }
 
     /// One line for each endpoint that has a different view, or that does not answer.
@@ -202,7 +210,7 @@ fn difference(best: &ClusterAnswer, view: &ClusterAnswer) -> Option<String> {
     (!differences.is_empty()).then(|| format!("node {node} {}", differences.join(", and ")))
 }
 
-fn description(cluster: &ClusterAnswer, new_roles: &NewRoles) -> String {
+fn description(cluster: &ClusterAnswer, new_roles: &NewRoles, unhealthy: &[UnhealthyMember]) -> String {
     let Some(cluster_id) = &cluster.cluster_id else { return no_cluster(cluster) };
     let snapshot = cluster.snapshot.map_or_else(
         || "none".to_owned(),
@@ -213,7 +221,7 @@ fn description(cluster: &ClusterAnswer, new_roles: &NewRoles) -> String {
         ("cluster", format!("{}, as node {} sees it", escaped(cluster_id), cluster.node_id)),
         ("leader", format!("{}, term {}", leader(cluster), cluster.term)),
         ("membership", cluster.membership.map_or_else(|| "none known".to_owned(), |membership| membership.to_string())),
-        ("health", health(cluster, new_roles)),
+        ("health", health(cluster, new_roles, unhealthy)),
         ("locks", locks(cluster)),
         ("log", format!("applied {} of {}, {tail} kept", cluster.applied, cluster.last_log)),
         ("snapshot", snapshot),
@@ -222,7 +230,22 @@ fn description(cluster: &ClusterAnswer, new_roles: &NewRoles) -> String {
     let facts: Vec<_> = facts.into_iter().map(|(name, fact)| [name.to_owned(), fact]).collect();
     let hold_off = if cluster.hold_off_ms > 0 { after_a_restore(cluster_id) } else { String::new() };
     let members = member_table(cluster, new_roles, [NODE, ROLE, ANSWERS, LAG, API, VERSION]);
-    format!("{}\n{hold_off}\n{members}", table(&facts))
+    let recover = if voters_surely_missing(cluster, new_roles) > 0 { WITHOUT_A_MAJORITY } else { "" };
+    format!("{}\n{}{recover}{hold_off}\n{members}", table(&facts), causes(cluster, unhealthy))
+}
+
+/// One line for each member that is not healthy, after an empty one.
+fn causes(cluster: &ClusterAnswer, unhealthy: &[UnhealthyMember]) -> String {
+    let lines = unhealthy.iter().filter_map(|UnhealthyMember { id, message, .. }| {
+        let member = cluster.members.iter().find(|member| member.id == *id)?;
+        Some(format!("node {id} ({}): {}", escaped(&member.api), escaped(message)))
+    });
+    let lines: Vec<_> = lines.collect();
+    if lines.is_empty() { String::new() } else { format!("\n{}\n", lines.join("\n")) }
+}
+
+fn has_unhealthy_leader(cluster: &ClusterAnswer, unhealthy: &[UnhealthyMember]) -> bool {
+    unhealthy.iter().any(|member| Some(member.id) == cluster.leader)
 }
 
 /// The table of round trips, sync times and clock skews.
@@ -289,8 +312,14 @@ fn leader(cluster: &ClusterAnswer) -> String {
 }
 
 /// The one line that an operator looks for first.
-fn health(cluster: &ClusterAnswer, new_roles: &NewRoles) -> String {
-    let silent: Vec<_> = silent(cluster).into_iter().collect();
+fn health(cluster: &ClusterAnswer, new_roles: &NewRoles, unhealthy: &[UnhealthyMember]) -> String {
+    let ailing: Vec<_> = unhealthy.iter().filter(|member| member.reason != "silent").map(|member| member.id).collect();
+    let silent: Vec<_> = silent(cluster).into_iter().filter(|id| !ailing.contains(id)).collect();
+    let troubles = [(silent, "DOES NOT ANSWER", "DO NOT ANSWER"), (ailing, "IS NOT HEALTHY", "ARE NOT HEALTHY")];
+    let troubles = troubles.iter().filter(|(ids, ..)| !ids.is_empty());
+    let troubles: Vec<_> = troubles
+        .map(|(ids, one, more)| format!("{} {}", nodes(ids), if ids.len() == 1 { one } else { more }))
+        .collect();
     let may_go = match cluster.failures_tolerated {
         0 => "no more can be lost".to_owned(),
         1 => "1 more can be lost".to_owned(),
@@ -300,6 +329,9 @@ fn health(cluster: &ClusterAnswer, new_roles: &NewRoles) -> String {
         (1, _) => "NO MAJORITY: no locks are granted until one more node is back".to_owned(),
         (missing @ 2.., _) => format!("NO MAJORITY: no locks are granted until {missing} more nodes are back"),
         (0, None) => "NO LEADER: no locks are granted or renewed".to_owned(),
+        (0, Some(leader)) if has_unhealthy_leader(cluster, unhealthy) => {
+            format!("THE LEADER IS NOT HEALTHY: node {leader} may grant no locks, {may_go}")
+        }
         (0, Some(_)) if cluster.founders > 0 => {
             let needed = cluster.founders / 2 + 1;
             format!("BEING CREATED: no locks are granted until {needed} of {} nodes have a vote", cluster.founders)
@@ -307,9 +339,8 @@ fn health(cluster: &ClusterAnswer, new_roles: &NewRoles) -> String {
         (0, Some(_)) if cluster.hold_off_ms > 0 => {
             format!("NO LOCKS ARE GRANTED for another {}", in_words(cluster.hold_off_ms))
         }
-        (0, Some(_)) if silent.is_empty() => format!("all nodes answer, {may_go}"),
-        (0, Some(_)) if silent.len() == 1 => format!("{} DOES NOT ANSWER, {may_go}", nodes(&silent)),
-        (0, Some(_)) => format!("{} DO NOT ANSWER, {may_go}", nodes(&silent)),
+        (0, Some(_)) if troubles.is_empty() => format!("all nodes answer, {may_go}"),
+        (0, Some(_)) => format!("{}, {may_go}", troubles.join(", ")),
     }
 }
 
@@ -414,24 +445,39 @@ log         applied 9 of 9, 9 entries (900 B) kept
 snapshot    none
 disk        20 KiB
 
+Start the missing nodes on their own data. If that data is lost for good, see
+  lockstead recover --help
+
 node  role      answers            lag  api   version
 1     leader    yes                0    h1:1  0.1.0
 2     follower  not for 1 min 1 s  5    h2:1  0.1.0";
-        assert_eq!(description(&cluster, &NewRoles::new()), expected);
+        assert_eq!(description(&cluster, &NewRoles::new(), &[]), expected);
         cluster.members[1].role = MemberRole::Learner;
-        assert_eq!(health(&cluster, &NewRoles::new()), "node 2 DOES NOT ANSWER, no more can be lost");
+        assert_eq!(health(&cluster, &NewRoles::new(), &[]), "node 2 DOES NOT ANSWER, no more can be lost");
         cluster.hold_off_ms = 86_399_000;
-        let held_off = description(&cluster, &NewRoles::new());
+        let held_off = description(&cluster, &NewRoles::new(), &[]);
         assert!(held_off.contains("NO LOCKS ARE GRANTED for another 23 h 59 min\n"), "{held_off}");
         assert!(held_off.contains("\n  lockstead hold-off end --confirm c\n\nnode"), "{held_off}");
         cluster.leader = None;
-        assert!(description(&cluster, &NewRoles::new()).contains("NO LEADER"));
+        assert!(description(&cluster, &NewRoles::new(), &[]).contains("NO LEADER"));
         assert!(members(&cluster, &NewRoles::new()).starts_with("membership 3-7, leader none known\n"));
     }
 
     #[test]
+    fn a_member_that_is_not_healthy_is_shown_with_its_address_and_the_cause() {
+        let mut cluster = two_nodes();
+        cluster.members[1].role = MemberRole::Learner;
+        let refused = [UnhealthyMember::new(2, "refused".to_owned(), "another\x1b cluster".to_owned())];
+        let shown = description(&cluster, &NewRoles::new(), &refused);
+        assert!(shown.contains("health      node 2 IS NOT HEALTHY, no more can be lost\n"), "{shown}");
+        assert!(shown.contains("\n\nnode 2 (h2:1): another") && !shown.contains('\x1b'), "{shown}");
+        let stuck = [UnhealthyMember::new(1, "no_commit".to_owned(), String::new())];
+        assert!(health(&cluster, &NewRoles::new(), &stuck).starts_with("THE LEADER IS NOT HEALTHY"));
+    }
+
+    #[test]
     fn vitals_show_what_is_wrong_and_whom_the_leader_reaches() {
-        let Measured { vitals } = serde_json::from_str(
+        let Measured { vitals, .. } = serde_json::from_str(
             r#"{"vitals":[{"id":1,"round_trip_us":0,"sync_us":300100,"clock_skew_ms":2},
             {"id":2,"answers_leader":true,"round_trip_us":250000,"sync_us":850,"clock_skew_ms":-61000},{"id":3}]}"#,
         )
@@ -446,7 +492,7 @@ node  round trip       sync             clock skew
         assert_eq!(measurements(&[]), "");
         let mut cluster = two_nodes();
         adopt_leaders_verdict(&mut cluster, &vitals);
-        assert_eq!(health(&cluster, &NewRoles::new()), "all nodes answer, no more can be lost");
+        assert_eq!(health(&cluster, &NewRoles::new(), &[]), "all nodes answer, no more can be lost");
     }
 
     #[test]

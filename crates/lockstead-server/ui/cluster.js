@@ -110,7 +110,7 @@ function members(cluster) {
           isThisNode && h("span", { class: "muted" }, " (this node)"),
           detail(nodeLink(member.api)),
         ],
-        role(member),
+        role(member, cluster),
         member.lag === null
           ? none()
           : `${number(member.lag)} ${member.lag === 1 ? "entry" : "entries"}`,
@@ -136,9 +136,15 @@ function members(cluster) {
   );
 }
 
-/** @param {Member} member */
-function role({ role, reachable }) {
+/**
+ * @param {Member} member
+ * @param {Cluster} cluster
+ */
+function role({ id, role, reachable }, { unhealthy }) {
   const name = role[0].toUpperCase() + role.slice(1);
+  const trouble = unhealthy?.find((member) => member.id === id);
+  if (trouble && (trouble.reason !== "silent" || reachable !== false))
+    return [badge("Not healthy", "bad"), detail(`${name}: ${trouble.message}`)];
   if (reachable === false)
     return [badge("Unreachable", "bad"), role === "learner" && detail(name)];
   return badge(name, role === "leader" ? "info" : "");

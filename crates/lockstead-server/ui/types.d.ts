@@ -100,6 +100,7 @@ export interface Cluster {
   hold_off_ms: number;
   disk_bytes: number;
   members: Member[];
+  unhealthy?: { id: number; reason: string; message: string }[];
   vitals: {
     id: number;
     round_trip_us: number | null;
