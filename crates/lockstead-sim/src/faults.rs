@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 
 use crate::report::Topic;
 use crate::trace::{note, now};
-use crate::world::{Death, Freeze, World, machine_of, sleep_ms};
+use crate::world::{Death, Freeze, Link, World, machine_of, sleep_ms};
 
 /// The time that a node gets to hand its leadership over before it ends.
 const HAND_OVER_MS: u64 = 2_000;
@@ -37,10 +37,14 @@ pub(crate) enum Fault {
     StepWallClock,
     /// A batch of an earlier term is proposed in the present one.
     LateProposal,
+    /// A machine still answers heartbeats, but can't do its work. See [`Damage::half_break`].
+    HalfBreak,
+    /// The links to a machine carry few bytes.
+    ThinLinks,
 }
 
 impl Fault {
-    pub(crate) const ALL: [Self; 14] = [
+    pub(crate) const ALL: [Self; 16] = [
         Self::Kill,
         Self::PowerCut,
         Self::Blackout,
@@ -55,8 +59,12 @@ impl Fault {
         Self::SlowSyncs,
         Self::StepWallClock,
         Self::LateProposal,
+        Self::HalfBreak,
+        Self::ThinLinks,
     ];
 }
+
+type Property = fn(&mut Link) -> &mut u64;
 
 /// The damage of one fault.
 #[derive(Default)]
@@ -64,7 +72,9 @@ pub(crate) struct Damage {
     /// The machines whose processes are down or frozen.
     taken: Vec<usize>,
     cut: Vec<(usize, usize)>,
-    delayed: Vec<(usize, usize, u64)>,
+    /// Other changes of links: their ends, the property, and what was added to it.
+    changed: Vec<(usize, usize, Property, u64)>,
+    hung: Vec<usize>,
     slowed: Vec<(usize, u64)>,
 }
 
@@ -113,13 +123,19 @@ async fn strike(world: Rc<World>, fault: Fault) {
         }
         Fault::Delay => {
             let (from, delay_ms) = (if dice.percent(50) { vec![victim] } else { all.clone() }, dice.magnitude(4..=600));
-            damage.delay(world, links(&from, &all), delay_ms);
+            damage.change(world, links(&from, &all), |link| &mut link.delay_ms, delay_ms);
             what = format!("Delay what {from:?} send by {delay_ms} ms");
         }
         Fault::SlowSyncs => {
             let (slow, extra_ms) = (if dice.percent(60) { vec![victim] } else { all }, dice.magnitude(20..=3_000));
             damage.slow(world, &slow, extra_ms);
             what = format!("SlowSyncs of {slow:?} by {extra_ms} ms");
+        }
+        Fault::HalfBreak => what = damage.half_break(world, victim),
+        Fault::ThinLinks => {
+            let kib_ms = dice.magnitude(2..=60);
+            damage.change(world, links(&others, &[victim]), |link| &mut link.kib_ms, kib_ms);
+            what = format!("ThinLinks to m{victim}: {kib_ms} ms for each KiB");
         }
         Fault::ResetConnections | Fault::StepWallClock | Fault::LateProposal => {
             return jolt(world, fault, victim).await;
@@ -161,15 +177,15 @@ async fn terminate(world: &World, number: usize) {
 /// Causes a fault that spares a majority of the voters, and the links between them. Returns their machines.
 pub(crate) fn lasting(world: &World) -> (Vec<usize>, Damage) {
     let (dice, leader, mut damage) = (&world.dice, world.leader(), Damage::default());
-    let voters = world.judge.lock().members().voters[0].iter().copied().map(machine_of).collect();
-    let mut majority = dice.shuffled(voters);
+    let mut majority = dice.shuffled(voters(world));
     // The leader is the first to be left out.
     majority.sort_by_key(|number| Some(*number) == leader);
     let rest = majority.split_off(majority.len() / 2 + 1);
     let all: Vec<_> = world.numbers().collect();
     let outside: Vec<_> =
         links(&all, &all).into_iter().filter(|(from, to)| rest.contains(from) || rest.contains(to)).collect();
-    let what = match (dice.within(0..=2), leader) {
+    let what = match (dice.within(0..=4), leader) {
+        (3 | 4, _) if !rest.is_empty() => damage.half_break(world, rest[rest.len() - 1]),
         (0, Some(leader)) if rest.contains(&leader) => {
             let kept = [(leader, majority[0]), (majority[0], leader)];
             damage.cut(world, outside.into_iter().filter(|link| !kept.contains(link)));
@@ -186,6 +202,28 @@ pub(crate) fn lasting(world: &World) -> (Vec<usize>, Damage) {
     };
     note(Topic::Cluster, format!("lasting fault: {what}"));
     (majority, damage)
+}
+
+/// Hangs the disks of so many voters that the others are no majority.
+pub(crate) fn crippling(world: &World) -> Damage {
+    let mut voters = world.dice.shuffled(voters(world));
+    voters.truncate(voters.len().div_ceil(2));
+    note(Topic::Cluster, format!("crippling fault: the disks of {voters:?} hang"));
+    let mut damage = Damage::default();
+    damage.hang(world, &voters);
+    damage
+}
+
+/// Cuts the power of one machine.
+pub(crate) fn lose(world: &World, number: usize) -> Damage {
+    note(Topic::Cluster, format!("further fault: m{number} is down"));
+    let mut damage = Damage::default();
+    damage.stop(world, &[number], Death::PowerCut);
+    damage
+}
+
+pub(crate) fn voters(world: &World) -> Vec<usize> {
+    world.judge.lock().members().voters[0].iter().copied().map(machine_of).collect()
 }
 
 /// The links from each of some machines to each of some others.
@@ -221,10 +259,38 @@ impl Damage {
         }
     }
 
-    fn delay(&mut self, world: &World, links: Vec<(usize, usize)>, delay_ms: u64) {
+    fn change(&mut self, world: &World, links: Vec<(usize, usize)>, property: Property, added: u64) {
         for (from, to) in links {
-            world.net.change_link(from, to, |link| link.delay_ms += delay_ms);
-            self.delayed.push((from, to, delay_ms));
+            world.net.change_link(from, to, |link| *property(link) += added);
+            self.changed.push((from, to, property, added));
+        }
+    }
+
+    /// Gives a machine a firewall, a wrong MTU or a disk that hangs. Returns which, in words.
+    fn half_break(&mut self, world: &World, victim: usize) -> String {
+        let all: Vec<_> = world.numbers().collect();
+        let (out, back) = (links(&[victim], &all), links(&all, &[victim]));
+        let how = match world.dice.within(0..=2) {
+            0 => {
+                self.change(world, back, |link| &mut link.firewalls, 1);
+                "can't be called"
+            }
+            1 => {
+                self.change(world, [out, back].concat(), |link| &mut link.narrows, 1);
+                "passes only small packets"
+            }
+            _ => {
+                self.hang(world, &[victim]);
+                "has a disk that hangs"
+            }
+        };
+        format!("HalfBreak: m{victim} {how}")
+    }
+
+    fn hang(&mut self, world: &World, machines: &[usize]) {
+        for &number in machines {
+            world.machine(number).pace.hangs.fetch_add(1, Relaxed);
+            self.hung.push(number);
         }
     }
 
@@ -239,8 +305,11 @@ impl Damage {
         for (from, to) in self.cut {
             world.net.change_link(from, to, |link| link.cuts -= 1);
         }
-        for (from, to, delay_ms) in self.delayed {
-            world.net.change_link(from, to, |link| link.delay_ms -= delay_ms);
+        for (from, to, property, added) in self.changed {
+            world.net.change_link(from, to, |link| *property(link) -= added);
+        }
+        for number in self.hung {
+            world.machine(number).pace.hangs.fetch_sub(1, Relaxed);
         }
         for (number, extra_ms) in self.slowed {
             world.machine(number).pace.extra_ms.fetch_sub(extra_ms, Relaxed);

@@ -85,7 +85,8 @@ pub enum Rule {
     Agreement,
     /// No snapshot holds a lock.
     BareSnapshots,
-    /// A majority whose nodes reach each other grants locks, and ends expired ones, within a bound.
+    /// A majority whose nodes reach each other grants locks, and ends expired ones, within a bound. No node
+    /// says that all is well when it is not.
     Progress,
     /// No node stops by itself, unless it was removed or wiped.
     NoExit,

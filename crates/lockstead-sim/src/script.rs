@@ -1,6 +1,7 @@
 //! The phases of a run: the cluster is founded, goes through a storm of faults, limps with a lasting one, and heals.
 //!
-//! The judge checks safety all the time. This file checks progress, where a majority is left in peace.
+//! The judge checks safety all the time. This file checks progress, where a majority is left in peace, and that
+//! the leader's view of the cluster is honest.
 
 use std::future::Future;
 use std::rc::Rc;
@@ -25,6 +26,8 @@ const CHANGE_MS: u64 = 60_000;
 const LATE_MS: u64 = 2_000;
 /// The time from the beginning of a lasting fault to the first probe, so that no entry under way passes for progress.
 const SETTLE_MS: u64 = 500;
+/// Twice the time after which a sign of bad health counts.
+const NOTICE_MS: u64 = 6_000;
 
 pub(crate) async fn play(world: Rc<World>) {
     within(CHANGE_MS, "the cluster is founded", operator::found(&world)).await;
@@ -38,10 +41,17 @@ pub(crate) async fn play(world: Rc<World>) {
     join(grant, within(CHANGE_MS, "the operator's last change is done", operator.finish())).await;
 
     let (majority, lasting) = faults::lasting(&world);
+    workload.send_large(world.leader()).await;
     sleep_ms(SETTLE_MS).await;
     let what = format!("a lock is granted by the machines {majority:?}, which reach each other");
     within(GRANT_MS, &what, workload.probe(&majority)).await;
+    if world.dice.percent(20) {
+        check_spare(&world, &workload).await;
+    }
     lasting.undo(&world);
+    if world.dice.percent(10) {
+        check_alarm(&world, &workload).await;
+    }
     note(Topic::Cluster, "all faults are over".to_owned());
 
     within(CHANGE_MS, "all calls of clients return", workload.finish()).await;
@@ -55,6 +65,44 @@ pub(crate) async fn play(world: Rc<World>) {
     for number in members {
         within(GRANT_MS, &format!("m{number} catches up and is ready"), until_ready(&world, number, last)).await;
     }
+}
+
+/// If the leader says that one more voter can be lost, the loss of any one must stop nothing.
+async fn check_spare(world: &World, workload: &Workload) {
+    workload.send_large(world.leader()).await;
+    sleep_ms(NOTICE_MS).await;
+    let Some(leader) = world.leader() else { return };
+    let tolerated = world.call(leader, GRANT_MS, |replica| async move { replica.view().failures_tolerated }).await;
+    if tolerated.is_ok_and(|tolerated| tolerated > 0) {
+        let voters = faults::voters(world);
+        let loss = faults::lose(world, world.dice.pick(&voters));
+        let what = format!("a lock is granted after one more loss, for which m{leader} saw room");
+        within(GRANT_MS, &what, workload.probe(&voters)).await;
+        loss.undo(world);
+    }
+}
+
+/// Once a fault has stopped all grants for a while, no node may say that the leader is healthy.
+async fn check_alarm(world: &World, workload: &Workload) {
+    let voters = faults::voters(world);
+    within(GRANT_MS, "a lock is granted after the lasting fault", workload.probe(&voters)).await;
+    let damage = faults::crippling(world);
+    sleep_ms(SETTLE_MS).await;
+    if timeout(Duration::from_millis(NOTICE_MS), workload.probe(&voters)).await.is_err() {
+        let is_well = |replica: Arc<Replica>| async move {
+            replica.view().leader.is_some_and(|leader| replica.unhealthy().iter().all(|member| member.id != leader))
+        };
+        for number in voters {
+            if world.call(number, GRANT_MS, is_well).await == Ok(true) {
+                fail(
+                    Rule::Progress,
+                    None,
+                    format!("nothing is granted, but m{number} says that its leader is healthy"),
+                );
+            }
+        }
+    }
+    damage.undo(world);
 }
 
 /// Waits until a member has applied this entry and, if it votes, says that it is ready.

@@ -9,7 +9,7 @@ mod redis;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use lockstead_core::{Caller, LockKey, LockName, Op, Outcome, RequestId, Share, Ttl};
+use lockstead_core::{Caller, LockKey, LockName, Metadata, Op, Outcome, RequestId, Share, Ttl};
 use tokio::task::JoinSet;
 
 use self::client::{Call, Client};
@@ -88,20 +88,39 @@ impl Workload {
     /// Asks these machines in turn for a new lock, until one is granted. A full table counts too, since a quorum has to
     /// confirm that refusal.
     pub(crate) async fn probe(&self, machines: &[usize]) {
-        let client = &self.prober;
         for number in machines.iter().cycle() {
-            let lock = lock(&format!("{LOCK_PREFIX}probe-{}", now()));
-            let request = Request { locks: vec![lock.clone()], share: Share::EXCLUSIVE, ..Request::default() };
-            let serial = client.world.judge.lock().register(request);
-            let op = Op::Acquire(plain_acquire(lock, serial, ttl(500)));
-            let call = Call { number: *number, time_left_ms: 700, patience_ms: 1_000, serial: Some(serial) };
-            let since = client.world.judge.lock().committed();
-            match client.send(call, &Caller::Trusted, op).await.map(|reply| reply.outcome) {
-                Ok(Outcome::Granted(_)) => return,
-                Ok(refusal) => return client.world.judge.lock().check_refusal(serial, since, &refusal),
-                Err(_) => sleep_ms(20).await,
+            if self.try_lock(*number, 0).await {
+                return;
             }
+            sleep_ms(20).await;
         }
+    }
+
+    /// Asks a machine once for a lock whose entry is too large for a narrow link.
+    pub(crate) async fn send_large(&self, number: Option<usize>) {
+        if let Some(number) = number {
+            self.try_lock(number, 8).await;
+        }
+    }
+
+    /// Asks for a new lock with so many further labels of 200 bytes. Returns whether the request was decided.
+    async fn try_lock(&self, number: usize, labels: usize) -> bool {
+        let client = &self.prober;
+        let lock = lock(&format!("{LOCK_PREFIX}probe-{}", now()));
+        let request = Request { locks: vec![lock.clone()], share: Share::EXCLUSIVE, ..Request::default() };
+        let serial = client.world.judge.lock().register(request);
+        let mut acquire = plain_acquire(lock, serial, ttl(500));
+        let own = acquire.metadata.labels().into_iter().map(|(key, value)| (key.to_owned(), value.to_owned()));
+        let padding = (0..labels).map(|key| (format!("padding-{key}"), "x".repeat(200)));
+        acquire.metadata = Metadata::parse(own.chain(padding).collect()).expect("a few short labels");
+        let call = Call { number, time_left_ms: 700, patience_ms: 1_000, serial: Some(serial) };
+        let since = client.world.judge.lock().committed();
+        let outcome = client.send(call, &Caller::Trusted, Op::Acquire(acquire)).await.map(|reply| reply.outcome);
+        match &outcome {
+            Ok(Outcome::Granted(_)) | Err(_) => {}
+            Ok(refusal) => client.world.judge.lock().check_refusal(serial, since, refusal),
+        }
+        outcome.is_ok()
     }
 
     /// Lets the clients begin nothing new, and waits until they are done.

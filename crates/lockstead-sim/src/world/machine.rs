@@ -66,13 +66,16 @@ pub(crate) struct Pace {
     usual_ms: u64,
     /// The time that faults add to each sync.
     pub(crate) extra_ms: AtomicU64,
+    /// The faults that let no sync end while they last.
+    pub(crate) hangs: Arc<AtomicU64>,
 }
 
 impl Machine {
     pub(crate) fn new(plan: &Plan, dice: &Dice) -> Self {
         let (boottime_ns, monotonic_ns, wall_error_ms) = Default::default();
         let clocks = Arc::new(Clocks { rate: plan.clock_rate(dice), boottime_ns, monotonic_ns, wall_error_ms });
-        let pace = Arc::new(Pace { dice: dice.fork(), usual_ms: plan.sync_ms, extra_ms: AtomicU64::new(0) });
+        let (extra_ms, hangs) = Default::default();
+        let pace = Arc::new(Pace { dice: dice.fork(), usual_ms: plan.sync_ms, extra_ms, hangs });
         let disk = MemoryDisk::new(pace.clone());
         Self { clocks, pace, disk, node: None, process: None, freeze: None, is_taken: false }
     }
@@ -114,6 +117,13 @@ impl Clock for Clocks {
 
 impl Syncs for Pace {
     fn sync(&self) -> BoxFuture<'static, ()> {
-        Box::pin(sleep_ms(self.dice.within(self.usual_ms..=2 * self.usual_ms) + self.extra_ms.load(Relaxed)))
+        let length_ms = self.dice.within(self.usual_ms..=2 * self.usual_ms) + self.extra_ms.load(Relaxed);
+        let hangs = self.hangs.clone();
+        Box::pin(async move {
+            sleep_ms(length_ms).await;
+            while hangs.load(Relaxed) > 0 {
+                sleep_ms(10).await;
+            }
+        })
     }
 }

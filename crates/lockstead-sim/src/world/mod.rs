@@ -20,6 +20,7 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 pub(crate) use self::machine::{EPOCH_MS, Freeze, Machine, Node, Start};
+pub(crate) use self::net::Link;
 use self::net::Net;
 use self::process::{Command, Process};
 pub(crate) use self::process::{UNSEEDED, runtime};

@@ -1,4 +1,4 @@
-//! The network between machines: TCP connections over links that can be cut or slowed in each direction.
+//! The network between machines: TCP connections over links that can be cut, slowed or narrowed in each direction.
 //!
 //! As in TCP, bytes arrive whole and in order, or the connection ends. A packet that meets a cut link is sent again,
 //! after a pause that doubles each time. So old requests can arrive long after a partition has healed.
@@ -20,6 +20,9 @@ use crate::trace::now;
 
 /// The most bytes that a sender may have under way or unread. A write waits beyond that.
 const WINDOW_BYTES: usize = 256 << 10;
+const PACKET_BYTES_MAX: usize = 4 << 10;
+/// The largest packet that passes a narrow link.
+const NARROW_BYTES: usize = 1_400;
 const RESEND_FIRST_MS: u64 = 200;
 const RESEND_LONGEST_MS: u64 = 3_200;
 
@@ -32,6 +35,13 @@ pub(crate) struct Net(Arc<Mutex<State>>);
 pub(crate) struct Link {
     pub(crate) cuts: u64,
     pub(crate) delay_ms: u64,
+    /// Firewalls that drop the packets of connections opened in this direction, but no responses to others.
+    pub(crate) firewalls: u64,
+    /// Wrong MTUs. A large write never arrives, and neither does anything after it on its connection.
+    pub(crate) narrows: u64,
+    /// The time that each KiB takes. All connections share the link.
+    pub(crate) kib_ms: u64,
+    busy_until: u64,
 }
 
 struct State {
@@ -161,16 +171,29 @@ impl State {
 
     fn send(&mut self, end: usize, packet: Packet) {
         let delay_ms = self.latency_ms + self.link(end).map_or(0, |link| link.delay_ms);
-        let due = now() + delay_ms + self.dice.within(0..=delay_ms.div_ceil(4));
+        let (from, to) = (self.ends[end].machine, self.ends[end ^ 1].machine);
+        let mut leaves = now();
+        if let (Some(link), Packet::Data(bytes)) = (self.links.get_mut(&(from, to)), &packet)
+            && link.kib_ms > 0
+        {
+            link.busy_until = link.busy_until.max(leaves) + bytes.len() as u64 * link.kib_ms / 1_024;
+            leaves = link.busy_until;
+        }
+        let due = leaves + delay_ms + self.dice.within(0..=delay_ms.div_ceil(4));
         self.ends[end].sent.push_back((due, packet));
         self.sending.insert(end);
     }
 
     fn next_due(&mut self, end: usize, now: u64) -> Option<Packet> {
-        if self.ends[end].sent.front()?.0 > now {
+        let (due, packet) = self.ends[end].sent.front()?;
+        if *due > now {
             return None;
         }
-        let is_cut = self.link(end).is_some_and(|link| link.cuts > 0);
+        let is_large = matches!(packet, Packet::Data(bytes) if bytes.len() > NARROW_BYTES);
+        let is_dialer = end.is_multiple_of(2);
+        let is_cut = self
+            .link(end)
+            .is_some_and(|link| link.cuts > 0 || (link.firewalls > 0 && is_dialer) || (link.narrows > 0 && is_large));
         let end = &mut self.ends[end];
         if is_cut {
             end.resend_ms = (end.resend_ms * 2).clamp(RESEND_FIRST_MS, RESEND_LONGEST_MS);
@@ -295,7 +318,7 @@ impl AsyncWrite for Stream {
         if end.unread_bytes == WINDOW_BYTES {
             return wait(&mut end.writer, context);
         }
-        let taken = bytes.len().min(WINDOW_BYTES - end.unread_bytes);
+        let taken = bytes.len().min(WINDOW_BYTES - end.unread_bytes).min(PACKET_BYTES_MAX);
         end.unread_bytes += taken;
         state.send(self.end, Packet::Data(bytes[..taken].to_vec()));
         Poll::Ready(Ok(taken))
