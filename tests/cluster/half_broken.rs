@@ -32,7 +32,9 @@ fn a_leader_that_nobody_can_call_gives_way_and_is_no_spare() {
     let cluster = Setup::of(3).with_proxied_peers().start();
     let (old, others @ [first, second]) = cluster.leader_and_others();
     let held = take(&cluster.api(first), "L", secs(60));
-    others.iter().for_each(|other| cluster.link(*other, old).set(Mode::Cut));
+    for other in others {
+        cluster.link(other, old).set(Mode::Cut);
+    }
     insist(&cluster.apis_without(old), secs(30), |api| api.renew("L", &held.token, 60_000)).must_be_ok();
 
     let new = cluster.leader_among(&others);
@@ -41,7 +43,9 @@ fn a_leader_that_nobody_can_call_gives_way_and_is_no_spare() {
     assert_eq!(view["unhealthy"][0]["message"], format!("node {first} and node {second} can't call it"));
     assert_eq!(cluster.api(old).reason_not_ready().as_deref(), Some("unhealthy"));
 
-    others.iter().for_each(|other| cluster.link(*other, old).set(Mode::Pass));
+    for other in others {
+        cluster.link(other, old).set(Mode::Pass);
+    }
     until_all_healthy(&cluster);
 }
 

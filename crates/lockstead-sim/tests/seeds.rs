@@ -109,7 +109,7 @@ macro_rules! finds {
 finds! {
     a_follower_that_ends_holds_is_found: "follower-expires" from 1 breaks Agreement,
     a_lease_clock_that_restarts_is_found: "lease-restarts" from 1 breaks Progress,
-    a_refusal_without_a_quorum_is_found: "stale-denial" from 17 breaks Linearizable,
+    a_refusal_without_a_quorum_is_found: "stale-denial" from 10 breaks Linearizable,
     a_batch_that_is_given_up_is_found: "batch-given-up" from 1 breaks Agreement,
     a_grant_to_a_dead_waiter_is_found: "dead-waiter-granted" from 2 breaks NoGhostHolds,
     a_forgotten_request_id_is_found: "request-id-forgotten" from 1 breaks Agreement,
@@ -122,5 +122,5 @@ finds! {
     a_permit_too_many_is_found: "permit-too-many" from 2 breaks Terms,
     half_of_a_set_is_found: "half-of-set" from 1 breaks Terms,
     a_second_success_is_found: "double-success" from 1 breaks OneSuccess,
-    a_leader_that_keeps_one_follower_is_found: "quorum-loss-ignored" from 2 breaks Progress,
+    a_leader_that_keeps_one_follower_is_found: "quorum-loss-ignored" from 1 breaks Progress,
 }
