@@ -62,7 +62,15 @@ impl Contacts {
         loop {
             let (voters, others) = members(&raft);
             let asked_at = Instant::now();
-            let asking = others.iter().map(async |(id, member)| (*id, dialer.is_there(*id, member).await));
+            let asking = others.iter().map(async |(id, member)| {
+                let is_there = dialer.is_there(*id, member).await;
+                // A member that is back must not stay lost until the probe of another has timed out.
+                if is_there {
+                    let contact = Contact { answered: Instant::now(), missed: 0 };
+                    self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(*id, contact);
+                }
+                (*id, is_there)
+            });
             let answers = futures::future::join_all(asking).await;
             let contacts = self.record_probes(asked_at, &answers);
             let address = |id| others.iter().find(|(other, _)| *other == id).map_or("", |(_, member)| &member.peer);
