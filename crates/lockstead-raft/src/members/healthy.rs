@@ -31,8 +31,10 @@ impl Members {
         let judge = || self.vitals.verdict_on(planned.to_vec());
         let is_safe = |verdict: &Verdict, answering: &Voters| {
             let (mut storing, mut healthy): (Voters, Voters) = (there(answering), there(answering));
-            storing.retain(|id| verdict.trouble(*id).is_none_or(Trouble::is_of_link));
-            healthy.retain(|id| verdict.trouble(*id).is_none());
+            // An objection may come from the very node that is to be removed, and ends with it.
+            let trouble = |id: &NodeId| verdict.trouble(*id).filter(|it| !matches!(it, Trouble::Doubted(_)));
+            storing.retain(|id| trouble(id).is_none_or(Trouble::is_of_link));
+            healthy.retain(|id| trouble(id).is_none());
             are_quorums(&current, &storing) && are_quorums(&planned, &healthy)
         };
         if is_safe(&judge(), &answered) {

@@ -145,7 +145,8 @@ impl Members {
         // Founders catch up side by side, and need not wait for each other.
         let lasts = |trouble: &&Trouble| !matches!(trouble, Trouble::CatchingUp | Trouble::Silent);
         let (id, trouble) = voters.iter().find_map(|(id, _)| Some((*id, verdict.trouble(*id).filter(lasts)?)))?;
-        Some(format!("it has no vote as long as {}", self.not_healthy(id, trouble)))
+        let why = self.not_healthy(id, trouble);
+        Some(format!("it has no vote as long as {why}. Repair that node, or run lockstead member remove {id}"))
     }
 
     async fn wait_until(&self, what: &str, reached: impl Fn() -> bool) -> Result<(), JoinError> {

@@ -86,7 +86,7 @@ impl VitalsPoll {
             applied: metrics.last_applied.as_ref().map_or(0, LogId::index),
             start_point: self.node.start_point.index().unwrap_or(0),
             lost: lost.map(|(id, contact)| (id, contact.age_ms())).collect(),
-            doubt: self.node.may_vote.doubt(),
+            doubt: self.node.may_vote.doubt().filter(|_| !self.node.may_vote.votes()),
         }
     }
 
@@ -128,7 +128,7 @@ fn committed(metrics: &RaftMetrics) -> u64 {
 /// These come before silence: a follower whose disk hangs answers no heartbeat.
 fn reported_trouble(signs: &Signs, limit: Duration) -> Option<Trouble> {
     let disk = (signs.unsynced_ms >= millis(limit)).then_some(Trouble::Disk { waited_ms: signs.unsynced_ms });
-    disk.or_else(|| signs.doubt.clone().map(Trouble::Refused))
+    disk.or_else(|| signs.doubt.clone().map(Trouble::Doubted))
 }
 
 /// Of the members that don't answer this node, those that answer no other member either, as far as it knows.

@@ -19,6 +19,8 @@ pub(crate) enum Trouble {
     Silent,
     /// Somebody answers at its address, but one side refuses the other for this reason.
     Refused(String),
+    /// It stores entries, but abstains because of this objection of a voter.
+    Doubted(String),
     Disk {
         waited_ms: u64,
     },
@@ -123,7 +125,7 @@ impl Trouble {
     pub(crate) fn reason(&self) -> &'static str {
         match self {
             Self::Silent => "silent",
-            Self::Refused(_) => "refused",
+            Self::Refused(_) | Self::Doubted(_) => "refused",
             Self::Disk { .. } => "disk",
             Self::CatchingUp => "catching_up",
             Self::Behind { .. } => "behind",
@@ -145,6 +147,7 @@ impl fmt::Display for Trouble {
         match self {
             Self::Silent => write!(f, "it does not answer"),
             Self::Refused(why) => write!(f, "a connection was refused: {why}"),
+            Self::Doubted(why) => write!(f, "it does not vote: {why}"),
             Self::Disk { waited_ms } => write!(f, "a write has waited {} for its disk", seconds(waited_ms)),
             Self::CatchingUp => write!(f, "it is still catching up after its start"),
             Self::Behind { limit_ms } => write!(f, "its log is more than {} behind", seconds(limit_ms)),
