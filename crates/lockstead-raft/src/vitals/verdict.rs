@@ -32,6 +32,8 @@ pub(crate) enum Trouble {
     NoCommit {
         waited_ms: u64,
     },
+    /// It leads, but disks that hang leave it no quorum.
+    NoQuorum,
     NotCalledBy(Vec<NodeId>),
     CannotCall(Vec<NodeId>),
 }
@@ -60,10 +62,15 @@ pub(crate) struct Verdict {
 impl Verdict {
     pub(super) fn new(facts: Facts) -> Self {
         let sound = facts.voters.iter().flatten().copied().filter(|id| !facts.troubles.contains_key(id));
-        let healthy_voters = facts.best_group(sound.collect());
+        let sound: Voters = sound.collect();
+        // A node whose disk hangs may not learn that its leader has lost the term, so it must not wait for that news.
+        let hangs = facts.troubles.values().any(|trouble| matches!(trouble, Trouble::Disk { .. }));
+        let stuck = facts.leader.filter(|_| hangs && !are_quorums(&facts.voters, &sound));
+        let healthy_voters = facts.best_group(sound);
         let others = facts.members.iter().filter(|id| !healthy_voters.contains(id));
         let mut troubles: BTreeMap<_, _> =
             others.filter_map(|id| Some((*id, facts.link_trouble(*id, &healthy_voters)?))).collect();
+        troubles.extend(stuck.map(|leader| (leader, Trouble::NoQuorum)));
         troubles.extend(facts.troubles);
         Self { voters: facts.voters, leader: facts.leader, healthy_voters, troubles }
     }
@@ -129,7 +136,7 @@ impl Trouble {
             Self::Disk { .. } => "disk",
             Self::CatchingUp => "catching_up",
             Self::Behind { .. } => "behind",
-            Self::NoCommit { .. } => "no_commit",
+            Self::NoCommit { .. } | Self::NoQuorum => "no_commit",
             Self::NotCalledBy(_) | Self::CannotCall(_) => "link",
         }
     }
@@ -152,6 +159,7 @@ impl fmt::Display for Trouble {
             Self::CatchingUp => write!(f, "it is still catching up after its start"),
             Self::Behind { limit_ms } => write!(f, "its log is more than {} behind", seconds(limit_ms)),
             Self::NoCommit { waited_ms } => write!(f, "it leads, but has committed nothing for {}", seconds(waited_ms)),
+            Self::NoQuorum => write!(f, "it leads, but too few voters can store its entries"),
             Self::NotCalledBy(ids) => write!(f, "{} can't call it", nodes(ids)),
             Self::CannotCall(ids) => write!(f, "it can't call {}", nodes(ids)),
         }
@@ -204,6 +212,17 @@ mod tests {
     fn calls_to_and_from_a_silent_voter_count_against_nobody_else() {
         let calls = [(1, 3), (2, 3), (3, 1), (3, 2)];
         assert_eq!(judge(&[&[1, 2, 3]], &[3], &calls), (0, vec!["3: it does not answer".to_owned()]));
+    }
+
+    #[test]
+    fn a_leader_is_not_healthy_if_hung_disks_leave_it_no_quorum() {
+        let leader_with = |hung: &[NodeId]| {
+            let troubles = hung.iter().map(|id| (*id, Trouble::Disk { waited_ms: 3_000 })).collect();
+            let (members, voters) = (vec![1, 2, 3], vec![[1, 2, 3].into()]);
+            let facts = Facts { members, voters, leader: Some(1), troubles, failed_calls: BTreeSet::new() };
+            Verdict::new(facts).trouble(1).cloned()
+        };
+        assert_eq!([leader_with(&[2]), leader_with(&[2, 3])], [None, Some(Trouble::NoQuorum)]);
     }
 
     #[test]
