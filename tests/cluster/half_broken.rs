@@ -41,7 +41,7 @@ fn a_leader_that_nobody_can_call_gives_way_and_is_no_spare() {
     assert_eq!(shows_unhealthy(cluster.api(new), old, "silent")["failures_tolerated"], 0);
     let view = shows_unhealthy(cluster.api(old), old, "link");
     assert_eq!(view["unhealthy"][0]["message"], format!("node {first} and node {second} can't call it"));
-    assert_eq!(cluster.api(old).reason_not_ready().as_deref(), Some("unhealthy"));
+    assert!(!cluster.api(old).is_ready());
 
     for other in others {
         cluster.link(other, old).set(Mode::Pass);
@@ -57,6 +57,7 @@ fn of_two_followers_that_cannot_call_each_other_one_is_no_spare_and_no_successor
     let api = cluster.api(leader);
     assert_eq!(shows_unhealthy(api, second, "link")["failures_tolerated"], 0);
     assert_eq!(api.metric("peer_healthy"), Some(2.0));
+    eventually("it is not ready", secs(30), || cluster.api(second).reason_not_ready().filter(|why| why == "unhealthy"));
     for refused in [api.transfer(Some(second)).unwrap(), api.remove(leader).unwrap()] {
         assert!(refused.status >= 400 && refused.body.to_string().contains("can't call it"), "{refused:?}");
     }

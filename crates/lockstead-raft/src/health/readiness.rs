@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Health;
 use crate::error::NotReady;
+use crate::vitals::Trouble;
 
 /// The pause after a probe that failed.
 const READ_AGAIN: Duration = Duration::from_millis(50);
@@ -35,7 +36,9 @@ impl Health {
         }
         // Without a healthy majority, a load balancer would drop a cluster that may still serve.
         let verdict = self.vitals.verdict();
-        if let Some(trouble) = self.own_trouble(&verdict).filter(|_| verdict.has_quorum()) {
+        let trouble = self.own_trouble(&verdict).filter(|_| verdict.has_quorum());
+        // A hung disk also keeps a node from following a new leader. Other troubles come after the lack of a leader.
+        if let Some(trouble @ Trouble::Disk { .. }) = trouble {
             return Err(NotReady::Unhealthy(trouble.to_string()));
         }
         // The limit covers the pause between two probes, and the time that both may take.
@@ -47,6 +50,9 @@ impl Health {
             Some(_) if self.node.is_being_founded() => return Err(NotReady::Founding),
             Some(_) if is_decided && start_point.is_some() => {}
             _ => return Err(NotReady::NoLeader),
+        }
+        if let Some(trouble) = trouble {
+            return Err(NotReady::Unhealthy(trouble.to_string()));
         }
         if self.node.may_vote.votes() { Ok(()) } else { Err(NotReady::Unproven) }
     }
