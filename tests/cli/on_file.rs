@@ -118,7 +118,7 @@ fn of_many_processes_one_runs_at_a_time_though_some_are_killed() {
         inside.display(),
         log.display()
     );
-    let (path, until) = (home.path().to_owned(), now() + secs(scaled(3, 60)));
+    let (path, until) = (home.path().to_owned(), now() + secs(scaled(6, 60)));
     let done = divided(50, move |number| {
         let mut done = 0;
         while now() < until {
