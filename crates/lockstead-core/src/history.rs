@@ -78,6 +78,7 @@ impl History {
 
     /// Adds a hold under each of its names.
     pub fn add(&mut self, past: &PastHold) {
+        let bytes = past.hold.memory_bytes();
         for lock in past.hold.terms().locks() {
             let (family, shape) = group_of(lock.name());
             self.added += 1;
@@ -87,7 +88,7 @@ impl History {
                 self.bytes += SHAPE_BYTES;
             }
             shape.holds.push_back((hash_of(lock), past.clone()));
-            self.bytes += past.hold.memory_bytes();
+            self.bytes += bytes;
         }
         while self.bytes > self.bytes_max && self.forget_one().is_some() {}
     }

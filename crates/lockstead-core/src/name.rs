@@ -316,8 +316,8 @@ pub(crate) fn listed<'a, T>(
 /// Labels that a caller hangs on a hold, sorted by key: at most 4 KiB of keys and values together.
 ///
 /// They lie encoded in one block, so that even a thousand short ones take no more memory than they take in the log.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "Vec<(String, String)>", into = "Vec<(String, String)>")]
+#[derive(Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "Vec<(String, String)>")]
 pub struct Metadata(Option<Arc<[u8]>>);
 
 impl Metadata {
@@ -357,6 +357,13 @@ impl Metadata {
     pub fn labels(&self) -> Vec<(&str, &str)> {
         let decoded = |encoded| bincode::serde::borrow_decode_from_slice(encoded, bincode::config::standard());
         self.0.as_deref().map_or_else(Vec::new, |encoded| decoded(encoded).expect("it was encoded here").0)
+    }
+}
+
+/// The labels are not copied, because a hold is encoded whenever its size is needed.
+impl Serialize for Metadata {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.labels().serialize(serializer)
     }
 }
 

@@ -36,6 +36,16 @@ const EXPIRED_AT_ONCE: usize = 256;
 /// per lock. Otherwise long queues could delay renewals.
 const EXAMINED_MAX: u64 = 100_000;
 
+/// A round takes no further request once its requests have named this many locks, not counting the first of each.
+/// Refusals write nothing, so the size of the entry does not bound them.
+const FURTHER_LOCKS_MAX: usize = 2_048;
+
+/// A `Drop` is short, but every node has work for each lock of its hold, and for its labels. So each lock after the
+/// first fills the entry like this many bytes.
+const DROPPED_LOCK_BYTES: usize = 16;
+/// This many bytes of a dropped hold's labels fill the entry like one byte.
+const DROPPED_LABEL_BYTES: usize = 16;
+
 /// A round that is being decided.
 pub(super) struct RoundBuilder<'a> {
     pub(super) arbiter: &'a mut Arbiter,
@@ -47,6 +57,8 @@ pub(super) struct RoundBuilder<'a> {
     pub(super) head_records: usize,
     /// The entry is full once it has this many bytes.
     full_bytes: usize,
+    /// The work of the entry's `Drop` records beyond their size, in bytes.
+    dropped_bytes: usize,
     answers: Vec<Answer>,
     decided: Vec<Decided>,
     overdue: Vec<RequestNumber>,
@@ -76,6 +88,7 @@ impl<'a> RoundBuilder<'a> {
             entry,
             head_records: 0,
             full_bytes,
+            dropped_bytes: 0,
             answers: Vec::new(),
             decided: Vec::new(),
             overdue: Vec::new(),
@@ -125,8 +138,10 @@ impl<'a> RoundBuilder<'a> {
         if self.view.table().expired(self.now.lease).next().is_some() {
             self.full_bytes -= self.full_bytes / 4;
         }
-        while !self.arbiter.pending.is_empty() && self.entry_has_space() {
+        let mut further_locks = 0;
+        while !self.arbiter.pending.is_empty() && further_locks < FURTHER_LOCKS_MAX && self.entry_has_space() {
             let Some(request) = self.arbiter.pop_pending() else { return };
+            further_locks += request.op.locks().skip(1).count();
             if request.ends <= self.now.local {
                 self.overdue.push(request.number);
             } else if !self.decide_one(&request) {
@@ -177,10 +192,15 @@ impl<'a> RoundBuilder<'a> {
         }
     }
 
+    /// How full the entry is: its size, plus the work of its `Drop` records.
+    pub(super) fn filled_bytes(&self) -> usize {
+        self.entry.len_bytes() + self.dropped_bytes
+    }
+
     /// Whether the entry has room for another step: a request, an expiry or a grant. If not, this asks for another
     /// round at once. The first step after restating always has room, so every round makes progress.
     pub(super) fn entry_has_space(&mut self) -> bool {
-        let is_full = self.entry.len_bytes() >= self.full_bytes;
+        let is_full = self.filled_bytes() >= self.full_bytes;
         let has_room = !is_full || self.entry.records() == self.head_records;
         self.arbiter.has_work_left |= !has_room;
         has_room
@@ -440,6 +460,8 @@ impl<'a> RoundBuilder<'a> {
     /// Ends a hold, forgets the claim to its fence, and marks its queues as due.
     pub(super) fn end(&mut self, hold: &Hold, reason: DropReason) {
         self.entry.push(&Record::Drop { lock: hold.lock.clone(), fence: hold.fence, reason });
+        self.dropped_bytes += hold.terms().locks().skip(1).count() * DROPPED_LOCK_BYTES
+            + hold.metadata.len_bytes().unwrap_or(0) / DROPPED_LABEL_BYTES;
         self.view.remove(hold);
         self.mark_due(hold.terms(), hold.owner.as_ref());
         self.restart_idle_timers(hold.terms());

@@ -75,7 +75,8 @@ pub struct Limits {
     pub locks_max: u64,
     /// The most that live holds may take, in bytes as [`Table::live_bytes`] counts them. Renewals may add a little.
     pub bytes_max: u64,
-    /// An entry of this many bytes is full. The round finishes its current step, and begins no other.
+    /// An entry of this many bytes is full. The round finishes its current step, and begins no other. The end of a hold
+    /// with many locks or labels counts for more than its record's size.
     pub batch_full_bytes: usize,
     /// The most locks on which one round ends expired holds, not counting the locks that its requests name.
     pub sweep_max: usize,

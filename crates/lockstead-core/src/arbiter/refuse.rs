@@ -130,9 +130,9 @@ impl RoundBuilder<'_> {
         let bytes = Record::restated_bytes(hold);
         // Spend at most a quarter of a step's bytes on making room. That is enough for a usual hold, unless a limit was
         // lowered.
-        let enough = self.entry.len_bytes() + REQUEST_BYTES_MAX / 4;
+        let enough = self.filled_bytes() + REQUEST_BYTES_MAX / 4;
         for (lock, fence) in self.view.table().expired(self.now.lease) {
-            if self.within_limits(hold, bytes).is_ok() || self.entry.len_bytes() > enough {
+            if self.within_limits(hold, bytes).is_ok() || self.filled_bytes() > enough {
                 break;
             }
             let Some(expired) = self.expired_hold(lock, fence).filter(|hold| !self.is_waited_for(hold)) else {

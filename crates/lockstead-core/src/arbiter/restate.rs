@@ -21,7 +21,7 @@ impl RoundBuilder<'_> {
         let old = table.by_statement().take_while(|(stated_at, ..)| *stated_at <= restating.upto);
         for (_, lock, fence) in old {
             let Some(hold) = self.view.hold(lock, fence) else { continue };
-            let bytes = self.entry.len_bytes() + usize::try_from(Record::restated_bytes(hold)).unwrap_or(usize::MAX);
+            let bytes = self.filled_bytes() + usize::try_from(Record::restated_bytes(hold)).unwrap_or(usize::MAX);
             if bytes > bytes_end && self.entry.records() > 0 {
                 break;
             }

@@ -19,6 +19,7 @@ mod script_restate;
 mod script_swap;
 mod script_take_back;
 mod script_terms;
+mod script_work;
 mod seed;
 
 use std::collections::BTreeMap;
