@@ -20,7 +20,7 @@ use wakers::{Wakers, Wakeup};
 
 use crate::host::Clock;
 
-/// The most events that one read examines. The limit is needed because the table's mutex is locked during the read.
+/// The most locks of events that one read examines, because the table's mutex is locked during the read.
 const LOOKED_AT_MAX: usize = 4_096;
 
 /// The latest events of a node, and its history.
@@ -104,7 +104,7 @@ impl Feed {
     }
 
     /// Returns a watcher's next events, up to about `bytes_max` bytes. Returns `None` if its cursor has to be placed
-    /// first.
+    /// first. A read may end between two locks of one hold.
     pub fn read(&mut self, cursor: &mut Cursor, bytes_max: usize) -> Option<Vec<Seen>> {
         if let Some(wakeup) = cursor.wakeup.take() {
             // The events before the one that woke this watcher were for others, so it doesn't matter if they have left
@@ -112,25 +112,26 @@ impl Feed {
             cursor.next = Some(wakeup.woken_by().unwrap_or(self.ring.next_number()));
         }
         let next = cursor.next.as_mut()?;
-        let (mut seen, mut bytes) = (Vec::new(), 0);
-        for event in self.ring.from(*next)?.take(LOOKED_AT_MAX) {
+        let (mut seen, mut bytes, mut looked_at) = (Vec::new(), 0, 0);
+        for event in self.ring.from(*next)? {
             let is_wanted = cursor.has_renewals || event.change != Change::Renewed;
             for (position, lock) in event.locks() {
-                if is_wanted && position > cursor.after && cursor.watched.has(lock) {
+                if position <= cursor.after {
+                    continue;
+                }
+                if looked_at == LOOKED_AT_MAX || bytes >= bytes_max.max(1) {
+                    return Some(seen);
+                }
+                if is_wanted && cursor.watched.has(lock) {
                     bytes += event.hold.memory_bytes();
                     seen.push(Seen { position, change: event.change, lock: lock.clone(), hold: event.hold.clone() });
                 }
-                cursor.after = cursor.after.max(position);
+                (cursor.after, looked_at) = (position, looked_at + 1);
             }
             *next += 1;
-            if bytes >= bytes_max {
-                break;
-            }
         }
-        if *next == self.ring.next_number() {
-            cursor.after = self.position();
-            cursor.wakeup = Some(self.wakers[usize::from(!cursor.has_renewals)].subscribe(&cursor.watched));
-        }
+        cursor.after = self.position();
+        cursor.wakeup = Some(self.wakers[usize::from(!cursor.has_renewals)].subscribe(&cursor.watched));
         Some(seen)
     }
 

@@ -155,6 +155,27 @@ fn only_a_watcher_that_has_missed_one_of_its_events_needs_a_state() {
 }
 
 #[test]
+fn a_read_ends_between_two_locks_of_one_hold_and_the_next_goes_on_there() {
+    let mut node = Node::default();
+    let mut cursor = node.watch(Watched::Prefix(String::new()));
+    node.apply([Record::Hold(hold("a+b+c", 1)), Record::Hold(hold("d", 2))]);
+    for name in ["a", "b", "c", "d"] {
+        let seen = node.feed.read(&mut cursor, 1).unwrap();
+        assert_eq!(seen.iter().map(|seen| seen.lock.name()).collect::<Vec<_>>(), [name]);
+    }
+    assert_eq!((node.read(&mut cursor), cursor.position()), (Some(Vec::new()), Position::end_of(1)));
+}
+
+#[test]
+fn a_read_examines_a_bounded_number_of_locks() {
+    let mut node = Node::default();
+    let mut cursor = node.watch(named("quiet"));
+    let set = (10..74).map(|name| name.to_string()).collect::<Vec<_>>().join("+");
+    node.cycle(["quiet".to_owned()].into_iter().chain(std::iter::repeat_n(set, 40)).chain(["quiet".to_owned()]));
+    assert_eq!([(); 3].map(|()| node.read(&mut cursor).unwrap().len()), [2, 2, 0]);
+}
+
+#[test]
 fn a_flood_of_one_time_names_does_not_push_out_a_deployment() {
     let floods: [fn(u64) -> String; 5] = [
         |number| format!("orders/{number}"),
