@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use rustix::process::Signal;
 use serde_json::json;
 
 use crate::harness::api::{Api, fresh_request_id};
@@ -148,4 +149,19 @@ fn history_and_log_say_who_held_a_lock_and_how_it_ended_and_a_restart_repeats_no
     assert!(again.iter().filter(|line| line.contains("v2")).count() <= 2, "{again:#?}");
     let after = api.read("/v1/locks/history?name=deploy/prod").unwrap();
     assert!(after.string("since") > history.string("since"), "{after:?}");
+}
+
+#[test]
+fn a_node_that_stops_first_logs_every_name_of_every_hold() {
+    let mut cluster = Setup::of(1).with_args(&["--log-locks", "*"]).start();
+    let api = cluster.api(1);
+    let set = |hold| json!({"acquire": {"names": (0..64).map(|name| format!("{hold}/{name}")).collect::<Vec<_>>()}});
+    let granted = api.post("/v1/locks/batch", &json!({"operations": (0..64).map(set).collect::<Vec<_>>()})).unwrap();
+    let answers = granted.body["answers"].as_array().unwrap().iter();
+    let releases = answers.map(|it| json!({"release": {"name": it["body"]["name"], "token": it["body"]["token"]}}));
+    api.post("/v1/locks/batch", &json!({"operations": releases.collect::<Vec<_>>()})).unwrap().must_be_ok();
+    cluster.node(1).signal(Signal::TERM);
+    cluster.node(1).wait_for_exit(secs(20));
+    let log = cluster.node(1).output();
+    assert_eq!([" holds: granted ", " holds: ended "].map(|line| log.matches(line).count()), [64 * 64; 2]);
 }

@@ -6,6 +6,7 @@
 //! 1. No event is made while the table is incomplete.
 //! 2. A watcher has no buffer here, only its [`Cursor`]. If its next event has left the ring, it has to start again.
 
+mod lock_log;
 mod past;
 mod wakers;
 
@@ -15,6 +16,7 @@ use lockstead_core::events::{Change, Event, Position, Ring, Watched};
 use lockstead_core::history::History;
 use lockstead_core::{Hold, LeaseTime, LockKey};
 
+pub(crate) use lock_log::LockLog;
 use past::Past;
 use wakers::{Wakers, Wakeup};
 
@@ -147,8 +149,13 @@ impl Feed {
 
     /// Starts the history and `--log-locks`. Entries that were applied before this call were logged by an earlier
     /// process.
-    pub(crate) fn begin_recording(&mut self, history_bytes: u64, logged_prefixes: Vec<String>) {
-        self.past.begin(history_bytes, logged_prefixes);
+    pub(crate) fn begin_recording(&mut self, history_bytes: u64, log: Option<LockLog>) {
+        self.past.begin(history_bytes, log);
+    }
+
+    /// Ends `--log-locks`. Its task writes the lines that are queued, and then ends.
+    pub(crate) fn end_lock_log(&mut self) {
+        self.past.end_log();
     }
 
     /// Adds an event, and wakes its watchers. `time` is the lease time of its entry.

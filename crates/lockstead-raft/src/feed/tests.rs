@@ -25,7 +25,7 @@ struct Node {
 impl Node {
     fn with_history(bytes: u64) -> Self {
         let mut node = Self::default();
-        node.feed.begin_recording(bytes, Vec::new());
+        node.feed.begin_recording(bytes, None);
         node
     }
 

@@ -170,6 +170,7 @@ impl Node {
         if let Err(why) = self.raft.shutdown().await {
             tracing::warn!(%why, "openraft did not stop cleanly");
         }
+        self.machine.lock().feed.end_lock_log();
         self.tasks.close();
         self.tasks.wait().await;
     }

@@ -19,6 +19,7 @@ use crate::consensus::{
     raft_config, start_raft,
 };
 use crate::error::{OpenError, StopReason, stop};
+use crate::feed::LockLog;
 use crate::health::Health;
 use crate::host::{Host, Listener, LocalClock};
 use crate::identity::{Identity, migrate};
@@ -156,10 +157,15 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
         start_raft(card.node_id, settings, host.entropy.u64(), network.clone(), log.clone(), machine.clone()).await;
     let raft =
         raft.map_err(|why| OpenError::Io { path: config.data_dir.clone(), source: std::io::Error::other(why) })?;
-    // openraft has now replayed what this node had applied before its start, so later events are new.
-    machine.lock().feed.begin_recording(config.history_bytes, config.logged_prefixes.clone());
-    network.look_members_up(member_lookup(&raft));
     let (tasks, stopping) = (TaskTracker::new(), CancellationToken::new());
+    let lock_log = (!config.logged_prefixes.is_empty()).then(|| {
+        let (lock_log, writer) = LockLog::new(host.clone(), &config.logged_prefixes);
+        tasks.spawn(writer);
+        lock_log
+    });
+    // openraft has now replayed what this node had applied before its start, so later events are new.
+    machine.lock().feed.begin_recording(config.history_bytes, lock_log);
+    network.look_members_up(member_lookup(&raft));
     Ok(Node {
         links: CallLinks::new(dialer.clone(), tasks.clone(), stopping.clone()),
         local_clock: LocalClock::start(),
