@@ -183,7 +183,7 @@ pub struct ErrorDetail {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hold_off_ms: Option<u64>,
     /// `limit_exceeded`: what there is too much of: `locks`, `locks_of_key`, `bytes` that the held locks take, `fences`,
-    /// `keys`, `jobs` or `job_bytes`.
+    /// `keys`, `jobs`, `jobs_of_key` or `job_bytes`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub what: Option<String>,
     /// `limit_exceeded`: the most there may be.
@@ -249,6 +249,9 @@ impl ErrorBody {
             }
             Limited::Jobs => {
                 ("jobs", format!("there are {current} jobs; the limit is {limit} (--jobs-max). {FORGET_JOBS}"))
+            }
+            Limited::JobsOfKey => {
+                ("jobs_of_key", format!("jobs made with this key: {current}; its limit is {limit}. {FORGET_JOBS}"))
             }
             Limited::JobBytes => {
                 ("job_bytes", format!("jobs use {current} of {limit} bytes; this one does not fit. {FORGET_JOBS}"))

@@ -52,7 +52,8 @@ pub struct NewKeyBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = KEY_MS_MAX))]
     pub expires_in_ms: Option<u64>,
-    /// The most locks that can be held with it at once. Missing: as many as the cluster allows.
+    /// The most locks that can be held with it at once, and the most job records made with it. Missing: as many
+    /// as the cluster allows.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub locks_max: Option<u64>,

@@ -24,7 +24,7 @@ pub struct NewKey {
     pub allow: Vec<String>,
     /// For how long; `None` for ever.
     pub expires_in: Option<Duration>,
-    /// The most locks that can be held with it at once.
+    /// The most locks that can be held with it at once, and the most job records made with it.
     pub locks_max: Option<u64>,
 }
 

@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::encoding;
-use crate::name::{CronExpression, HOST_BYTES_MAX, HostLabel, LockKey, ZoneName, listed};
+use crate::name::{CronExpression, HOST_BYTES_MAX, HostLabel, KeyName, LockKey, ZoneName, listed};
 use crate::record::Hold;
 use crate::units::{Fence, WallTime};
 
@@ -203,11 +203,20 @@ pub enum JobRefusal {
     Running,
 }
 
+/// The bytes that a record reserves for the name of its API key.
+pub(crate) fn key_bytes(key: &KeyName) -> u64 {
+    key.as_str().len() as u64 + 1
+}
+
 /// All job records of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Jobs {
     /// Shared, so that a snapshot copies them quickly.
     by_lock: BTreeMap<LockKey, Arc<Job>>,
+    /// The API key that made a record, if that key has a limit.
+    keys: BTreeMap<LockKey, KeyName>,
+    /// Derived: how many records each of these keys has made.
+    of_keys: BTreeMap<KeyName, u64>,
     /// Derived.
     reserved_bytes: u64,
 }
@@ -234,21 +243,52 @@ impl Jobs {
         self.reserved_bytes
     }
 
+    /// The API key against whose limit a record counts.
+    pub(crate) fn key_of(&self, lock: &LockKey) -> Option<&KeyName> {
+        self.keys.get(lock)
+    }
+
+    /// How many records count against the limit of an API key.
+    pub(crate) fn made_with(&self, key: &KeyName) -> u64 {
+        self.of_keys.get(key).copied().unwrap_or(0)
+    }
+
+    /// Writes a record. It keeps its API key.
     pub(crate) fn put(&mut self, job: Job) {
-        self.forget(&job.lock);
         self.reserved_bytes += job.reserved_bytes();
-        self.by_lock.insert(job.lock.clone(), Arc::new(job));
+        let before = self.by_lock.insert(job.lock.clone(), Arc::new(job));
+        self.reserved_bytes -= before.map_or(0, |job| job.reserved_bytes());
+    }
+
+    pub(crate) fn set_key(&mut self, lock: &LockKey, key: Option<KeyName>) {
+        if let Some(before) = self.keys.remove(lock) {
+            self.reserved_bytes -= key_bytes(&before);
+            match self.made_with(&before) {
+                0 | 1 => self.of_keys.remove(&before),
+                count => self.of_keys.insert(before, count - 1),
+            };
+        }
+        if let Some(key) = key {
+            self.reserved_bytes += key_bytes(&key);
+            *self.of_keys.entry(key.clone()).or_default() += 1;
+            self.keys.insert(lock.clone(), key);
+        }
     }
 
     pub(crate) fn forget(&mut self, lock: &LockKey) {
+        self.set_key(lock, None);
         self.reserved_bytes -= self.by_lock.remove(lock).map_or(0, |job| job.reserved_bytes());
     }
 
-    /// Writes the records behind the rest of a snapshot or a backup. Without any it writes nothing, so such a file has
-    /// the layout of level 1.
+    /// Writes the records behind the rest of a snapshot or a backup, and then their API keys in the same order. Without
+    /// keys such a file has the layout of level 2, and without records that of level 1.
     pub fn encode_onto(&self, bytes: &mut Vec<u8>) {
         if !self.by_lock.is_empty() {
             encoding::encode_onto(bytes, &self.by_lock.values().map(Arc::as_ref).collect::<Vec<_>>());
+        }
+        let keys: Vec<_> = self.by_lock.keys().map(|lock| self.keys.get(lock)).collect();
+        if keys.iter().any(Option::is_some) {
+            encoding::encode_onto(bytes, &keys);
         }
     }
 
@@ -261,7 +301,20 @@ impl Jobs {
         if used == bytes.len() {
             return Ok((value, Self::default()));
         }
-        Ok((value, encoding::decode::<Vec<Job>>(&bytes[used..])?.into_iter().collect()))
+        let (records, records_used) = encoding::decode_first::<Vec<Job>>(&bytes[used..])?;
+        let keys: Vec<Option<KeyName>> = match &bytes[used + records_used..] {
+            [] => vec![None; records.len()],
+            rest => encoding::decode(rest)?,
+        };
+        if keys.len() != records.len() {
+            return Err(format!("{} job records have {} keys", records.len(), keys.len()));
+        }
+        let mut jobs = Self::default();
+        for (job, key) in records.into_iter().zip(keys) {
+            jobs.set_key(&job.lock, key);
+            jobs.put(job);
+        }
+        Ok((value, jobs))
     }
 }
 

@@ -264,6 +264,8 @@ pub enum Record {
     Job(Box<Job>),
     /// This job has no record any more.
     ForgetJob(LockKey),
+    /// This job's record counts against the limit of this key, until it is forgotten.
+    JobKey(LockKey, KeyName),
 }
 
 impl Record {
@@ -273,6 +275,7 @@ impl Record {
         match self {
             Self::Hold(hold) | Self::Restate(Live::Hold(hold)) if !hold.extent.is_empty() => Level::TWO,
             Self::Job(_) | Self::ForgetJob(_) => Level::TWO,
+            Self::JobKey(..) => Level::THREE,
             Self::Hold(_) | Self::Restate(_) | Self::Drop { .. } | Self::Key(_) => Level::ONE,
         }
     }

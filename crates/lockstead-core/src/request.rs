@@ -296,6 +296,8 @@ pub enum Limited {
     Jobs,
     /// Bytes that job records reserve.
     JobBytes,
+    /// Job records that were made with the caller's key.
+    JobsOfKey,
 }
 
 impl Outcome {
@@ -305,6 +307,7 @@ impl Outcome {
         let plain = TermsView::default();
         let are_plain = |holders: &[HolderView]| holders.iter().all(|holder| holder.terms == plain);
         let is_old = match self {
+            Self::LimitExceeded { what: Limited::JobsOfKey, .. } => return Level::THREE,
             Self::Held(HeldBy { holders, unshown, lock, running_period, .. }) => {
                 are_plain(holders) && *unshown == Unshown::default() && lock.is_none() && running_period.is_none()
             }

@@ -119,6 +119,7 @@ impl Table {
                 Record::Key(key) => self.residue.keys.put(key),
                 Record::Job(job) => self.residue.jobs.put(*job),
                 Record::ForgetJob(lock) => self.residue.jobs.forget(&lock),
+                Record::JobKey(lock, key) => self.residue.jobs.set_key(&lock, Some(key)),
             }
         }
         assert_eq!(self.deadlines.len(), self.statements.len(), "invariant 3 of the table");

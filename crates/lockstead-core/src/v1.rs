@@ -99,6 +99,8 @@ enum Limited {
     Jobs,
     #[serde(skip)]
     JobBytes,
+    #[serde(skip)]
+    JobsOfKey,
 }
 
 #[cfg(test)]

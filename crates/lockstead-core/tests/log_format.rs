@@ -1,5 +1,7 @@
 //! The bytes of a batch are what another version of this program finds in its log.
 
+use lockstead_core::jobs::{Job, Jobs, Run, Schedule};
+use lockstead_core::name::{CronExpression, ZoneName};
 use lockstead_core::record::{BATCH_HEADER_BYTES, BatchError};
 use lockstead_core::{
     Batch, BatchEncoder, BreakReason, Cooldown, DropReason, Extent, Fence, Hold, Key, KeyHash, KeyName, KeySecret,
@@ -108,6 +110,47 @@ fn the_level_is_that_of_the_highest_batch_that_was_not_void() {
 fn a_batch_encodes_to_the_bytes_it_always_did() {
     assert_eq!(hex(&batch().encode()), golden());
     assert_eq!(Batch::decode(&batch().encode()), Ok(batch()));
+}
+
+#[test]
+fn a_job_and_its_key_lie_in_these_bytes() {
+    const JOB: &str = "056e7300c3a9 06406461696c79 03555443 01 0102 03 04 05 0106 00 00 00";
+    let job = Job {
+        lock: lock(),
+        schedule: Schedule {
+            expression: CronExpression::parse("@daily").unwrap(),
+            zone: ZoneName::parse("UTC").unwrap(),
+        },
+        due_since: WallTime(1),
+        done_period: Some(WallTime(2)),
+        last_start: Run {
+            fence: Fence(3),
+            period: WallTime(4),
+            started_at: WallTime(5),
+            duration_ms: Some(6),
+            host: None,
+        },
+        last_success: None,
+        last_failure: None,
+    };
+    let mut table = Table::default();
+    for (index, record, in_log, in_snapshot) in [
+        (1, Record::Job(Box::new(job)), format!("04 {JOB}"), format!("01 {JOB}")),
+        (2, Record::JobKey(lock(), key().name), "06 056e7300c3a9 026162".to_owned(), format!("01 {JOB} 01 01026162")),
+        (3, Record::ForgetJob(lock()), "05 056e7300c3a9".to_owned(), String::new()),
+    ] {
+        let mut encoder = BatchEncoder::at_level(Level::THREE, 3, LeaseTime(0x0102));
+        encoder.push(&record);
+        let bytes = encoder.into_bytes();
+        assert_eq!(bytes, unhex(&format!("03 {} {in_log}", &HEADER[2..])));
+        assert_eq!(Batch::decode(&bytes).unwrap().records, [record]);
+
+        table.apply_encoded(index, 3, &bytes).unwrap();
+        let mut behind = Vec::new();
+        table.jobs().encode_onto(&mut behind);
+        assert_eq!(behind, unhex(&in_snapshot));
+        assert_eq!(Jobs::decode_behind(&behind), Ok(((), table.jobs().clone())));
+    }
 }
 
 #[test]

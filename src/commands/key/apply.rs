@@ -29,7 +29,7 @@ pub(crate) struct ApplyKeyArgs {
     /// What it allows, as for `key new`. This can't be changed later.
     #[arg(long, value_name = "VERB:NAMES", required = true)]
     allow: Vec<String>,
-    /// The most locks that can be held with it at once. This can't be changed later.
+    /// The most locks that can be held with it at once, and the most job records made with it. This can't be changed later.
     #[arg(long, value_name = "N")]
     locks_max: Option<u64>,
     /// If the key has another secret now: how long that one still works.

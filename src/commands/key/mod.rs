@@ -42,7 +42,8 @@ pub(crate) struct NewKeyArgs {
     /// Refuse it after this time, as in 90days.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     expires: Option<Duration>,
-    /// The most locks that can be held with it at once.
+    /// The most locks that can be held with it at once, and the most job records made with it. The two are
+    /// counted apart.
     #[arg(long, value_name = "N")]
     locks_max: Option<u64>,
     #[command(flatten)]

@@ -196,7 +196,7 @@ impl RoundBuilder<'_> {
         let hold = Hold { deadline, delay_ms, metadata, key: key.cloned(), ..hold };
         self.check_limits(&hold)?;
         if let Some(due) = &acquire.due {
-            self.put_job(self.started_job(due, &hold)?);
+            self.start_job(due, &hold)?;
         }
         if requests.len() > 1 || !others.is_empty() {
             self.claim(hold.fence);

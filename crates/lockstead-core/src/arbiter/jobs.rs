@@ -2,7 +2,8 @@
 //! causes it.
 
 use super::decide::RoundBuilder;
-use crate::jobs::{Due, JOBS_BYTES_MAX, Job, JobAction, JobChange, JobRefusal, RunResult};
+use crate::jobs::{Due, JOBS_BYTES_MAX, Job, JobAction, JobChange, JobRefusal, RunResult, key_bytes};
+use crate::level::Level;
 use crate::name::LockKey;
 use crate::record::{Hold, Record};
 use crate::request::{Acquire, Limited, Outcome, Request};
@@ -15,21 +16,37 @@ impl RoundBuilder<'_> {
         self.view.job(&acquire.lock)?.refusal(due, self.now.wall).map(Outcome::JobRefused)
     }
 
-    /// The record that the grant of `hold` writes.
+    /// Writes the record for the grant of `hold`. A new record counts against the limit of the hold's API key.
     ///
     /// # Errors
-    /// The refusal, if there is no room for it.
-    pub(super) fn started_job(&self, due: &Due, hold: &Hold) -> Result<Job, Outcome> {
+    /// The refusal, if there is no room for it. Nothing was written then.
+    pub(super) fn start_job(&mut self, due: &Due, hold: &Hold) -> Result<(), Outcome> {
         let before = self.view.job(&hold.lock);
         let job = Job::started(before, due, hold);
+        let counts_for_key = before.is_none() && self.view.table().level() >= Level::THREE;
+        let key = hold.key.as_ref().filter(|_| counts_for_key);
+        // A key's limit never changes, so the records of a key without one need not name it.
+        let limited = key.and_then(|key| Some((key, self.view.keys().get(key)?.locks_max?)));
+        if let Some((key, limit)) = limited {
+            let current = self.view.jobs_made_with(key);
+            if current >= limit {
+                return Err(Outcome::LimitExceeded { what: Limited::JobsOfKey, limit, current });
+            }
+        }
         let ((count, bytes), jobs_max) = (self.view.jobs_taken(), self.arbiter.limits.jobs_max);
         if before.is_none() && count >= jobs_max {
             return Err(Outcome::LimitExceeded { what: Limited::Jobs, limit: jobs_max, current: count });
         }
-        if bytes - before.map_or(0, Job::reserved_bytes) + job.reserved_bytes() > JOBS_BYTES_MAX {
+        let needed = job.reserved_bytes() + limited.map_or(0, |(key, _)| key_bytes(key));
+        if bytes - before.map_or(0, Job::reserved_bytes) + needed > JOBS_BYTES_MAX {
             return Err(Outcome::LimitExceeded { what: Limited::JobBytes, limit: JOBS_BYTES_MAX, current: bytes });
         }
-        Ok(job)
+        self.put_job(job);
+        if let Some((key, _)) = limited {
+            self.entry.push(&Record::JobKey(hold.lock.clone(), key.clone()));
+            self.view.set_job_key(&hold.lock, Some(key.clone()));
+        }
+        Ok(())
     }
 
     /// The period that a hold was granted for, as long as it runs.
@@ -74,6 +91,7 @@ impl RoundBuilder<'_> {
                     JobAction::Forget => {
                         self.entry.push(&Record::ForgetJob(lock.clone()));
                         self.view.set_job(lock, None);
+                        self.view.set_job_key(lock, None);
                     }
                 }
                 return self.answer_logged(request.number, waited_ms, Outcome::JobChanged);
@@ -82,7 +100,7 @@ impl RoundBuilder<'_> {
         self.answer(request.number, waited_ms, Outcome::JobRefused(refusal));
     }
 
-    pub(super) fn put_job(&mut self, job: Job) {
+    fn put_job(&mut self, job: Job) {
         self.entry.push(&Record::Job(Box::new(job.clone())));
         self.view.set_job(&job.lock.clone(), Some(job));
     }

@@ -139,12 +139,12 @@ impl RoundBuilder<'_> {
                 continue;
             };
             // Ending the expired hold writes at most its cooldown, which is a few bytes longer than the hold. The end
-            // and the new grant may each write a job record too.
+            // and the new grant may each write a job record too, and the grant the key of its job.
             let needed = self.entry.len_bytes() as u64
                 + Record::restated_bytes(expired)
                 + 16
                 + bytes
-                + 2 * jobs::RECORD_BYTES_MAX;
+                + 3 * jobs::RECORD_BYTES_MAX;
             if needed > BATCH_BYTES_MAX as u64 {
                 break;
             }

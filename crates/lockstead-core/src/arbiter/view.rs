@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
 
-use crate::jobs::Job;
+use crate::jobs::{Job, key_bytes};
 use crate::keys::{Key, Keys};
 use crate::name::{KeyName, LockKey};
 use crate::record::{Hold, Record};
@@ -26,6 +26,8 @@ pub(super) struct View<'a> {
     of_keys: HashMap<KeyName, i64>,
     /// The job records that the round writes or deletes.
     jobs: HashMap<LockKey, Option<Job>>,
+    /// The API keys of job records that the round sets or deletes.
+    job_keys: HashMap<LockKey, Option<KeyName>>,
     /// How many job records there are, and the bytes that they reserve.
     jobs_taken: (u64, u64),
 }
@@ -58,6 +60,7 @@ impl<'a> View<'a> {
             keys: Cow::Borrowed(table.keys()),
             of_keys: HashMap::new(),
             jobs: HashMap::new(),
+            job_keys: HashMap::new(),
             jobs_taken: (table.jobs().count(), table.jobs().reserved_bytes()),
         }
     }
@@ -86,6 +89,20 @@ impl<'a> View<'a> {
         let (before, after) = (taken(self.job(lock)), taken(job.as_ref()));
         self.jobs_taken = (self.jobs_taken.0 + after.0 - before.0, self.jobs_taken.1 + after.1 - before.1);
         self.jobs.insert(lock.clone(), job);
+    }
+
+    pub(super) fn set_job_key(&mut self, lock: &LockKey, key: Option<KeyName>) {
+        let before = self.job_keys.get(lock).map_or_else(|| self.table.jobs().key_of(lock), Option::as_ref);
+        self.jobs_taken.1 = self.jobs_taken.1 + key.as_ref().map_or(0, key_bytes) - before.map_or(0, key_bytes);
+        self.job_keys.insert(lock.clone(), key);
+    }
+
+    /// How many job records count against the limit of an API key.
+    pub(super) fn jobs_made_with(&self, key: &KeyName) -> u64 {
+        let applied = self.table.jobs();
+        self.job_keys.iter().fold(applied.made_with(key), |count, (lock, now)| {
+            count + u64::from(now.as_ref() == Some(key)) - u64::from(applied.key_of(lock) == Some(key))
+        })
     }
 
     /// How many job records there are, and the bytes that they reserve.

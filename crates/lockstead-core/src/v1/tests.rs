@@ -135,4 +135,5 @@ fn a_newer_variant_fails_to_encode() {
     check_outcome(Outcome::NeedsUpgrade, Some("NeedsUpgrade"));
     check_outcome(Outcome::LimitExceeded { what: Limited::Jobs, limit: 1, current: 1 }, Some("Jobs"));
     check_outcome(Outcome::LimitExceeded { what: Limited::JobBytes, limit: 1, current: 1 }, Some("JobBytes"));
+    check_outcome(Outcome::LimitExceeded { what: Limited::JobsOfKey, limit: 1, current: 1 }, Some("JobsOfKey"));
 }

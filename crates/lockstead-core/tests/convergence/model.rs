@@ -79,7 +79,9 @@ impl State {
                 Record::Drop { lock, fence, .. } => {
                     self.holds.remove(&(lock, fence));
                 }
-                Record::Key(_) | Record::Job(_) | Record::ForgetJob(_) => unreachable!("nobody makes keys here"),
+                Record::Key(_) | Record::Job(_) | Record::ForgetJob(_) | Record::JobKey(..) => {
+                    unreachable!("nobody makes keys here")
+                }
             }
         }
     }

@@ -126,11 +126,15 @@ impl Backup {
     }
 
     /// Lowers the backup's level for a reader that knows levels up to `level_max`. A backup with job records is not
-    /// lowered to level 1, which would lose them.
+    /// lowered to level 1, which would lose them. Below level 3 the records lose their API keys, and count against no
+    /// limit, like all records of a cluster at that level. To refuse would end the scheduled backups of version 0.2.0.
     #[must_use]
     pub fn readable_at(mut self, level_max: Level) -> Self {
         let needed = if self.residue.jobs.count() == 0 { Level::ONE } else { Level::TWO };
         self.residue.level = self.residue.level.min(level_max.max(needed));
+        if self.residue.level < Level::THREE {
+            self.residue.jobs = self.residue.jobs.list("", "").map(|job| (**job).clone()).collect();
+        }
         self
     }
 
@@ -269,6 +273,21 @@ mod tests {
         let raised = Backup { residue: Residue { level: Level::TWO, ..backup().residue }, ..backup() };
         assert_eq!(Backup::decode(&raised.encode()).as_ref(), Ok(&raised));
         assert_eq!(raised.readable_at(Level::ONE).encode(), backup().encode());
+    }
+
+    #[test]
+    fn an_older_reader_gets_every_job_but_not_its_key() {
+        let job = b"\x01\x09default\0a\x06@daily\x03UTC\x01\0\x03\x04\x05\0\0\0\0";
+        let at = |level, keys: &[u8]| {
+            let ((), jobs) = Jobs::decode_behind(&[job, keys].concat()).unwrap();
+            Backup { residue: Residue { level, jobs, ..backup().residue }, ..backup() }
+        };
+        let whole = at(Level::THREE, b"\x01\x01\x02ci");
+        assert_eq!(Backup::decode(&whole.clone().readable_at(Level::THREE).encode()).as_ref(), Ok(&whole));
+        for level in [Level::ONE, Level::TWO] {
+            let bytes = whole.clone().readable_at(level).encode();
+            assert!(bytes.ends_with(job) && bytes == at(Level::TWO, b"").encode(), "{level:?}");
+        }
     }
 
     #[test]

@@ -88,7 +88,7 @@ impl Judge {
                     note(Topic::Other, format!("entry {index}: key {:?} has the scopes {:?}", key.name, key.scopes));
                     revoked.extend(key.is_revoked().then_some(key.name));
                 }
-                Record::Job(_) | Record::ForgetJob(_) => {}
+                Record::Job(_) | Record::ForgetJob(_) | Record::JobKey(..) => {}
             }
         }
         self.check_give_backs();

@@ -81,7 +81,7 @@ impl Judge {
                 count(Rare::LimitReached);
                 let is_true = match what {
                     Limited::Locks => *limit == self.locks_max && was_so(&self.places, since, current),
-                    Limited::LocksOfKey => key.is_some_and(|key| key.locks_max == Some(*limit)),
+                    Limited::LocksOfKey | Limited::JobsOfKey => key.is_some_and(|key| key.locks_max == Some(*limit)),
                     Limited::Jobs => *limit == self.jobs_max,
                     Limited::Bytes | Limited::Fences | Limited::JobBytes => false,
                 };

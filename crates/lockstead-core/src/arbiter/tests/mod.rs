@@ -407,6 +407,7 @@ fn show_record(record: &Record) -> String {
         Record::Restate(Live::Hold(hold)) => format!("again {}", show_hold(hold)),
         Record::Key(key) => format!("key {} {}", key.name.as_str(), key.revision),
         Record::Job(job) => show_job(job),
+        Record::JobKey(lock, key) => format!("{} of {}", lock.name(), key.as_str()),
         Record::ForgetJob(lock) => format!("forget {}", lock.name()),
     }
 }

@@ -135,7 +135,7 @@ impl Model {
                 let is_asked_for = is_of_swap || self.may_end.contains(&fence.0);
                 assert!(reason == DropReason::Expired || is_asked_for, "nobody ended #{fence:?}");
             }
-            Record::Job(_) | Record::ForgetJob(_) => {}
+            Record::Job(_) | Record::ForgetJob(_) | Record::JobKey(..) => {}
             Record::Key(_) => unreachable!("nobody makes keys here"),
             Record::Restate(Live::Hold(hold)) => {
                 assert!(now < hold.deadline, "an expired hold was restated");

@@ -141,6 +141,66 @@ fn mistakes_are_refused_until_an_operator_resets_or_forgets_the_job() {
 }
 
 #[test]
+fn a_keys_limit_bounds_its_new_jobs_apart_from_its_locks() {
+    check(
+        "level 3
+         1 key shop new 1 acquire:* locks=1
+         2 key other new 2 acquire:*
+         3 acquire - J period=1 by=1
+         go
+         > log key shop 1, key other 1, job J #1/-/- done=-, J of shop, J#1 until 1000
+         > 1 KeyChanged *
+         > 2 KeyChanged *
+         > 3 granted #1 ttl=1000 left=1000 fresh *
+         4 release J #1 by=1
+         5 acquire - K period=1 by=1
+         6 acquire - K period=1 by=2
+         7 giveback K #2
+         8 acquire - K period=1 by=1
+         go
+         > log J#1 Released, job K #2/-/- done=-, K#2 until 1000, K#2 GivenBack, job K #3/-/- done=-, K#3 until 1000
+         > 4 Released *
+         > 5 JobsOfKey limit 1 current 1
+         > 6 granted #2 ttl=1000 left=1000 fresh *
+         > 7 GaveBack *
+         > 8 granted #3 ttl=1000 left=1000 fresh *
+         9 release K #3 by=1
+         10 job J #1 reset
+         11 acquire - L period=1 by=1
+         12 job J #1 forget
+         13 acquire - L period=1 by=1
+         14 giveback L #4
+         15 acquire - J period=1 by=1
+         go
+         > log K#3 Released, job J #1/-/- done=-, forget J, job L #4/-/- done=-, L of shop, L#4 until 1000, L#4 GivenBack
+         > 9 Released *
+         > 10 JobChanged *
+         > 11 JobsOfKey limit 1 current 1
+         > 12 JobChanged *
+         > 13 granted #4 ttl=1000 left=1000 fresh *
+         > 14 GaveBack *
+         > 15 JobsOfKey limit 1 current 1",
+    );
+}
+
+#[test]
+fn below_level_3_a_job_counts_for_no_key() {
+    check(
+        "level 2
+         1 key shop new 1 acquire:* locks=1
+         2 acquire - J period=1 by=1
+         3 break J #1 dead
+         4 acquire - K period=1 by=1
+         go
+         > log key shop 1, job J #1/-/- done=-, J#1 until 1000, job J #1/-/#1 done=-, J#1 broken until 1000, J#1 Broken, job K #2/-/- done=-, K#2 until 1000
+         > 1 KeyChanged *
+         > 2 granted #1 ttl=1000 left=1000 fresh *
+         > 3 broke #1 left=0 *
+         > 4 granted #2 ttl=1000 left=1000 fresh *",
+    );
+}
+
+#[test]
 fn a_cluster_of_level_1_has_no_jobs() {
     check(
         "1 acquire - J period=1

@@ -66,7 +66,8 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
         .takes_parameter(
             "query",
             "level",
-            "The highest level that you can read. Without it the backup is of level 1, and restores a cluster at level 1.",
+            "The highest level that you can read. Without it the backup is of level 1, or 2 if there are jobs, and restores \
+             a cluster at that level. Below level 3 it does not say which API key made a job.",
             &json!({"type": "integer", "minimum": 1, "maximum": u8::MAX}),
         )
         .responds_as(OCTETS, &json!({}))
