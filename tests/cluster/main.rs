@@ -23,6 +23,7 @@ mod half_changes;
 mod herd;
 mod hold_offs;
 mod identity;
+mod job_room;
 mod jobs;
 mod limits;
 mod lists;

@@ -59,7 +59,7 @@ pub(crate) struct Door {
 }
 
 impl Door {
-    fn knock(&self, key: Option<&str>, method: &str, path: &str, body: Option<&[u8]>) -> Answer {
+    pub(crate) fn knock(&self, key: Option<&str>, method: &str, path: &str, body: Option<&[u8]>) -> Answer {
         let key = key.map_or_else(String::new, |key| format!("authorization: Bearer {key}\r\n"));
         let mut conn = Conn::open_tls(self.address, self.certs.stranger()).unwrap();
         Answer(conn.call(&request_with(&key, method, path, body), WITHIN).unwrap())

@@ -9,7 +9,6 @@ use lockstead_core::{Denied, Outcome, Target, Unshown};
 use lockstead_raft::{Reply, SubmitError};
 use serde::Serialize;
 
-use crate::jobs::Run;
 use crate::jobs::timetable::Period;
 use crate::refused::Refused;
 
@@ -21,6 +20,14 @@ pub(crate) struct RequestEcho {
     names: Vec<String>,
     /// The run of an acquire with a schedule.
     pub(crate) run: Option<Box<Run>>,
+}
+
+/// The run that an acquire with a schedule has asked for.
+pub(crate) struct Run {
+    pub(crate) due: Due,
+    pub(crate) period: Period,
+    /// The time that the request waited in earlier attempts.
+    pub(crate) waited_before_ms: u64,
 }
 
 impl RequestEcho {

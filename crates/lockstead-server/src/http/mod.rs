@@ -8,7 +8,8 @@
 //! 4. The handler reads the `body`, asks the node, and makes its `response`.
 //!
 //! Handlers share one `state`. `pager` limits the CPU time of long responses, and `streams` sends server-sent events.
-//! `starting` stands in for all of this until the node has opened its data.
+//! `scheduled` computes the period of an acquire with a schedule. `starting` stands in for all of this until the node
+//! has opened its data.
 
 mod access;
 mod body;
@@ -20,6 +21,7 @@ mod pager;
 mod response;
 mod router;
 mod routes;
+mod scheduled;
 mod service;
 mod starting;
 mod state;

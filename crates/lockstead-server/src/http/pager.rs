@@ -1,4 +1,4 @@
-//! A CPU budget for long responses, so that they don't delay renewals.
+//! A CPU budget for long responses and for searches of schedules, so that they don't delay renewals.
 //!
 //! A node makes one page at a time, and a limited number of bytes per second. API keys take turns, so many clients with
 //! one key don't hold up the others.
@@ -22,13 +22,15 @@ pub(super) const PAGE_BYTES: u64 = 256 << 10;
 const EMPTY_PAGE_BYTES: u64 = 2 << 10;
 /// The usual CPU time per byte. A page that takes longer, because it has to search, is charged for its time instead.
 const NANOS_PER_BYTE: u128 = 12;
-/// The budget of this much time can be spent at once.
+/// By default, the budget of this much time can be spent at once.
 const BURST: Duration = Duration::from_millis(100);
 
 /// Decides when a node makes its next page.
 pub(super) struct Pager {
     /// The budget, as the time that one byte uses up.
     time_per_byte: Duration,
+    /// The budget of this much time can be spent at once.
+    burst: Duration,
     /// One queue for each API key. Only the first client of each queue waits for `spent_until`.
     queues: std::sync::Mutex<HashMap<Caller, Arc<Mutex<()>>>>,
     /// The time up to which earlier pages have used the budget.
@@ -47,7 +49,7 @@ pub(super) struct Turn<'a> {
 impl Pager {
     pub(super) fn new(bytes_per_second: u32) -> Self {
         let time_per_byte = Duration::from_secs(1) / bytes_per_second;
-        Self { time_per_byte, queues: HashMap::new().into(), spent_until: Mutex::new(Instant::now()) }
+        Self { time_per_byte, burst: BURST, queues: HashMap::new().into(), spent_until: Mutex::new(Instant::now()) }
     }
 
     /// Waits for the caller's turn, and then calls `make`. Refuses the request if the wait is too long.
@@ -61,6 +63,22 @@ impl Pager {
         Ok(page)
     }
 
+    /// Lets the budget of only this much time be spent at once.
+    pub(super) fn with_burst(self, burst: Duration) -> Self {
+        Self { burst, ..self }
+    }
+
+    /// As [`Pager::page`], for work that makes no response. It is charged for its CPU time.
+    pub(super) async fn run<T>(&self, by: &Caller, work: impl FnOnce() -> T) -> Result<T, ErrorBody> {
+        let Ok(turn) = timeout(Duration::from_millis(REQUEST_GRACE_MS), self.turn(by)).await else {
+            let message = "this node has too much work for this caller: try another node, or try later";
+            return Err(ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000));
+        };
+        let result = work();
+        turn.spend(0);
+        Ok(result)
+    }
+
     pub(super) async fn turn(&self, by: &Caller) -> Turn<'_> {
         let queue = {
             let mut queues = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
@@ -72,8 +90,8 @@ impl Pager {
         let first_of_its_key = queue.lock_owned().await;
         let spent_until = self.spent_until.lock().await;
         let owed = spent_until.saturating_duration_since(Instant::now());
-        if owed > BURST {
-            sleep_until(*spent_until - BURST).await;
+        if owed > self.burst {
+            sleep_until(*spent_until - self.burst).await;
         }
         Turn { begun: cpu_time(), time_per_byte: self.time_per_byte, spent_until, _first_of_its_key: first_of_its_key }
     }

@@ -22,6 +22,10 @@ use crate::refused::Refused;
 
 /// The budget of lists and histories: about a tenth of a core.
 const LISTED_BYTES_PER_SECOND: u32 = 8_000_000;
+/// The budget of the searches of schedules: about a quarter of a core.
+const SEARCHED_BYTES_PER_SECOND: u32 = 20_000_000;
+/// One batch has many searches. With this burst, they pause after a few milliseconds of CPU time.
+const SEARCH_BURST: Duration = Duration::from_millis(10);
 /// How many operations of batches a node works on at once. This bounds their memory, and how long a single renewal
 /// waits behind them.
 const BATCH_OPERATIONS_IN_FLIGHT_MAX: usize = 4_096;
@@ -35,6 +39,8 @@ pub(super) struct Shared<N> {
     /// A permit for each operation of a batch that is being worked on.
     pub(super) batch_permits: Semaphore,
     pub(super) pager: Pager,
+    /// Each search of a schedule takes a turn here.
+    pub(super) searches: Pager,
     pub(super) streams: Streams,
     /// Cancelled once the server stops.
     pub(super) shutdown: CancellationToken,
@@ -55,6 +61,7 @@ impl<N: Locks> Shared<N> {
         Self {
             batch_permits: Semaphore::new(BATCH_OPERATIONS_IN_FLIGHT_MAX),
             pager: Pager::new(LISTED_BYTES_PER_SECOND),
+            searches: Pager::new(SEARCHED_BYTES_PER_SECOND).with_burst(SEARCH_BURST),
             streams: Streams::new(waits_max(config.connections_max)),
             leader_headers: LeaderHeaders::default(),
             loopback_names: address.to_canonical().is_loopback().then(|| config.names.clone()),

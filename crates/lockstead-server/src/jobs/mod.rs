@@ -1,10 +1,6 @@
 //! The schedules of jobs.
 //!
 //! The core can't read cron expressions or time zones, so the node that gets a request does that. [`timetable`]
-//! computes the periods of a schedule, and is public because the command line uses it too. [`Scheduled`] sends the
-//! leader an acquire for the current period.
+//! computes the periods of a schedule, and is public because the command line uses it too.
 
-mod scheduled;
 pub mod timetable;
-
-pub(crate) use scheduled::{Run, Scheduled};

@@ -6,12 +6,15 @@ use std::time::Duration;
 
 use croner::errors::CronError;
 use croner::parser::{CronParser, FixedTimeRule, Year};
-use jiff::Timestamp;
+use croner::{Cron, CronPattern, JobType, Weekday};
+use jiff::civil::Date;
 use jiff::tz::TimeZone;
+use jiff::{SignedDuration, Timestamp};
 use lockstead_core::WallTime;
 use lockstead_core::jobs::{Job, Schedule};
 use lockstead_core::name::{CronExpression, ZoneName};
 
+const SECOND: SignedDuration = SignedDuration::from_secs(1);
 /// Timers fire a little early, so a time this close before a period counts as within it, in milliseconds.
 const EARLY_MS: u64 = 100;
 /// How many years a search covers in each direction. A 29th of February can be this far away.
@@ -64,7 +67,7 @@ impl Timetable {
             CronExpression::parse(&text).map_err(|error| wrong(&format!("it must be {}", error.allowed)))?;
         let mut fields: Vec<_> = match text.split(' ').count() {
             1 if text.starts_with('@') => {
-                let named = text.parse::<croner::Cron>().map_err(|_| wrong(NICKNAMES))?;
+                let named = text.parse::<Cron>().map_err(|_| wrong(NICKNAMES))?;
                 named.as_str().split(' ').map(str::to_owned).collect()
             }
             5 | 6 => text.split(' ').map(str::to_owned).collect(),
@@ -140,11 +143,62 @@ impl Timetable {
         // The years bound the search for an expression that never matches.
         let years = format!("{}-{}", from.year() - YEARS_SEARCHED, from.year() + YEARS_SEARCHED);
         let cron = self.parser.parse(&format!("{} {years}", self.fields)).ok()?;
-        let found = match search {
-            Search::AtOrBefore => cron.find_previous_occurrence(&from, true),
-            Search::After => cron.find_next_occurrence(&from, false),
+        if !can_match(&cron.pattern, from.year()) {
+            return None;
+        }
+        let start = match search {
+            Search::AtOrBefore => from.timestamp(),
+            Search::After => from.timestamp().checked_add(SECOND).ok()?,
         };
-        u64::try_from(found.ok()?.timestamp().as_millisecond()).ok().map(WallTime)
+        let found = match (cron.determine_job_type(), search) {
+            (JobType::IntervalWildcard, _) => self.search_by_offset(&cron, start, search)?,
+            (JobType::FixedTime, Search::AtOrBefore) => cron.find_previous_occurrence(&from, true).ok()?.timestamp(),
+            (JobType::FixedTime, Search::After) => {
+                let from = self
+                    .last_repeated_second(from.timestamp())
+                    .map_or(from, |last| last.to_zoned_datetime(self.zone.clone()));
+                cron.find_next_occurrence(&from, false).ok()?.timestamp()
+            }
+        };
+        u64::try_from(found.as_millisecond()).ok().map(WallTime)
+    }
+
+    /// The nearest real match from `start` on, `start` included. The search takes the zone's offsets one by one, because
+    /// croner would cross a skipped hour second by second.
+    fn search_by_offset(&self, cron: &Cron, mut start: Timestamp, search: Search) -> Option<Timestamp> {
+        loop {
+            let offset = self.zone.to_offset(start);
+            let local = offset.to_datetime(start);
+            let found = match search {
+                Search::AtOrBefore => cron.find_previous_occurrence(&local, true),
+                Search::After => cron.find_next_occurrence(&local, true),
+            };
+            let found = offset.to_timestamp(found.ok()?).ok()?;
+            start = match search {
+                Search::AtOrBefore => match self.last_change(start) {
+                    Some(change) if found < change => change.checked_sub(SECOND).ok()?,
+                    _ => return Some(found),
+                },
+                Search::After => match self.zone.following(start).next() {
+                    Some(change) if found >= change.timestamp() => change.timestamp(),
+                    _ => return Some(found),
+                },
+            };
+        }
+    }
+
+    /// The last second of the repeated local times, if `time` is one of them and comes for the second time. No fixed
+    /// time matches there, and croner would try each second.
+    fn last_repeated_second(&self, time: Timestamp) -> Option<Timestamp> {
+        let change = self.last_change(time)?;
+        let repeated =
+            self.zone.to_offset(change.checked_sub(SECOND).ok()?).duration_since(self.zone.to_offset(change));
+        change.checked_add(repeated - SECOND).ok().filter(|last| *last > time)
+    }
+
+    /// The last change of the zone's offset at or before `time`.
+    fn last_change(&self, time: Timestamp) -> Option<Timestamp> {
+        self.zone.preceding(time.checked_add(SECOND).ok()?).next().map(|change| change.timestamp())
     }
 }
 
@@ -152,6 +206,24 @@ impl Timetable {
 enum Search {
     AtOrBefore,
     After,
+}
+
+/// Whether the pattern has a time of day, and a day in the years around `year`. Otherwise croner would try every day up
+/// to the year 5000.
+fn can_match(pattern: &CronPattern, year: i16) -> bool {
+    let has_day = |(year, month): (i16, i8)| {
+        let Ok(first) = Date::new(year, month, 1) else { return false };
+        let weekday = Weekday::from_days_from_sunday(first.weekday().to_sunday_zero_offset().unsigned_abs().into());
+        let month = month.unsigned_abs().into();
+        let matches = |day: u8| pattern.day_match(year.into(), month, day.into(), weekday.shift(i32::from(day) - 1));
+        pattern.month_match(month).unwrap_or(false)
+            && (1..=first.days_in_month().unsigned_abs()).any(|day| matches(day).unwrap_or(false))
+    };
+    let years = year - YEARS_SEARCHED..=year + YEARS_SEARCHED;
+    (0..60).any(|second| pattern.second_match(second).unwrap_or(false))
+        && (0..60).any(|minute| pattern.minute_match(minute).unwrap_or(false))
+        && (0..24).any(|hour| pattern.hour_match(hour).unwrap_or(false))
+        && years.flat_map(|year| (1..=12).map(move |month| (year, month))).any(has_day)
 }
 
 const NICKNAMES: &str = "the nicknames are @hourly, @daily, @midnight, @weekly, @monthly, @yearly and @annually";

@@ -98,3 +98,31 @@ fn no_expression_made_of_cron_s_own_letters_panics_or_goes_backwards() {
     }
     assert!(valid > 100, "{valid}");
 }
+
+#[test]
+fn around_clock_changes_a_search_finds_what_croner_finds_alone() {
+    for (zone, change) in [
+        ("Europe/Berlin", "2026-03-29T01:00:00Z"),
+        ("Europe/Berlin", "2026-10-25T01:00:00Z"),
+        ("Australia/Lord_Howe", "2026-04-04T15:00:00Z"),
+        ("America/Nuuk", "2026-03-29T01:00:00Z"),
+        ("Pacific/Apia", "2011-12-30T10:00:00Z"),
+    ] {
+        for expression in
+            ["* * * * * *", "*/20 1,2 * * *", "30 * * * 0", "0-59/7 1-3,23 * * *", "0 3 * * *", "0 0 * * *"]
+        {
+            let timetable = Timetable::new(expression, zone).unwrap();
+            let cron = timetable.parser.parse(&format!("{} *", timetable.fields)).unwrap();
+            for seconds in [-90_000, -3_601, -1_800, -1, 0, 1, 1_799, 3_599, 3_600, 5_000] {
+                let from = change.parse::<Timestamp>().unwrap() + SignedDuration::from_secs(seconds);
+                let local = from.to_zoned_datetime(timetable.zone.clone());
+                let alone = [cron.find_previous_occurrence(&local, true), cron.find_next_occurrence(&local, false)];
+                assert_eq!(
+                    [Search::AtOrBefore, Search::After].map(|search| timetable.search(time(&from.to_string()), search)),
+                    alone.map(|found| parse_time(&found.unwrap().timestamp().to_string())),
+                    "{expression} in {zone} from {from}"
+                );
+            }
+        }
+    }
+}

@@ -135,3 +135,16 @@ async fn batches_beyond_the_room_of_a_node_wait_and_are_refused_in_the_end() {
     assert_eq!(server.post(PATH, &acquires(1)).await.code(), "overloaded");
     assert!(server.events.try_recv().is_err());
 }
+
+#[tokio::test(start_paused = true)]
+async fn other_tasks_run_between_the_searches_of_a_batch_of_schedules() {
+    let mut server = Server::start(vec![]).await;
+    let runs = (0..256).map(|number| json!({"acquire": {"name": number.to_string(), "schedule": "@daily"}}));
+    let mut client = server.connect().await;
+    client.send(&post(PATH, &batch(runs))).await;
+    server.submitted().await;
+    assert!(server.events.len() < 128, "{} searches without a pause", server.events.len());
+    for _ in 1..256 {
+        server.submitted().await;
+    }
+}

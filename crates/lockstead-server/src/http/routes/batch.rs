@@ -26,8 +26,8 @@ use crate::http::access::Need;
 use crate::http::body::read;
 use crate::http::response::{self, HttpResult};
 use crate::http::router::Routes;
+use crate::http::scheduled::Scheduled;
 use crate::http::state::Shared;
-use crate::jobs::Scheduled;
 use crate::net::Sender;
 use crate::node::Node;
 use crate::outcome::{RequestEcho, body_of};
@@ -73,6 +73,7 @@ async fn batch<N: Node>(
     let _permits = take_permits(&shared, operations.len(), deadline).await?;
     let time_left = deadline.saturating_duration_since(Instant::now());
     // Turn off tokio's cooperative yielding, so that all operations reach the leader's queue in one poll of this task.
+    // Those with a schedule wait for their turn to search.
     let decided = unconstrained(join_all(operations.iter().map(|text| decide(&shared, &by, text, time_left)))).await;
 
     // Nothing may be awaited from here on (invariant 1 of the crate).
@@ -129,7 +130,7 @@ async fn decide<'a, N: Node>(
     let reply = match checked {
         Checked::Plain(op) => shared.node.submit_undelivered(by.clone(), op, time_left).await.map_err(Refused::from),
         Checked::Scheduled(scheduled, acquire) => {
-            Box::pin(scheduled.acquire(&shared.node, by.clone(), acquire)).await.map(|(reply, run)| {
+            Box::pin(scheduled.acquire(shared, by.clone(), acquire)).await.map(|(reply, run)| {
                 echo.run = Some(run);
                 reply
             })

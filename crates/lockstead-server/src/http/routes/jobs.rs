@@ -54,7 +54,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
         .takes_parameter("query", "overdue_after_ms", after, &after_ms)
         .responds::<JobBody>(&job)
         .also_fails_with(&[NewerCode::UnknownJob])
-        .fails_with(&[ErrorCode::InvalidName]);
+        .fails_with(&[ErrorCode::InvalidName, ErrorCode::Overloaded]);
     routes
         .add(Need::Key, Method::GET, JOBS_PATH, "List the scheduled jobs, in the order of their names.", get(list::<N>))
         .takes_parameter("query", "prefix", "Only jobs whose names begin with this.", &text)
@@ -87,23 +87,23 @@ async fn show<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
     let copy = |table: &Table| table.jobs().get(&lock).map(|job| (job.clone(), table.is_running(job)));
     let found = shared.read_table(&by, Target::Lock(lock.name()), copy).await?;
     let (job, is_running) = found.ok_or_else(|| Refusal::from(NewerCode::UnknownJob))?;
-    Ok(response::ok(&shown(&shared, &job, is_running, overdue_after)))
+    Ok(response::ok(&shared.searches.run(&by, || shown(&shared, &job, is_running, overdue_after)).await?))
 }
 
 /// Lists jobs. The page is copied first, so that the table is not locked during the searches and the encoding.
 async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
     let JobsQuery { page: query, overdue_after, .. } = JobsQuery::parse(request.uri().query().unwrap_or_default())?;
     shared.read_table(&by, Target::Prefix(&query.prefix), |_| ()).await?;
-    let make = || {
-        let limit = query.limit.min(PAGE_JOBS_MAX);
-        let copied: Vec<_> = shared.node.read_now(|table| {
-            let jobs = table.jobs().list(&query.prefix, &query.after).take(limit + 1);
-            jobs.map(|job| (Arc::clone(job), table.is_running(job))).collect()
-        })?;
-        let page = copied.iter().take(limit).map(|(job, is_running)| shown(&shared, job, *is_running, overdue_after));
-        Ok(response::ok(&JobPage::new(page.collect(), copied.len() > limit)))
-    };
-    shared.pager.page(&by, make).await
+    let limit = query.limit.min(PAGE_JOBS_MAX);
+    let copied: Vec<_> = shared.node.read_now(|table| {
+        let jobs = table.jobs().list(&query.prefix, &query.after).take(limit + 1);
+        jobs.map(|job| (Arc::clone(job), table.is_running(job))).collect()
+    })?;
+    let mut page = Vec::new();
+    for (job, is_running) in copied.iter().take(limit) {
+        page.push(shared.searches.run(&by, || shown(&shared, job, *is_running, overdue_after)).await?);
+    }
+    shared.pager.page(&by, || Ok(response::ok(&JobPage::new(page, copied.len() > limit)))).await
 }
 
 fn shown<N: Locks>(shared: &Shared<N>, job: &Job, is_running: bool, overdue_after: Option<Duration>) -> JobBody {

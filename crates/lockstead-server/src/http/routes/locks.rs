@@ -25,8 +25,8 @@ use crate::http::body::read;
 use crate::http::pager::PAGE_BYTES;
 use crate::http::response::{self, HttpResult};
 use crate::http::router::Routes;
+use crate::http::scheduled::Scheduled;
 use crate::http::state::Shared;
-use crate::jobs::Scheduled;
 use crate::node::{Locks, Node, READ_TIME_MAX};
 use crate::outcome::RequestEcho;
 
@@ -174,7 +174,7 @@ async fn acquire<N: Locks>(
         _ => Some(shared.gate.wait(&by, acquire.terms().locks().count())?),
     };
     let reply = if let Some(scheduled) = scheduled {
-        let (reply, run) = Box::pin(scheduled.acquire(&shared.node, by.0, acquire)).await?;
+        let (reply, run) = Box::pin(scheduled.acquire(&shared, by.0, acquire)).await?;
         echo.run = Some(run);
         reply.deliver()?
     } else {

@@ -6,34 +6,28 @@ use lockstead_api::{AcquireRequest, ErrorBody, ErrorCode, NewerCode, REQUEST_GRA
 use lockstead_core::jobs::{AHEAD_MS_MAX, Due, JobRefusal};
 use lockstead_core::lease_clock::drift_of_wait_ms;
 use lockstead_core::units::in_words;
-use lockstead_core::{Acquire, Caller, Op, Outcome, WallTime};
+use lockstead_core::{Acquire, Caller, Op, Outcome, Target, Verb, WallTime};
 use lockstead_raft::Undelivered;
 
-use super::timetable::{Period, ScheduleError, Timetable, parse_time};
+use super::state::Shared;
+use crate::jobs::timetable::{Period, ScheduleError, Timetable, parse_time};
 use crate::node::Locks;
+use crate::outcome::Run;
 use crate::refused::Refused;
 
 /// A job's time zone can change while a request waits. The request is sent again for at most this many other zones.
 const OTHER_ZONES_MAX: usize = 8;
 
 /// The fields of an acquire that name a run, as they were sent.
-pub(crate) struct Scheduled {
+pub(super) struct Scheduled {
     expression: String,
     zone: Option<String>,
     at: Option<String>,
 }
 
-/// The run that an acquire with a schedule has asked for.
-pub(crate) struct Run {
-    pub(crate) due: Due,
-    pub(crate) period: Period,
-    /// The time that the request waited in earlier attempts.
-    pub(crate) waited_before_ms: u64,
-}
-
 impl Scheduled {
     /// `None` for an acquire without a schedule.
-    pub(crate) fn of(body: &AcquireRequest) -> Option<Box<Self>> {
+    pub(super) fn of(body: &AcquireRequest) -> Option<Box<Self>> {
         Some(Box::new(Self { expression: body.schedule.clone()?, zone: body.zone.clone(), at: body.at.clone() }))
     }
 
@@ -41,13 +35,16 @@ impl Scheduled {
     ///
     /// The leader can't read schedules. If the job last ran in another time zone, the leader refuses and names that
     /// zone. If the period is the same in that zone, this function says so in a second request.
-    pub(crate) async fn acquire<'a>(
+    pub(super) async fn acquire<'a>(
         &self,
-        node: &'a impl Locks,
+        shared: &'a Shared<impl Locks>,
         by: Caller,
         acquire: Acquire,
     ) -> Result<(Undelivered<'a>, Box<Run>), Refused> {
-        let (mut due, period) = self.due(node.cluster_time())?;
+        // The leader checks the key too. This check only spares the search.
+        shared.gate.check_locally(&by, Verb::Acquire, Target::Lock(acquire.lock.name()))?;
+        let (node, now) = (&shared.node, shared.node.cluster_time());
+        let (mut due, period) = shared.searches.run(&by, || self.due(now)).await??;
         let mut waited_ms = 0;
         loop {
             let again = Acquire {
@@ -58,16 +55,19 @@ impl Scheduled {
             };
             let time_left = Duration::from_millis(again.wait_ms + REQUEST_GRACE_MS);
             let reply = node.submit_undelivered(by.clone(), Op::Acquire(again), time_left).await?;
-            match &reply.peek().outcome {
-                Outcome::JobRefused(JobRefusal::OtherZone(zone)) if self.agrees_in(zone.as_str(), &due) => {
-                    waited_ms += reply.peek().waited_ms;
-                    due.agreeing_zones.push(zone.clone());
-                }
-                _ => {
-                    // The leader has not lengthened the hold for the earlier waits, so they are reported shorter.
-                    let waited_before_ms = waited_ms - drift_of_wait_ms(waited_ms);
-                    return Ok((reply, Box::new(Run { due, period, waited_before_ms })));
-                }
+            let other_zone = match &reply.peek().outcome {
+                Outcome::JobRefused(JobRefusal::OtherZone(zone)) => Some(zone.clone()),
+                _ => None,
+            };
+            if let Some(zone) = other_zone
+                && shared.searches.run(&by, || self.agrees_in(zone.as_str(), &due)).await?
+            {
+                waited_ms += reply.peek().waited_ms;
+                due.agreeing_zones.push(zone);
+            } else {
+                // The leader has not lengthened the hold for the earlier waits, so they are reported shorter.
+                let waited_before_ms = waited_ms - drift_of_wait_ms(waited_ms);
+                return Ok((reply, Box::new(Run { due, period, waited_before_ms })));
             }
         }
     }
