@@ -22,6 +22,7 @@ use tracing::debug;
 
 use super::access::MatchedRoute;
 use super::state::Shared;
+use super::streams::{is_event_source, outage_as_stream};
 use super::{observed, routes};
 use crate::config::ServerConfig;
 use crate::gate::Gate;
@@ -66,6 +67,7 @@ impl<N: Node> HttpService<N> {
         request.extensions_mut().insert(client.sender);
         let started = tokio::time::Instant::now();
         let only_reads = request.method().is_safe();
+        let is_event_source = is_event_source(&request);
         let mut handling = Box::pin(self.router.call(request));
         async move {
             let mut response = {
@@ -74,6 +76,9 @@ impl<N: Node> HttpService<N> {
             };
             let route = response.extensions().get::<MatchedRoute>().map_or("unknown", |matched| matched.0);
             self.finish(route, started.elapsed(), &activity, &mut response);
+            if is_event_source {
+                response = Box::pin(outage_as_stream(response)).await;
+            }
             Ok(response.map(|body| observed::response_body(body, activity)))
         }
     }

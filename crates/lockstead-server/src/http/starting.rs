@@ -1,7 +1,6 @@
 //! Health checks of a node that listens, but can't open its data yet. Without them a supervisor would kill it.
 
 use std::convert::Infallible;
-use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +18,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use super::response;
+use super::streams::{is_event_source, outage_as_stream};
 use crate::node::not_ready_reason;
 
 const CONNECTIONS_MAX: usize = 256;
@@ -48,7 +48,10 @@ pub async fn serve_while_starting(listener: &TcpListener, tls: Option<&Tls>, why
 }
 
 async fn serve_once(stream: impl AsyncRead + AsyncWrite + Unpin, why: &'static str) {
-    let service = service_fn(move |request| ready(Ok::<_, Infallible>(respond(request.uri().path(), why))));
+    let service = service_fn(move |request| async move {
+        let response = respond(request.uri().path(), why);
+        Ok::<_, Infallible>(if is_event_source(&request) { outage_as_stream(response).await } else { response })
+    });
     let _client_left = http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service).await;
 }
 

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use lockstead_server::ServerConfig;
-use tokio::io::AsyncBufReadExt;
+use lockstead_server::{ServerConfig, serve_while_starting};
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
 
 use crate::fake_node::Script;
@@ -56,6 +57,33 @@ async fn a_stream_says_why_it_ends() {
     server.shutdown.cancel();
     line(&mut client, "event: end").await;
     assert!(line(&mut client, "data").await.contains("this node is stopping"));
+}
+
+#[tokio::test]
+async fn only_an_event_source_gets_an_outage_as_a_stream() {
+    const STANDARD: &str = "accept: text/event-stream\r\ncache-control: no-cache\r\n";
+    let server = Server::start(vec![]).await;
+    server.node.known.lock().unwrap().table = Err(lockstead_raft::SubmitError::NoLeader);
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (running, starting) = (server.address, listener.local_addr().unwrap());
+    tokio::spawn(async move { serve_while_starting(&listener, None, "it starts").await });
+    let ask = async |address, target: &str, headers: &str| {
+        let mut client = Client { stream: BufReader::new(TcpStream::connect(address).await.unwrap()) };
+        client.send(&format!("GET /v1/locks/{target} HTTP/1.1\r\nhost: localhost\r\n{headers}\r\n")).await;
+        client.answer().await
+    };
+    for address in [running, starting] {
+        let stream = ask(address, "watch?name=L", STANDARD).await;
+        assert_eq!((stream.status, stream.header("content-type")), (200, Some("text/event-stream")));
+        // These are the headers of the released clients, which go to the next node after a 503.
+        for headers in ["", "accept: text/event-stream\r\n"] {
+            let refused = ask(address, "watch?name=L", headers).await;
+            assert_eq!(refused.code(), "no_leader");
+            assert_eq!(stream.body, format!("retry: 1000\nevent: end\ndata: {}\n\n", refused.body));
+        }
+        assert_eq!(ask(address, "list", STANDARD).await.status, 503);
+    }
+    assert_eq!(ask(running, "watch?name=", STANDARD).await.status, 400, "a lasting cause stops it");
 }
 
 #[tokio::test]

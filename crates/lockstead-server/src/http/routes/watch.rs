@@ -20,10 +20,9 @@ use crate::http::access::Need;
 use crate::http::response::{self, HttpResult};
 use crate::http::router::Routes;
 use crate::http::state::Shared;
-use crate::http::streams::Watcher;
+use crate::http::streams::{EVENT_STREAM, Watcher};
 use crate::node::Node;
 
-const EVENT_STREAM: &str = "text/event-stream";
 const LAST_EVENT_ID: &str = "last-event-id";
 /// A history ends once its holds take this much memory.
 const HISTORY_BYTES_MAX: usize = 1 << 20;
