@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
+use clap::builder::NonEmptyStringValueParser;
+use clap::{ArgGroup, Args, Subcommand};
 use lockstead_client::api::{JobBody, OVERDUE_AFTER_MS_MAX, RunBody};
 use lockstead_client::{CallError, Client, Reply};
 use lockstead_core::units::in_words;
@@ -16,7 +17,8 @@ pub(crate) const AFTER_HELP: &str = "Examples:
   lockstead job list
   lockstead job list jobs/ --overdue --overdue-after 3h
   lockstead job show jobs/nightly
-  lockstead job reset jobs/nightly               # lets this period run again";
+  lockstead job reset jobs/nightly               # lets this period run again
+  lockstead job forget --prefix digest/";
 
 const CHANGE_EXIT_CODES: &str = "\
 Exit codes:
@@ -37,7 +39,7 @@ pub(crate) enum JobCommand {
     Reset(ChangeArgs),
     /// Delete a job's record: for a job that is retired, or moves to another time zone.
     #[command(after_help = CHANGE_EXIT_CODES)]
-    Forget(ChangeArgs),
+    Forget(ForgetArgs),
 }
 
 #[derive(Args, Clone, Debug)]
@@ -82,12 +84,33 @@ pub(crate) struct ChangeArgs {
     api: ApiArgs,
 }
 
+#[derive(Args, Clone, Debug)]
+#[command(group = ArgGroup::new("jobs").required(true))]
+pub(crate) struct ForgetArgs {
+    /// The job's lock.
+    #[arg(group = "jobs")]
+    name: Option<String>,
+    /// Forget all jobs whose names begin with this, except those that are running. --json prints a line for each.
+    #[arg(long, group = "jobs", conflicts_with = "fence", value_parser = NonEmptyStringValueParser::new())]
+    prefix: Option<String>,
+    /// Do it only if the job's last start has this fencing token, as `lockstead job show` shows it [default: that of the
+    /// last start now].
+    #[arg(long, value_name = "N")]
+    fence: Option<u64>,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
 pub(crate) fn run(command: JobCommand) -> Result<Exit, Failure> {
     match command {
         JobCommand::List(args) => block_on(list(&args)),
         JobCommand::Show(args) => block_on(show(&args)),
         JobCommand::Reset(args) => block_on(change(&args, Client::reset_job, "is reset, and can run again")),
-        JobCommand::Forget(args) => block_on(change(&args, Client::forget_job, "is forgotten")),
+        JobCommand::Forget(ForgetArgs { prefix: Some(prefix), api, .. }) => block_on(forget_all(&prefix, &api)),
+        JobCommand::Forget(ForgetArgs { name, prefix: None, fence, api }) => {
+            let args = ChangeArgs { name: name.unwrap_or_default(), fence, api };
+            block_on(change(&args, Client::forget_job, "is forgotten"))
+        }
     }
 }
 
@@ -210,4 +233,38 @@ async fn change(
         print(&reply.body).await?;
     }
     Ok(Exit::Done)
+}
+
+/// Forgets the jobs of a prefix one by one. A job that runs, or has started since it was listed, is kept.
+async fn forget_all(prefix: &str, api: &ApiArgs) -> Result<Exit, Failure> {
+    let client = client(&api.nodes)?;
+    let (mut forgotten, mut kept, mut after) = (0_u64, 0_u64, Some(String::new()));
+    while let Some(last) = after {
+        let page = ask(api, client.job_page(prefix, &last, None)).await?.outcome;
+        for job in page.jobs {
+            match ask(api, client.forget_job(&job.name, job.last_start.fence.0)).await {
+                Ok(reply) if api.json => print(&reply.body).await?,
+                // Somebody else may have forgotten it meanwhile.
+                Ok(_) | Err(Failure { exit: Exit::UnknownJob, .. }) => {}
+                Err(Failure { exit: Exit::Busy | Exit::Lost, .. }) => {
+                    say(&format!("the job {} was kept: it is running, or has just run", quoted(&job.name)));
+                    kept += 1;
+                    continue;
+                }
+                Err(Failure { exit, message }) => {
+                    return Err(Failure::new(exit, format!("{message}. Jobs forgotten until then: {forgotten}")));
+                }
+            }
+            forgotten += 1;
+        }
+        after = page.next;
+    }
+    if forgotten + kept == 0 {
+        return Err(Failure::new(
+            Exit::UnknownJob,
+            format!("there is no job whose name begins with {}", quoted(prefix)),
+        ));
+    }
+    say(&format!("forgot {forgotten} of {} jobs", forgotten + kept));
+    Ok(if kept == 0 { Exit::Done } else { Exit::Busy })
 }

@@ -109,3 +109,29 @@ fn jobs_are_listed_and_an_overdue_one_is_exit_code_1() {
     let shown = run(&apis, &["job", "show", name, "--overdue-after=1d"]).must_exit(0).stdout;
     assert!(shown.contains("overdue from  2021-01-02T00:00:00Z") && !shown.contains('\x1b'), "{shown}");
 }
+
+#[test]
+fn forgetting_a_prefix_spares_running_jobs_and_other_names() {
+    let cluster = Cluster::start(1);
+    let apis = cluster.apis();
+    // They fill more than one page.
+    let runs: Vec<_> =
+        (0..130).map(|number| json!({"acquire": {"name": format!("old/{number}"), "schedule": "@yearly"}})).collect();
+    let started = apis[0].post("/v1/locks/batch", &json!({"operations": runs})).unwrap().must_be_ok();
+    let release =
+        |answer: &Value| json!({"release": {"name": answer["body"]["name"], "token": answer["body"]["token"]}});
+    let releases: Vec<_> = started.body["answers"].as_array().unwrap().iter().map(release).collect();
+    apis[0].post("/v1/locks/batch", &json!({"operations": releases[1..]})).unwrap().must_be_ok();
+    exec(&apis, &["older", YEARLY], "true").must_exit(0);
+    let forget = |more: &[&str]| run(&apis, &[&["job", "forget"], more].concat());
+
+    for wrong in [&["--prefix="][..], &["--prefix=old/", "older"], &["--prefix=old/", "--fence=1"], &[]] {
+        forget(wrong).must_exit(2);
+    }
+    let partly = forget(&["--prefix=old/"]).must_exit(75).stderr;
+    assert!(partly.contains("\"old/0\" was kept") && partly.contains("forgot 129 of 130 jobs"), "{partly}");
+    apis[0].post("/v1/locks/release", &releases[0]["release"]).unwrap().must_be_ok();
+    assert_eq!(forget(&["--prefix=old/", "--json"]).must_exit(0).only_line(), r#"{"name":"old/0"}"#);
+    must_say(forget(&["--prefix=old/"]), 1, "no job whose name begins with \"old/\"");
+    run(&apis, &["job", "show", "older"]).must_exit(0);
+}
