@@ -13,9 +13,13 @@ mod log_lines;
 mod process;
 mod requests;
 
+use std::sync::Arc;
+
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+use tokio::sync::Mutex;
+use tokio::task::spawn_blocking;
 
 use self::cluster::ClusterMetrics;
 use self::disk::DiskMetrics;
@@ -28,7 +32,8 @@ use crate::node::Node;
 
 /// All metrics of a node.
 pub(crate) struct Metrics {
-    registry: Registry,
+    /// The mutex lets one scrape run at a time.
+    registry: Arc<Mutex<Registry>>,
     pub(crate) requests: RequestMetrics,
     /// The open connections of both protocols.
     pub(crate) connections: Gauge,
@@ -51,14 +56,21 @@ impl Metrics {
         prefixed.register("watchers", "Open streams of watch", watchers.clone());
         let disk = DiskMetrics::default();
         prefixed.register_collector(Box::new(disk.clone()));
-        Self { registry, requests, connections, watchers, disk }
+        Self { registry: Arc::new(Mutex::new(registry)), requests, connections, watchers, disk }
     }
 
     /// The current values, in the `OpenMetrics` text format.
-    pub(crate) fn scrape(&self) -> String {
-        let mut text = String::new();
-        let written = encode(&mut text, &self.registry);
-        debug_assert!(written.is_ok(), "writing to a String cannot fail");
-        text
+    ///
+    /// It runs on a blocking thread, because it may search the schedules of thousands of jobs.
+    pub(crate) async fn scrape(&self) -> String {
+        let registry = Arc::clone(&self.registry).lock_owned().await;
+        let scraped = spawn_blocking(move || {
+            let mut text = String::new();
+            let written = encode(&mut text, &registry);
+            debug_assert!(written.is_ok(), "writing to a String cannot fail");
+            text
+        });
+        // This fails only if the runtime shuts down.
+        scraped.await.unwrap_or_default()
     }
 }

@@ -51,5 +51,5 @@ fn health(status: &str) -> HealthAnswer {
 }
 
 async fn metrics<N: Admin>(State(shared): State<Arc<Shared<N>>>) -> Response {
-    ([(CONTENT_TYPE, OPENMETRICS)], shared.metrics.scrape()).into_response()
+    ([(CONTENT_TYPE, OPENMETRICS)], shared.metrics.scrape().await).into_response()
 }
