@@ -297,7 +297,7 @@ fn make_dir(dir: &Path) -> io::Result<()> {
 }
 
 fn read(file: &Path) -> Result<String, Failure> {
-    let bytes = fs::read(file).map_err(|error| failed(file, &error))?;
+    let bytes = fs::File::open(file).and_then(saved_text::read_pem).map_err(|error| failed(file, &error))?;
     saved_text::pem(&bytes).map_err(|why| Failure::usage(format!("{}: {why}", file.display())))
 }
 

@@ -62,3 +62,17 @@ fn no_error_repeats_a_secret_that_is_damaged_or_given_in_place_of_its_file() {
         assert!(ran.stderr.trim_end().ends_with(why) && !ran.stderr.contains("hidden"), "{ran:?}");
     }
 }
+
+#[test]
+fn a_huge_file_in_a_directory_of_certificates_is_not_read() {
+    let home = TempDir::new().unwrap();
+    let [dir, node, data] = ["certs", "certs/n1", "data"].map(|name| home.path().join(name).display().to_string());
+    cert(&["new", &dir, "--node", "n1"]).must_exit(0);
+    for file in ["ca.key", "n1/node.pem"] {
+        fs::File::create(format!("{dir}/{file}")).unwrap().set_len(17 << 20).unwrap();
+    }
+    let serve = run(&[], &["serve", "--bootstrap", "--data-dir", &data, "--tls-dir", &node]);
+    for ran in [cert(&["add", &dir, "--node", "n2"]), cert(&["show", &dir]), serve] {
+        assert!(ran.stderr.contains("it is larger than 16 MiB"), "{ran:?}");
+    }
+}

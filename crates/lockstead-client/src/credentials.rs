@@ -26,8 +26,6 @@ use crate::route::Leaders;
 
 /// No key is longer.
 const KEY_BYTES_MAX: u64 = 1_024;
-/// The limit for a file of certificates. A bundle of all public CAs has less than 1 MiB.
-const PEM_BYTES_MAX: u64 = 16 << 20;
 /// The names that give a certificate rights: those of the administrator and of nodes.
 const ROLE_NAMES: [&str; 2] = ["admin.lockstead", "peer.lockstead"];
 
@@ -163,16 +161,13 @@ impl fmt::Debug for Credentials {
     }
 }
 
-/// Reads a file; `None` if it is larger than `bytes_max`. A wrong path may name a huge file or a device.
-fn read_at_most(file: &Path, bytes_max: u64) -> Result<Option<Vec<u8>>, EndpointError> {
-    let mut bytes = Vec::new();
-    let read = fs::File::open(file).and_then(|file| file.take(bytes_max + 1).read_to_end(&mut bytes));
-    Ok((read.map_err(|error| unusable(file, error))? as u64 <= bytes_max).then_some(bytes))
-}
-
+/// The path may be wrong and lead to a disk, so this reads only a little.
 fn read_key(file: &Path) -> Result<HeaderValue, EndpointError> {
-    let too_long = || unusable(file, format!("no key is longer than {KEY_BYTES_MAX} bytes"));
-    let text = read_at_most(file, KEY_BYTES_MAX)?.ok_or_else(too_long)?;
+    let mut text = Vec::new();
+    let read = fs::File::open(file).and_then(|file| file.take(KEY_BYTES_MAX + 1).read_to_end(&mut text));
+    if read.map_err(|error| unusable(file, error))? as u64 > KEY_BYTES_MAX {
+        return Err(unusable(file, format!("no key is longer than {KEY_BYTES_MAX} bytes")));
+    }
     header(&text, &file.display().to_string())
 }
 
@@ -198,8 +193,8 @@ pub(crate) fn tls(roots: RootCertStore) -> ConfigBuilder<rustls::ClientConfig, W
 }
 
 fn read_pem(file: &Path) -> Result<String, EndpointError> {
-    let too_large = || unusable(file, format!("it is larger than {} MiB: give a PEM file", PEM_BYTES_MAX >> 20));
-    saved_text::pem(&read_at_most(file, PEM_BYTES_MAX)?.ok_or_else(too_large)?).map_err(|why| unusable(file, why))
+    let bytes = fs::File::open(file).and_then(saved_text::read_pem).map_err(|error| unusable(file, error))?;
+    saved_text::pem(&bytes).map_err(|why| unusable(file, why))
 }
 
 /// The certificates and the private key in a file. The key's certificate comes first, wherever it is in the file.

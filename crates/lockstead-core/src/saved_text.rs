@@ -1,9 +1,26 @@
 //! Tolerant decoding of certificate and key files, as editors, shells and templates save them.
 //!
-//! The client, the replica and the command line all use this, so that they accept the same files. They read the file
-//! themselves and pass in its bytes.
+//! The client, the replica and the command line all use this, so that they accept the same files. They open the file
+//! themselves and pass it in.
+
+use std::io::{self, Read};
 
 const DASHES: &str = "-----";
+/// The limit for a file of certificates. A bundle of all public CAs has less than 1 MiB.
+const PEM_BYTES_MAX: u64 = 16 << 20;
+
+/// Reads the bytes for [`pem`], up to a limit, because a wrong path may name a huge file or a device.
+///
+/// # Errors
+/// The file can't be read, or is too large.
+pub fn read_pem(file: impl Read) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if file.take(PEM_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > PEM_BYTES_MAX {
+        let why = format!("it is larger than {} MiB: give a PEM file", PEM_BYTES_MAX >> 20);
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, why));
+    }
+    Ok(bytes)
+}
 
 /// The text of a file in UTF-8 or UTF-16, without byte order marks. `cat` leaves those in the middle of a file, too.
 pub fn decode(bytes: &[u8]) -> String {

@@ -20,6 +20,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
+use lockstead_core::saved_text::read_pem;
 use rustls::client::{Resumption, verify_server_name};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::{
@@ -325,7 +326,8 @@ impl Files {
     fn read(dir: &Path) -> Result<Self, TlsError> {
         let read = |name: &str| {
             let file = dir.join(name);
-            fs::read(&file)
+            fs::File::open(&file)
+                .and_then(read_pem)
                 .map(|bytes| (file.clone(), bytes))
                 .map_err(|error| TlsError { file, why: error.to_string() })
         };
@@ -373,7 +375,7 @@ fn wrong(file: &Path) -> impl FnOnce(String) -> TlsError {
 /// # Errors
 /// The file can't be read or parsed.
 pub fn certificates_in(file: &Path) -> Result<Vec<CertificateInfo>, TlsError> {
-    let pem = fs::read(file).map_err(|error| error.to_string());
+    let pem = fs::File::open(file).and_then(read_pem).map_err(|error| error.to_string());
     pem.and_then(|pem| certificates(&pem)?.iter().map(CertificateInfo::parse).collect()).map_err(wrong(file))
 }
 
