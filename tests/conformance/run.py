@@ -40,7 +40,7 @@ CROWD = 1_100
 # A lock that is released while no node leads goes to whoever asks the next leader first.
 ABOUT_ORDER = "in_the_order_of_arrival", "keeps_its_place", "in_turn", "after_a_minute"
 # More at once would only make each other late.
-CASES_AT_ONCE, CASES_AT_ONCE_PER_CLIENT, DISTURBED_AT_ONCE = 40, 10, 3
+CASES_AT_ONCE, CASES_AT_ONCE_PER_CLIENT, DISTURBED_AT_ONCE = 40, 10, 5
 # A hundred waiters for each client are about as many connections as the usual limit of 1024.
 OPEN_FILES = 4_096
 
