@@ -50,9 +50,9 @@ fn pauses(grants_us: impl Iterator<Item = u64>, faults: &[Fault], until_us: u64)
 /// The times of a fault after which the count starts again.
 fn excused(fault: &Fault) -> Vec<(u64, u64)> {
     let Fault { begin_us, end_us, .. } = *fault;
-    match fault.kind.parse() {
+    match fault.kind.parse::<Kind>() {
         // It leaves a majority, but its begin and its end may each cost the leader.
-        Ok(Kind::CutMatrix) if fault.took_effect => vec![(begin_us, begin_us), (end_us, end_us)],
+        Ok(kind) if kind.leaves_majority() && fault.took_effect => vec![(begin_us, begin_us), (end_us, end_us)],
         // A link of a few KB/s is as good as cut.
         Ok(kind) if kind.row().chain != Chain::Main && kind != Kind::Slow => Vec::new(),
         _ => vec![(begin_us, end_us)],
@@ -77,6 +77,7 @@ mod tests {
         assert_eq!(pauses_with(Kind::CutMatrix, &[1, 10]), []);
         assert_eq!(pauses_with(Kind::CutMatrix, &[1, 11]), [(2, 11)]);
         assert_eq!(pauses_with(Kind::CutMatrix, &[3, 16]), [(3, 15)]);
+        assert_eq!(pauses_with(Kind::HangLeaderDisk, &[1, 11]), [(2, 11)]);
     }
 
     #[test]

@@ -264,7 +264,7 @@ mod tests {
         let (voters, learners) = (BTreeSet::from([1, 2, 3]), BTreeSet::new());
         let view = |node, term, leader| {
             let (voters, learners) = (voters.clone(), learners.clone());
-            View { node, term, leader, membership: None, voters, learners }
+            View { node, term, leader, membership: None, voters, learners, failures_tolerated: 1 }
         };
         state.viewed(1, view(1, 2, Some(1)));
         state.viewed(2, view(2, 2, Some(1)));

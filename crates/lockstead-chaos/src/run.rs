@@ -111,9 +111,10 @@ fn on_our_own(args: &RunArgs, seed: u64, out: &Path) -> Result<Run, RunError> {
     }
     let certs = args.secure.then(|| Certs::make(&binary, out.join("certs"))).transpose();
     let certs = certs.map_err(RunError::io("the certificates cannot be made"))?;
-    let disks = args.kinds().contains(&Kind::SlowSync).then(|| Disks::make(out.join("disks"))).transpose();
+    let needs_disks = args.kinds().iter().any(|kind| matches!(kind, Kind::SlowSync | Kind::HangLeaderDisk));
+    let disks = needs_disks.then(|| Disks::make(out.join("disks"))).transpose();
     let setup = Setup {
-        disks: disks.map_err(RunError::io("cc cannot build the library for slow-sync"))?,
+        disks: disks.map_err(RunError::io("cc cannot build the library for slow-sync and hang-leader-disk"))?,
         certs: certs.clone(),
         peers: Links::Proxied,
         clients: Links::Proxied,

@@ -1,7 +1,8 @@
-//! Disks whose syncs can be slowed down while the nodes run.
+//! Disks whose syncs can be slowed down or held up while the nodes run.
 //!
-//! Nodes preload `slow_sync.c`, so this works with any release that is linked dynamically. Each node has two files. The
-//! length of one is the delay in milliseconds, because a length changes atomically. A delayed sync creates the other.
+//! Nodes preload `slow_sync.c`, so this works with any release that is linked dynamically. Each node has three files.
+//! The length of one is the delay in milliseconds, because a length changes atomically. A delayed sync creates the second.
+//! No sync ends while the third exists, and one that waits for that makes it longer.
 
 use std::fs::{self, File};
 use std::io;
@@ -19,7 +20,10 @@ pub struct Disks {
 
 impl Disks {
     /// Compiles the library into a new directory.
-    pub(crate) fn make(dir: PathBuf) -> io::Result<Self> {
+    ///
+    /// # Errors
+    /// When there is no C compiler.
+    pub fn make(dir: PathBuf) -> io::Result<Self> {
         fs::create_dir_all(&dir)?;
         fs::write(dir.join("slow_sync.c"), include_str!("slow_sync.c"))?;
         let args = ["-shared", "-fPIC", "-o", "slow_sync.so", "slow_sync.c"];
@@ -43,15 +47,41 @@ impl Disks {
         })
     }
 
+    /// From now on, no sync of this node ends.
+    ///
+    /// # Errors
+    /// When the directory is gone.
+    pub fn hang(&self, id: u64) -> io::Result<()> {
+        File::create(self.gate(id)).map(drop)
+    }
+
+    /// Lets the syncs of this node end again. Returns whether one has waited.
+    ///
+    /// # Errors
+    /// When they did not hang.
+    pub fn resume(&self, id: u64) -> io::Result<bool> {
+        let was_felt = fs::metadata(self.gate(id))?.len() > 0;
+        fs::remove_file(self.gate(id)).map(|()| was_felt)
+    }
+
     /// The environment of a node.
-    pub(super) fn env(&self, id: u64) -> [(String, String); 3] {
+    pub(super) fn env(&self, id: u64) -> [(String, String); 4] {
         let library = self.dir.join("slow_sync.so");
-        [("LD_PRELOAD", library), ("SLOW_SYNC_DELAY", self.delay(id)), ("SLOW_SYNC_MARK", self.mark(id))]
-            .map(|(name, path)| (name.to_owned(), path.display().to_string()))
+        [
+            ("LD_PRELOAD", library),
+            ("SLOW_SYNC_DELAY", self.delay(id)),
+            ("SLOW_SYNC_MARK", self.mark(id)),
+            ("SLOW_SYNC_GATE", self.gate(id)),
+        ]
+        .map(|(name, path)| (name.to_owned(), path.display().to_string()))
     }
 
     fn delay(&self, id: u64) -> PathBuf {
         self.dir.join(format!("delay-{id}"))
+    }
+
+    fn gate(&self, id: u64) -> PathBuf {
+        self.dir.join(format!("gate-{id}"))
     }
 
     fn mark(&self, id: u64) -> PathBuf {

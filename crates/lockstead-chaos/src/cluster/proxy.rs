@@ -16,6 +16,9 @@ use std::time::Duration;
 use crate::clock::{secs, wait_for};
 use crate::cluster::ports::free_address;
 
+/// The largest piece that passes a narrow link.
+const NARROW_BYTES: usize = 1_400;
+
 /// What happens to bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Mode {
@@ -30,6 +33,8 @@ pub enum Mode {
     StallAnswers,
     /// Answers pass, requests don't.
     StallRequests,
+    /// A connection stalls at its first large piece, as with a wrong MTU.
+    Narrow,
 }
 
 /// A way through the proxy.
@@ -40,10 +45,11 @@ enum Direction {
 }
 
 impl Mode {
-    fn stalls(self, direction: Direction) -> bool {
+    fn stalls(self, direction: Direction, bytes: usize) -> bool {
         match self {
             Self::Pass | Self::Cut => false,
             Self::Stall => true,
+            Self::Narrow => bytes > NARROW_BYTES,
             Self::StallAnswers => direction == Direction::ToClient,
             Self::StallRequests => direction == Direction::ToServer,
         }
@@ -221,15 +227,15 @@ impl Shared {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until bytes of this direction pass; `None` once the connection was cut.
-    fn wait_to_pass(&self, number: u64, direction: Direction) -> Option<MutexGuard<'_, State>> {
+    /// Waits until so many bytes of this direction pass; `None` once the connection was cut.
+    fn wait_to_pass(&self, number: u64, direction: Direction, bytes: usize) -> Option<MutexGuard<'_, State>> {
         let mut state = self.state();
         let mut waited = false;
         loop {
             if !state.open.contains_key(&number) {
                 return None;
             }
-            if !state.mode.stalls(direction) {
+            if !state.mode.stalls(direction, bytes) {
                 return Some(state);
             }
             if !waited {

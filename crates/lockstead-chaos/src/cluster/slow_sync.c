@@ -10,7 +10,11 @@
 
 static int slowly(long call, int fd) {
     const char *delay = getenv("SLOW_SYNC_DELAY"), *mark = getenv("SLOW_SYNC_MARK");
+    const char *gate = getenv("SLOW_SYNC_GATE");
     struct stat file;
+    while (gate && truncate(gate, 1) == 0) {
+        usleep(10000);
+    }
     if (delay && mark && stat(delay, &file) == 0 && file.st_size > 0) {
         struct timespec left = {file.st_size / 1000, file.st_size % 1000 * 1000000};
         close(open(mark, O_WRONLY | O_CREAT | O_CLOEXEC, 0600));

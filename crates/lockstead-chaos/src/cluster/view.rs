@@ -23,6 +23,8 @@ pub struct View {
     pub voters: BTreeSet<u64>,
     /// Who is a member without one.
     pub learners: BTreeSet<u64>,
+    /// How many more voters can be lost.
+    pub failures_tolerated: u64,
 }
 
 /// Asks once, on a connection of its own.
@@ -60,6 +62,7 @@ impl View {
             membership: body["membership"].as_str().map(str::to_owned),
             voters: of(&["leader", "follower"]),
             learners: of(&["learner"]),
+            failures_tolerated: body["failures_tolerated"].as_u64().unwrap_or(0),
         })
     }
 }

@@ -43,6 +43,8 @@ pub(super) enum Action {
     Logs(Vec<u64>, LogTrouble),
     /// Makes each sync of these nodes take so much longer.
     Syncs(Vec<u64>, Duration),
+    /// Lets no sync of this node end.
+    Hang(u64),
 }
 
 impl Action {
@@ -50,7 +52,9 @@ impl Action {
         match self {
             Self::Kill(ids) | Self::Freeze(ids) => ids.clone(),
             Self::Restart(id) | Self::Terminate(id) => vec![*id],
-            Self::Peers(_) | Self::Client(..) | Self::Members(_) | Self::Logs(..) | Self::Syncs(..) => Vec::new(),
+            Self::Peers(_) | Self::Client(..) | Self::Members(_) | Self::Logs(..) | Self::Syncs(..) | Self::Hang(_) => {
+                Vec::new()
+            }
         }
     }
 
@@ -127,6 +131,11 @@ pub(super) fn action(kind: Kind, seed: u64, leader: Option<u64>, ids: &[u64]) ->
         Kind::LogFull => (Action::Logs(ids.to_vec(), LogTrouble::Full), "all nodes".to_owned()),
         Kind::LogUnread => (Action::Logs(ids.to_vec(), LogTrouble::Unread), "all nodes".to_owned()),
         Kind::CutMatrix => cut_matrix(&mut dice, leader, &followers),
+        Kind::FirewallLeader => firewall(&mut dice, leader, &followers),
+        Kind::NarrowLeader => {
+            (Action::Peers(around(leader, &followers, Disturbance::Mode(Mode::Narrow))), node(leader))
+        }
+        Kind::HangLeaderDisk => (Action::Hang(leader), node(leader)),
         Kind::LastingDelay => lasting_delay(&mut dice, ids),
         Kind::SlowSync => slow_sync(&mut dice, leader, &followers),
     }
@@ -157,6 +166,11 @@ fn cut_matrix(dice: &mut Dice, leader: u64, followers: &[u64]) -> (Action, Strin
         }
     }
     (Action::Peers(links), format!("leader {leader}, majority {:?}, {mode:?} {}", &ids[..quorum], names.join(" ")))
+}
+
+fn firewall(dice: &mut Dice, leader: u64, followers: &[u64]) -> (Action, String) {
+    let how = Disturbance::Mode(*dice.pick(&[Mode::Cut, Mode::Stall]));
+    (Action::Peers(followers.iter().map(|other| (*other, leader, how)).collect()), node(leader))
 }
 
 fn lasting_delay(dice: &mut Dice, ids: &[u64]) -> (Action, String) {

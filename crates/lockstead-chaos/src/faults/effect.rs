@@ -27,6 +27,7 @@ impl Struck {
                 | Kind::RemoveNode
                 | Kind::ReplaceWiped
                 | Kind::SlowSync
+                | Kind::HangLeaderDisk
                 | Kind::LogFull
                 | Kind::LogUnread => true,
                 Kind::Transfer => self.is_moved(offices),
@@ -34,8 +35,8 @@ impl Struck {
                 Kind::LoseQuorum => self.is_mostly_leaderless(leaderless),
                 Kind::CutLeader => deeds.resets > 0 && self.is_followed_by_office(offices),
                 Kind::CutFollower | Kind::ClientReset => deeds.resets > 0,
-                Kind::CutOneWay | Kind::Drop | Kind::Hiccup => deeds.stalled > 0,
-                Kind::CutMatrix => deeds.resets + deeds.refused + deeds.stalled > 0,
+                Kind::CutOneWay | Kind::Drop | Kind::Hiccup | Kind::NarrowLeader => deeds.stalled > 0,
+                Kind::CutMatrix | Kind::FirewallLeader => deeds.resets + deeds.refused + deeds.stalled > 0,
                 Kind::Delay | Kind::Slow | Kind::LastingDelay => deeds.slowed > 0,
                 Kind::CutPair | Kind::ClientCut => deeds.resets + deeds.refused > 0,
             }

@@ -60,6 +60,12 @@ pub enum Kind {
     LogUnread,
     /// Random peer links are cut or stalled, but none between the nodes of one majority.
     CutMatrix,
+    /// Nobody can call the leader, but its own calls pass.
+    FirewallLeader,
+    /// The leader's peer links pass only small packets, as with a wrong MTU.
+    NarrowLeader,
+    /// The leader's syncs don't end.
+    HangLeaderDisk,
     /// All peer links have a long round trip, while other faults come and go.
     LastingDelay,
     /// The syncs of some or all nodes are slow, while other faults come and go.
@@ -97,7 +103,7 @@ const fn row(kind: Kind, name: &'static str, chain: Chain, length_ms: RangeInclu
 }
 
 /// Every kind, in the order of [`Kind`]. A new kind is a row here, an arm where it is done, and one where it is judged.
-pub static TABLE: [Row; 28] = [
+pub static TABLE: [Row; 31] = [
     row(Kind::KillLeader, "kill-leader", Chain::Main, 800..=2_500),
     row(Kind::KillFollower, "kill-follower", Chain::Main, 500..=2_500),
     row(Kind::KillAll, "kill-all", Chain::Main, 0..=800),
@@ -125,6 +131,9 @@ pub static TABLE: [Row; 28] = [
     row(Kind::LogUnread, "log-unread", Chain::Beside, 1_000..=4_000),
     // These outlast the time for which a majority may grant nothing.
     row(Kind::CutMatrix, "cut-matrix", Chain::Main, 9_000..=10_000),
+    row(Kind::FirewallLeader, "firewall-leader", Chain::Main, 9_000..=10_000),
+    row(Kind::NarrowLeader, "narrow-leader", Chain::Main, 9_000..=10_000),
+    row(Kind::HangLeaderDisk, "hang-leader-disk", Chain::Main, 9_000..=10_000),
     row(Kind::LastingDelay, "lasting-delay", Chain::Network, 12_000..=20_000),
     row(Kind::SlowSync, "slow-sync", Chain::Disk, 12_000..=20_000),
 ];
@@ -133,6 +142,16 @@ impl Kind {
     /// All kinds.
     pub fn all() -> Vec<Self> {
         TABLE.iter().map(|row| row.kind).collect()
+    }
+
+    /// Whether its victim still answers heartbeats, but can't do its work.
+    pub fn half_breaks(self) -> bool {
+        matches!(self, Self::FirewallLeader | Self::NarrowLeader | Self::HangLeaderDisk)
+    }
+
+    /// Whether it lasts, and a majority has to grant locks meanwhile.
+    pub fn leaves_majority(self) -> bool {
+        self == Self::CutMatrix || self.half_breaks()
     }
 
     /// Its row of [`TABLE`].

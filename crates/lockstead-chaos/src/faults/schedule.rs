@@ -101,14 +101,14 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_comes_at_least_four_times_in_ten_minutes() {
+    fn every_kind_comes_at_least_twice_in_ten_minutes() {
         for seed in 0..50 {
             let mut times = BTreeMap::new();
             for planned in schedule(seed, secs(600), &Kind::all()) {
                 *times.entry(planned.kind).or_insert(0) += 1;
             }
             for kind in Kind::all() {
-                assert!(times.get(&kind).is_some_and(|times| *times >= 4), "{kind} with seed {seed}: {times:?}");
+                assert!(times.get(&kind).is_some_and(|times| *times >= 2), "{kind} with seed {seed}: {times:?}");
             }
         }
     }

@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 
 use super::action::{Action, Disturbance, action};
-use super::kind::Kind;
 use super::members::{Change, Done, Operator};
 use super::schedule::Planned;
 use crate::clock::{as_us, ms, pause_until, secs, wait_for};
 use crate::cluster::Cluster;
 use crate::cluster::proxy::{Deeds, Mode, Proxy};
+use crate::cluster::view::view_of;
 use crate::dice::Dice;
 use crate::observer::Observer;
 use crate::workload::Endpoints;
@@ -23,6 +23,9 @@ const END_WITHIN: Duration = secs(15);
 const LATE: Duration = secs(1);
 /// A leader may just be chosen when a fault is to hit it.
 const LEADER_WITHIN: Duration = ms(800);
+/// By then, every node knows of a voter that is half broken.
+const SHOWN_WITHIN: Duration = secs(8);
+const VIEW_WITHIN: Duration = ms(200);
 
 /// A fault that was done.
 #[derive(Clone, Debug)]
@@ -134,7 +137,7 @@ impl<'a> Striker<'a> {
         }
         let begun = match action {
             Action::Members(change) => self.change_members(change, &mut struck),
-            _ if struck.planned.kind == Kind::CutMatrix && !self.cluster.unfinished.is_empty() => {
+            _ if struck.planned.kind.leaves_majority() && !self.cluster.unfinished.is_empty() => {
                 Err(io::Error::other("a change of members is unfinished, so the majority is not known"))
             }
             _ => self.do_it(&action),
@@ -144,9 +147,28 @@ impl<'a> Striker<'a> {
     }
 
     fn end(&mut self, mut ongoing: Ongoing) -> Struck {
+        if ongoing.struck.planned.kind.half_breaks() && ongoing.struck.processes_obeyed {
+            self.check_spares(&ongoing.struck);
+        }
         let undone = self.undo(&ongoing.action);
         ongoing.struck.note(undone);
         ongoing.mend(self.origin)
+    }
+
+    /// Notes each node that still counts the victim of this fault among the voters that may be lost.
+    fn check_spares(&mut self, struck: &Struck) {
+        // A fault that began late may not have shown yet.
+        if self.origin.elapsed() < Duration::from_micros(struck.begin_us) + SHOWN_WITHIN {
+            return;
+        }
+        for view in self.cluster.nodes().filter_map(|node| view_of(node.api_address, VIEW_WITHIN)) {
+            let (voters, tolerated) = (view.voters.len() as u64, view.failures_tolerated);
+            if tolerated > 0 && tolerated + 1 > (voters - 1) / 2 {
+                let (node, kind, target) = (view.node, struck.planned.kind, &struck.target);
+                self.broken
+                    .push(format!("node {node} said that {tolerated} more can be lost, despite {kind} of {target}"));
+            }
+        }
     }
 
     /// What [`Ongoing::links`] is to be; the links of nodes that were removed meanwhile are gone.
@@ -178,6 +200,7 @@ impl<'a> Striker<'a> {
             Action::Syncs(ids, delay) => {
                 ids.iter().try_for_each(|id| self.cluster.disks()?.slow(*id, *delay)).map(|()| true)
             }
+            Action::Hang(id) => self.cluster.disks()?.hang(*id).map(|()| true),
             Action::Logs(ids, how) => self.cluster.trouble_logs(ids, *how),
             Action::Peers(_) | Action::Client(..) | Action::Members(_) => Ok(true),
         }
@@ -211,6 +234,7 @@ impl<'a> Striker<'a> {
             Action::Kill(ids) => ids.iter().try_for_each(|id| self.cluster.start_node(*id)).map(|()| true),
             Action::Restart(_) | Action::Members(_) | Action::Peers(_) | Action::Client(..) => Ok(true),
             Action::Syncs(ids, _) => self.cluster.disks()?.mend(ids),
+            Action::Hang(id) => self.cluster.disks()?.resume(*id),
             Action::Logs(ids, _) => self.cluster.mend_logs(ids).map(|()| true),
             Action::Freeze(ids) => ids.iter().try_for_each(|id| self.cluster.node(*id).thaw()).map(|()| true),
             Action::Terminate(id) => {

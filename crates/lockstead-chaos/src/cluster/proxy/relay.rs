@@ -71,7 +71,7 @@ fn pump(mut from: TcpStream, mut to: TcpStream, number: u64, direction: Directio
     let mut wire = Wire::new();
     loop {
         let read = wire.read(&mut from, &mut piece, shared);
-        let Some(mut state) = shared.wait_to_pass(number, direction) else { return };
+        let Some(mut state) = shared.wait_to_pass(number, direction, *read.as_ref().unwrap_or(&0)) else { return };
         let Ok(bytes @ 1..) = read else {
             state.open.remove(&number);
             drop(state);
@@ -103,7 +103,9 @@ fn pump(mut from: TcpStream, mut to: TcpStream, number: u64, direction: Directio
 fn pass(bytes: &[u8], to: &mut TcpStream, way: (u64, Direction), shared: &Shared) -> io::Result<()> {
     let mut left = bytes;
     while !left.is_empty() {
-        let Some(mut state) = shared.wait_to_pass(way.0, way.1) else { return Err(ErrorKind::ConnectionReset.into()) };
+        let Some(mut state) = shared.wait_to_pass(way.0, way.1, left.len()) else {
+            return Err(ErrorKind::ConnectionReset.into());
+        };
         let pace = state.pace;
         state.deeds.slowed += u64::from(!pace.is_full());
         drop(state);
