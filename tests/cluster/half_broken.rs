@@ -1,11 +1,13 @@
 //! Nodes that still answer heartbeats, but can't do their work.
 
+use lockstead_chaos::cluster::disks::Disks;
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
 use crate::harness::api::Api;
 use crate::harness::clock::{eventually, secs};
 use crate::harness::cluster::{Cluster, Setup};
-use crate::harness::locker::{insist, take};
+use crate::harness::locker::{insist, take, waiting_body};
 use crate::harness::proxy::Mode;
 
 /// Waits until a node shows exactly one member as not healthy, for this reason. Returns its view.
@@ -46,6 +48,71 @@ fn a_leader_that_nobody_can_call_gives_way_and_is_no_spare() {
     for other in others {
         cluster.link(other, old).set(Mode::Pass);
     }
+    until_all_healthy(&cluster);
+}
+
+#[test]
+fn a_leader_with_a_wrong_mtu_gives_way_before_any_large_entry_and_is_no_spare() {
+    let cluster = Setup::of(3).with_proxied_peers().start();
+    let (old, others @ [first, second]) = cluster.leader_and_others();
+    let set_links = |mode| {
+        for other in others {
+            cluster.link(other, old).set(mode);
+            cluster.link(old, other).set(mode);
+        }
+    };
+    set_links(Mode::Narrow);
+    let view = shows_unhealthy(cluster.api(cluster.leader_among(&others)), old, "link");
+    let message = format!("it loses large packets to or from node {first} and node {second}: check the MTU");
+    assert_eq!((&view["unhealthy"][0]["message"], &view["failures_tolerated"]), (&json!(message), &json!(0)));
+    set_links(Mode::Pass);
+    until_all_healthy(&cluster);
+}
+
+fn with_disks() -> (TempDir, Disks, Cluster) {
+    let home = TempDir::new().unwrap();
+    let disks = Disks::make(home.path().to_owned()).unwrap();
+    let cluster = Setup::of(3).with_disks(&disks).start();
+    (home, disks, cluster)
+}
+
+#[test]
+fn a_leader_whose_disk_hangs_gives_way_and_sends_its_waiters_elsewhere() {
+    let (_home, disks, mut cluster) = with_disks();
+    let (old, others @ [_, _]) = cluster.leader_and_others();
+    let held = take(&cluster.api(old), "L", secs(120));
+    let mut waiter = cluster.api(old).start_acquire(&waiting_body("L", secs(60), secs(60))).unwrap();
+    eventually("it waits", secs(30), || cluster.api(old).waiting().filter(|waiting| *waiting == 1));
+    disks.hang(old).unwrap();
+    insist(&cluster.apis_without(old), secs(30), |api| api.renew("L", &held.token, 120_000)).must_be_ok();
+
+    assert_eq!(waiter.answer(secs(20)).unwrap().status, 503);
+    assert_eq!(shows_unhealthy(cluster.api(cluster.leader_among(&others)), old, "disk")["failures_tolerated"], 0);
+    assert_eq!(cluster.api(old).reason_not_ready().as_deref(), Some("unhealthy"));
+    disks.resume(old).unwrap();
+    until_all_healthy(&cluster);
+    let lines = ["not healthy: a write has waited", "slow disk: a sync of the log took", "healthy again"];
+    let is_logged = |log: String| lines.iter().all(|line| log.contains(line)).then_some(());
+    eventually("the fault and its end are logged", secs(30), || is_logged(cluster.node(old).output()));
+}
+
+#[test]
+fn a_leader_stays_when_all_disks_hang_and_nobody_says_that_all_is_well() {
+    let (_home, disks, mut cluster) = with_disks();
+    let leader = cluster.leader();
+    take(&cluster.api(leader), "L", secs(120));
+    (1..=3).for_each(|id| disks.hang(id).unwrap());
+    for api in cluster.apis() {
+        eventually("no healthy leader is shown", secs(30), || {
+            let view = api.cluster().ok()?.body.clone();
+            let is_named = view["unhealthy"].as_array()?.iter().any(|member| member["id"] == leader);
+            (is_named && view["failures_tolerated"] == 0).then_some(())
+        });
+    }
+    // The request outlasts the time that the leader would need to give way.
+    assert_ne!(cluster.api(leader).acquire(&json!({"name": "M"})).unwrap().status, 200);
+    assert!(!cluster.node(leader).output().contains("gives up leadership"));
+    (1..=3).for_each(|id| drop(disks.resume(id)));
     until_all_healthy(&cluster);
 }
 

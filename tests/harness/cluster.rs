@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use lockstead_chaos::cluster::disks::Disks;
 use lockstead_chaos::cluster::proxy::Proxy;
 use lockstead_chaos::cluster::{self, Layout, Links, ProxiedLinks};
 use lockstead_chaos::tls::Certs;
@@ -48,6 +49,11 @@ impl Setup {
     /// With a pipe on the way from each node to its log file.
     pub(crate) fn with_piped_logs(self) -> Self {
         Self(cluster::Setup { logs: Links::Proxied, ..self.0 })
+    }
+
+    /// With syncs that can be made to hang.
+    pub(crate) fn with_disks(self, disks: &Disks) -> Self {
+        Self(cluster::Setup { disks: Some(disks.clone()), ..self.0 })
     }
 
     /// With TLS between all. The interfaces of its nodes are called as the administrator.

@@ -1,7 +1,8 @@
 //! A node's response to its own bad health: it logs the cause, and leaves leadership to the others.
 //!
 //! Invariants:
-//! 1. A leader gives way only if a quorum without it is healthy and answers it now. So it stays if all disks are slow.
+//! 1. A leader gives way only if a quorum without it is able to take over, and answers it now. So it stays if all disks
+//!    are slow.
 //! 2. To give way is an ordinary end of a term. An entry in flight has an unknown outcome, and no lock ends early.
 
 use std::sync::Arc;
@@ -17,34 +18,51 @@ const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// The longest pause before a node gives way again.
 const PAUSE_MAX: Duration = Duration::from_mins(1);
 
-/// The last time that this node gave way. It is forgotten once a leader has proved healthy.
-#[derive(Clone, Copy)]
-struct GaveWay {
-    at: Instant,
-    /// The time before it may give way again. It doubles, so that leaders don't take turns when none does better.
-    pause: Duration,
+/// The pause after this node has given way. It doubles, so that leaders don't take turns when none does better.
+struct BackOff {
+    /// The last time that this node gave way, and the pause after it. Forgotten once a leader has proved healthy.
+    last: Option<(Instant, Duration)>,
+    led_well_since: Instant,
+}
+
+impl BackOff {
+    fn new() -> Self {
+        Self { last: None, led_well_since: Instant::now() }
+    }
+
+    /// `limit` is the time after which a sign of bad health counts.
+    fn note_leader(&mut self, is_healthy: bool, limit: Duration) {
+        if !is_healthy {
+            self.led_well_since = Instant::now();
+        }
+        self.last = self.last.filter(|_| self.led_well_since.elapsed() < limit * 2);
+    }
+
+    fn is_over(&self) -> bool {
+        self.last.is_none_or(|(at, pause)| at.elapsed() >= pause)
+    }
+
+    fn begin(&mut self, limit: Duration) {
+        let pause = self.last.map_or(limit, |(_, pause)| (pause * 2).min(PAUSE_MAX));
+        (self.last, self.led_well_since) = (Some((Instant::now(), pause)), Instant::now());
+    }
 }
 
 impl Health {
     /// Runs until the future is dropped.
     pub(crate) async fn keep_checking(self: Arc<Self>) {
-        let (mut logged, mut gave_way, mut led_well_since) = (None, None::<GaveWay>, Instant::now());
+        let (mut logged, mut back_off) = (None, BackOff::new());
         loop {
             let (verdict, limit) = (self.vitals.verdict(), self.vitals.sign_limit());
-            let trouble = self.own_trouble(&verdict);
+            let (trouble, is_spared) = (self.own_trouble(&verdict), self.is_spared(&verdict));
             log_change(&mut logged, trouble);
-            if verdict.leader.is_none_or(|leader| verdict.trouble(leader).is_some()) {
-                led_well_since = Instant::now();
-            }
-            gave_way = gave_way.filter(|_| led_well_since.elapsed() < limit * 2);
-            // A leader that could not commit looks healthy as soon as it follows, and has the longest log.
-            let others = self.healthy_others(&verdict);
-            let is_spared = are_quorums(&verdict.voters, &others) && !others.is_empty();
-            self.node.stand_back.set(is_spared && (trouble.is_some() || gave_way.is_some()));
-            let may_give_way = gave_way.is_none_or(|last| last.at.elapsed() >= last.pause);
-            if may_give_way && self.has_to_give_way(&verdict) && self.give_way(&verdict).await {
-                let pause = gave_way.map_or(limit, |last| (last.pause * 2).min(PAUSE_MAX));
-                (gave_way, led_well_since) = (Some(GaveWay { at: Instant::now(), pause }), Instant::now());
+            back_off.note_leader(verdict.leader.is_some_and(|leader| verdict.trouble(leader).is_none()), limit);
+            // A leader that could not commit may look healthy as soon as it follows, and has the longest log.
+            self.node.stand_back.set(is_spared && (trouble.is_some() || back_off.last.is_some()));
+            let is_stuck = is_spared && matches!(trouble, Some(Trouble::Disk { .. }));
+            self.node.stuck.send_if_modified(|was| std::mem::replace(was, is_stuck) != is_stuck);
+            if back_off.is_over() && self.has_to_give_way(&verdict) && self.give_way(&verdict).await {
+                back_off.begin(limit);
             }
             sleep(CHECK_EVERY).await;
         }
@@ -56,20 +74,22 @@ impl Health {
         verdict.trouble(self.node.id()).filter(|trouble| !matches!(trouble, Trouble::Silent | Trouble::CatchingUp))
     }
 
-    fn healthy_others(&self, verdict: &Verdict) -> Voters {
-        verdict.healthy_voters.iter().copied().filter(|id| *id != self.node.id()).collect()
+    /// Whether the other voters can do without this node.
+    fn is_spared(&self, verdict: &Verdict) -> bool {
+        let others: Voters = verdict.able_voters.iter().copied().filter(|id| *id != self.node.id()).collect();
+        are_quorums(&verdict.voters, &others) && !others.is_empty()
     }
 
     fn has_to_give_way(&self, verdict: &Verdict) -> bool {
-        verdict.leader == Some(self.node.id()) && self.own_trouble(verdict).is_some() && verdict.has_quorum()
+        verdict.leader == Some(self.node.id()) && self.own_trouble(verdict).is_some() && self.is_spared(verdict)
     }
 
-    /// Ends this node's term if the healthy voters answer now, and returns whether it did. A follower answers a heartbeat
+    /// Ends this node's term if the able voters answer now, and returns whether it did. A follower answers a heartbeat
     /// only when its disk has caught up, so that is better evidence than its last report.
     async fn give_way(&self, verdict: &Verdict) -> bool {
         let (raft, time_max) = (&self.node.raft, self.node.timing.answer());
         let Some(term) = Term::current(raft) else { return false };
-        let enough = |answering: &Voters| are_quorums(&verdict.voters, &(answering & &verdict.healthy_voters));
+        let enough = |answering: &Voters| are_quorums(&verdict.voters, &(answering & &verdict.able_voters));
         if !enough(&answering(raft, time_max, enough).await) {
             return false;
         }
@@ -90,5 +110,27 @@ fn log_change(logged: &mut Option<&'static str>, trouble: Option<&Trouble>) {
     if std::mem::replace(logged, reason) != reason {
         let health = trouble.map_or_else(|| "healthy again".to_owned(), |trouble| format!("not healthy: {trouble}"));
         tracing::warn!("this node is {health}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_pause_doubles_until_a_leader_has_proved_healthy() {
+        let (mut back_off, limit, mut pauses) = (BackOff::new(), Duration::from_secs(3), Vec::new());
+        for healthy_secs in [0, 0, 5, 0, 0, 0, 6, 0] {
+            sleep(Duration::from_secs(healthy_secs)).await;
+            back_off.note_leader(true, limit);
+            back_off.begin(limit);
+            let began = Instant::now();
+            while !back_off.is_over() {
+                sleep(CHECK_EVERY).await;
+                back_off.note_leader(false, limit);
+            }
+            pauses.push(began.elapsed().as_secs());
+        }
+        assert_eq!(pauses, [3, 6, 12, 24, 48, 60, 3, 6]);
     }
 }

@@ -18,6 +18,8 @@ use crate::peer::{PeerAnswer, Restated};
 
 /// The time for which a node that shuts down still waits for the outcomes of requests in flight.
 pub(crate) const DRAIN_GRACE: Duration = Duration::from_secs(1);
+/// A request watches for a stuck node only after this time, so that quick requests don't pay for it.
+const WATCH_STUCK_AFTER: Duration = Duration::from_millis(100);
 /// The longest pause between two checks whether restating is done.
 const RESTATE_CHECK: Duration = Duration::from_millis(20);
 
@@ -61,6 +63,9 @@ impl LocalLeader {
         arrived: LocalTime,
         ends: Instant,
     ) -> Result<Decision, Undecided> {
+        if *self.node.stuck.borrow() {
+            return Err(Undecided::NotLeader);
+        }
         let open = self.queue.borrow().clone().filter(|_| !self.node.draining.is_cancelled());
         let queue = match open {
             Some(open) => open,
@@ -78,13 +83,25 @@ impl LocalLeader {
         let delivery = tokio::select! {
             biased;
             delivery = receiver.answer() => delivery,
-            () = sleep_until(ends) => return Err(give_up(&receiver).into()),
+            why = self.until_pointless(ends) => {
+                // A request that was proposed already may still take effect.
+                return Err(if receiver.withdraw() { why } else { SubmitError::OutcomeUnknown.into() });
+            }
             () = self.node.draining.cancelled() => Box::pin(finish_or_withdraw(&mut receiver)).await?,
         };
         match delivery {
             Delivery::Decided(decision) => Ok(decision),
             Delivery::NotLeader => Err(Undecided::NotLeader),
             Delivery::Unknown => Err(SubmitError::OutcomeUnknown.into()),
+        }
+    }
+
+    /// Resolves once a request should wait no longer, with its result if it can still be withdrawn.
+    async fn until_pointless(&self, ends: Instant) -> Undecided {
+        sleep_until(ends.min(Instant::now() + WATCH_STUCK_AFTER)).await;
+        match Box::pin(timeout_at(ends, self.node.until_stuck())).await {
+            Ok(()) => Undecided::NotLeader,
+            Err(_) => SubmitError::NoLeader.into(),
         }
     }
 
@@ -180,11 +197,6 @@ impl LocalLeader {
             },
         }
     }
-}
-
-/// Withdraws a request whose time is over. If it was proposed already, it may still take effect.
-fn give_up(receiver: &AnswerReceiver) -> SubmitError {
-    if receiver.withdraw() { SubmitError::NoLeader } else { SubmitError::OutcomeUnknown }
 }
 
 /// Ends a request because this node shuts down. One that was proposed already gets a little time for its outcome.

@@ -72,7 +72,7 @@ pub(crate) struct Leaders<'a> {
 
 impl Leaders<'_> {
     /// Returns a new leader as soon as one is known, and the same leader again after a pause. Returns `None` once the
-    /// time is over, or this node stops.
+    /// time is over, or this node stops or is stuck.
     pub(crate) async fn next(&mut self) -> Option<Leader> {
         let known = Leader::known(&self.node.raft.server_metrics()).filter(|_| self.last.is_none());
         let found = if let Some(known) = known.filter(|_| !self.node.draining.is_cancelled()) {
@@ -88,6 +88,7 @@ impl Leaders<'_> {
         tokio::select! {
             biased;
             () = self.node.draining.cancelled() => None,
+            () = self.node.until_stuck() => None,
             // `timeout_at` returns a ready result even after the deadline, so the deadline is checked again.
             found = timeout_at(self.ends, self.find()) => found.ok().filter(|_| Instant::now() < self.ends),
         }
@@ -165,6 +166,12 @@ impl Node {
             answer = timeout(time_left, answer_here(time_left)) => answer.map_err(|_| LinkError::Lost),
             () = replaced => Err(LinkError::Lost),
         }
+    }
+
+    /// Resolves once this node is [stuck](Self::stuck).
+    pub(crate) async fn until_stuck(&self) {
+        // It can't fail, because this node has the sender.
+        let _stuck = self.stuck.subscribe().wait_for(|is_stuck| *is_stuck).await.is_ok();
     }
 
     /// Waits until another node leads, or until openraft has stopped.

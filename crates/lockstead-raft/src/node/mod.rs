@@ -45,6 +45,9 @@ pub(crate) struct Node {
     pub(crate) contacts: Contacts,
     pub(crate) start_point: StartPoint,
     pub(crate) stand_back: StandBack,
+    /// Whether this node's disk hangs while the others can do without it. It then neither sees its own term end nor
+    /// learns of the next leader, so requests must not wait here for either.
+    pub(crate) stuck: watch::Sender<bool>,
     pub(crate) metrics: ReplicaMetrics,
     pub(crate) stop_reason: watch::Sender<Option<StopReason>>,
     /// Cancelled once the node takes no more requests.

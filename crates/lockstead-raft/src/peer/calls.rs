@@ -207,6 +207,8 @@ pub(crate) struct Signs {
     pub(crate) start_point: u64,
     /// The members that it fails to call, each with the milliseconds since the last answer.
     pub(crate) lost: BTreeMap<NodeId, u64>,
+    /// The members that answer its small packets but not its large ones, each with the milliseconds that this has lasted.
+    pub(crate) narrow: BTreeMap<NodeId, u64>,
     /// The objection of a voter, for which it abstains.
     pub(crate) doubt: Option<String>,
 }

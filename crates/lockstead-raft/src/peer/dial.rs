@@ -25,6 +25,8 @@ use crate::types::Member;
 const DIAL_TIME_MIN: Duration = Duration::from_millis(1_750);
 /// Whoever accepts a connection must be through with its probe within the time for a hello.
 const PROBE_TIME_MAX: Duration = Duration::from_secs(1);
+/// More than one packet of Ethernet carries.
+const PADDING_BYTES: usize = 2_048;
 
 type ClusterSource = dyn Fn() -> Option<ClusterId> + Send + Sync;
 type OnVerdict = dyn Fn(NodeId, PeerVerdict<'_>) + Send + Sync;
@@ -225,6 +227,19 @@ impl Dialer {
         let probed = self.dial_at(self.address(target, member), to, Purpose::Probe, time_max).await;
         self.note_refusal(target, &probed);
         probed.ok().map(|(_, welcome)| welcome.version)
+    }
+
+    /// Whether a member that answers a small packet then fails to answer a large one. A member below level 3 is not asked.
+    pub(crate) async fn loses_large_packets(&self, target: NodeId, member: &Member) -> bool {
+        let (to, time_max) = (Some((target, member.incarnation)), self.dial_time_max());
+        let probed = self.dial_at(self.address(target, member), to, Purpose::Probe, time_max).await;
+        let Some((mut connection, _)) = probed.ok().filter(|(it, _)| it.level >= Level::THREE) else { return false };
+        let exchange = async {
+            connection.send(&vec![0_u8; PADDING_BYTES]).await?;
+            connection.receive::<Advertised>().await?;
+            connection.receive::<()>().await
+        };
+        !matches!(timeout(time_max, exchange).await, Ok(Ok(())))
     }
 
     /// Who is at a peer address?

@@ -352,9 +352,10 @@ fn answers_lie_in_these_bytes() {
     let vitals =
         super::Vitals { wall: WallTime(5), median: Some(WallTime(6)), sync_us: Some(7), missed: Some([3].into()) };
     check(PeerAnswer::Vitals(vitals), "0d 05 01 06 01 07 01 01 03");
-    let (lost, doubt) = ([(6, 7)].into(), Some(no()));
-    let signs = super::Signs { up_ms: 1, unsynced_ms: 2, uncommitted_ms: 3, applied: 4, start_point: 5, lost, doubt };
-    check(PeerAnswer::Signs(signs), &format!("0f 01 02 03 04 05 01 06 07 01 {TEXT}"));
+    let (lost, narrow, doubt) = ([(6, 7)].into(), [(8, 9)].into(), Some(no()));
+    let signs =
+        super::Signs { up_ms: 1, unsynced_ms: 2, uncommitted_ms: 3, applied: 4, start_point: 5, lost, narrow, doubt };
+    check(PeerAnswer::Signs(signs), &format!("0f 01 02 03 04 05 01 06 07 01 08 09 01 {TEXT}"));
     check_equal(&LinkAnswer::Withdrawn { number: 6 }, "01 06");
     check_equal(&LinkAnswer::Pong, "02");
 }

@@ -185,7 +185,12 @@ impl<P: PeerService, R: RaftPort> PeerServer<P, R> {
                 let at = timeout(HELLO_TIME_MAX, connection.receive()).await??;
                 connection.send(&self.service.take_in(hello.from.node_id, at).await).await
             }
-            Purpose::Probe => connection.send(&self.service.advertised()).await,
+            Purpose::Probe => {
+                connection.send(&self.service.advertised()).await?;
+                // Most dialers close the connection instead.
+                let padding = timeout(HELLO_TIME_MAX, connection.receive::<Vec<u8>>()).await;
+                if padding.is_ok_and(|padding| padding.is_ok()) { connection.send(&()).await } else { Ok(()) }
+            }
         }
     }
 

@@ -126,7 +126,7 @@ impl Replica {
 
     fn start_tasks(&self) {
         let (node, vitals) = (&self.node, self.vitals.clone());
-        node.spawn(async move { vitals.keep_polling().await });
+        node.spawn(async move { vitals.run().await });
         node.spawn(self.snapshots.clone().keep_compacting());
         node.spawn(self.members.clone().finish_joint_changes());
         node.spawn(self.members.clone().announce_start());
@@ -172,6 +172,7 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
         contacts: Contacts::default(),
         start_point: StartPoint::default(),
         stand_back: StandBack::default(),
+        stuck: watch::Sender::new(false),
         draining: CancellationToken::new(),
         host,
         config,

@@ -46,8 +46,16 @@ impl VitalsPoll {
             Some((member.id, trouble.or_else(lag)?))
         });
         let members_ids = members.iter().map(|member| member.id).collect();
-        let failed_calls = failed_calls(&reports, limit);
-        Verdict::new(Facts { members: members_ids, voters, leader, troubles: troubles.collect(), failed_calls })
+        let narrow_calls = failed_calls(&reports, limit, |signs| &signs.narrow);
+        let failed_calls = &failed_calls(&reports, limit, |signs| &signs.lost) | &narrow_calls;
+        Verdict::new(Facts {
+            members: members_ids,
+            voters,
+            leader,
+            troubles: troubles.collect(),
+            failed_calls,
+            narrow_calls,
+        })
     }
 
     /// The time after which a sign counts. A commit takes as long as the slowest voter of the fastest majority.
@@ -86,6 +94,7 @@ impl VitalsPoll {
             applied: metrics.last_applied.as_ref().map_or(0, LogId::index),
             start_point: self.node.start_point.index().unwrap_or(0),
             lost: lost.map(|(id, contact)| (id, contact.age_ms())).collect(),
+            narrow: self.narrow.lasted_ms(),
             doubt: self.node.may_vote.doubt().filter(|_| !self.node.may_vote.votes()),
         }
     }
@@ -139,8 +148,12 @@ fn silent_for_all(silent_here: BTreeSet<NodeId>, reports: &Reports) -> BTreeSet<
 }
 
 /// The pairs of a caller and a member that it has failed to call for `limit`. Calls to an earlier process don't count.
-fn failed_calls(reports: &Reports, limit: Duration) -> BTreeSet<(NodeId, NodeId)> {
+fn failed_calls(
+    reports: &Reports,
+    limit: Duration,
+    failures: fn(&Signs) -> &BTreeMap<NodeId, u64>,
+) -> BTreeSet<(NodeId, NodeId)> {
     let is_new = |id: &NodeId| reports.get(id).is_some_and(|(signs, _)| signs.up_ms < millis(limit));
-    let calls = reports.iter().flat_map(|(by, (signs, _))| signs.lost.iter().map(move |(id, ms)| (*by, *id, *ms)));
+    let calls = reports.iter().flat_map(|(by, (signs, _))| failures(signs).iter().map(move |(id, ms)| (*by, *id, *ms)));
     calls.filter(|(_, id, lost_ms)| *lost_ms >= millis(limit) && !is_new(id)).map(|(by, id, _)| (by, id)).collect()
 }

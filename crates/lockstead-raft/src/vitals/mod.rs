@@ -7,6 +7,7 @@
 
 mod cluster_time;
 mod facts;
+mod narrow;
 mod progress;
 mod verdict;
 
@@ -26,6 +27,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::sleep;
 
 use self::cluster_time::WallClocks;
+use self::narrow::NarrowLinks;
 use self::progress::Progress;
 pub(crate) use self::verdict::{Trouble, Verdict};
 use crate::consensus::{members, silent};
@@ -46,6 +48,7 @@ pub(crate) struct VitalsPoll {
     /// Whether all members were polled while there was a quorum. From then on, it is pointless to wait for more clocks.
     has_asked_all: AtomicBool,
     progress: Mutex<Progress>,
+    narrow: NarrowLinks,
 }
 
 struct Reading {
@@ -58,8 +61,8 @@ struct Reading {
 
 impl VitalsPoll {
     pub(crate) fn new(node: Arc<Node>, links: CallLinks) -> Self {
-        let progress = Mutex::new(Progress::new());
-        Self { node, links, readings: Mutex::default(), has_asked_all: AtomicBool::new(false), progress }
+        let (progress, narrow) = (Mutex::new(Progress::new()), NarrowLinks::default());
+        Self { node, links, readings: Mutex::default(), has_asked_all: AtomicBool::new(false), progress, narrow }
     }
 
     /// The median of the voters' wall clocks.
@@ -116,9 +119,13 @@ impl VitalsPoll {
         Vitals { wall: clocks.own, median: clocks.to_report(), sync_us: self.sync_us(), missed }
     }
 
-    /// Polls all other members until the future is dropped. The polls are independent, so a silent member delays no
-    /// other.
-    pub(crate) async fn keep_polling(&self) {
+    /// Polls and probes all other members until the future is dropped.
+    pub(crate) async fn run(&self) {
+        join(self.keep_polling(), self.narrow.keep_probing(&self.node)).await;
+    }
+
+    /// The polls are independent, so a silent member delays no other.
+    async fn keep_polling(&self) {
         let (mut polls, mut busy, mut asked) = (FuturesUnordered::new(), BTreeSet::new(), BTreeSet::new());
         loop {
             let (has_quorum, (_, others)) = (self.node.active_leader().is_some(), members(&self.node.raft));

@@ -36,6 +36,8 @@ pub(crate) enum Trouble {
     NoQuorum,
     NotCalledBy(Vec<NodeId>),
     CannotCall(Vec<NodeId>),
+    /// Only small packets pass between it and these voters.
+    Narrow(Vec<NodeId>),
 }
 
 /// The input of a [`Verdict`].
@@ -48,6 +50,8 @@ pub(super) struct Facts {
     pub(super) troubles: BTreeMap<NodeId, Trouble>,
     /// The pairs of a caller and a member that it fails to call.
     pub(super) failed_calls: BTreeSet<(NodeId, NodeId)>,
+    /// Those of them between which small packets pass.
+    pub(super) narrow_calls: BTreeSet<(NodeId, NodeId)>,
 }
 
 /// The health of all members.
@@ -55,24 +59,32 @@ pub(crate) struct Verdict {
     pub(crate) voters: Vec<Voters>,
     /// The active leader.
     pub(crate) leader: Option<NodeId>,
-    pub(crate) healthy_voters: Voters,
+    /// The healthy voters, and those that only lag behind them. A lag may be the leader's fault, so it is no reason for
+    /// that leader to stay.
+    pub(crate) able_voters: Voters,
+    healthy_voters: Voters,
     troubles: BTreeMap<NodeId, Trouble>,
 }
 
 impl Verdict {
     pub(super) fn new(facts: Facts) -> Self {
-        let sound = facts.voters.iter().flatten().copied().filter(|id| !facts.troubles.contains_key(id));
-        let sound: Voters = sound.collect();
+        let sound = facts.voters.iter().flatten().filter(|id| facts.troubles.get(id).is_none_or(Trouble::is_lag));
+        let sound: Voters = sound.copied().collect();
         // A node whose disk hangs may not learn that its leader has lost the term, so it must not wait for that news.
         let hangs = facts.troubles.values().any(|trouble| matches!(trouble, Trouble::Disk { .. }));
-        let stuck = facts.leader.filter(|_| hangs && !are_quorums(&facts.voters, &sound));
-        let healthy_voters = facts.best_group(sound);
-        let others = facts.members.iter().filter(|id| !healthy_voters.contains(id));
-        let mut troubles: BTreeMap<_, _> =
-            others.filter_map(|id| Some((*id, facts.link_trouble(*id, &healthy_voters)?))).collect();
-        troubles.extend(stuck.map(|leader| (leader, Trouble::NoQuorum)));
-        troubles.extend(facts.troubles);
-        Self { voters: facts.voters, leader: facts.leader, healthy_voters, troubles }
+        let stuck = facts.leader.filter(|_| hangs && !are_quorums(&facts.voters, &facts.healthy_of(&sound)));
+        let able_voters = facts.best_group(sound);
+        let trouble_of = |id: NodeId| {
+            let link = facts.link_trouble(id, &able_voters).filter(|_| !able_voters.contains(&id));
+            match (facts.troubles.get(&id), link) {
+                // The cause comes before its effect.
+                (Some(Trouble::Behind { .. }), narrow @ Some(Trouble::Narrow(_))) => narrow,
+                (own, link) => own.cloned().or((stuck == Some(id)).then_some(Trouble::NoQuorum)).or(link),
+            }
+        };
+        let troubles = facts.members.iter().filter_map(|id| Some((*id, trouble_of(*id)?))).collect();
+        let healthy_voters = facts.healthy_of(&able_voters);
+        Self { voters: facts.voters, leader: facts.leader, able_voters, healthy_voters, troubles }
     }
 
     pub(crate) fn trouble(&self, id: NodeId) -> Option<&Trouble> {
@@ -109,21 +121,27 @@ impl Facts {
             return without(if Some(to) == self.leader { by } else { to });
         }
         let rank = |group: &Voters| {
-            (are_quorums(&self.voters, group), group.len(), self.leader.is_some_and(|leader| group.contains(&leader)))
+            let healthy = self.healthy_of(group);
+            let quorums = [&healthy, group].map(|ids| are_quorums(&self.voters, ids));
+            (quorums, healthy.len(), self.leader.is_some_and(|leader| group.contains(&leader)))
         };
         let (keeps_caller, drops_caller) = (without(to), without(by));
         if rank(&drops_caller) > rank(&keeps_caller) { drops_caller } else { keeps_caller }
     }
 
-    fn link_trouble(&self, id: NodeId, healthy: &Voters) -> Option<Trouble> {
-        let those = |pair: &dyn Fn(NodeId) -> (NodeId, NodeId)| {
-            let ids: Vec<_> =
-                healthy.iter().copied().filter(|other| self.failed_calls.contains(&pair(*other))).collect();
+    fn healthy_of(&self, group: &Voters) -> Voters {
+        group.iter().copied().filter(|id| !self.troubles.contains_key(id)).collect()
+    }
+
+    fn link_trouble(&self, id: NodeId, able: &Voters) -> Option<Trouble> {
+        let those = |fails: &dyn Fn(NodeId) -> bool| {
+            let ids: Vec<_> = able.iter().copied().filter(|other| fails(*other)).collect();
             Some(ids).filter(|ids| !ids.is_empty())
         };
-        those(&|other| (other, id))
-            .map(Trouble::NotCalledBy)
-            .or_else(|| those(&|other| (id, other)).map(Trouble::CannotCall))
+        those(&|other| [(other, id), (id, other)].iter().any(|pair| self.narrow_calls.contains(pair)))
+            .map(Trouble::Narrow)
+            .or_else(|| those(&|other| self.failed_calls.contains(&(other, id))).map(Trouble::NotCalledBy))
+            .or_else(|| those(&|other| self.failed_calls.contains(&(id, other))).map(Trouble::CannotCall))
     }
 }
 
@@ -137,8 +155,12 @@ impl Trouble {
             Self::CatchingUp => "catching_up",
             Self::Behind { .. } => "behind",
             Self::NoCommit { .. } | Self::NoQuorum => "no_commit",
-            Self::NotCalledBy(_) | Self::CannotCall(_) => "link",
+            Self::NotCalledBy(_) | Self::CannotCall(_) | Self::Narrow(_) => "link",
         }
+    }
+
+    fn is_lag(&self) -> bool {
+        matches!(self, Self::CatchingUp | Self::Behind { .. })
     }
 
     /// Whether the member still stores the leader's entries.
@@ -162,6 +184,7 @@ impl fmt::Display for Trouble {
             Self::NoQuorum => write!(f, "it leads, but too few voters can store its entries"),
             Self::NotCalledBy(ids) => write!(f, "{} can't call it", nodes(ids)),
             Self::CannotCall(ids) => write!(f, "it can't call {}", nodes(ids)),
+            Self::Narrow(ids) => write!(f, "it loses large packets to or from {}: check the MTU", nodes(ids)),
         }
     }
 }
@@ -179,6 +202,7 @@ mod tests {
             leader: Some(1),
             troubles: silent.iter().map(|id| (*id, Trouble::Silent)).collect(),
             failed_calls: failed_calls.iter().copied().collect(),
+            narrow_calls: BTreeSet::new(),
         });
         let troubles = verdict.unhealthy().into_iter().map(|member| format!("{}: {}", member.id, member.message));
         (verdict.failures_tolerated(), troubles.collect())
@@ -219,10 +243,26 @@ mod tests {
         let leader_with = |hung: &[NodeId]| {
             let troubles = hung.iter().map(|id| (*id, Trouble::Disk { waited_ms: 3_000 })).collect();
             let (members, voters) = (vec![1, 2, 3], vec![[1, 2, 3].into()]);
-            let facts = Facts { members, voters, leader: Some(1), troubles, failed_calls: BTreeSet::new() };
+            let (failed_calls, narrow_calls) = Default::default();
+            let facts = Facts { members, voters, leader: Some(1), troubles, failed_calls, narrow_calls };
             Verdict::new(facts).trouble(1).cloned()
         };
         assert_eq!([leader_with(&[2]), leader_with(&[2, 3])], [None, Some(Trouble::NoQuorum)]);
+    }
+
+    #[test]
+    fn a_leader_with_narrow_links_is_blamed_though_one_of_its_two_followers_lags() {
+        let calls = BTreeSet::from([(1, 2), (2, 1), (1, 3), (3, 1)]);
+        let verdict = Verdict::new(Facts {
+            members: vec![1, 2, 3],
+            voters: vec![[1, 2, 3].into()],
+            leader: Some(1),
+            troubles: [(3, Trouble::Behind { limit_ms: 3_000 })].into(),
+            failed_calls: calls.clone(),
+            narrow_calls: calls,
+        });
+        assert_eq!([verdict.trouble(1), verdict.trouble(2)], [Some(&Trouble::Narrow(vec![2, 3])), None]);
+        assert_eq!((verdict.has_quorum(), verdict.able_voters), (false, [2, 3].into()));
     }
 
     #[test]
