@@ -14,6 +14,7 @@ mod breaks;
 mod certificates;
 mod chains;
 mod cut_off;
+mod early_refusals;
 mod failover;
 mod founding;
 mod growth;

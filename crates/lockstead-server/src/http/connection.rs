@@ -42,13 +42,17 @@ pub(crate) async fn serve_connection<N: Node>(
 ) {
     {
         let (shared, (reader, writer)) = (Arc::clone(&service.shared), stream.split());
-        let Some((stream, client)) = open_socket(reader, writer.as_ref(), &shared.config, &handle).await else {
-            return;
-        };
-        let respond = service_fn(|request| service.clone().respond(Arc::clone(&handle.activity), client, request));
-        let mut connection = http1_builder().serve_connection(TokioIo::new(stream), respond);
-        drive(&mut connection, &mut Timeouts::new(&shared.config, &handle.activity), &handle.close, &shared.shutdown)
+        if let Some((stream, client)) = open_socket(reader, writer.as_ref(), &shared.config, &handle).await {
+            let respond = service_fn(|request| service.clone().respond(Arc::clone(&handle.activity), client, request));
+            let mut connection = http1_builder().serve_connection(TokioIo::new(stream), respond);
+            drive(
+                &mut connection,
+                &mut Timeouts::new(&shared.config, &handle.activity),
+                &handle.close,
+                &shared.shutdown,
+            )
             .await;
+        }
     }
     close_socket(stream, &handle).await;
 }
@@ -82,6 +86,10 @@ async fn drive<T, S>(
         loop {
             if let Poll::Ready(result) = Pin::new(&mut *connection).poll(cx) {
                 debug!(target: "lockstead_server::connection", ?result, "connection ended");
+                if result.is_err() {
+                    // hyper may have refused a request by itself, with 400 or 431.
+                    timeouts.activity.note_unread_input();
+                }
                 return Poll::Ready(());
             }
             if !is_closing && closing.as_mut().poll(cx).is_ready() {

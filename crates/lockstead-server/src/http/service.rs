@@ -10,7 +10,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use axum::Router;
-use axum::http::header::CONNECTION;
+use axum::http::header::{CONNECTION, EXPECT};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use hyper::Request;
@@ -63,7 +63,11 @@ impl<N: Node> HttpService<N> {
         request: Request<Incoming>,
     ) -> impl Future<Output = io::Result<Response>> {
         // Do this outside the async block. Otherwise the future would contain the request, and be larger to move.
-        let mut request = request.map(|body| observed::request_body(body, &activity));
+        let (head, body) = request.into_parts();
+        let (body, rest) = observed::request_body(body, &activity);
+        // Reading would tell a client that waits for `100 Continue` to send a body that nobody wants.
+        let rest_bytes_max = if head.headers.contains_key(EXPECT) { 0 } else { self.shared.config.body_bytes_max };
+        let mut request = Request::from_parts(head, body);
         request.extensions_mut().insert(client.sender);
         let started = tokio::time::Instant::now();
         let only_reads = request.method().is_safe();
@@ -74,6 +78,15 @@ impl<N: Node> HttpService<N> {
                 let handling = pin!(unless_aborted(&activity, handling.as_mut()));
                 if only_reads { handling.await } else { client.while_connected(handling).await? }
             };
+            // A handler that was aborted still has the body.
+            drop(handling);
+            if matches!(response.status(), StatusCode::REQUEST_TIMEOUT | StatusCode::PAYLOAD_TOO_LARGE) {
+                activity.note_unread_input();
+            } else if let Some(rest) = rest
+                && !rest.discard(rest_bytes_max).await
+            {
+                activity.note_unread_input();
+            }
             let route = response.extensions().get::<MatchedRoute>().map_or("unknown", |matched| matched.0);
             self.finish(route, started.elapsed(), &activity, &mut response);
             if is_event_source {
@@ -87,10 +100,8 @@ impl<N: Node> HttpService<N> {
         let status = response.status();
         let scheme = if self.shared.config.tls.is_some() { "https" } else { "http" };
         self.shared.leader_headers.add(&self.shared.node, scheme, response.headers_mut());
-        if matches!(status, StatusCode::REQUEST_TIMEOUT | StatusCode::PAYLOAD_TOO_LARGE) {
-            // Close the connection instead of reading the rest of the body.
+        if activity.has_unread_input() {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-            activity.note_unread_input();
         }
         self.shared.metrics.requests.count_http(route, status, took);
         // Log even errors only at debug level, because a client could fill the log with them. The metrics count them.

@@ -19,6 +19,7 @@ use tokio::time::{sleep, timeout};
 
 use super::response;
 use super::streams::{is_event_source, outage_as_stream};
+use crate::net::linger;
 use crate::node::not_ready_reason;
 
 const CONNECTIONS_MAX: usize = 256;
@@ -30,20 +31,29 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 /// Each connection ends after one response, so that the client's next request can reach the real server.
 pub async fn serve_while_starting(listener: &TcpListener, tls: Option<&Tls>, why: &'static str) -> Infallible {
     let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    // Connections that linger have their own slots, so that they never keep a health check waiting.
+    let linger_slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
         let slot = Arc::clone(&slots).acquire_owned().await;
-        let Ok((stream, _)) = listener.accept().await else {
+        let Ok((mut stream, _)) = listener.accept().await else {
             sleep(ACCEPT_BACKOFF).await;
             continue;
         };
-        let tls = tls.cloned();
-        tokio::spawn(timeout(CONNECTION_TIME_MAX, async move {
-            let _slot = slot;
-            let Some(tls) = tls else { return serve_once(stream, why).await };
-            if let Ok((stream, _)) = tls.accept(stream).await {
-                serve_once(stream, why).await;
+        let (tls, linger_slots) = (tls.cloned(), Arc::clone(&linger_slots));
+        tokio::spawn(async move {
+            let serving = async {
+                let Some(tls) = tls else { return serve_once(&mut stream, why).await };
+                if let Ok((stream, _)) = tls.accept(&mut stream).await {
+                    serve_once(stream, why).await;
+                }
+            };
+            let served = timeout(CONNECTION_TIME_MAX, serving).await;
+            drop(slot);
+            // No request's body is read here.
+            if let (Ok(()), Ok(_slot)) = (served, linger_slots.try_acquire()) {
+                linger(stream).await;
             }
-        }));
+        });
     }
 }
 

@@ -67,7 +67,7 @@ impl Activity {
         self.unread.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn has_unread_input(&self) -> bool {
+    pub(crate) fn has_unread_input(&self) -> bool {
         self.unread.load(Ordering::Relaxed)
     }
 

@@ -99,6 +99,13 @@ impl Connections {
     }
 }
 
+impl ConnectionHandle {
+    /// Tells the two reasons for `close` apart: a shutdown, or the need for this slot.
+    pub(super) fn is_shutting_down(&self) -> bool {
+        self.connections.shutdown.is_cancelled()
+    }
+}
+
 impl Drop for ConnectionHandle {
     fn drop(&mut self) {
         self.connections.open().remove(&self.number);

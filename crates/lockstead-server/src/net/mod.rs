@@ -10,4 +10,4 @@ mod socket;
 
 pub(crate) use activity::Activity;
 pub(crate) use connections::{ConnectionHandle, Connections};
-pub(crate) use socket::{Client, Sender, close_socket, open_socket};
+pub(crate) use socket::{Client, Sender, close_socket, linger, open_socket};

@@ -11,10 +11,10 @@ use std::time::Duration;
 use lockstead_raft::Role;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::{Shutdown, shutdown as shut_down};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, Interest, ReadBuf};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, BufReader, Interest, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::ReadHalf;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::either::Either;
 use tracing::debug;
 
@@ -22,9 +22,10 @@ use super::activity::Activity;
 use super::connections::ConnectionHandle;
 use crate::config::ServerConfig;
 
-/// The limits of a lingering close, in time and in bytes. Closing a socket with unread input resets the connection, and
-/// the reset can overtake the response (RFC 9112, section 9.6).
-const LINGER: Duration = Duration::from_secs(1);
+/// The limits of a lingering close. Those of time are nginx's.
+const LINGER_TIME_MAX: Duration = Duration::from_secs(30);
+const LINGER_SILENCE_MAX: Duration = Duration::from_secs(5);
+const LINGER_AT_SHUTDOWN: Duration = Duration::from_secs(1);
 const LINGER_BYTES_MAX: u64 = 16 * 1_024 * 1_024;
 /// The least time between two system calls that check whether a client is still connected. Checking more often would
 /// gain little, because the client's close takes about as long to cross the network.
@@ -150,7 +151,11 @@ pub(crate) async fn open_socket<'a>(
             let handshake = Box::pin(timeout(config.header_timeout, tls.accept(observed)));
             let ended = handle.close.run_until_cancelled(handshake).await?.ok()?;
             let (stream, role) = ended
-                .inspect_err(|error| debug!(target: "lockstead_server::socket", %error, "the TLS handshake failed"))
+                .inspect_err(|error| {
+                    debug!(target: "lockstead_server::socket", %error, "the TLS handshake failed");
+                    // In TLS 1.3, a client sends its request before it learns that its certificate was refused.
+                    handle.activity.note_unread_input();
+                })
                 .ok()?;
             (Either::Right(Box::new(stream)), role)
         }
@@ -158,10 +163,37 @@ pub(crate) async fn open_socket<'a>(
     Some((stream, Client { socket, sender: Sender { address: socket.peer_addr().ok(), role } }))
 }
 
-/// Closes a socket. If it has unread input, that is discarded first, so that no reset overtakes the last response.
+/// Closes a socket, after a [`linger`] if it may have unread input. That ends at once if the slot is needed.
 pub(crate) async fn close_socket(stream: TcpStream, handle: &ConnectionHandle) {
-    if handle.activity.has_unread_input() {
-        // An error or a timeout doesn't matter here, because the socket is closed next.
-        let _ended = timeout(LINGER, tokio::io::copy(&mut stream.take(LINGER_BYTES_MAX), &mut tokio::io::sink())).await;
+    if !handle.activity.has_unread_input() {
+        return;
     }
+    handle.activity.enter_idle();
+    let cut_short = async {
+        handle.close.cancelled().await;
+        if handle.is_shutting_down() {
+            sleep(LINGER_AT_SHUTDOWN).await;
+        }
+    };
+    tokio::select! {
+        () = linger(stream) => {}
+        () = cut_short => {}
+    }
+}
+
+/// Ends the output, and discards input until the client closes or a limit is reached.
+///
+/// Closing a socket with unread input resets the connection. The reset fails the client's next write, and can overtake
+/// the response (RFC 9112, section 9.6).
+pub(crate) async fn linger(stream: TcpStream) {
+    // This fails if the client is gone, and then so does the first read.
+    let _gone = shut_down(&stream, Shutdown::Write);
+    let mut input = BufReader::new(stream.take(LINGER_BYTES_MAX));
+    let discarding = async {
+        while let Ok(Ok(bytes @ [_, ..])) = timeout(LINGER_SILENCE_MAX, input.fill_buf()).await {
+            let length = bytes.len();
+            input.consume(length);
+        }
+    };
+    let _ended = timeout(LINGER_TIME_MAX, discarding).await;
 }

@@ -48,11 +48,10 @@ impl<N: Node> Redis<N> {
         let _gone = set_socket_keepalive(&stream, true).and_then(|()| set_tcp_keepidle(&stream, KEEPALIVE));
         {
             let (reader, writer) = stream.split();
-            let Some((stream, client)) = open_socket(reader, writer.as_ref(), &self.config, &handle).await else {
-                return;
-            };
-            let ended = self.serve(stream, client, &handle).await;
-            tracing::debug!(?ended, "a Redis connection ended");
+            if let Some((stream, client)) = open_socket(reader, writer.as_ref(), &self.config, &handle).await {
+                let ended = self.serve(stream, client, &handle).await;
+                tracing::debug!(?ended, "a Redis connection ended");
+            }
         }
         close_socket(stream, &handle).await;
     }
