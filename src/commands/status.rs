@@ -1,17 +1,18 @@
 //! `lockstead status`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::{IsTerminal, stdout};
 use std::time::Duration;
 
 use clap::Args;
-use futures::future::join_all;
+use futures::future::{join_all, select_ok};
 use lockstead_client::api::{ClusterAnswer, MemberBody, MemberRole, MemberVitals, UnhealthyMember};
 use lockstead_client::{CallError, Client, Endpoint, Reply};
 use lockstead_core::units::in_words;
 use serde::Deserialize;
 
 use crate::options::{ApiArgs, client};
-use crate::output::{Exit, Failure, escaped, table};
+use crate::output::{Addresses, Exit, Failure, addresses_in, escaped, table, with_addresses};
 use crate::runtime::{block_on, print, print_refusal, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "\
@@ -80,6 +81,8 @@ fn show(api: &ApiArgs, describe: fn(&Views) -> String) -> Result<Exit, Failure> 
         let views = until_signal(Views::ask(api)).await?;
         if api.json {
             print(&views.best.body).await?;
+        } else if stdout().is_terminal() {
+            print(with_addresses(&describe(&views), &addresses_in(&views.best.outcome)).as_bytes()).await?;
         } else {
             print(describe(&views).as_bytes()).await?;
         }
@@ -88,6 +91,16 @@ fn show(api: &ApiArgs, describe: fn(&Views) -> String) -> Result<Exit, Failure> 
         let grants = is_led && voters_surely_missing(cluster, &views.new_roles) == 0 && cluster.founders == 0;
         Ok(if grants { Exit::Done } else { Exit::Unavailable })
     })
+}
+
+/// The members' addresses, for the output of another command. There are none unless stdout is a terminal, and a node
+/// answers soon.
+pub(super) async fn addresses_for_a_terminal(client: &Client) -> Addresses {
+    if !stdout().is_terminal() || client.endpoints().is_empty() {
+        return Addresses::new();
+    }
+    let asking = client.endpoints().iter().map(|endpoint| Box::pin(client.cluster_at(endpoint, ANSWER_TIME_MAX)));
+    select_ok(asking).await.map(|(reply, _)| addresses_in(&reply.outcome)).unwrap_or_default()
 }
 
 async fn check_ready(api: &ApiArgs) -> Result<Exit, Failure> {

@@ -5,7 +5,7 @@ use lockstead_client::api::{ErrorCode, UpgradeAnswer};
 use lockstead_client::{CallError, Client};
 
 use crate::options::{ApiArgs, Nodes, client};
-use crate::output::{Exit, Failure, escaped};
+use crate::output::{Exit, Failure, escaped, with_addresses};
 use crate::runtime::{block_on, print, print_refusal, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "Example: restart each node with the new version, one at a time. Then:
@@ -34,7 +34,8 @@ pub(crate) fn run(command: UpgradeCommand) -> Result<Exit, Failure> {
 
 async fn status(api: &ApiArgs) -> Result<Exit, Failure> {
     let reply = until_signal(ask_an_upgraded_node(api, Client::upgrade_status)).await?;
-    let text = description(&reply.outcome);
+    let addresses = super::status::addresses_for_a_terminal(&client(&api.nodes)?).await;
+    let text = with_addresses(&description(&reply.outcome), &addresses);
     print(if api.json { &reply.body } else { text.as_bytes() }).await?;
     Ok(Exit::Done)
 }
@@ -67,10 +68,11 @@ async fn ask_an_upgraded_node<T>(
             _ => return Err(print_refusal(error, api).into()),
         }
     }
-    let asked = client(&nodes)?.cluster().await?.outcome.node_id;
+    let view = client(&nodes)?.cluster().await?.outcome;
+    let (asked, address) = (view.node_id, escaped(&view.peer));
     let message = format!(
-        "node {asked} runs a version without levels, so the cluster is at level 1. Upgrade that node, or name an upgraded \
-         one in --endpoints"
+        "node {asked} runs a version without levels, so the cluster is at level 1. Upgrade that node ({address}), or name \
+         an upgraded one in --endpoints"
     );
     Err(Failure::new(Exit::Busy, message))
 }

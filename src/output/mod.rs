@@ -4,6 +4,7 @@
 //! blocks the program. Text that came from somebody else is escaped before it is shown. A subcommand ends with an
 //! [`Exit`], or with a [`Failure`] if it has a message for the user.
 
+mod addresses;
 mod exit;
 mod lines;
 pub(crate) mod logging;
@@ -11,6 +12,7 @@ pub(crate) mod stdout;
 mod table;
 mod text;
 
+pub(crate) use addresses::{Addresses, addresses_in, with_addresses};
 pub(crate) use exit::{Exit, Failure, say};
 pub(crate) use lines::LineQueue;
 pub(crate) use table::table;

@@ -11,7 +11,7 @@ use lockstead_core::ClusterId;
 
 use crate::commands::status;
 use crate::options::{ApiArgs, client, cluster_id, duration, member_address, node_id};
-use crate::output::{Exit, Failure, escaped, say};
+use crate::output::{Exit, Failure, escaped, say, with_addresses};
 use crate::runtime::{block_on, print, print_refusal, until_signal};
 
 /// The exit codes of `member` and its subcommands.
@@ -200,10 +200,12 @@ async fn apply_change(
     api: &ApiArgs,
 ) -> Result<MembershipId, Failure> {
     let call = async {
+        // Before the change, because a removed member has no address any more.
+        let addresses = status::addresses_for_a_terminal(client).await;
         let reply = client.change_members(request).await;
-        reply.map_err(|error| failure(print_refusal(error, api), &request.change))
+        reply.map(|reply| (reply, addresses)).map_err(|error| failure(print_refusal(error, api), &request.change))
     };
-    let reply = until_signal(call).await?;
+    let (reply, addresses) = until_signal(call).await?;
     if let Some(warning) = &reply.outcome.warning {
         say(&format!("note: {}", escaped(warning)));
     }
@@ -214,7 +216,7 @@ async fn apply_change(
             MemberChange::Add { id, .. } if !reply.outcome.changed => role_line(client, id).await.unwrap_or(done),
             _ => done,
         };
-        print(line(&reply.outcome, &request.change, &done).as_bytes()).await?;
+        print(with_addresses(&line(&reply.outcome, &request.change, &done), &addresses).as_bytes()).await?;
     }
     Ok(reply.outcome.membership)
 }

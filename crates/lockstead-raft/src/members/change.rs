@@ -209,7 +209,10 @@ impl Members {
     async fn wait_for_learner(&self, id: NodeId, ends: Instant, why: &str) -> Step<()> {
         self.check_member(id)?;
         if Instant::now() + LOOK_AGAIN > ends {
-            return refuse(MemberRefusal::NotCaughtUp { text: format!("node {id} {why}"), to_go: self.to_go(id) });
+            return refuse(MemberRefusal::NotCaughtUp {
+                text: format!("{} {why}", self.node.named(id)),
+                to_go: self.to_go(id),
+            });
         }
         sleep(LOOK_AGAIN).await;
         Ok(())
@@ -271,7 +274,7 @@ impl Members {
         if Instant::now() >= ends {
             return Err(PeerAnswer::NoQuorum);
         }
-        tracing::info!("updating the list of members: {}", plan.description());
+        tracing::info!("updating the list of members: {}", plan.description(&self.node));
         let before = self.membership_id();
         // A change may take two steps. It runs in a task of its own, so that it finishes even if the caller stops
         // waiting.

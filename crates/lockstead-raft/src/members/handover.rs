@@ -77,11 +77,11 @@ impl Members {
             return Err(MemberRefusal::UnknownNode(to));
         }
         if !self.node.raft.voter_ids().any(|id| id == to) {
-            return refused(format!("node {to} is a learner: it cannot lead"));
+            return refused(format!("{} is a learner: it cannot lead", self.node.named(to)));
         }
         let answers = answering(&self.node.raft, self.answer_time_max(), |answering| answering.contains(&to)).await;
         if !answers.contains(&to) || !self.can_lead(to).await {
-            return refused(format!("node {to} does not answer, or is not ready to lead"));
+            return refused(format!("{} does not answer, or is not ready to lead", self.node.named(to)));
         }
         let verdict = self.settled(|| self.vitals.verdict(), |verdict| verdict.trouble(to).is_none()).await;
         verdict.trouble(to).map_or(Ok(()), |trouble| refused(self.not_healthy(to, trouble)))

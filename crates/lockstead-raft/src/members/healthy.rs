@@ -24,8 +24,10 @@ impl Members {
         let mut answered = answering(&self.node.raft, self.answer_time_max(), enough).await;
         if !enough(&answered) {
             let silent: Vec<_> = plan.voters.difference(&answered).collect();
-            let text = format!("of the voters {:?} that there would be, {silent:?} do not answer now", plan.voters);
-            return refuse(MemberRefusal::WouldLoseQuorum(text + &away_note(plan)));
+            let named = self.node.all_named(silent.iter().copied());
+            let text =
+                format!("of the voters {:?} that there would be, {silent:?} do not answer now: {named}", plan.voters);
+            return refuse(MemberRefusal::WouldLoseQuorum(text + &self.away_note(plan)));
         }
         // The planned voters are judged among themselves. If two can't call each other, either one may be removed.
         let judge = || self.vitals.verdict_on(planned.to_vec());
@@ -51,7 +53,7 @@ impl Members {
         let troubles: Vec<_> = troubles.collect();
         let why = if troubles.is_empty() { "too few of them answer now".to_owned() } else { troubles.join("; ") };
         let text = format!("the voters would be {:?}, but {why}", plan.voters);
-        refuse(MemberRefusal::WouldLoseQuorum(text + &away_note(plan)))
+        refuse(MemberRefusal::WouldLoseQuorum(text + &self.away_note(plan)))
     }
 
     /// Returns a verdict as soon as it is good, or after a short wait. A member that has just recovered needs a moment
@@ -70,10 +72,12 @@ impl Members {
     pub(super) fn not_healthy(&self, id: NodeId, trouble: &Trouble) -> String {
         format!("{} is not healthy: {trouble}", self.node.named(id))
     }
-}
 
-fn away_note(plan: &Plan) -> String {
-    let away = plan.away.filter(|away| plan.voters.contains(away));
-    away.map(|away| format!(", and node {away} will be away until it is started at its new addresses"))
+    fn away_note(&self, plan: &Plan) -> String {
+        let away = plan.away.filter(|away| plan.voters.contains(away));
+        away.map(|away| {
+            format!(", and {} will be away until it is started at its new addresses", self.node.named(away))
+        })
         .unwrap_or_default()
+    }
 }

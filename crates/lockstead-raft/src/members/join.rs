@@ -133,12 +133,13 @@ impl Members {
         if voters.len() >= VOTERS_MAX {
             return Some(format!("{VOTERS_MAX} nodes vote already: lockstead member promote {me} makes it one more"));
         }
-        let asking = voters.iter().map(async |(id, member)| (*id, self.node.dialer.is_there(*id, member).await));
-        let silent = futures::future::join_all(asking).await.into_iter().find(|(_, is_there)| !is_there);
-        if let Some((id, _)) = silent {
+        let asking =
+            voters.iter().map(async |(id, member)| (*id, &member.peer, self.node.dialer.is_there(*id, member).await));
+        let silent = futures::future::join_all(asking).await.into_iter().find(|(.., is_there)| !is_there);
+        if let Some((id, peer, _)) = silent {
             return Some(format!(
-                "it has no vote as long as node {id} does not answer: if that one is gone for good, remove it with lockstead \
-                 member remove {id}"
+                "it has no vote as long as node {id} does not answer at {peer}: if that one is gone for good, remove it \
+                 with lockstead member remove {id}"
             ));
         }
         let verdict = self.vitals.verdict();

@@ -1,6 +1,6 @@
 //! The translation of a request into a change for openraft, given the effective membership.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use lockstead_api::{MemberChange, MemberRefusal, MemberRequest};
 use lockstead_core::NodeId;
@@ -10,6 +10,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use super::Members;
 use super::change::{Step, refuse};
 use crate::consensus::{Voters, member};
+use crate::node::Node;
 use crate::types::Member;
 
 /// A change to ask openraft for, with what the quorum check needs to know about it.
@@ -27,18 +28,19 @@ pub(super) struct Plan {
 
 impl Plan {
     /// Describes the change for a log line.
-    pub(super) fn description(&self) -> String {
-        let ids = |ids: &BTreeSet<NodeId>| ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    pub(super) fn description(&self, node: &Node) -> String {
         let nodes = |nodes: &BTreeMap<NodeId, Member>| {
             let nodes: Vec<_> = nodes.iter().map(|(id, member)| format!("node {id} at {}", member.peer)).collect();
             nodes.join(", ")
         };
         match &self.change {
             ChangeMembers::AddVoterIds(ids) if ids.is_empty() => "finish what the last leader had begun".to_owned(),
-            ChangeMembers::AddVoterIds(added) => format!("give node {} a vote", ids(added)),
-            ChangeMembers::RemoveVoters(removed) if self.retain => format!("take the vote of node {}", ids(removed)),
+            ChangeMembers::AddVoterIds(added) => format!("give {} a vote", node.all_named(added)),
+            ChangeMembers::RemoveVoters(removed) if self.retain => {
+                format!("take the vote of {}", node.all_named(removed))
+            }
             ChangeMembers::RemoveVoters(removed) | ChangeMembers::RemoveNodes(removed) => {
-                format!("remove node {}", ids(removed))
+                format!("remove {}", node.all_named(removed))
             }
             ChangeMembers::AddNodes(added) => format!("add {}", nodes(added)),
             ChangeMembers::SetNodes(set) if self.away.is_some() => format!("move {}", nodes(set)),
@@ -132,7 +134,7 @@ impl Members {
         let voted = voters.remove(&id);
         match (voted, removed) {
             (true, _) if voters.is_empty() => {
-                refuse(MemberRefusal::WouldLoseQuorum(format!("node {id} is the last voter")))
+                refuse(MemberRefusal::WouldLoseQuorum(format!("{} is the last voter", self.node.named(id))))
             }
             (true, _) => {
                 let change = ChangeMembers::RemoveVoters([id].into());

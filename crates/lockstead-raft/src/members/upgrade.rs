@@ -66,13 +66,13 @@ impl Members {
     }
 
     /// Refuses a newcomer that could not read what this cluster writes, or is about to write.
-    pub(super) fn check_new_enough(&self, id: NodeId, Member { version, .. }: &Member) -> Step<()> {
+    pub(super) fn check_new_enough(&self, id: NodeId, Member { version, peer, .. }: &Member) -> Step<()> {
         let needed = self.node.identity.marked();
         if Level::announced_in(version) >= needed {
             return Ok(());
         }
         refuse(MemberRefusal::NodeUnreachable(format!(
-            "node {id} runs version {version}, and this cluster needs level {needed}: upgrade it, then add it again"
+            "node {id} ({peer}) runs version {version}, and this cluster needs level {needed}: upgrade it, then add it again"
         )))
     }
 
@@ -102,7 +102,12 @@ impl Members {
     }
 
     async fn check_versions(&self, goal: Level) -> Result<(), MemberRefusal> {
-        let obstacles: Vec<_> = self.versions().await.iter().filter_map(|member| member.obstacle_to(goal.0)).collect();
+        let versions = self.versions().await;
+        let obstacle = |(id, member): (NodeId, Member)| {
+            let obstacle = versions.iter().find(|asked| asked.id == id)?.obstacle_to(goal.0)?;
+            Some(format!("at {}, {obstacle}", member.peer))
+        };
+        let obstacles: Vec<_> = self.all_members().into_iter().filter_map(obstacle).collect();
         if obstacles.is_empty() {
             return Ok(());
         }
@@ -127,8 +132,9 @@ impl Members {
             sleep(LOOK_AGAIN).await;
         }
         refuse(MemberRefusal::NodeUnreachable(format!(
-            "node {id} stopped answering. The level is unchanged, but other nodes can't be rolled back any more. Start \
-             node {id} with this version, then finish the upgrade again"
+            "{} stopped answering. The level is unchanged, but other nodes can't be rolled back any more. Start \
+             node {id} with this version, then finish the upgrade again",
+            self.node.named(id)
         )))
     }
 

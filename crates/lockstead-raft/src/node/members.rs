@@ -15,6 +15,11 @@ impl Node {
         member(&self.raft, id).map_or_else(|| format!("node {id}"), |member| format!("node {id} ({})", member.peer))
     }
 
+    /// As [`Node::named`], for several members.
+    pub(crate) fn all_named<'a>(&self, ids: impl IntoIterator<Item = &'a NodeId>) -> String {
+        ids.into_iter().map(|id| self.named(*id)).collect::<Vec<_>>().join(", ")
+    }
+
     /// The members in `metrics`. `leader` is the active leader, if there is one.
     pub(crate) fn members(&self, metrics: &RaftMetrics, leader: Option<NodeId>) -> Vec<MemberBody> {
         let (reachable_within_ms, contacts) = (millis(self.timing.contact()), self.contacts.get());
