@@ -97,3 +97,39 @@ fn members_are_removed_by_address_and_those_that_are_down_go_first() {
     let again = run(&apis[1..], &remove).must_exit(0);
     assert!(again.stdout.is_empty() && again.stderr.contains(&leader_api), "{again:?}");
 }
+
+#[test]
+fn a_removal_by_address_that_is_repeated_spares_the_successor_while_it_answers() {
+    let mut cluster = Setup::steady(1).start();
+    let apis = cluster.apis();
+    let mut id = cluster.start_standby();
+    let (api, peer) = (cluster.api(id).address.to_string(), cluster.node(id).peer_address().to_owned());
+    let add = |id: u64| {
+        run(&apis, &["member", "add", &id.to_string(), "--peer", &peer, "--api", &api, "--wait", "20s"]).must_exit(0)
+    };
+    let mut remove_and_replace = |cluster: &mut Cluster, more: &[&str]| {
+        let removed = run(&apis, &[&["member", "remove", &api], more].concat()).must_exit(0);
+        assert!(removed.only_line().starts_with(&format!("node {id} is removed;")), "{removed:?}");
+        id += 1;
+        let node = cluster.node(2);
+        node.kill();
+        node.wipe();
+        node.set_option("--node-id", &id.to_string());
+        node.start();
+        add(id)
+    };
+    add(2);
+    remove_and_replace(&mut cluster, &[]);
+
+    // The removal is no longer in the log.
+    apis[0].membership("POST", "/v1/admin/snapshot", &serde_json::json!({})).unwrap().must_be_ok();
+    cluster.kill_and_restart(1);
+    for (args, code) in [(&[&api[..]][..], 2), (&[&peer, "--missing-ok"], 0)] {
+        let spared = run(&apis, &[&["member", "remove"], args].concat()).must_exit(code);
+        assert!(spared.stdout.is_empty() && spared.stderr.contains("`lockstead member remove 3`"), "{spared:?}");
+    }
+    remove_and_replace(&mut cluster, &["--successor-ok"]);
+    cluster.node(2).kill();
+    let lost_too = run(&apis, &["member", "remove", &api, "--timeout", "30s"]).must_exit(0);
+    assert!(lost_too.only_line().starts_with("node 4 is removed;"), "{lost_too:?}");
+}

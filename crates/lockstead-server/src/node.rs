@@ -135,6 +135,11 @@ pub trait Admin: Clone + Send + Sync + 'static {
         Vec::new()
     }
 
+    /// As [`Replica::successors`]. By default there are none.
+    fn successors(&self) -> Vec<u64> {
+        Vec::new()
+    }
+
     /// As [`Replica::readiness`].
     ///
     /// # Errors
@@ -270,6 +275,10 @@ impl Admin for Arc<Replica> {
 
     fn unhealthy(&self) -> Vec<UnhealthyMember> {
         Replica::unhealthy(self)
+    }
+
+    fn successors(&self) -> Vec<u64> {
+        Replica::successors(self)
     }
 
     fn readiness(&self) -> Result<(), NotReady> {

@@ -1,20 +1,23 @@
 //! `lockstead member remove`: members by id or by address.
 //!
 //! An address is resolved to an id once, before the first change. So a retry never removes the node that has taken the
-//! place of the one that was meant.
+//! place of the one that was meant. Nor does a second run of the command: the cluster knows which members are
+//! successors, and an address does not stand for a successor that answers.
 
 use std::time::Duration;
 
 use clap::Args;
+use clap::builder::BoolishValueParser;
 use futures::future::join_all;
-use lockstead_client::api::{ClusterAnswer, MemberChange, MemberRequest, MemberRole};
-use lockstead_client::{Client, Endpoint};
+use lockstead_client::api::{ClusterAnswer, MemberBody, MemberChange, MemberRequest, MemberRole, MemberVitals};
+use lockstead_client::{Client, Endpoint, Reply};
 use lockstead_core::ClusterId;
+use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 
 use super::{ChangeArgs, apply_change};
 use crate::options::{client, member_address, node_id};
-use crate::output::{Exit, Failure, say};
+use crate::output::{Exit, Failure, addresses_in, say, with_addresses};
 use crate::runtime::{block_on, until_signal};
 
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(3);
@@ -26,9 +29,13 @@ pub(crate) struct RemoveArgs {
     /// the other: those that are down first, and the leader last.
     #[arg(value_name = "ID|HOST:PORT", value_parser = parse, required = true)]
     members: Vec<MemberRef>,
-    /// Skip an address that no member has. Without this it is an error.
+    /// Skip an address that no member has, or only a successor. Without this it is an error.
     #[arg(long)]
     missing_ok: bool,
+    /// Remove a successor by its address too. That is a member which answers, and has the address of one that was
+    /// removed. Without this, only its id removes it, so that the command is safe to repeat.
+    #[arg(long, env = "LOCKSTEAD_SUCCESSOR_OK", hide_env_values = true, value_parser = BoolishValueParser::new())]
+    successor_ok: bool,
     #[command(flatten)]
     common: ChangeArgs,
 }
@@ -39,6 +46,49 @@ enum MemberRef {
     Address(Endpoint),
 }
 
+/// A node's view of the cluster.
+struct View {
+    cluster: ClusterAnswer,
+    more: More,
+    /// How long the command had run when it asked for this view.
+    asked_after: Duration,
+}
+
+/// The part of a view that nodes of earlier releases don't send.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct More {
+    successors: Vec<u64>,
+    vitals: Vec<MemberVitals>,
+}
+
+impl View {
+    fn new(reply: Reply<ClusterAnswer>, asked_after: Duration) -> Self {
+        Self { more: serde_json::from_slice(&reply.body).unwrap_or_default(), cluster: reply.outcome, asked_after }
+    }
+
+    fn member_at(&self, address: &Endpoint) -> Option<&MemberBody> {
+        let is_it = |known: &String| known.eq_ignore_ascii_case(address.authority());
+        self.cluster.members.iter().find(|member| is_it(&member.api) || is_it(&member.peer))
+    }
+
+    /// The successor at this address, unless it is lost too.
+    fn successor_at(&self, address: &Endpoint) -> Option<&MemberBody> {
+        let member = self.member_at(address).filter(|member| self.more.successors.contains(&member.id))?;
+        let answers_leader = self.more.vitals.iter().any(|it| it.id == member.id && it.answers_leader == Some(true));
+        (answers_leader || member.reachable != Some(false)).then_some(member)
+    }
+
+    /// Whether a successor at one of the addresses has not answered since the command began. It may have just died.
+    fn is_unsure_of(&self, members: &[MemberRef]) -> bool {
+        let mut successors = members.iter().filter_map(|named| match named {
+            MemberRef::Id(_) => None,
+            MemberRef::Address(address) => self.successor_at(address),
+        });
+        successors.any(|member| member.last_contact_ms.is_none_or(|ms| Duration::from_millis(ms) > self.asked_after))
+    }
+}
+
 fn parse(text: &str) -> Result<MemberRef, String> {
     if text.contains(':') {
         return member_address(text).map(MemberRef::Address);
@@ -46,23 +96,28 @@ fn parse(text: &str) -> Result<MemberRef, String> {
     node_id::parse(text).map(MemberRef::Id).map_err(|why| format!("{why}, or HOST:PORT"))
 }
 
-pub(super) fn run(RemoveArgs { members, missing_ok, common }: RemoveArgs) -> Result<Exit, Failure> {
+pub(super) fn run(RemoveArgs { members, missing_ok, successor_ok, common }: RemoveArgs) -> Result<Exit, Failure> {
     let ChangeArgs { if_membership: mut if_match, force, api } = common;
     block_on(async move {
         let client = client(&api.nodes)?;
         let ids = if let [MemberRef::Id(id)] = members[..] {
             vec![id]
         } else {
-            let cluster = until_signal(newest_view(&client, api.nodes.timeout)).await?;
-            let (ids, missing) = resolve(&members, &cluster);
-            for address in missing {
-                let why = format!("no member has the address {address}");
+            // With --if-membership, the caller has seen who is at each address, and a second run is refused anyway.
+            let spares_successors = !successor_ok && if_match.is_none();
+            let is_sure = |view: &View| !spares_successors || !view.is_unsure_of(&members);
+            let mut view = until_signal(newest_view(&client, api.nodes.timeout, is_sure)).await?;
+            if !spares_successors {
+                view.more.successors.clear();
+            }
+            let (ids, skipped) = resolve(&members, &view);
+            for why in skipped {
                 if !missing_ok {
                     return Err(Failure::usage(format!("{why}, so nothing was removed: see `lockstead member list`")));
                 }
                 say(&why);
             }
-            check_rest(&ids, &cluster, force)?;
+            check_rest(&ids, &view.cluster, force)?;
             ids
         };
         for id in ids {
@@ -75,15 +130,25 @@ pub(super) fn run(RemoveArgs { members, missing_ok, common }: RemoveArgs) -> Res
 }
 
 /// The view with the newest membership among the nodes that reach a leader. A node that is cut off could miss a member.
-async fn newest_view(client: &Client, timeout: Duration) -> Result<ClusterAnswer, Failure> {
+/// Until the timeout, it asks again while the view is not `is_sure`.
+async fn newest_view(client: &Client, timeout: Duration, is_sure: impl Fn(&View) -> bool) -> Result<View, Failure> {
     let begun = Instant::now();
     // This reports an unreachable cluster or a refused key in the usual way.
     client.cluster().await?;
     loop {
+        let asked_after = begun.elapsed();
         let answers = join_all(client.endpoints().iter().map(|node| client.cluster_at(node, ANSWER_TIME_MAX))).await;
-        let led = answers.into_iter().flatten().map(|reply| reply.outcome).filter(|view| view.leader.is_some());
-        if let Some(newest) = led.max_by_key(|view| view.membership.map(|id| (id.term, id.index))) {
-            return Ok(newest);
+        let views: Vec<_> = answers.into_iter().flatten().map(|reply| View::new(reply, asked_after)).collect();
+        // A node of an earlier release knows no successors, and one that lags may not know all.
+        let successors = views.iter().flat_map(|view| view.more.successors.clone()).collect();
+        let rank = |View { cluster, .. }: &View| {
+            (cluster.membership.map(|id| (id.term, id.index)), cluster.leader == Some(cluster.node_id))
+        };
+        if let Some(mut newest) = views.into_iter().filter(|view| view.cluster.leader.is_some()).max_by_key(rank) {
+            newest.more.successors = successors;
+            if is_sure(&newest) || begun.elapsed() >= timeout {
+                return Ok(newest);
+            }
         }
         if begun.elapsed() >= timeout {
             return Err(Failure::new(Exit::Unavailable, "no node reaches a leader, so nothing was removed"));
@@ -104,23 +169,29 @@ fn check_rest(ids: &[u64], cluster: &ClusterAnswer, force: Option<ClusterId>) ->
         return Err(Failure::usage("no voter would be left, so nothing was removed"));
     }
     if 2 * silent.len() >= rest.len() && force.is_none() {
-        let why = format!("of the {} voters that would be left, {silent:?} don't answer", rest.len());
+        let silent: Vec<_> = silent.iter().map(|id| format!("node {id}")).collect();
+        let silent = with_addresses(&silent.join(" or "), &addresses_in(cluster));
+        let why = format!("{} voters would be left, and there is no answer from {silent}", rest.len());
         return Err(Failure::new(Exit::Busy, format!("{why}, so nothing was removed (would_lose_quorum)")));
     }
     Ok(())
 }
 
-/// The ids in the order of their removal, and the addresses that no member has.
-fn resolve<'a>(members: &'a [MemberRef], cluster: &ClusterAnswer) -> (Vec<u64>, Vec<&'a str>) {
-    let (mut ids, mut missing) = (Vec::new(), Vec::new());
+/// The ids in the order of their removal, and the reason for each address that stands for no member.
+fn resolve(members: &[MemberRef], view: &View) -> (Vec<u64>, Vec<String>) {
+    let (mut ids, mut skipped, cluster) = (Vec::new(), Vec::new(), &view.cluster);
     for named in members {
         match named {
             MemberRef::Id(id) => ids.push(*id),
             MemberRef::Address(address) => {
-                let is_it = |known: &String| known.eq_ignore_ascii_case(address.authority());
-                match cluster.members.iter().find(|member| is_it(&member.api) || is_it(&member.peer)) {
-                    Some(member) => ids.push(member.id),
-                    None => missing.push(address.authority()),
+                let at = address.authority();
+                match (view.successor_at(address), view.member_at(address)) {
+                    (Some(MemberBody { id, .. }), _) => skipped.push(format!(
+                        "the member that had the address {at} is removed already, and its successor answers (to \
+                         remove that one too, run `lockstead member remove {id}`)"
+                    )),
+                    (None, Some(member)) => ids.push(member.id),
+                    (None, None) => skipped.push(format!("no member has the address {at}")),
                 }
             }
         }
@@ -129,5 +200,5 @@ fn resolve<'a>(members: &'a [MemberRef], cluster: &ClusterAnswer) -> (Vec<u64>, 
     let answers = |id| cluster.members.iter().find(|member| member.id == id).map(|it| it.reachable != Some(false));
     ids.sort_unstable_by_key(|id| (answers(*id), cluster.leader == Some(*id), *id));
     ids.dedup();
-    (ids, missing)
+    (ids, skipped)
 }

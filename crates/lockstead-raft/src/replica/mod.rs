@@ -210,6 +210,12 @@ impl Replica {
         self.vitals.verdict().unhealthy()
     }
 
+    /// The members that have an address of a removed member, as far as this node has applied the log.
+    #[must_use]
+    pub fn successors(&self) -> Vec<NodeId> {
+        self.node.machine.lock().successors()
+    }
+
     /// The median of the voters' wall clocks, by which API keys expire. Never blocks.
     #[must_use]
     pub fn cluster_time(&self) -> WallTime {

@@ -24,7 +24,7 @@ pub(crate) fn first_snapshot(residue: Residue, founder: NodeId, member: Member) 
     let membership = Membership::new(vec![BTreeSet::from([founder])], BTreeMap::from([(founder, member)]))
         .expect("one voter that is a member is a membership");
     let meta = SnapshotMeta { last_log_id: first, last_membership: StoredMembership::new(first, membership) };
-    Snapshot { meta, snapshot: Contents { built_at: 0, residue }.encode() }
+    Snapshot { meta, snapshot: Contents { built_at: 0, residue, vacated: BTreeSet::new() }.encode() }
 }
 
 /// Writes the first snapshot of `cluster` durably into the directory `dir`, which is made if missing. Blocks.

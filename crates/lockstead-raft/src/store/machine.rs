@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use futures::{Stream, TryStreamExt};
 use lockstead_api::SnapshotBody;
-use lockstead_core::{Applied, Batch, Table};
+use lockstead_core::{Applied, Batch, NodeId, Table};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 
@@ -52,6 +52,8 @@ pub(crate) struct Machine {
     pub(crate) membership: StoredMembership,
     /// The table is complete once the log is applied up to this index.
     pub(crate) built_at: u64,
+    /// The addresses of removed members, in lower case. The set only grows, so the log may be replayed over it.
+    vacated: BTreeSet<String>,
     snapshot: Option<StoredSnapshot>,
     snapshot_built_at: u64,
     snapshots_built: u64,
@@ -123,6 +125,7 @@ impl Machine {
             last_applied: None,
             membership: StoredMembership::default(),
             built_at: 0,
+            vacated: BTreeSet::new(),
             snapshot: None,
             snapshot_built_at: 0,
             snapshots_built: 0,
@@ -145,6 +148,13 @@ impl Machine {
     /// The snapshot index that a snapshot taken now would have. It is `None` before the first entry.
     pub(crate) fn next_snapshot_index(&self) -> Option<u64> {
         self.last_applied.map(|last_applied| self.table.snapshot_index(last_applied.index()))
+    }
+
+    /// The members that have an address of a removed member.
+    pub(crate) fn successors(&self) -> Vec<NodeId> {
+        let is_vacated = |address: &str| self.vacated.contains(&address.to_ascii_lowercase());
+        let members = self.membership.membership().nodes();
+        members.filter(|(_, member)| is_vacated(&member.api) || is_vacated(&member.peer)).map(|(id, _)| *id).collect()
     }
 
     /// Snapshots built and installed since this process opened the directory.
@@ -170,8 +180,9 @@ impl Machine {
             EntryPayload::Membership(membership) => {
                 // A removed node is retired, so that its id never becomes a member again.
                 let known = self.membership.membership().nodes();
-                for (gone, _) in known.filter(|(id, _)| membership.get_node(id).is_none()) {
+                for (gone, member) in known.filter(|(id, _)| membership.get_node(id).is_none()) {
                     self.table.retire(*gone);
+                    self.vacated.extend([member.api.to_ascii_lowercase(), member.peer.to_ascii_lowercase()]);
                 }
                 // During a joint consensus the smaller set of voters counts, because both sets have to be large enough.
                 let voters = membership.get_joint_config().iter().map(BTreeSet::len).min().unwrap_or(0);
@@ -206,6 +217,7 @@ impl Machine {
         self.last_applied = snapshot.meta.last_log_id;
         self.membership = snapshot.meta.last_membership.clone();
         self.built_at = contents.built_at;
+        self.vacated.clone_from(&contents.vacated);
         self.feed.skip_to(self.applied_index().max(self.built_at));
         self.adopt(contents.built_at, snapshot);
     }
@@ -225,7 +237,11 @@ impl Machine {
     }
 
     fn contents(&self) -> Contents {
-        Contents { built_at: self.applied_index().max(self.built_at), residue: self.table.residue() }
+        Contents {
+            built_at: self.applied_index().max(self.built_at),
+            residue: self.table.residue(),
+            vacated: self.vacated.clone(),
+        }
     }
 }
 

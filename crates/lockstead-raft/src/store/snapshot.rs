@@ -3,10 +3,12 @@
 //! A file is named `snapshots/<index>-<term>.snap` after the log id at its snapshot index, with 20 digits for each
 //! number. It holds: magic (7), version (1), cluster id (16, 0 until known), CRC-32 of all other bytes (4), bincode of
 //! openraft's meta, and the data as it travels between nodes. The data is: level (1), bincode of `built_at`, the
-//! residue, and the job records if there are any. Numbers are little-endian.
+//! residue, from level 3 on the addresses of removed members, and the job records if there are any. Numbers are
+//! little-endian.
 //!
-//! Invariant: a snapshot holds only the residue, and never a hold, a token or an owner.
+//! Invariant: a snapshot never contains a hold, a token or an owner.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -43,12 +45,18 @@ pub(super) struct Contents {
     /// Until the replay reaches this log index, a table built from the snapshot may show a state that never existed.
     pub(super) built_at: u64,
     pub(super) residue: Residue,
+    /// The addresses of removed members, in lower case. No decision of a node depends on them, so levels that have no
+    /// room for them leave them out.
+    pub(super) vacated: BTreeSet<String>,
 }
 
 impl Contents {
     pub(super) fn encode(&self) -> SnapshotData {
         let mut bytes = vec![self.residue.level.0];
         encoding::encode_onto(&mut bytes, &(self.built_at, &self.residue));
+        if self.residue.level >= Level::THREE {
+            encoding::encode_onto(&mut bytes, &self.vacated);
+        }
         self.residue.jobs.encode_onto(&mut bytes);
         bytes
     }
@@ -56,20 +64,29 @@ impl Contents {
     pub(super) fn decode(data: &[u8]) -> Result<Self, Why> {
         let (&version, rest) = data.split_first().ok_or("it is empty")?;
         let level = Level(version);
+        let mut vacated = BTreeSet::new();
         let (built_at, residue): (u64, Residue) = match level {
             Level::ONE => encoding::decode(rest).or_else(|why| {
                 encoding::decode::<(u64, OldResidue)>(rest)
                     .map(|(built_at, old)| (built_at, old.into()))
                     .map_err(|_| why)
             })?,
-            Level::TWO | Level::THREE => {
+            Level::TWO => {
                 let ((built_at, residue), jobs) = Jobs::decode_behind(rest)?;
+                (built_at, Residue { jobs, ..residue })
+            }
+            Level::THREE => {
+                // Early builds of this level wrote no addresses.
+                let without =
+                    || Jobs::decode_behind(rest).map(|((at, residue), jobs)| ((at, residue, [].into()), jobs));
+                let ((built_at, residue, addresses), jobs) = Jobs::decode_behind(rest).or_else(|_| without())?;
+                vacated = addresses;
                 (built_at, Residue { jobs, ..residue })
             }
             Level(0) => return Err("its data is of version 0".into()),
             _ => return Err(Why::Newer(newer(version.into(), Level::NEWEST.0.into()))),
         };
-        Ok(Self { built_at, residue: Residue { level, ..residue } })
+        Ok(Self { built_at, residue: Residue { level, ..residue }, vacated })
     }
 }
 

@@ -417,13 +417,21 @@ fn a_snapshot_travels_in_these_bytes() {
         level: lockstead_core::Level::ONE,
         jobs: Jobs::default(),
     };
-    let contents = Contents { built_at: 9, residue };
+    let contents = Contents { built_at: 9, residue, vacated: [].into() };
     let golden = [1, 9, 251, 232, 3, 251, 44, 1, 251, 48, 117, 7, 5, 1, 4, 6, 0];
     assert_eq!(contents.encode(), golden);
     let first_release = Contents::decode(&golden[..golden.len() - 2]).unwrap();
-    assert_eq!(first_release, Contents { built_at: 9, residue: Residue { founders: 0, ..contents.residue.clone() } });
+    assert_eq!(
+        first_release,
+        Contents { residue: Residue { founders: 0, ..contents.residue.clone() }, ..contents.clone() }
+    );
     let newer = Contents::decode(&[&[4], &golden[1..]].concat()).unwrap_err();
     assert!(newer.to_string().contains("a newer version"), "{newer}");
+    let residue = Residue { level: lockstead_core::Level::THREE, ..contents.residue.clone() };
+    let third = Contents { built_at: 9, residue, vacated: ["a:1".to_owned()].into() };
+    assert_eq!(third.encode(), [&[3], &golden[1..], b"\x01\x03a:1"].concat());
+    assert_eq!(Contents::decode(&third.encode()), Ok(third));
+    assert_eq!(Contents::decode(&[&[3], &golden[1..]].concat()).unwrap().vacated.len(), 0);
     assert_eq!(Contents::decode(&golden), Ok(contents));
     assert!(Contents::decode(&[&golden[..], &[0]].concat()).is_err());
     assert_eq!(Contents::decode(&[&[2], &golden[1..]].concat()).unwrap().residue.level.0, 2);

@@ -95,14 +95,22 @@ struct View {
     /// The members that are not healthy, each with the cause. Absent if all are healthy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     unhealthy: Vec<UnhealthyMember>,
+    /// The ids of the members that have an address of a removed member. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    successors: Vec<u64>,
 }
 
 async fn cluster<N: Admin>(State(shared): State<Arc<Shared<N>>>, request: Request) -> HttpResult {
     refuse_query(request.uri())?;
     // Read in this order, so that a node that has just founded a cluster never looks empty and idle.
     let (bootstrapping, cluster) = (shared.node.is_bootstrapping(), shared.node.view());
-    let view =
-        View { vitals: shared.node.vitals(&cluster), unhealthy: shared.node.unhealthy(), cluster, bootstrapping };
+    let view = View {
+        vitals: shared.node.vitals(&cluster),
+        unhealthy: shared.node.unhealthy(),
+        successors: shared.node.successors(),
+        cluster,
+        bootstrapping,
+    };
     Ok(with_etag(response::ok(&view), view.cluster.membership))
 }
 
