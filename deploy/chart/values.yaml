@@ -4,6 +4,10 @@
 # A release can't be scaled to or from 1.
 replicas: 3
 
+# true: nodes on empty volumes never create a cluster. false: they do if all are empty, as at a first install.
+# Default: true from the first upgrade that finds a ready pod. With `helm template`, set it when the cluster is ready.
+existingCluster: null
+
 image:
   # Push the image to your own registry, and name it here.
   repository: localhost/lockstead

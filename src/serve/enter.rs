@@ -7,7 +7,8 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 use super::config::{NodeConfig, StartMode};
-use super::{Addresses, found, join, restore};
+use super::join::Founding;
+use super::{Addresses, existing, found, join, restore};
 use crate::output::{Exit, Failure};
 
 const POLL: Duration = Duration::from_millis(50);
@@ -16,8 +17,12 @@ const POLL: Duration = Duration::from_millis(50);
 pub(super) async fn enter(replica: &Replica, config: &NodeConfig, addresses: &Addresses) -> Result<(), Failure> {
     if replica.is_initialised() {
         return match &config.start_mode {
-            StartMode::Restore(..) => restore::must_be_done(replica),
-            StartMode::Found(_) | StartMode::Join(..) | StartMode::Standby | StartMode::Unspecified => Ok(()),
+            StartMode::Restore(..) => restore::must_be_done(replica, config),
+            StartMode::Found(_)
+            | StartMode::Join(..)
+            | StartMode::Existing(..)
+            | StartMode::Standby
+            | StartMode::Unspecified => Ok(()),
         };
     }
     match &config.start_mode {
@@ -27,7 +32,16 @@ pub(super) async fn enter(replica: &Replica, config: &NodeConfig, addresses: &Ad
             found::until_all_are_empty(replica, addresses, others).await?;
             restore::restore(replica, backup, restoring.lineage).await
         }
-        StartMode::Join(members, join_as) => join::join(replica, addresses, members, *join_as).await,
+        StartMode::Join(members, join_as) => join::join(replica, addresses, members, *join_as, Founding::Support).await,
+        StartMode::Existing(members, join_as) => {
+            let entering = async {
+                if members.is_empty() {
+                    return until_added(replica, addresses).await;
+                }
+                join::join(replica, addresses, members, *join_as, Founding::Prevent).await
+            };
+            existing::wait(replica, &config.options.data_dir, entering).await
+        }
         StartMode::Standby => until_added(replica, addresses).await,
         StartMode::Unspecified if replica.knows_members() => {
             warn!(

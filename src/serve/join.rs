@@ -17,12 +17,21 @@ use crate::output::{Exit, Failure};
 pub(super) const PAUSE_FIRST: Duration = Duration::from_millis(100);
 pub(super) const PAUSE_LONGEST: Duration = Duration::from_secs(2);
 
+/// The attitude of a joining node to another node that wants to found a cluster. A founder needs the support of all
+/// nodes in its list.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Founding {
+    Support,
+    Prevent,
+}
+
 /// Asks the cluster of `members` to add this node, until it has done so or refuses for good.
 pub(super) async fn join(
     replica: &Replica,
     own: &Addresses,
     members: &[Endpoint],
     join_as: JoinAs,
+    founding: Founding,
 ) -> Result<(), Failure> {
     let (mut pause, mut last) = (PAUSE_FIRST, String::new());
     loop {
@@ -36,7 +45,7 @@ pub(super) async fn join(
             info!("not joined yet: {why}");
             last = why;
         }
-        if !replica.knows_members() && join_as == JoinAs::Voter {
+        if !replica.knows_members() && join_as == JoinAs::Voter && founding == Founding::Support {
             // There may be no cluster yet, and its founder waits until this node names it. A learner does not: the
             // founder would count on its vote.
             replica.name_founder(named_by_joiner(replica.id(), &ask_all(&client).await));
@@ -74,7 +83,7 @@ async fn peers(client: &Client, own: &str) -> Result<Vec<String>, JoinError> {
             Err(error) => why.push(error.to_string()),
         }
     }
-    Err(JoinError::NotYet(why.join("; ")))
+    Err(JoinError::NotYet(if why.is_empty() { "--join names only this node".to_owned() } else { why.join("; ") }))
 }
 
 fn peers_in(cluster: &ClusterAnswer, own: &str) -> Vec<String> {

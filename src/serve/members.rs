@@ -58,18 +58,23 @@ pub(super) fn start_over_if_mistaken(replica: &Replica, options: &ServeOptions, 
         && others.any(|other| other.api == own.api || other.peer == own.peer)
         && HostNames::read(&options.data_dir).is_none()
         && HostNames::of(&view, &options.join).is_some_and(|names| names.write(&options.data_dir).is_ok())
-        && let Ok(program) = std::env::current_exe()
     {
         warn!("{} resolves to this host, but is another member: starting over", own.api);
-        STDERR.flush();
-        // For the data this is the same as a kill, which is safe at any time.
-        let error = Command::new(program).args(std::env::args_os().skip(1)).exec();
-        warn!(%error, "can't start over: restart this node");
+        start_over();
     }
 }
 
+/// Runs the program again in this process. Returns only if that fails.
+pub(super) fn start_over() {
+    STDERR.flush();
+    // For the data this is the same as a kill, which is safe at any time.
+    let exec = |program| Command::new(program).args(std::env::args_os().skip(1)).exec();
+    let (Ok(error) | Err(error)) = std::env::current_exe().map(exec);
+    warn!(%error, "can't start over: restart this node");
+}
+
 async fn check_join(view: &ClusterAnswer, options: &ServeOptions, own: &Addresses) {
-    let risk = match (options.bootstrap, options.join.is_empty()) {
+    let risk = match (options.may_create_cluster(), options.join.is_empty()) {
         (true, _) => "create a second cluster, unless a node in --join still belongs to this one",
         (false, false) => "not find the cluster",
         (false, true) => return,

@@ -9,6 +9,7 @@
 
 mod config;
 mod enter;
+mod existing;
 mod found;
 mod founder;
 mod guard;
@@ -168,7 +169,7 @@ async fn start(config: &NodeConfig, tls: Option<Tls>) -> Result<(Node, Addresses
     let opening = Replica::open(replica_config(&config.options, &addresses, tls.clone()), peer_listener);
     let replica = guard::while_opening(data_dir, opening).await?;
     members::start_over_if_mistaken(&replica, &config.options, &addresses);
-    if config.options.bootstrap {
+    if config.options.may_create_cluster() {
         replica.announce_bootstrap();
     }
     if matches!(config.start_mode, StartMode::Restore(..)) {
@@ -215,7 +216,7 @@ async fn addresses(
     let (api, peer) = (api.local_addr().map_err(unreadable)?, peer.local_addr().map_err(unreadable)?);
     let needs_name = |given: &Option<String>, address: SocketAddr| given.is_none() && address.ip().is_unspecified();
     let own_name = match &config.start_mode {
-        StartMode::Found(founders) | StartMode::Restore(founders, _)
+        StartMode::Found(founders) | StartMode::Restore(founders, _) | StartMode::Existing(founders, _)
             if needs_name(advertise, api) || needs_name(advertise_peer, peer) =>
         {
             own_name::find(founders, api.port(), HostNames::read(&config.options.data_dir).as_ref()).await?

@@ -3,6 +3,7 @@
 use lockstead_raft::{Backup, NewLineage, Replica, RestoreError};
 use tracing::{info, warn};
 
+use super::config::NodeConfig;
 use super::lineage;
 use crate::output::{Exit, Failure};
 
@@ -19,9 +20,12 @@ pub(super) async fn restore(replica: &Replica, backup: &Backup, lineage: NewLine
 
 /// Checks `--restore` on a node that belongs to a cluster already. If the node founded that cluster from a backup, this
 /// is only a restart: the option is ignored, because the file may be gone or hold a later backup by now.
-pub(super) fn must_be_done(replica: &Replica) -> Result<(), Failure> {
+pub(super) fn must_be_done(replica: &Replica, config: &NodeConfig) -> Result<(), Failure> {
     if replica.restored_from().is_some() {
         info!("--restore is ignored: this node has created its cluster from a backup already");
+        if config.options.existing_cluster {
+            warn!("remove --restore: with an empty data directory it creates a cluster, despite --existing-cluster");
+        }
         return Ok(());
     }
     Err(Failure::usage(

@@ -288,6 +288,29 @@ def test_members_are_removed_before_an_upgrade_only_if_it_shrinks_and_before_eve
     assert events("replicas=3") == {"pre-upgrade", "post-upgrade", "pre-rollback", "post-rollback"}
 
 
+@both_helms
+@pytest.mark.parametrize("replicas", [1, 3])
+def test_the_cluster_exists_from_the_first_upgrade_that_finds_a_ready_pod(release, replicas):
+    def exists_after_upgrade(*values):
+        release.helm("upgrade", "--no-hooks", *values)
+        return release.api.get("configmaps", release.namespace, release.name)["data"]["existing-cluster"]
+
+    def set_ready(count):
+        status = {"phase": "Running", "conditions": [{"type": "Ready", "status": str(bool(count))}]}
+        release.kubectl("patch", f"pod/{release.name}-0", "--subresource=status", "-p", json.dumps({"status": status}))
+        nodes = ("statefulsets", release.namespace, release.name)
+        wait_for("the count", lambda: release.api.get(*nodes)["status"].get("readyReplicas", 0) == count)
+
+    install(release, replicas=replicas)
+    assert exists_after_upgrade() == "false"
+    set_ready(1)
+    assert exists_after_upgrade() == "true"
+    set_ready(0)
+    assert exists_after_upgrade() == "true"
+    assert exists_after_upgrade("existingCluster=false") == "false"
+    assert exists_after_upgrade("existingCluster=true") == "true"
+
+
 def test_changes_that_the_nodes_would_not_survive_are_refused(release):
     install(release, replicas=7)
     assert "can't change tls.source" in release.refusal("upgrade", "tls.source=none")

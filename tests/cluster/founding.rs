@@ -205,3 +205,38 @@ fn with_replace_lost_an_empty_node_takes_the_place_of_a_lost_member_and_one_that
     all.wait_until_ready(&[0, 1, 2, 3, 4]);
     insist(&[all.api(3)], secs(20), |api| api.renew("kept", &held.token, 600_000)).must_be_ok();
 }
+
+#[test]
+fn nodes_of_an_existing_cluster_wait_for_their_volumes_and_create_no_other() {
+    let mut all = Founders::new(3, |_, _| false);
+    all.nodes.iter_mut().for_each(Node::start);
+    all.wait_until_ready(&[0, 1, 2]);
+    let held = take(&all.api(0), "L", secs(600));
+    let volume = |node: &Node| node.dir.with_extension("volume");
+    for node in &mut all.nodes {
+        node.kill();
+        std::fs::rename(&node.dir, volume(node)).unwrap();
+        node.add_args(&["--existing-cluster".to_owned()]);
+    }
+    all.nodes.iter_mut().for_each(Node::start);
+    for at in 0..3 {
+        all.wait_until_says(at, "--existing-cluster forbids creating one");
+        let waits = |other: usize| format!("{} belongs to no cluster yet", all.nodes[other].api_address);
+        (0..3).filter(|other| *other != at).for_each(|other| all.wait_until_says(at, &waits(other)));
+        let view = &all.api(at).cluster().unwrap().body;
+        assert!(view["cluster_id"].is_null() && view["founder"].is_null() && view["bootstrapping"] == false, "{view}");
+    }
+
+    for node in &all.nodes[..2] {
+        std::fs::rename(&node.dir, node.dir.with_extension("hidden")).unwrap();
+        std::fs::rename(volume(node), &node.dir).unwrap();
+    }
+    let apis = [all.api(0), all.api(1)];
+    insist(&apis, secs(30), |api| api.renew("L", &held.token, 60_000)).must_be_ok();
+    // The third volume never comes.
+    let view = &apis[0].cluster().unwrap().body;
+    let mut members = view["members"].as_array().unwrap().iter();
+    let lost = members.find(|member| member["peer"] == all.nodes[2].peer_address()).unwrap()["id"].as_u64().unwrap();
+    insist(&apis, secs(30), |api| api.remove(lost)).must_be_ok();
+    all.wait_until_ready(&[0, 1, 2]);
+}

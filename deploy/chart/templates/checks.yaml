@@ -31,7 +31,7 @@
 {{- if and $redisPort (or (lt $redisPort 1024) (has $redisPort (list 7401 7501))) }}
   {{- fail "redis.port must be 1024 or higher, because the nodes don't run as root, and neither 7401 nor 7501." }}
 {{- end }}
-{{- $own := "node-id|data-dir|(peer-)?listen|advertise(-peer)?|tls-dir|bootstrap|join|learner|standby|replace-lost|restore|keys|hold-off|holders-are-dead|fence-floor" }}
+{{- $own := "node-id|data-dir|(peer-)?listen|advertise(-peer)?|tls-dir|bootstrap|existing-cluster|join|learner|standby|replace-lost|restore|keys|hold-off|holders-are-dead|fence-floor" }}
 {{- range .Values.extraArgs }}
   {{- if regexMatch (printf "^--(%s|config)(=|$)" $own) . }}
     {{- fail (printf "extraArgs can't have %s: the chart decides how a node finds its place in the cluster." .) }}

@@ -2,16 +2,24 @@
 {{- $tls := ne .Values.tls.source "none" }}
 {{- $several := gt (int .Values.replicas) 1 }}
 {{- $scheme := include "lockstead.scheme" . | upper }}
-{{- if $several }}
-# The list is outside the pod template, so that scaling restarts no node. Each node reads it at its next start.
+{{- /* An upgrade may follow an install that never formed a cluster. A ready pod proves one, and that is remembered. */}}
+{{- $exists := .Values.existingCluster }}
+{{- if not (kindIs "bool" $exists) }}
+  {{- $ready := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "status" "readyReplicas" 0 | int }}
+  {{- $known := lookup "v1" "ConfigMap" .Release.Namespace $name | dig "data" "existing-cluster" "" }}
+  {{- $exists = or (gt $ready 0) (eq $known "true") }}
+{{- end }}
+# These are outside the pod template, so that a change restarts no node. Each node reads them at its next start.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   {{- include "lockstead.metadata" (list . "") | nindent 2 }}
 data:
+  existing-cluster: {{ quote $exists }}
+  {{- if $several }}
   join: {{ include "lockstead.endpoints" . | replace (printf "%s://" (lower $scheme)) "" | quote }}
+  {{- end }}
 ---
-{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -98,6 +106,9 @@ spec:
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
+            - name: LOCKSTEAD_EXISTING_CLUSTER
+              valueFrom:
+                configMapKeyRef: {name: {{ $name }}, key: existing-cluster}
             {{- if $several }}
             - name: JOIN
               valueFrom:

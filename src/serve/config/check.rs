@@ -32,6 +32,8 @@ pub(crate) enum StartMode {
     Restore(Vec<Endpoint>, Box<Restoring>),
     /// The node joins the cluster of these nodes.
     Join(Vec<Endpoint>, JoinAs),
+    /// The node joins the cluster of these nodes, or waits to be added if there are none. It helps no node to found one.
+    Existing(Vec<Endpoint>, JoinAs),
     /// The node waits until an operator adds it.
     Standby,
     /// No option says how, so the node can run only if it is a member already.
@@ -99,7 +101,7 @@ fn advertised(
     listen: SocketAddr,
     options: &ServeOptions,
 ) -> Result<String, String> {
-    let finds_its_name = options.bootstrap && !options.join.is_empty();
+    let finds_its_name = (options.bootstrap || options.existing_cluster) && !options.join.is_empty();
     match given {
         Some(given) => Ok(given.clone()),
         None if listen.ip().is_unspecified() && !finds_its_name => {
@@ -110,7 +112,8 @@ fn advertised(
 }
 
 fn start_mode(options: &ServeOptions) -> Result<StartMode, String> {
-    let &ServeOptions { bootstrap, standby, learner, .. } = options;
+    let &ServeOptions { bootstrap, standby, learner, existing_cluster, .. } = options;
+    let join_as = if learner { JoinAs::Learner } else { JoinAs::Voter };
     let (join, restoring) = (options.join_endpoints(), restoring(options)?);
     match (restoring, join.is_empty()) {
         (None, true) if standby && !bootstrap => Ok(StartMode::Standby),
@@ -118,9 +121,10 @@ fn start_mode(options: &ServeOptions) -> Result<StartMode, String> {
         _ if bootstrap && learner => Err("--learner: a node that creates a cluster can't be a learner".to_owned()),
         (Some(restoring), _) if bootstrap => Ok(StartMode::Restore(join, Box::new(restoring))),
         (Some(_), _) => Err("--restore: only with --bootstrap".to_owned()),
+        (None, _) if existing_cluster => Ok(StartMode::Existing(join, join_as)),
         (None, _) if bootstrap => Ok(StartMode::Found(join)),
         (None, true) => Ok(StartMode::Unspecified),
-        (None, false) => Ok(StartMode::Join(join, if learner { JoinAs::Learner } else { JoinAs::Voter })),
+        (None, false) => Ok(StartMode::Join(join, join_as)),
     }
 }
 

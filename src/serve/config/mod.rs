@@ -102,6 +102,10 @@ pub(crate) struct ServeOptions {
     /// Without: any members of the cluster to join.
     #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',')]
     pub(crate) join: Vec<Endpoint>,
+    /// The cluster exists: never create one, even with --bootstrap. With an empty data directory, the node joins
+    /// through --join, or else waits to be added. Set it on all nodes once the cluster is ready. --restore still works.
+    #[arg(long)]
+    pub(crate) existing_cluster: bool,
     /// Join as a learner: it gets all data, but has no vote until it is promoted.
     #[arg(long)]
     pub(crate) learner: bool,
@@ -231,6 +235,11 @@ impl ServeOptions {
     pub(crate) fn join_endpoints(&self) -> Vec<Endpoint> {
         let over_tls = |endpoint: Endpoint| if self.tls_dir.is_some() { endpoint.over_tls() } else { endpoint };
         self.join.iter().cloned().map(over_tls).collect()
+    }
+
+    /// Whether an empty node creates a cluster if it finds none.
+    pub(crate) fn may_create_cluster(&self) -> bool {
+        self.bootstrap && (!self.existing_cluster || self.restore.is_some())
     }
 
     /// A warning for the log, if options are set that have no effect.
