@@ -19,6 +19,12 @@ fn shows_unhealthy(api: Api, id: u64, reason: &str) -> Value {
     })
 }
 
+/// Two nodes, as messages name them.
+fn named(cluster: &Cluster, ids: [u64; 2]) -> String {
+    let nodes = cluster.nodes().filter(|node| ids.contains(&node.id));
+    nodes.map(|node| format!("node {} ({})", node.id, node.peer_address())).collect::<Vec<_>>().join(" and ")
+}
+
 fn until_all_healthy(cluster: &Cluster) {
     eventually("all are healthy", secs(30), || {
         cluster
@@ -32,7 +38,7 @@ fn until_all_healthy(cluster: &Cluster) {
 #[test]
 fn a_leader_that_nobody_can_call_gives_way_and_is_no_spare() {
     let cluster = Setup::of(3).with_proxied_peers().start();
-    let (old, others @ [first, second]) = cluster.leader_and_others();
+    let (old, others @ [first, _]) = cluster.leader_and_others();
     let held = take(&cluster.api(first), "L", secs(60));
     for other in others {
         cluster.link(other, old).set(Mode::Cut);
@@ -42,7 +48,7 @@ fn a_leader_that_nobody_can_call_gives_way_and_is_no_spare() {
     let new = cluster.leader_among(&others);
     assert_eq!(shows_unhealthy(cluster.api(new), old, "silent")["failures_tolerated"], 0);
     let view = shows_unhealthy(cluster.api(old), old, "link");
-    assert_eq!(view["unhealthy"][0]["message"], format!("node {first} and node {second} can't call it"));
+    assert_eq!(view["unhealthy"][0]["message"], format!("{} can't call it", named(&cluster, others)));
     assert!(!cluster.api(old).is_ready());
 
     for other in others {
@@ -54,7 +60,7 @@ fn a_leader_that_nobody_can_call_gives_way_and_is_no_spare() {
 #[test]
 fn a_leader_with_a_wrong_mtu_gives_way_before_any_large_entry_and_is_no_spare() {
     let cluster = Setup::of(3).with_proxied_peers().start();
-    let (old, others @ [first, second]) = cluster.leader_and_others();
+    let (old, others @ [_, _]) = cluster.leader_and_others();
     let set_links = |mode| {
         for other in others {
             cluster.link(other, old).set(mode);
@@ -63,7 +69,7 @@ fn a_leader_with_a_wrong_mtu_gives_way_before_any_large_entry_and_is_no_spare() 
     };
     set_links(Mode::Narrow);
     let view = shows_unhealthy(cluster.api(cluster.leader_among(&others)), old, "link");
-    let message = format!("it loses large packets to or from node {first} and node {second}: check the MTU");
+    let message = format!("it loses large packets to or from {}: check the MTU", named(&cluster, others));
     assert_eq!((&view["unhealthy"][0]["message"], &view["failures_tolerated"]), (&json!(message), &json!(0)));
     set_links(Mode::Pass);
     until_all_healthy(&cluster);

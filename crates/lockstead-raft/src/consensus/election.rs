@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep};
 use super::contact::Contacts;
 use super::leader_contact::LeaderContact;
 use super::may_vote::MayVote;
-use super::raft::Raft;
+use super::raft::{Raft, member};
 use super::start_point::StartPoint;
 use super::timing::Timing;
 use crate::metrics::Recent;
@@ -157,7 +157,11 @@ impl Elections {
         let (round_trip, sync) = (self.round_trip(), self.sync_time.usual());
         let measured = format!("round trip {} ms, sync {} ms", round_trip.as_millis(), sync.as_millis());
         if 2 * lost.len() >= voters {
-            format!("there is no quorum, because nodes {lost:?} of {voters} voters don't answer")
+            let addresses: Vec<_> = lost.iter().filter_map(|id| Some(member(&self.raft, *id)?.peer)).collect();
+            format!(
+                "there is no quorum, because nodes {lost:?} of {voters} voters don't answer ({})",
+                addresses.join(", ")
+            )
         } else if let Some(doubt) = self.may_vote.doubt() {
             format!("this node may not vote: {doubt}")
         } else if round_trip + sync * 2 > self.timing.vote() * 2 / 3 {

@@ -45,17 +45,10 @@ impl VitalsPoll {
             let lag = || self.lag(member, report, limit).filter(|_| leader.is_some());
             Some((member.id, trouble.or_else(lag)?))
         });
-        let members_ids = members.iter().map(|member| member.id).collect();
+        let names = members.iter().map(|member| (member.id, self.node.named(member.id))).collect();
         let narrow_calls = failed_calls(&reports, limit, |signs| &signs.narrow);
         let failed_calls = &failed_calls(&reports, limit, |signs| &signs.lost) | &narrow_calls;
-        Verdict::new(Facts {
-            members: members_ids,
-            voters,
-            leader,
-            troubles: troubles.collect(),
-            failed_calls,
-            narrow_calls,
-        })
+        Verdict::new(Facts { members: names, voters, leader, troubles: troubles.collect(), failed_calls, narrow_calls })
     }
 
     /// The time after which a sign counts. A commit takes as long as the slowest voter of the fastest majority.

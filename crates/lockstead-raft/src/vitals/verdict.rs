@@ -13,6 +13,9 @@ use lockstead_core::units::in_words;
 
 use crate::consensus::{Voters, are_quorums};
 
+/// Some voters, as people read them.
+type Names = String;
+
 /// The reason why a member is not healthy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Trouble {
@@ -34,15 +37,16 @@ pub(crate) enum Trouble {
     },
     /// It leads, but disks that hang leave it no quorum.
     NoQuorum,
-    NotCalledBy(Vec<NodeId>),
-    CannotCall(Vec<NodeId>),
+    NotCalledBy(Names),
+    CannotCall(Names),
     /// Only small packets pass between it and these voters.
-    Narrow(Vec<NodeId>),
+    Narrow(Names),
 }
 
 /// The input of a [`Verdict`].
 pub(super) struct Facts {
-    pub(super) members: Vec<NodeId>,
+    /// All members, each as people read it.
+    pub(super) members: BTreeMap<NodeId, String>,
     /// One set of voters, or two during a change.
     pub(super) voters: Vec<Voters>,
     pub(super) leader: Option<NodeId>,
@@ -82,7 +86,7 @@ impl Verdict {
                 (own, link) => own.cloned().or((stuck == Some(id)).then_some(Trouble::NoQuorum)).or(link),
             }
         };
-        let troubles = facts.members.iter().filter_map(|id| Some((*id, trouble_of(*id)?))).collect();
+        let troubles = facts.members.keys().filter_map(|id| Some((*id, trouble_of(*id)?))).collect();
         let healthy_voters = facts.healthy_of(&able_voters);
         Self { voters: facts.voters, leader: facts.leader, able_voters, healthy_voters, troubles }
     }
@@ -135,8 +139,9 @@ impl Facts {
 
     fn link_trouble(&self, id: NodeId, able: &Voters) -> Option<Trouble> {
         let those = |fails: &dyn Fn(NodeId) -> bool| {
-            let ids: Vec<_> = able.iter().copied().filter(|other| fails(*other)).collect();
-            Some(ids).filter(|ids| !ids.is_empty())
+            let failing = self.members.iter().filter(|(other, _)| able.contains(other) && fails(**other));
+            let names: Vec<_> = failing.map(|(_, name)| name.as_str()).collect();
+            (!names.is_empty()).then(|| names.join(" and "))
         };
         those(&|other| [(other, id), (id, other)].iter().any(|pair| self.narrow_calls.contains(pair)))
             .map(Trouble::Narrow)
@@ -172,7 +177,6 @@ impl Trouble {
 impl fmt::Display for Trouble {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seconds = |length_ms: &u64| in_words(length_ms / 1_000 * 1_000);
-        let nodes = |ids: &[NodeId]| ids.iter().map(|id| format!("node {id}")).collect::<Vec<_>>().join(" and ");
         match self {
             Self::Silent => write!(f, "it does not answer"),
             Self::Refused(why) => write!(f, "a connection was refused: {why}"),
@@ -182,9 +186,9 @@ impl fmt::Display for Trouble {
             Self::Behind { limit_ms } => write!(f, "its log is more than {} behind", seconds(limit_ms)),
             Self::NoCommit { waited_ms } => write!(f, "it leads, but has committed nothing for {}", seconds(waited_ms)),
             Self::NoQuorum => write!(f, "it leads, but too few voters can store its entries"),
-            Self::NotCalledBy(ids) => write!(f, "{} can't call it", nodes(ids)),
-            Self::CannotCall(ids) => write!(f, "it can't call {}", nodes(ids)),
-            Self::Narrow(ids) => write!(f, "it loses large packets to or from {}: check the MTU", nodes(ids)),
+            Self::NotCalledBy(names) => write!(f, "{names} can't call it"),
+            Self::CannotCall(names) => write!(f, "it can't call {names}"),
+            Self::Narrow(names) => write!(f, "it loses large packets to or from {names}: check the MTU"),
         }
     }
 }
@@ -193,11 +197,15 @@ impl fmt::Display for Trouble {
 mod tests {
     use super::*;
 
+    fn named(ids: impl IntoIterator<Item = NodeId>) -> BTreeMap<NodeId, String> {
+        ids.into_iter().map(|id| (id, format!("node {id}"))).collect()
+    }
+
     /// Node 1 leads, and node 9 is a learner. Returns the failures tolerated, and the troubles.
     fn judge(voters: &[&[NodeId]], silent: &[NodeId], failed_calls: &[(NodeId, NodeId)]) -> (u64, Vec<String>) {
         let members: BTreeSet<_> = voters.concat().into_iter().chain([9]).collect();
         let verdict = Verdict::new(Facts {
-            members: members.into_iter().collect(),
+            members: named(members),
             voters: voters.iter().map(|set| set.iter().copied().collect()).collect(),
             leader: Some(1),
             troubles: silent.iter().map(|id| (*id, Trouble::Silent)).collect(),
@@ -242,7 +250,7 @@ mod tests {
     fn a_leader_is_not_healthy_if_hung_disks_leave_it_no_quorum() {
         let leader_with = |hung: &[NodeId]| {
             let troubles = hung.iter().map(|id| (*id, Trouble::Disk { waited_ms: 3_000 })).collect();
-            let (members, voters) = (vec![1, 2, 3], vec![[1, 2, 3].into()]);
+            let (members, voters) = (named([1, 2, 3]), vec![[1, 2, 3].into()]);
             let (failed_calls, narrow_calls) = Default::default();
             let facts = Facts { members, voters, leader: Some(1), troubles, failed_calls, narrow_calls };
             Verdict::new(facts).trouble(1).cloned()
@@ -254,14 +262,17 @@ mod tests {
     fn a_leader_with_narrow_links_is_blamed_though_one_of_its_two_followers_lags() {
         let calls = BTreeSet::from([(1, 2), (2, 1), (1, 3), (3, 1)]);
         let verdict = Verdict::new(Facts {
-            members: vec![1, 2, 3],
+            members: named([1, 2, 3]),
             voters: vec![[1, 2, 3].into()],
             leader: Some(1),
             troubles: [(3, Trouble::Behind { limit_ms: 3_000 })].into(),
             failed_calls: calls.clone(),
             narrow_calls: calls,
         });
-        assert_eq!([verdict.trouble(1), verdict.trouble(2)], [Some(&Trouble::Narrow(vec![2, 3])), None]);
+        assert_eq!(
+            [verdict.trouble(1), verdict.trouble(2)],
+            [Some(&Trouble::Narrow("node 2 and node 3".to_owned())), None]
+        );
         assert_eq!((verdict.has_quorum(), verdict.able_voters), (false, [2, 3].into()));
     }
 
