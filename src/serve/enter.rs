@@ -34,13 +34,11 @@ pub(super) async fn enter(replica: &Replica, config: &NodeConfig, addresses: &Ad
         }
         StartMode::Join(members, join_as) => join::join(replica, addresses, members, *join_as, Founding::Support).await,
         StartMode::Existing(members, join_as) => {
-            let entering = async {
-                if members.is_empty() {
-                    return until_added(replica, addresses).await;
-                }
-                join::join(replica, addresses, members, *join_as, Founding::Prevent).await
-            };
-            existing::wait(replica, &config.options.data_dir, entering).await
+            existing::expect_volume(replica, config.options.data_dir.clone());
+            if members.is_empty() {
+                return until_added(replica, addresses).await;
+            }
+            join::join(replica, addresses, members, *join_as, Founding::Prevent).await
         }
         StartMode::Standby => until_added(replica, addresses).await,
         StartMode::Unspecified if replica.knows_members() => {

@@ -1,46 +1,43 @@
-//! The wait of an empty node that has `--existing-cluster`. Its data may be on a volume that is not mounted yet.
+//! The start of an empty node that has `--existing-cluster`. Its data may be on a volume that is not mounted yet.
 
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::thread;
 use std::time::Duration;
 
 use lockstead_raft::Replica;
-use tokio::time::sleep;
 use tracing::warn;
 
 use super::members::start_over;
-use crate::output::{Exit, Failure};
+use crate::output::Exit;
 
 const POLL: Duration = Duration::from_millis(50);
 
-/// Says why the node waits, and runs `entering`. If a volume is mounted meanwhile, the node starts over on that one.
-/// Otherwise it would write its new identity over the one on the volume.
-pub(super) async fn wait(
-    replica: &Replica,
-    data_dir: &Path,
-    entering: impl Future<Output = Result<(), Failure>>,
-) -> Result<(), Failure> {
-    let shown = data_dir.display();
+/// Says why the node waits, and watches for its volume from now on.
+pub(super) fn expect_volume(replica: &Replica, data_dir: PathBuf) {
     if !replica.knows_members() {
         warn!(
-            "the data directory {shown} belongs to no cluster, and --existing-cluster forbids creating one. This node \
-             waits to join. If it had data, check that its volume is mounted. For a first install, leave the option out"
+            "the data directory {} belongs to no cluster, and --existing-cluster forbids creating one. This node \
+             waits to join. If it had data, check that its volume is mounted. For a first install, leave the option out",
+            data_dir.display()
         );
     }
-    let inode = || data_dir.metadata().ok().map(|metadata| (metadata.dev(), metadata.ino()));
-    let first = inode();
-    let replaced = async {
-        while inode().is_none_or(|now| Some(now) == first) {
-            sleep(POLL).await;
-        }
-    };
-    tokio::select! {
-        biased;
-        () = replaced => {}
-        entered = entering => return entered,
+    let first = inode(&data_dir);
+    // On a thread, because a call to a hung disk may never return.
+    thread::spawn(move || start_over_after_mount(&data_dir, first));
+}
+
+/// Also after the node has joined: its next identity file or snapshot would overwrite the one on the volume.
+fn start_over_after_mount(data_dir: &Path, first: Option<(u64, u64)>) {
+    while inode(data_dir).is_none_or(|now| Some(now) == first) {
+        thread::sleep(POLL);
     }
-    warn!("{shown} is another directory now, as after a mount: starting over");
+    warn!("{} is another directory now, as after a mount: starting over", data_dir.display());
     start_over();
     // An orderly stop could write to the directory.
     Exit::Internal.now()
+}
+
+fn inode(path: &Path) -> Option<(u64, u64)> {
+    path.metadata().ok().map(|metadata| (metadata.dev(), metadata.ino()))
 }

@@ -233,10 +233,15 @@ fn nodes_of_an_existing_cluster_wait_for_their_volumes_and_create_no_other() {
     }
     let apis = [all.api(0), all.api(1)];
     insist(&apis, secs(30), |api| api.renew("L", &held.token, 60_000)).must_be_ok();
-    // The third volume never comes.
+    // The third volume comes only after its member was replaced.
     let view = &apis[0].cluster().unwrap().body;
     let mut members = view["members"].as_array().unwrap().iter();
     let lost = members.find(|member| member["peer"] == all.nodes[2].peer_address()).unwrap()["id"].as_u64().unwrap();
     insist(&apis, secs(30), |api| api.remove(lost)).must_be_ok();
     all.wait_until_ready(&[0, 1, 2]);
+    // The new member must not write to the volume of the old one.
+    let late = &mut all.nodes[2];
+    std::fs::rename(&late.dir, late.dir.with_extension("hidden")).unwrap();
+    std::fs::rename(volume(late), &late.dir).unwrap();
+    assert_eq!(late.wait_for_exit(secs(30)).code(), Some(12));
 }

@@ -116,6 +116,7 @@ fn start_mode(options: &ServeOptions) -> Result<StartMode, String> {
     let join_as = if learner { JoinAs::Learner } else { JoinAs::Voter };
     let (join, restoring) = (options.join_endpoints(), restoring(options)?);
     match (restoring, join.is_empty()) {
+        (None, true) if standby && !bootstrap && existing_cluster => Ok(StartMode::Existing(join, join_as)),
         (None, true) if standby && !bootstrap => Ok(StartMode::Standby),
         _ if standby => Err("--standby: not together with --bootstrap, --join or --restore".to_owned()),
         _ if bootstrap && learner => Err("--learner: a node that creates a cluster can't be a learner".to_owned()),

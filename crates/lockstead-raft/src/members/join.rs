@@ -245,7 +245,10 @@ fn refused(why: MemberRefusal) -> JoinError {
 /// The advice for the operator that is appended to a refusal.
 fn advice_for(why: RefusedWhy) -> &'static str {
     match why {
-        RefusedWhy::WrongIncarnation | RefusedWhy::Removed => ". Start this one without --node-id, or with a new one",
+        RefusedWhy::WrongIncarnation => {
+            ". If its volume is not mounted, mount it. Otherwise start this one without --node-id, or with a new one"
+        }
+        RefusedWhy::Removed => ". Start this one without --node-id, or with a new one",
         RefusedWhy::WrongCluster => {
             ". If the cluster that this one belongs to was never ready, empty its data directory and start it again"
         }
