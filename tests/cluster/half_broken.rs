@@ -59,19 +59,25 @@ fn a_leader_that_nobody_can_call_gives_way_and_is_no_spare() {
 
 #[test]
 fn a_leader_with_a_wrong_mtu_gives_way_before_any_large_entry_and_is_no_spare() {
-    let cluster = Setup::of(3).with_proxied_peers().start();
+    let mut cluster = Setup::of(3).with_proxied_peers().start();
     let (old, others @ [_, _]) = cluster.leader_and_others();
-    let set_links = |mode| {
+    let set_links = |cluster: &Cluster, mode| {
         for other in others {
             cluster.link(other, old).set(mode);
             cluster.link(old, other).set(mode);
         }
     };
-    set_links(Mode::Narrow);
+    set_links(&cluster, Mode::Narrow);
     let view = shows_unhealthy(cluster.api(cluster.leader_among(&others)), old, "link");
     let message = format!("it loses large packets to or from {}: check the MTU", named(&cluster, others));
-    assert_eq!((&view["unhealthy"][0]["message"], &view["failures_tolerated"]), (&json!(message), &json!(0)));
-    set_links(Mode::Pass);
+    assert_eq!((&view["unhealthy"][0]["message"], &view["failures_tolerated"]), (&json!(&message), &json!(0)));
+
+    cluster.kill_and_restart(old);
+    eventually("the new process knows its fault", secs(30), || {
+        assert_eq!(cluster.api(others[0]).cluster().unwrap().body["failures_tolerated"], 0, "a restart hid it");
+        (cluster.api(old).cluster().ok()?.body["unhealthy"][0]["message"] == message).then_some(())
+    });
+    set_links(&cluster, Mode::Pass);
     until_all_healthy(&cluster);
 }
 

@@ -55,7 +55,10 @@ impl Health {
         loop {
             let (verdict, limit) = (self.vitals.verdict(), self.vitals.sign_limit());
             let (trouble, is_spared) = (self.own_trouble(&verdict), self.is_spared(&verdict));
-            log_change(&mut logged, trouble);
+            // A node that is cut off sees no trouble of its own, but has not recovered.
+            if trouble.is_some() || (verdict.leader.is_some() && verdict.trouble(self.node.id()).is_none()) {
+                log_change(&mut logged, trouble);
+            }
             back_off.note_leader(verdict.leader.is_some_and(|leader| verdict.trouble(leader).is_none()), limit);
             // A leader that could not commit may look healthy as soon as it follows, and has the longest log.
             self.node.stand_back.set(is_spared && (trouble.is_some() || back_off.last.is_some()));

@@ -229,17 +229,20 @@ impl Dialer {
         probed.ok().map(|(_, welcome)| welcome.version)
     }
 
-    /// Whether a member that answers a small packet then fails to answer a large one. A member below level 3 is not asked.
-    pub(crate) async fn loses_large_packets(&self, target: NodeId, member: &Member) -> bool {
+    /// Whether a member fails to answer a large packet. `None` if it answers no small one either.
+    pub(crate) async fn loses_large_packets(&self, target: NodeId, member: &Member) -> Option<bool> {
         let (to, time_max) = (Some((target, member.incarnation)), self.dial_time_max());
-        let probed = self.dial_at(self.address(target, member), to, Purpose::Probe, time_max).await;
-        let Some((mut connection, _)) = probed.ok().filter(|(it, _)| it.level >= Level::THREE) else { return false };
+        let (mut connection, _) =
+            self.dial_at(self.address(target, member), to, Purpose::Probe, time_max).await.ok()?;
+        if connection.level < Level::THREE {
+            return Some(false);
+        }
         let exchange = async {
             connection.send(&vec![0_u8; PADDING_BYTES]).await?;
             connection.receive::<Advertised>().await?;
             connection.receive::<()>().await
         };
-        !matches!(timeout(time_max, exchange).await, Ok(Ok(())))
+        Some(!matches!(timeout(time_max, exchange).await, Ok(Ok(()))))
     }
 
     /// Who is at a peer address?

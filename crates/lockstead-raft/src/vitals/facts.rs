@@ -47,7 +47,11 @@ impl VitalsPoll {
         });
         let names = members.iter().map(|member| (member.id, self.node.named(member.id))).collect();
         let narrow_calls = failed_calls(&reports, limit, |signs| &signs.narrow);
-        let failed_calls = &failed_calls(&reports, limit, |signs| &signs.lost) | &narrow_calls;
+        // Calls to an earlier process don't count.
+        let is_new = |id: &NodeId| reports.get(id).is_some_and(|(signs, _)| signs.up_ms < millis(limit));
+        let mut failed_calls = failed_calls(&reports, limit, |signs| &signs.lost);
+        failed_calls.retain(|(_, to)| !is_new(to));
+        failed_calls.extend(&narrow_calls);
         Verdict::new(Facts { members: names, voters, leader, troubles: troubles.collect(), failed_calls, narrow_calls })
     }
 
@@ -140,13 +144,12 @@ fn silent_for_all(silent_here: BTreeSet<NodeId>, reports: &Reports) -> BTreeSet<
     silent_here.into_iter().filter(is_lost).collect()
 }
 
-/// The pairs of a caller and a member that it has failed to call for `limit`. Calls to an earlier process don't count.
+/// The pairs of a caller and a member that it has failed to call for `limit`.
 fn failed_calls(
     reports: &Reports,
     limit: Duration,
     failures: fn(&Signs) -> &BTreeMap<NodeId, u64>,
 ) -> BTreeSet<(NodeId, NodeId)> {
-    let is_new = |id: &NodeId| reports.get(id).is_some_and(|(signs, _)| signs.up_ms < millis(limit));
     let calls = reports.iter().flat_map(|(by, (signs, _))| failures(signs).iter().map(move |(id, ms)| (*by, *id, *ms)));
-    calls.filter(|(_, id, lost_ms)| *lost_ms >= millis(limit) && !is_new(id)).map(|(by, id, _)| (by, id)).collect()
+    calls.filter(|(.., lost_ms)| *lost_ms >= millis(limit)).map(|(by, id, _)| (by, id)).collect()
 }

@@ -18,14 +18,15 @@ use crate::peer::lock;
 
 const PROBE_EVERY: Duration = Duration::from_secs(1);
 
-/// The members whose last probe failed, each with the time from the first to the last of the failures in a row.
+/// The members whose probes fail, each with the time that the failures in a row took. Only a success clears a member, so
+/// a restart does not.
 #[derive(Default)]
-pub(super) struct NarrowLinks(Mutex<BTreeMap<NodeId, (Instant, Duration)>>);
+pub(super) struct NarrowLinks(Mutex<BTreeMap<NodeId, Duration>>);
 
 impl NarrowLinks {
     /// How long the link to each of those members has been narrow, in milliseconds.
     pub(super) fn lasted_ms(&self) -> BTreeMap<NodeId, u64> {
-        lock(&self.0).iter().map(|(id, (_, lasted))| (*id, millis(*lasted))).collect()
+        lock(&self.0).iter().map(|(id, lasted)| (*id, millis(*lasted))).collect()
     }
 
     /// Probes all other members until the future is dropped.
@@ -33,12 +34,12 @@ impl NarrowLinks {
         loop {
             let (began, (_, others)) = (Instant::now(), members(&node.raft));
             lock(&self.0).retain(|id, _| others.iter().any(|(other, _)| other == id));
-            let probes = others.iter().map(async |(id, member)| {
-                let is_narrow = node.dialer.loses_large_packets(*id, member).await;
-                let mut links = lock(&self.0);
-                let since = links.remove(id).map_or(began, |(since, _)| since);
-                links.extend(is_narrow.then(|| (*id, (since, since.elapsed()))));
-            });
+            let probes =
+                others.iter().map(async |(id, member)| match node.dialer.loses_large_packets(*id, member).await {
+                    Some(true) => *lock(&self.0).entry(*id).or_default() += began.elapsed().max(PROBE_EVERY),
+                    Some(false) => drop(lock(&self.0).remove(id)),
+                    None => {}
+                });
             join_all(probes).await;
             sleep_until(began + PROBE_EVERY).await;
         }

@@ -82,7 +82,7 @@ impl Verdict {
             let link = facts.link_trouble(id, &able_voters).filter(|_| !able_voters.contains(&id));
             match (facts.troubles.get(&id), link) {
                 // The cause comes before its effect.
-                (Some(Trouble::Behind { .. }), narrow @ Some(Trouble::Narrow(_))) => narrow,
+                (Some(Trouble::Behind { .. } | Trouble::NoCommit { .. }), narrow @ Some(Trouble::Narrow(_))) => narrow,
                 (own, link) => own.cloned().or((stuck == Some(id)).then_some(Trouble::NoQuorum)).or(link),
             }
         };
@@ -274,6 +274,20 @@ mod tests {
             [Some(&Trouble::Narrow("node 2 and node 3".to_owned())), None]
         );
         assert_eq!((verdict.has_quorum(), verdict.able_voters), (false, [2, 3].into()));
+    }
+
+    #[test]
+    fn a_leader_that_cannot_commit_over_its_last_link_names_the_mtu() {
+        let calls = BTreeSet::from([(1, 2), (2, 1)]);
+        let verdict = Verdict::new(Facts {
+            members: named([1, 2, 3]),
+            voters: vec![[1, 2, 3].into()],
+            leader: Some(1),
+            troubles: [(1, Trouble::NoCommit { waited_ms: 3_000 }), (3, Trouble::Silent)].into(),
+            failed_calls: calls.clone(),
+            narrow_calls: calls,
+        });
+        assert_eq!(verdict.trouble(1), Some(&Trouble::Narrow("node 2".to_owned())));
     }
 
     #[test]
