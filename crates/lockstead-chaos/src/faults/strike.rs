@@ -140,6 +140,9 @@ impl<'a> Striker<'a> {
             _ if struck.planned.kind.leaves_majority() && !self.cluster.unfinished.is_empty() => {
                 Err(io::Error::other("a change of members is unfinished, so the majority is not known"))
             }
+            _ if struck.planned.kind.half_breaks() && ids.len() < 3 => {
+                Err(io::Error::other("the others are no majority without the leader"))
+            }
             _ => self.do_it(&action),
         };
         struck.note(begun);
@@ -150,8 +153,11 @@ impl<'a> Striker<'a> {
         if ongoing.struck.planned.kind.half_breaks() && ongoing.struck.processes_obeyed {
             self.check_spares(&ongoing.struck);
         }
-        let undone = self.undo(&ongoing.action);
-        ongoing.struck.note(undone);
+        // A disk that was never made to hang has nothing to undo.
+        if ongoing.struck.trouble.is_none() || !matches!(ongoing.action, Action::Hang(_)) {
+            let undone = self.undo(&ongoing.action);
+            ongoing.struck.note(undone);
+        }
         ongoing.mend(self.origin)
     }
 
