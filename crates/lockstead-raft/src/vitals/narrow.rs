@@ -36,7 +36,11 @@ impl NarrowLinks {
             lock(&self.0).retain(|id, _| others.iter().any(|(other, _)| other == id));
             let probes =
                 others.iter().map(async |(id, member)| match node.dialer.loses_large_packets(*id, member).await {
-                    Some(true) => *lock(&self.0).entry(*id).or_default() += began.elapsed().max(PROBE_EVERY),
+                    Some(true) => {
+                        // One failure is never enough, however long it took: this process may have been paused.
+                        let took = began.elapsed().clamp(PROBE_EVERY, node.timing.answer());
+                        *lock(&self.0).entry(*id).or_default() += took;
+                    }
                     Some(false) => drop(lock(&self.0).remove(id)),
                     None => {}
                 });
