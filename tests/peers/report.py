@@ -1,18 +1,19 @@
 #!/usr/bin/env python3
-"""The results of tests/peers/run as a Markdown table, and as a chart in SVG.
+"""The results of tests/peers/run as Markdown tables, and as a chart in SVG.
 
-usage: report.py [CHART] <LINES
+usage: report.py [CHART] <RESULTS
 """
 
 import sys
-from collections import defaultdict
 from collections.abc import Iterable
 from pathlib import Path
-from statistics import median
 from typing import NamedTuple
 
-Column = tuple[str, int]  # the workload, and the number of callers
-Cells = dict[Column, float]
+import chart
+import plan
+from plan import Load, Result
+
+RENEWAL_PERIOD_SECONDS = 7.5  # Clients renew after a quarter of the TTL, which is 30 s by default.
 
 
 class Row(NamedTuple):
@@ -22,86 +23,117 @@ class Row(NamedTuple):
     colour: str  # It has to stand out from white and from black.
 
 
-GREY, BLUE = "#768390", "#2f81f7"
+class Column(NamedTuple):
+    title: str
+    subtitle: str
+    load: Load
+    figure: str = "per_second"
+
+
+Cells = dict[Column, float]
+
+CLIENTS = {"single": "single calls", "combined": "combined calls", "shared": "Go client"}
 REPLICATED = [
-    Row("etcd, 3 nodes", "etcd", ("separate", "shared"), GREY),
-    Row("ZooKeeper, 3 nodes", "zookeeper", ("separate", "shared"), GREY),
+    Row("etcd, 3 nodes", "etcd", ("separate", "shared"), chart.GREY),
+    Row("ZooKeeper, 3 nodes", "zookeeper", ("separate", "shared"), chart.GREY),
 ]
 REDIS = Row("Redis, 1 node", "redis", ("separate", "shared"), "#c9825b")
 LOCKSTEAD = [
-    Row("Lockstead, single calls", "lockstead", ("single",), BLUE),
-    Row("Lockstead, combined calls", "lockstead", ("combined",), BLUE),
-    Row("Lockstead, Go client", "lockstead", ("shared",), BLUE),
+    Row(f"{name}, {client}", system, (form,), colour)
+    for name, system, colour in [("Baseline", "baseline", "#8f7ad6"), ("Lockstead", "lockstead", "#2f81f7")]
+    for form, client in CLIENTS.items()
 ]
-COLUMNS = [("acquire", 1), ("acquire", 16), ("acquire", 64), ("acquire", 256), ("renew", 64)]
-WORKLOADS = {"acquire": "take and release", "renew": "renew"}
+RATES = [
+    *(Column("take and release", f"{load.callers} caller{'s' * (load.callers > 1)}", load) for load in plan.CYCLES),
+    Column("renew", f"{plan.RENEWALS.callers} callers", plan.RENEWALS),
+    Column("renew", f"up to {plan.SATURATING:,} callers", plan.RENEWALS_SATURATED),
+]
+LATENCIES = [Column("acquire", f"{name} in ms", plan.LATENCY, f"{name}_ms") for name in ("p50", "p99")]
+COLUMNS = RATES + LATENCIES
 
 
-def read(lines: Iterable[str]) -> dict[Row, Cells]:
-    """Returns the median of the rounds for the best form of each row."""
-    rounds: dict[tuple[str, str, Column], list[float]] = defaultdict(list)
-    for line in lines:
-        system, form, workload, callers, per_second = line.split()
-        rounds[system, form, (workload, int(callers))].append(float(per_second))
-    rows: dict[Row, Cells] = {row: {} for row in [*REPLICATED, REDIS, *LOCKSTEAD]}
-    for (system, form, column), rates in rounds.items():
-        for row, cells in rows.items():
-            if row.system == system and form in row.forms:
-                cells[column] = max(cells.get(column, 0), median(rates))
+def line(result: Result) -> str:
+    what = f"{result.system:9}  {result.form:8}  {result.load.workload:7} {result.load.callers:4}"
+    return f"{result.round_trip_ms:3} ms  {what}  " + " ".join(f"{n}={v:.2f}" for n, v in result.figures.items())
+
+
+def parse(text: str) -> Result:
+    """The inverse of `line`."""
+    round_trip_ms, _, system, form, workload, callers, *pairs = text.split()
+    figures = {name: float(value) for name, value in (pair.split("=") for pair in pairs)}
+    return Result(int(round_trip_ms), system, form, Load(workload, int(callers)), figures)
+
+
+def medians(results: list[Result], round_trip_ms: int) -> dict[Row, Cells]:
+    """Returns the rows that were measured at a round trip."""
+    rows: dict[Row, Cells] = {}
+    for row in [*REPLICATED, REDIS, *LOCKSTEAD]:
+        own = [r for r in results if (r.round_trip_ms, r.system) == (round_trip_ms, row.system) and r.form in row.forms]
+        for column in COLUMNS:
+            if best := plan.best(result for result in own if result.load == column.load):
+                rows.setdefault(row, {})[column] = best[1][column.figure]
     return rows
 
 
-def number(rate: float) -> str:
-    """Rounds to three digits: the rest is noise."""
-    return f"{float(f'{rate:.3g}'):,.0f}"
+def number(value: float) -> str:
+    """Rounds to three digits, and to at most one decimal: the rest is noise."""
+    rounded = float(f"{value:.3g}")
+    return f"{rounded:,.0f}" if rounded >= 100 else f"{value:.1f}"
 
 
-def callers_of(column: Column) -> str:
-    return "1 caller" if column[1] == 1 else f"{column[1]} callers"
-
-
-def table(corner: str, rows: dict[Row, dict[Column, str]]) -> str:
-    lines = [[corner, *(f"{WORKLOADS[column[0]]}, {callers_of(column)}" for column in COLUMNS)]]
-    lines.append(["---", *["---:"] * len(COLUMNS)])
-    lines += [[row.title, *(cells.get(column, "-") for column in COLUMNS)] for row, cells in rows.items()]
+def table(corner: str, titles: Iterable[str], rows: dict[str, list[str]]) -> str:
+    head = [corner, *titles]
+    lines = [head, ["---", *["--:"] * (len(head) - 1)], *([title, *cells] for title, cells in rows.items())]
     return "\n".join(f"| {' | '.join(line)} |" for line in lines)
 
 
-def chart(rows: dict[Row, Cells]) -> str:
-    """Draws the table with a bar in each cell. Each column has its own scale."""
-    left, top, column_width, row_height, bar_width_max = 175, 44, 140, 22, 80
-    width, height = left + column_width * len(COLUMNS), top + row_height * len(rows)
-    parts = [
-        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" width="{width}" height="{height}"',
-        f'  font-family="sans-serif" font-size="12" fill="{GREY}">',
-        "<title>Operations per second. Each column has its own scale.</title>",
-        '<text x="0" y="32">per second</text>',
-    ]
-    parts += [f'<text x="0" y="{top + row_height * i + 12}">{row.title}</text>' for i, row in enumerate(rows)]
-    for place, column in enumerate(COLUMNS):
-        x, best = left + column_width * place, max(cells.get(column, 0) for cells in rows.values())
-        parts.append(f'<text x="{x}" y="16" font-weight="bold">{WORKLOADS[column[0]]}</text>')
-        parts.append(f'<text x="{x}" y="32">{callers_of(column)}</text>')
-        for i, (row, cells) in enumerate(rows.items()):
-            y = top + row_height * i
-            if column not in cells:
-                parts.append(f'<text x="{x}" y="{y + 12}">-</text>')
-                continue
-            bar = max(1, round(bar_width_max * cells[column] / best))
-            parts.append(f'<rect x="{x}" y="{y}" width="{bar}" height="15" fill="{row.colour}"/>')
-            parts.append(f'<text x="{x + bar + 4}" y="{y + 12}">{number(cells[column])}</text>')
-    return "\n".join([*parts, "</svg>\n"])
+def tables(round_trip_ms: int, rows: dict[Row, Cells]) -> Iterable[str]:
+    """Yields the figures at one round trip, and their ratios to the best replicated peer if one was measured."""
+    titles = [f"{column.title}, {column.subtitle}" for column in COLUMNS]
+    shown = {row.title: [number(cells[c]) if c in cells else "-" for c in COLUMNS] for row, cells in rows.items()}
+    yield table(f"round trip {round_trip_ms} ms", titles, shown)
+    best = {
+        column: (min if column in LATENCIES else max)(values)
+        for column in COLUMNS
+        if (values := [cells[column] for row, cells in rows.items() if row in REPLICATED and column in cells])
+    }
+    ratios = {
+        row.title: [f"{cells[c] / best[c]:.2f}" if c in cells and c in best else "-" for c in COLUMNS]
+        for row, cells in rows.items()
+        if row in LOCKSTEAD
+    }
+    if best and ratios:
+        yield table("times the best replicated peer", titles, ratios)
 
 
-def main() -> None:
-    rows = read(sys.stdin)
-    rates = {row: {column: number(rate) for column, rate in cells.items()} for row, cells in rows.items()}
-    best = {column: max(rows[row].get(column, 0) for row in REPLICATED) for column in COLUMNS}
-    ratios = {row: {column: f"{rate / best[column]:.2f}" for column, rate in rows[row].items()} for row in LOCKSTEAD}
-    print("", table("per second", rates), table("times the best replicated peer", ratios), sep="\n\n")
-    if len(sys.argv) > 1:
-        Path(sys.argv[1]).write_text(chart(rows), encoding="utf-8")
+def locks_kept_alive(by_round_trip: dict[int, dict[Row, Cells]]) -> Iterable[str]:
+    """Yields how many locks the highest rate of renewals by a Go client is enough for."""
+    shown = {}
+    for row in LOCKSTEAD:
+        rates = [
+            max((rate for column, rate in rows.get(row, {}).items() if column.load.workload == "renew"), default=0)
+            for rows in by_round_trip.values()
+        ]
+        if row.forms == ("shared",) and any(rates):
+            shown[row.title] = [number(rate * RENEWAL_PERIOD_SECONDS) if rate else "-" for rate in rates]
+    if shown:
+        yield table("locks kept alive at a TTL of 30 s, by round trip", (f"{ms} ms" for ms in by_round_trip), shown)
+
+
+def publish(results: list[Result], chart_path: Path | None) -> None:
+    """Prints the tables, and draws the rates at the lowest round trip."""
+    if not results:
+        sys.exit("peers: nothing was measured")
+    by_round_trip = {ms: medians(results, ms) for ms in sorted({result.round_trip_ms for result in results})}
+    figures = [text for ms, rows in by_round_trip.items() for text in tables(ms, rows)]
+    print("Rates are per second.", *figures, *locks_kept_alive(by_round_trip), sep="\n\n")
+    if chart_path:
+        bars = [
+            chart.Row(row.title, row.colour, [(cells[c], number(cells[c])) if c in cells else None for c in RATES])
+            for row, cells in by_round_trip[min(by_round_trip)].items()
+        ]
+        chart_path.write_text(chart.draw([(column.title, column.subtitle) for column in RATES], bars), encoding="utf-8")
 
 
 if __name__ == "__main__":
-    main()
+    publish([parse(text) for text in sys.stdin], Path(sys.argv[1]) if len(sys.argv) > 1 else None)

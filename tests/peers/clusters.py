@@ -1,0 +1,210 @@
+"""The clusters that are compared: their settings, the links between their nodes, and the node that leads."""
+
+import http.client
+import json
+import os
+import socket
+import subprocess
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import NamedTuple
+
+NODES = (1, 2, 3)
+HOST = "127.0.0.1"
+# A node's port is one of these plus its number. The relay for a port listens at that port plus RELAYED.
+CLIENT, PEER, ELECTION, RELAYED = 25000, 25010, 25020, 100
+ECHO = 25030
+START_SECONDS_MAX = 60
+ZOOKEEPER_JAR = Path("/usr/share/java/zookeeper.jar")
+# The user's variables must not change a node's settings, or send a client to another cluster.
+ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith(("LOCKSTEAD_", "ETCD_"))}
+
+
+class RunError(Exception):
+    """The reason why the run ends."""
+
+
+class Node(NamedTuple):
+    program: str
+    number: int
+    folder: Path
+    round_trip_ms: int
+
+    def listens(self, base: int) -> int:
+        return base + self.number
+
+    def reaches(self, base: int, other: int) -> int:
+        """Returns the port at which this node's peers reach a node: its relay, if the links are delayed."""
+        return base + other + (RELAYED if self.round_trip_ms else 0)
+
+
+def etcd(node: Node) -> list[str]:
+    """etcd's tuning guide keeps the defaults on a local network. Beyond it, it advises a heartbeat of about one round
+    trip, and an election timeout of at least ten."""
+    heartbeat_ms = node.round_trip_ms if node.round_trip_ms >= 10 else 100
+    members = ",".join(f"{other}=http://{HOST}:{node.reaches(PEER, other)}" for other in NODES)
+    return [
+        node.program,
+        f"--name={node.number}",
+        f"--data-dir={node.folder}/data",
+        f"--initial-cluster={members}",
+        f"--listen-client-urls=http://{HOST}:{node.listens(CLIENT)}",
+        f"--advertise-client-urls=http://{HOST}:{node.listens(CLIENT)}",
+        f"--listen-peer-urls=http://{HOST}:{node.listens(PEER)}",
+        f"--initial-advertise-peer-urls=http://{HOST}:{node.reaches(PEER, node.number)}",
+        f"--heartbeat-interval={heartbeat_ms}",
+        f"--election-timeout={max(1000, 10 * node.round_trip_ms)}",
+        "--log-level=error",  # At lower levels it logs each request that takes over 100 ms.
+    ]
+
+
+def zookeeper(node: Node) -> list[str]:
+    """The time limits are those of the zoo.cfg that ZooKeeper comes with. They allow for round trips of seconds."""
+    settings = ["tickTime=2000", "initLimit=10", "syncLimit=5", f"dataDir={node.folder}", "admin.enableServer=false"]
+    settings += ["maxClientCnxns=0", "clientPortListenBacklog=1024"]  # All callers connect at once, from one address.
+    for other in NODES:
+        ports = [node.listens(base) if other == node.number else node.reaches(base, other) for base in (PEER, ELECTION)]
+        settings.append(f"server.{other}={HOST}:{ports[0]}:{ports[1]};{HOST}:{CLIENT + other}")
+    (node.folder / "myid").write_text(str(node.number))
+    (node.folder / "zoo.cfg").write_text("\n".join(settings))
+    java = [node.program, "-cp", f"{ZOOKEEPER_JAR}:{ZOOKEEPER_JAR.with_name('slf4j-simple.jar')}"]
+    java.append("-Dorg.slf4j.simpleLogger.defaultLogLevel=error")
+    return [*java, "org.apache.zookeeper.server.quorum.QuorumPeerMain", f"{node.folder}/zoo.cfg"]
+
+
+def redis(node: Node) -> list[str]:
+    place = ["--bind", HOST, "--port", str(node.listens(CLIENT)), "--dir", str(node.folder)]
+    return [node.program, *place, "--save", "", "--appendonly", "yes", "--appendfsync", "always"]
+
+
+def lockstead(node: Node) -> list[str]:
+    """The default timing is made for round trips of up to 200 ms."""
+    return [
+        node.program,
+        "serve",
+        "--bootstrap",
+        f"--node-id={node.number}",
+        f"--data-dir={node.folder}/data",
+        f"--listen={HOST}:{node.listens(CLIENT)}",
+        f"--peer-listen={HOST}:{node.listens(PEER)}",
+        "--join=" + ",".join(f"{HOST}:{CLIENT + other}" for other in NODES),
+        *(f"--peer-route={other}={HOST}:{node.reaches(PEER, other)}" for other in NODES if other != node.number),
+    ]
+
+
+def get(port: int, path: str) -> bytes:
+    connection = http.client.HTTPConnection(HOST, port, timeout=10)
+    try:
+        connection.request("GET", path)
+        return connection.getresponse().read()
+    finally:
+        connection.close()
+
+
+def ask(port: int, question: bytes) -> bytes:
+    """Returns all that a server sends until it closes the connection."""
+    with socket.create_connection((HOST, port), timeout=10) as connection, connection.makefile("rb") as answer:
+        connection.sendall(question)
+        return answer.read()
+
+
+def role(text: bytes, leader: bytes, follower: bytes) -> str:
+    return "leader" if leader in text else "follower" if follower in text else "not ready"
+
+
+def lockstead_role(port: int) -> str:
+    cluster = json.loads(get(port, "/v1/admin/cluster"))
+    roles = {member["id"]: str(member["role"]) for member in cluster.get("members", [])}
+    return roles.get(cluster.get("node_id"), "not ready")
+
+
+class Kind(NamedTuple):
+    command: Callable[[Node], list[str]]
+    role: Callable[[int], str]  # of the node that serves clients at this port
+    nodes: tuple[int, ...] = NODES
+
+
+KINDS = {
+    "etcd": Kind(etcd, lambda port: role(get(port, "/metrics"), b"server_is_leader 1", b"server_has_leader 1")),
+    "zookeeper": Kind(zookeeper, lambda port: role(ask(port, b"srvr"), b"Mode: leader", b"Mode: follower")),
+    "redis": Kind(redis, lambda port: role(ask(port, b"ROLE\r\nQUIT\r\n"), b"master", b"slave"), (1,)),
+    "lockstead": Kind(lockstead, lockstead_role),
+}
+
+
+def leader(kind: Kind) -> str | None:
+    """Returns the leader's address if all other nodes follow."""
+    with suppress(OSError, http.client.HTTPException):
+        roles = [kind.role(CLIENT + number) for number in kind.nodes]
+        if roles.count("leader") == 1 and roles.count("follower") == len(roles) - 1:
+            return f"{HOST}:{CLIENT + kind.nodes[roles.index('leader')]}"
+    return None
+
+
+@contextmanager
+def process(command: list[str], log: Path) -> Iterator[subprocess.Popen[bytes]]:
+    with (
+        log.open("wb") as output,
+        subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=ENVIRONMENT) as child,
+    ):
+        try:
+            yield child
+        finally:
+            child.kill()
+
+
+@contextmanager
+def links(relay: str, round_trip_ms: int) -> Iterator[float]:
+    """Puts a relay in front of each node's peer ports, and yields the round trip that it measures, in ms."""
+    if not round_trip_ms:
+        yield 0
+        return
+    ports = [ECHO, *(base + number for base in (PEER, ELECTION) for number in NODES)]
+    command = [relay, f"{round_trip_ms}ms", *(f"{HOST}:{port + RELAYED}={HOST}:{port}" for port in ports)]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as child:
+        try:
+            if not child.stdout or not (line := child.stdout.readline()):
+                raise RunError("the relay did not start")
+            if not round_trip_ms <= (measured_ms := float(line)) <= 1.05 * round_trip_ms + 1:
+                raise RunError(f"the relay's round trip is {measured_ms} ms, not {round_trip_ms}. Is the machine busy?")
+            yield measured_ms
+        finally:
+            child.kill()
+
+
+def check_ports() -> None:
+    """Makes sure that no other program's server is taken for a node."""
+    for port in (base + number for base in (CLIENT, PEER, ELECTION) for number in NODES):
+        try:
+            socket.create_server((HOST, port)).close()
+        except OSError as error:
+            raise RunError(f"port {port} is not free: {error.strerror}") from None
+
+
+@contextmanager
+def cluster(kind: Kind, program: str, round_trip_ms: int, work: Path) -> Iterator[str]:
+    """Runs a new cluster, and yields its leader's address. A RunError gets the ends of the nodes' logs."""
+    check_ports()
+    with ExitStack() as stack:
+        folder = Path(stack.enter_context(TemporaryDirectory(dir=work)))
+        nodes, children = [Node(program, number, folder / str(number), round_trip_ms) for number in kind.nodes], []
+        for node in nodes:
+            node.folder.mkdir()
+            children.append(stack.enter_context(process(kind.command(node), node.folder / "log")))
+        try:
+            give_up = time.monotonic() + START_SECONDS_MAX
+            while not (address := leader(kind)):
+                if any(child.poll() is not None for child in children):
+                    raise RunError("a node has exited")
+                if time.monotonic() > give_up:
+                    raise RunError(f"the cluster was not ready after {START_SECONDS_MAX} s")
+                time.sleep(0.1)
+            yield address
+        except RunError as error:
+            for node in nodes:
+                for line in (node.folder / "log").read_text(errors="replace").splitlines()[-5:]:
+                    error.add_note(f"  node {node.number}: {line}")
+            raise

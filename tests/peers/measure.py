@@ -1,0 +1,103 @@
+"""One system's turn: a new cluster, its warm-up, and each measurement with its checks."""
+
+import json
+import math
+import subprocess
+from collections.abc import Callable
+from pathlib import Path
+from typing import NamedTuple
+
+import clusters
+import plan
+from clusters import ENVIRONMENT, RunError
+from plan import Figures, Load, Pace, Result
+
+JAVA_WARM_UP_SECONDS = 8  # Java gets faster under load, so it needs many callers, on a slow link above all.
+RENEWAL_SECONDS_MAX = 0.5
+OVERTIME_SECONDS_MAX = 60
+
+
+def output(*command: str | Path, seconds_max: int | None = None) -> str:
+    name = Path(command[0]).name
+    try:
+        done = subprocess.run(command, capture_output=True, text=True, timeout=seconds_max, env=ENVIRONMENT, check=True)
+    except subprocess.TimeoutExpired:
+        raise RunError(f"{name} did not finish within {seconds_max} s") from None
+    except OSError as error:
+        raise RunError(f"can't run {command[0]}: {error.strerror}. See --help for what is needed") from None
+    except subprocess.CalledProcessError as error:
+        raise RunError(f"{name} failed with exit code {error.returncode}: {error.stderr.strip()[-2000:]}") from None
+    return done.stdout
+
+
+class Turn(NamedTuple):
+    system: str
+    program: str
+    round_trip_ms: int
+    pace: Pace
+    work: Path  # has the program `callers`
+
+    @property
+    def kind(self) -> str:
+        return "lockstead" if self.system in plan.LOCKSTEAD_BUILDS else self.system
+
+    def take(self, earlier: list[Result], record: Callable[[Result], None]) -> None:
+        """Measures all loads. A peer gets only its best form, once the earlier results show which that is."""
+        kind, doing = clusters.KINDS[self.kind], "starting"
+        try:
+            with clusters.cluster(kind, self.program, self.round_trip_ms, self.work) as leader:
+                doing = "warming up"
+                callers, seconds = (1024, JAVA_WARM_UP_SECONDS) if self.system == "zookeeper" else (64, 1)
+                self.call(leader, "shared", Load("acquire", callers), seconds)
+                for load in plan.LOADS:
+                    for form in self.forms(load, earlier):
+                        doing = f"{load.workload} with {load.callers} callers, {form}"
+                        figures = self.measure(leader, form, load)
+                        if clusters.leader(kind) != leader:
+                            raise RunError("the leader has changed, or a node is down")
+                        record(Result(self.round_trip_ms, self.system, form, load, figures))
+        except RunError as error:
+            error.args = (f"{self.system} at {self.round_trip_ms} ms, {doing}: {error}",)
+            raise
+
+    def forms(self, load: Load, earlier: list[Result]) -> tuple[str, ...]:
+        same = (self.round_trip_ms, self.system, load)
+        best = plan.best(result for result in earlier if (result.round_trip_ms, result.system, result.load) == same)
+        return (best[0],) if best and self.kind != "lockstead" else plan.forms(self.system, load, self.round_trip_ms)
+
+    def measure(self, leader: str, form: str, load: Load) -> Figures:
+        longer = {plan.LATENCY: self.pace.latency_seconds, plan.RENEWALS_SATURATED: self.pace.saturated_seconds}
+        seconds = longer.get(load, self.pace.rate_seconds)
+        if load == plan.RENEWALS_SATURATED and self.kind == "lockstead":
+            return self.saturate(leader, seconds)
+        figures = (self.bench if form in plan.BENCH_FORMS else self.call)(leader, form, load, seconds)
+        if min(figures.values()) <= 0:
+            raise RunError(f"nothing was measured: {figures}")
+        # etcd renews without its followers. An acquire or a release needs one of them in every system.
+        if load.workload != "renew":
+            write_ms = figures.get("p50_ms") or 1000 * load.callers / figures["per_second"] / 2
+            if write_ms < self.round_trip_ms:
+                raise RunError(f"a write took only {write_ms:.1f} ms, so the nodes don't use the relay")
+        return figures
+
+    def saturate(self, leader: str, seconds: int) -> Figures:
+        """Renews with as many callers as get their answers in time. Lockstead's clients repeat a request after a
+        second, so a longer queue would measure a storm of repeats, and not what the cluster can do."""
+        rate = self.call(leader, "shared", Load("renew", 1024), 1)["per_second"]
+        callers = min(plan.SATURATING, math.ceil(rate * RENEWAL_SECONDS_MAX))
+        return self.call(leader, "shared", Load("renew", callers), seconds) | {"callers": callers}
+
+    def call(self, leader: str, form: str, load: Load, seconds: int) -> Figures:
+        options = [f"--callers={load.callers}", f"--seconds={seconds}", f"--arrivals={self.pace.arrivals_per_second}"]
+        options += ["--shared"] if form == "shared" else []
+        command = [str(self.work / "callers"), *options, self.kind, load.workload, leader]
+        return dict(json.loads(output(*command, seconds_max=seconds + OVERTIME_SECONDS_MAX)))
+
+    def bench(self, leader: str, form: str, load: Load, seconds: int) -> Figures:
+        options = [f"--clients={load.callers}", f"--seconds={seconds}", f"--endpoints={leader}", "--json"]
+        options += ["--combined"] if form == "combined" else []
+        command = [self.program, "bench", load.workload, *options]
+        measured = json.loads(output(*command, seconds_max=seconds + OVERTIME_SECONDS_MAX))
+        if measured["failed"]:
+            raise RunError(f"{measured['failed']} operations of `lockstead bench` failed")
+        return {"per_second": measured["per_second"]}
