@@ -83,8 +83,10 @@ class Turn(NamedTuple):
     def saturate(self, leader: str, seconds: int) -> Figures:
         """Renews with as many callers as get their answers in time. Lockstead's clients repeat a request after a
         second, so a longer queue would measure a storm of repeats, and not what the cluster can do."""
-        rate = self.call(leader, "shared", Load("renew", 1024), 1)["per_second"]
-        callers = min(plan.SATURATING, math.ceil(rate * RENEWAL_SECONDS_MAX))
+        callers = 256
+        for callers_max in (1024, plan.SATURATING):
+            rate = self.call(leader, "shared", Load("renew", callers), 1)["per_second"]
+            callers = min(callers_max, math.ceil(rate * RENEWAL_SECONDS_MAX))
         return self.call(leader, "shared", Load("renew", callers), seconds) | {"callers": callers}
 
     def call(self, leader: str, form: str, load: Load, seconds: int) -> Figures:
