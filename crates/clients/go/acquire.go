@@ -4,48 +4,13 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"sync"
 	"time"
 )
 
-// acquisition is the body of an acquire.
-type acquisition struct {
-	Name       string            `json:"name"`
-	Also       []string          `json:"-"`
-	Mode       string            `json:"mode,omitempty"`
-	Limit      int               `json:"limit,omitempty"`
-	Permits    int               `json:"permits,omitempty"`
-	Owner      *string           `json:"owner,omitempty"`
-	TTL        int64             `json:"ttl_ms,omitempty"`
-	Delay      int64             `json:"delay_ms,omitempty"`
-	Labels     map[string]string `json:"metadata,omitempty"`
-	UnlessDone bool              `json:"unless_done"`
-	Wait       int64             `json:"wait_ms"`
-	Queued     int64             `json:"queued_ms"`  // how long it has waited already, which keeps its place in the queue
-	RequestID  string            `json:"request_id"` // The same request again gets the same grant.
-	due
-}
-
-// MarshalJSON writes `names` in place of `name` if there are several.
-func (a acquisition) MarshalJSON() ([]byte, error) {
-	type fields acquisition // without this method
-	if len(a.Also) == 0 {
-		return json.Marshal(fields(a))
-	}
-	return json.Marshal(struct {
-		fields
-		Name  string   `json:"name,omitempty"` // It hides the name of fields.
-		Names []string `json:"names"`
-	}{fields: fields(a), Names: a.names()})
-}
-
-// names returns a new slice of all names.
-func (a acquisition) names() []string { return append([]string{a.Name}, a.Also...) }
-
 func (a acquisition) request() request {
-	return request{path: "/v1/locks/acquire", body: a, decode: decode[grant]}
+	return request{path: "/v1/locks/acquire", body: &a, decode: decode[grant]}
 }
 
 // acquire takes a lock, and also returns until when to count on it.
@@ -54,7 +19,7 @@ func (c *Client) acquire(ctx context.Context, body acquisition, b budget) (grant
 	if err := processRegistry.awaitReleases(ctx, c, asked, b); err != nil {
 		return grant{}, 0, err
 	}
-	body.Labels = withProgram(body.Labels)
+	body.Metadata = metadata(body.Labels)
 	warn := sync.OnceFunc(func() { c.warnIfWaitingForItself(ctx, asked) })
 	// Both checks come right before a request, because a new client doesn't know its cluster earlier.
 	onAcquire := func(next *acquisition) {
@@ -62,7 +27,7 @@ func (c *Client) acquire(ctx context.Context, body acquisition, b budget) (grant
 			warn()
 		}
 		if processRegistry.isNested(c, asked) { // Any labels would replace those of the outer lock.
-			next.Labels = nil
+			next.Metadata = ""
 		}
 	}
 	for {

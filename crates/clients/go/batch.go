@@ -22,10 +22,9 @@ type batch struct {
 	node       *node
 	key        string
 	members    []member
-	operations []json.RawMessage // one for each member
-	bytes      int               // of the operations, with a comma each
-	heardFor   time.Duration     // how long it stays open even if no member needs it, to learn whether the node answers batches
-	hasFailed  bool              // as a whole; set by sendBatch
+	operations []byte        // in JSON, one for each member, with commas between them
+	heardFor   time.Duration // how long it stays open even if no member needs it, to learn whether the node answers batches
+	hasFailed  bool          // as a whole; set by sendBatch
 }
 
 // member is an exchange in a batch. Its context ends when nobody needs its answer any more.
@@ -50,20 +49,26 @@ func (n *node) takesBatches() bool {
 	return h.slowBatches <= 0 && !isWithin(h.batchFailedAt, batchPause)
 }
 
-// operation returns the request as a part of a batch.
-func (r request) operation() json.RawMessage {
-	text, _ := json.Marshal(object{path.Base(r.path): r.body}) // Strings and numbers can't fail.
-	return text
-}
-
 // add adds a member if there is room. There always is for the first one.
-func (b *batch) add(m member, operation json.RawMessage) bool {
-	bytes := b.bytes + len(operation) + 1
-	if len(b.members) == batchOperationsMax || len(b.members) > 0 && bytes+len(`{"operations":[]}`) > batchBytesMax {
+func (b *batch) add(m member) bool {
+	if len(b.members) == batchOperationsMax {
 		return false
 	}
-	b.members, b.operations, b.bytes = append(b.members, m), append(b.operations, operation), bytes
+	text := b.operations
+	if len(b.members) > 0 {
+		text = append(text, ',')
+	}
+	text = appendString(append(text, '{'), path.Base(m.path))
+	text = append(m.body.appendJSON(append(text, ':')), '}')
+	if len(b.members) > 0 && len(text)+len(`{"operations":[]}`) > batchBytesMax {
+		return false
+	}
+	b.members, b.operations = append(b.members, m), text
 	return true
+}
+
+func (b *batch) appendJSON(text []byte) []byte {
+	return append(append(append(text, `{"operations":[`...), b.operations...), "]}"...)
 }
 
 // sendBatch is send for all members at once. A member gets its outcome even if its context has ended, since the
@@ -112,7 +117,7 @@ func (x *exchange) isNodeDown() bool {
 }
 
 func (b *batch) request() request {
-	return request{path: "/v1/locks/batch", body: object{"operations": b.operations}, decode: func(text []byte) answer {
+	return request{path: "/v1/locks/batch", body: b, decode: func(text []byte) answer {
 		var decoded batchAnswers
 		// Broken JSON leaves the list empty. A value of a wrong type is skipped, and so spoils only its own answer.
 		if _ = json.Unmarshal(text, &decoded); len(decoded.Answers) != len(b.members) {

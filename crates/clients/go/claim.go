@@ -17,7 +17,7 @@ type claim struct {
 	permits, limit int      // An exclusive lock is 1 of 1, and a shared one is 1 of any number.
 }
 
-func (a acquisition) claim() claim {
+func (a *acquisition) claim() claim {
 	c := claim{names: a.names(), permits: cmp.Or(a.Permits, 1), limit: cmp.Or(a.Limit, 1)}
 	slices.Sort(c.names)
 	if a.Mode == "shared" {

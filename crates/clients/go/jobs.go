@@ -83,7 +83,7 @@ func (l *Lock) Fail() error {
 }
 
 func (h *hold) releaseWith(result string) request {
-	return releaseRequest(object{"name": h.name, "token": h.token, "result": result})
+	return releaseRequest(byToken{name: h.name, token: h.token, result: result})
 }
 
 // releaseDone tries while the lock is valid. If the lock is gone after a repeat, it may have expired. Only the record
@@ -109,9 +109,9 @@ func (h *hold) releaseDone(validFor time.Duration) error {
 
 // due is the part of an acquire that picks a period. It is empty without a schedule.
 type due struct {
-	Schedule  string `json:"schedule,omitempty"`
-	Zone      string `json:"zone,omitempty"`
-	At        string `json:"at,omitempty"`
+	Schedule  string
+	Zone      string
+	At        string
 	isAtGiven bool
 }
 

@@ -22,7 +22,7 @@ func (c *Client) checkKeep(ctx context.Context, name string, keep time.Duration,
 	if keep < keptMin || keep <= time.Duration(c.longestKeep.Load()) {
 		return nil
 	}
-	body := object{"name": name, "token": strings.Repeat("0", 32), "ttl_ms": milliseconds(keep), "done": true}
+	body := byToken{name: name, token: strings.Repeat("0", 32), ttlMS: milliseconds(keep), done: true}
 	_, err := c.tries(renewRequest(body), b).call(ctx)
 	var refused *Error
 	switch {
@@ -45,7 +45,7 @@ func (c *Client) checkKeep(ctx context.Context, name string, keep time.Duration,
 func (h *hold) keep(length, validFor time.Duration) error {
 	deadline := now() + validFor
 	keepFor := func(left time.Duration) error {
-		body := object{"name": h.name, "token": h.token, "ttl_ms": milliseconds(left), "done": true}
+		body := byToken{name: h.name, token: h.token, ttlMS: milliseconds(left), done: true}
 		_, err := h.whileHeld(renewRequest(body), deadline-now()).call(context.Background())
 		return err
 	}

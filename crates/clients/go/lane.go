@@ -61,14 +61,13 @@ func (l *lane) count(change int) int {
 
 // join adds a member to the open batch, or else opens one, which that member has to send.
 func (l *lane) join(m member) (g *gathering, isSender bool) {
-	operation := m.operation()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.open != nil && l.open.key == m.key && l.open.add(m, operation) {
+	if l.open != nil && l.open.key == m.key && l.open.add(m) {
 		return l.open, false
 	}
 	l.open = &gathering{batch: batch{node: m.node, key: m.key}, ended: make(chan struct{})}
-	l.open.add(m, operation)
+	l.open.add(m)
 	return l.open, true
 }
 

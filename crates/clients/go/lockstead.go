@@ -19,13 +19,10 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
-	"maps"
 	"math"
 	"net/url"
 	"os"
-	"path/filepath"
 	"regexp"
-	"strings"
 	"sync/atomic"
 	"time"
 )
@@ -125,11 +122,7 @@ func (c *Client) AcquireAs(ctx context.Context, name, owner string, ttl time.Dur
 
 // Renew makes the lock last for ttl from now on. It never shortens it. 0 means the TTL that the lock has.
 func (c *Client) Renew(ctx context.Context, name, token string, ttl time.Duration) error {
-	body := object{"name": name, "token": token}
-	if ttl != 0 {
-		body["ttl_ms"] = milliseconds(ttl)
-	}
-	t := c.tries(renewRequest(body), c.budget(0))
+	t := c.tries(renewRequest(byToken{name: name, token: token, ttlMS: milliseconds(ttl)}), c.budget(0))
 	t.mayCombine = true
 	_, err := t.call(ctx)
 	return err
@@ -155,11 +148,11 @@ func (c *Client) Release(ctx context.Context, name, token string) error {
 }
 
 func (c *Client) release(ctx context.Context, name, token string) error {
-	_, err := c.endGrant(ctx, releaseRequest(object{"name": name, "token": token}))
+	_, err := c.endGrant(ctx, releaseRequest(byToken{name: name, token: token}))
 	return err
 }
 
-func releaseRequest(body object) request {
+func releaseRequest(body byToken) request {
 	return request{path: releasePath, body: body, decode: decode[released]}
 }
 
@@ -187,18 +180,6 @@ func ifAny(format, text string) string {
 
 // unprintable is what could steer a terminal.
 var unprintable = regexp.MustCompile(`[\pC\p{Zl}\p{Zp}]`)
-
-// withProgram returns the labels of a lock: which program has it, unless the caller's own say that. Longer texts are cut.
-func withProgram(labels map[string]string) map[string]string {
-	host, _ := os.Hostname()
-	program, _ := os.Executable()
-	all := map[string]string{"host": host, "pid": fmt.Sprint(os.Getpid()), "program": filepath.Base(program)}
-	maps.Copy(all, labels)
-	for name, text := range all {
-		all[name] = strings.ToValidUTF8(text[:min(len(text), 256)], "") // without a character that was cut in two
-	}
-	return all
-}
 
 // Get is [Client.GetState] without the terms and the number of the holders.
 //
@@ -326,9 +307,6 @@ func (e *Error) Is(target error) bool { return target == ErrAlreadyDone && e.Cod
 func argumentError(format string, values ...any) error {
 	return &Error{Kind: ErrRefused, Message: fmt.Sprintf(format, values...)}
 }
-
-// object is a JSON object.
-type object map[string]any
 
 // milliseconds rounds up: somebody who wrote 30 and meant 30*time.Second is refused, and doesn't get the default.
 func milliseconds(d time.Duration) int64 {

@@ -16,7 +16,7 @@ import (
 // asked is what a node was asked.
 type asked struct {
 	path string
-	body acquisition
+	body acquisitionFields
 }
 
 // oneNode returns a client of a single node, and what this is asked. Its answers are those of the test; it is silent if the

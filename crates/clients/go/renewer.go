@@ -71,9 +71,9 @@ func (h *hold) patience() time.Duration { return max(min(time.Second, h.ttl/8), 
 func (h *hold) renewAt() time.Duration { return h.deadline - h.ttl/4*3 }
 
 func (h *hold) renewal() request {
-	body := object{"name": h.name, "token": h.token}
+	body := byToken{name: h.name, token: h.token}
 	if h.tenure.isKept.Load() { // The lock's own TTL is the length of the keep now, which would start again.
-		body["ttl_ms"] = milliseconds(h.ttl)
+		body.ttlMS = milliseconds(h.ttl)
 	}
 	return renewRequest(body)
 }
@@ -85,7 +85,7 @@ func (h *hold) whileHeld(r request, within time.Duration) *tries {
 	return t
 }
 
-func renewRequest(body object) request {
+func renewRequest(body byToken) request {
 	return request{path: renewPath, body: body, decode: decode[lease]}
 }
 

@@ -48,7 +48,7 @@ func (b *renewalBatch) addHold(h *hold) bool {
 	if h.inBatches == nil {
 		h.inBatches, h.leaveBatches = context.WithCancel(context.Background())
 	}
-	if !b.add(member{x, h.inBatches}, x.operation()) {
+	if !b.add(member{x, h.inBatches}) {
 		return false
 	}
 	b.holds, b.patience = append(b.holds, h), min(b.patience, h.patience())

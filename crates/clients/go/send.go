@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -23,12 +22,13 @@ const (
 	releasePath    = "/v1/locks/release"
 	bodyBytesMax   = 32 << 20
 	quotedBytesMax = 300
+	usualBodyBytes = 256 // enough for most single requests
 )
 
 // request is what a call asks for.
 type request struct {
 	path   string
-	body   any // nil for a GET
+	body   payload // nil for a GET
 	decode func([]byte) answer
 }
 
@@ -106,12 +106,11 @@ func (c *Client) roundTrip(ctx context.Context, x *exchange) (*http.Response, []
 		},
 		GotFirstResponseByte: func() { hasBegun.Store(true) },
 	})
-	method, content := http.MethodGet, new(bytes.Buffer)
+	method, content := http.MethodGet, []byte(nil)
 	if x.body != nil {
-		method = http.MethodPost
-		_ = json.NewEncoder(content).Encode(x.body) // Strings and numbers can't fail.
+		method, content = http.MethodPost, x.body.appendJSON(make([]byte, 0, usualBodyBytes))
 	}
-	asked, err := http.NewRequestWithContext(ctx, method, x.node.address+x.path, content)
+	asked, err := http.NewRequestWithContext(ctx, method, x.node.address+x.path, bytes.NewReader(content))
 	if err != nil {
 		return nil, nil, err
 	}

@@ -229,14 +229,14 @@ func (t *tries) begin(ctx context.Context, n *node, greets bool) *try {
 	x := &try{exchange: exchange{request: t.request, node: n, key: t.client.keys.get()}, started: now()}
 	if greets {
 		x.request = greeting
-	} else if body, ok := t.body.(acquisition); ok {
-		waited := x.started - t.start
+	} else if asked, ok := t.body.(*acquisition); ok {
+		body, waited := *asked, x.started-t.start
 		x.wait, x.hasMoreWait = min(max(t.wait-waited, 0), waitMax).Truncate(time.Millisecond), t.wait-waited > waitMax
 		body.Wait, body.Queued = x.wait.Milliseconds(), waited.Milliseconds()
 		if t.onAcquire != nil {
 			t.onAcquire(&body)
 		}
-		x.body = body
+		x.body = &body
 	}
 	x.slowAt = x.started + v.patience
 	v.startedAt, v.readyAt = x.started, x.slowAt

@@ -1,0 +1,150 @@
+package lockstead
+
+import (
+	"encoding/json"
+	"maps"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+)
+
+// payload is the body of a request. Acquires, renewals and releases are encoded by hand, because reflection would take
+// more CPU time than the rest of the call.
+type payload interface {
+	appendJSON(text []byte) []byte
+}
+
+// object is the body of a rare request.
+type object map[string]any
+
+func (o object) appendJSON(text []byte) []byte {
+	encoded, _ := json.Marshal(o) // Strings and numbers can't fail.
+	return append(text, encoded...)
+}
+
+// byToken is the body of a renewal or a release.
+type byToken struct {
+	name, token string
+	ttlMS       int64  // of a renewal; 0 means the TTL that the lock has
+	done        bool   // of a renewal that keeps the lock
+	result      string // of the release of a scheduled job
+}
+
+func (b byToken) appendJSON(text []byte) []byte {
+	text = appendString(append(text, `{"name":`...), b.name)
+	text = appendString(append(text, `,"token":`...), b.token)
+	text = appendNumberIfAny(text, `,"ttl_ms":`, b.ttlMS)
+	if b.done {
+		text = append(text, `,"done":true`...)
+	}
+	text = appendStringIfAny(text, `,"result":`, b.result)
+	return append(text, '}')
+}
+
+// acquisition is the body of an acquire.
+type acquisition struct {
+	Name       string
+	Also       []string
+	Mode       string
+	Limit      int
+	Permits    int
+	Owner      *string
+	TTL        int64
+	Delay      int64
+	Labels     map[string]string // the caller's own
+	Metadata   string            // all labels in JSON, or empty to send none
+	UnlessDone bool
+	Wait       int64
+	Queued     int64  // how long it has waited already, which keeps its place in the queue
+	RequestID  string // The same request again gets the same grant.
+	due
+}
+
+// names returns a new slice of all names.
+func (a *acquisition) names() []string { return append([]string{a.Name}, a.Also...) }
+
+func (a *acquisition) appendJSON(text []byte) []byte {
+	if len(a.Also) == 0 {
+		text = appendString(append(text, `{"name":`...), a.Name)
+	} else {
+		text = appendString(append(text, `{"names":[`...), a.Name)
+		for _, name := range a.Also {
+			text = appendString(append(text, ','), name)
+		}
+		text = append(text, ']')
+	}
+	text = appendStringIfAny(text, `,"mode":`, a.Mode)
+	text = appendNumberIfAny(text, `,"limit":`, int64(a.Limit))
+	text = appendNumberIfAny(text, `,"permits":`, int64(a.Permits))
+	if a.Owner != nil {
+		text = appendString(append(text, `,"owner":`...), *a.Owner)
+	}
+	text = appendNumberIfAny(text, `,"ttl_ms":`, a.TTL)
+	text = appendNumberIfAny(text, `,"delay_ms":`, a.Delay)
+	if a.Metadata != "" {
+		text = append(append(text, `,"metadata":`...), a.Metadata...)
+	}
+	text = strconv.AppendBool(append(text, `,"unless_done":`...), a.UnlessDone)
+	text = strconv.AppendInt(append(text, `,"wait_ms":`...), a.Wait, 10)
+	text = strconv.AppendInt(append(text, `,"queued_ms":`...), a.Queued, 10)
+	text = appendString(append(text, `,"request_id":`...), a.RequestID)
+	text = appendStringIfAny(text, `,"schedule":`, a.Schedule)
+	text = appendStringIfAny(text, `,"zone":`, a.Zone)
+	text = appendStringIfAny(text, `,"at":`, a.At)
+	return append(text, '}')
+}
+
+var (
+	programLabels = sync.OnceValue(func() map[string]string {
+		host, _ := os.Hostname()
+		program, _ := os.Executable()
+		return map[string]string{"host": host, "pid": strconv.Itoa(os.Getpid()), "program": filepath.Base(program)}
+	})
+	programMetadata = sync.OnceValue(func() string { return encodeWithProgram(nil) })
+)
+
+// metadata returns the labels of a lock in JSON: the caller's own, and which program has it unless these say that.
+func metadata(own map[string]string) string {
+	if len(own) == 0 {
+		return programMetadata()
+	}
+	return encodeWithProgram(own)
+}
+
+// encodeWithProgram cuts values that are too long.
+func encodeWithProgram(own map[string]string) string {
+	all := maps.Clone(programLabels())
+	maps.Copy(all, own)
+	for name, text := range all {
+		all[name] = strings.ToValidUTF8(text[:min(len(text), 256)], "") // without a character that was cut in two
+	}
+	encoded, _ := json.Marshal(all) // Strings can't fail.
+	return string(encoded)
+}
+
+// appendString leaves all escaping to encoding/json.
+func appendString(text []byte, value string) []byte {
+	for i := range len(value) {
+		if c := value[i]; c < ' ' || c > '~' || c == '"' || c == '\\' || c == '<' || c == '>' || c == '&' {
+			encoded, _ := json.Marshal(value) // A string can't fail.
+			return append(text, encoded...)
+		}
+	}
+	return append(append(append(text, '"'), value...), '"')
+}
+
+func appendStringIfAny(text []byte, prefix, value string) []byte {
+	if value == "" {
+		return text
+	}
+	return appendString(append(text, prefix...), value)
+}
+
+func appendNumberIfAny(text []byte, prefix string, value int64) []byte {
+	if value == 0 {
+		return text
+	}
+	return strconv.AppendInt(append(text, prefix...), value, 10)
+}
