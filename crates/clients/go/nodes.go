@@ -73,9 +73,12 @@ func (all *nodes) newTransport() *http.Transport {
 
 // learnLeader takes note of the header Lockstead-Leader, which is empty during an election.
 func (all *nodes) learnLeader(header string) {
-	address, _, err := readAddress(header)
 	all.mu.Lock()
 	defer all.mu.Unlock()
+	if all.leader != nil && all.leader.address == header {
+		return
+	}
+	address, _, err := readAddress(header)
 	isNamed := func(n *node) bool { return n.address == address }
 	switch i := slices.IndexFunc(all.given, isNamed); {
 	case i >= 0:
@@ -89,39 +92,42 @@ func (all *nodes) learnLeader(header string) {
 	}
 }
 
-// ranked returns all addresses in the order in which to ask them.
-func (all *nodes) ranked() []*node {
+// place is a node with its rank. Lower ones are asked first.
+type place struct {
+	node     *node
+	class    int
+	failedAt time.Duration
+}
+
+func comparePlaces(a, b place) int {
+	return cmp.Or(cmp.Compare(a.class, b.class), cmp.Compare(a.failedAt, b.failedAt))
+}
+
+// appendPlaces appends the place of each address, in the given order and with the hint last.
+func (all *nodes) appendPlaces(places []place) []place {
 	all.mu.Lock()
 	leader := all.leader
 	all.mu.Unlock()
-	ranked := slices.Clone(all.given)
+	for _, n := range all.given {
+		places = append(places, n.place(leader))
+	}
 	if leader != nil && leader.isHint {
-		ranked = append(ranked, leader)
+		places = append(places, leader.place(leader))
 	}
-	type place struct {
-		class    int
-		failedAt time.Duration
+	return places
+}
+
+// ranked returns all addresses in the order in which to ask them.
+func (all *nodes) ranked() (ranked []*node) {
+	for _, p := range slices.SortedStableFunc(slices.Values(all.appendPlaces(nil)), comparePlaces) {
+		ranked = append(ranked, p.node)
 	}
-	places := make(map[*node]place, len(ranked))
-	for _, n := range ranked {
-		h := n.history()
-		switch hasFailed := isWithin(h.failedAt, avoidedFor); {
-		case n.isHint && (hasFailed || !n.isVerified()):
-			places[n] = place{class: 4}
-		case n.isHint:
-			places[n] = place{class: 2}
-		case hasFailed:
-			places[n] = place{3, h.failedAt}
-		case n == leader:
-			places[n] = place{class: 0}
-		default:
-			places[n] = place{1, h.failedAt}
-		}
-	}
-	slices.SortStableFunc(ranked, func(a, b *node) int {
-		return cmp.Or(cmp.Compare(places[a].class, places[b].class), cmp.Compare(places[a].failedAt, places[b].failedAt))
-	})
 	return ranked
+}
+
+// best returns the first of ranked. It allocates nothing for a cluster of the usual size.
+func (all *nodes) best() *node {
+	return slices.MinFunc(all.appendPlaces(make([]place, 0, 8)), comparePlaces).node
 }
 
 // forBatch returns the address for a batch of renewals. That is the best one that works and takes batches, or else the
@@ -142,6 +148,22 @@ func (all *nodes) cleanUpTime() time.Duration {
 		roundTrip = max(roundTrip, n.history().roundTrip)
 	}
 	return min(500*time.Millisecond+4*roundTrip, grace)
+}
+
+func (n *node) place(leader *node) place {
+	failedAt := n.history().failedAt
+	switch hasFailed := isWithin(failedAt, avoidedFor); {
+	case n.isHint && (hasFailed || !n.isVerified()):
+		return place{n, 4, 0}
+	case n.isHint:
+		return place{n, 2, 0}
+	case hasFailed:
+		return place{n, 3, failedAt}
+	case n == leader:
+		return place{n, 0, 0}
+	default:
+		return place{n, 1, failedAt}
+	}
 }
 
 func (n *node) history() health {

@@ -53,10 +53,10 @@ type tries struct {
 	onAcquire  func(*acquisition) // if not nil, it may change each copy of an acquire before that is sent
 	open       []*try             // oldest first
 	ended      chan *try
-	visits     map[*node]*visit
+	visits     []*visit
 	newest     *try          // nil before the first one
 	quietUntil time.Duration // no try starts before this
-	abandoned  map[*node]int // how many waiting requests were abandoned at each
+	abandoned  map[*node]int // how many waiting requests were abandoned at each; nil before the first
 	badKeys    []string
 	unsure     bool // a try that decided nothing may have taken effect all the same
 }
@@ -75,6 +75,7 @@ type try struct {
 
 // visit is what a call knows of one node.
 type visit struct {
+	node      *node
 	startedAt time.Duration // of the newest try here
 	readyAt   time.Duration // no further try starts here before this
 	patience  time.Duration
@@ -83,9 +84,7 @@ type visit struct {
 }
 
 func (c *Client) tries(r request, b budget) *tries {
-	t := &tries{client: c, request: r, budget: b, patience: time.Second, ended: make(chan *try)}
-	t.visits, t.abandoned = map[*node]*visit{}, map[*node]int{}
-	return t
+	return &tries{client: c, request: r, budget: b, patience: time.Second, ended: make(chan *try)}
 }
 
 // call is run, and closes the tries that are left.
@@ -129,24 +128,28 @@ func (t *tries) run(ctx context.Context) (*try, error) {
 func (t *tries) advance(ctx context.Context) (wakeAt time.Duration, goesOn bool) {
 	for {
 		wakeAt = Forever
+		at := now()
 		for _, open := range t.open {
 			if open.wait > 0 {
 				return Forever, true // It has a time limit of its own.
-			} else if !open.isSlow && now() < open.slowAt {
+			} else if !open.isSlow && at < open.slowAt {
 				wakeAt = min(wakeAt, open.slowAt)
 			} else if !open.isSlow && !open.isClosed {
 				open.isSlow = true
-				silence := (now() - open.started).Round(time.Millisecond)
+				silence := (at - open.started).Round(time.Millisecond)
 				t.noteTrouble(open, &Error{Message: fmt.Sprintf("no answer within %v", silence)})
 			}
 		}
 		end := t.lastStart()
-		if t.newest != nil && now() >= end {
+		if t.newest != nil && at >= end {
 			heardOutAt := t.heardOutAt()
-			return heardOutAt, now() < heardOutAt
+			return heardOutAt, at < heardOutAt
 		}
-		next, startAt := t.next()
-		if now() < startAt {
+		if at < t.quietUntil {
+			return min(wakeAt, t.quietUntil, end), true
+		}
+		next, startAt := t.next(at)
+		if at < startAt {
 			return min(wakeAt, startAt, end), true
 		}
 		t.begin(ctx, next, t.client.cluster.Load() == nil || next.isHint && !next.isVerified())
@@ -155,6 +158,9 @@ func (t *tries) advance(ctx context.Context) (wakeAt time.Duration, goesOn bool)
 
 // lastStart is the time after which no new try starts. It is early if the endpoints seem to be wrong.
 func (t *tries) lastStart() time.Duration {
+	if !slices.ContainsFunc(t.visits, func(v *visit) bool { return v.trouble != nil }) {
+		return t.end()
+	}
 	areStrangers, areMisconfigured := true, true
 	for _, n := range t.client.nodes.ranked() {
 		trouble := t.visit(n).trouble
@@ -185,10 +191,12 @@ func (t *tries) heardOutAt() (at time.Duration) {
 }
 
 // next returns the node to ask next, and when. Of those that are ready, it is the one that was asked the longest ago.
-func (t *tries) next() (next *node, startAt time.Duration) {
+func (t *tries) next(earliest time.Duration) (next *node, startAt time.Duration) {
+	if len(t.visits) == 0 && len(t.open) == 0 { // All are ready, and none was asked.
+		return t.client.nodes.best(), earliest
+	}
 	ranked := t.client.nodes.ranked()
 	slices.SortStableFunc(ranked, func(a, b *node) int { return cmp.Compare(t.visit(a).startedAt, t.visit(b).startedAt) })
-	earliest := max(now(), t.quietUntil)
 	startAt = Forever
 	for _, n := range ranked {
 		at := max(earliest, t.visit(n).readyAt)
@@ -204,6 +212,9 @@ func (t *tries) next() (next *node, startAt time.Duration) {
 
 // inTheWay returns the try that has to be closed before another one starts at this node, or nil if there is room.
 func (t *tries) inTheWay(n *node) *try {
+	if len(t.open) <= extraTriesMax {
+		return nil
+	}
 	oldest, extra := map[*node]*try{}, 0
 	for _, open := range t.open {
 		if open.isClosed {
@@ -279,6 +290,9 @@ func (t *tries) settle(ctx context.Context, x *try) bool {
 			v.readyAt, v.pause = now()+v.pause-rand.N(v.pause/2), min(2*v.pause, max(t.patience, pauseMin))
 		}
 		if x.isAbandoned {
+			if t.abandoned == nil {
+				t.abandoned = map[*node]int{}
+			}
 			t.abandoned[x.node]++
 		}
 	case x.err == nil && x.isGreeting():
@@ -293,7 +307,7 @@ func (t *tries) settle(ctx context.Context, x *try) bool {
 	case x.err == nil:
 		return true
 	case x.err.Code == "held" && x.hasMoreWait:
-		clear(t.visits)
+		t.visits = nil
 		t.quietUntil = x.started + time.Second
 	case x.err.Code == "unauthenticated" || x.err.Code == "forbidden":
 		t.badKeys = append(t.badKeys, x.key)
@@ -340,8 +354,8 @@ func (t *tries) noteTrouble(x *try, trouble *Error) {
 // report says what last went wrong at each node.
 func (t *tries) report() string {
 	var troubles []string
-	for n, v := range t.visits {
-		if v.trouble != nil {
+	for _, v := range t.visits {
+		if n := v.node; v.trouble != nil {
 			troubles = append(troubles, n.address+": "+v.trouble.Message)
 		} else if slices.ContainsFunc(t.open, func(open *try) bool { return open.node == n }) {
 			troubles = append(troubles, n.address+": no answer yet")
@@ -352,10 +366,14 @@ func (t *tries) report() string {
 }
 
 func (t *tries) visit(n *node) *visit {
-	if t.visits[n] == nil {
-		t.visits[n] = &visit{patience: t.patience, pause: pauseMin}
+	for _, v := range t.visits {
+		if v.node == n {
+			return v
+		}
 	}
-	return t.visits[n]
+	v := &visit{node: n, patience: t.patience, pause: pauseMin}
+	t.visits = append(t.visits, v)
+	return v
 }
 
 func (t *tries) isWaiting() bool {
