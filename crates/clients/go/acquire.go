@@ -20,11 +20,12 @@ func (c *Client) acquire(ctx context.Context, body acquisition, b budget) (grant
 		return grant{}, 0, err
 	}
 	body.Metadata = metadata(body.Labels)
-	warn := sync.OnceFunc(func() { c.warnIfWaitingForItself(ctx, asked) })
+	hasWaited := false
 	// Both checks come right before a request, because a new client doesn't know its cluster earlier.
 	onAcquire := func(next *acquisition) {
-		if next.Wait > 0 {
-			warn()
+		if next.Wait > 0 && !hasWaited {
+			hasWaited = true
+			c.warnIfWaitingForItself(ctx, asked)
 		}
 		if processRegistry.isNested(c, asked) { // Any labels would replace those of the outer lock.
 			next.Metadata = ""
@@ -41,7 +42,9 @@ func (c *Client) acquire(ctx context.Context, body acquisition, b budget) (grant
 		if err == nil {
 			granted := won.answer.(grant)
 			if deadline := granted.deadline(won.sent); now() < deadline {
-				c.cleanUp(t, body, func(l *leftovers) { l.collect(granted.Fence) })
+				if kept := granted.Fence; len(t.open) > 0 {
+					c.cleanUp(t, body, func(l *leftovers) { l.collect(kept) })
+				}
 				return granted, deadline, nil
 			}
 		}

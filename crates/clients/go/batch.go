@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"path"
-	"sync/atomic"
 	"time"
 )
 
@@ -76,16 +75,18 @@ func (b *batch) appendJSON(text []byte) []byte {
 func (c *Client) sendBatch(b *batch, patience time.Duration, onSlow func()) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
-	var gone atomic.Int64
-	leave := func() {
-		if gone.Add(1) == int64(len(b.members))+1 {
-			cancel(errClosed)
+	heardOutAt := now() + b.heardFor
+	go func() {
+		for _, m := range b.members {
+			select {
+			case <-m.ctx.Done():
+			case <-ctx.Done():
+				return
+			}
 		}
-	}
-	for _, m := range b.members {
-		defer context.AfterFunc(m.ctx, leave)()
-	}
-	defer time.AfterFunc(b.heardFor, leave).Stop()
+		_ = sleep(ctx, heardOutAt-now())
+		cancel(errClosed)
+	}()
 	silence := time.AfterFunc(patience, func() {
 		b.node.note(func(h *health) { h.slowBatches++ })
 		onSlow()

@@ -357,3 +357,12 @@ func TestRenewalsGoAloneInTheEndIfOnlyBatchesAreReset(t *testing.T) {
 	eventually(t, "a batch is reset", func() bool { return batches.Load() > 0 })
 	eventually(t, "all are renewed", func() bool { return table.count("renew") >= len(locks) })
 }
+
+func TestBatchIsClosedWhenNoMemberNeedsIt(t *testing.T) {
+	t.Parallel()
+	c := newCrowd(t)
+	for _, one := range c.callers {
+		one.cancel()
+	}
+	eventually(t, "the batch is closed", func() bool { return c.batch.ctx.Err() != nil })
+}

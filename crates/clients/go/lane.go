@@ -1,10 +1,8 @@
 package lockstead
 
 import (
-	"context"
 	"runtime"
 	"sync"
-	"time"
 )
 
 // yieldsMax is how often the sender of a batch lets other goroutines run and join.
@@ -17,58 +15,67 @@ const yieldsMax = 16
 //     So its call learns of a late grant as it does from any slow try, and knows whether to release it.
 type lane struct {
 	mu       sync.Mutex
-	underWay int        // tries, alone or in batches
+	underWay int        // tries, alone or in batches, that their calls have not received yet
 	open     *gathering // or nil
 }
 
 // gathering is a batch that tries may join until it is sent.
 type gathering struct {
 	batch
-	ended chan struct{}
+	tries []*try // one for each member
 }
 
-// sendCombined is send for a request that may share a batch.
-func (c *Client) sendCombined(ctx context.Context, x *exchange, patience time.Duration) {
+// startCombined starts a try that may share a batch. Only the first member of a batch starts a goroutine.
+func (c *Client) startCombined(x *try) {
 	l := &x.node.acquiresAndReleases
 	if x.path == renewPath {
 		l = &x.node.renewals
 	}
-	hasCompany := l.count(+1) > 1
-	defer l.count(-1)
-	if hasCompany && x.node.takesBatches() {
-		g, isSender := l.join(member{x, ctx})
-		if isSender {
-			if x.isTurnedBack = l.gather(g) == 1; !x.isTurnedBack {
-				c.sendBatch(&g.batch, patience, func() {})
-			}
-			close(g.ended)
-		}
-		if <-g.ended; !x.isTurnedBack {
-			return
-		}
-		x.isConnected.Store(false)
-	}
-	c.send(ctx, x)
-}
-
-// count changes the number of tries under way, and returns it.
-func (l *lane) count(change int) int {
+	x.lane = l
+	takesBatches := x.node.takesBatches()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.underWay += change
-	return l.underWay
+	if l.underWay++; l.underWay == 1 || !takesBatches {
+		go c.sendAlone(x)
+	} else if l.open == nil || l.open.key != x.key || !l.open.join(x) {
+		l.open = &gathering{batch: batch{node: x.node, key: x.key}}
+		l.open.join(x)
+		go c.sendGathered(l, l.open)
+	}
 }
 
-// join adds a member to the open batch, or else opens one, which that member has to send.
-func (l *lane) join(m member) (g *gathering, isSender bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.open != nil && l.open.key == m.key && l.open.add(m) {
-		return l.open, false
+func (x *try) leaveLane() {
+	if l := x.lane; l != nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.underWay--
 	}
-	l.open = &gathering{batch: batch{node: m.node, key: m.key}, ended: make(chan struct{})}
-	l.open.add(m)
-	return l.open, true
+}
+
+// join adds a try if there is room.
+func (g *gathering) join(x *try) bool {
+	if !g.add(member{&x.exchange, x.ctx}) {
+		return false
+	}
+	g.tries = append(g.tries, x)
+	return true
+}
+
+// sendGathered sends a batch once it has stopped growing, and ends its tries.
+func (c *Client) sendGathered(l *lane, g *gathering) {
+	if l.gather(g) == 1 {
+		c.sendAlone(g.tries[0])
+		return
+	}
+	c.sendBatch(&g.batch, g.tries[0].slowAt-g.tries[0].started, func() {})
+	for _, x := range g.tries {
+		if x.isTurnedBack {
+			x.isConnected.Store(false)
+			go c.sendAlone(x)
+		} else {
+			x.end()
+		}
+	}
 }
 
 // gather lets other goroutines run while the batch grows. Then it closes the batch, and returns its size.

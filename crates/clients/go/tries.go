@@ -41,7 +41,8 @@ func (b budget) end() time.Duration { return b.start + b.wait + b.timeout }
 //  2. A request that waits for a lock is the only open copy.
 //  3. Only a greeting is sent until the id of the cluster is known, and to a hint until it has named that id.
 //
-// One goroutine owns it. Each try has a goroutine that ends by sending to ended, so every open try must be received.
+// One goroutine owns it. Each try is sent to ended by its own goroutine or by that of its batch, and every open try must
+// be received.
 type tries struct {
 	client *Client
 	request
@@ -69,8 +70,11 @@ type try struct {
 	isSlow      bool
 	isRepeated  bool // It replaces a try on a stale connection.
 	isClosed    bool
-	hasMoreWait bool // The caller waits for longer than this request.
+	hasMoreWait bool            // The caller waits for longer than this request.
+	lane        *lane           // that counts it until it is received, or nil
+	ctx         context.Context // ends when it is closed
 	cancel      context.CancelCauseFunc
+	ended       chan<- *try
 }
 
 // visit is what a call knows of one node.
@@ -84,7 +88,7 @@ type visit struct {
 }
 
 func (c *Client) tries(r request, b budget) *tries {
-	return &tries{client: c, request: r, budget: b, patience: time.Second, ended: make(chan *try)}
+	return &tries{client: c, request: r, budget: b, patience: time.Second, ended: make(chan *try, 1)}
 }
 
 // call is run, and closes the tries that are left.
@@ -237,7 +241,7 @@ func (t *tries) begin(ctx context.Context, n *node, greets bool) *try {
 		old.close()
 	}
 	v := t.visit(n)
-	x := &try{exchange: exchange{request: t.request, node: n, key: t.client.keys.get()}, started: now()}
+	x := &try{exchange: exchange{request: t.request, node: n, key: t.client.keys.get()}, started: now(), ended: t.ended}
 	if greets {
 		x.request = greeting
 	} else if asked, ok := t.body.(*acquisition); ok {
@@ -256,20 +260,26 @@ func (t *tries) begin(ctx context.Context, n *node, greets bool) *try {
 	}
 	t.open = append(t.open, x)
 	// The owner closes the try. An acquire may want its answer after the caller has left.
-	ctx, x.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	doublings, combines := min(t.abandoned[n], 3), t.mayCombine && !greets
+	x.ctx, x.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
+	switch {
+	case x.wait > 0:
+		doublings := min(t.abandoned[n], 3)
+		go func() {
+			t.client.sendWaiting(x.ctx, &x.exchange, func() time.Duration { return min(n.answerTime()<<doublings, grace) })
+			x.end()
+		}()
+	case t.mayCombine && !greets:
+		t.client.startCombined(x)
+	default:
+		go t.client.sendAlone(x)
+	}
 	t.mayCombine = t.mayCombine && greets
-	go func() {
-		if x.wait > 0 {
-			t.client.sendWaiting(ctx, &x.exchange, func() time.Duration { return min(n.answerTime()<<doublings, grace) })
-		} else if combines {
-			t.client.sendCombined(ctx, &x.exchange, x.slowAt-x.started)
-		} else {
-			t.client.send(ctx, &x.exchange)
-		}
-		t.ended <- x
-	}()
 	return x
+}
+
+func (c *Client) sendAlone(x *try) {
+	c.send(x.ctx, &x.exchange)
+	x.end()
 }
 
 // settle takes in a try that has ended, and says whether it decides the call.
@@ -388,6 +398,7 @@ func (t *tries) mayHaveTakenEffect() bool {
 // remove forgets a try that was received from ended.
 func (t *tries) remove(x *try) {
 	x.cancel(nil)
+	x.leaveLane()
 	t.open = slices.DeleteFunc(t.open, func(open *try) bool { return open == x })
 	t.unsure = t.unsure || !x.isGreeting() && x.err != nil && x.err.unsure
 }
@@ -396,11 +407,20 @@ func (t *tries) remove(x *try) {
 func (t *tries) closeAll() {
 	for _, open := range t.open {
 		open.close()
-		go func() { <-t.ended }()
+		go func() { (<-t.ended).leaveLane() }()
 	}
 }
 
 var errClosed = errors.New("the try was given up")
+
+// end hands a try back to its call. It never blocks, so that a busy caller can't hold up the others in its batch.
+func (x *try) end() {
+	select {
+	case x.ended <- x:
+	default:
+		go func() { x.ended <- x }()
+	}
+}
 
 func (x *try) close() {
 	x.isClosed = true
