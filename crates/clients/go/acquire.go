@@ -10,7 +10,7 @@ import (
 )
 
 func (a acquisition) request() request {
-	return request{path: "/v1/locks/acquire", body: &a, decode: decode[grant]}
+	return request{path: "/v1/locks/acquire", body: &a, decode: decodeGrant}
 }
 
 // acquire takes a lock, and also returns until when to count on it.

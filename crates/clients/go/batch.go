@@ -34,10 +34,12 @@ type member struct {
 
 // batchAnswers is the answer to a batch.
 type batchAnswers struct {
-	Answers []struct {
-		Status int
-		Body   json.RawMessage
-	}
+	Answers []batchAnswer
+}
+
+type batchAnswer struct {
+	Status int
+	Body   json.RawMessage
 }
 
 func (batchAnswers) isWhole() bool { return true }
@@ -119,6 +121,9 @@ func (x *exchange) isNodeDown() bool {
 
 func (b *batch) request() request {
 	return request{path: "/v1/locks/batch", body: b, decode: func(text []byte) answer {
+		if answers, isPlain := readPlainBatch(text, len(b.members)); isPlain && len(answers) == len(b.members) {
+			return batchAnswers{answers}
+		}
 		var decoded batchAnswers
 		// Broken JSON leaves the list empty. A value of a wrong type is skipped, and so spoils only its own answer.
 		if _ = json.Unmarshal(text, &decoded); len(decoded.Answers) != len(b.members) {

@@ -153,7 +153,7 @@ func (c *Client) release(ctx context.Context, name, token string) error {
 }
 
 func releaseRequest(body byToken) request {
-	return request{path: releasePath, body: body, decode: decode[released]}
+	return request{path: releasePath, body: body, decode: decodeReleased}
 }
 
 // endGrant sends a release or a break. It returns neither an answer nor an error if another copy may have done it.

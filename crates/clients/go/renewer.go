@@ -86,7 +86,7 @@ func (h *hold) whileHeld(r request, within time.Duration) *tries {
 }
 
 func renewRequest(body byToken) request {
-	return request{path: renewPath, body: body, decode: decode[lease]}
+	return request{path: renewPath, body: body, decode: decodeLease}
 }
 
 // add renews a hold from now on.
