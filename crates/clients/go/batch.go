@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"path"
+	"slices"
 	"time"
 )
 
@@ -56,6 +57,9 @@ func (b *batch) add(m member) bool {
 		return false
 	}
 	text := b.operations
+	if cap(text)-len(text) < usualBodyBytes { // Doubling copies less than the small steps of append.
+		text = slices.Grow(text, len(text)+4*usualBodyBytes)
+	}
 	if len(b.members) > 0 {
 		text = append(text, ',')
 	}

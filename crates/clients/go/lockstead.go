@@ -133,6 +133,9 @@ func (c *Client) Renew(ctx context.Context, name, token string, ttl time.Duratio
 func (c *Client) Release(ctx context.Context, name, token string) error {
 	release := processRegistry.beginBareRelease(c, name, token)
 	defer processRegistry.endRelease(release)
+	if ctx.Done() == nil { // It never ends.
+		return c.release(ctx, name, token)
+	}
 	releasing, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() {

@@ -137,14 +137,15 @@ func (c *Client) roundTrip(ctx context.Context, x *exchange) (*http.Response, []
 	if response.StatusCode == http.StatusSwitchingProtocols { // No context can end the reading of such a body.
 		return response, nil, nil
 	}
-	text, err := io.ReadAll(io.LimitReader(response.Body, bodyBytesMax+1))
-	if err != nil {
+	var text bytes.Buffer
+	text.Grow(int(min(max(response.ContentLength, 0), batchBytesMax)) + bytes.MinRead)
+	if _, err := text.ReadFrom(io.LimitReader(response.Body, bodyBytesMax+1)); err != nil {
 		return nil, nil, fmt.Errorf("the response was cut off: %w", err)
 	}
-	if len(text) > bodyBytesMax {
+	if text.Len() > bodyBytesMax {
 		return nil, nil, fmt.Errorf("the response is longer than %d MiB", bodyBytesMax>>20)
 	}
-	return response, text, nil
+	return response, text.Bytes(), nil
 }
 
 // judge returns what a response decides. Only Lockstead's own, whole answer decides anything.
