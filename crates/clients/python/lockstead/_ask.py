@@ -332,7 +332,7 @@ class Ask:
         )
         # Further copies come ever more slowly, but silent nodes don't delay the first try at another.
         delay = min(self._slow * 2 ** len(self._tries), ANSWER_MAX)
-        is_last = self._last_start.keys() | {address} >= set(cluster.addresses())
+        is_last = self._last_start.keys() | {address} >= set(cluster.unranked())
         self._not_before[address] = started + delay
         self._next_start = started + (delay if is_last else self._slow)
         self._last_start[address], self._is_try_owed = started, False

@@ -58,8 +58,12 @@ class Cluster:
                 return 3, failed
             return 0 if address == self._leader else 1 if address in self.endpoints else 2, failed
 
+        return sorted(self.unranked(), key=rank)
+
+    def unranked(self) -> list[Address]:
+        """As `addresses`, in any order."""
         verified = self.verified
-        return sorted(self.endpoints if verified is None else [*self.endpoints, verified], key=rank)
+        return self.endpoints if verified is None else [*self.endpoints, verified]
 
     def is_failing(self, address: Address) -> bool:
         return now() < self._failed.get(address, -math.inf) + FAILURE_COUNTS_FOR

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import json
 import socket
 from collections.abc import Iterator
@@ -13,6 +14,9 @@ from ._address import Address
 from ._inputs import Json
 
 RESPONSE_BYTES_MAX = 32 << 20
+# `http.client` takes longer for a head than this package for the rest of a call, and heads repeat.
+HEADS_CACHED_MAX = 128
+CACHED_HEAD_BYTES_MAX = 2048
 # A TLS alert or handshake begins like this.
 TLS_RECORDS = (b"\x15\x03", b"\x16\x03")
 
@@ -47,16 +51,24 @@ class SpeaksTls(Garbage):
 
 def encode(address: Address, path: str, body: Json | None, cluster: str | None, key: str) -> bytes:
     """The request, in one piece."""
+    if body is None:
+        return _encode_head(address, path, None, cluster, key)
+    data = json.dumps(body).encode()
+    return _encode_head(address, path, len(data), cluster, key) + data
+
+
+@functools.lru_cache(maxsize=HEADS_CACHED_MAX)
+def _encode_head(address: Address, path: str, body_bytes: int | None, cluster: str | None, key: str) -> bytes:
     headers = {"host": address.authority if address.host.isascii() else address.authority.encode("idna").decode()}
-    if body is not None:
+    if body_bytes is not None:
         headers["content-type"] = "application/json"
+        headers["content-length"] = str(body_bytes)
     if cluster is not None:
         headers["lockstead-cluster"] = cluster
     if key:
         headers["authorization"] = f"Bearer {key}"
     writer = _Writer(address.host, address.port)
-    data = None if body is None else json.dumps(body).encode()
-    writer.request("GET" if body is None else "POST", address.prefix + path, data, headers)
+    writer.request("GET" if body_bytes is None else "POST", address.prefix + path, None, headers)
     return writer.written
 
 
@@ -91,6 +103,8 @@ class Reader:
         may_be_whole = self.received.endswith((b"\n\r\n", b"\n\n")) if self._is_chunked else True
         if not is_closed and (len(self.received) < self._needed or not may_be_whole):
             return None
+        if not is_closed and (usual := self._usual_response()):
+            return usual
         try:
             return self._parse(_Received(self.received, is_closed))
         except _Short as short:
@@ -103,12 +117,35 @@ class Reader:
         if not b"HTTP/".startswith(self.received[:5]):
             raise Garbage("it doesn't speak HTTP")
 
+    def _usual_response(self) -> Response | None:
+        """The response, if it is one head and a body of exactly the length that this announces."""
+        end = self.received.find(b"\r\n\r\n", 0, CACHED_HEAD_BYTES_MAX)
+        if end < 0:
+            return None
+        head, body = bytes(self.received[: end + 4]), self.received[end + 4 :]
+        response = _parse_head(head, len(body))
+        return response and response._replace(body=bytes(body))
+
     def _parse(self, source: _Received) -> Response:
         with _begin(source) as response:
             self._is_chunked = response.chunked
             body, leader = response.read(), response.getheader("lockstead-leader")
             is_reusable = not response.will_close and not source.is_closed and source.at == len(self.received)
             return Response(response.status, body, _cluster_of(response), leader, is_reusable)
+
+
+@functools.lru_cache(maxsize=HEADS_CACHED_MAX)
+def _parse_head(head: bytes, body_bytes: int) -> Response | None:
+    """The response without its body, if this is exactly one head and it announces a body of that length."""
+    source = _Received(bytearray(head), is_closed=False)
+    try:
+        with _begin(source) as response:
+            if response.chunked or response.length != body_bytes or source.at != len(head):
+                return None
+            leader = response.getheader("lockstead-leader")
+            return Response(response.status, b"", _cluster_of(response), leader, not response.will_close)
+    except _Short:
+        return None
 
 
 @contextmanager

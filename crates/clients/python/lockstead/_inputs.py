@@ -168,7 +168,8 @@ def seconds(option: str, value: object) -> float:
     """A duration, which may be negative or infinite."""
     if isinstance(value, timedelta):
         value = value.total_seconds()
-    if isinstance(value, (str, bytes, complex)) or not isinstance(value, SupportsFloat):
+    # The check for a protocol is slow, so the usual types come before it.
+    if isinstance(value, (str, bytes, complex)) or not isinstance(value, (float, int, SupportsFloat)):
         raise wrong_type(option, "a number of seconds or a timedelta", value)
     try:
         number = float(value)
