@@ -326,14 +326,18 @@ function withProgram(labels) {
   const program = path.basename(argv[1] ?? argv0);
   /** @type {Record<string, unknown>} */
   const all = { host: os.hostname(), pid, program, ...labels };
-  for (const name in all) {
-    const text = String(all[name]);
-    // This encodes only whole characters.
-    const room = new Uint8Array(LABEL_BYTES_MAX);
-    const { read } = new util.TextEncoder().encodeInto(text, room);
-    all[name] = text.slice(0, read);
-  }
+  for (const name in all) all[name] = cutLabel(String(all[name]));
   return all;
+}
+
+/** @param {string} text */
+function cutLabel(text) {
+  // A UTF-16 code unit takes at most 3 bytes of UTF-8.
+  if (3 * text.length <= LABEL_BYTES_MAX) return text;
+  // This encodes only whole characters.
+  const room = new Uint8Array(LABEL_BYTES_MAX);
+  const { read } = new util.TextEncoder().encodeInto(text, room);
+  return text.slice(0, read);
 }
 
 exports.Acquirer = Acquirer;

@@ -35,6 +35,9 @@ class Address {
    */
   constructor(url, ca, source) {
     this.origin = url.origin;
+    // As `http.request` takes them, so that it parses no URL for each request.
+    this.hostname = url.hostname.replace(/^\[|\]$/g, "");
+    this.port = url.port === "" ? undefined : Number(url.port);
     this.prefix = url.pathname.replace(/\/+$/, "");
     this.isHint = source === "hint";
     this.isSecure = url.protocol === "https:";

@@ -41,8 +41,11 @@ class Exchange {
    * @param {boolean} [options.background] don't keep the program running
    */
   constructor(address, path, { headers, body, background }) {
-    const { isSecure, agent } = address;
-    const request = (isSecure ? https : http).request(address.name + path, {
+    const { isSecure, agent, hostname, port, prefix } = address;
+    const request = (isSecure ? https : http).request({
+      hostname,
+      port,
+      path: prefix + path,
       agent,
       method: body ? "POST" : "GET",
       headers: {
