@@ -15,6 +15,7 @@
 
 use std::cell::Cell;
 
+use super::overlay::InFlight;
 use super::view::{View, is_expired};
 use super::{Arbiter, Decided, Now, Round, Undo};
 use crate::jobs::{JobChange, RunResult};
@@ -75,6 +76,7 @@ impl<'a> RoundBuilder<'a> {
     pub(super) fn new(
         arbiter: &'a mut Arbiter,
         table: &'a Table,
+        in_flight: &'a InFlight,
         now: Now,
         token: &'a mut dyn FnMut() -> Token,
     ) -> Self {
@@ -82,7 +84,7 @@ impl<'a> RoundBuilder<'a> {
         let full_bytes = arbiter.limits.batch_full_bytes;
         Self {
             arbiter,
-            view: View::new(table),
+            view: View::new(table, in_flight),
             now,
             token,
             entry,
@@ -135,7 +137,7 @@ impl<'a> RoundBuilder<'a> {
     /// Decides the pending requests in queue order until the entry is full. If holds have expired, a quarter of the
     /// entry is reserved for the sweep, which would otherwise never have room under constant load.
     pub(super) fn decide_pending(&mut self) {
-        if self.view.table().expired(self.now.lease).next().is_some() {
+        if self.view.table().expired(self.now.lease).any(|(lock, fence)| self.expired_hold(lock, fence).is_some()) {
             self.full_bytes -= self.full_bytes / 4;
         }
         let mut further_locks = 0;
@@ -187,6 +189,7 @@ impl<'a> RoundBuilder<'a> {
             decided: self.decided,
             overdue: self.overdue,
             undo: self.undo,
+            changes: self.view.into_changes(),
             expired: self.expired,
             restated: self.restated,
         }
@@ -451,9 +454,8 @@ impl<'a> RoundBuilder<'a> {
             // A cooldown belongs to nobody, so a waiter of this owner may fit now.
             self.mark_due(hold.terms(), hold.owner.as_ref());
         }
-        self.view.remove(&hold);
-        let cooldown = hold.cooled_down(why, free_at, (self.token)());
-        self.put(cooldown.clone());
+        let (before, cooldown) = (hold.clone(), hold.cooled_down(why, free_at, (self.token)()));
+        self.replace(&before, cooldown.clone());
         cooldown
     }
 
@@ -495,14 +497,19 @@ impl<'a> RoundBuilder<'a> {
             self.answer(request.number, waited_ms, outcome);
         } else {
             self.answer_logged(request.number, waited_ms, outcome);
-            self.view.remove(hold);
-            self.put(extended);
+            self.replace(hold, extended);
         }
     }
 
-    /// Writes a hold to the entry and adds it to the view. The caller removes an earlier version from the view first.
+    /// Writes a new hold to the entry and to the view.
     pub(super) fn put(&mut self, hold: Hold) {
         self.view.add(&hold);
+        self.entry.push(&Record::Hold(hold));
+    }
+
+    /// Writes a new version of a hold to the entry and to the view.
+    pub(super) fn replace(&mut self, before: &Hold, hold: Hold) {
+        self.view.replace(before, &hold);
         self.entry.push(&Record::Hold(hold));
     }
 

@@ -2,13 +2,13 @@
 //!
 //! One arbiter serves one term of a leader. The leader's task repeats these steps:
 //! 1. It submits the requests that have arrived.
-//! 2. It calls [`Arbiter::decide`], which reads the applied table and returns a [`Round`]: the records for at most one
-//!    log entry, and the answers.
-//! 3. It proposes the entry. Once the entry is applied, it sends the answers and drops the round. If the entry is
-//!    certain never to be applied, it calls [`Arbiter::take_back`] instead.
+//! 2. It calls [`Arbiter::decide`], which returns a [`Round`]: the records for at most one log entry, and the answers.
+//! 3. It proposes the entry. Once the entry is in the leader's log, it calls [`Arbiter::appended`]. If the entry is
+//!    certain never to be applied, it calls [`Arbiter::take_back`] instead. Only then may it decide the next round.
+//! 4. It sends the answers once the entry, and every entry before it, is applied.
 //!
-//! Only one entry is in flight at a time: step 3 ends before the next `decide`. Requests may be submitted and cancelled
-//! meanwhile.
+//! So several entries may be *in flight*: in the leader's log, but not applied yet. A round sees the table as it will be
+//! after them. That is safe because Raft commits no entry without those before it.
 //!
 //! The holds are in the replicated table. The pending requests and the waiters exist only in the arbiter's memory. A
 //! request is *pending* until a round first takes it up. An acquire that can't be granted then, and may wait, becomes a
@@ -20,7 +20,7 @@
 //! | `acquire.rs`, `refuse.rs` | an acquire's grant, and its refusals and limits |
 //! | `serve.rs`, `pass.rs` | the queue rule, and its one exception |
 //! | `queue.rs` | the waiters and their indexes |
-//! | `view.rs` | the table together with the round's own records |
+//! | `view.rs`, `overlay.rs` | the table together with the entries in flight and the round's own records |
 //! | `jobs.rs`, `swap.rs`, `restate.rs` | scheduled jobs, the locks of Redis clients, and restating old records |
 //!
 //! Invariants:
@@ -38,10 +38,12 @@
 //! 6. Lease time at a decision is not below the table's.
 //! 7. A caller's API key is checked when its request is decided, and again when a waiter gets its locks.
 //! 8. The arbiter uses no clock, randomness or I/O. The same state and input give the same round.
+//! 9. A round sees the effect of every earlier round that was not taken back, whether or not the table has it yet.
 
 mod acquire;
 mod decide;
 mod jobs;
+mod overlay;
 mod pass;
 mod queue;
 mod refuse;
@@ -61,6 +63,7 @@ use crate::terms::Load;
 use crate::units::{Fence, LeaseTime, LocalTime, Token, WallTime};
 
 use decide::RoundBuilder;
+use overlay::{InFlight, Overlay};
 use pass::{Pass, Passes};
 use queue::{QueuePosition, Queues, Waiter};
 pub use queue::{WaitedFor, Waits};
@@ -120,8 +123,8 @@ pub struct Restating {
 pub struct Round {
     /// The content of the log entry to propose; `None` if there is nothing to log.
     pub batch: Option<BatchEncoder>,
-    /// The answers. They may be sent once the entry is applied or, without an entry, once a quorum has confirmed the
-    /// leader's term.
+    /// The answers. They may be sent once the entry is applied. Without an entry, all earlier entries must be applied,
+    /// and a quorum must have confirmed the leader's term.
     pub answers: Vec<Answer>,
     /// One for each answer, in the same order.
     pub decided: Vec<Decided>,
@@ -133,6 +136,8 @@ pub struct Round {
     pub restated: u64,
     /// The round's changes to the arbiter's memory, oldest first. [`Arbiter::take_back`] undoes them in reverse.
     undo: Vec<Undo>,
+    /// The entry's changes to the table.
+    changes: Overlay,
 }
 
 /// A request that a round decided.
@@ -171,13 +176,14 @@ pub struct Arbiter {
     pending_positions: HashMap<RequestNumber, QueuePosition>,
     queues: Queues,
     passes: Passes,
+    in_flight: InFlight,
     /// The claimed fences: see invariant 4.
     claims: HashSet<Fence>,
     /// The locks whose queues must be served, each with the load that was freed since it was last served. A lock stays
     /// here after a round only during a hold-off, or if the entry was full.
     due_queues: BTreeMap<LockKey, Load>,
     /// The load that cancelled waiters have freed since the last round. The next round moves it to `due_queues`. It is
-    /// kept apart until then, because taking back the round in flight restores older values of `due_queues`.
+    /// kept apart until then, because taking back the last round restores older values of `due_queues`.
     freed_by_cancels: Vec<(LockKey, Load)>,
     /// The last round stopped early or was taken back, so another must follow even without a new request.
     has_work_left: bool,
@@ -196,6 +202,7 @@ impl Arbiter {
             pending_positions: HashMap::new(),
             queues: Queues::default(),
             passes: Passes::default(),
+            in_flight: InFlight::default(),
             claims: HashSet::new(),
             due_queues: BTreeMap::new(),
             freed_by_cancels: Vec::new(),
@@ -253,7 +260,8 @@ impl Arbiter {
                 self.passes.set(&lock, None);
             }
         }
-        let mut builder = RoundBuilder::new(self, table, now, token);
+        let in_flight = std::mem::take(&mut self.in_flight);
+        let mut builder = RoundBuilder::new(self, table, &in_flight, now, token);
         if let Some(restating) = restating {
             builder.restate(restating);
         }
@@ -263,10 +271,26 @@ impl Arbiter {
         builder.decide_pending();
         builder.sweep();
         builder.serve_passing();
-        builder.finish(tick_due)
+        let round = builder.finish(tick_due);
+        self.in_flight = in_flight;
+        round
     }
 
-    /// Undoes a round whose entry is certain never to be applied. Its requests are pending or waiting again, as before
+    /// Notes that the last round's entry is in the leader's log at `index`. Later rounds see its records, although the
+    /// table may not have them yet. The round can't be taken back any more.
+    ///
+    /// A caller that applies each entry before its next `decide` needs neither this nor [`Arbiter::applied`].
+    pub fn appended(&mut self, round: &mut Round, index: u64) {
+        round.undo = Vec::new();
+        self.in_flight.push(index, std::mem::take(&mut round.changes));
+    }
+
+    /// Notes that the table has applied the log up to `index`, so that the arbiter can forget those entries.
+    pub fn applied(&mut self, index: u64) {
+        self.in_flight.drop_applied(index);
+    }
+
+    /// Undoes the last round, whose entry is certain never to be applied. Its requests are pending or waiting again, as before
     /// the round.
     pub fn take_back(&mut self, round: Round) {
         for undo in round.undo.into_iter().rev() {

@@ -20,7 +20,10 @@ impl RoundBuilder<'_> {
         let mut left_to_the_sweep = 0;
         let old = table.by_statement().take_while(|(stated_at, ..)| *stated_at <= restating.upto);
         for (_, lock, fence) in old {
-            let Some(hold) = self.view.hold(lock, fence) else { continue };
+            // The table does not show yet that an entry in flight has written this hold.
+            let Some(hold) = self.view.hold(lock, fence).filter(|_| !self.view.is_in_flight(lock, fence)) else {
+                continue;
+            };
             let bytes = self.filled_bytes() + usize::try_from(Record::restated_bytes(hold)).unwrap_or(usize::MAX);
             if bytes > bytes_end && self.entry.records() > 0 {
                 break;
@@ -38,6 +41,7 @@ impl RoundBuilder<'_> {
     /// Returns false if the hold was skipped, because it has expired and has waiters.
     fn restate_or_end(&mut self, hold: Hold) -> bool {
         if !is_expired(&hold, self.now.lease) {
+            self.view.replace(&hold, &hold);
             self.entry.push(&Record::Restate(Live::Hold(hold)));
             self.restated += 1;
         } else if !self.is_waited_for(&hold) {

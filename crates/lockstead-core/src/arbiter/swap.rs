@@ -102,9 +102,9 @@ impl RoundBuilder<'_> {
                 self.put(Hold { token, ..self.redis_hold(swap, lock, (*ttl, labels), key) });
             }
             (Change::Retime(ttl, labels), Some(before)) => {
-                self.view.remove(&before);
                 let Hold { fence, token, acquired_at, .. } = before;
-                self.put(Hold { fence, token, acquired_at, ..self.redis_hold(swap, lock, (*ttl, labels), key) });
+                let hold = Hold { fence, token, acquired_at, ..self.redis_hold(swap, lock, (*ttl, labels), key) };
+                self.replace(&before, hold);
             }
             (Change::End, Some(before)) => self.end(&before, DropReason::Released),
             (Change::Retime(..) | Change::End, None) => unreachable!("the lock is open, as expected"),

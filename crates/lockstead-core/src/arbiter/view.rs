@@ -1,8 +1,7 @@
-//! The table as one round sees it: the applied table, overlaid with the records that the round has written so far.
+//! The table as one round sees it: the applied table, overlaid with the entries in flight and with the records that the
+//! round has written so far.
 
-use std::borrow::Cow;
-use std::collections::{BTreeSet, HashMap};
-
+use super::overlay::{Counts, InFlight, LockChanges, Overlay};
 use crate::jobs::{Job, key_bytes};
 use crate::keys::{Key, Keys};
 use crate::name::{KeyName, LockKey};
@@ -12,162 +11,182 @@ use crate::table::{Holders, Lookup, Table};
 use crate::terms::Load;
 use crate::units::{Fence, LeaseTime};
 
-/// A small overlay over the table. It stores only the round's changes, however many holds a lock has. All its methods
-/// include those changes, except [`View::table`].
+/// The table as it will be once all records so far are applied. All its methods include those records, except
+/// [`View::table`].
 #[derive(Debug)]
 pub(super) struct View<'a> {
     table: &'a Table,
-    changed: HashMap<LockKey, Changes>,
-    places: u64,
-    live_bytes: u64,
-    last_fence: Fence,
-    keys: Cow<'a, Keys>,
-    /// How many places the round adds for each API key.
-    of_keys: HashMap<KeyName, i64>,
-    /// The job records that the round writes or deletes.
-    jobs: HashMap<LockKey, Option<Job>>,
-    /// The API keys of job records that the round sets or deletes.
-    job_keys: HashMap<LockKey, Option<KeyName>>,
-    /// How many job records there are, and the bytes that they reserve.
-    jobs_taken: (u64, u64),
+    /// The newest first.
+    in_flight: [Option<&'a Overlay>; 2],
+    own: Overlay,
+    counts: Counts,
 }
 
-/// A round's changes to one lock.
-#[derive(Debug, Default)]
-struct Changes {
-    /// The holds that the round has written.
-    stated: Option<Holders>,
-    /// The applied holds that the round has replaced or ended.
-    hidden: BTreeSet<Fence>,
-    hidden_permits: u64,
-}
-
-/// The holds of one lock, including the round's changes so far.
+/// The holds of one lock, including all changes so far.
 #[derive(Clone, Copy)]
 pub(super) struct LockHolds<'a> {
+    /// The round's own changes, then those in flight, the newest first.
+    changes: [Option<&'a LockChanges>; 3],
     applied: Option<&'a Holders>,
-    changes: Option<&'a Changes>,
 }
 
 impl<'a> View<'a> {
-    pub(super) fn new(table: &'a Table) -> Self {
-        Self {
-            table,
-            changed: HashMap::new(),
-            places: table.places(),
-            live_bytes: table.live_bytes(),
-            last_fence: table.last_fence(),
-            keys: Cow::Borrowed(table.keys()),
-            of_keys: HashMap::new(),
-            jobs: HashMap::new(),
-            job_keys: HashMap::new(),
-            jobs_taken: (table.jobs().count(), table.jobs().reserved_bytes()),
-        }
+    pub(super) fn new(table: &'a Table, in_flight: &'a InFlight) -> Self {
+        let in_flight = in_flight.overlays();
+        let counts = in_flight.into_iter().flatten().find_map(|overlay| overlay.counts);
+        Self { table, in_flight, own: Overlay::default(), counts: counts.unwrap_or_else(|| Counts::of(table)) }
+    }
+
+    /// The round's own changes.
+    pub(super) fn into_changes(self) -> Overlay {
+        Overlay { counts: Some(self.counts), ..self.own }
+    }
+
+    /// The value in the newest overlay that has one.
+    fn newest<'s, T>(&'s self, get: impl Fn(&'s Overlay) -> Option<T>) -> Option<T> {
+        get(&self.own).or_else(|| self.in_flight.into_iter().flatten().find_map(get))
     }
 
     /// All API keys.
     pub(super) fn keys(&self) -> &Keys {
-        &self.keys
+        self.newest(|overlay| overlay.keys.as_ref()).unwrap_or_else(|| self.table.keys())
     }
 
-    /// The first change of a key in a round copies all keys. Keys change so rarely that this costs little.
     pub(super) fn put_key(&mut self, key: Key) {
-        self.keys.to_mut().put(key);
+        let mut keys = self.own.keys.take().unwrap_or_else(|| self.keys().clone());
+        keys.put(key);
+        self.own.keys = Some(keys);
     }
 
     /// The places that the holds of an API key take.
     pub(super) fn held_with(&self, key: &KeyName) -> u64 {
-        self.table.held_with(key).saturating_add_signed(self.of_keys.get(key).copied().unwrap_or(0))
+        self.newest(|overlay| overlay.places_of_keys.get(key).copied()).unwrap_or_else(|| self.table.held_with(key))
     }
 
     pub(super) fn job(&self, lock: &LockKey) -> Option<&Job> {
-        self.jobs.get(lock).map_or_else(|| self.table.jobs().get(lock), Option::as_ref)
+        self.newest(|overlay| overlay.jobs.get(lock)).map_or_else(|| self.table.jobs().get(lock), Option::as_ref)
     }
 
     pub(super) fn set_job(&mut self, lock: &LockKey, job: Option<Job>) {
         let taken = |job: Option<&Job>| job.map_or((0, 0), |job| (1, job.reserved_bytes()));
         let (before, after) = (taken(self.job(lock)), taken(job.as_ref()));
-        self.jobs_taken = (self.jobs_taken.0 + after.0 - before.0, self.jobs_taken.1 + after.1 - before.1);
-        self.jobs.insert(lock.clone(), job);
+        self.counts.jobs = self.counts.jobs + after.0 - before.0;
+        self.counts.job_bytes = self.counts.job_bytes + after.1 - before.1;
+        self.own.jobs.insert(lock.clone(), job);
     }
 
     pub(super) fn set_job_key(&mut self, lock: &LockKey, key: Option<KeyName>) {
-        let before = self.job_keys.get(lock).map_or_else(|| self.table.jobs().key_of(lock), Option::as_ref);
-        self.jobs_taken.1 = self.jobs_taken.1 + key.as_ref().map_or(0, key_bytes) - before.map_or(0, key_bytes);
-        self.job_keys.insert(lock.clone(), key);
+        let changed = self.newest(|overlay| overlay.job_keys.get(lock));
+        if let Some(before) = changed.map_or_else(|| self.table.jobs().key_of(lock), Option::as_ref).cloned() {
+            self.counts.job_bytes -= key_bytes(&before);
+            self.own.jobs_of_keys.insert(before.clone(), self.jobs_made_with(&before) - 1);
+        }
+        if let Some(key) = &key {
+            self.counts.job_bytes += key_bytes(key);
+            self.own.jobs_of_keys.insert(key.clone(), self.jobs_made_with(key) + 1);
+        }
+        self.own.job_keys.insert(lock.clone(), key);
     }
 
     /// How many job records count against the limit of an API key.
     pub(super) fn jobs_made_with(&self, key: &KeyName) -> u64 {
-        let applied = self.table.jobs();
-        self.job_keys.iter().fold(applied.made_with(key), |count, (lock, now)| {
-            count + u64::from(now.as_ref() == Some(key)) - u64::from(applied.key_of(lock) == Some(key))
-        })
+        let changed = self.newest(|overlay| overlay.jobs_of_keys.get(key).copied());
+        changed.unwrap_or_else(|| self.table.jobs().made_with(key))
     }
 
     /// How many job records there are, and the bytes that they reserve.
     pub(super) fn jobs_taken(&self) -> (u64, u64) {
-        self.jobs_taken
+        (self.counts.jobs, self.counts.job_bytes)
     }
 
-    /// The applied table, without the round's changes.
+    /// The applied table, without any of the changes.
     pub(super) fn table(&self) -> &'a Table {
         self.table
     }
 
     pub(super) fn of(&self, lock: &LockKey) -> LockHolds<'_> {
-        LockHolds { applied: self.table.holders(lock), changes: self.changed.get(lock) }
+        let [newer, older] = self.in_flight;
+        let changes = [Some(&self.own), newer, older].map(|overlay| overlay?.locks.get(lock));
+        LockHolds { changes, applied: self.table.holders(lock) }
     }
 
     pub(super) fn hold(&self, lock: &LockKey, fence: Fence) -> Option<&Hold> {
         self.of(lock).each(|holders| holders.get(fence).into_iter()).next()
     }
 
+    /// Whether an entry in flight writes or ends this hold.
+    pub(super) fn is_in_flight(&self, lock: &LockKey, fence: Fence) -> bool {
+        let mut changes = self.in_flight.into_iter().filter_map(|overlay| overlay?.locks.get(lock));
+        changes.any(|changes| changes.hides(fence))
+    }
+
     /// The highest fence granted.
     pub(super) fn last_fence(&self) -> Fence {
-        self.last_fence
+        self.counts.last_fence
     }
 
     /// The places that live holds take.
     pub(super) fn places(&self) -> u64 {
-        self.places
+        self.counts.places
     }
 
     /// The bytes of the live holds, as [`Table::live_bytes`] counts them.
     pub(super) fn live_bytes(&self) -> u64 {
-        self.live_bytes
+        self.counts.live_bytes
     }
 
-    /// Adds a hold whose fence is new, or was removed before.
+    /// Adds a hold whose fence is new.
     pub(super) fn add(&mut self, hold: &Hold) {
-        self.last_fence = self.last_fence.max(hold.fence);
-        self.live_bytes += Record::restated_bytes(hold);
+        self.counts.last_fence = self.counts.last_fence.max(hold.fence);
+        self.counts.live_bytes += Record::restated_bytes(hold);
+        self.counts.places += hold.terms().places();
+        self.count_for_key(hold, u64::saturating_add);
         for lock in hold.terms().locks() {
-            self.count(hold, 1);
-            match &mut self.changed.entry(lock.clone()).or_default().stated {
-                Some(stated) => drop(stated.put(hold.clone(), 0)),
-                none => *none = Some(Holders::new(hold.clone(), 0)),
-            }
+            let changes = self.changes_to(lock);
+            changes.totals.holders += 1;
+            changes.totals.permits += u64::from(hold.terms().share.permits());
+            changes.state(hold.clone());
+        }
+    }
+
+    /// Replaces a hold that is in view with a new version of it, which has the same fence, locks and share.
+    pub(super) fn replace(&mut self, before: &Hold, hold: &Hold) {
+        assert_eq!((before.fence, before.terms()), (hold.fence, hold.terms()), "a hold never changes its terms");
+        self.counts.live_bytes = self.counts.live_bytes + Record::restated_bytes(hold) - Record::restated_bytes(before);
+        if before.key != hold.key {
+            self.count_for_key(before, u64::saturating_sub);
+            self.count_for_key(hold, u64::saturating_add);
+        }
+        for lock in hold.terms().locks() {
+            self.changes_to(lock).state(hold.clone());
         }
     }
 
     /// Removes a hold that is in view.
     pub(super) fn remove(&mut self, hold: &Hold) {
-        self.live_bytes -= Record::restated_bytes(hold);
+        self.counts.live_bytes -= Record::restated_bytes(hold);
+        self.counts.places -= hold.terms().places();
+        self.count_for_key(hold, u64::saturating_sub);
         for lock in hold.terms().locks() {
-            self.count(hold, -1);
-            let changes = self.changed.entry(lock.clone()).or_default();
-            if Holders::remove(&mut changes.stated, hold.fence).is_none() {
-                changes.hidden.insert(hold.fence);
-                changes.hidden_permits += u64::from(hold.terms().share.permits());
-            }
+            let changes = self.changes_to(lock);
+            changes.totals.holders -= 1;
+            changes.totals.permits -= u64::from(hold.terms().share.permits());
+            changes.end(hold.fence);
         }
     }
 
-    fn count(&mut self, hold: &Hold, more: i64) {
-        self.places = self.places.saturating_add_signed(more);
+    fn changes_to(&mut self, lock: &LockKey) -> &mut LockChanges {
+        let Self { table, in_flight: [newer, older], own, .. } = self;
+        own.locks.entry(lock.clone()).or_insert_with(|| {
+            let changes = [None, *newer, *older].map(|overlay| overlay?.locks.get(lock));
+            LockChanges::new(LockHolds { changes, applied: table.holders(lock) }.totals())
+        })
+    }
+
+    /// Adds the places of a hold to those of its API key, or subtracts them.
+    fn count_for_key(&mut self, hold: &Hold, change: fn(u64, u64) -> u64) {
         if let Some(key) = &hold.key {
-            *self.of_keys.entry(key.clone()).or_default() += more;
+            self.own.places_of_keys.insert(key.clone(), change(self.held_with(key), hold.terms().places()));
         }
     }
 }
@@ -190,52 +209,41 @@ impl<'a> LockHolds<'a> {
 
     /// The load of the holds, cooldowns included.
     pub(super) fn load(self) -> Load {
-        let lowest = [self.applied(Holders::by_bound).next(), self.stated(Holders::by_bound).next()];
-        let bounds = lowest.into_iter().flatten().map(|hold| hold.terms().share.bound());
+        let lowest = self.layers(Holders::by_bound).filter_map(|mut layer| layer.next());
+        let bounds = lowest.map(|hold| hold.terms().share.bound());
         Load { permits: self.totals().permits, bound: bounds.min().unwrap_or(u32::MAX) }
     }
 
     /// As [`Holders::show`], with `most` holders at most.
     pub(super) fn show(self, most: usize, now: LeaseTime, may_read: MayRead<'_>) -> (Vec<HolderView>, Unshown) {
-        let (applied, stated) = (self.applied(Holders::by_fence), self.stated(Holders::by_fence));
-        let mut oldest: Vec<_> = applied.take(most).chain(stated.take(most)).collect();
+        let mut oldest: Vec<_> = self.layers(Holders::by_fence).flat_map(|layer| layer.take(most)).collect();
         oldest.sort_by_key(|hold| hold.fence);
         show_holds(oldest.into_iter().take(most), self.totals(), now, may_read)
     }
 
     fn totals(self) -> Unshown {
-        let mut totals = self.applied.map(Holders::totals).unwrap_or_default();
-        if let Some(changes) = self.changes {
-            let stated = changes.stated.as_ref().map(Holders::totals).unwrap_or_default();
-            totals.holders = totals.holders + stated.holders - changes.hidden.len() as u64;
-            totals.permits = totals.permits + stated.permits - changes.hidden_permits;
-        }
-        totals
+        let changed = self.changes.into_iter().flatten().next().map(|changes| changes.totals);
+        changed.or_else(|| self.applied.map(Holders::totals)).unwrap_or_default()
     }
 
-    /// The holds that `select` returns from the applied holds, then from those that the round has written.
+    /// The holds that `select` returns from the applied holds, then from each overlay, the oldest first.
     fn each<I: Iterator<Item = &'a Hold>>(
         self,
         select: impl Fn(&'a Holders) -> I + Copy,
     ) -> impl Iterator<Item = &'a Hold> {
-        self.applied(select).chain(self.stated(select))
+        self.layers(select).flatten()
     }
 
-    fn applied<I: Iterator<Item = &'a Hold>>(
+    /// As [`Self::each`], with one iterator for each source. A hold is left out if a newer overlay has changed it.
+    fn layers<I: Iterator<Item = &'a Hold>>(
         self,
-        select: impl FnOnce(&'a Holders) -> I,
-    ) -> impl Iterator<Item = &'a Hold> {
-        let is_hidden = move |hold: &Hold| self.changes.is_some_and(|changes| changes.hidden.contains(&hold.fence));
-        let mut selected = self.applied.map(select);
-        std::iter::from_fn(move || selected.as_mut()?.find(|hold| !is_hidden(hold)))
-    }
-
-    fn stated<I: Iterator<Item = &'a Hold>>(
-        self,
-        select: impl FnOnce(&'a Holders) -> I,
-    ) -> impl Iterator<Item = &'a Hold> {
-        let mut selected = self.changes.and_then(|changes| changes.stated.as_ref()).map(select);
-        std::iter::from_fn(move || selected.as_mut()?.next())
+        select: impl Fn(&'a Holders) -> I + Copy,
+    ) -> impl Iterator<Item = impl Iterator<Item = &'a Hold>> {
+        (0..=self.changes.len()).rev().filter_map(move |depth| {
+            let holders = self.changes.get(depth).map_or(self.applied, |changes| (*changes)?.stated.as_ref())?;
+            let is_hidden = move |fence| self.changes[..depth].iter().flatten().any(|newer| newer.hides(fence));
+            Some(select(holders).filter(move |hold| !is_hidden(hold.fence)))
+        })
     }
 }
 

@@ -12,6 +12,7 @@ mod script_acquire;
 mod script_bounds;
 mod script_cooldown;
 mod script_holds;
+mod script_in_flight;
 mod script_jobs;
 mod script_keys;
 mod script_long_waits;
@@ -22,7 +23,7 @@ mod script_terms;
 mod script_work;
 mod seed;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write as _;
 
 use super::*;
@@ -57,11 +58,14 @@ const WALL_START_MS: u64 = 1_700_000_000_000;
 /// - `cancel N`
 /// - `decide`: prints the batch and the answers (`*` = logged); `tick` is the same with a tick due; both, and `go`,
 ///   take `upto=INDEX bytes=N` to restate
-/// - `apply`: applies the batch in flight; `refuse`: takes it back; `go`: decide and apply
+/// - `apply`: applies the last round's batch; `refuse`: takes it back; `go`: decide and apply
+/// - `lag N`: from now on, the table that the arbiter reads may lack the last N batches; `lag 0` lets it catch up
 /// - `state`: prints gauges; `waits`: prints who waits for what
 struct Script {
     arbiter: Arbiter,
+    /// The table after all batches.
     table: Table,
+    lag: Lag,
     now_ms: u64,
     late_ms: u64,
     index: u64,
@@ -70,10 +74,34 @@ struct Script {
     in_flight: Option<Round>,
 }
 
+/// A table that applies the batches late, as a leader's does with entries in flight.
+#[derive(Default)]
+struct Lag {
+    batches_max: usize,
+    /// `None` while it lacks no batch.
+    table: Option<Table>,
+    lacks: VecDeque<(u64, Batch)>,
+}
+
+/// Runs a script twice: with each batch applied at once, and with as many batches in flight as possible.
 fn check(script: &str) {
+    check_with(script, |_, _| {});
+    check_with(script, |world, line| {
+        // Expiry, ticks and restating start from the applied table, so they come later while it lags.
+        // The end of a hold-off is logged again until that table has it.
+        let is_held_off = world.lag.table.as_ref().is_some_and(|table| table.hold_off_end().is_some());
+        if is_held_off || ["time", "tick", "level", "upto="].iter().any(|word| line.contains(word)) {
+            world.run("lag 0");
+        }
+        world.run("lag 1000");
+    });
+}
+
+fn check_with(script: &str, before_line: impl Fn(&mut Script, &str)) {
     let mut world = Script::new(7, Limits::default(), &Residue::default());
     let mut printed = String::new();
     for line in script.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('>')) {
+        before_line(&mut world, line);
         writeln!(printed, "{line}").unwrap();
         for output in world.run(line) {
             writeln!(printed, "> {output}").unwrap();
@@ -203,6 +231,7 @@ impl Script {
         Self {
             arbiter: Arbiter::new(term, limits),
             table: Table::from_residue(residue),
+            lag: Lag::default(),
             now_ms: 0,
             late_ms: 0,
             index: 0,
@@ -250,6 +279,10 @@ impl Script {
                 return printed;
             }
             "apply" => self.apply(),
+            "lag" => {
+                self.lag.batches_max = words[1].parse().unwrap();
+                self.catch_up();
+            }
             "refuse" => {
                 let round = self.in_flight.take().expect("a round in flight");
                 self.arbiter.take_back(round);
@@ -336,7 +369,7 @@ impl Script {
     }
 
     fn decide(&mut self, tick_due: bool, restating: Option<Restating>) -> Vec<String> {
-        assert!(self.in_flight.is_none(), "one batch in flight");
+        assert!(self.in_flight.is_none(), "the last round is neither applied nor taken back");
         let now = Now {
             lease: LeaseTime(self.now_ms),
             lease_latest: LeaseTime(self.now_ms + self.late_ms),
@@ -344,7 +377,8 @@ impl Script {
             wall: WallTime(WALL_START_MS + self.now_ms),
         };
         let made = &mut self.tokens_made;
-        let round = self.arbiter.decide(&self.table, now, tick_due, restating, &mut || {
+        let table = self.lag.table.as_ref().unwrap_or(&self.table);
+        let round = self.arbiter.decide(table, now, tick_due, restating, &mut || {
             *made += 1;
             Token(made.to_be_bytes())
         });
@@ -360,10 +394,29 @@ impl Script {
     }
 
     fn apply(&mut self) {
-        let Some(batch) = self.in_flight.take().and_then(|round| round.batch) else { return };
+        let Some(mut round) = self.in_flight.take() else { return };
+        let Some(batch) = round.batch.take() else { return };
         self.index += 1;
         let batch = Batch::decode(&batch.into_bytes()).unwrap();
+        if self.lag.batches_max > 0 {
+            self.lag.table.get_or_insert_with(|| self.table.clone());
+            self.lag.lacks.push_back((self.index, batch.clone()));
+        }
         self.table.apply(self.index, self.arbiter.term(), batch);
+        assert_eq!(round.changes.counts, Some(overlay::Counts::of(&self.table)), "later rounds would count wrongly");
+        self.arbiter.appended(&mut round, self.index);
+        self.catch_up();
+    }
+
+    fn catch_up(&mut self) {
+        let Lag { batches_max, table, lacks } = &mut self.lag;
+        for (index, batch) in lacks.drain(..lacks.len().saturating_sub(*batches_max)) {
+            table.as_mut().unwrap().apply(index, batch.term, batch);
+        }
+        if lacks.is_empty() {
+            *table = None;
+        }
+        self.arbiter.applied(self.index - lacks.len() as u64);
     }
 }
 

@@ -1,8 +1,8 @@
 //! Random histories of shared locks, semaphores, sets, swaps and scheduled jobs, against an independent model.
 //!
-//! The arbiter has to give the same answers, holds and job records through full batches, refused batches, restating,
-//! failovers and snapshots. `model_draw.rs` draws the histories. The model is in `model_locks.rs`, `model_swap.rs` and
-//! `model_jobs.rs`.
+//! The arbiter has to give the same answers, holds and job records through full batches, refused batches, batches in
+//! flight, restating, failovers and snapshots. `model_draw.rs` draws the histories. The model is in `model_locks.rs`,
+//! `model_swap.rs` and `model_jobs.rs`.
 
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -35,6 +35,7 @@ fn check_history((batch_full_bytes, events): (usize, Vec<Event>)) {
         match event {
             Event::Round(cancels, asks, is_refused) => world.round(&cancels, &asks, is_refused),
             Event::Failover => world.fail_over(),
+            Event::Lag(batches) => world.run(&format!("lag {batches}")),
             Event::Pass => (0..2).for_each(|_| world.pass(100)),
         }
     }
@@ -113,7 +114,16 @@ impl World {
         self.compare();
     }
 
+    /// Lets the table catch up once.
+    fn apply_all(&mut self) {
+        let lag = self.script.lag.batches_max;
+        self.run("lag 0");
+        self.run(&format!("lag {lag}"));
+    }
+
     fn pass(&mut self, ms: u64) {
+        // The model ends a hold at its deadline, but the sweep finds only holds that the table has.
+        self.apply_all();
         self.run(&format!("time {}", self.script.now_ms + ms));
         self.go(false);
         self.model.pass(ms);
@@ -190,6 +200,7 @@ impl World {
     }
 
     fn fail_over(&mut self) {
+        self.apply_all();
         let mut table = Table::from_residue(&self.script.table.residue());
         let snapshot_index = self.script.table.snapshot_index(self.script.index);
         for (index, (term, batch)) in (1..).zip(&self.log).filter(|(index, _)| *index > snapshot_index) {

@@ -19,6 +19,8 @@ pub(super) enum Event {
     Pass,
     /// A new leader has no waiters. It rebuilds its table from a snapshot and the log behind it.
     Failover,
+    /// From now on, up to so many batches are in flight.
+    Lag(usize),
 }
 
 #[derive(Clone, Debug)]
@@ -66,6 +68,7 @@ pub(super) fn history(ask: impl Strategy<Value = Ask>) -> impl Strategy<Value = 
         12 => round.prop_map(|(cancels, asks, is_refused)| Event::Round(cancels, asks, is_refused)),
         6 => Just(Event::Pass),
         1 => Just(Event::Failover),
+        3 => (0_usize..8).prop_map(Event::Lag),
     ];
     (prop_oneof![Just(32_768_usize), 1_usize..400], prop::collection::vec(event, 1..60))
 }

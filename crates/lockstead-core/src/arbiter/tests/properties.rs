@@ -27,6 +27,8 @@ enum Step {
     /// A batch is decided and applied, after having been refused so many times; `Some` restates what was last stated at
     /// or before the n-th newest entry, in about so many bytes.
     Go(u8, Option<(u64, usize)>),
+    /// From now on, up to so many batches are in flight.
+    Lag(u8),
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -43,6 +45,7 @@ fn step() -> impl Strategy<Value = Step> {
         6 => properties_jobs::line().prop_map(Step::Submit),
         3 => (0_u64..500).prop_map(Step::Pass),
         1 => (0_u64..8).prop_map(Step::Cancel),
+        1 => (0_u8..8).prop_map(Step::Lag),
         8 => (0_u8..3, prop::option::of((0_u64..6, 0_usize..400))).prop_map(|(refusals, restating)| Step::Go(refusals, restating)),
     ]
 }
@@ -374,6 +377,7 @@ fn no_history_breaks_the_promises_of_a_lock() {
                 Step::Pass(ms) => world.script.now_ms += ms,
                 Step::Cancel(newest) => world.cancel(newest),
                 Step::Go(refusals, restating) => world.go(refusals, restating),
+                Step::Lag(batches) => drop(world.script.run(&format!("lag {batches}"))),
             }
         }
         world.close();
@@ -399,6 +403,7 @@ fn a_refused_round_with_cancels_and_arrivals_meanwhile_is_as_if_it_never_was() {
                         Step::Pass(ms) => world.script.now_ms += ms,
                         Step::Cancel(newest) => world.cancel(*newest),
                         Step::Go(_, restating) => world.go(0, *restating),
+                        Step::Lag(batches) => drop(world.script.run(&format!("lag {batches}"))),
                     }
                 }
                 for line in &decided {
