@@ -6,16 +6,19 @@ use std::time::Duration;
 use futures::future::{BoxFuture, FutureExt as _, ready};
 use lockstead_core::{Batch, LeaseTime};
 use openraft::EntryPayload;
+use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::kind::Bug;
 use crate::consensus::TermEnd;
-use crate::leader::{Confirmation, Quorum, Verdict};
+use crate::leader::{Confirmation, Proposal, Quorum, Verdict};
 use crate::node::Node;
 use crate::types::CommittedLeaderId;
 
 /// The time after which [`Bug::BatchGivenUp`] gives an entry up.
 const PATIENCE: Duration = Duration::from_millis(150);
+/// [`Bug::FrequentRefusals`] refuses one in so many entries.
+const REFUSED_ONE_IN: u64 = 10;
 
 pub(super) struct FaultyQuorum {
     bug: Bug,
@@ -28,6 +31,20 @@ pub(super) struct FaultyQuorum {
 impl FaultyQuorum {
     pub(super) fn new(bug: Bug, real: Box<dyn Quorum>, node: Arc<Node>) -> Self {
         Self { bug, real, node, clock_caught_up: Mutex::new(Instant::now()) }
+    }
+
+    fn refuses(&self) -> bool {
+        matches!(self.bug, Bug::FrequentRefusals | Bug::DecidesBeforeAppend)
+            && self.node.host.entropy.u64().is_multiple_of(REFUSED_ONE_IN)
+    }
+
+    fn refusal(&self) -> Proposal {
+        if self.bug == Bug::FrequentRefusals {
+            return Proposal::Refused;
+        }
+        // The task hears of the refusal only after it has gone on.
+        let index = self.node.raft.metrics().borrow_watched().last_log_index.unwrap_or(0) + 1;
+        Proposal::Appended { index, verdict: Box::pin(sleep(PATIENCE).map(|()| Ok(Verdict::Refused))) }
     }
 
     /// The latest lease time in the log. The entries that this node has not applied yet will move the table up to it.
@@ -65,12 +82,23 @@ impl Quorum for FaultyQuorum {
         }
     }
 
-    fn propose(&self, term: CommittedLeaderId, entry: Vec<u8>) -> BoxFuture<'_, Result<Verdict, TermEnd>> {
-        let verdict = self.real.propose(term, entry);
-        match self.bug {
-            Bug::BatchGivenUp => Box::pin(async { timeout(PATIENCE, verdict).await.unwrap_or(Ok(Verdict::Refused)) }),
-            _ => verdict,
-        }
+    fn propose(&self, term: CommittedLeaderId, entry: Vec<u8>) -> BoxFuture<'_, Result<Proposal, TermEnd>> {
+        Box::pin(async move {
+            if self.refuses() {
+                return Ok(self.refusal());
+            }
+            match (self.bug, self.real.propose(term, entry).await?) {
+                (Bug::BatchGivenUp, Proposal::Appended { index, verdict }) => {
+                    let in_time = |verdict| Proposal::Appended { index, verdict: Box::pin(ready(verdict)) };
+                    Ok(timeout(PATIENCE, verdict).await.map_or(Proposal::Refused, in_time))
+                }
+                // Every table has applied index 0, so the arbiter forgets the entry at once.
+                (Bug::FlightsUnseen, Proposal::Appended { verdict, .. }) => {
+                    Ok(Proposal::Appended { index: 0, verdict })
+                }
+                (_, proposal) => Ok(proposal),
+            }
+        })
     }
 
     fn last_ack(&self) -> (Option<Duration>, bool) {

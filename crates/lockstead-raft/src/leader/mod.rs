@@ -2,8 +2,10 @@
 //!
 //! The other rooms reach that task only through [`LocalLeader`].
 
+mod flights;
 mod linger;
 mod local;
+mod pace;
 mod queue;
 mod quorum;
 mod restating;
@@ -16,7 +18,7 @@ use tokio::sync::watch;
 
 pub(crate) use self::local::{DRAIN_GRACE, LocalLeader, Undecided};
 pub(crate) use self::queue::{Decision, Inbox, LeaderQueue, Note, QueuedRequest, pair};
-pub(crate) use self::quorum::{Confirmation, Quorum, RaftQuorum, Verdict};
+pub(crate) use self::quorum::{Confirmation, Proposal, Quorum, RaftQuorum, Verdict};
 pub(crate) use self::restating::RestatingRule;
 use self::task::LeaderTask;
 use crate::consensus::{Term, TermEnd};

@@ -9,7 +9,7 @@ use openraft::error::ClientWriteError;
 use openraft::impls::ProgressResponder;
 
 use crate::consensus::{Raft, TermEnd, last_quorum_ack};
-use crate::store::StateMachine;
+use crate::store::{Appended, StateMachine};
 use crate::types::{BatchBytes, CommittedLeaderId, EntryApplied, TypeConfig};
 
 /// The voters, as their leader reaches them. A future may wait for ever if the term is over, so the task drops it then.
@@ -23,8 +23,8 @@ pub(crate) trait Quorum: Send + Sync {
     /// Asks a quorum whether this node still leads in `term` (Raft's `ReadIndex`).
     fn confirm(&self, term: u64) -> BoxFuture<'_, Confirmation>;
 
-    /// Proposes an entry for this term only, and waits for its fate.
-    fn propose(&self, term: CommittedLeaderId, entry: Vec<u8>) -> BoxFuture<'_, Result<Verdict, TermEnd>>;
+    /// Proposes an entry for this term only, and waits until it is in this node's log or is refused.
+    fn propose(&self, term: CommittedLeaderId, entry: Vec<u8>) -> BoxFuture<'_, Result<Proposal, TermEnd>>;
 
     /// The age of the last acknowledgement by a quorum, and whether this node alone is a quorum.
     fn last_ack(&self) -> (Option<Duration>, bool);
@@ -37,6 +37,14 @@ pub(crate) enum Confirmation {
     OtherTerm,
     /// No quorum answered, for this reason. Asking again may help.
     Failed(String),
+}
+
+/// The first result of proposing an entry.
+pub(crate) enum Proposal {
+    /// The entry is in this node's log at `index`, so no later entry can commit without it.
+    Appended { index: u64, verdict: BoxFuture<'static, Result<Verdict, TermEnd>> },
+    /// The entry has changed nothing, and never will.
+    Refused,
 }
 
 /// The fate of a proposed entry.
@@ -53,6 +61,7 @@ pub(crate) enum Verdict {
 pub(crate) struct RaftQuorum {
     pub(crate) raft: Raft,
     pub(crate) machine: StateMachine,
+    pub(crate) appended: Appended,
 }
 
 impl Quorum for RaftQuorum {
@@ -77,14 +86,27 @@ impl Quorum for RaftQuorum {
         })
     }
 
-    fn propose(&self, term: CommittedLeaderId, entry: Vec<u8>) -> BoxFuture<'_, Result<Verdict, TermEnd>> {
+    fn propose(&self, term: CommittedLeaderId, entry: Vec<u8>) -> BoxFuture<'_, Result<Proposal, TermEnd>> {
         Box::pin(async move {
+            let batch = BatchBytes(entry.into());
+            let mut appended = self.appended.expect(&batch);
             let (responder, response) = ProgressResponder::<TypeConfig, _>::complete_only();
-            self.raft.write(BatchBytes(entry.into())).with_leader(term).responder(responder).await?;
-            let Ok(response) = response.await else {
-                return Err(TermEnd::Fatal("openraft dropped a batch without an answer".to_owned()));
+            self.raft.write(batch).with_leader(term).responder(responder).await?;
+            let mut verdict: BoxFuture<'static, _> = Box::pin(async {
+                let dropped = |_| TermEnd::Fatal("openraft dropped a batch without an answer".to_owned());
+                Ok(verdict(&response.await.map_err(dropped)?.map(|response| response.data)))
+            });
+            let early = tokio::select! {
+                biased;
+                Ok(index) = &mut appended => return Ok(Proposal::Appended { index, verdict }),
+                early = &mut verdict => early?,
             };
-            Ok(verdict(&response.map(|response| response.data)))
+            if early == Verdict::Refused {
+                return Ok(Proposal::Refused);
+            }
+            // Both came between two polls. If the log never sees the entry, the term is over, and so is this wait.
+            let index = appended.await.map_err(|_| TermEnd::TermLost)?;
+            Ok(Proposal::Appended { index, verdict: Box::pin(std::future::ready(Ok(early))) })
         })
     }
 

@@ -1,35 +1,38 @@
 //! The leader task, which decides all requests of one term. Mutual exclusion depends on its invariants.
 //!
 //! The task repeats one step. It passes the queued requests to the arbiter, which decides them as one round. It then
-//! proposes the round's entry or, if there is none, has a quorum confirm the term. Only then does it send the answers.
+//! proposes the round's entry or, if there is none, asks a quorum to confirm the term. The round is now in flight, and
+//! the next step may begin: [`super::pace`] says when. The answers are sent when the round lands.
 //!
 //! Invariants:
 //! 1. A task serves one term. The next task starts in a higher term, after this one has ended.
-//! 2. At most one entry is in flight. The next round is decided only after that entry was applied or is certain never
-//!    to take effect. So the arbiter always sees the effects of its earlier decisions in the table.
-//! 3. The task never gives up on an entry within its term, because the entry might still commit. It waits for
-//!    openraft's result for as long as the term lasts.
-//! 4. A round's answers are sent only after its entry was applied. A round without an entry needs a confirmation of
-//!    this same term by a quorum, requested after the decision. So a deposed leader never answers from a stale table.
+//! 2. The next round is decided only after the last entry is in this node's log, or is certain never to take effect.
+//!    Raft commits no entry without those before it in the log. So a round may build on the entries in flight.
+//! 3. The task never gives up on an entry within its term, because the entry might still commit. If an entry in the log
+//!    is not applied, the task decides nothing more.
+//! 4. A round's answers are sent only after its entry and all earlier ones were applied. A round without an entry needs
+//!    a confirmation of this same term by a quorum, requested after the decision. So a deposed leader never answers from
+//!    a stale table.
 //!
-//! Sources: Ongaro, "Consensus: Bridging Theory and Practice" (2014), 6.4 for the confirmation (`ReadIndex`).
+//! Sources: Ongaro, "Consensus: Bridging Theory and Practice" (2014), 6.4 for the confirmation (`ReadIndex`), and 10.2.2
+//! for pipelining.
+
+mod intake;
 
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::time::Duration;
 
 use lockstead_core::lease_clock::ClockReading;
-use lockstead_core::{
-    Arbiter, Caller, GiveBack, LeaseClock, LeaseTime, Limits, LocalTime, LockKey, Now, Op, Request, RequestNumber,
-    Round,
-};
-use tokio::task::yield_now;
-use tokio::time::{Instant, sleep, sleep_until};
+use lockstead_core::{Arbiter, LeaseClock, LeaseTime, Limits, LocalTime, Now, RequestNumber, Round};
+use tokio::time::{Instant, sleep};
 
 use super::Leading;
+use super::flights::{Flight, Flights, Sender};
 use super::linger::Linger;
-use super::queue::{AnswerSender, Decision, Delivery, Inbox, Note, QueuedRequest};
-use super::quorum::{Confirmation, Quorum, Verdict};
+use super::pace::Pace;
+use super::queue::{Decision, Delivery, Inbox};
+use super::quorum::{Confirmation, Proposal, Quorum, Verdict};
 use super::restating::RestatingRule;
 use crate::consensus::{Term, TermEnd};
 use crate::host::{ClockPair, Tokens};
@@ -38,13 +41,9 @@ use crate::vitals::VitalsPoll;
 
 /// The pause after a failed confirmation, before the task asks a quorum again.
 const CONFIRM_RETRY: Duration = Duration::from_millis(20);
-/// The most requests that one call of `take_requests` takes from the queue.
-const REQUESTS_AT_ONCE: usize = 4_096;
 /// The lower bound of `gap_max`. A gap of up to this length between two acknowledgements by a quorum counts in full as
 /// lease time, however short the election timeout is. Otherwise locks would last longer on slow disks.
 const LEASE_GAP_MIN: Duration = Duration::from_millis(300);
-/// The longest time for which the task yields to other tasks before it decides a round.
-const LET_OTHERS_SEND_MAX: Duration = Duration::from_micros(500);
 
 /// The task of one term.
 pub(crate) struct LeaderTask<'a> {
@@ -62,24 +61,23 @@ pub(crate) struct LeaderTask<'a> {
     clock: LeaseClock,
     /// The latest reading of the host's clocks.
     clocks: ClockPair,
-    /// The reading of the host's clocks for the last round. The time left of a hold in an answer counts from here.
-    decided_at: ClockPair,
     /// The time from the start of this task to the reading in `clocks`.
     elapsed_us: u64,
-    /// The senders of the requests that have no answer yet. An acquire also has its lock here, for a give-back.
-    senders: BTreeMap<RequestNumber, (AnswerSender, Option<LockKey>)>,
+    /// The senders of the requests that no round has answered yet.
+    senders: BTreeMap<RequestNumber, Sender>,
+    flights: Flights<'a>,
+    /// How many requests the arbiter got since the last round.
+    taken: usize,
+    /// Whether the last round was full, and left work for the next.
+    was_full: bool,
+    /// The moment at which the last round was sent off.
+    last_flight_at: Instant,
     /// The moment at which this task's last entry was applied, or at which the task started.
     last_applied_at: Instant,
+    pace: Pace,
     linger: Linger,
     tokens: Tokens,
     give_backs_submitted: u64,
-}
-
-/// The result of proposing an entry, if it is known.
-enum Proposal {
-    Applied,
-    /// The entry has changed nothing, and never will: it was not appended, or it is void.
-    Refused,
 }
 
 impl<'a> LeaderTask<'a> {
@@ -130,10 +128,14 @@ impl<'a> LeaderTask<'a> {
             term,
             inbox,
             clocks,
-            decided_at: clocks,
             elapsed_us: 0,
             senders: BTreeMap::new(),
+            flights: Flights::default(),
+            taken: 0,
+            was_full: false,
+            last_flight_at: Instant::now(),
             last_applied_at: Instant::now(),
+            pace: Pace::default(),
             linger: Linger::default(),
             tokens: Tokens::default(),
             give_backs_submitted: 0,
@@ -149,192 +151,26 @@ impl<'a> LeaderTask<'a> {
         }
     }
 
-    /// Decides one round, and sends its answers once that is safe (invariant 4).
+    /// Decides one round, and sends it off.
     async fn step(&mut self) -> Result<(), TermEnd> {
         self.receive().await?;
-        let mut round = self.decide();
+        let (mut round, decided_at) = (self.decide(), self.clocks);
+        (self.taken, self.was_full) = (0, self.arbiter.has_pending());
         for number in round.overdue.drain(..) {
             self.senders.remove(&number);
         }
-        match round.batch.take() {
-            Some(entry) => {
-                let records = u32::try_from(entry.records()).unwrap_or(u32::MAX);
-                self.node.metrics.batch_records.observe(f64::from(records));
-                match self.propose(entry.into_bytes()).await {
-                    Ok(Proposal::Applied) => self.deliver(round),
-                    Ok(Proposal::Refused) => self.retry_round(round).await?,
-                    Err(end) => {
-                        self.deliver_unknown(&round);
-                        return Err(end);
-                    }
-                }
-            }
-            None if round.answers.is_empty() => {}
-            None => {
-                self.confirm_term().await?;
-                self.deliver(round);
-            }
-        }
         let now = self.node.local_clock.now();
         self.node.metrics.waits.set(self.arbiter.waiting(), self.arbiter.longest_wait_ms(now), now);
-        Ok(())
-    }
-
-    // ---- receiving requests and notes
-
-    /// Waits until there is work, and passes the queued requests and notes to the arbiter.
-    async fn receive(&mut self) -> Result<(), TermEnd> {
-        let before = self.senders.len();
-        if !self.arbiter.has_pending() && !self.has_to_restate() {
-            self.wait_for_work().await?;
+        if let Some(entry) = round.batch.take() {
+            let records = u32::try_from(entry.records()).unwrap_or(u32::MAX);
+            self.node.metrics.batch_records.observe(f64::from(records));
+            return self.propose(entry.into_bytes(), round, decided_at).await;
         }
-        self.take_requests();
-        self.let_others_send(before).await;
-        let taken = self.senders.len().saturating_sub(before);
-        if taken > 0 {
-            self.linger_for_more(taken).await?;
-        }
-        while let Ok(note) = self.inbox.notes.try_recv() {
-            self.take_note(note);
+        if !round.answers.is_empty() {
+            let flight = self.flight(round, decided_at, None);
+            self.flights.push(flight, confirm_term(self.quorum, self.term.number()));
         }
         Ok(())
-    }
-
-    fn has_to_restate(&self) -> bool {
-        self.node.machine.with(|state| self.restating.due(state)).is_some()
-    }
-
-    fn take_requests(&mut self) {
-        for _ in 0..REQUESTS_AT_ONCE {
-            let Ok(request) = self.inbox.requests.try_recv() else { break };
-            self.take_request(request);
-        }
-    }
-
-    /// Yields to other tasks, so that callers that have just got an answer can send their next request. That costs less
-    /// than another entry. It stops when two yields in a row bring no request, the expected number has arrived, or the
-    /// time is up. `before` is the number of senders at the start of this step.
-    async fn let_others_send(&mut self, before: usize) {
-        let (ends, mut empty_yields) = (Instant::now() + LET_OTHERS_SEND_MAX, 0);
-        while empty_yields < 2
-            && self.senders.len().saturating_sub(before) < self.linger.expected()
-            && Instant::now() < ends
-        {
-            let taken = self.senders.len();
-            yield_now().await;
-            self.take_requests();
-            empty_yields = if self.senders.len() == taken { empty_yields + 1 } else { 0 };
-        }
-    }
-
-    /// Waits briefly for more requests, if [`Linger`] expects more than the `taken` ones that have arrived.
-    async fn linger_for_more(&mut self, mut taken: usize) -> Result<(), TermEnd> {
-        let Some((goal, wait_max)) = self.linger.goal() else { return Ok(()) };
-        let end = sleep(wait_max);
-        tokio::pin!(end);
-        while taken < goal {
-            tokio::select! {
-                biased;
-                () = self.term.lost() => return Err(TermEnd::TermLost),
-                Some(request) = self.inbox.requests.recv() => {
-                    self.take_request(request);
-                    taken += 1;
-                }
-                () = &mut end => {
-                    self.linger.missed();
-                    break;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Waits for a request, a note or the next moment at which something is due. It keeps reading lease time meanwhile,
-    /// as [`Self::wait_in_term`] does.
-    async fn wait_for_work(&mut self) -> Result<(), TermEnd> {
-        loop {
-            let wake = self.next_wake();
-            let sample = Instant::now() + self.gap_max / 3;
-            tokio::select! {
-                biased;
-                () = self.term.lost() => return Err(TermEnd::TermLost),
-                Some(request) = self.inbox.requests.recv() => {
-                    self.take_request(request);
-                    return Ok(());
-                }
-                Some(note) = self.inbox.notes.recv() => {
-                    self.take_note(note);
-                    return Ok(());
-                }
-                () = sleep_until(wake.min(sample)) => {
-                    self.read_lease_time();
-                    if wake <= sample {
-                        return Ok(());
-                    }
-                }
-            }
-        }
-    }
-
-    fn take_request(&mut self, request: QueuedRequest) {
-        if request.sender.is_withdrawn() {
-            return;
-        }
-        let QueuedRequest { number, arrived, ends, by, op, sender } = request;
-        self.senders.insert(number, (sender, op.acquired_lock().cloned()));
-        self.arbiter.submit(Request { number, arrived, ends, by, op });
-    }
-
-    fn take_note(&mut self, note: Note) {
-        match note {
-            Note::Withdrawn(number) => {
-                self.arbiter.cancel(number);
-                // Notes are read only between rounds, so no entry is in flight. If the request was granted before this
-                // note was read, `deliver` found the caller gone and submitted a give-back.
-                self.senders.remove(&number);
-            }
-            Note::GiveBack(give_back) => self.submit_give_back(give_back),
-            // This note only wakes the task. The next round asks `RestatingRule` what is due.
-            Note::Restate => {}
-            Note::EndHoldOff => self.end_hold_off(),
-            Note::ShowWaits { shown_max, to } => {
-                // The caller may have left, and then needs no answer.
-                let _ = to.send(self.arbiter.waits(shown_max, self.node.local_clock.now()));
-            }
-        }
-    }
-
-    /// Moves lease time forward to the end of the hold-off. The next entry records that time, and grants locks to the
-    /// waiters. The jump is made only if the table has no live record, so it can't end a hold early.
-    fn end_hold_off(&mut self) {
-        let end =
-            self.node.machine.with(|state| state.table.hold_off_end().filter(|_| state.table.live_records() == 0));
-        if let Some(end) = end {
-            tracing::warn!("an operator ended the hold-off after the restore: locks are granted from now on");
-            self.clock.skip_to(end);
-        }
-    }
-
-    fn submit_give_back(&mut self, give_back: GiveBack) {
-        let now = self.node.local_clock.now();
-        // Give-backs are numbered from the top down, so they can't collide with requests, which count up from 1.
-        self.give_backs_submitted += 1;
-        let number = RequestNumber(u64::MAX - self.give_backs_submitted);
-        let (ends, by, op) = (LocalTime(u64::MAX), Caller::Trusted, Op::GiveBack(give_back));
-        self.arbiter.submit(Request { number, arrived: now, ends, by, op });
-    }
-
-    /// Returns the next moment at which a round is due without a new request: a wait ends, a hold expires, or a tick is
-    /// due.
-    fn next_wake(&mut self) -> Instant {
-        let now = Instant::now();
-        let far = now + Duration::from_hours(1);
-        let wait_end = self.arbiter.next_wait_end().map(|end| self.node.local_clock.instant(end));
-        let lease_now = self.read_lease_time();
-        let (end, ticking) = self.node.machine.with(|state| (state.table.next_end(), state.table.needs_ticks()));
-        let expiry = end.map(|end| now + Duration::from_millis(end.ms_since(lease_now)));
-        let tick = ticking.then(|| self.last_applied_at + self.tick);
-        [wait_end, expiry, tick].into_iter().flatten().min().unwrap_or(far)
     }
 
     // ---- deciding a round
@@ -361,13 +197,11 @@ impl<'a> LeaderTask<'a> {
         let lease = self.read_lease_time();
         let lease_latest = self.clock.latest(self.elapsed_us).max(lease);
         let now = Now { lease, lease_latest, local: self.node.local_clock.now(), wall: self.vitals.cluster_time() };
-        self.decided_at = self.clocks;
-        let Self { node, restating, arbiter, last_applied_at, tick, tokens, .. } = self;
+        let tick_due = self.flights.oldest_entry_age().is_none() && self.last_applied_at.elapsed() >= self.tick;
+        let Self { node, restating, arbiter, tokens, .. } = self;
         node.machine.with(|state| {
-            let restating = restating.due(state);
-            arbiter.decide(&state.table, now, last_applied_at.elapsed() >= *tick, restating, &mut || {
-                tokens.take(&*node.host.entropy)
-            })
+            arbiter.applied(state.applied_index());
+            arbiter.decide(&state.table, now, tick_due, restating.due(state), &mut || tokens.take(&*node.host.entropy))
         })
     }
 
@@ -404,48 +238,47 @@ impl<'a> LeaderTask<'a> {
 
     // ---- committing an entry, or confirming the term
 
-    /// Proposes an entry and waits for the result. If the result is unknown, the task can't safely decide another round
-    /// (invariant 2), so it waits for the term to end.
-    async fn propose(&mut self, entry: Vec<u8>) -> Result<Proposal, TermEnd> {
-        let started = Instant::now();
-        let verdict = self.wait_in_term(self.quorum.propose(self.term.committed(), entry)).await??;
-        self.node.metrics.commit_seconds.observe(started.elapsed().as_secs_f64());
-        match verdict {
-            Verdict::Applied => {
-                self.last_applied_at = Instant::now();
-                Ok(Proposal::Applied)
+    /// Proposes a round's entry, and waits until it is in the log or refused (invariant 2).
+    async fn propose(&mut self, entry: Vec<u8>, mut round: Round, decided_at: ClockPair) -> Result<(), TermEnd> {
+        let (proposed_at, term) = (Some(Instant::now()), self.term.number());
+        match self.wait_in_term(self.quorum.propose(self.term.committed(), entry)).await.flatten() {
+            Ok(Proposal::Appended { index, verdict }) => {
+                self.arbiter.appended(&mut round, index);
+                let flight = self.flight(round, decided_at, proposed_at);
+                self.flights.push(flight, async move {
+                    if verdict.await? == Verdict::Applied {
+                        return Ok(());
+                    }
+                    // Only a later leader removes or voids an entry of this term.
+                    tracing::info!(term, "the outcome of a batch is unknown");
+                    Err(TermEnd::TermLost)
+                });
+                Ok(())
             }
-            Verdict::Refused => {
-                tracing::debug!(term = self.term.number(), "a batch was refused");
-                Ok(Proposal::Refused)
+            Ok(Proposal::Refused) => {
+                tracing::debug!(term, "a batch was refused");
+                self.retry_round(round).await
             }
-            Verdict::Unknown => {
-                tracing::info!(term = self.term.number(), "the outcome of a batch is unknown");
-                self.term.lost().await;
-                Err(TermEnd::TermLost)
+            Err(end) => {
+                deliver_unknown(self.flight(round, decided_at, proposed_at));
+                Err(end)
             }
         }
     }
 
-    /// Undoes a round whose entry was refused. The next step decides its requests again, once a quorum has confirmed
-    /// that this node still leads in this term.
+    fn flight(&mut self, round: Round, decided_at: ClockPair, proposed_at: Option<Instant>) -> Flight {
+        self.last_flight_at = proposed_at.unwrap_or_else(Instant::now);
+        let senders = round.answers.iter().map(|answer| self.senders.remove(&answer.number)).collect();
+        Flight { round, senders, decided_at, proposed_at }
+    }
+
+    /// Undoes a round whose entry was refused. The next step decides its requests again, once the earlier rounds have
+    /// landed and a quorum has confirmed that this node still leads in this term.
     async fn retry_round(&mut self, round: Round) -> Result<(), TermEnd> {
         self.take_back(round);
+        self.land_all().await?;
         self.term.check()?;
-        self.confirm_term().await
-    }
-
-    /// Waits until a quorum confirms this term. The confirmation is requested here, so it is newer than every decision
-    /// so far.
-    async fn confirm_term(&mut self) -> Result<(), TermEnd> {
-        loop {
-            match self.wait_in_term(self.quorum.confirm(self.term.number())).await? {
-                Confirmation::Confirmed => return Ok(()),
-                Confirmation::OtherTerm => return Err(TermEnd::TermLost),
-                Confirmation::Failed(why) => tracing::debug!(term = self.term.number(), %why, "no quorum round"),
-            }
-            self.wait_in_term(sleep(CONFIRM_RETRY)).await?;
-        }
+        self.wait_in_term(confirm_term(self.quorum, self.term.number())).await?
     }
 
     /// Waits for `future`, or fails when the term ends. It keeps reading lease time meanwhile: the lease clock counts
@@ -467,17 +300,19 @@ impl<'a> LeaderTask<'a> {
 
     // ---- sending answers
 
-    /// Sends a round's answers. If the caller of a fresh grant is gone, the grant is given back.
-    fn deliver(&mut self, round: Round) {
-        let decided_at = self.decided_at;
-        self.linger.answered(round.answers.len(), self.inbox.requests.len());
+    /// Sends the answers of a round that has landed. If the caller of a fresh grant is gone, the grant is given back.
+    fn deliver(&mut self, Flight { round, senders, decided_at, proposed_at }: Flight) {
+        if let Some(proposed_at) = proposed_at {
+            self.last_applied_at = Instant::now();
+            self.pace.committed(self.last_applied_at - proposed_at);
+            self.node.metrics.commit_seconds.observe((self.last_applied_at - proposed_at).as_secs_f64());
+        }
+        self.linger.answered(round.answers.len(), self.taken + self.inbox.requests.len());
         self.node.metrics.expiries.inc_by(round.expired);
         self.node.metrics.compaction.restated.inc_by(round.restated);
-        for answer in round.answers {
+        for (answer, sender) in round.answers.into_iter().zip(senders) {
             self.node.metrics.count(&answer);
-            let Some((sender, lock)) = self.senders.remove(&answer.number) else {
-                continue;
-            };
+            let Some((sender, lock)) = sender else { continue };
             let decision = Decision { outcome: answer.outcome, waited_ms: answer.waited_ms, decided_at };
             let Err(Delivery::Decided(unread)) = sender.deliver(Delivery::Decided(decision)) else { continue };
             if let Some(give_back) = lock.and_then(|lock| unread.outcome.give_back(&lock)) {
@@ -486,22 +321,11 @@ impl<'a> LeaderTask<'a> {
         }
     }
 
-    /// Tells the callers of a round that their outcome is unknown, because the term ended while its entry may still
-    /// commit. That includes requests without a record of their own, whose answers may depend on the entry.
-    fn deliver_unknown(&mut self, round: &Round) {
-        for decided in &round.decided {
-            if let Some((sender, _)) = self.senders.remove(&decided.number) {
-                // A caller that is gone needs no answer. There is no give-back, since that is safe only within the term
-                // of the grant.
-                let _ = sender.deliver(Delivery::Unknown);
-            }
-        }
-    }
-
     /// Closes the queue at the end of the term, and tells each remaining caller whether its request may have taken
     /// effect.
     pub(crate) fn close(mut self) {
         self.inbox.requests.close();
+        self.flights.into_unanswered().for_each(deliver_unknown);
         while let Ok(request) = self.inbox.requests.try_recv() {
             request.sender.close();
         }
@@ -509,5 +333,32 @@ impl<'a> LeaderTask<'a> {
             sender.close();
         }
         self.node.metrics.waits.set(0, None, LocalTime(0));
+    }
+}
+
+/// Waits until a quorum confirms the term. The confirmation is requested at the first poll, so it is newer than every
+/// decision before this call.
+async fn confirm_term(quorum: &dyn Quorum, term: u64) -> Result<(), TermEnd> {
+    loop {
+        match quorum.confirm(term).await {
+            Confirmation::Confirmed => return Ok(()),
+            Confirmation::OtherTerm => return Err(TermEnd::TermLost),
+            Confirmation::Failed(why) => tracing::debug!(term, %why, "no quorum round"),
+        }
+        sleep(CONFIRM_RETRY).await;
+    }
+}
+
+/// Tells the callers of a round that the term has ended before it landed. If it has an entry, that may still commit, so
+/// their outcome is unknown. That includes requests without a record of their own, whose answers may depend on the entry.
+fn deliver_unknown(flight: Flight) {
+    for (sender, _) in flight.senders.into_iter().flatten() {
+        if flight.proposed_at.is_some() {
+            // A caller that is gone needs no answer. There is no give-back, since that is safe only within the term of
+            // the grant.
+            let _ = sender.deliver(Delivery::Unknown);
+        } else {
+            sender.close();
+        }
     }
 }

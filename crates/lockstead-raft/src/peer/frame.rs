@@ -158,11 +158,20 @@ impl FrameReader {
     }
 }
 
-/// A connection that is used by one task, call by call.
+fn clear(buffer: &mut Vec<u8>) {
+    buffer.clear();
+    if buffer.capacity() > BUFFER_BYTES_KEPT {
+        *buffer = Vec::new();
+    }
+}
+
+/// A connection that is used by one task.
 pub(super) struct Connection {
     reader: FrameReader,
     writer: FrameWriter,
+    /// The frames to write, of which `written` bytes are with the socket already.
     buffer: Vec<u8>,
+    written: usize,
     peer: Option<PeerProcess>,
     /// The highest level of the member that was dialed.
     pub(super) level: Level,
@@ -176,6 +185,7 @@ impl Connection {
             reader: FrameReader::new(reader, budget),
             writer: FrameWriter(writer),
             buffer: Vec::new(),
+            written: 0,
             peer: None,
             level: Level::ONE,
         }
@@ -201,6 +211,15 @@ impl Connection {
         self.sending(message).0.await
     }
 
+    /// As [`Self::send`], for several messages in one write.
+    pub(super) async fn send_all<T: Serialize>(&mut self, mut messages: impl Iterator<Item = T>) -> io::Result<()> {
+        self.buffer.clear();
+        messages.try_for_each(|message| append_frame(&mut self.buffer, &message))?;
+        self.writer.write(&self.buffer).await?;
+        clear(&mut self.buffer);
+        Ok(())
+    }
+
     /// As [`Self::send`], and lends the reader for the time that the writing takes.
     pub(super) fn sending<'a, T: Serialize>(
         &'a mut self,
@@ -212,12 +231,37 @@ impl Connection {
         let sent = async move {
             encoded?;
             writer.write(buffer).await?;
-            if buffer.capacity() > BUFFER_BYTES_KEPT {
-                *buffer = Vec::new();
-            }
+            clear(buffer);
             Ok(())
         };
         (sent, reader)
+    }
+
+    /// Buffers a message, which [`Self::receive_and_send`] writes. All of it must be written before [`Self::send`].
+    pub(super) fn enqueue<T: Serialize>(&mut self, message: &T) -> io::Result<()> {
+        self.buffer.drain(..std::mem::take(&mut self.written));
+        append_frame(&mut self.buffer, message)
+    }
+
+    /// Receives the next message, and meanwhile writes the buffered ones. Dropping the future loses nothing.
+    pub(super) async fn receive_and_send<T: DeserializeOwned>(&mut self) -> io::Result<T> {
+        let Self { reader, writer: FrameWriter(socket), buffer, written, .. } = self;
+        let sent = async {
+            while *written < buffer.len() {
+                match socket.write(&buffer[*written..]).await? {
+                    0 => return Err(io::ErrorKind::WriteZero.into()),
+                    bytes => *written += bytes,
+                }
+            }
+            clear(buffer);
+            *written = 0;
+            socket.flush().await
+        };
+        tokio::select! {
+            biased;
+            Err(error) = sent => Err(error),
+            received = reader.receive() => received,
+        }
     }
 
     /// Receives a message, or returns `None` if its bytes have kept arriving for `time_max` and more are to come.

@@ -14,6 +14,8 @@
 //! What is connected elsewhere is left: a member that was moved is away until it is where it shall be, and counts as
 //! that.
 
+mod appends;
+
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
@@ -22,41 +24,32 @@ use std::mem;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
+use futures::Stream;
 use futures::future::try_join;
-use futures::{Stream, StreamExt as _, stream};
 use lockstead_core::NodeId;
+use openraft::OptionalSend;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
+use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use openraft::{EntryPayload, OptionalSend};
 use tokio::time::{Instant, timeout};
 
+pub(crate) use self::appends::Appends;
+use self::appends::{APPEND_BYTES_MIN, AppendStream};
 use super::dial::{DialError, Dialer};
 use super::frame::{Connection, malformed};
 use super::hello::Purpose;
 use super::starts::{Position, lock};
 use super::wire::{PROGRESS, RaftAnswer, RaftCall, SnapshotCall};
-use crate::types::{Entry, LogId, Member, Snapshot, SnapshotData, TypeConfig, Vote};
+use crate::store::Appended;
+use crate::types::{LogId, Member, Snapshot, SnapshotData, TypeConfig, Vote};
 
-/// The least time that an append may go without progress. Heartbeats, which tell whether the follower lives, go over
-/// another connection.
-const APPEND_TIME_MIN: Duration = Duration::from_secs(2);
-/// The same for a snapshot. A target below level 3 reports no progress, so this has to cover its write and its sync.
+/// The least time that a snapshot may go without progress. A target below level 3 reports none, so this has to cover its
+/// write and its sync.
 const SNAPSHOT_TIME_MIN: Duration = Duration::from_secs(5);
-/// How much later a follower may hear how far the log is committed. Nobody waits for that: under load the next entries
-/// bring it.
-const COMMIT_NEWS_LATE_MAX: Duration = Duration::from_millis(10);
-/// The size of the first append, and of the next one after a failure. The first ones may only search for the end of the
-/// follower's log, and be thrown away.
-const APPEND_BYTES_MIN: usize = 64 << 10;
-/// The size up to which appends grow while they succeed.
-const APPEND_BYTES_MAX: usize = 4 << 20;
-/// What an entry may take beside its batch; memberships are counted as this.
-const ENTRY_EXTRA_BYTES: usize = 256;
 const BACKOFF: Duration = Duration::from_millis(50);
 /// A connection that nobody used for longer may be dead without a sign.
 const UNUSED_MAX: Duration = Duration::from_secs(5);
@@ -68,15 +61,23 @@ type LookUp = dyn Fn(NodeId) -> Option<Member> + Send + Sync;
 #[derive(Clone)]
 pub(crate) struct PeerNetworkFactory {
     dialer: Dialer,
+    appended: Appended,
+    /// Stands between openraft and each stream of appends.
+    source: fn(Appends) -> Appends,
     look_up: Arc<OnceLock<Box<LookUp>>>,
     /// What the networks made before have left, and when.
     left: Arc<Mutex<BTreeMap<NodeId, (Instant, PeerConnection)>>>,
 }
 
 impl PeerNetworkFactory {
-    /// Networks that dial in the name of this node.
-    pub(crate) fn new(dialer: Dialer) -> Self {
-        Self { dialer, look_up: Arc::default(), left: Arc::default() }
+    /// Networks that dial in the name of this node, whose log reports to `appended`.
+    pub(crate) fn new(dialer: Dialer, appended: Appended) -> Self {
+        Self { dialer, appended, source: |appends| appends, look_up: Arc::default(), left: Arc::default() }
+    }
+
+    /// Networks that take their appends from openraft through `source`.
+    pub(crate) fn with_source(self, source: fn(Appends) -> Appends) -> Self {
+        Self { source, ..self }
     }
 
     /// From now on the networks made and to be made dial whom `look_up` names; only the first call counts. Without it,
@@ -196,9 +197,14 @@ impl PeerNetwork {
         }
     }
 
-    async fn take_connection(&mut self) -> Result<(String, Connection), DialError> {
+    /// The address at which the target is dialed now, and its record in the membership.
+    fn whereabouts(&self) -> (String, Member) {
         let member = self.factory.in_force(self.target).unwrap_or_else(|| self.made_for.clone());
-        let address = self.factory.dialer.address(self.target, &member).to_owned();
+        (self.factory.dialer.address(self.target, &member).to_owned(), member)
+    }
+
+    async fn take_connection(&mut self) -> Result<(String, Connection), DialError> {
+        let (address, member) = self.whereabouts();
         if self.connection.is_none() {
             self.connection = self.factory.left(self.target);
         }
@@ -304,18 +310,13 @@ fn unexpected(answer: &RaftAnswer) -> RPCError<TypeConfig> {
 impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     type SnapshotData = SnapshotData;
 
+    /// openraft sends all its appends through `stream_append`.
     async fn append_entries(
         &mut self,
-        mut rpc: AppendEntriesRequest<TypeConfig>,
+        rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let sent_up_to = cut_to_size(&mut rpc.entries, self.append_bytes);
-        let answer = self.call_patiently(RaftCall::Append(rpc), option.hard_ttl().max(APPEND_TIME_MIN)).await;
-        match answer.inspect_err(|_| self.append_bytes = APPEND_BYTES_MIN)? {
-            RaftAnswer::Append(AppendEntriesResponse::Success) if sent_up_to.is_some() => {
-                self.append_bytes = (self.append_bytes * 2).min(APPEND_BYTES_MAX);
-                Ok(AppendEntriesResponse::PartialSuccess(sent_up_to))
-            }
+        match self.call(RaftCall::Append(rpc), option.hard_ttl()).await? {
             RaftAnswer::Append(response) => Ok(response),
             other => Err(unexpected(&other)),
         }
@@ -332,7 +333,8 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        stream_append_sequential(self, Box::pin(without_needless(input)), option)
+        let appends = (self.factory.source)(Box::pin(input));
+        Box::pin(async move { Ok(AppendStream::new(self, appends, &option).answers()) })
     }
 
     async fn vote(
@@ -388,45 +390,6 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
 
     fn backoff(&self) -> Option<Backoff> {
         Some(Backoff::new(iter::repeat(BACKOFF)))
-    }
-}
-
-/// Holds back an append without entries, which only says how far the log is committed, and drops it if another follows:
-/// that says the same and more. The last one of a stream, as a heartbeat is, goes at once.
-fn without_needless<S>(appends: S) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + 'static
-where
-    S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
-{
-    stream::unfold(appends.fuse(), async |mut appends| {
-        let mut append = appends.next().await?;
-        while append.entries.is_empty()
-            && let Ok(Some(next)) = timeout(COMMIT_NEWS_LATE_MAX, appends.next()).await
-        {
-            append = next;
-        }
-        Some((append, appends))
-    })
-}
-
-/// Drops the entries that would pass `bytes_max`, the first never; tells the last one kept if any was dropped.
-fn cut_to_size(entries: &mut Vec<Entry>, bytes_max: usize) -> Option<LogId> {
-    let mut bytes = 0;
-    let fitting = entries.iter().take_while(|entry| {
-        bytes += entry_bytes(entry);
-        bytes <= bytes_max
-    });
-    let kept = fitting.count().max(1);
-    if kept >= entries.len() {
-        return None;
-    }
-    entries.truncate(kept);
-    entries.last().map(|entry| entry.log_id)
-}
-
-fn entry_bytes(entry: &Entry) -> usize {
-    match &entry.payload {
-        EntryPayload::Normal(batch) => batch.0.len() + ENTRY_EXTRA_BYTES,
-        EntryPayload::Blank | EntryPayload::Membership(_) => ENTRY_EXTRA_BYTES,
     }
 }
 

@@ -2,8 +2,8 @@ use std::collections::BTreeMap;
 use std::fmt::{Debug, Display};
 use std::sync::Arc;
 
-use futures::StreamExt;
 use lockstead_core::{BatchEncoder, ClusterId, DropReason, Fence, LeaseTime, Record, Residue};
+use openraft::EntryPayload;
 use tokio::net::TcpListener;
 
 use super::*;
@@ -15,20 +15,24 @@ use crate::peer::{
     lock,
 };
 use crate::store::first_snapshot;
-use crate::types::{BatchBytes, CommittedLeaderId, Membership};
+use crate::types::{BatchBytes, CommittedLeaderId, Entry, Membership};
 
-const HOME: ClusterId = ClusterId(7);
+pub(super) const HOME: ClusterId = ClusterId(7);
 const TTL: Duration = Duration::from_secs(5);
 
-async fn network(member: &Member) -> PeerNetwork {
-    PeerNetworkFactory::new(dialer(2, Some(HOME))).new_client(1, member).await
+fn factory_of(dialer: Dialer) -> PeerNetworkFactory {
+    PeerNetworkFactory::new(dialer, Appended::default())
 }
 
-fn option() -> RPCOption {
+pub(super) async fn network(member: &Member) -> PeerNetwork {
+    factory_of(dialer(2, Some(HOME))).new_client(1, member).await
+}
+
+pub(super) fn option() -> RPCOption {
     RPCOption::new(TTL)
 }
 
-fn vote() -> Vote {
+pub(super) fn vote() -> Vote {
     Vote::new(3, 2)
 }
 
@@ -36,7 +40,7 @@ fn vote_request() -> VoteRequest<TypeConfig> {
     VoteRequest::new(vote(), None)
 }
 
-fn log_id(index: u64) -> LogId {
+pub(super) fn log_id(index: u64) -> LogId {
     LogId::new(CommittedLeaderId::new(3), index)
 }
 
@@ -50,7 +54,7 @@ fn batch_of(bytes: usize) -> BatchBytes {
     BatchBytes(encoder.into_bytes().into())
 }
 
-fn append_of(batch_sizes: &[usize]) -> AppendEntriesRequest<TypeConfig> {
+pub(super) fn append_of(batch_sizes: &[usize]) -> AppendEntriesRequest<TypeConfig> {
     let entry = |(index, size): (u64, &usize)| {
         let payload = EntryPayload::Normal(batch_of(*size));
         Entry { log_id: log_id(index), payload }
@@ -158,7 +162,7 @@ async fn who_cannot_be_dialed_is_unreachable() {
 }
 
 /// An acceptor that the test plays frame by frame.
-async fn accept(listener: &TcpListener) -> Connection {
+pub(super) async fn accept(listener: &TcpListener) -> Connection {
     let mut connection = Connection::new(within(listener.accept()).await.unwrap().0);
     connection.receive::<Hello>().await.unwrap();
     connection.send(&HelloAnswer::Welcome(welcome(Some(HOME), card(1)))).await.unwrap();
@@ -221,7 +225,7 @@ async fn a_call_that_ends_before_the_hello_leaves_the_dialing_to_the_next_one() 
 async fn a_network_goes_on_with_the_connection_of_the_one_before() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let member = member_at(1, listener.local_addr().unwrap());
-    let mut factory = PeerNetworkFactory::new(dialer(2, Some(HOME)));
+    let mut factory = factory_of(dialer(2, Some(HOME)));
     let mut before = factory.new_client(1, &member).await;
     let (answered, mut connection) = tokio::join!(within(before.vote(vote_request(), option())), async {
         let mut connection = accept(&listener).await;
@@ -245,32 +249,6 @@ async fn a_call_ends_by_its_time_and_a_cancel_ends_a_snapshot() {
     let cancel = std::future::ready(ReplicationClosed::new("over"));
     let cancelled = within(network.full_snapshot(vote(), snapshot(), cancel, option())).await;
     assert!(matches!(cancelled, Err(StreamingError::Closed(_))));
-}
-
-#[tokio::test]
-async fn entries_too_large_for_one_append_go_in_several() {
-    let raft = FakeRaft::default();
-    let node = serve_raft(FakeNode::new(1, Some(HOME)), raft.clone()).await;
-    let mut network = network(&node.member).await;
-    let half = APPEND_BYTES_MIN / 2;
-    let input = futures::stream::iter([append_of(&[half, half / 2, half, 1])]);
-    let answers: Vec<_> = network.stream_append(input, option()).await.unwrap().collect().await;
-    assert!(matches!(&answers[..], [Ok(Ok(Some(last)))] if *last == log_id(2)), "{answers:?}");
-    assert_eq!(*lock(&raft.appended), [Some(log_id(2))]);
-    let larger = network.append_entries(append_of(&[half, half / 2, half, 1]), option()).await;
-    assert_eq!(larger.unwrap(), AppendEntriesResponse::Success, "appends grow while they succeed");
-}
-
-#[test]
-fn one_entry_is_always_sent_and_what_fits_is_not_cut() {
-    let cut = |sizes: &[usize]| {
-        let mut entries = append_of(sizes).entries;
-        (cut_to_size(&mut entries, APPEND_BYTES_MAX), entries.len())
-    };
-    assert_eq!(cut(&[]), (None, 0));
-    assert_eq!(cut(&[1, 2, 3]), (None, 3));
-    assert_eq!(cut(&[APPEND_BYTES_MAX + 1]), (None, 1));
-    assert_eq!(cut(&[APPEND_BYTES_MAX + 1, 1]), (Some(log_id(1)), 1));
 }
 
 #[test]
@@ -309,7 +287,7 @@ async fn what_an_overtaken_process_answers_does_not_count() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let member = member_at(1, listener.local_addr().unwrap());
     let dialer = dialer(2, Some(HOME));
-    let mut network = PeerNetworkFactory::new(dialer.clone()).new_client(1, &member).await;
+    let mut network = factory_of(dialer.clone()).new_client(1, &member).await;
     let (answered, _open) = tokio::join!(within(network.vote(vote_request(), option())), async {
         let mut connection = accept(&listener).await;
         let (number, call): (u64, RaftCall) = connection.receive().await.unwrap();
@@ -327,7 +305,7 @@ async fn what_an_overtaken_process_answers_does_not_count() {
 async fn what_was_acknowledged_is_remembered_against_a_later_start() {
     let node = serve_raft(FakeNode::new(1, Some(HOME)), FakeRaft::default()).await;
     let dialer = dialer(2, Some(HOME));
-    let mut network = PeerNetworkFactory::new(dialer.clone()).new_client(1, &node.member).await;
+    let mut network = factory_of(dialer.clone()).new_client(1, &node.member).await;
     let judge = |opened| dialer.seen_starts().judge(NodeCard { opened, ..later_start(1) }, None).is_ok();
     let empty = Position::default();
     network.pre_vote(vote_request(), option()).await.unwrap();
@@ -344,7 +322,7 @@ async fn each_call_goes_where_the_membership_in_force_says() {
     let (old, new) = (FakeRaft::default(), FakeRaft::default());
     let before = serve_raft(FakeNode::new(1, Some(HOME)), old.clone()).await;
     let after = serve_raft(FakeNode::new(1, Some(HOME)), new.clone()).await;
-    let mut factory = PeerNetworkFactory::new(dialer(2, Some(HOME)));
+    let mut factory = factory_of(dialer(2, Some(HOME)));
     let mut network = factory.new_client(1, &before.member).await;
     network.vote(vote_request(), option()).await.unwrap();
     let moved = after.member.clone();
@@ -357,7 +335,7 @@ async fn each_call_goes_where_the_membership_in_force_says() {
 #[tokio::test]
 async fn whom_the_membership_does_not_name_is_dialed_where_openraft_says() {
     let node = serve_raft(FakeNode::new(1, Some(HOME)), FakeRaft::default()).await;
-    let mut factory = PeerNetworkFactory::new(dialer(2, Some(HOME)));
+    let mut factory = factory_of(dialer(2, Some(HOME)));
     factory.look_members_up(|_| None);
     assert!(factory.new_client(1, &node.member).await.vote(vote_request(), option()).await.unwrap().vote_granted);
 }
@@ -366,35 +344,10 @@ async fn whom_the_membership_does_not_name_is_dialed_where_openraft_says() {
 async fn a_route_goes_before_the_membership_in_force() {
     let node = serve_raft(FakeNode::new(1, Some(HOME)), FakeRaft::default()).await;
     let routes = BTreeMap::from([(1, node.address())]);
-    let mut factory = PeerNetworkFactory::new(Dialer::new(
-        Host::real(),
-        card(2),
-        || Some(HOME),
-        routes,
-        |_, _| (),
-        Duration::ZERO,
-        None,
-    ));
+    let mut factory =
+        factory_of(Dialer::new(Host::real(), card(2), || Some(HOME), routes, |_, _| (), Duration::ZERO, None));
     let nobody = Member { peer: "127.0.0.1:1".to_owned(), ..node.member.clone() };
     let elsewhere = nobody.clone();
     factory.look_members_up(move |_| Some(elsewhere.clone()));
     assert!(factory.new_client(1, &nobody).await.vote(vote_request(), option()).await.unwrap().vote_granted);
-}
-
-/// What is sent of appends with so many entries, each after a pause in milliseconds, and when.
-async fn sent(appends: &[(u64, usize)]) -> Vec<(u64, usize)> {
-    let begun = Instant::now();
-    let appends = stream::iter(appends.to_vec()).then(async |(pause_ms, entries)| {
-        tokio::time::sleep(Duration::from_millis(pause_ms)).await;
-        append_of(&vec![1; entries])
-    });
-    let sent = without_needless(Box::pin(appends));
-    sent.map(|append| (u64::try_from(begun.elapsed().as_millis()).unwrap(), append.entries.len())).collect().await
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_append_without_entries_is_dropped_if_another_follows_soon() {
-    assert_eq!(sent(&[(0, 1), (1, 0), (1, 2), (1, 0), (1, 0), (1, 3)]).await, [(0, 1), (2, 2), (5, 3)]);
-    assert_eq!(sent(&[(0, 0), (50, 0), (50, 1)]).await, [(10, 0), (60, 0), (100, 1)], "it waits for 10 ms");
-    assert_eq!(sent(&[(0, 0)]).await, [(0, 0)], "the last one goes at once");
 }

@@ -7,6 +7,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use lockstead_core::{Level, NodeId};
 use openraft::EntryPayload;
 use openraft::raft::{
@@ -26,7 +27,7 @@ use super::hello::{Hello, HelloAnswer, Purpose, answer_hello};
 use super::starts::{PeerProcess, SeenStarts};
 use super::wire::{PROGRESS, RaftAnswer, RaftCall};
 use crate::host::{Listener, Socket};
-use crate::store::{check_entries, check_snapshot};
+use crate::store::{check_entries, check_snapshot, entry_bytes};
 use crate::tls::Tls;
 use crate::types::{Snapshot, TypeConfig, Vote};
 
@@ -37,6 +38,10 @@ const RAFT_SILENCE_MAX: Duration = Duration::from_mins(10);
 const PROGRESS_EVERY: Duration = Duration::from_millis(250);
 /// The longest wait for Raft's answer. Without it, a disk that hangs would keep every connection that a leader opens.
 const ANSWER_TIME_MAX: Duration = Duration::from_mins(1);
+/// The most appends that are merged into an earlier one.
+const MERGED_MAX: u64 = 64;
+/// No more appends are merged once they have this many bytes.
+const MERGED_BYTES_MAX: u64 = 1 << 20;
 /// The most peer connections at a time; more are closed at once.
 const CONNECTIONS_MAX: usize = 1_024;
 /// How many connections may be open that have not said whose they are.
@@ -213,9 +218,11 @@ impl<P: PeerService, R: RaftPort> PeerServer<P, R> {
 
     async fn serve_raft(&self, hello: &Hello, connection: Connection) -> io::Result<()> {
         let (from, mut was_said) = (hello.from.node_id, false);
-        let mut caller = Caller { connection, knows_progress: Level::announced_in(&hello.version) >= Level::THREE };
+        let knows_progress = Level::announced_in(&hello.version) >= Level::THREE;
+        let mut caller = Caller { connection, knows_progress, next: None };
         loop {
-            let (number, call) = caller.next_call().await?;
+            let (first, mut call) = caller.next_call().await?;
+            let last = caller.merge_appends(first, &mut call);
             let answered = match check_call(from, &call) {
                 Ok(()) => {
                     self.service.mark(level_of(&call)).await.map_err(io::Error::other)?;
@@ -228,7 +235,7 @@ impl<P: PeerService, R: RaftPort> PeerServer<P, R> {
                     Err(why)
                 }
             };
-            caller.connection.send(&(number, answered)).await?;
+            caller.connection.send_all((first..=last).map(|number| (number, &answered))).await?;
         }
     }
 }
@@ -237,10 +244,41 @@ impl<P: PeerService, R: RaftPort> PeerServer<P, R> {
 struct Caller {
     connection: Connection,
     knows_progress: bool,
+    /// The result of a read that was made ahead.
+    next: Option<io::Result<(u64, RaftCall)>>,
 }
 
 impl Caller {
+    /// If `call` is an append, adds the appends that have arrived behind it and continue it, so that one sync serves
+    /// them all. Returns the number of the last. They share one answer: a log that lacks the entry before the first one
+    /// also lacks those before the others.
+    fn merge_appends(&mut self, first: u64, call: &mut RaftCall) -> u64 {
+        let (RaftCall::Append(merged), mut last) = (call, first) else { return first };
+        while last - first < MERGED_MAX
+            && merged.entries.iter().map(entry_bytes).map(u64::from).sum::<u64>() < MERGED_BYTES_MAX
+            && let Some(next) = self.connection.receive().now_or_never()
+        {
+            let ends_at = merged.entries.last().map(|entry| entry.log_id).or(merged.prev_log_id);
+            match next {
+                Ok((number, RaftCall::Append(next)))
+                    if (Some(number), next.vote, next.prev_log_id) == (last.checked_add(1), merged.vote, ends_at) =>
+                {
+                    merged.entries.extend(next.entries);
+                    (merged.leader_commit, last) = (next.leader_commit, number);
+                }
+                other => {
+                    self.next = Some(other);
+                    break;
+                }
+            }
+        }
+        last
+    }
+
     async fn next_call(&mut self) -> io::Result<(u64, RaftCall)> {
+        if let Some(call) = self.next.take() {
+            return call;
+        }
         loop {
             match timeout(RAFT_SILENCE_MAX, self.connection.receive_part(PROGRESS_EVERY)).await?? {
                 Some(call) => return Ok(call),

@@ -81,8 +81,11 @@ impl Replica {
         let vitals = Arc::new(VitalsPoll::new(node.clone(), poll_links));
         let restating = RestatingRule::new(node.log.clone(), node.config.tail_bytes_max);
         let (queue_in, mut queue) = watch::channel(None);
-        let mut quorum: Box<dyn Quorum> =
-            Box::new(RaftQuorum { raft: node.raft.clone(), machine: node.machine.clone() });
+        let mut quorum: Box<dyn Quorum> = Box::new(RaftQuorum {
+            raft: node.raft.clone(),
+            machine: node.machine.clone(),
+            appended: node.log.appended(),
+        });
         if let Some(bug) = bug {
             (queue, quorum) = (bug.wrap_queue(queue, &node), bug.wrap_quorum(quorum, &node));
         }
@@ -151,7 +154,11 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
     let judged = may_vote.clone();
     let dialer = dialer(&host, &config, &identity, card, move |by, verdict| judged.take_verdict(by, verdict));
     dialer.require(identity.marked());
-    let (timing, network) = (Timing { election: config.election() }, PeerNetworkFactory::new(dialer.clone()));
+    let timing = Timing { election: config.election() };
+    let mut network = PeerNetworkFactory::new(dialer.clone(), log.appended());
+    if let Some(bug) = bug {
+        network = bug.wrap_network(network);
+    }
     let settings = bug.map_or_else(|| raft_config(timing), |bug| bug.wrap_config(raft_config(timing)));
     let raft =
         start_raft(card.node_id, settings, host.entropy.u64(), network.clone(), log.clone(), machine.clone()).await;

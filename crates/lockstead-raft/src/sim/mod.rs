@@ -13,12 +13,14 @@ use futures::future::BoxFuture;
 use lockstead_api::MembershipId;
 use lockstead_core::{ClusterId, HoldOff, NodeId, Residue, Table, WallTime};
 use openraft::EntryPayload;
+use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
 pub use self::disk::{MemoryDisk, Syncs};
 use crate::bugs::{Bug, NAMED, parse};
 use crate::config::ReplicaConfig;
-use crate::consensus::Term;
+use crate::consensus::{Term, last_quorum_ack};
 use crate::error::OpenError;
 pub use crate::host::{Clock, ClockPair, Entropy, Listener, Network, Socket};
 use crate::host::{FRAME_BUDGET_BYTES, Host};
@@ -112,6 +114,18 @@ pub fn inside<T>(replica: &Replica, show: impl FnOnce(Inside<'_>) -> T) -> T {
 #[must_use]
 pub fn leads(replica: &Replica) -> Option<u64> {
     Term::current(&replica.node.raft).map(|term| term.number())
+}
+
+/// When the last call that a quorum has acknowledged was sent, by this leader's clock. Needs its runtime.
+#[must_use]
+pub fn acknowledged_at(replica: &Replica) -> Option<Instant> {
+    last_quorum_ack(&replica.node.raft).0.and_then(|age| Instant::now().checked_sub(age))
+}
+
+/// The index of the last entry in the replica's log. Needs no runtime.
+#[must_use]
+pub fn last_index(replica: &Replica) -> u64 {
+    replica.node.raft.metrics().borrow_watched().last_log_index.unwrap_or(0)
 }
 
 /// The entries from `first` to `last`, as far as the replica's log has them. Needs no runtime.

@@ -61,7 +61,7 @@ pub(super) fn encode_entry(entry: &Entry) -> EncodedEntry {
 }
 
 /// About how many bytes an entry takes in the log.
-pub(super) fn entry_bytes(entry: &Entry) -> u32 {
+pub(crate) fn entry_bytes(entry: &Entry) -> u32 {
     let body = match &entry.payload {
         EntryPayload::Normal(batch) => batch.0.len(),
         EntryPayload::Blank | EntryPayload::Membership(_) => body(entry).1.len(),

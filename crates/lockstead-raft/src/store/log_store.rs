@@ -10,6 +10,7 @@ use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use tokio::sync::{Semaphore, oneshot};
 
+use super::appended::Appended;
 use super::backend::{Done, LogBackend, Op, Queued};
 use super::change::Witness;
 use super::tail::Tail;
@@ -31,12 +32,17 @@ pub(crate) struct LogStore {
     backend: Arc<dyn LogBackend>,
     queue_limit: Arc<Semaphore>,
     unsynced: Unsynced,
+    appended: Appended,
 }
 
 impl LogStore {
     pub(crate) fn new(backend: Box<dyn LogBackend>) -> Self {
         let queue_limit = Arc::new(Semaphore::new(PERMITS_MAX as usize));
-        Self { backend: backend.into(), queue_limit, unsynced: Unsynced::default() }
+        Self { backend: backend.into(), queue_limit, unsynced: Unsynced::default(), appended: Appended::default() }
+    }
+
+    pub(crate) fn appended(&self) -> Appended {
+        self.appended.clone()
     }
 
     /// How long the oldest change has waited for the disk. Zero if all are durable.
@@ -194,7 +200,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
         let bytes = entries.iter().map(|entry| u64::from(super::codec::entry_bytes(entry))).sum();
-        self.submit(bytes, |tail| Ok(Op::Append { number: tail.append(&entries)?, entries, done: callback })).await
+        let append = |tail: &mut Tail| {
+            Ok(Op::Append { number: tail.append(&entries)?, entries: entries.clone(), done: callback })
+        };
+        self.submit(bytes, append).await?;
+        self.appended.note(&entries);
+        Ok(())
     }
 
     async fn truncate_after(&mut self, keep: Option<LogId>) -> Result<(), io::Error> {

@@ -9,6 +9,7 @@
 
 use lockstead_core::record::BATCH_HEADER_BYTES;
 
+mod appended;
 mod backend;
 mod change;
 mod codec;
@@ -23,7 +24,9 @@ mod tail;
 mod tests;
 mod unsynced;
 
+pub(crate) use appended::Appended;
 pub(crate) use backend::{LogBackend, LogStorage, OnFault, Op as LogOp, Queued};
+pub(crate) use codec::entry_bytes;
 pub(crate) use disk::DiskLog;
 pub(crate) use disk::journal::{Layout, Medium};
 pub(crate) use disk::sled_file::Disk;

@@ -1,0 +1,168 @@
+use futures::FutureExt as _;
+use futures::channel::mpsc;
+use openraft::network::{RaftNetworkFactory as _, RaftNetworkV2 as _};
+use tokio::net::TcpListener;
+
+use super::super::tests::{HOME, accept, append_of, log_id, network, option};
+use super::*;
+use crate::peer::PeerNetworkFactory;
+use crate::peer::fakes::{FakeNode, FakeRaft, card, dialer, member_at, serve_raft, welcome, within};
+use crate::peer::hello::{Hello, HelloAnswer, Purpose, Welcome};
+use crate::peer::lock;
+use crate::store::Appended;
+
+/// An append of the blank entries after `prev` up to `last`.
+fn append(prev: u64, last: u64) -> Append {
+    let entries = (prev + 1..=last).map(|index| Entry { log_id: log_id(index), payload: EntryPayload::Blank });
+    Append { prev_log_id: Some(log_id(prev)), entries: entries.collect(), ..append_of(&[]) }
+}
+
+/// A stream of appends, whose leader and follower the test plays.
+struct Stream {
+    log: Appended,
+    appends: mpsc::UnboundedSender<Append>,
+    /// The index of each success that the stream reports.
+    successes: mpsc::UnboundedReceiver<u64>,
+    listener: TcpListener,
+}
+
+impl Stream {
+    async fn start() -> Self {
+        let (listener, log) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Appended::default());
+        let member = member_at(1, listener.local_addr().unwrap());
+        let mut network = PeerNetworkFactory::new(dialer(2, Some(HOME)), log.clone()).new_client(1, &member).await;
+        let ((appends, input), (reported, successes)) = (mpsc::unbounded(), mpsc::unbounded());
+        tokio::spawn(async move {
+            let mut answers = network.stream_append(input, option()).await.unwrap();
+            while let Some(Ok(Ok(Some(matching)))) = answers.next().await {
+                reported.unbounded_send(matching.index()).unwrap();
+            }
+        });
+        Self { log, appends, successes, listener }
+    }
+
+    fn offer(&self, prev: u64, last: u64) {
+        self.log.note(&append(prev, last).entries);
+        self.appends.unbounded_send(append(prev, last)).unwrap();
+    }
+
+    async fn success(&mut self) -> Option<u64> {
+        within(self.successes.next()).await
+    }
+}
+
+/// The number of the next append, and how many entries it has.
+async fn receive(follower: &mut Connection) -> (u64, usize) {
+    match within(follower.receive()).await.unwrap() {
+        (number, RaftCall::Append(append)) => (number, append.entries.len()),
+        _ => panic!("no append"),
+    }
+}
+
+async fn succeed(follower: &mut Connection, number: u64) {
+    let frame: Frame = (number, Ok(RaftAnswer::Append(AppendEntriesResponse::Success)));
+    follower.send(&frame).await.unwrap();
+}
+
+#[tokio::test]
+async fn an_append_does_not_wait_for_the_answer_to_the_one_before() {
+    let mut stream = Stream::start().await;
+    stream.offer(0, 1);
+    stream.offer(1, 3);
+    let mut follower = accept(&stream.listener).await;
+    assert_eq!([receive(&mut follower).await, receive(&mut follower).await], [(1, 1), (2, 2)]);
+    succeed(&mut follower, 1).await;
+    succeed(&mut follower, 2).await;
+    assert_eq!([stream.success().await, stream.success().await], [Some(1), Some(3)]);
+}
+
+#[tokio::test]
+async fn an_append_without_entries_stays_with_openraft_until_the_one_before_is_answered() {
+    let mut stream = Stream::start().await;
+    stream.offer(0, 1);
+    stream.offer(1, 1);
+    let mut follower = accept(&stream.listener).await;
+    assert_eq!(receive(&mut follower).await, (1, 1));
+    succeed(&mut follower, 1).await;
+    assert_eq!(stream.success().await, Some(1));
+    assert_eq!(receive(&mut follower).await, (2, 0));
+}
+
+#[tokio::test]
+async fn an_old_answer_is_not_reported_if_it_would_count_for_a_later_append() {
+    let mut stream = Stream::start().await;
+    stream.offer(0, 1);
+    // The log has a new entry, but openraft first hands over the news of a commit.
+    stream.log.note(&append(1, 2).entries);
+    stream.offer(1, 1);
+    let mut follower = accept(&stream.listener).await;
+    assert_eq!([receive(&mut follower).await, receive(&mut follower).await], [(1, 1), (2, 0)]);
+    succeed(&mut follower, 1).await;
+    drop(follower);
+    assert_eq!(stream.success().await, None);
+}
+
+#[tokio::test]
+async fn an_append_without_entries_is_dropped_if_another_follows_at_once() {
+    let stream = Stream::start().await;
+    for (prev, last) in [(0, 0), (0, 0), (0, 2)] {
+        stream.offer(prev, last);
+    }
+    assert_eq!(receive(&mut accept(&stream.listener).await).await, (1, 2));
+}
+
+#[tokio::test]
+async fn a_follower_below_level_3_gets_one_append_at_a_time() {
+    let mut stream = Stream::start().await;
+    stream.offer(0, 1);
+    stream.offer(1, 2);
+    let mut follower = Connection::new(within(stream.listener.accept()).await.unwrap().0);
+    follower.receive::<Hello>().await.unwrap();
+    let old = Welcome { version: "0.1.0".to_owned(), ..welcome(Some(HOME), card(1)) };
+    follower.send(&HelloAnswer::Welcome(old)).await.unwrap();
+    assert_eq!(receive(&mut follower).await, (1, 1));
+    assert!(follower.receive::<(u64, RaftCall)>().now_or_never().is_none(), "both were written together");
+    succeed(&mut follower, 1).await;
+    assert_eq!(stream.success().await, Some(1));
+    assert_eq!(receive(&mut follower).await, (2, 1));
+}
+
+#[tokio::test]
+async fn a_follower_merges_the_appends_that_have_arrived_and_continue_each_other() {
+    let raft = FakeRaft::default();
+    let node = serve_raft(FakeNode::new(1, Some(HOME)), raft.clone()).await;
+    let dialer = dialer(2, Some(HOME));
+    let mut leader = dialer.dial(1, &node.member, Purpose::Raft, Duration::from_secs(5)).await.unwrap();
+    let appends = [append(0, 1), append(1, 1), append(1, 3), append(7, 8), append(8, 9)];
+    leader.send_all((1_u64..).zip(appends.map(RaftCall::Append))).await.unwrap();
+    for number in 1..=5 {
+        let frame: Frame = within(leader.receive()).await.unwrap();
+        assert_eq!(frame, (number, Ok(RaftAnswer::Append(AppendEntriesResponse::Success))));
+    }
+    assert_eq!(*lock(&raft.appended), [Some(log_id(3)), Some(log_id(9))]);
+}
+
+#[tokio::test]
+async fn entries_too_large_for_one_append_go_in_several() {
+    let node = serve_raft(FakeNode::new(1, Some(HOME)), FakeRaft::default()).await;
+    let (mut network, half) = (network(&node.member).await, APPEND_BYTES_MIN / 2);
+    let mut matching = async |appends: Vec<Append>| -> Vec<_> {
+        let answers = network.stream_append(stream::iter(appends), option()).await.unwrap();
+        answers.map(|answer| answer.unwrap().unwrap().unwrap().index()).collect().await
+    };
+    let large = || append_of(&[half, half / 2, half, 1]);
+    assert_eq!(matching(vec![large(), append(4, 5)]).await, [2], "nothing may follow a gap");
+    assert_eq!(matching(vec![large(), append(4, 5)]).await, [4, 5], "appends grow while they succeed");
+}
+
+#[test]
+fn one_entry_is_always_sent_and_what_fits_is_not_cut() {
+    let cut = |sizes: &[usize]| {
+        let mut entries = append_of(sizes).entries;
+        (cut_to_size(&mut entries, APPEND_BYTES_MAX), entries.len())
+    };
+    assert_eq!(cut(&[]), (None, 0));
+    assert_eq!(cut(&[1, 2, 3]), (None, 3));
+    assert_eq!(cut(&[APPEND_BYTES_MAX + 1]), (None, 1));
+    assert_eq!(cut(&[APPEND_BYTES_MAX + 1, 1]), (Some(log_id(1)), 1));
+}
