@@ -41,10 +41,12 @@ pub(crate) enum Fault {
     HalfBreak,
     /// The links to a machine carry few bytes.
     ThinLinks,
+    /// The answers to a machine's last calls arrive after the others have had time to elect a leader.
+    LateAnswers,
 }
 
 impl Fault {
-    pub(crate) const ALL: [Self; 16] = [
+    pub(crate) const ALL: [Self; 17] = [
         Self::Kill,
         Self::PowerCut,
         Self::Blackout,
@@ -61,6 +63,7 @@ impl Fault {
         Self::LateProposal,
         Self::HalfBreak,
         Self::ThinLinks,
+        Self::LateAnswers,
     ];
 }
 
@@ -137,6 +140,7 @@ async fn strike(world: Rc<World>, fault: Fault) {
             damage.change(world, links(&others, &[victim]), |link| &mut link.kib_ms, kib_ms);
             what = format!("ThinLinks to m{victim}: {kib_ms} ms for each KiB");
         }
+        Fault::LateAnswers => damage.delay_answers(world, victim, &others).await,
         Fault::ResetConnections | Fault::StepWallClock | Fault::LateProposal => {
             return jolt(world, fault, victim).await;
         }
@@ -285,6 +289,26 @@ impl Damage {
             }
         };
         format!("HalfBreak: m{victim} {how}")
+    }
+
+    /// Cuts a machine off, and delivers the answers that were under way to it much later, one machine after the other.
+    /// Nobody can call it, so it does not learn of a new leader.
+    async fn delay_answers(&mut self, world: &World, victim: usize, others: &[usize]) {
+        note(Topic::Cluster, format!("fault: the answers to m{victim} are held back"));
+        self.change(world, links(others, &[victim]), |link| &mut link.firewalls, 1);
+        let hold_back = |other: &usize| {
+            let mut held = Self::default();
+            held.cut(world, [(*other, victim)]);
+            held
+        };
+        let held: Vec<_> = others.iter().map(hold_back).collect();
+        sleep_ms(world.dice.within(1..=100)).await;
+        self.cut(world, links(&[victim], others));
+        sleep_ms(world.dice.within(300..=1_200)).await;
+        for held in held {
+            held.undo(world);
+            sleep_ms(world.dice.within(0..=20)).await;
+        }
     }
 
     fn hang(&mut self, world: &World, machines: &[usize]) {

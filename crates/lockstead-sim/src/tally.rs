@@ -8,6 +8,7 @@ pub(crate) enum Rare {
     RefusedBatch,
     UnknownOutcome,
     VoidBatch,
+    SeveralInFlight,
     GiveBack,
     Restate,
     SnapshotBelowBuiltAt,
@@ -24,10 +25,11 @@ pub(crate) enum Rare {
     Upgrade,
 }
 
-const NAMED: [(Rare, &str); 17] = [
+const NAMED: [(Rare, &str); 18] = [
     (Rare::RefusedBatch, "a refused batch"),
     (Rare::UnknownOutcome, "an unknown outcome"),
     (Rare::VoidBatch, "a void batch"),
+    (Rare::SeveralInFlight, "three or more batches in flight"),
     (Rare::GiveBack, "a give-back"),
     (Rare::Restate, "a restate"),
     (Rare::SnapshotBelowBuiltAt, "a snapshot installed below built_at"),

@@ -38,6 +38,13 @@ fn the_first_seeds_are_clean_and_reach_every_rare_path() {
 }
 
 #[test]
+fn entries_that_are_refused_behind_others_in_flight_do_no_harm() {
+    let report = run(2, "frequent-refusals");
+    assert!(report.violation.is_none(), "{}", report.failure().unwrap_or_default());
+    assert!(!report.tally.unreached().contains(&"a refused batch"));
+}
+
+#[test]
 fn a_lock_does_not_end_early_after_a_wait_on_a_faster_clock() {
     clean([70, 83]);
 }
@@ -123,4 +130,7 @@ finds! {
     half_of_a_set_is_found: "half-of-set" from 1 breaks Terms,
     a_second_success_is_found: "double-success" from 1 breaks OneSuccess,
     a_leader_that_keeps_one_follower_is_found: "quorum-loss-ignored" from 6 breaks Progress,
+    an_old_answer_that_passes_for_a_quorum_is_found: "old-answer-counts" from 5 breaks Linearizable,
+    an_entry_that_commits_without_the_one_before_is_found: "decides-before-append" from 5 breaks Linearizable,
+    a_round_that_misses_the_entries_in_flight_is_found: "flights-unseen" from 2 breaks RisingFences,
 }

@@ -51,6 +51,10 @@ pub(crate) struct Judge {
     places: Vec<(u64, u64)>,
     events: Vec<WatchEvent>,
     leaders: BTreeMap<u64, NodeId>,
+    /// For a term whose leader has outlasted it, the time on that leader's clock when a later one was first seen.
+    deposed: BTreeMap<u64, tokio::time::Instant>,
+    /// The index of the last entry in each leader's log, a millisecond ago at most.
+    log_ends: BTreeMap<NodeId, u64>,
     processes: BTreeMap<NodeId, Progress>,
     requests: Vec<Request>,
     /// The requests whose callers have left, and whose grants are due to be given back.

@@ -3,6 +3,8 @@
 use lockstead_core::{NodeId, Table};
 use lockstead_raft::Replica;
 use lockstead_raft::sim::{self, Inside, LogEntry, MemoryDisk, Payload};
+use tokio::runtime::Runtime;
+use tokio::time::Instant;
 
 use super::{Judge, position};
 use crate::report::{Rule, Topic};
@@ -25,13 +27,34 @@ impl Judge {
         self.processes.remove(&id);
     }
 
-    pub(crate) fn look_at(&mut self, replica: &Replica, disk: &MemoryDisk) {
-        let id = replica.id();
-        if let Some(term) = sim::leads(replica)
-            && let Some(other) = self.leaders.insert(term, id).filter(|other| *other != id)
-        {
+    pub(crate) fn look_at(&mut self, replica: &Replica, disk: &MemoryDisk, runtime: &Runtime) {
+        self.look_at_table(replica, disk);
+        if let Some(term) = sim::leads(replica) {
+            self.look_at_leader(replica, term, runtime);
+        }
+    }
+
+    fn look_at_leader(&mut self, replica: &Replica, term: u64, runtime: &Runtime) {
+        let (id, last_index) = (replica.id(), sim::last_index(replica));
+        if let Some(other) = self.leaders.insert(term, id).filter(|other| *other != id) {
             fail(Rule::Agreement, None, format!("the nodes {other} and {id} both lead in term {term}"));
         }
+        if self.log_ends.insert(id, last_index) != Some(last_index) && last_index > self.committed() + 2 {
+            count(Rare::SeveralInFlight);
+        }
+        // Reads and lease time rely on this moment. Once a later leader is elected, no quorum accepts a new call.
+        if self.leaders.last_key_value().is_some_and(|(latest, _)| *latest > term) {
+            let _own_clock = runtime.enter();
+            let deposed_at = *self.deposed.entry(term).or_insert_with(Instant::now);
+            if sim::acknowledged_at(replica) > Some(deposed_at) {
+                let text = format!("node {id} takes an old answer for a fresh quorum, after term {term} has ended");
+                fail(Rule::Linearizable, None, text);
+            }
+        }
+    }
+
+    fn look_at_table(&mut self, replica: &Replica, disk: &MemoryDisk) {
+        let id = replica.id();
         let progress =
             sim::inside(replica, |Inside { table, applied, built_at, snapshots_built, snapshots_installed }| {
                 Progress { applied, built_at, live_records: table.live_records(), snapshots_built, snapshots_installed }

@@ -7,9 +7,9 @@ use crate::report::Rule;
 use crate::tally::Rare;
 use crate::trace::{count, fail};
 
-/// The batches that may follow a caller's leaving, until its grant is given back: the one in flight, one that was
-/// decided before the leader task heard of it, and the one with the give-back.
-const GIVE_BACK_BATCHES: u64 = 3;
+/// The waves that may follow a caller's leaving, until its grant is given back: the one in flight, one that was decided
+/// before the leader task heard of it, and the one with the give-back. A wave is a batch and those in flight behind it.
+const GIVE_BACK_WAVES: u64 = 3;
 const LABEL: &str = "request";
 
 /// The number of a request. It stands in a label of its hold, and of its waiter.
@@ -49,7 +49,9 @@ struct Granted {
 pub(super) struct Abandoned {
     serial: Serial,
     node: NodeId,
-    batches: u64,
+    waves: u64,
+    /// The index of the last entry of the present wave.
+    wave_end: u64,
 }
 
 pub(crate) fn label_of(serial: Serial) -> Metadata {
@@ -79,7 +81,7 @@ impl Judge {
 
     /// Notes that a node has dropped a try without passing a decision on.
     pub(crate) fn abandoned(&mut self, serial: Serial, node: NodeId) {
-        self.abandoned.push(Abandoned { serial, node, batches: 0 });
+        self.abandoned.push(Abandoned { serial, node, waves: 0, wave_end: 0 });
     }
 
     /// Notes that the success of a run was acknowledged.
@@ -158,15 +160,17 @@ impl Judge {
     pub(super) fn check_give_backs(&mut self) {
         let term = self.term();
         let mut abandoned = std::mem::take(&mut self.abandoned);
-        abandoned.retain_mut(|Abandoned { serial, node, batches }| {
+        abandoned.retain_mut(|Abandoned { serial, node, waves, wave_end }| {
             let facts = &self.requests[*serial].facts;
             let Some(granted) = facts.grants.first() else { return facts.tries == 1 };
             let is_due = facts.tries == 1 && granted.term == term && self.leaders.get(&term) == Some(node);
             let Some(hold) = self.holds.get(&granted.fence).filter(|hold| is_due && hold.cooldown.is_none()) else {
                 return false;
             };
-            *batches += 1;
-            if *batches > GIVE_BACK_BATCHES {
+            if self.committed() > *wave_end {
+                (*waves, *wave_end) = (*waves + 1, self.log_ends.get(node).copied().unwrap_or(0));
+            }
+            if *waves > GIVE_BACK_WAVES {
                 let text =
                     format!("the caller of request {serial} has left, and {} is not given back", short(hold.fence));
                 fail(Rule::NoGhostHolds, Some(&hold.lock), text);

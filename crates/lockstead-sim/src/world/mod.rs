@@ -98,7 +98,7 @@ impl World {
             trace::enter(0);
             let (Some(process), Some(node)) = (&machine.process, machine.node) else { continue };
             if let Some(replica) = process.replica() {
-                self.judge.lock().look_at(replica, &machine.disk);
+                self.judge.lock().look_at(replica, &machine.disk, process.runtime());
             }
             if let Some(why) = process.exit().cloned() {
                 drop(machine);

@@ -70,6 +70,10 @@ impl Process {
         self.state.replica.get()
     }
 
+    pub(crate) fn runtime(&self) -> &Runtime {
+        &self.runtime
+    }
+
     /// The reason why the process has ended by itself.
     pub(super) fn exit(&self) -> Option<&String> {
         self.state.exit.get()
