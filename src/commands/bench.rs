@@ -18,7 +18,7 @@ use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::holders::refused_line;
+use crate::holders::{labels, refused_line};
 use crate::options::{Nodes, TermsArgs, client};
 use crate::output::{Exit, Failure, say};
 use crate::runtime::{block_on, print, until_signal};
@@ -134,8 +134,10 @@ async fn measure(args: &BenchArgs) -> Result<Measured, Failure> {
     let (clients, length) = (0..args.clients, Duration::from_secs(args.seconds));
     let host = rustix::system::uname();
     let base = format!("lockstead-bench/{}/{}", host.nodename().to_string_lossy(), std::process::id());
-    let own = |number| Acquire { name: format!("{base}/{number}"), ..Acquire::default() };
-    let common = || Acquire { name: base.clone(), ..Acquire::default() };
+    // Each grant and each renewal logs its labels, so the benchmark sends those that programs send.
+    let metadata = labels::of_the_caller(Vec::new());
+    let common = || Acquire { name: base.clone(), metadata: metadata.clone(), ..Acquire::default() };
+    let own = |number| Acquire { name: format!("{base}/{number}"), ..common() };
     let mut terms = AcquireTerms::default();
     terms.shared = args.workload == Workload::Share;
     // These holds are taken before the run, and kept until its end.
