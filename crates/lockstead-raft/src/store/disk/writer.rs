@@ -140,14 +140,18 @@ impl Writer {
         }
         self.write_piece()?;
         let took = start.elapsed();
-        if took >= SLOW && self.warned.is_none_or(|warned| start - warned >= WARN_AGAIN) {
-            self.warned = Some(start);
-            tracing::warn!("slow disk: a sync of the log took {} ms", took.as_millis());
-        }
+        self.warn_if_slow(start, took);
         self.metrics.sync_seconds.observe(took.as_secs_f64());
         self.metrics.sync_time.add(took);
         self.metrics.group_size.observe(f64::from(u32::try_from(group.len()).unwrap_or(u32::MAX)));
         Ok(())
+    }
+
+    fn warn_if_slow(&mut self, start: Instant, took: Duration) {
+        if took >= SLOW && self.warned.is_none_or(|warned| start - warned >= WARN_AGAIN) {
+            self.warned = Some(start);
+            tracing::warn!("slow disk: a sync of the log took {} ms", took.as_millis());
+        }
     }
 
     fn take(&mut self, op: &Op) -> io::Result<()> {
@@ -190,10 +194,13 @@ impl Writer {
         Ok(())
     }
 
+    #[expect(clippy::disallowed_methods, reason = "a thread measures its own system call for a warning")]
     fn sync_mark(&mut self) {
+        let start = Instant::now();
         if let Err(error) = self.shared.check().and_then(|()| self.journal.sync_mark()) {
             self.shared.fail(&error);
         }
+        self.warn_if_slow(start, start.elapsed());
     }
 
     fn finish(mut self) {
