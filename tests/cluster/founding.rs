@@ -239,6 +239,8 @@ fn nodes_of_an_existing_cluster_wait_for_their_volumes_and_create_no_other() {
     let lost = members.find(|member| member["peer"] == all.nodes[2].peer_address()).unwrap()["id"].as_u64().unwrap();
     insist(&apis, secs(30), |api| api.remove(lost)).must_be_ok();
     all.wait_until_ready(&[0, 1, 2]);
+    // `/readyz` may pass before the join's last write to the identity file. This line comes after that write.
+    all.wait_until_says(2, &format!("ready: node {} ", all.id(2)));
     // The new member must not write to the volume of the old one.
     let late = &mut all.nodes[2];
     std::fs::rename(&late.dir, late.dir.with_extension("hidden")).unwrap();
