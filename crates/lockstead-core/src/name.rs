@@ -1,5 +1,7 @@
 //! Texts that callers choose, each with its bounds kept by a private field.
 
+mod metadata;
+
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,6 +10,8 @@ use std::sync::Arc;
 
 use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+pub use self::metadata::Metadata;
 
 /// The longest lock name, in bytes of UTF-8.
 pub const NAME_BYTES_MAX: usize = 1_024;
@@ -311,78 +315,4 @@ pub(crate) fn listed<'a, T>(
     // The prefix may be a name itself.
     let first = if after < prefix { Bound::Included(&*prefix) } else { Bound::Excluded(&*after) };
     map.range::<str, _>((first, Bound::Unbounded)).take_while(move |(lock, _)| lock.0.starts_with(&prefix))
-}
-
-/// Labels that a caller hangs on a hold, sorted by key: at most 4 KiB of keys and values together.
-///
-/// They lie encoded in one block, so that even a thousand short ones take no more memory than they take in the log.
-#[derive(Clone, Default, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "Vec<(String, String)>")]
-pub struct Metadata(Option<Arc<[u8]>>);
-
-impl Metadata {
-    /// What it may be, for messages.
-    pub const ALLOWED: &'static str = "strings under distinct keys, keys and values at most 4096 bytes together";
-
-    /// Sorts and checks the labels.
-    ///
-    /// # Errors
-    /// [`NameError`] past 4 KiB, or if a key stands twice.
-    ///
-    /// # Panics
-    /// Never: any text can be encoded.
-    pub fn parse(mut labels: Vec<(String, String)>) -> Result<Self, NameError> {
-        labels.sort();
-        let bytes: usize = labels.iter().map(|(key, value)| key.len() + value.len()).sum();
-        let repeated = labels.windows(2).any(|pair| pair[0].0 == pair[1].0);
-        if bytes > METADATA_BYTES_MAX || repeated {
-            return Err(NameError { what: "metadata", allowed: Self::ALLOWED });
-        }
-        // Most holds have none; no block of memory is spent to say so.
-        let encoded = || bincode::serde::encode_to_vec(&labels, bincode::config::standard()).expect("texts encode");
-        Ok(Self((!labels.is_empty()).then(|| encoded().into())))
-    }
-
-    /// The size of the encoded labels; `None` without any.
-    #[must_use]
-    pub fn len_bytes(&self) -> Option<usize> {
-        self.0.as_ref().map(|encoded| encoded.len())
-    }
-
-    /// The labels, sorted by key.
-    ///
-    /// # Panics
-    /// Never: what lies here was encoded here.
-    #[must_use]
-    pub fn labels(&self) -> Vec<(&str, &str)> {
-        let decoded = |encoded| bincode::serde::borrow_decode_from_slice(encoded, bincode::config::standard());
-        self.0.as_deref().map_or_else(Vec::new, |encoded| decoded(encoded).expect("it was encoded here").0)
-    }
-}
-
-/// The labels are not copied, because a hold is encoded whenever its size is needed.
-impl Serialize for Metadata {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.labels().serialize(serializer)
-    }
-}
-
-impl fmt::Debug for Metadata {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_map().entries(self.labels()).finish()
-    }
-}
-
-impl TryFrom<Vec<(String, String)>> for Metadata {
-    type Error = NameError;
-
-    fn try_from(labels: Vec<(String, String)>) -> Result<Self, NameError> {
-        Self::parse(labels)
-    }
-}
-
-impl From<Metadata> for Vec<(String, String)> {
-    fn from(metadata: Metadata) -> Self {
-        metadata.labels().into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
-    }
 }

@@ -6,7 +6,8 @@
 //! Layout of an encoded batch: its [`Level`] as one byte, the term and the lease time as 8 little-endian bytes each, then the
 //! records one after another in bincode's standard configuration, up to the end.
 
-use serde::{Deserialize, Serialize};
+use serde::ser::SerializeStruct as _;
+use serde::{Deserialize, Serialize, Serializer};
 
 pub use crate::compat::SessionId;
 use crate::jobs::Job;
@@ -37,8 +38,8 @@ pub enum Mode {
 }
 
 /// One holder's possession of one or several locks, whole; or what is left of it after it ended against its will.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "StoredHold", into = "StoredHold")]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(from = "StoredHold")]
 pub struct Hold {
     /// The lock that is held; of several, the first by name.
     pub lock: LockKey,
@@ -73,7 +74,7 @@ pub struct Hold {
 }
 
 /// A hold in the log. One without an extent has the same bytes at levels 1 and 2.
-#[derive(Serialize, Deserialize)]
+#[derive(Deserialize)]
 #[serde(rename = "Hold")]
 struct StoredHold {
     lock: LockKey,
@@ -100,8 +101,9 @@ enum StoredMode {
     Extended(Mode, Extent),
 }
 
-impl From<Hold> for StoredHold {
-    fn from(hold: Hold) -> Self {
+/// Writes a [`StoredHold`] without making one, because a hold is encoded whenever its size is needed.
+impl Serialize for Hold {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // Every field is named, so that a new one can't be left out of the log. `StoredHold` is released and can't gain
         // a field: store it in a new variant of `StoredMode` or of the extent, and give that a level in `Record::level`.
         let Hold {
@@ -120,28 +122,28 @@ impl From<Hold> for StoredHold {
             metadata,
             cooldown,
             done,
-        } = hold;
+        } = self;
         let mode = match mode {
-            _ if !extent.is_empty() => StoredMode::Extended(mode, extent),
+            _ if !extent.is_empty() => StoredMode::Extended(*mode, extent.clone()),
             Mode::Exclusive => StoredMode::Exclusive,
             Mode::Shared => StoredMode::Shared,
         };
-        Self {
-            lock,
-            fence,
-            token,
-            owner,
-            request_id,
-            key,
-            mode,
-            ttl,
-            deadline,
-            delay_ms,
-            acquired_at,
-            metadata,
-            cooldown,
-            done,
-        }
+        let mut stored = serializer.serialize_struct("Hold", 14)?;
+        stored.serialize_field("lock", lock)?;
+        stored.serialize_field("fence", fence)?;
+        stored.serialize_field("token", token)?;
+        stored.serialize_field("owner", owner)?;
+        stored.serialize_field("request_id", request_id)?;
+        stored.serialize_field("key", key)?;
+        stored.serialize_field("mode", &mode)?;
+        stored.serialize_field("ttl", ttl)?;
+        stored.serialize_field("deadline", deadline)?;
+        stored.serialize_field("delay_ms", delay_ms)?;
+        stored.serialize_field("acquired_at", acquired_at)?;
+        stored.serialize_field("metadata", metadata)?;
+        stored.serialize_field("cooldown", cooldown)?;
+        stored.serialize_field("done", done)?;
+        stored.end()
     }
 }
 
