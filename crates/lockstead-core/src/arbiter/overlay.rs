@@ -111,7 +111,11 @@ impl LockChanges {
 
     /// Whether the hold with this fence was written or ended, so that any older version of it is out of date.
     pub(super) fn hides(&self, fence: Fence) -> bool {
-        self.ended.contains(&fence) || self.stated.as_ref().is_some_and(|stated| stated.get(fence).is_some())
+        self.has_ended(fence) || self.stated.as_ref().is_some_and(|stated| stated.get(fence).is_some())
+    }
+
+    pub(super) fn has_ended(&self, fence: Fence) -> bool {
+        self.ended.contains(&fence)
     }
 
     pub(super) fn state(&mut self, hold: Hold) {

@@ -197,9 +197,9 @@ impl<'a> LockHolds<'a> {
         self.each(move |holders| holders.find(lookup))
     }
 
-    /// One of the holds.
+    /// One of the holds. The search begins with the newest changes, which nothing hides.
     pub(super) fn any(self) -> Option<&'a Hold> {
-        self.each(Holders::by_fence).next()
+        self.layers(Holders::by_fence).rev().find_map(|mut layer| layer.next())
     }
 
     /// The holds whose deadline is at or before `now`.
@@ -208,9 +208,13 @@ impl<'a> LockHolds<'a> {
     }
 
     /// The load of the holds, cooldowns included.
+    ///
+    /// A hold never changes its share, so an old version of it will do. That saves walking past thousands of renewals.
     pub(super) fn load(self) -> Load {
-        let lowest = self.layers(Holders::by_bound).filter_map(|mut layer| layer.next());
-        let bounds = lowest.map(|hold| hold.terms().share.bound());
+        let changes = self.changes.into_iter().flatten();
+        let is_live = |hold: &&Hold| !changes.clone().any(|changes| changes.has_ended(hold.fence));
+        let layers = changes.clone().filter_map(|changes| changes.stated.as_ref()).chain(self.applied);
+        let bounds = layers.filter_map(|layer| layer.by_bound().find(is_live)).map(|hold| hold.terms().share.bound());
         Load { permits: self.totals().permits, bound: bounds.min().unwrap_or(u32::MAX) }
     }
 
@@ -238,7 +242,7 @@ impl<'a> LockHolds<'a> {
     fn layers<I: Iterator<Item = &'a Hold>>(
         self,
         select: impl Fn(&'a Holders) -> I + Copy,
-    ) -> impl Iterator<Item = impl Iterator<Item = &'a Hold>> {
+    ) -> impl DoubleEndedIterator<Item = impl Iterator<Item = &'a Hold>> {
         (0..=self.changes.len()).rev().filter_map(move |depth| {
             let holders = self.changes.get(depth).map_or(self.applied, |changes| (*changes)?.stated.as_ref())?;
             let is_hidden = move |fence| self.changes[..depth].iter().flatten().any(|newer| newer.hides(fence));
