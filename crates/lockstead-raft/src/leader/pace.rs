@@ -37,9 +37,10 @@ impl Pace {
     }
 
     /// Whether an entry of this age is so late that the quorum may be lost. Further entries would only give more callers
-    /// an unknown outcome, while a request that was not proposed can go to the next leader.
+    /// an unknown outcome, while a request that was not proposed can go to the next leader. Before the first commit,
+    /// every entry counts as late.
     pub(super) fn is_overdue(&self, age: Duration) -> bool {
-        self.commit.is_some_and(|commit| age > 2 * commit + Duration::from_millis(20))
+        self.commit.is_none_or(|commit| age > 2 * commit + Duration::from_millis(20))
     }
 }
 
@@ -73,6 +74,7 @@ mod tests {
     #[test]
     fn an_entry_is_overdue_after_twice_the_usual_time() {
         let mut pace = Pace::default();
+        assert!(pace.is_overdue(Duration::ZERO), "nothing says yet that a quorum answers");
         pace.committed(Duration::from_millis(80));
         assert_eq!([160, 200].map(|ms| pace.is_overdue(Duration::from_millis(ms))), [false, true]);
     }
