@@ -15,13 +15,14 @@ use std::sync::Arc;
 
 use lockstead_core::HoldOff;
 use tokio::sync::watch;
+use tokio::time::timeout;
 
 pub(crate) use self::local::{DRAIN_GRACE, LocalLeader, Undecided};
 pub(crate) use self::queue::{Decision, Inbox, LeaderQueue, Note, QueuedRequest, pair};
 pub(crate) use self::quorum::{Confirmation, Proposal, Quorum, RaftQuorum, Verdict};
 pub(crate) use self::restating::RestatingRule;
 use self::task::LeaderTask;
-use crate::consensus::{Term, TermEnd};
+use crate::consensus::{Term, TermEnd, resign};
 use crate::error::StopReason;
 use crate::identity::Identity;
 use crate::node::Node;
@@ -50,6 +51,18 @@ impl Leading {
             if let TermEnd::Fatal(why) = self.serve(term, &queue).await {
                 return self.node.stop(StopReason::Fatal(why));
             }
+            self.leave_term(last_term).await;
+        }
+    }
+
+    /// Makes sure that a term ends with its task. A term has only one task, so a node that went on leading would grant
+    /// nothing, and its heartbeats would keep the others from electing a successor.
+    async fn leave_term(&self, number: u64) {
+        let Some(mut term) = Term::current(&self.node.raft).filter(|term| term.number() == number) else { return };
+        // Usually the task has only learnt of the end before openraft's metrics did.
+        if timeout(self.node.timing.answer(), term.lost()).await.is_err() {
+            tracing::warn!("this node gives up leadership, because an entry in its log was not applied");
+            let _stopped = resign(&self.node.raft, number).await;
         }
     }
 
