@@ -15,6 +15,7 @@ use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep};
 
 use super::links::{Gate, Link};
+use crate::bugs::Bug;
 use crate::host::{Clock, ClockPair, Host, SystemClock};
 use crate::{JoinAs, JoinError, OpenError, Replica, ReplicaConfig, Reply, SubmitError};
 
@@ -52,6 +53,8 @@ pub(super) struct Cluster {
     size: u64,
     dirs: Vec<TempDir>,
     clocks: HashMap<NodeId, Arc<WrongClock>>,
+    /// It is planted in the nodes that start from now on.
+    pub(super) bug: Option<Bug>,
 }
 
 impl Cluster {
@@ -96,6 +99,7 @@ impl Cluster {
             size,
             dirs: Vec::new(),
             clocks: HashMap::new(),
+            bug: None,
         };
         for id in 1..=size {
             cluster.start_node(id).await;
@@ -126,7 +130,7 @@ impl Cluster {
     async fn open(&mut self, config: ReplicaConfig, listener: TcpListener) -> Result<Arc<Replica>, OpenError> {
         let clock = Arc::new(WrongClock::default());
         self.clocks.insert(config.node_id.unwrap(), clock.clone());
-        Replica::open_on(Host { clock, ..Host::real() }, None, config, Box::new(listener)).await
+        Replica::open_on(Host { clock, ..Host::real() }, self.bug, config, Box::new(listener)).await
     }
 
     /// Makes a node's wall clock wrong until the node restarts.

@@ -9,6 +9,7 @@ use lockstead_core::{Caller, NodeId, Outcome};
 use tokio::time::{Instant, timeout};
 
 use super::cluster::{Cluster, acquire, get, lock, release, renew, until};
+use crate::bugs::Bug;
 use crate::peer::PeerAnswer;
 use crate::{NotReady, Reply, SubmitError};
 
@@ -304,4 +305,21 @@ async fn a_leader_goes_on_if_its_successor_has_lost_its_vote_since_it_was_chosen
     let answer = cluster.node(leader).members.transfer(id, Instant::now() + Duration::from_secs(10)).await;
     assert!(matches!(answer, PeerAnswer::Refused(MemberRefusal::ChangeInProgress)), "{answer:?}");
     cluster.grant(leader, acquire("L").op()).await;
+}
+
+/// The bug tells the leader's task now and then that an entry in its log was not applied, which ends the task.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_whose_task_has_ended_gives_up_its_term() {
+    let mut cluster = Cluster::start(1).await;
+    cluster.bug = Some(Bug::DecidesBeforeAppend);
+    cluster.restart(1).await;
+    let (node, mut has_ended) = (cluster.node(1), false);
+    for number in 0.. {
+        match node.submit(Caller::Trusted, acquire(&number.to_string()).op(), Duration::from_secs(30)).await {
+            Err(SubmitError::OutcomeUnknown) => has_ended = true,
+            Err(error) => panic!("no task has taken over: {error}"),
+            Ok(_) if has_ended => break,
+            Ok(_) => {}
+        }
+    }
 }
