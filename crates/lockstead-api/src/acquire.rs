@@ -82,6 +82,11 @@ pub struct AcquireRequest {
     /// The IANA time zone of `schedule`. The default is `UTC`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
+    /// If `zone` is only a guess: the POSIX rule that your clock follows, which is the last line of `/etc/localtime`. If
+    /// the two differ, the node uses a zone that has this rule.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 128))]
+    pub zone_rule: Option<String>,
     /// Your time, in RFC 3339: it picks the period of `schedule`. Send the same one with each retry. The default is the
     /// node's time.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -105,7 +110,7 @@ impl AcquireRequest {
         let is_plain = further.is_empty() && share == Share::EXCLUSIVE && self.owner.is_none() && !self.unless_done;
         match self.schedule {
             Some(_) if !is_plain => return Err("schedule with other terms"),
-            None if self.zone.is_some() || self.at.is_some() => return Err("no schedule"),
+            None if self.zone.is_some() || self.zone_rule.is_some() || self.at.is_some() => return Err("no schedule"),
             _ => {}
         }
         let request_id = self.request_id.map(|id| RequestId::parse(id.as_str())).transpose();
@@ -212,12 +217,15 @@ pub struct Granted {
     /// With a `schedule`: when the period after it begins.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_period: Option<String>,
+    /// With a `schedule`: signs that it or its zone is not what you meant. Show them to the user.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 impl Granted {
     /// The grant of `names`, which is empty for a single lock.
     #[must_use]
     pub fn new(grant: AcquireAnswer, names: Vec<String>) -> Self {
-        Self { grant, names, period: None, next_period: None }
+        Self { grant, names, period: None, next_period: None, warnings: Vec::new() }
     }
 }

@@ -1,6 +1,6 @@
 //! Bodies and answers of the calls about scheduled jobs.
 
-use lockstead_core::jobs::{Job, JobAction, JobChange, Run, RunResult};
+use lockstead_core::jobs::{Failure, Job, JobAction, JobChange, Pause, Run, RunResult};
 use lockstead_core::units::FENCE_MAX;
 use lockstead_core::{Fence, Release, WallTime};
 use schemars::JsonSchema;
@@ -24,11 +24,14 @@ pub struct ReleaseRequest {
     /// Without it, neither a success nor a failure is recorded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub result: Option<JobResult>,
+    /// With the result `failed`: the exit code of the run's command, for the record.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exit_code: Option<u8>,
 }
 
 /// How a run ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 #[non_exhaustive]
 pub enum JobResult {
@@ -36,13 +39,15 @@ pub enum JobResult {
     Done,
     /// It failed, and may be tried again.
     Failed,
+    /// It was stopped because it took too long. That is a failure too.
+    TimedOut,
 }
 
 impl ReleaseRequest {
     /// The release of a lock, with or without the result of its run.
     #[must_use]
     pub fn new(name: impl Into<String>, token: impl Into<Secret>, result: Option<JobResult>) -> Self {
-        Self { name: name.into(), token: token.into(), result }
+        Self { name: name.into(), token: token.into(), result, exit_code: None }
     }
 
     /// Checks the fields against their limits.
@@ -50,10 +55,14 @@ impl ReleaseRequest {
     /// # Errors
     /// The name of the field that is wrong.
     pub fn check(self) -> Result<Release, &'static str> {
-        let result = self.result.map(|result| match result {
-            JobResult::Done => RunResult::Done,
-            JobResult::Failed => RunResult::Failed,
-        });
+        let result = match (self.result, self.exit_code) {
+            (Some(JobResult::Failed), Some(code)) => Some(RunResult::FailedAs(Failure::Exit(code))),
+            (_, Some(_)) => return Err("exit_code of a success"),
+            (Some(JobResult::Done), None) => Some(RunResult::Done),
+            (Some(JobResult::Failed), None) => Some(RunResult::Failed),
+            (Some(JobResult::TimedOut), None) => Some(RunResult::FailedAs(Failure::TimedOut)),
+            (None, None) => None,
+        };
         Ok(Release { result, ..ReleaseBody { name: self.name, token: self.token }.check()? })
     }
 }
@@ -73,6 +82,20 @@ pub struct RunBody {
     pub duration_ms: Option<u64>,
     /// The first 64 bytes of its label `host`.
     pub host: Option<String>,
+    /// In a job's record: `done`, `failed`, `timed_out`, `expired` or `broken`. Absent without a result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub result: Option<String>,
+    /// The exit code of a command that `failed`, if it was reported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exit_code: Option<u8>,
+}
+
+impl RunBody {
+    fn of(job: &Job, run: &Run) -> Self {
+        let result = job.result_of(run.fence);
+        let exit_code = result.and_then(RunResult::exit_code);
+        Self { result: result.map(|result| result.as_str().to_owned()), exit_code, ..run.into() }
+    }
 }
 
 impl From<&Run> for RunBody {
@@ -83,7 +106,27 @@ impl From<&Run> for RunBody {
             started_at: rfc3339(run.started_at),
             duration_ms: run.duration_ms,
             host: run.host.as_ref().map(|host| host.as_str().to_owned()),
+            result: None,
+            exit_code: None,
         }
+    }
+}
+
+/// The pause of a job.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct PauseBody {
+    /// The operator's reason.
+    pub reason: String,
+    /// When it began.
+    pub at: String,
+    /// The name of the operator's API key, if one was needed.
+    pub by: Option<String>,
+}
+
+impl From<&Pause> for PauseBody {
+    fn from(Pause { reason, at, by }: &Pause) -> Self {
+        Self { reason: reason.as_str().to_owned(), at: rfc3339(*at), by: by.as_ref().map(|by| by.as_str().to_owned()) }
     }
 }
 
@@ -93,13 +136,13 @@ impl From<&Run> for RunBody {
 pub struct JobBody {
     /// Its lock.
     pub name: String,
-    /// The cron expression of its last start.
+    /// The cron expression of its last start or declaration.
     pub schedule: String,
-    /// The time zone of its last start.
+    /// The time zone of that expression.
     pub zone: String,
     /// The last successful period. Null before the first success, and after a reset.
     pub done_period: Option<String>,
-    /// The last run that began.
+    /// The last run that began. If the job was declared and has never run, this has `fence` 0 and the time of that.
     pub last_start: RunBody,
     /// The last run that succeeded.
     pub last_success: Option<RunBody>,
@@ -113,6 +156,12 @@ pub struct JobBody {
     pub overdue_at: Option<String>,
     /// That time has passed.
     pub overdue: bool,
+    /// Its own time after which a period is overdue, in milliseconds.
+    #[serde(default)]
+    pub overdue_after_ms: Option<u64>,
+    /// Set while it is paused. It is not overdue then.
+    #[serde(default)]
+    pub paused: Option<PauseBody>,
 }
 
 impl JobBody {
@@ -130,13 +179,15 @@ impl JobBody {
             schedule: job.schedule.expression.as_str().to_owned(),
             zone: job.schedule.zone.as_str().to_owned(),
             done_period: job.done_period.map(rfc3339),
-            last_start: (&job.last_start).into(),
-            last_success: job.last_success.as_ref().map(RunBody::from),
-            last_failure: job.last_failure.as_ref().map(RunBody::from),
+            last_start: RunBody::of(job, &job.last_start),
+            last_success: job.last_success.as_ref().map(|run| RunBody::of(job, run)),
+            last_failure: job.last_failure.as_ref().map(|run| RunBody::of(job, run)),
             running,
             next_period: next_period.map(rfc3339),
             overdue_at: overdue_at.map(rfc3339),
             overdue: overdue_at.is_some_and(|at| now > at),
+            overdue_after_ms: job.notes.overdue_after_ms,
+            paused: job.notes.pause.as_deref().map(PauseBody::from),
         }
     }
 }
@@ -167,8 +218,8 @@ pub struct ChangeJobBody {
     /// The job's lock.
     #[schemars(length(min = 1, max = 1_024))]
     pub name: String,
-    /// The fence of its last start. A job that has started since is not touched.
-    #[schemars(range(min = 1, max = 9_007_199_254_740_991_u64))]
+    /// The fence of its last start, or 0 if it has never run. A job that has started since is not touched.
+    #[schemars(range(max = 9_007_199_254_740_991_u64))]
     pub fence: u64,
 }
 
@@ -184,12 +235,12 @@ impl ChangeJobBody {
     /// # Errors
     /// The name of the field that is wrong.
     pub fn check(self, action: JobAction) -> Result<JobChange, &'static str> {
-        let fence = Some(Fence(self.fence)).filter(|fence| (Fence(1)..=FENCE_MAX).contains(fence)).ok_or("fence")?;
+        let fence = Some(Fence(self.fence)).filter(|fence| *fence <= FENCE_MAX).ok_or("fence of a job")?;
         Ok(JobChange { lock: lock(&self.name)?, fence, action })
     }
 }
 
-/// The job was reset or forgotten.
+/// The job was reset, forgotten, paused or resumed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct ChangeJobAnswer {

@@ -13,6 +13,7 @@ mod cluster;
 mod compat;
 mod error;
 mod holders;
+mod job_settings;
 mod jobs;
 mod keys;
 mod locks;
@@ -41,7 +42,8 @@ pub use compat::{
 };
 pub use error::{ErrorBody, ErrorCode, ErrorDetail};
 pub use holders::{BrokenHold, HeldLock, Holder, Holders, LockPage, LockState, Terms, Waiter};
-pub use jobs::{ChangeJobAnswer, ChangeJobBody, JobBody, JobPage, JobResult, ReleaseRequest, RunBody};
+pub use job_settings::{DeclareJobAnswer, DeclareJobBody, PauseJobBody, ResumeJobBody};
+pub use jobs::{ChangeJobAnswer, ChangeJobBody, JobBody, JobPage, JobResult, PauseBody, ReleaseRequest, RunBody};
 pub use keys::{
     CallerAnswer, KEY_MS_MAX, KEY_PREFIX, KeyAnswer, KeyBody, KeysAnswer, NewKeyBody, RevokeKeyBody, RotateKeyBody,
     key_hash, key_hash_hex,
@@ -132,6 +134,12 @@ pub const JOB_PATH: &str = "/v1/jobs/get";
 pub const RESET_JOB_PATH: &str = "/v1/admin/jobs/reset";
 /// Where a job's record is deleted.
 pub const FORGET_JOB_PATH: &str = "/v1/admin/jobs/forget";
+/// Where a job is made known before it runs.
+pub const DECLARE_JOB_PATH: &str = "/v1/jobs/declare";
+/// Where a job is paused.
+pub const PAUSE_JOB_PATH: &str = "/v1/admin/jobs/pause";
+/// Where a job is resumed.
+pub const RESUME_JOB_PATH: &str = "/v1/admin/jobs/resume";
 
 /// Where a caller learns what its key allows.
 pub const WHOAMI_PATH: &str = "/v1/whoami";

@@ -6,7 +6,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use lockstead_core::events::Watched;
+use lockstead_core::events::{Position, Watched};
 use lockstead_core::name::NAME_BYTES_MAX;
 use lockstead_core::units::FENCE_MAX;
 use lockstead_core::{Fence, LockKey, LockName, Ttl};
@@ -228,12 +228,7 @@ impl WatchQuery {
     /// What is wrong, as the body of a 400.
     pub fn parse(query: &str, last_event_id: Option<String>) -> Result<Self, ErrorBody> {
         let [name, prefix, renewals, after] = fields(query, ["name", "prefix", "renewals", "after"])?;
-        let watched = match (name, prefix) {
-            (Some(name), None) => Watched::Name(lock_name(Some(name))?),
-            (None, Some(prefix)) if prefix.len() <= NAME_BYTES_MAX => Watched::Prefix(prefix),
-            (None, Some(_)) => return Err(wrong("prefix", format!("at most {NAME_BYTES_MAX} bytes of UTF-8"))),
-            (None, None) | (Some(_), Some(_)) => return Err(wrong("name", "given, or else prefix, but not both")),
-        };
+        let watched = name_or_prefix(name, prefix)?;
         let has_renewals =
             renewals.map_or(Ok(false), |said| said.parse().map_err(|_| wrong("renewals", "true or false")))?;
         let ids = [("last-event-id", last_event_id), ("after", after)];
@@ -249,10 +244,16 @@ impl WatchQuery {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HistoryQuery {
-    /// The lock.
+    /// The lock. With a prefix it has no meaning: use `watched`.
     pub lock: LockKey,
     /// The most holds shown.
     pub limit: usize,
+    /// The lock, or the prefix.
+    pub watched: Watched,
+    /// Only holds that ended at or after this time, as it was sent. The node reads it.
+    pub since: Option<String>,
+    /// Only holds that ended before this position: `next` of the page before.
+    pub after: Option<Position>,
 }
 
 impl HistoryQuery {
@@ -261,8 +262,24 @@ impl HistoryQuery {
     /// # Errors
     /// What is wrong, as the body of a 400.
     pub fn parse(query: &str) -> Result<Self, ErrorBody> {
-        let [name, limit] = fields(query, ["name", "limit"])?;
-        Ok(Self { lock: LockKey::in_default(&lock_name(name)?), limit: listed_max(limit)? })
+        let [name, prefix, since, after, limit] = fields(query, ["name", "prefix", "since", "after", "limit"])?;
+        let lock = LockKey::in_default(&lock_name(name.clone().or_else(|| Some("*".to_owned())))?);
+        let position = |text: String| {
+            let numbers = text.split_once('.').and_then(|(index, step)| index.parse().ok().zip(step.parse().ok()));
+            let wrong = || wrong("after", "`next` of the page before, unchanged");
+            numbers.map(|(index, step)| Position { index, step }).ok_or_else(wrong)
+        };
+        let after = after.filter(|after| !after.is_empty()).map(position).transpose()?;
+        Ok(Self { lock, watched: name_or_prefix(name, prefix)?, limit: listed_max(limit)?, since, after })
+    }
+}
+
+fn name_or_prefix(name: Option<String>, prefix: Option<String>) -> Result<Watched, ErrorBody> {
+    match (name, prefix) {
+        (Some(name), None) => Ok(Watched::Name(lock_name(Some(name))?)),
+        (None, Some(prefix)) if prefix.len() <= NAME_BYTES_MAX => Ok(Watched::Prefix(prefix)),
+        (None, Some(_)) => Err(wrong("prefix", format!("at most {NAME_BYTES_MAX} bytes of UTF-8"))),
+        (None, None) | (Some(_), Some(_)) => Err(wrong("name", "given, or else prefix, but not both")),
     }
 }
 

@@ -11,7 +11,9 @@ use serde_path_to_error::Segment;
 use crate::batch::OPERATIONS;
 use crate::error::{ErrorBody, ErrorCode};
 use crate::members::ADDRESS;
-use crate::{DELAY_MS_MAX, KEY_MS_MAX, NAMES_WAIT_MS_MAX, NODE_ID_MAX, QUEUED_MS_MAX, WAIT_MS_MAX};
+use crate::{
+    DELAY_MS_MAX, KEY_MS_MAX, NAMES_WAIT_MS_MAX, NODE_ID_MAX, OVERDUE_AFTER_MS_MAX, QUEUED_MS_MAX, WAIT_MS_MAX,
+};
 
 /// Reads a body, and has `check` make of it what the server works with; `check` names the field that is wrong, if one
 /// is. An empty body counts as `{}`, `null` as a missing field. `ttl_ms_max` is the longest TTL that the server grants.
@@ -84,6 +86,12 @@ fn broken_rule(fault: &str) -> Option<ErrorBody> {
             ErrorBody::field(ErrorCode::InvalidField, "schedule", allowed)
         }
         "wait_ms of a batch" => ErrorBody::field(ErrorCode::InvalidWait, "wait_ms", "0 in a batch"),
+        "exit_code of a success" => {
+            ErrorBody::field(ErrorCode::InvalidField, "exit_code", r#"given only with the result "failed""#)
+        }
+        "fence of a job" => {
+            ErrorBody::field(ErrorCode::InvalidField, "fence", format!("an integer from 0 to {}", FENCE_MAX.0))
+        }
         "no schedule" => ErrorBody::field(ErrorCode::InvalidField, "schedule", "given if zone or at is"),
         _ => return None,
     })
@@ -115,7 +123,10 @@ fn wrong(field: &str, ttl_ms_max: u64) -> ErrorBody {
         "schedule" => (ErrorCode::InvalidField, format!("a cron expression of {}", CronExpression::ALLOWED)),
         "zone" => (ErrorCode::InvalidField, "the IANA name of a time zone, such as Europe/Berlin".to_owned()),
         "at" => (ErrorCode::InvalidField, "a time in RFC 3339, from 1970 on".to_owned()),
-        "result" => (ErrorCode::InvalidField, r#""done" or "failed""#.to_owned()),
+        "result" => (ErrorCode::InvalidField, r#""done", "failed" or "timed_out""#.to_owned()),
+        "exit_code" => (ErrorCode::InvalidField, "an integer from 0 to 255".to_owned()),
+        "zone_rule" => (ErrorCode::InvalidField, "a POSIX time zone rule, such as JST-9".to_owned()),
+        "overdue_after_ms" => (ErrorCode::InvalidField, up_to(OVERDUE_AFTER_MS_MAX)),
         "permits" => (ErrorCode::InvalidField, "an integer from 1 to limit".to_owned()),
         "token" => (ErrorCode::InvalidToken, "a string; only a renewal can have an owner instead".to_owned()),
         "owner" => (ErrorCode::InvalidOwner, OwnerName::ALLOWED.to_owned()),

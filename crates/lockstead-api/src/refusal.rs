@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::error::{ErrorBody, ErrorCode, ErrorDetail};
 use crate::holders::Holders;
-use crate::jobs::RunBody;
+use crate::jobs::{PauseBody, RunBody};
 use crate::locks::rfc3339;
 
 macro_rules! newer_codes {
@@ -56,7 +56,7 @@ macro_rules! newer_codes {
 newer_codes! {
     /// The cluster's level is too low for this. Upgrade all nodes, then run `lockstead upgrade finish`.
     NeedsUpgrade = "needs_upgrade", 409;
-    /// This period of the job, or a later one, has succeeded. `last_success` says who ran it.
+    /// This period of the job, or a later one, has succeeded. `last_success` says who ran it. Or the job is `paused`.
     AlreadyDone = "already_done", 409;
     /// `at` is more than a minute ahead of this node's time. Try the other nodes, then check the clocks.
     ClockAhead = "clock_ahead", 409;
@@ -114,6 +114,12 @@ pub struct MoreDetail {
     /// `already_done`: how far `at` is into the period, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub late_ms: Option<u64>,
+    /// `already_done`: nothing is done, but an operator has paused the job.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub paused: Option<PauseBody>,
+    /// `held` and `already_done`, with a `schedule`: signs that it or its zone is not what you meant.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 #[derive(Serialize, JsonSchema)]

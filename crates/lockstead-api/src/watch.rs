@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use lockstead_core::events::{Change, Position};
+use lockstead_core::jobs::RunResult;
 use lockstead_core::{ClusterId, Fence, HolderView, MayRead, WallTime, history};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -103,21 +104,24 @@ impl WatchedHold {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct LockHistory {
-    /// The lock.
+    /// The lock, or the prefix.
     pub name: String,
     /// The holds that have ended, the latest end first. `get` shows the present ones.
     pub holds: Vec<PastHold>,
-    /// The node remembers older holds than these. Ask with a higher `limit`.
+    /// The node remembers older holds than these. Ask with a higher `limit`, or for the next page.
     pub has_more: bool,
     /// The node remembers every hold of this lock that ended after this time: RFC 3339, UTC.
     pub since: String,
+    /// Give this as `after` to get the older holds; null if there are none.
+    #[serde(default)]
+    pub next: Option<String>,
 }
 
 impl LockHistory {
     /// The history of the lock `name`.
     #[must_use]
     pub fn new(name: &str, holds: Vec<PastHold>, has_more: bool, since: WallTime) -> Self {
-        Self { name: name.to_owned(), holds, has_more, since: rfc3339(since) }
+        Self { name: name.to_owned(), holds, has_more, since: rfc3339(since), next: None }
     }
 }
 
@@ -125,6 +129,9 @@ impl LockHistory {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct PastHold {
+    /// The lock. A hold of several locks is listed once for each.
+    #[serde(default)]
+    pub name: String,
     /// The fencing token of the grant.
     #[schemars(with = "u64")]
     pub fence: Fence,
@@ -150,6 +157,18 @@ pub struct PastHold {
     pub why: String,
     /// The reason that was given for breaking it.
     pub reason: Option<String>,
+    /// The name of the API key with which it was broken.
+    #[serde(default)]
+    pub broken_by: Option<String>,
+    /// For a run of a scheduled job: when its period began.
+    #[serde(default)]
+    pub period: Option<String>,
+    /// For such a run: `done`, `failed`, `timed_out`, `expired` or `broken`. Null if it had no result.
+    #[serde(default)]
+    pub result: Option<String>,
+    /// The exit code of a command that `failed`, if it was reported.
+    #[serde(default)]
+    pub exit_code: Option<u8>,
 }
 
 impl PastHold {
@@ -161,6 +180,24 @@ impl PastHold {
         let HolderBody { fence, owner, key, mode, acquired_at, metadata, cooldown, .. } = body;
         let (ended_at, held_ms, why) = (rfc3339(past.ended_at), past.held_ms(), past.ending.as_str().to_owned());
         let reason = cooldown.and_then(|cooldown| cooldown.reason);
-        Self { fence, owner, key, mode, terms, metadata, acquired_at, ended_at, held_ms, why, reason }
+        let details = past.details.as_deref().cloned().unwrap_or_default();
+        Self {
+            name: name.to_owned(),
+            fence,
+            owner,
+            key,
+            mode,
+            terms,
+            metadata,
+            acquired_at,
+            ended_at,
+            held_ms,
+            why,
+            reason,
+            broken_by: details.broken_by.map(|key| key.as_str().to_owned()),
+            period: details.period.map(rfc3339),
+            result: details.result.map(|result| result.as_str().to_owned()),
+            exit_code: details.result.and_then(RunResult::exit_code),
+        }
     }
 }

@@ -7,11 +7,14 @@
 
 use std::collections::VecDeque;
 
-use crate::name::{BreakReason, LockKey, LockName};
+use serde::{Deserialize, Serialize};
+
+use crate::jobs::RunResult;
+use crate::name::{BreakReason, KeyName, LockKey, LockName};
 use crate::record::{Cooldown, DropReason, Hold};
 use crate::table::Table;
 use crate::terms::NAMES_MAX;
-use crate::units::Token;
+use crate::units::{Token, WallTime};
 
 /// The most events in the ring.
 pub const RING_EVENTS_MAX: usize = 65_536;
@@ -21,7 +24,7 @@ const RING_BYTES_MAX: usize = 32 << 20;
 const STEPS_PER_RECORD: u64 = NAMES_MAX as u64;
 
 /// A place in the sequence of events.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Position {
     /// The log entry.
     pub index: u64,
@@ -59,8 +62,8 @@ pub enum Change {
     Relabelled,
 }
 
-/// The reason why a hold ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The reason why a hold ended. A stored history has the positions of these variants, so new ones go at the end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Ending {
     /// Its holder released it.
     Released,
@@ -102,6 +105,21 @@ pub struct Event {
     pub hold: Hold,
     /// Set if the holder's possession ends here. That is so for one event of each hold.
     pub ending: Option<Ending>,
+    /// The cluster time of that end, if the log has it.
+    pub ended_at: Option<WallTime>,
+    /// Set for the grant and the end of a job's run, and for a break by an operator with a key.
+    pub details: Option<Box<Details>>,
+}
+
+/// What the log says about a hold, in records other than the hold's own.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Details {
+    /// The period of a job's run.
+    pub period: Option<WallTime>,
+    /// How that run has ended; `None` without a result.
+    pub result: Option<RunResult>,
+    /// The API key of the operator who broke the hold.
+    pub broken_by: Option<KeyName>,
 }
 
 impl Event {
@@ -134,7 +152,21 @@ impl Event {
     }
 
     fn new(position: Position, change: Change, hold: Hold, ending: Option<Ending>) -> Self {
-        Self { position, change, hold: Hold { token: Token([0; 16]), request_id: None, ..hold }, ending }
+        let hold = Hold { token: Token([0; 16]), request_id: None, ..hold };
+        Self { position, change, hold, ending, ended_at: None, details: None }
+    }
+
+    /// Completes a grant or an end. A run's job record comes before its hold in the log, so `table` has it already.
+    pub(crate) fn completed(mut self, table: &Table, time: Option<WallTime>, broken_by: Option<KeyName>) -> Self {
+        if self.change != Change::Held && self.ending.is_none() {
+            return self;
+        }
+        let fence = self.hold.fence;
+        let job = table.jobs().get(&self.hold.lock).filter(|job| job.last_start.fence == fence);
+        let (period, result) = (job.map(|job| job.last_start.period), job.and_then(|job| job.result_of(fence)));
+        self.details = (job.is_some() || broken_by.is_some()).then(|| Box::new(Details { period, result, broken_by }));
+        self.ended_at = self.ending.and(time);
+        self
     }
 
     /// The locks of its hold, each with its own position.

@@ -6,11 +6,15 @@
 //!
 //! Invariant: a shape has every hold of its names that ended after its `since`.
 
+mod stored;
+
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use crate::events::Ending;
+use serde::{Deserialize, Serialize};
+
+use crate::events::{Details, Ending, Position, Watched};
 use crate::name::LockKey;
 use crate::record::Hold;
 use crate::units::WallTime;
@@ -25,7 +29,7 @@ const HEX_BYTES_MIN: usize = 8;
 const SHAPE_BYTES: usize = 1_024;
 
 /// A hold that has ended.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PastHold {
     /// The hold at its end.
     pub hold: Hold,
@@ -33,6 +37,10 @@ pub struct PastHold {
     pub ending: Ending,
     /// When it ended, for people.
     pub ended_at: WallTime,
+    /// The position of its end in the log, which is the same on all nodes.
+    pub position: Position,
+    /// Its run, or who broke it.
+    pub details: Option<Box<Details>>,
 }
 
 impl PastHold {
@@ -40,6 +48,18 @@ impl PastHold {
     #[must_use]
     pub fn held_ms(&self) -> u64 {
         self.ended_at.0.saturating_sub(self.hold.acquired_at.0)
+    }
+
+    /// The locks of the hold, each with its own position.
+    pub fn locks(&self) -> impl Iterator<Item = (Position, &LockKey)> {
+        let positions = (0..).map(|at| Position { step: self.position.step.saturating_add(at), ..self.position });
+        positions.zip(self.hold.terms().locks())
+    }
+
+    /// An estimate of the memory that a copy keeps in use, in bytes.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        self.hold.memory_bytes() + self.details.as_ref().map_or(0, |_| size_of::<Details>())
     }
 }
 
@@ -76,9 +96,15 @@ impl History {
         self.complete_since = self.complete_since.max(time);
     }
 
+    /// The latest time that [`History::missed_until`] was given.
+    #[must_use]
+    pub fn complete_since(&self) -> WallTime {
+        self.complete_since
+    }
+
     /// Adds a hold under each of its names.
     pub fn add(&mut self, past: &PastHold) {
-        let bytes = past.hold.memory_bytes();
+        let bytes = past.memory_bytes();
         for lock in past.hold.terms().locks() {
             let (family, shape) = group_of(lock.name());
             self.added += 1;
@@ -103,9 +129,40 @@ impl History {
         (holds.filter(move |past| past.hold.terms().locks().any(|named| named == lock)), since)
     }
 
+    /// The past holds of the watched locks, in no order, and the time after which none is missing. A hold of several
+    /// locks comes once for each, with the position of that lock.
+    pub fn search<'a>(
+        &'a self,
+        watched: &'a Watched,
+    ) -> (impl Iterator<Item = (Position, &'a LockKey, &'a PastHold)>, WallTime) {
+        let shapes: Vec<&Shape> = match watched {
+            Watched::Name(name) => {
+                let (family, shape) = group_of(name.as_str());
+                self.families.get(family).and_then(|shapes| shapes.get(shape)).into_iter().collect()
+            }
+            Watched::Prefix(prefix) => match family_of_prefix(prefix) {
+                Some(family) => self.families.get(family).into_iter().flat_map(Groups::all).collect(),
+                None => self.shapes().collect(),
+            },
+        };
+        // A shape that was forgotten whole may have had such names.
+        let is_known = matches!(watched, Watched::Name(_)) && !shapes.is_empty();
+        let since = if is_known { self.complete_since } else { self.complete_since.max(self.forgotten_until) };
+        let since = shapes.iter().map(|shape| shape.since).fold(since, Ord::max);
+        let found = shapes.into_iter().flat_map(|shape| &shape.holds).filter_map(move |(hash, past)| {
+            let is_it = |lock| watched.has(lock) && (!past.hold.terms().has_several() || hash_of(lock) == *hash);
+            past.locks().find(|(_, lock)| is_it(lock)).map(|(position, lock)| (position, lock, past))
+        });
+        (found, since)
+    }
+
+    fn shapes(&self) -> impl Iterator<Item = &Shape> {
+        self.families.all().flat_map(Groups::all)
+    }
+
     fn forget_one(&mut self) -> Option<()> {
         let (oldest, was_last) = self.families.shrink_largest(|shapes| shapes.shrink_largest(Shape::forget_oldest))?;
-        self.bytes -= oldest.hold.memory_bytes();
+        self.bytes -= oldest.memory_bytes();
         if was_last {
             self.bytes -= SHAPE_BYTES;
             self.forgotten_until = self.forgotten_until.max(oldest.ended_at);
@@ -126,9 +183,23 @@ impl Shape {
     }
 }
 
-/// The hashes of a name's family and shape.
+/// The hashes of a name's family and shape. They may differ between versions, so they are never stored.
 fn group_of(name: &str) -> (u64, u64) {
-    let is_separator = |letter: char| letter.is_ascii() && !letter.is_ascii_alphanumeric();
+    let (mut words, mut hasher) = (plain_words(name), DefaultHasher::new());
+    words.next().hash(&mut hasher);
+    let family = hasher.finish();
+    words.for_each(|word| word.hash(&mut hasher));
+    (family, hasher.finish())
+}
+
+/// The family of all names with this prefix; `None` if the prefix ends before their first word does.
+fn family_of_prefix(prefix: &str) -> Option<u64> {
+    let (whole_words, _) = prefix.rsplit_once(is_separator)?;
+    plain_words(whole_words).next().map(|_| group_of(whole_words).0)
+}
+
+/// The words of a name that are no ids.
+fn plain_words(name: &str) -> impl Iterator<Item = &str> {
     let is_id = |place: usize, word: &str| {
         let may_be_hex = place > 0 || word.len() >= HEX_BYTES_MIN;
         word.len() >= ID_BYTES_MIN
@@ -136,12 +207,11 @@ fn group_of(name: &str) -> (u64, u64) {
             || may_be_hex && word.bytes().all(|byte| byte.is_ascii_hexdigit())
     };
     let words = name.split(is_separator).filter(|word| !word.is_empty()).enumerate();
-    let mut words = words.filter(|(place, word)| !is_id(*place, word)).map(|(_, word)| word);
-    let mut hasher = DefaultHasher::new();
-    words.next().hash(&mut hasher);
-    let family = hasher.finish();
-    words.for_each(|word| word.hash(&mut hasher));
-    (family, hasher.finish())
+    words.filter(move |(place, word)| !is_id(*place, word)).map(|(_, word)| word)
+}
+
+fn is_separator(letter: char) -> bool {
+    letter.is_ascii() && !letter.is_ascii_alphanumeric()
 }
 
 fn hash_of(lock: &LockKey) -> u64 {
@@ -167,6 +237,15 @@ struct Rank {
 impl<T: Default> Groups<T> {
     fn get(&self, hash: u64) -> Option<&T> {
         self.by_hash.get(&hash).map(|(_, group)| group)
+    }
+
+    fn get_mut(&mut self, hash: u64) -> Option<&mut T> {
+        self.by_hash.get_mut(&hash).map(|(_, group)| group)
+    }
+
+    /// All groups, in no order.
+    fn all(&self) -> impl Iterator<Item = &T> {
+        self.by_hash.values().map(|(_, group)| group)
     }
 
     /// Counts one more hold in a group. The caller adds it.

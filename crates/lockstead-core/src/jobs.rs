@@ -6,15 +6,15 @@
 //! 1. A record is written whole, and the last write wins. So a replay over a later residue ends with the same records.
 //! 2. A record reserves the most bytes that it can come to take, so the end of a run is never refused.
 
-use std::borrow::Borrow;
-use std::collections::BTreeMap;
-use std::sync::Arc;
+mod records;
 
-use serde::de::DeserializeOwned;
+use std::borrow::Borrow;
+
 use serde::{Deserialize, Serialize};
 
-use crate::encoding;
-use crate::name::{CronExpression, HOST_BYTES_MAX, HostLabel, KeyName, LockKey, ZoneName, listed};
+pub use self::records::Jobs;
+pub(crate) use self::records::key_bytes;
+use crate::name::{BreakReason, CronExpression, HOST_BYTES_MAX, HostLabel, KeyName, LockKey, ZoneName};
 use crate::record::Hold;
 use crate::units::{Fence, WallTime};
 
@@ -24,10 +24,12 @@ pub const JOBS_MAX_DEFAULT: u64 = 10_000;
 pub const JOBS_BYTES_MAX: u64 = 8 << 20;
 /// A time that is further ahead of the cluster's is a mistake, in milliseconds.
 pub const AHEAD_MS_MAX: u64 = 60_000;
-/// What a record takes beyond its name and schedule, with three runs and every number at its longest.
+/// What a record takes beyond its name and schedule, with three runs, a failure, and every number at its longest.
 const RECORD_BYTES_FIXED: usize = 40 + 3 * (40 + HOST_BYTES_MAX);
+/// The most that a number takes.
+const NUMBER_BYTES_MAX: usize = 9;
 /// The most bytes of one record.
-pub(crate) const RECORD_BYTES_MAX: u64 = 2_048;
+pub(crate) const RECORD_BYTES_MAX: u64 = 2_112;
 
 /// When a job's periods begin.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -58,6 +60,47 @@ pub enum RunResult {
     Done,
     /// Its period may be tried again.
     Failed,
+    /// Level 3: as `Failed`, with the cause.
+    FailedAs(Failure),
+}
+
+/// The cause of a run's failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Failure {
+    /// Its command ended with this exit code.
+    Exit(u8),
+    /// Its holder stopped it, because it took too long.
+    TimedOut,
+    /// Its lock expired.
+    Expired,
+    /// An operator broke its lock.
+    Broken,
+}
+
+impl RunResult {
+    /// Its name in JSON and in the log.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Done => "done",
+            Self::Failed | Self::FailedAs(Failure::Exit(_)) => "failed",
+            Self::FailedAs(Failure::TimedOut) => "timed_out",
+            Self::FailedAs(Failure::Expired) => "expired",
+            Self::FailedAs(Failure::Broken) => "broken",
+        }
+    }
+
+    /// The exit code of a command that failed.
+    #[must_use]
+    pub fn exit_code(self) -> Option<u8> {
+        if let Self::FailedAs(Failure::Exit(code)) = self { Some(code) } else { None }
+    }
+
+    /// The same result as a cluster below level 3 records it.
+    #[must_use]
+    pub fn without_cause(self) -> Self {
+        if self == Self::Done { self } else { Self::Failed }
+    }
 }
 
 /// One run of a job.
@@ -80,21 +123,73 @@ pub struct Run {
 pub struct Job {
     /// The lock that its runs hold.
     pub lock: LockKey,
-    /// The schedule of its last start.
+    /// The schedule of its last start or declaration.
     pub schedule: Schedule,
     /// No run was due before this: the caller's time at the first start, or a later period that a reset cleared.
     pub due_since: WallTime,
     /// The last successful period. It and those before it are not run again.
     pub done_period: Option<WallTime>,
-    /// The last run that began.
+    /// The last run that began. Before the first, it has fence 0 and the time of the declaration, because released
+    /// formats and clients need one.
     pub last_start: Run,
     /// The last run that succeeded.
     pub last_success: Option<Run>,
     /// The last run that failed, expired or was broken.
     pub last_failure: Option<Run>,
+    /// Level 3. `Record::NotedJob` and [`Jobs::encode_onto`] write them beside the record.
+    #[serde(skip)]
+    pub notes: JobNotes,
+}
+
+/// The parts of a job record that need level 3.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobNotes {
+    /// Set while no run may begin.
+    pub pause: Option<Box<Pause>>,
+    /// The job's own time after which a period is overdue, in milliseconds.
+    pub overdue_after_ms: Option<u64>,
+    /// Only periods that begin after this can be overdue: the job was declared, resumed or given a new schedule then.
+    pub counts_after: Option<WallTime>,
+    /// The cause of the last failure, if it is known.
+    pub failure: Option<Failure>,
+}
+
+/// An operator's pause of a job.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pause {
+    /// Why, for people.
+    pub reason: BreakReason,
+    /// When it began.
+    pub at: WallTime,
+    /// The API key of the operator, if one was needed.
+    pub by: Option<KeyName>,
 }
 
 impl Job {
+    /// The record after a host has said that it will run the job. No run is changed.
+    pub(crate) fn declared(before: Option<&Self>, lock: &LockKey, due: &Due, overdue_after_ms: Option<u64>) -> Self {
+        let mut job = before.cloned().unwrap_or_else(|| Self::unstarted(lock, due));
+        if before.is_none_or(|before| before.schedule.expression != due.schedule.expression) {
+            job.notes.counts_after = Some(due.at);
+        }
+        job.schedule = due.schedule.clone();
+        job.notes.overdue_after_ms = overdue_after_ms.or(job.notes.overdue_after_ms);
+        job
+    }
+
+    fn unstarted(lock: &LockKey, due: &Due) -> Self {
+        Self {
+            lock: lock.clone(),
+            schedule: due.schedule.clone(),
+            due_since: due.at,
+            done_period: None,
+            last_start: Run { fence: Fence(0), period: due.period, started_at: due.at, duration_ms: None, host: None },
+            last_success: None,
+            last_failure: None,
+            notes: JobNotes::default(),
+        }
+    }
+
     /// The record after `hold` was granted for a run.
     pub(crate) fn started(before: Option<&Self>, due: &Due, hold: &Hold) -> Self {
         let labels = hold.metadata.labels();
@@ -106,19 +201,13 @@ impl Job {
             duration_ms: None,
             host: host.and_then(|host| HostLabel::parse(&host[..host.floor_char_boundary(HOST_BYTES_MAX)]).ok()),
         };
-        let (lock, schedule) = (hold.lock.clone(), due.schedule.clone());
-        match before {
-            Some(before) => Self { schedule, last_start, ..before.clone() },
-            None => Self {
-                lock,
-                schedule,
-                due_since: due.at,
-                done_period: None,
-                last_start,
-                last_success: None,
-                last_failure: None,
-            },
+        let mut job = before.cloned().unwrap_or_else(|| Self::unstarted(&hold.lock, due));
+        // The first run counts even if it is for the period of the declaration.
+        let is_first = job.last_start.fence == Fence(0);
+        if let Some(declared) = job.notes.counts_after.take_if(|declared| is_first && *declared >= due.period) {
+            job.due_since = declared;
         }
+        Self { schedule: due.schedule.clone(), last_start, ..job }
     }
 
     /// The record after its last start has ended.
@@ -126,10 +215,36 @@ impl Job {
         let run =
             Run { duration_ms: Some(now.0.saturating_sub(self.last_start.started_at.0)), ..self.last_start.clone() };
         let ended = Self { last_start: run.clone(), ..self.clone() };
-        match result {
-            RunResult::Done => Self { done_period: Some(run.period), last_success: Some(run), ..ended },
-            RunResult::Failed => Self { last_failure: Some(run), ..ended },
-        }
+        let failure = match result {
+            RunResult::Done => return Self { done_period: Some(run.period), last_success: Some(run), ..ended },
+            RunResult::Failed => None,
+            RunResult::FailedAs(failure) => Some(failure),
+        };
+        Self { last_failure: Some(run), notes: JobNotes { failure, ..ended.notes }, ..ended }
+    }
+
+    /// The result of the run with this fence, if that is the last success or the last failure.
+    #[must_use]
+    pub fn result_of(&self, fence: Fence) -> Option<RunResult> {
+        let is_it = |run: &Option<Run>| run.as_ref().is_some_and(|run| run.fence == fence);
+        let failed = || self.notes.failure.map_or(RunResult::Failed, RunResult::FailedAs);
+        is_it(&self.last_success).then_some(RunResult::Done).or_else(|| is_it(&self.last_failure).then(failed))
+    }
+
+    /// The record with this pause. A job that is paused already keeps the time and only gets the new reason.
+    pub(crate) fn paused(&self, pause: Pause) -> Self {
+        let at = self.notes.pause.as_ref().map_or(pause.at, |before| before.at);
+        Self { notes: JobNotes { pause: Some(Box::new(Pause { at, ..pause })), ..self.notes }, ..self.clone() }
+    }
+
+    /// The record without its pause. The periods that began during the pause are not owed.
+    pub(crate) fn resumed(&self, now: WallTime) -> Self {
+        let counts_after = self.notes.pause.as_ref().map_or(self.notes.counts_after, |_| Some(now));
+        Self { notes: JobNotes { pause: None, counts_after, ..self.notes }, ..self.clone() }
+    }
+
+    pub(crate) fn has_notes(&self) -> bool {
+        self.notes != JobNotes::default()
     }
 
     /// The record without its last successful period.
@@ -140,15 +255,22 @@ impl Job {
 
     /// Why this run may not begin.
     pub(crate) fn refusal(&self, due: &Due, now: WallTime) -> Option<JobRefusal> {
-        let zone = &self.schedule.zone;
+        if let Some(pause) = &self.notes.pause {
+            return Some(JobRefusal::Paused(pause.clone()));
+        }
         match self.done_period {
             Some(done) if done.0 > now.0.saturating_add(AHEAD_MS_MAX) => Some(JobRefusal::Ahead(done)),
-            _ if *zone != due.schedule.zone && !due.agreeing_zones.contains(zone) => {
-                Some(JobRefusal::OtherZone(zone.clone()))
+            Some(done) if due.period <= done => {
+                self.zone_refusal(due).or_else(|| Some(JobRefusal::AlreadyDone(Box::new(self.clone()))))
             }
-            Some(done) if due.period <= done => Some(JobRefusal::AlreadyDone(Box::new(self.clone()))),
-            _ => None,
+            _ => self.zone_refusal(due),
         }
+    }
+
+    /// The refusal of a caller whose time zone is not known to agree with the record's.
+    pub(crate) fn zone_refusal(&self, due: &Due) -> Option<JobRefusal> {
+        let zone = &self.schedule.zone;
+        (*zone != due.schedule.zone && !due.agreeing_zones.contains(zone)).then(|| JobRefusal::OtherZone(zone.clone()))
     }
 
     /// Whether `hold` is its last start, and has not ended.
@@ -162,7 +284,11 @@ impl Job {
     pub fn reserved_bytes(&self) -> u64 {
         let Schedule { expression, zone } = &self.schedule;
         let lock: &str = self.lock.borrow();
-        (lock.len() + expression.as_str().len() + zone.as_str().len() + RECORD_BYTES_FIXED) as u64
+        let JobNotes { pause, overdue_after_ms, counts_after, failure: _ } = &self.notes;
+        let pause = pause.as_ref().map_or(0, crate::encoding::encoded_bytes);
+        let numbers = usize::from(overdue_after_ms.is_some()) + usize::from(counts_after.is_some());
+        let notes = pause + numbers * NUMBER_BYTES_MAX;
+        (lock.len() + expression.as_str().len() + zone.as_str().len() + notes + RECORD_BYTES_FIXED) as u64
     }
 }
 
@@ -186,6 +312,17 @@ pub enum JobAction {
     Forget,
 }
 
+/// A change of a job record that touches none of its runs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JobSetting {
+    /// A host will run the job on this schedule. It may give the job its own `overdue_after_ms`.
+    Declare(Box<Due>, Option<u64>),
+    /// No run may begin, for this reason.
+    Pause(BreakReason),
+    /// Runs may begin again.
+    Resume,
+}
+
 /// Why a run did not begin, or a record was not changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JobRefusal {
@@ -201,129 +338,6 @@ pub enum JobRefusal {
     OtherStart(Fence),
     /// The last start has not ended.
     Running,
-}
-
-/// The bytes that a record reserves for the name of its API key.
-pub(crate) fn key_bytes(key: &KeyName) -> u64 {
-    key.as_str().len() as u64 + 1
-}
-
-/// All job records of a cluster.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Jobs {
-    /// Shared, so that a snapshot copies them quickly.
-    by_lock: BTreeMap<LockKey, Arc<Job>>,
-    /// The API key that made a record, if that key has a limit.
-    keys: BTreeMap<LockKey, KeyName>,
-    /// Derived: how many records each of these keys has made.
-    of_keys: BTreeMap<KeyName, u64>,
-    /// Derived.
-    reserved_bytes: u64,
-}
-
-impl Jobs {
-    /// The record of a lock.
-    #[must_use]
-    pub fn get(&self, lock: &LockKey) -> Option<&Job> {
-        self.by_lock.get(lock).map(Arc::as_ref)
-    }
-
-    /// The records whose names begin with `prefix` and come after `after`, in the order of the names.
-    pub fn list(&self, prefix: &str, after: &str) -> impl Iterator<Item = &Arc<Job>> + use<'_> {
-        listed(&self.by_lock, prefix, after).map(|(_, job)| job)
-    }
-
-    /// How many records there are.
-    #[must_use]
-    pub fn count(&self) -> u64 {
-        self.by_lock.len() as u64
-    }
-
-    pub(crate) fn reserved_bytes(&self) -> u64 {
-        self.reserved_bytes
-    }
-
-    /// The API key against whose limit a record counts.
-    pub(crate) fn key_of(&self, lock: &LockKey) -> Option<&KeyName> {
-        self.keys.get(lock)
-    }
-
-    /// How many records count against the limit of an API key.
-    pub(crate) fn made_with(&self, key: &KeyName) -> u64 {
-        self.of_keys.get(key).copied().unwrap_or(0)
-    }
-
-    /// Writes a record. It keeps its API key.
-    pub(crate) fn put(&mut self, job: Job) {
-        self.reserved_bytes += job.reserved_bytes();
-        let before = self.by_lock.insert(job.lock.clone(), Arc::new(job));
-        self.reserved_bytes -= before.map_or(0, |job| job.reserved_bytes());
-    }
-
-    pub(crate) fn set_key(&mut self, lock: &LockKey, key: Option<KeyName>) {
-        if let Some(before) = self.keys.remove(lock) {
-            self.reserved_bytes -= key_bytes(&before);
-            match self.made_with(&before) {
-                0 | 1 => self.of_keys.remove(&before),
-                count => self.of_keys.insert(before, count - 1),
-            };
-        }
-        if let Some(key) = key {
-            self.reserved_bytes += key_bytes(&key);
-            *self.of_keys.entry(key.clone()).or_default() += 1;
-            self.keys.insert(lock.clone(), key);
-        }
-    }
-
-    pub(crate) fn forget(&mut self, lock: &LockKey) {
-        self.set_key(lock, None);
-        self.reserved_bytes -= self.by_lock.remove(lock).map_or(0, |job| job.reserved_bytes());
-    }
-
-    /// Writes the records behind the rest of a snapshot or a backup, and then their API keys in the same order. Without
-    /// keys such a file has the layout of level 2, and without records that of level 1.
-    pub fn encode_onto(&self, bytes: &mut Vec<u8>) {
-        if !self.by_lock.is_empty() {
-            encoding::encode_onto(bytes, &self.by_lock.values().map(Arc::as_ref).collect::<Vec<_>>());
-        }
-        let keys: Vec<_> = self.by_lock.keys().map(|lock| self.keys.get(lock)).collect();
-        if keys.iter().any(Option::is_some) {
-            encoding::encode_onto(bytes, &keys);
-        }
-    }
-
-    /// Reads a value, and the records that [`Jobs::encode_onto`] wrote behind it.
-    ///
-    /// # Errors
-    /// Why the bytes are not these two.
-    pub fn decode_behind<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, Self), String> {
-        let (value, used) = encoding::decode_first(bytes)?;
-        if used == bytes.len() {
-            return Ok((value, Self::default()));
-        }
-        let (records, records_used) = encoding::decode_first::<Vec<Job>>(&bytes[used..])?;
-        let keys: Vec<Option<KeyName>> = match &bytes[used + records_used..] {
-            [] => vec![None; records.len()],
-            rest => encoding::decode(rest)?,
-        };
-        if keys.len() != records.len() {
-            return Err(format!("{} job records have {} keys", records.len(), keys.len()));
-        }
-        let mut jobs = Self::default();
-        for (job, key) in records.into_iter().zip(keys) {
-            jobs.set_key(&job.lock, key);
-            jobs.put(job);
-        }
-        Ok((value, jobs))
-    }
-}
-
-impl FromIterator<Job> for Jobs {
-    fn from_iter<I: IntoIterator<Item = Job>>(all: I) -> Self {
-        let mut jobs = Self::default();
-        for job in all {
-            jobs.put(job);
-        }
-        jobs
-    }
+    /// Level 3: the job is paused.
+    Paused(Box<Pause>),
 }

@@ -10,7 +10,7 @@ use serde::ser::SerializeStruct as _;
 use serde::{Deserialize, Serialize, Serializer};
 
 pub use crate::compat::SessionId;
-use crate::jobs::Job;
+use crate::jobs::{Job, JobNotes};
 use crate::keys::Key;
 use crate::level::Level;
 use crate::name::{BreakReason, KeyName, LockKey, Metadata, OwnerName, RequestId};
@@ -268,16 +268,31 @@ pub enum Record {
     ForgetJob(LockKey),
     /// This job's record counts against the limit of this key, until it is forgotten.
     JobKey(LockKey, KeyName),
+    /// As `Job`, for a record with notes.
+    NotedJob(Box<(Job, JobNotes)>),
+    /// The holds that end in this batch end at this cluster time. It is for the history, and changes nothing.
+    EndTime(WallTime),
+    /// The next record breaks a hold for the operator with this key. It is for the history, and changes nothing.
+    BrokenBy(KeyName),
 }
 
 impl Record {
+    /// The record of a job, in the oldest form that can carry all of it.
+    pub(crate) fn of_job(mut job: Job) -> Self {
+        if !job.has_notes() {
+            return Self::Job(Box::new(job));
+        }
+        let notes = std::mem::take(&mut job.notes);
+        Self::NotedJob(Box::new((job, notes)))
+    }
+
     /// The lowest level whose batches can carry it.
     #[must_use]
     pub fn level(&self) -> Level {
         match self {
             Self::Hold(hold) | Self::Restate(Live::Hold(hold)) if !hold.extent.is_empty() => Level::TWO,
             Self::Job(_) | Self::ForgetJob(_) => Level::TWO,
-            Self::JobKey(..) => Level::THREE,
+            Self::JobKey(..) | Self::NotedJob(_) | Self::EndTime(_) | Self::BrokenBy(_) => Level::THREE,
             Self::Hold(_) | Self::Restate(_) | Self::Drop { .. } | Self::Key(_) => Level::ONE,
         }
     }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::jobs::{Due, JobChange, JobRefusal, RunResult};
+use crate::jobs::{Due, JobChange, JobRefusal, JobSetting, RunResult};
 use crate::keys::{Caller, Denied, KeyChange, KeyRefusal, Verb};
 use crate::level::Level;
 use crate::name::{BreakReason, LockKey, Metadata, OwnerName, RequestId};
@@ -53,6 +53,8 @@ pub enum Op {
     Job(JobChange),
     /// Change the locks of a Redis client, if they are as expected.
     Swap(Swap),
+    /// Declare, pause or resume the job of this lock.
+    SetJob(LockKey, JobSetting),
 }
 
 impl Op {
@@ -65,6 +67,7 @@ impl Op {
             | Self::Get(Get { lock })
             | Self::GiveBack(GiveBack { lock, .. })
             | Self::Job(JobChange { lock, .. })
+            | Self::SetJob(lock, _)
             | Self::Break(Break { lock, .. }) => Some(Terms::exclusive(lock)),
             Self::Key(_) | Self::Swap(_) => None,
         };
@@ -82,6 +85,7 @@ impl Op {
     #[must_use]
     pub fn level(&self) -> Level {
         match self {
+            Self::SetJob(..) | Self::Release(Release { result: Some(RunResult::FailedAs(_)), .. }) => Level::THREE,
             Self::Acquire(acquire) if acquire.terms() != Terms::exclusive(&acquire.lock) => Level::TWO,
             Self::Acquire(Acquire { due: Some(_), .. })
             | Self::Release(Release { result: Some(_), .. })
@@ -269,7 +273,7 @@ pub enum Outcome {
     BrokenSeveral(Broken, Vec<LockKey>),
     /// As `Got`, for a lock with more holders than are shown.
     GotPart(LockView, Unshown),
-    /// The job record was reset or deleted.
+    /// The job record is as it was to be.
     JobChanged,
     /// The run did not begin, or the record was not changed.
     JobRefused(JobRefusal),
@@ -307,7 +311,9 @@ impl Outcome {
         let plain = TermsView::default();
         let are_plain = |holders: &[HolderView]| holders.iter().all(|holder| holder.terms == plain);
         let is_old = match self {
-            Self::LimitExceeded { what: Limited::JobsOfKey, .. } => return Level::THREE,
+            Self::LimitExceeded { what: Limited::JobsOfKey, .. } | Self::JobRefused(JobRefusal::Paused(_)) => {
+                return Level::THREE;
+            }
             Self::Held(HeldBy { holders, unshown, lock, running_period, .. }) => {
                 are_plain(holders) && *unshown == Unshown::default() && lock.is_none() && running_period.is_none()
             }

@@ -103,23 +103,28 @@ impl Table {
             return Applied::Void;
         }
         self.residue.time = self.residue.time.max(batch.time);
+        let (mut end_time, mut broken_by) = (None, None);
         for (number, record) in (0..).zip(batch.records) {
             let position = Position::of_record(index, number);
             match record {
                 Record::Hold(hold) => {
                     let before = self.state(index, hold.clone());
-                    observe(batch.time, Event::of_statement(position, before.as_ref(), hold));
+                    let event = Event::of_statement(position, before.as_ref(), hold);
+                    observe(batch.time, event.completed(self, end_time, broken_by.take()));
                 }
                 Record::Restate(Live::Hold(hold)) => drop(self.state(index, hold)),
                 Record::Drop { lock, fence, reason } => {
                     if let Some(hold) = self.drop_hold(&lock, fence) {
-                        observe(batch.time, Event::of_drop(position, hold, reason));
+                        observe(batch.time, Event::of_drop(position, hold, reason).completed(self, end_time, None));
                     }
                 }
                 Record::Key(key) => self.residue.keys.put(key),
                 Record::Job(job) => self.residue.jobs.put(*job),
                 Record::ForgetJob(lock) => self.residue.jobs.forget(&lock),
                 Record::JobKey(lock, key) => self.residue.jobs.set_key(&lock, Some(key)),
+                Record::NotedJob(noted) => self.residue.jobs.put(Job { notes: noted.1, ..noted.0 }),
+                Record::EndTime(time) => end_time = Some(time),
+                Record::BrokenBy(key) => broken_by = Some(key),
             }
         }
         assert_eq!(self.deadlines.len(), self.statements.len(), "invariant 3 of the table");

@@ -14,7 +14,7 @@ mod forms;
 
 use serde::{Deserialize, Serialize};
 
-use crate::jobs::{JobChange, JobRefusal};
+use crate::jobs::{JobChange, JobRefusal, JobSetting};
 use crate::keys::{Denied, KeyChange, KeyRefusal, Verb};
 use crate::name::LockKey;
 use crate::request::{Break, Broken, Get, GiveBack, Grant, Renew, Renewal};
@@ -39,6 +39,8 @@ pub enum Op {
     Job(JobChange),
     #[serde(skip)]
     Swap(Swap),
+    #[serde(skip)]
+    SetJob(LockKey, JobSetting),
 }
 
 /// The form of [`crate::Outcome`], for `#[serde(with = "v1::Outcome")]`.

@@ -1,6 +1,6 @@
 //! The bytes of a batch are what another version of this program finds in its log.
 
-use lockstead_core::jobs::{Job, Jobs, Run, Schedule};
+use lockstead_core::jobs::{Failure, Job, JobNotes, Jobs, Pause, Run, Schedule};
 use lockstead_core::name::{CronExpression, ZoneName};
 use lockstead_core::record::{BATCH_HEADER_BYTES, BatchError};
 use lockstead_core::{
@@ -113,8 +113,9 @@ fn a_batch_encodes_to_the_bytes_it_always_did() {
 }
 
 #[test]
-fn a_job_and_its_key_lie_in_these_bytes() {
+fn a_job_with_its_key_and_notes_lies_in_these_bytes() {
     const JOB: &str = "056e7300c3a9 06406461696c79 03555443 01 0102 03 04 05 0106 00 00 00";
+    const NOTES: &str = "01 0172 07 01026162 0108 0109 01000a";
     let job = Job {
         lock: lock(),
         schedule: Schedule {
@@ -132,12 +133,24 @@ fn a_job_and_its_key_lie_in_these_bytes() {
         },
         last_success: None,
         last_failure: None,
+        notes: JobNotes::default(),
     };
+    let pause = Pause { reason: BreakReason::parse("r").unwrap(), at: WallTime(7), by: Some(key().name) };
+    let (pause, failure) = (Some(Box::new(pause)), Some(Failure::Exit(10)));
+    let notes = JobNotes { pause, overdue_after_ms: Some(8), counts_after: Some(WallTime(9)), failure };
     let mut table = Table::default();
     for (index, record, in_log, in_snapshot) in [
-        (1, Record::Job(Box::new(job)), format!("04 {JOB}"), format!("01 {JOB}")),
+        (1, Record::Job(Box::new(job.clone())), format!("04 {JOB}"), format!("01 {JOB}")),
         (2, Record::JobKey(lock(), key().name), "06 056e7300c3a9 026162".to_owned(), format!("01 {JOB} 01 01026162")),
         (3, Record::ForgetJob(lock()), "05 056e7300c3a9".to_owned(), String::new()),
+        (4, Record::EndTime(WallTime(11)), "08 0b".to_owned(), String::new()),
+        (5, Record::BrokenBy(key().name), "09 026162".to_owned(), String::new()),
+        (
+            6,
+            Record::NotedJob(Box::new((job, notes))),
+            format!("07 {JOB} {NOTES}"),
+            format!("01 {JOB} 01 00 01 {NOTES}"),
+        ),
     ] {
         let mut encoder = BatchEncoder::at_level(Level::THREE, 3, LeaseTime(0x0102));
         encoder.push(&record);

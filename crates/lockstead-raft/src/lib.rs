@@ -2,6 +2,7 @@
 //!
 //! This crate is internal to the `lockstead` program. Its public names stay, but its types may gain fields and variants.
 
+mod archive;
 mod bugs;
 mod compat;
 mod config;
@@ -38,7 +39,7 @@ pub use compat::{
 };
 pub use config::{JoinAs, ReplicaConfig};
 pub use error::{JoinError, NotReady, OpenError, StopReason, SubmitError};
-pub use feed::{Cursor, Feed, Seen};
+pub use feed::{Cursor, Feed, HistoryView, Seen};
 pub use host::wall_time;
 pub use identity::has_node;
 pub use lifecycle::{

@@ -36,6 +36,8 @@ pub struct ServerConfig {
     pub drain_grace: Duration,
     /// A job is overdue this long after a period began. `None`: the period's length, at most 6 h.
     pub overdue_after: Option<Duration>,
+    /// The metrics name the jobs whose names begin with one of these. By default that is all jobs.
+    pub job_metrics: Vec<String>,
     /// The TTL of a key that a Redis client sets without one, in milliseconds. `None`: such a key is refused.
     pub redis_default_ttl_ms: Option<u64>,
     /// The node's certificates. `None`: plain HTTP, without keys.
@@ -58,6 +60,7 @@ impl Default for ServerConfig {
             idle_timeout: Duration::from_secs(75),
             drain_grace: Duration::from_secs(5),
             overdue_after: None,
+            job_metrics: vec![String::new()],
             redis_default_ttl_ms: None,
             tls: None,
             log_lines: LogLines::default(),

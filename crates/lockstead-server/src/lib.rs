@@ -24,7 +24,7 @@
 //!    something is neither started nor continued after its client has left.
 //! 3. Every route names the permission that it needs, and `http/router.rs` wraps it in that check when it is added.
 //! 4. No lock token, owner or secret of an API key reaches a log line of this crate or a metric's label. Audit lines
-//!    name keys, and the locks that operators broke, with the reason.
+//!    name keys, and the locks that operators broke, with the reason. Metrics name no locks but those of scheduled jobs.
 
 mod config;
 mod gate;

@@ -2,9 +2,9 @@
 
 use lockstead_api::{
     AcquireAnswer, AcquireRequest, BreakAnswer, BrokenHold, ChangeJobAnswer, ErrorBody, ErrorCode, Granted, KeyAnswer,
-    LockState, NewerCode, Refusal, ReleaseAnswer, RenewAnswer, RunBody, rfc3339,
+    LockState, NewerCode, PauseBody, Refusal, ReleaseAnswer, RenewAnswer, RunBody, rfc3339,
 };
-use lockstead_core::jobs::{Due, Job, JobRefusal};
+use lockstead_core::jobs::{Due, Job, JobRefusal, Pause};
 use lockstead_core::{Denied, Outcome, Target, Unshown};
 use lockstead_raft::{Reply, SubmitError};
 use serde::Serialize;
@@ -26,6 +26,7 @@ pub(crate) struct RequestEcho {
 pub(crate) struct Run {
     pub(crate) due: Due,
     pub(crate) period: Period,
+    pub(crate) warnings: Vec<String>,
     /// The time that the request waited in earlier attempts.
     pub(crate) waited_before_ms: u64,
 }
@@ -45,6 +46,7 @@ impl RequestEcho {
 pub(crate) fn body_of(RequestEcho { name, names, run }: RequestEcho, reply: Reply) -> Result<Vec<u8>, Refused> {
     let Reply { outcome, waited_ms } = reply;
     let waited_ms = waited_ms + run.as_ref().map_or(0, |run| run.waited_before_ms);
+    let warnings = run.as_ref().map(|run| run.warnings.clone()).unwrap_or_default();
     let (name, run) = (name.as_str(), run.as_ref().map(|run| (&run.due, run.period)));
     let refused = match outcome {
         // A hold with no time left may be over already, so the client must not be told that it has the lock.
@@ -54,6 +56,7 @@ pub(crate) fn body_of(RequestEcho { name, names, run }: RequestEcho, reply: Repl
             let mut granted = Granted::new(AcquireAnswer::new(name, &grant, waited_ms), names);
             granted.period = run.map(|(_, period)| rfc3339(period.begins));
             granted.next_period = run.map(|(_, period)| rfc3339(period.ends));
+            granted.warnings = warnings;
             return Ok(encoded(&granted));
         }
         Outcome::Renewed(renewal) => return Ok(encoded(&RenewAnswer::new(name, &renewal))),
@@ -79,10 +82,15 @@ pub(crate) fn body_of(RequestEcho { name, names, run }: RequestEcho, reply: Repl
         Outcome::Held(held) => {
             let mut refusal = Refusal::held(name, &held);
             refusal.more.period = run.map(|(_, period)| rfc3339(period.begins));
+            refusal.more.warnings = warnings;
             return Err(refusal.into());
         }
         Outcome::JobChanged => return Ok(encoded(&ChangeJobAnswer::new(name))),
-        Outcome::JobRefused(refusal) => return Err(job_refused(&refusal, run).into()),
+        Outcome::JobRefused(refusal) => {
+            let mut refusal = job_refused(&refusal, run);
+            refusal.more.warnings = warnings;
+            return Err(refusal.into());
+        }
         Outcome::NeedsUpgrade => return Err(Refusal::needs_upgrade().into()),
         Outcome::Swapped | Outcome::Seen(_) | Outcome::OtherKey => return Err(SubmitError::OutcomeUnknown.into()),
         Outcome::NotHeld => ErrorBody::new(ErrorCode::NotHeld, "nobody holds the lock"),
@@ -116,9 +124,21 @@ fn job_refused(refusal: &JobRefusal, run: Option<(&Due, Period)>) -> Refusal {
             NewerCode::JobStarted,
             format!("the job's last start has fence {}: nothing was changed", fence.0),
         ),
+        JobRefusal::Paused(pause) => paused(pause, run.map(|(_, period)| period)),
         JobRefusal::Unknown => NewerCode::UnknownJob.into(),
         JobRefusal::Running => NewerCode::JobRunning.into(),
     }
+}
+
+/// A pause has the code of a period that is done. Clients of version 0.2.0 know that, and go on with the next period.
+fn paused(pause: &Pause, period: Option<Period>) -> Refusal {
+    let pause = PauseBody::from(pause);
+    let message = format!("the job is paused since {}: {:?}", pause.at, pause.reason);
+    let mut refusal = Refusal::new(NewerCode::AlreadyDone, message);
+    refusal.more.paused = Some(pause);
+    refusal.more.period = period.map(|period| rfc3339(period.begins));
+    refusal.more.next_period = period.map(|period| rfc3339(period.ends));
+    refusal
 }
 
 fn already_done(job: &Job, run: Option<(&Due, Period)>) -> Refusal {

@@ -18,9 +18,10 @@ use std::cell::Cell;
 use super::overlay::InFlight;
 use super::view::{View, is_expired};
 use super::{Arbiter, Decided, Now, Round, Undo};
-use crate::jobs::{JobChange, RunResult};
+use crate::jobs::{Failure, JobChange, JobSetting, RunResult};
 use crate::keys::{Caller, Denied, KeyChange, Target, Verb};
 use crate::lease_clock::drift_of_wait_ms;
+use crate::level::Level;
 use crate::name::{KeyName, LockKey};
 use crate::record::{BATCH_BYTES_MAX, BatchEncoder, Cooldown, DropReason, Hold, Mode, Record};
 use crate::request::{
@@ -60,6 +61,7 @@ pub(super) struct RoundBuilder<'a> {
     full_bytes: usize,
     /// The work of the entry's `Drop` records beyond their size, in bytes.
     dropped_bytes: usize,
+    has_end_time: bool,
     answers: Vec<Answer>,
     decided: Vec<Decided>,
     overdue: Vec<RequestNumber>,
@@ -91,6 +93,7 @@ impl<'a> RoundBuilder<'a> {
             head_records: 0,
             full_bytes,
             dropped_bytes: 0,
+            has_end_time: false,
             answers: Vec::new(),
             decided: Vec::new(),
             overdue: Vec::new(),
@@ -230,12 +233,13 @@ impl<'a> RoundBuilder<'a> {
                 Op::Release(release) => self.release(request, release),
                 Op::Renew(renew) => self.renew(request, renew, key.as_ref()),
                 Op::GiveBack(give_back) => self.give_back(request, give_back),
-                Op::Break(breaking) => self.break_hold(request, breaking),
+                Op::Break(breaking) => self.break_hold(request, breaking, key.as_ref()),
                 Op::Get(get) => {
                     self.answer(request.number, self.waited_ms(request), self.show_lock(&get.lock, &request.by));
                 }
                 Op::Key(change) => self.change_key(request, change),
                 Op::Job(change) => self.change_job(request, change),
+                Op::SetJob(lock, setting) => self.set_job(request, lock, setting, key.as_ref()),
                 Op::Swap(swap) => self.swap(request, swap, key.as_ref()),
             }
         }
@@ -251,11 +255,11 @@ impl<'a> RoundBuilder<'a> {
         }
         match op {
             Op::Acquire(acquire) => self.authorize_acquire(by, acquire.terms()),
-            Op::Release(Release { lock, .. }) | Op::Renew(Renew { lock, .. }) => {
-                self.authorize(by, Verb::Acquire, Target::Lock(lock.name()))
-            }
+            Op::Release(Release { lock, .. })
+            | Op::Renew(Renew { lock, .. })
+            | Op::SetJob(lock, JobSetting::Declare(..)) => self.authorize(by, Verb::Acquire, Target::Lock(lock.name())),
             Op::Get(get) => self.authorize(by, Verb::Read, Target::Lock(get.lock.name())),
-            Op::Break(Break { lock, .. }) | Op::Job(JobChange { lock, .. }) => {
+            Op::Break(Break { lock, .. }) | Op::Job(JobChange { lock, .. }) | Op::SetJob(lock, _) => {
                 self.authorize(by, Verb::Admin, Target::Lock(lock.name()))
             }
             Op::Swap(swap) => self.authorize_swap(by, swap),
@@ -358,7 +362,8 @@ impl<'a> RoundBuilder<'a> {
     /// Breaks a hold. It becomes a cooldown that lasts until its deadline plus its delay, because the holder may rely
     /// on the lock until then. An existing cooldown stays as it is. With `holder_is_dead`, the lock is freed at once in
     /// both cases.
-    fn break_hold(&mut self, request: &Request, Break { lock, fence, reason, holder_is_dead }: &Break) {
+    fn break_hold(&mut self, request: &Request, breaking: &Break, key: Option<&KeyName>) {
+        let Break { lock, fence, reason, holder_is_dead } = breaking;
         let found = self.view.hold(lock, *fence).cloned();
         let Some(hold) = self.authorized_hold(request, Verb::Admin, found) else { return };
         let waited_ms = self.waited_ms(request);
@@ -369,7 +374,7 @@ impl<'a> RoundBuilder<'a> {
         } else {
             Outcome::Broken(broken)
         };
-        self.end_run(&hold, RunResult::Failed);
+        self.end_run(&hold, RunResult::FailedAs(Failure::Broken));
         if hold.cooldown.is_some() && !holder_is_dead {
             return self.answer(request.number, waited_ms, outcome);
         }
@@ -379,6 +384,7 @@ impl<'a> RoundBuilder<'a> {
         let left = if hold.cooldown.is_some() {
             hold
         } else {
+            self.note_end(key);
             self.cool_down(hold, Cooldown::Broken(reason.clone()), free_at)
         };
         if *holder_is_dead {
@@ -437,8 +443,9 @@ impl<'a> RoundBuilder<'a> {
     /// Ends an expired hold. A hold with a delay becomes a cooldown, which keeps its locks taken for that long.
     pub(super) fn end_expired(&mut self, hold: Hold) {
         self.expired += u64::from(hold.cooldown.is_none() && !hold.done);
-        self.end_run(&hold, RunResult::Failed);
+        self.end_run(&hold, RunResult::FailedAs(Failure::Expired));
         if hold.delay_ms > 0 {
+            self.note_end(None);
             let free_at = self.now.lease_latest.plus_ms(hold.delay_ms);
             self.cool_down(hold, Cooldown::Expired, free_at);
         } else {
@@ -461,6 +468,7 @@ impl<'a> RoundBuilder<'a> {
 
     /// Ends a hold, forgets the claim to its fence, and marks its queues as due.
     pub(super) fn end(&mut self, hold: &Hold, reason: DropReason) {
+        self.note_end(None);
         self.entry.push(&Record::Drop { lock: hold.lock.clone(), fence: hold.fence, reason });
         self.dropped_bytes += hold.terms().locks().skip(1).count() * DROPPED_LOCK_BYTES
             + hold.metadata.len_bytes().unwrap_or(0) / DROPPED_LABEL_BYTES;
@@ -469,6 +477,19 @@ impl<'a> RoundBuilder<'a> {
         self.restart_idle_timers(hold.terms());
         if self.arbiter.claims.remove(&hold.fence) {
             self.undo.push(Undo::Unclaimed(hold.fence));
+        }
+    }
+
+    /// Writes what the history needs to know of the end that follows: its time, and who has broken the hold.
+    fn note_end(&mut self, broken_by: Option<&KeyName>) {
+        if self.view.table().level() < Level::THREE {
+            return;
+        }
+        if !std::mem::replace(&mut self.has_end_time, true) {
+            self.entry.push(&Record::EndTime(self.now.wall));
+        }
+        if let Some(key) = broken_by {
+            self.entry.push(&Record::BrokenBy(key.clone()));
         }
     }
 
@@ -509,6 +530,9 @@ impl<'a> RoundBuilder<'a> {
 
     /// Writes a new version of a hold to the entry and to the view.
     pub(super) fn replace(&mut self, before: &Hold, hold: Hold) {
+        if hold.done && !before.done {
+            self.note_end(None);
+        }
         self.view.replace(before, &hold);
         self.entry.push(&Record::Hold(hold));
     }

@@ -2,9 +2,11 @@
 //! causes it.
 
 use super::decide::RoundBuilder;
-use crate::jobs::{Due, JOBS_BYTES_MAX, Job, JobAction, JobChange, JobRefusal, RunResult, key_bytes};
+use crate::jobs::{
+    Due, JOBS_BYTES_MAX, Job, JobAction, JobChange, JobRefusal, JobSetting, Pause, RunResult, key_bytes,
+};
 use crate::level::Level;
-use crate::name::LockKey;
+use crate::name::{KeyName, LockKey};
 use crate::record::{Hold, Record};
 use crate::request::{Acquire, Limited, Outcome, Request};
 use crate::units::WallTime;
@@ -16,15 +18,22 @@ impl RoundBuilder<'_> {
         self.view.job(&acquire.lock)?.refusal(due, self.now.wall).map(Outcome::JobRefused)
     }
 
-    /// Writes the record for the grant of `hold`. A new record counts against the limit of the hold's API key.
+    /// Writes the record for the grant of `hold`.
+    ///
+    /// # Errors
+    /// As [`Self::put_job_if_room`].
+    pub(super) fn start_job(&mut self, due: &Due, hold: &Hold) -> Result<(), Outcome> {
+        self.put_job_if_room(Job::started(self.view.job(&hold.lock), due, hold), hold.key.as_ref())
+    }
+
+    /// Writes a record that may be new or larger than before. A new one counts against the limit of the API key.
     ///
     /// # Errors
     /// The refusal, if there is no room for it. Nothing was written then.
-    pub(super) fn start_job(&mut self, due: &Due, hold: &Hold) -> Result<(), Outcome> {
-        let before = self.view.job(&hold.lock);
-        let job = Job::started(before, due, hold);
+    fn put_job_if_room(&mut self, job: Job, key: Option<&KeyName>) -> Result<(), Outcome> {
+        let (before, lock) = (self.view.job(&job.lock), job.lock.clone());
         let counts_for_key = before.is_none() && self.view.table().level() >= Level::THREE;
-        let key = hold.key.as_ref().filter(|_| counts_for_key);
+        let key = key.filter(|_| counts_for_key);
         // A key's limit never changes, so the records of a key without one need not name it.
         let limited = key.and_then(|key| Some((key, self.view.keys().get(key)?.locks_max?)));
         if let Some((key, limit)) = limited {
@@ -43,8 +52,8 @@ impl RoundBuilder<'_> {
         }
         self.put_job(job);
         if let Some((key, _)) = limited {
-            self.entry.push(&Record::JobKey(hold.lock.clone(), key.clone()));
-            self.view.set_job_key(&hold.lock, Some(key.clone()));
+            self.entry.push(&Record::JobKey(lock.clone(), key.clone()));
+            self.view.set_job_key(&lock, Some(key.clone()));
         }
         Ok(())
     }
@@ -62,14 +71,15 @@ impl RoundBuilder<'_> {
     /// Records the result of a hold that is about to end, if it is a job's last start.
     pub(super) fn end_run(&mut self, hold: &Hold, result: RunResult) {
         let Some(job) = self.view.job(&hold.lock).filter(|job| job.is_run_by(hold)) else { return };
+        let result = if self.view.table().level() >= Level::THREE { result } else { result.without_cause() };
         self.put_job(job.ended(result, self.now.wall));
         if result == RunResult::Done {
-            self.refuse_done_periods(&hold.lock);
+            self.refuse_waiting_runs(&hold.lock);
         }
     }
 
-    /// Ends the waits for periods that have just been done, wherever they are in the queue.
-    fn refuse_done_periods(&mut self, lock: &LockKey) {
+    /// Ends the waits for runs that may not begin any more, wherever they are in the queue.
+    fn refuse_waiting_runs(&mut self, lock: &LockKey) {
         let waiters = self.arbiter.queues.in_order(lock);
         let refused = waiters.filter_map(|waiter| Some((waiter.position, self.job_refusal(&waiter.acquire)?)));
         for (position, refusal) in refused.collect::<Vec<_>>() {
@@ -100,8 +110,38 @@ impl RoundBuilder<'_> {
         self.answer(request.number, waited_ms, Outcome::JobRefused(refusal));
     }
 
+    /// Declares, pauses or resumes a job. A request that changes nothing writes nothing, so hosts may repeat it at will.
+    pub(super) fn set_job(&mut self, request: &Request, lock: &LockKey, setting: &JobSetting, key: Option<&KeyName>) {
+        let (before, now, waited_ms) = (self.view.job(lock), self.now.wall, self.waited_ms(request));
+        let job = match (setting, before) {
+            (JobSetting::Declare(due, overdue_after_ms), _) => match before.and_then(|job| job.zone_refusal(due)) {
+                Some(refusal) => Err(refusal),
+                None => Ok(Job::declared(before, lock, due, *overdue_after_ms)),
+            },
+            (JobSetting::Pause(reason), Some(job)) => {
+                Ok(job.paused(Pause { reason: reason.clone(), at: now, by: key.cloned() }))
+            }
+            (JobSetting::Resume, Some(job)) => Ok(job.resumed(now)),
+            (JobSetting::Pause(_) | JobSetting::Resume, None) => Err(JobRefusal::Unknown),
+        };
+        let written = match job {
+            Err(refusal) => Err(Outcome::JobRefused(refusal)),
+            Ok(job) if Some(&job) == before => Err(Outcome::JobChanged),
+            Ok(job) => self.put_job_if_room(job, key),
+        };
+        match written {
+            Ok(()) => {
+                self.answer_logged(request.number, waited_ms, Outcome::JobChanged);
+                if matches!(setting, JobSetting::Pause(_)) {
+                    self.refuse_waiting_runs(lock);
+                }
+            }
+            Err(outcome) => self.answer(request.number, waited_ms, outcome),
+        }
+    }
+
     fn put_job(&mut self, job: Job) {
-        self.entry.push(&Record::Job(Box::new(job.clone())));
+        self.entry.push(&Record::of_job(job.clone()));
         self.view.set_job(&job.lock.clone(), Some(job));
     }
 }

@@ -79,7 +79,13 @@ impl State {
                 Record::Drop { lock, fence, .. } => {
                     self.holds.remove(&(lock, fence));
                 }
-                Record::Key(_) | Record::Job(_) | Record::ForgetJob(_) | Record::JobKey(..) => {
+                Record::Key(_)
+                | Record::Job(_)
+                | Record::ForgetJob(_)
+                | Record::JobKey(..)
+                | Record::NotedJob(_)
+                | Record::EndTime(_)
+                | Record::BrokenBy(_) => {
                     unreachable!("nobody makes keys here")
                 }
             }

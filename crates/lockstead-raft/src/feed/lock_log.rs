@@ -3,11 +3,13 @@
 //! A hold has a line for each of its locks, and each line has all its labels. That is too much work for the apply step,
 //! which only queues the hold. A task renders the lines on a blocking thread, in the order of the log.
 
+use std::fmt::Write as _;
 use std::sync::Arc;
 
 use lockstead_api::rfc3339;
 use lockstead_core::history::PastHold;
-use lockstead_core::{BreakReason, Hold, KeyName, LockKey, OwnerName};
+use lockstead_core::jobs::RunResult;
+use lockstead_core::{BreakReason, Hold, KeyName, LockKey, OwnerName, WallTime};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tracing::{info, warn};
 
@@ -30,7 +32,8 @@ pub(crate) struct LockLog {
 }
 
 enum Item {
-    Granted(Hold, OwnedSemaphorePermit),
+    /// A grant, with its period if it is a run of a job.
+    Granted(Hold, Option<WallTime>, OwnedSemaphorePermit),
     Ended(PastHold, OwnedSemaphorePermit),
     /// Lines are missing, for this reason.
     Gap(&'static str),
@@ -54,8 +57,8 @@ impl LockLog {
         (log, writer)
     }
 
-    pub(super) fn granted(&mut self, hold: &Hold) {
-        self.add(hold, |room| Item::Granted(hold.clone(), room));
+    pub(super) fn granted(&mut self, hold: &Hold, period: Option<WallTime>) {
+        self.add(hold, |room| Item::Granted(hold.clone(), period, room));
     }
 
     pub(super) fn ended(&mut self, past: &PastHold) {
@@ -85,8 +88,11 @@ impl LockLog {
 impl Item {
     fn write(self, prefixes: &[String]) {
         match self {
-            Self::Granted(hold, _room) => write_lines(&hold, None, prefixes),
-            Self::Ended(past, _room) => write_lines(&past.hold, Some(&past), prefixes),
+            Self::Granted(hold, period, _room) => write_lines(&hold, period, None, prefixes),
+            Self::Ended(past, _room) => {
+                let period = past.details.as_ref().and_then(|details| details.period);
+                write_lines(&past.hold, period, Some(&past), prefixes);
+            }
             Self::Gap(why) => warn!(target: "holds", "lines about locks are missing here, because {why}"),
         }
     }
@@ -98,9 +104,10 @@ fn logged_names<'a>(hold: &'a Hold, prefixes: &'a [String]) -> impl Iterator<Ite
 }
 
 /// Logs a grant or an end. Both formats of the log escape strings, so users' text can't forge a line.
-fn write_lines(hold: &Hold, end: Option<&PastHold>, prefixes: &[String]) {
-    let as_json = |_| hold.metadata.labels().into_iter().collect::<serde_json::Value>().to_string();
-    let labels = hold.metadata.len_bytes().map(as_json);
+fn write_lines(hold: &Hold, period: Option<WallTime>, end: Option<&PastHold>, prefixes: &[String]) {
+    let labels = hold.metadata.len_bytes().map(|_| labels_as_json(hold));
+    let details = end.and_then(|end| end.details.as_deref());
+    let (period, result) = (period.map(rfc3339), details.and_then(|details| details.result));
     let at = rfc3339(end.map_or(hold.acquired_at, |end| end.ended_at));
     for name in logged_names(hold, prefixes) {
         info!(
@@ -114,8 +121,28 @@ fn write_lines(hold: &Hold, end: Option<&PastHold>, prefixes: &[String]) {
             held_ms = end.map(PastHold::held_ms),
             why = end.map(|end| end.ending.as_str()),
             reason = hold.break_reason().map(BreakReason::as_str),
+            broken_by = details.and_then(|details| details.broken_by.as_ref()).map(KeyName::as_str),
+            period,
+            result = result.map(RunResult::as_str),
+            exit_code = result.and_then(RunResult::exit_code),
             "{}",
             if end.is_some() { "ended" } else { "granted" },
         );
     }
+}
+
+/// JSON leaves most control and direction characters as they are. They are escaped here, as the log does in strings.
+fn labels_as_json(hold: &Hold) -> String {
+    let json = hold.metadata.labels().into_iter().collect::<serde_json::Value>().to_string();
+    let mut escaped = String::with_capacity(json.len());
+    for letter in json.chars() {
+        if matches!(letter, ' '..='~') || letter.escape_debug().len() == 1 {
+            escaped.push(letter);
+            continue;
+        }
+        for unit in letter.encode_utf16(&mut [0; 2]) {
+            let _infallible = write!(escaped, "\\u{unit:04x}");
+        }
+    }
+    escaped
 }

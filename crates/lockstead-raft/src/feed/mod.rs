@@ -17,7 +17,9 @@ use lockstead_core::history::History;
 use lockstead_core::{Hold, LeaseTime, LockKey};
 
 pub(crate) use lock_log::LockLog;
+pub use past::HistoryView;
 use past::Past;
+pub(crate) use past::Recorded;
 use wakers::{Wakers, Wakeup};
 
 use crate::host::Clock;
@@ -137,25 +139,49 @@ impl Feed {
         Some(seen)
     }
 
-    /// The past holds.
+    /// The past holds. It may lack the latest ones while a [`HistoryView`] exists.
     #[must_use]
     pub fn history(&self) -> &History {
         self.past.history()
+    }
+
+    /// All past holds as they are now, for work that would keep the table locked for too long.
+    pub fn history_view(&mut self) -> HistoryView {
+        self.past.view(self.applied)
+    }
+
+    /// The log index up to which the history may lack holds that other nodes know, if it may lack any.
+    pub(crate) fn history_gap(&self) -> Option<u64> {
+        self.past.gap()
+    }
+
+    /// A number that rises with each change of the history.
+    pub(crate) fn history_changes(&self) -> u64 {
+        self.past.changes()
+    }
+
+    /// Replaces the history with one that has all of `view.history` and more. `is_whole` says that this closes its gap.
+    pub(crate) fn replace_history(&mut self, view: &HistoryView, merged: History, is_whole: bool) {
+        self.past.replace(view, merged, is_whole);
     }
 
     fn position(&self) -> Position {
         Position::end_of(self.applied)
     }
 
-    /// Starts the history and `--log-locks`. Entries that were applied before this call were logged by an earlier
-    /// process.
-    pub(crate) fn begin_recording(&mut self, history_bytes: u64, log: Option<LockLog>) {
-        self.past.begin(history_bytes, log);
+    /// Starts the history from what an earlier process has recorded, before the log is replayed.
+    pub(crate) fn begin_history(&mut self, recorded: Recorded) {
+        self.past.begin(recorded, self.applied);
+    }
+
+    /// Starts `--log-locks`. Entries that were applied before this call were logged by an earlier process.
+    pub(crate) fn begin_lock_log(&mut self, log: Option<LockLog>) {
+        self.past.set_log(log);
     }
 
     /// Ends `--log-locks`. Its task writes the lines that are queued, and then ends.
     pub(crate) fn end_lock_log(&mut self) {
-        self.past.end_log();
+        self.past.set_log(None);
     }
 
     /// Adds an event, and wakes its watchers. `time` is the lease time of its entry.
@@ -184,7 +210,7 @@ impl Feed {
         if std::mem::replace(&mut self.applied, index) > 0 {
             self.past.warn_of_gap();
         }
-        self.past.skip();
+        self.past.skip_to(index);
     }
 }
 

@@ -23,9 +23,9 @@ struct Node {
 }
 
 impl Node {
-    fn with_history(bytes: u64) -> Self {
+    fn with_history(bytes: usize) -> Self {
         let mut node = Self::default();
-        node.feed.begin_recording(bytes, None);
+        node.feed.begin_history(Recorded { history: History::new(bytes), upto: None, has_gap: true });
         node
     }
 
@@ -55,6 +55,13 @@ impl Node {
 
     fn read(&mut self, cursor: &mut Cursor) -> Option<Vec<Change>> {
         Some(self.feed.read(cursor, usize::MAX)?.iter().map(|seen| seen.change).collect())
+    }
+
+    /// The names of the past holds with this prefix, in the order of their ends.
+    fn search(&mut self, prefix: &str) -> Vec<String> {
+        let (view, watched) = (self.feed.history_view(), Watched::Prefix(prefix.to_owned()));
+        let found: BTreeSet<_> = view.search(&watched).0.map(|(at, lock, _)| (at, lock.name().to_owned())).collect();
+        found.into_iter().map(|(_, name)| name).collect()
     }
 
     fn history(&self, name: &str) -> Vec<(Ending, u64)> {
@@ -94,6 +101,49 @@ fn hold(names: &str, fence: u64) -> Hold {
 
 fn end(hold: &Hold, reason: DropReason) -> Record {
     Record::Drop { lock: hold.lock.clone(), fence: hold.fence, reason }
+}
+
+#[test]
+fn a_search_finds_each_name_with_the_prefix_even_while_another_reader_shares_the_history() {
+    let mut node = Node::with_history(1 << 20);
+    node.cycle(["jobs/a", "jobsite", "7/jobs/b", "db/1+jobs/c+jobs/d"].map(str::to_owned).into_iter());
+    let reader = node.feed.history_view();
+    node.cycle(["jobs/7/e".to_owned()].into_iter());
+    for _ in 0..2 {
+        assert_eq!(node.search("jobs/"), ["jobs/a", "jobs/c", "jobs/d", "jobs/7/e"]);
+        assert_eq!(node.search("jobs").len(), 5);
+        assert_eq!(node.search("7/"), ["7/jobs/b"]);
+        assert_eq!(node.search("").len(), 7);
+    }
+    assert!(node.history("jobs/7/e").is_empty());
+    drop(reader);
+    assert_eq!(node.search("jobs/7").len(), node.history("jobs/7/e").len());
+}
+
+#[test]
+fn a_merge_has_each_hold_once_keeps_to_its_budget_and_says_what_was_forgotten() {
+    let [mut small, mut large] = [20_000, 1 << 20].map(Node::with_history);
+    for node in [&mut small, &mut large] {
+        node.cycle(["deploy+prod".to_owned()].into_iter());
+        node.cycle((0..200).map(|number| format!("orders/{number}")));
+    }
+    large.cycle(["later".to_owned()].into_iter());
+    let encoded = |history: &History| {
+        let mut bytes = Vec::new();
+        history.encode_onto(&mut bytes, &[]);
+        bytes
+    };
+    let (small, large) = (small.feed.history(), large.feed.history());
+    let kept = |history: &History, prefix: &str| history.search(&Watched::Prefix(prefix.to_owned())).0.count();
+    let union = small.merged(&encoded(large), 2).unwrap();
+    assert_eq!(encoded(&union), encoded(small));
+    assert_eq!([kept(&union, "deploy"), kept(&union, "prod"), kept(&union, "later")], [1, 1, 0]);
+    let reloaded = History::new(1 << 20).merged(&encoded(small), 2).unwrap();
+    assert_eq!(kept(&reloaded, "orders/"), kept(small, "orders/"));
+    assert!(
+        reloaded.of(&lock("orders/0")).1 >= WallTime(MIDNIGHT) && reloaded.of(&lock("prod")).1 < WallTime(MIDNIGHT)
+    );
+    assert!(small.merged(&encoded(large)[..100], 2).is_err());
 }
 
 #[test]

@@ -162,6 +162,11 @@ impl Identity {
         home_dir(&self.dir, self.home.as_deref()).join(SNAPSHOT_DIR)
     }
 
+    /// The file of the history. Versions that don't know it leave it alone.
+    pub(crate) fn history_file(&self) -> PathBuf {
+        self.dir.join("history")
+    }
+
     /// Makes this node part of a lineage, durably. Repeating it is harmless. Blocks.
     ///
     /// # Errors

@@ -8,6 +8,7 @@
 //! Invariant: a backup contains only the residue of the table, so it has no hold, and no hold's token or owner.
 
 use bytes::Buf;
+use lockstead_core::jobs::{Job, JobNotes};
 use lockstead_core::v0::OldResidue;
 use lockstead_core::{ClusterId, Jobs, Level, NodeId, Residue, WallTime, encoding};
 use serde::{Deserialize, Serialize};
@@ -126,14 +127,19 @@ impl Backup {
     }
 
     /// Lowers the backup's level for a reader that knows levels up to `level_max`. A backup with job records is not
-    /// lowered to level 1, which would lose them. Below level 3 the records lose their API keys, and count against no
-    /// limit, like all records of a cluster at that level. To refuse would end the scheduled backups of version 0.2.0.
+    /// lowered to level 1, which would lose them. Below level 3 the records lose their API keys and their notes,
+    /// which no record of a cluster at that level has. To refuse would end the scheduled backups of version 0.2.0.
     #[must_use]
     pub fn readable_at(mut self, level_max: Level) -> Self {
         let needed = if self.residue.jobs.count() == 0 { Level::ONE } else { Level::TWO };
         self.residue.level = self.residue.level.min(level_max.max(needed));
         if self.residue.level < Level::THREE {
-            self.residue.jobs = self.residue.jobs.list("", "").map(|job| (**job).clone()).collect();
+            self.residue.jobs = self
+                .residue
+                .jobs
+                .list("", "")
+                .map(|job| Job { notes: JobNotes::default(), ..Job::clone(job) })
+                .collect();
         }
         self
     }

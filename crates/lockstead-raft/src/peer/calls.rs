@@ -56,10 +56,17 @@ pub(crate) enum PeerCall {
     Mark(Level),
     /// Asks a node for its wall clock and its health.
     Vitals,
-    /// As `Lock`, for a request of level 2.
+    /// As `Lock`, for a request of level 2 or higher.
     Lock2(Caller, Op),
     /// Asks a node for the signs of its health.
     Signs,
+    /// Asks a node for a part of its encoded history.
+    History {
+        /// The history must reach to this log index at least.
+        upto: u64,
+        /// The first byte of the part.
+        offset: u64,
+    },
 }
 
 impl PeerCall {
@@ -79,8 +86,9 @@ impl PeerCall {
             | Self::Fitness
             | Self::ReadPoint
             | Self::Waits { .. } => Level::ONE,
-            Self::Raise(_) | Self::Mark(_) | Self::Vitals | Self::Lock2(..) => Level::TWO,
-            Self::Signs => Level::THREE,
+            Self::Raise(_) | Self::Mark(_) | Self::Vitals => Level::TWO,
+            Self::Lock2(_, op) => op.level().max(Level::TWO),
+            Self::Signs | Self::History { .. } => Level::THREE,
         }
     }
 
@@ -130,7 +138,7 @@ pub(crate) enum PeerAnswer {
     AtLevel,
     /// The node's wall clock and health.
     Vitals(Vitals),
-    /// As `Decided`, for an outcome of level 2. Such outcomes don't occur in a cluster with an older node.
+    /// As `Decided`, for an outcome of level 2 or higher. Such outcomes don't occur in a cluster with an older node.
     Decided2 {
         /// The leader's decision.
         outcome: Outcome,
@@ -139,6 +147,8 @@ pub(crate) enum PeerAnswer {
     },
     /// The signs of the node's health.
     Signs(Signs),
+    /// A part of the node's history, which is empty after the last. `None` if the history doesn't reach far enough yet.
+    History(Option<Vec<u8>>),
 }
 
 impl PeerAnswer {

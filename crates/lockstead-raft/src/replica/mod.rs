@@ -19,6 +19,7 @@ use lockstead_api::{
 use lockstead_core::{Caller, ClusterId, Keys, NodeId, Op, Table, Waits, WallTime};
 use prometheus_client::registry::Registry;
 
+use crate::archive::Archive;
 use crate::config::JoinAs;
 use crate::error::{JoinError, NotReady, OpenError, StopReason, SubmitError};
 use crate::feed::Feed;
@@ -41,6 +42,7 @@ pub struct Replica {
     pub(crate) members: Arc<Members>,
     snapshots: Arc<Snapshots>,
     health: Arc<Health>,
+    archive: Arc<Archive>,
     founder: Founder,
 }
 
@@ -347,5 +349,6 @@ impl Replica {
     /// Stops the node. It takes no more requests, and syncs its files.
     pub async fn shutdown(&self) {
         self.node.shutdown().await;
+        self.archive.save_at_stop().await;
     }
 }

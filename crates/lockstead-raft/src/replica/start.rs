@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::Replica;
+use crate::archive::{self, Archive};
 use crate::bugs::Bug;
 use crate::config::ReplicaConfig;
 use crate::consensus::{
@@ -96,6 +97,7 @@ impl Replica {
             members: Arc::new(Members::new(node.clone(), vitals.clone(), leader.clone(), requests.clone())),
             snapshots: Arc::new(Snapshots::new(node.clone(), leader.clone())),
             health: Arc::new(Health::new(node.clone(), vitals.clone(), leader.clone(), requests.clone())),
+            archive: Arc::new(Archive::new(node.clone())),
             founder: Founder::new(node.clone()),
             node,
             vitals,
@@ -131,6 +133,8 @@ impl Replica {
         let (node, vitals) = (&self.node, self.vitals.clone());
         node.spawn(async move { vitals.run().await });
         node.spawn(self.snapshots.clone().keep_compacting());
+        node.spawn(self.archive.clone().keep_saving());
+        node.spawn(self.archive.clone().keep_filling_gaps());
         node.spawn(self.members.clone().finish_joint_changes());
         node.spawn(self.members.clone().announce_start());
         node.spawn(self.members.clone().note_membership());
@@ -148,6 +152,8 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
     let (metrics, stop_reason) = (ReplicaMetrics::new(config.locks_max, config.bytes_max), watch::Sender::new(None));
     let DataDir { identity, log, machine } = open_data_dir(&host, &config, &metrics, stop_reason.clone()).await?;
     let identity = Arc::new(identity);
+    let history = archive::load(&host, &identity, config.history_bytes).await;
+    machine.lock().feed.begin_history(history);
     let card = card(&host, &identity, &log, &machine).await?;
     let own = Member { peer: config.advertise_peer.clone(), api: config.advertise_api.clone(), ..Member::default() };
     let may_vote = MayVote::new(identity.node_id(), own, stop_reason.clone());
@@ -171,7 +177,7 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
         lock_log
     });
     // openraft has now replayed what this node had applied before its start, so later events are new.
-    machine.lock().feed.begin_recording(config.history_bytes, lock_log);
+    machine.lock().feed.begin_lock_log(lock_log);
     network.look_members_up(member_lookup(&raft));
     Ok(Node {
         links: CallLinks::new(dialer.clone(), tasks.clone(), stopping.clone()),

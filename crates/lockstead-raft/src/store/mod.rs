@@ -33,6 +33,7 @@ pub(crate) use disk::sled_file::Disk;
 pub(crate) use first::{first_snapshot, write_first_snapshot};
 pub(crate) use log_store::LogStore;
 pub(crate) use machine::{Machine, StateMachine, check_entries, check_snapshot};
+pub(crate) use seal::Seal;
 pub(crate) use tail::Tail;
 
 /// The bytes that an entry takes in the log in addition to its records.

@@ -47,16 +47,16 @@ impl From<&str> for Why {
 
 /// The offsets of a format's version (1 byte) and, after it, the CRC-32 of all its other bytes (4 bytes).
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Seal {
+pub(crate) struct Seal {
     /// The version that this build knows.
-    pub(super) version: u8,
-    pub(super) version_at: usize,
-    pub(super) crc_at: usize,
+    pub(crate) version: u8,
+    pub(crate) version_at: usize,
+    pub(crate) crc_at: usize,
 }
 
 impl Seal {
     /// Writes the version and the checksum into `bytes`.
-    pub(super) fn put(self, bytes: &mut [u8]) {
+    pub(crate) fn put(self, bytes: &mut [u8]) {
         bytes[self.version_at] = self.version;
         let crc = self.crc(bytes);
         bytes[self.crc_at..self.crc_at + 4].copy_from_slice(&crc);
@@ -64,7 +64,7 @@ impl Seal {
 
     /// Checks the version and the checksum. A higher version counts as newer data, because it may have its checksum
     /// elsewhere. But if the checksum is right for the version that this build knows, the version byte is damaged.
-    pub(super) fn check(self, bytes: &[u8]) -> Result<(), Why> {
+    pub(crate) fn check(self, bytes: &[u8]) -> Result<(), Why> {
         let found = bytes.get(self.version_at).copied().unwrap_or_default();
         let said = bytes.get(self.crc_at..self.crc_at + 4);
         match said.is_some_and(|said| *said == self.crc(bytes)) {

@@ -11,7 +11,9 @@ use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use axum::routing::MethodRouter;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use lockstead_api::{BREAK_PATH, ErrorBody, ErrorCode, FORGET_JOB_PATH, RESET_JOB_PATH};
+use lockstead_api::{
+    BREAK_PATH, ErrorBody, ErrorCode, FORGET_JOB_PATH, PAUSE_JOB_PATH, RESET_JOB_PATH, RESUME_JOB_PATH,
+};
 use lockstead_core::{Caller, Target, Verb};
 use lockstead_raft::Role;
 
@@ -58,7 +60,7 @@ impl Route {
     /// Whether every request gets an audit line, and not only the forbidden ones.
     fn is_audited(self) -> bool {
         matches!(self.need, Need::Admin | Need::Backup)
-            || [BREAK_PATH, RESET_JOB_PATH, FORGET_JOB_PATH].contains(&self.path)
+            || [BREAK_PATH, RESET_JOB_PATH, FORGET_JOB_PATH, PAUSE_JOB_PATH, RESUME_JOB_PATH].contains(&self.path)
     }
 }
 

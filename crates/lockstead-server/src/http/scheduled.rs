@@ -1,16 +1,20 @@
-//! An acquire with a schedule. The node that gets the request computes the period, and the leader decides.
+//! Requests with a schedule: acquires and declarations. The node that gets one computes the period, and the leader
+//! decides.
 
 use std::time::Duration;
 
-use lockstead_api::{AcquireRequest, ErrorBody, ErrorCode, NewerCode, REQUEST_GRACE_MS, Refusal, rfc3339};
-use lockstead_core::jobs::{AHEAD_MS_MAX, Due, JobRefusal};
+use lockstead_api::{
+    AcquireRequest, DeclareJobBody, ErrorBody, ErrorCode, NewerCode, REQUEST_GRACE_MS, Refusal, rfc3339,
+};
+use lockstead_core::jobs::{AHEAD_MS_MAX, Due, Job, JobRefusal, JobSetting};
 use lockstead_core::lease_clock::drift_of_wait_ms;
+use lockstead_core::name::ZoneName;
 use lockstead_core::units::in_words;
-use lockstead_core::{Acquire, Caller, Op, Outcome, Target, Verb, WallTime};
-use lockstead_raft::Undelivered;
+use lockstead_core::{Acquire, Caller, LockKey, Op, Outcome, Target, Verb, WallTime};
+use lockstead_raft::{Reply, Undelivered};
 
 use super::state::Shared;
-use crate::jobs::timetable::{Period, ScheduleError, Timetable, parse_time};
+use crate::jobs::timetable::{ScheduleError, Timetable, parse_time};
 use crate::node::Locks;
 use crate::outcome::Run;
 use crate::refused::Refused;
@@ -18,89 +22,165 @@ use crate::refused::Refused;
 /// A job's time zone can change while a request waits. The request is sent again for at most this many other zones.
 const OTHER_ZONES_MAX: usize = 8;
 
-/// The fields of an acquire that name a run, as they were sent.
+/// The fields of a request that name a run, as they were sent.
 pub(super) struct Scheduled {
     expression: String,
     zone: Option<String>,
+    zone_rule: Option<String>,
     at: Option<String>,
 }
 
 impl Scheduled {
     /// `None` for an acquire without a schedule.
     pub(super) fn of(body: &AcquireRequest) -> Option<Box<Self>> {
-        Some(Box::new(Self { expression: body.schedule.clone()?, zone: body.zone.clone(), at: body.at.clone() }))
+        let (expression, zone, zone_rule) = (body.schedule.clone()?, body.zone.clone(), body.zone_rule.clone());
+        Some(Box::new(Self { expression, zone, zone_rule, at: body.at.clone() }))
     }
 
     /// Acquires the job's lock for the requested period.
-    ///
-    /// The leader can't read schedules. If the job last ran in another time zone, the leader refuses and names that
-    /// zone. If the period is the same in that zone, this function says so in a second request.
     pub(super) async fn acquire<'a>(
         &self,
         shared: &'a Shared<impl Locks>,
         by: Caller,
         acquire: Acquire,
     ) -> Result<(Undelivered<'a>, Box<Run>), Refused> {
-        // The leader checks the key too. This check only spares the search.
-        shared.gate.check_locally(&by, Verb::Acquire, Target::Lock(acquire.lock.name()))?;
-        let (node, now) = (&shared.node, shared.node.cluster_time());
-        let (mut due, period) = shared.searches.run(&by, || self.due(now)).await??;
-        let mut waited_ms = 0;
-        loop {
-            let again = Acquire {
-                wait_ms: acquire.wait_ms.saturating_sub(waited_ms),
-                queued_ms: acquire.queued_ms.saturating_add(waited_ms),
-                due: Some(Box::new(due.clone())),
-                ..acquire.clone()
-            };
-            let time_left = Duration::from_millis(again.wait_ms + REQUEST_GRACE_MS);
-            let reply = node.submit_undelivered(by.clone(), Op::Acquire(again), time_left).await?;
-            let other_zone = match &reply.peek().outcome {
-                Outcome::JobRefused(JobRefusal::OtherZone(zone)) => Some(zone.clone()),
-                _ => None,
-            };
-            if let Some(zone) = other_zone
-                && shared.searches.run(&by, || self.agrees_in(zone.as_str(), &due)).await?
-            {
-                waited_ms += reply.peek().waited_ms;
-                due.agreeing_zones.push(zone);
-            } else {
-                // The leader has not lengthened the hold for the earlier waits, so they are reported shorter.
-                let waited_before_ms = waited_ms - drift_of_wait_ms(waited_ms);
-                return Ok((reply, Box::new(Run { due, period, waited_before_ms })));
-            }
+        let (timetable, run) = self.prepare(shared, &by, &acquire.lock).await?;
+        if let Some(job) = done_under_the_wrong_guess(shared, &acquire.lock, &timetable, &run) {
+            let outcome = Outcome::JobRefused(JobRefusal::AlreadyDone(Box::new(job)));
+            return Ok((Reply { outcome, waited_ms: 0 }.into(), run));
         }
+        let request = |due, waited_ms: u64| {
+            let wait_ms = acquire.wait_ms.saturating_sub(waited_ms);
+            let queued_ms = acquire.queued_ms.saturating_add(waited_ms);
+            (Op::Acquire(Acquire { wait_ms, queued_ms, due: Some(due), ..acquire.clone() }), wait_ms)
+        };
+        submit(shared, &by, &timetable, run, request).await
     }
 
-    fn due(&self, now: WallTime) -> Result<(Due, Period), Refused> {
-        let timetable = Timetable::new(&self.expression, self.zone.as_deref().unwrap_or("UTC")).map_err(refusal)?;
-        let at = self.at.as_deref().map_or(Some(now), parse_time).ok_or_else(|| {
-            ErrorBody::field(
-                ErrorCode::InvalidField,
-                "at",
-                "a time in RFC 3339 from 1970 on, such as 2026-11-29T03:00:00Z",
-            )
-        })?;
+    /// Declares a job. An expression that is only spelt differently is sent as the record has it, so that it does not
+    /// count as a new schedule.
+    pub(super) async fn declare(
+        shared: &Shared<impl Locks>,
+        by: Caller,
+        lock: &LockKey,
+        body: DeclareJobBody,
+    ) -> Result<(Reply, Box<Run>), Refused> {
+        let scheduled = Self { expression: body.schedule, zone: body.zone, zone_rule: body.zone_rule, at: None };
+        let (timetable, mut run) = scheduled.prepare(shared, &by, lock).await?;
+        let known = shared.node.read_now(|table| table.jobs().get(lock).map(|job| job.schedule.expression.clone()))?;
+        if let Some(known) = known.filter(|known| *known != run.due.schedule.expression) {
+            let is_same = || {
+                Timetable::new(known.as_str(), run.due.schedule.zone.as_str())
+                    .is_ok_and(|known| known.has_the_times_of(&timetable, run.due.at))
+            };
+            if shared.searches.run(&by, is_same).await? {
+                run.due.schedule.expression = known;
+            }
+        }
+        let request = |due, _| (Op::SetJob(lock.clone(), JobSetting::Declare(due, body.overdue_after_ms)), 0);
+        let (reply, run) = submit(shared, &by, &timetable, run, request).await?;
+        Ok((reply.deliver()?, run))
+    }
+
+    async fn prepare(
+        &self,
+        shared: &Shared<impl Locks>,
+        by: &Caller,
+        lock: &LockKey,
+    ) -> Result<(Timetable, Box<Run>), Refused> {
+        // The leader checks the key too. This check only spares the search.
+        shared.gate.check_locally(by, Verb::Acquire, Target::Lock(lock.name()))?;
+        let now = shared.node.cluster_time();
+        shared.searches.run(by, || self.run(now)).await?
+    }
+
+    fn run(&self, now: WallTime) -> Result<(Timetable, Box<Run>), Refused> {
+        let (zone, rule) = (self.zone.as_deref().unwrap_or("UTC"), self.zone_rule.as_deref());
+        let timetable = Timetable::on_host(&self.expression, zone, rule, now).map_err(refusal)?;
+        let at = self.at.as_deref().map_or(Ok(now), |at| time_of_field("at", at))?;
         if at.0 > now.0.saturating_add(AHEAD_MS_MAX) {
             let (ahead, now) = (in_words(at.0 - now.0), rfc3339(now));
             let message = format!("the caller's clock is {ahead} ahead of this node's, which says {now}: check both");
             return Err(Refusal::new(NewerCode::ClockAhead, message).into());
         }
         let period = timetable.period_at(at).map_err(refusal)?;
-        let schedule = timetable.schedule().clone();
-        Ok((Due { schedule, at, period: period.begins, agreeing_zones: Vec::new() }, period))
+        let due = Due { schedule: timetable.schedule().clone(), at, period: period.begins, agreeing_zones: Vec::new() };
+        let run = Run { due, period, warnings: timetable.warnings(), waited_before_ms: 0 };
+        Ok((timetable, Box::new(run)))
     }
+}
 
-    fn agrees_in(&self, zone: &str, due: &Due) -> bool {
-        let period = Timetable::new(&self.expression, zone).and_then(|timetable| timetable.period_at(due.at));
-        due.agreeing_zones.len() < OTHER_ZONES_MAX && period.is_ok_and(|period| period.begins == due.period)
+/// Sends a request to the leader. `request` makes it and its wait from the time that it has waited so far.
+///
+/// The leader can't read schedules. If the job's record has another time zone, the leader refuses and names that zone.
+/// If the zone is no obstacle, this function says so in a second request.
+async fn submit<'a>(
+    shared: &'a Shared<impl Locks>,
+    by: &Caller,
+    timetable: &Timetable,
+    mut run: Box<Run>,
+    request: impl Fn(Box<Due>, u64) -> (Op, u64),
+) -> Result<(Undelivered<'a>, Box<Run>), Refused> {
+    let mut waited_ms = 0;
+    loop {
+        let (op, wait_ms) = request(Box::new(run.due.clone()), waited_ms);
+        let time_left = Duration::from_millis(wait_ms + REQUEST_GRACE_MS);
+        let reply = shared.node.submit_undelivered(by.clone(), op, time_left).await?;
+        let other_zone = match &reply.peek().outcome {
+            Outcome::JobRefused(JobRefusal::OtherZone(zone)) => Some(zone.clone()),
+            _ => None,
+        };
+        if let Some(zone) = other_zone.filter(|_| run.due.agreeing_zones.len() < OTHER_ZONES_MAX)
+            && shared.searches.run(by, || is_no_obstacle(&zone, timetable, &run.due)).await?
+        {
+            waited_ms += reply.peek().waited_ms;
+            run.due.agreeing_zones.push(zone);
+        } else {
+            // The leader has not lengthened the hold for the earlier waits, so they are reported shorter.
+            run.waited_before_ms = waited_ms - drift_of_wait_ms(waited_ms);
+            return Ok((reply, run));
+        }
     }
+}
+
+/// Whether the period is the same in the record's zone. Or else, whether the record has the zone that this host names
+/// wrongly: an older client of such a host has made it.
+fn is_no_obstacle(of_record: &ZoneName, timetable: &Timetable, due: &Due) -> bool {
+    let period_in = |zone| Timetable::new(due.schedule.expression.as_str(), zone)?.period_at(due.at);
+    period_in(of_record.as_str()).is_ok_and(|period| {
+        period.begins == due.period || timetable.wrong_guess().is_some_and(|guess| period_in(guess) == Ok(period))
+    })
+}
+
+/// The job, if an older client has run it in this period, but has counted the run for a period of the wrong zone.
+fn done_under_the_wrong_guess(
+    shared: &Shared<impl Locks>,
+    lock: &LockKey,
+    timetable: &Timetable,
+    run: &Run,
+) -> Option<Job> {
+    let guess = timetable.wrong_guess()?;
+    let job = shared.node.read_now(|table| table.jobs().get(lock).cloned()).ok()??;
+    let success = job.last_success.as_ref().filter(|success| job.done_period == Some(success.period))?;
+    let is_in_period = (run.period.begins..run.period.ends).contains(&success.started_at);
+    let is_miscounted = || timetable.period_at(success.period).is_ok_and(|period| period.begins != success.period);
+    (is_in_period && job.schedule.zone.as_str() == guess && job.notes.pause.is_none() && is_miscounted()).then_some(job)
+}
+
+/// Reads the time in a field of a request.
+pub(super) fn time_of_field(field: &str, text: &str) -> Result<WallTime, ErrorBody> {
+    let allowed = "a time in RFC 3339 from 1970 on, such as 2026-11-29T03:00:00Z";
+    parse_time(text).ok_or_else(|| ErrorBody::field(ErrorCode::InvalidField, field, allowed))
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "it is given to map_err")]
 fn refusal(error: ScheduleError) -> ErrorBody {
     let mut body = ErrorBody::new(ErrorCode::InvalidField, error.to_string());
-    body.error.field =
-        Some(if matches!(error, ScheduleError::UnknownZone(_)) { "zone" } else { "schedule" }.to_owned());
+    let field = match error {
+        ScheduleError::Malformed(_) | ScheduleError::Never => "schedule",
+        ScheduleError::UnknownZone(_) | ScheduleError::NoZoneFits(_) => "zone",
+        ScheduleError::MalformedRule => "zone_rule",
+    };
+    body.error.field = Some(field.to_owned());
     body
 }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lockstead_api::{ErrorBody, REQUEST_GRACE_MS};
-use lockstead_core::{Caller, LockKey, Op, Table, Target, Verb};
+use lockstead_core::jobs::RunResult;
+use lockstead_core::{Caller, Level, LockKey, Op, Release, Table, Target, Verb};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
@@ -78,6 +79,15 @@ impl<N: Locks> Shared<N> {
         let time_left = Duration::from_millis(REQUEST_GRACE_MS);
         // Nothing may be awaited between the node's reply and the response (invariant 1 of the crate).
         response::decided(RequestEcho::about(lock.name()), self.node.submit(by, op, time_left).await?)
+    }
+
+    /// The operation for a release. Below level 3 it loses the cause of a failure, which is no reason to refuse it.
+    pub(super) fn release(&self, mut release: Release) -> Op {
+        let has_cause = matches!(release.result, Some(RunResult::FailedAs(_)));
+        if has_cause && !self.node.read_now(Table::level).is_ok_and(|level| level >= Level::THREE) {
+            release.result = Some(RunResult::Failed);
+        }
+        Op::Release(release)
     }
 
     /// Reads the table linearizably, if the caller may read `target`.

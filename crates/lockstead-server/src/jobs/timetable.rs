@@ -14,6 +14,9 @@ use lockstead_core::WallTime;
 use lockstead_core::jobs::{Job, Schedule};
 use lockstead_core::name::{CronExpression, ZoneName};
 
+use super::doubts::doubts;
+use super::zones::Rule;
+
 const SECOND: SignedDuration = SignedDuration::from_secs(1);
 /// Timers fire a little early, so a time this close before a period counts as within it, in milliseconds.
 const EARLY_MS: u64 = 100;
@@ -34,6 +37,12 @@ pub enum ScheduleError {
     /// The zone is not in the database.
     #[error("the time zone {0:?} is unknown: give an IANA name, such as Europe/Berlin or UTC")]
     UnknownZone(String),
+    /// The rule of the host's clock can't be read.
+    #[error("zone_rule must be a POSIX time zone rule of at most 128 bytes, such as JST-9")]
+    MalformedRule,
+    /// The host's clock is not in the zone that was guessed, and in no other that is known.
+    #[error("this host's clock is not in the time zone {0:?} that its files name: give a zone, such as Europe/Berlin")]
+    NoZoneFits(String),
 }
 
 /// A period of a schedule.
@@ -53,6 +62,8 @@ pub struct Timetable {
     fields: String,
     parser: CronParser,
     zone: TimeZone,
+    /// The zone that the host named, if its clock shows another.
+    wrong_guess: Option<String>,
 }
 
 impl Timetable {
@@ -97,7 +108,62 @@ impl Timetable {
         let unknown = || ScheduleError::UnknownZone(zone.chars().take(64).collect());
         let zone = TimeZone::get(zone).map_err(|_| unknown())?;
         let name = zone.iana_name().and_then(|name| ZoneName::parse(name).ok()).ok_or_else(unknown)?;
-        Ok(Self { schedule: Schedule { expression, zone: name }, fields: fields.join(" "), parser, zone })
+        Ok(Self {
+            schedule: Schedule { expression, zone: name },
+            fields: fields.join(" "),
+            parser,
+            zone,
+            wrong_guess: None,
+        })
+    }
+
+    /// As [`Timetable::new`]. With the POSIX `rule` of a host's clock, `zone` is only a guess. If the clock shows other
+    /// times, the timetable has a zone that shows the same as the clock.
+    ///
+    /// # Errors
+    /// Any [`ScheduleError`] but `Never`.
+    pub fn on_host(expression: &str, zone: &str, rule: Option<&str>, now: WallTime) -> Result<Self, ScheduleError> {
+        let Some(rule) = rule else { return Self::new(expression, zone) };
+        let rule = Rule::parse(rule).ok_or(ScheduleError::MalformedRule)?;
+        let now = timestamp(now).unwrap_or_default();
+        if TimeZone::get(zone).is_ok_and(|guess| rule.allows(&guess, now)) {
+            return Self::new(expression, zone);
+        }
+        let guess: String = zone.chars().take(64).collect();
+        let Some(found) = rule.find_zone(now) else { return Err(ScheduleError::NoZoneFits(guess)) };
+        Ok(Self { wrong_guess: Some(guess), ..Self::new(expression, found.iana_name().unwrap_or_default())? })
+    }
+
+    /// The zone that the host named, if its clock shows another.
+    pub(crate) fn wrong_guess(&self) -> Option<&str> {
+        self.wrong_guess.as_deref()
+    }
+
+    /// Signs that the expression or the zone is not what the user meant, each as a message.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<String> {
+        let of_zone = self.wrong_guess.iter().map(|guess| {
+            let zone = self.schedule.zone.as_str();
+            format!(
+                "this host's files name the time zone {guess:?}, but its clock shows the time of {zone}. The schedule \
+                 follows the clock. Give a zone to end this warning"
+            )
+        });
+        of_zone.chain(doubts(&self.fields.split(' ').collect::<Vec<_>>())).collect()
+    }
+
+    /// Whether the other timetable differs only in its spelling, as `@daily` does from `0 0 * * *`.
+    pub(crate) fn has_the_times_of(&self, other: &Self, now: WallTime) -> bool {
+        // The starts are spread over more than a year, at different times of day, to see a difference in any field.
+        const STRIDE_MS: u64 = (12 * 24 + 5) * 3_600_000 + 7 * 60_000 + 11_000;
+        (0..32).map(|step| WallTime(now.0 + step * STRIDE_MS)).all(|at| self.next_after(at) == other.next_after(at))
+    }
+
+    /// A time as the clocks of the zone show it, such as `Sun 2026-11-29 03:00:00 +01:00`.
+    #[must_use]
+    pub fn local_text(&self, time: WallTime) -> String {
+        let time = timestamp(time).unwrap_or_default().to_zoned_datetime(self.zone.clone());
+        time.strftime("%a %Y-%m-%d %H:%M:%S %:z").to_string()
     }
 
     /// The timetable of a job's stored schedule. `None` if another version wrote a schedule that this one can't read.
@@ -127,10 +193,15 @@ impl Timetable {
         self.search(time, Search::After)
     }
 
-    /// The time at which a job becomes overdue unless it succeeds: `after` past the start of its first unfinished
-    /// period.
+    /// The time at which a job becomes overdue unless it succeeds: `after` past the start of the first period that it
+    /// owes. A paused job owes none.
     pub(crate) fn overdue_at(&self, job: &Job, after: Option<Duration>) -> Option<WallTime> {
-        let owed = job.done_period.map_or(Some(job.due_since), |done| self.next_after(done))?;
+        if job.notes.pause.is_some() {
+            return None;
+        }
+        let settled = job.done_period.max(job.notes.counts_after);
+        let owed = settled.map_or(Some(job.due_since), |settled| self.next_after(settled))?;
+        let owed = if job.done_period.is_none() { owed.max(job.due_since) } else { owed };
         let Period { begins, ends } = self.period_at(owed).ok()?;
         let usual_ms = (ends.0 - begins.0).min(OVERDUE_AFTER_MS_MAX);
         let after_ms = after.map_or(usual_ms, |after| u64::try_from(after.as_millis()).unwrap_or(u64::MAX));
@@ -138,8 +209,7 @@ impl Timetable {
     }
 
     fn search(&self, from: WallTime, search: Search) -> Option<WallTime> {
-        let from =
-            Timestamp::from_second(i64::try_from(from.0 / 1_000).ok()?).ok()?.to_zoned_datetime(self.zone.clone());
+        let from = timestamp(from)?.to_zoned_datetime(self.zone.clone());
         // The years bound the search for an expression that never matches.
         let years = format!("{}-{}", from.year() - YEARS_SEARCHED, from.year() + YEARS_SEARCHED);
         let cron = self.parser.parse(&format!("{} {years}", self.fields)).ok()?;
@@ -200,6 +270,11 @@ impl Timetable {
     fn last_change(&self, time: Timestamp) -> Option<Timestamp> {
         self.zone.preceding(time.checked_add(SECOND).ok()?).next().map(|change| change.timestamp())
     }
+}
+
+/// The time without its fraction of a second.
+fn timestamp(time: WallTime) -> Option<Timestamp> {
+    Timestamp::from_second(i64::try_from(time.0 / 1_000).ok()?).ok()
 }
 
 #[derive(Clone, Copy)]

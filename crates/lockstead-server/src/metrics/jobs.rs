@@ -1,54 +1,59 @@
 //! The gauges of scheduled jobs, from this node's own table at each scrape.
 
 use std::collections::HashMap;
-use std::fmt;
+use std::fmt::{self, Write as _};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use lockstead_core::WallTime;
-use lockstead_core::jobs::{Job, Schedule};
+use lockstead_core::jobs::{Job, Jobs, Schedule};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::MetricType;
-use tokio::time::Instant;
 
+use crate::config::ServerConfig;
 use crate::jobs::timetable::Timetable;
 use crate::node::Locks;
 
-/// The time that one scrape may spend on searching schedules. Jobs that it doesn't reach are counted by a later scrape.
-const SEARCH_TIME_MAX: Duration = Duration::from_millis(100);
+/// The most jobs that have series of their own. Those that are overdue come first.
+const NAMED_MAX: usize = 1_000;
 
-/// The inputs that decide when a job becomes overdue: its schedule, and its `done_period` or else its `due_since`.
-type Basis = (Schedule, Result<WallTime, WallTime>);
+/// All that decides when a job becomes overdue: its schedule, its `done_period` or else its `due_since`, its
+/// `counts_after`, and its own `overdue_after_ms`.
+type Basis = (Schedule, Result<WallTime, WallTime>, Option<WallTime>, Option<u64>);
 
 pub(super) struct JobMetrics<N> {
     node: N,
     overdue_after: Option<Duration>,
+    named_prefixes: Vec<String>,
     /// The results of the last scrape, as a cache. Most jobs don't change between two scrapes.
     overdue_at: Mutex<HashMap<Basis, Option<WallTime>>>,
 }
 
 impl<N> JobMetrics<N> {
-    pub(super) fn new(node: N, overdue_after: Option<Duration>) -> Self {
-        Self { node, overdue_after, overdue_at: Mutex::default() }
+    pub(super) fn new(node: N, config: &ServerConfig) -> Self {
+        let (overdue_after, named_prefixes) = (config.overdue_after, config.job_metrics.clone());
+        Self { node, overdue_after, named_prefixes, overdue_at: Mutex::default() }
     }
 
-    fn count_overdue<'a>(&self, jobs: impl Iterator<Item = &'a Job>, now: WallTime) -> u64 {
+    /// Each job, with whether it is overdue.
+    fn judge<'a>(&self, jobs: &'a Jobs, now: WallTime) -> Vec<(&'a Job, bool)> {
         let mut known = self.overdue_at.lock().unwrap_or_else(PoisonError::into_inner);
-        let (before, begun, mut overdue) = (std::mem::take(&mut *known), Instant::now(), 0);
-        for job in jobs {
-            let basis = (job.schedule.clone(), job.done_period.ok_or(job.due_since));
-            let at = match known.get(&basis).or_else(|| before.get(&basis)) {
-                Some(at) => *at,
-                None if begun.elapsed() > SEARCH_TIME_MAX => continue,
-                None => {
-                    Timetable::of(&job.schedule).and_then(|timetable| timetable.overdue_at(job, self.overdue_after))
-                }
-            };
-            known.insert(basis, at);
-            overdue += u64::from(at.is_some_and(|at| now > at));
-        }
-        overdue
+        let before = std::mem::take(&mut *known);
+        let mut is_overdue = |job: &Job| {
+            let (settled, own_ms) = (job.done_period.ok_or(job.due_since), job.notes.overdue_after_ms);
+            let after = own_ms.map(Duration::from_millis).or(self.overdue_after);
+            let search = || Timetable::of(&job.schedule)?.overdue_at(job, after);
+            let entry = known.entry((job.schedule.clone(), settled, job.notes.counts_after, own_ms));
+            entry
+                .or_insert_with_key(|basis| before.get(basis).copied().unwrap_or_else(search))
+                .is_some_and(|at| now > at)
+        };
+        jobs.list("", "").map(|job| (&**job, job.notes.pause.is_none() && is_overdue(job))).collect()
+    }
+
+    fn is_named(&self, job: &Job) -> bool {
+        self.named_prefixes.iter().any(|prefix| job.lock.name().starts_with(prefix))
     }
 }
 
@@ -62,13 +67,43 @@ impl<N: Locks> Collector for JobMetrics<N> {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         // A node that is catching up shows no values, because its table is incomplete.
         let Ok(jobs) = self.node.read_now(|table| table.jobs().clone()) else { return Ok(()) };
-        let overdue = self.count_overdue(jobs.list("", "").map(AsRef::as_ref), self.node.cluster_time());
+        let mut judged = self.judge(&jobs, self.node.cluster_time());
+        let overdue = judged.iter().filter(|(_, is_overdue)| *is_overdue).count() as u64;
         for (name, help, value) in [
             ("jobs", "Records of scheduled jobs, as this node knows.", jobs.count()),
             ("jobs_overdue", "Scheduled jobs that have missed a period.", overdue),
         ] {
             encoder.encode_descriptor(name, help, None, MetricType::Gauge)?.encode_gauge(&value)?;
         }
+        judged.retain(|(job, _)| self.is_named(job));
+        judged.sort_by_key(|(_, is_overdue)| !is_overdue);
+        judged.truncate(NAMED_MAX);
+        let help = "Whether this scheduled job has missed a period.";
+        let mut family = encoder.encode_descriptor("job_overdue", help, None, MetricType::Gauge)?;
+        for (job, is_overdue) in &judged {
+            family.encode_family(&[("name", label_value(job))])?.encode_gauge(&u64::from(*is_overdue))?;
+        }
+        let (name, help) = ("job_last_success_timestamp_seconds", "When the last successful run of this job ended.");
+        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        for (job, success) in judged.iter().filter_map(|(job, _)| Some((job, job.last_success.as_ref()?))) {
+            let ended_ms = success.started_at.0.saturating_add(success.duration_ms.unwrap_or(0));
+            family.encode_family(&[("name", label_value(job))])?.encode_gauge(&(ended_ms / 1_000))?;
+        }
         Ok(())
     }
+}
+
+/// The job's name, escaped for the text format, which the encoder doesn't do. That format has no escape for most control
+/// characters, so they are spelt out.
+fn label_value(job: &Job) -> String {
+    let mut value = String::new();
+    for letter in job.lock.name().chars() {
+        let _infallible = match letter {
+            '"' | '\\' => write!(value, "\\{letter}"),
+            '\n' => write!(value, "\\n"),
+            _ if letter.is_control() => write!(value, "\u{fffd}{:02x}", u32::from(letter)),
+            _ => write!(value, "{letter}"),
+        };
+    }
+    value
 }

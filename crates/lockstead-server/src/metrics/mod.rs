@@ -52,7 +52,7 @@ impl Metrics {
         node.register_metrics(prefixed);
         config.log_lines.register(prefixed);
         prefixed.register_collector(Box::new(ClusterMetrics { node: node.clone(), tls: config.tls.clone() }));
-        prefixed.register_collector(Box::new(JobMetrics::new(node.clone(), config.overdue_after)));
+        prefixed.register_collector(Box::new(JobMetrics::new(node.clone(), config)));
         prefixed.register("watchers", "Open streams of watch", watchers.clone());
         let disk = DiskMetrics::default();
         prefixed.register_collector(Box::new(disk.clone()));

@@ -88,7 +88,12 @@ impl Judge {
                     note(Topic::Other, format!("entry {index}: key {:?} has the scopes {:?}", key.name, key.scopes));
                     revoked.extend(key.is_revoked().then_some(key.name));
                 }
-                Record::Job(_) | Record::ForgetJob(_) | Record::JobKey(..) => {}
+                Record::Job(_)
+                | Record::ForgetJob(_)
+                | Record::JobKey(..)
+                | Record::NotedJob(_)
+                | Record::EndTime(_)
+                | Record::BrokenBy(_) => {}
             }
         }
         self.check_give_backs();

@@ -146,6 +146,7 @@ fn asked(op: &Op) -> String {
         Op::Break(breaking) => format!("break {}, holder is dead: {}", short(breaking.fence), breaking.holder_is_dead),
         Op::Key(change) => format!("{} key {:?}", variant(&change.action), change.name),
         Op::Job(change) => format!("{:?} {names}", change.action),
+        Op::SetJob(_, setting) => format!("{} job {names}", variant(setting)),
         Op::Swap(swap) => format!("swap {names}: {}", swap.steps[0].change.as_ref().map_or("Look".to_owned(), variant)),
     }
 }

@@ -28,7 +28,9 @@ use std::fmt::Write as _;
 
 use super::*;
 
-use crate::jobs::{Due, Job, JobAction, JobChange, JobRefusal, Run, RunResult, Schedule};
+use crate::jobs::{
+    Due, Failure, Job, JobAction, JobChange, JobNotes, JobRefusal, JobSetting, Pause, Run, RunResult, Schedule,
+};
 use crate::keys::{Caller, KeyAction, KeyChange, KeyHash, Scope};
 use crate::name::{BreakReason, KeyName, LockName, Metadata, NamespaceName, OwnerName, RequestId};
 use crate::name::{CronExpression, ZoneName};
@@ -48,7 +50,8 @@ const WALL_START_MS: u64 = 1_700_000_000_000;
 /// - `N acquire OWNER LOCK [ttl= wait= rid= queued= delay= ends= label= unless-done]`, owner `-` for none; `LOCK` may
 ///   be several, as in `K+L`; with `shared`, or `of=LIMIT [permits=]`; with `period=SECOND [zone= agreeing=]`;
 ///   with `labels=KEY:VALUE,…`, whose values are printed in the order of their keys
-/// - `N release … result=done|failed`, `N job LOCK #FENCE reset|forget`
+/// - `N release … result=done|failed|EXIT_CODE`, `N job LOCK #FENCE reset|forget`, `N pause LOCK`, `N resume LOCK`,
+///   `N declare - LOCK period=SECOND [zone= agreeing= hourly overdue=]`
 /// - `N release LOCK #FENCE`, `N renew LOCK #FENCE|OWNER [ttl= done]`, `N get LOCK`, `N giveback LOCK #FENCE [term=]`;
 ///   `#bad` for what is no token; `N break LOCK #FENCE [dead]`
 /// - `N key NAME new SECRET SCOPE [locks=]`, `N key NAME rotate SECRET [overlap=]`, `N key NAME revoke`
@@ -214,7 +217,8 @@ fn acquire(words: &[&str]) -> Acquire {
         due: option(words, "period").map(|second| {
             let zone = |name| ZoneName::parse(name).unwrap();
             let period = WallTime(WALL_START_MS + second.parse::<u64>().unwrap() * 1_000);
-            let expression = CronExpression::parse("* * * * * *").unwrap();
+            let expression =
+                CronExpression::parse(if words.contains(&"hourly") { "@hourly" } else { "* * * * * *" }).unwrap();
             let schedule = Schedule { expression, zone: zone(option(words, "zone").unwrap_or("UTC")) };
             Box::new(Due {
                 schedule,
@@ -324,9 +328,18 @@ impl Script {
             "release" => Op::Release(Release {
                 lock: lock_key(words[1]),
                 token: self.token(words[2]),
-                result: option(words, "result")
-                    .map(|result| if result == "done" { RunResult::Done } else { RunResult::Failed }),
+                result: option(words, "result").map(|result| match result {
+                    "done" => RunResult::Done,
+                    "failed" => RunResult::Failed,
+                    code => RunResult::FailedAs(Failure::Exit(code.parse().unwrap())),
+                }),
             }),
+            "declare" => {
+                let overdue_after_ms = option(words, "overdue").map(|ms| ms.parse().unwrap());
+                Op::SetJob(lock_key(words[2]), JobSetting::Declare(acquire(words).due.unwrap(), overdue_after_ms))
+            }
+            "pause" => Op::SetJob(lock_key(words[1]), JobSetting::Pause(BreakReason::parse("why").unwrap())),
+            "resume" => Op::SetJob(lock_key(words[1]), JobSetting::Resume),
             "job" => Op::Job(JobChange {
                 lock: lock_key(words[1]),
                 fence: Fence(words[2][1..].parse().unwrap()),
@@ -440,7 +453,8 @@ fn show_round(round: &Round) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(batch) = &round.batch {
         let batch = Batch::decode(&batch.clone().into_bytes()).unwrap();
-        let records: Vec<_> = batch.records.iter().map(show_record).collect();
+        let records: Vec<_> =
+            batch.records.iter().filter(|record| !matches!(record, Record::EndTime(_))).map(show_record).collect();
         lines.push(format!("log {}", if records.is_empty() { "tick".to_owned() } else { records.join(", ") }));
     }
     for (answer, decided) in round.answers.iter().zip(&round.decided) {
@@ -462,6 +476,9 @@ fn show_record(record: &Record) -> String {
         Record::Job(job) => show_job(job),
         Record::JobKey(lock, key) => format!("{} of {}", lock.name(), key.as_str()),
         Record::ForgetJob(lock) => format!("forget {}", lock.name()),
+        Record::NotedJob(noted) => show_job(&noted.0) + &show_notes(&noted.1),
+        Record::EndTime(time) => format!("at {}", time.0),
+        Record::BrokenBy(key) => format!("by {}", key.as_str()),
     }
 }
 
@@ -470,6 +487,16 @@ fn show_job(job: &Job) -> String {
     let fence = |run: Option<&Run>| run.map_or("-".to_owned(), |run| format!("#{}", run.fence.0));
     let runs = [Some(&job.last_start), job.last_success.as_ref(), job.last_failure.as_ref()].map(fence);
     format!("job {} {} done={}", job.lock.name(), runs.join("/"), job.done_period.map_or("-".to_owned(), show_period))
+}
+
+fn show_notes(JobNotes { pause, overdue_after_ms, counts_after, failure }: &JobNotes) -> String {
+    let notes = [
+        pause.as_ref().map(|_| " paused".to_owned()),
+        overdue_after_ms.map(|ms| format!(" overdue={ms}")),
+        counts_after.map(|time| format!(" after={}", show_period(time))),
+        failure.map(|failure| format!(" {failure:?}")),
+    ];
+    notes.into_iter().flatten().collect()
 }
 
 fn show_period(period: WallTime) -> String {
@@ -516,6 +543,7 @@ fn show_outcome(outcome: &Outcome) -> String {
             format!("got {} waiting [{}]", show_holders(&view.holders), waiters.join(" "))
         }
         Outcome::Broken(broken) => format!("broke #{} left={}", broken.fence.0, broken.left_ms),
+        Outcome::JobRefused(JobRefusal::Paused(pause)) => format!("paused by {:?}", pause.by),
         Outcome::JobRefused(JobRefusal::AlreadyDone(job)) => format!("already {}", show_job(job)),
         Outcome::Seen(found) => {
             let show = |found: &Found| match &found.standing {

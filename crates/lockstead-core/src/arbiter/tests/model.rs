@@ -71,7 +71,7 @@ struct World {
 impl World {
     fn new(limits: Limits) -> Self {
         Self {
-            script: Script::new(7, limits, &Residue { level: Level::TWO, ..Residue::default() }),
+            script: Script::new(7, limits, &Residue { level: Level::THREE, ..Residue::default() }),
             model: Model::default(),
             clients: Clients::default(),
             requests: 0,

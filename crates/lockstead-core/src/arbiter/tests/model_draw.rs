@@ -88,7 +88,10 @@ pub(super) fn job_ask() -> impl Strategy<Value = Ask> {
     let change = (select(&["K", "K", "L", "M"][..]), select(&[0, 0, 0, 1][..]), select(&["reset", "forget"][..]));
     prop_oneof![
         6 => run_line().prop_map(Ask::Acquire),
-        4 => on_hold("release", &["result=done", "result=done", "result=failed"]),
+        4 => on_hold("release", &["result=done", "result=done", "result=done", "result=failed", "result=3"]),
+        1 => (run_line(), select(&["", "", "hourly", "overdue=5"][..]))
+            .prop_map(|(line, more)| Ask::Acquire(format!("{} {more}", line.replace("acquire", "declare")))),
+        1 => select(&["pause K", "pause L", "resume K", "resume K", "resume L"][..]).prop_map(|line| Ask::Acquire(format!("{line} -"))),
         2 => change.prop_map(|(lock, below, action)| Ask::Job(lock, below, action)),
     ]
 }

@@ -9,7 +9,9 @@ impl Model {
     pub(super) fn run_refusal(&self, asked: &Acquire) -> Option<Said> {
         let (due, job) = (asked.due.as_ref()?, self.jobs.get(&asked.lock)?);
         let mut zones = due.agreeing_zones.iter().chain([&due.schedule.zone]);
-        let refusal = if let Some(done) = job.done_period.filter(|done| done.0 > self.wall().0 + AHEAD_MS_MAX) {
+        let refusal = if let Some(pause) = &job.notes.pause {
+            JobRefusal::Paused(pause.clone())
+        } else if let Some(done) = job.done_period.filter(|done| done.0 > self.wall().0 + AHEAD_MS_MAX) {
             JobRefusal::Ahead(done)
         } else if !zones.any(|zone| *zone == job.schedule.zone) {
             JobRefusal::OtherZone(job.schedule.zone.clone())
@@ -29,16 +31,44 @@ impl Model {
     pub(super) fn start_run(&mut self, asked: &Acquire, fence: Fence) {
         let Some(due) = &asked.due else { return };
         let run = Run { fence, period: due.period, started_at: self.wall(), duration_ms: None, host: None };
-        let job = self.jobs.entry(asked.lock.clone()).or_insert_with(|| Job {
-            lock: asked.lock.clone(),
-            schedule: due.schedule.clone(),
-            due_since: due.at,
-            done_period: None,
-            last_start: run.clone(),
-            last_success: None,
-            last_failure: None,
-        });
+        let job = self.jobs.entry(asked.lock.clone()).or_insert_with(|| new_job(&asked.lock, due));
+        if job.last_start.fence.0 == 0 && job.notes.counts_after >= Some(due.period) {
+            job.due_since = job.notes.counts_after.take().unwrap();
+        }
         (job.schedule, job.last_start) = (due.schedule.clone(), run);
+    }
+
+    pub(super) fn set_job(&mut self, lock: &LockKey, setting: &JobSetting) -> Outcome {
+        let now = self.wall();
+        match (setting, self.jobs.get_mut(lock)) {
+            (JobSetting::Declare(due, overdue_after_ms), None) => {
+                let notes =
+                    JobNotes { overdue_after_ms: *overdue_after_ms, counts_after: Some(due.at), ..JobNotes::default() };
+                self.jobs.insert(lock.clone(), Job { notes, ..new_job(lock, due) });
+            }
+            (JobSetting::Declare(due, overdue_after_ms), Some(job)) => {
+                if !due.agreeing_zones.iter().chain([&due.schedule.zone]).any(|zone| *zone == job.schedule.zone) {
+                    return Outcome::JobRefused(JobRefusal::OtherZone(job.schedule.zone.clone()));
+                }
+                if std::mem::replace(&mut job.schedule, due.schedule.clone()).expression != due.schedule.expression {
+                    job.notes.counts_after = Some(due.at);
+                }
+                if overdue_after_ms.is_some() {
+                    job.notes.overdue_after_ms = *overdue_after_ms;
+                }
+            }
+            (_, None) => return Outcome::JobRefused(JobRefusal::Unknown),
+            (JobSetting::Pause(reason), Some(job)) => {
+                job.notes.pause.get_or_insert(Box::new(Pause { reason: reason.clone(), at: now, by: None }));
+                self.refuse_runs(lock);
+            }
+            (JobSetting::Resume, Some(job)) => {
+                if job.notes.pause.take().is_some() {
+                    job.notes.counts_after = Some(now);
+                }
+            }
+        }
+        Outcome::JobChanged
     }
 
     /// Records the result of a hold, if it is a run. A success refuses every waiter whose run may not begin now.
@@ -47,12 +77,17 @@ impl Model {
         let lock = &hold.asked.lock;
         let job = self.jobs.get_mut(lock).expect("the record of a running job is never forgotten");
         job.last_start.duration_ms = Some(self.now - hold.since);
-        if result == RunResult::Failed {
+        if result != RunResult::Done {
+            job.notes.failure = if let RunResult::FailedAs(why) = result { Some(why) } else { None };
             job.last_failure = Some(job.last_start.clone());
             return;
         }
         assert!(job.done_period < Some(period), "{period:?} succeeded after {:?}", job.done_period);
         (job.done_period, job.last_success) = (Some(period), Some(job.last_start.clone()));
+        self.refuse_runs(lock);
+    }
+
+    fn refuse_runs(&mut self, lock: &LockKey) {
         for waiter in std::mem::take(&mut self.queue) {
             match self.run_refusal(&waiter.asked).filter(|_| waiter.asked.lock == *lock) {
                 Some(refusal) => self.tell(&waiter, &refusal),
@@ -80,5 +115,18 @@ impl Model {
 
     fn wall(&self) -> WallTime {
         WallTime(WALL_START_MS + self.now)
+    }
+}
+
+fn new_job(lock: &LockKey, due: &Due) -> Job {
+    Job {
+        lock: lock.clone(),
+        schedule: due.schedule.clone(),
+        due_since: due.at,
+        done_period: None,
+        last_start: Run { fence: Fence(0), period: due.period, started_at: due.at, duration_ms: None, host: None },
+        last_success: None,
+        last_failure: None,
+        notes: JobNotes::default(),
     }
 }

@@ -138,6 +138,7 @@ impl Model {
             Op::Acquire(asked) => self.acquire(number, asked.clone()),
             Op::Release(_) | Op::Renew(_) | Op::Break(_) => Some(self.change_hold(op, fence)),
             Op::Job(change) => Some(Said::Exactly(self.change_job(change))),
+            Op::SetJob(lock, setting) => Some(Said::Exactly(self.set_job(lock, setting))),
             Op::Swap(swap) => Some(self.swap(swap)),
             Op::Get(_) | Op::GiveBack(_) | Op::Key(_) => unreachable!("{op:?} is never drawn"),
         };
@@ -244,7 +245,7 @@ impl Model {
                 Said::Renewed
             }
             Op::Break(Break { holder_is_dead, .. }) => {
-                self.cool_down(at);
+                self.cool_down(at, Failure::Broken);
                 if *holder_is_dead {
                     self.holds.remove(at);
                 }
@@ -255,8 +256,8 @@ impl Model {
     }
 
     /// Ends a hold against its will, which fails its run. A cooldown stays as it is.
-    fn cool_down(&mut self, at: usize) {
-        self.end_run(&self.holds[at].clone(), RunResult::Failed);
+    fn cool_down(&mut self, at: usize, why: Failure) {
+        self.end_run(&self.holds[at].clone(), RunResult::FailedAs(why));
         let hold = &mut self.holds[at];
         if !hold.is_cooldown {
             (hold.deadline, hold.is_cooldown) = (hold.deadline + hold.asked.delay_ms, true);
@@ -291,7 +292,7 @@ impl Model {
             if self.holds[at].deadline <= self.now {
                 // A delay counts from the round that finds the hold expired.
                 self.holds[at].deadline = self.now;
-                self.cool_down(at);
+                self.cool_down(at, Failure::Expired);
             }
         }
         self.holds.retain(|hold| hold.deadline > self.now);

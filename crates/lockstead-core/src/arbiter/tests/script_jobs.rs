@@ -184,6 +184,78 @@ fn a_keys_limit_bounds_its_new_jobs_apart_from_its_locks() {
 }
 
 #[test]
+fn a_declaration_changes_no_run_and_counts_anew_only_with_a_new_schedule() {
+    check(
+        "level 3
+         1 declare - J period=1
+         2 declare - J period=2
+         3 acquire - J period=3
+         go
+         > log job J #0/-/- done=- after=1, job J #1/-/- done=- after=1, J#1 until 1000
+         > 1 JobChanged *
+         > 2 JobChanged
+         > 3 granted #1 ttl=1000 left=1000 fresh *
+         5 release J #1 result=done
+         6 declare - J period=9 zone=Other hourly
+         7 declare - J period=9 overdue=5
+         8 declare - J period=9 hourly
+         go
+         > log job J #1/#1/- done=3 after=1, J#1 Released, job J #1/#1/- done=3 overdue=5 after=1, job J #1/#1/- done=3 overdue=5 after=9
+         > 5 Released *
+         > 6 JobRefused(OtherZone(\"UTC\"))
+         > 7 JobChanged *
+         > 8 JobChanged *"
+    );
+}
+
+#[test]
+fn a_pause_ends_the_waits_but_not_the_run_and_needs_an_admin() {
+    check(
+        "level 3
+         1 key host new 1 acquire:*
+         2 acquire - J period=1
+         3 acquire - J period=1 wait=900
+         4 pause J by=1
+         5 pause K
+         go
+         > log key host 1, job J #1/-/- done=-, J#1 until 1000
+         > 1 KeyChanged *
+         > 2 granted #1 ttl=1000 left=1000 fresh *
+         > 4 Denied(Lacks(Admin))
+         > 5 JobRefused(Unknown)
+         6 pause J by=admin
+         7 release J #1 result=3
+         8 acquire - J period=2
+         9 resume J
+         10 acquire - J period=2
+         11 break J #2 by=admin
+         go
+         > log job J #1/-/- done=- paused, job J #1/-/#1 done=- paused Exit(3), J#1 Released, job J #1/-/#1 done=- after=0 Exit(3), job J #2/-/#1 done=- after=0 Exit(3), J#2 until 1000, job J #2/-/#2 done=- after=0 Broken, by admin.lockstead, J#2 broken until 1000
+         > 6 JobChanged *
+         > 3 paused by Some(\"admin.lockstead\")
+         > 7 Released *
+         > 8 paused by Some(\"admin.lockstead\")
+         > 9 JobChanged *
+         > 10 granted #2 ttl=1000 left=1000 *
+         > 11 broke #2 left=1000 *"
+    );
+}
+
+#[test]
+fn below_level_3_a_job_has_no_notes() {
+    check(
+        "level 2
+         1 declare - J period=1
+         2 pause J
+         3 release J #1 result=3
+         go
+         > 1 NeedsUpgrade
+         > 2 NeedsUpgrade
+         > 3 NeedsUpgrade",
+    );
+}
+
+#[test]
 fn below_level_3_a_job_counts_for_no_key() {
     check(
         "level 2
@@ -238,7 +310,14 @@ fn a_full_table_takes_every_result_and_stays_within_its_bytes() {
     let mut largest = Job { due_since: most, done_period: Some(most), ..Job::clone(first) };
     (largest.last_start, largest.last_success, largest.last_failure) = (run.clone(), Some(run.clone()), Some(run));
     largest.schedule.expression = CronExpression::parse(&"*".repeat(256)).unwrap();
-    assert!(crate::encoding::encoded_bytes(&largest) as u64 <= largest.reserved_bytes());
+    let (reason, by) = (BreakReason::parse(&"r".repeat(256)).unwrap(), crate::KeyName::parse(&"k".repeat(64)).ok());
+    largest.notes = JobNotes {
+        pause: Some(Box::new(Pause { reason, at: most, by })),
+        overdue_after_ms: Some(u64::MAX),
+        counts_after: Some(most),
+        failure: Some(Failure::Exit(255)),
+    };
+    assert!(crate::encoding::encoded_bytes(&Record::of_job(largest.clone())) as u64 <= largest.reserved_bytes());
     assert!(largest.reserved_bytes() <= RECORD_BYTES_MAX);
 
     let mut bytes = vec![7];

@@ -128,7 +128,10 @@ async fn decide<'a, N: Node>(
         (route, Err(error)) => return (route, Err(error.into())),
     };
     let reply = match checked {
-        Checked::Plain(op) => shared.node.submit_undelivered(by.clone(), op, time_left).await.map_err(Refused::from),
+        Checked::Plain(op) => {
+            let op = if let Op::Release(release) = op { shared.release(release) } else { op };
+            shared.node.submit_undelivered(by.clone(), op, time_left).await.map_err(Refused::from)
+        }
         Checked::Scheduled(scheduled, acquire) => {
             Box::pin(scheduled.acquire(shared, by.clone(), acquire)).await.map(|(reply, run)| {
                 echo.run = Some(run);

@@ -199,7 +199,7 @@ async fn release<N: Locks>(
     request: Request,
 ) -> HttpResult {
     let release = read(&shared.config, request, ReleaseRequest::check).await?;
-    shared.submit(by.0, release.lock.clone(), Op::Release(release)).await
+    shared.submit(by.0, release.lock.clone(), shared.release(release)).await
 }
 
 async fn renew<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {

@@ -1,5 +1,6 @@
 //! The routes that show locks over time: watch and history.
 
+use std::cmp::Reverse;
 use std::convert::Infallible;
 use std::sync::Arc;
 
@@ -13,12 +14,14 @@ use lockstead_api::{
     ErrorCode, HISTORY_PATH, HistoryQuery, LISTED_MAX, LockHistory, NewerCode, PastHold, WATCH_PATH, WatchQuery,
     WatchState, WatchedHold,
 };
-use lockstead_core::{Caller, Target};
+use lockstead_core::events::Watched;
+use lockstead_core::{Caller, Target, WallTime};
 use serde_json::json;
 
 use crate::http::access::Need;
 use crate::http::response::{self, HttpResult};
 use crate::http::router::Routes;
+use crate::http::scheduled::time_of_field;
 use crate::http::state::Shared;
 use crate::http::streams::{EVENT_STREAM, Watcher};
 use crate::node::Node;
@@ -46,16 +49,20 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let limit = json!({"type": "integer", "minimum": 1, "maximum": LISTED_MAX, "default": 100});
     routes
         .add(Need::Key, Method::GET, HISTORY_PATH, "Say who held a lock, and how each hold ended.", get(history::<N>))
-        .needs_parameter("query", "name", "The lock.", &name)
+        .takes_parameter("query", "name", "The lock. Give either this or `prefix`.", &name)
+        .takes_parameter("query", "prefix", "All locks whose names begin with this. It may be empty.", &text)
+        .takes_parameter("query", "since", "Only holds that ended at or after this time, in RFC 3339.", &text)
+        .takes_parameter("query", "after", "Only older holds than those of the page before: its `next`.", &text)
         .takes_parameter("query", "limit", "The most holds shown.", &limit)
         .responds::<LockHistory>(&json!({
             "name": "deploy/prod",
             "holds": [{
-                "fence": 42, "owner": null, "key": null, "mode": "exclusive", "names": ["deploy/prod"], "permits": 1,
+                "name": "deploy/prod", "fence": 42, "owner": null, "key": null, "mode": "exclusive", "names": ["deploy/prod"], "permits": 1,
                 "limit": 1, "metadata": {"host": "ci-3"}, "acquired_at": "2026-11-29T03:00:01.007Z",
                 "ended_at": "2026-11-29T03:12:35.007Z", "held_ms": 754_000, "why": "released", "reason": null,
+                "broken_by": null, "period": null, "result": null, "exit_code": null,
             }],
-            "has_more": false, "since": "2026-11-20T09:14:52.310Z",
+            "has_more": false, "since": "2026-11-20T09:14:52.310Z", "next": null,
         }))
         .fails_with(&[ErrorCode::InvalidName, ErrorCode::Overloaded]);
 }
@@ -74,24 +81,37 @@ async fn watch<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
 }
 
 async fn history<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
-    let HistoryQuery { lock, limit, .. } = HistoryQuery::parse(request.uri().query().unwrap_or_default())?;
-    shared.read_table(&by, Target::Lock(lock.name()), |_| ()).await?;
+    let HistoryQuery { watched, since, after, limit, .. } =
+        HistoryQuery::parse(request.uri().query().unwrap_or_default())?;
+    let since = since.map_or(Ok(WallTime(0)), |since| time_of_field("since", &since))?;
+    let (asked, target) = match &watched {
+        Watched::Name(name) => (name.as_str(), Target::Lock(name.as_str())),
+        Watched::Prefix(prefix) => (prefix.as_str(), Target::Prefix(prefix)),
+    };
+    shared.read_table(&by, target, |_| ()).await?;
     let make = || {
-        let (copied, has_more, since) = shared.node.with_feed(|_, feed| {
-            let (mut holds, since) = feed.history().of(&lock);
-            let (mut copied, mut bytes) = (Vec::new(), 0);
-            while copied.len() < limit
-                && bytes < HISTORY_BYTES_MAX
-                && let Some(past) = holds.next()
-            {
-                bytes += past.hold.memory_bytes();
-                copied.push(past.clone());
+        let view = shared.node.with_feed(|_, feed| feed.history_view())?;
+        let (found, complete_since) = view.search(&watched);
+        let mut found: Vec<_> =
+            found.filter(|(at, _, past)| past.ended_at >= since && after.is_none_or(|after| *at < after)).collect();
+        let count = found.len();
+        if count > limit {
+            found.select_nth_unstable_by_key(limit, |(at, ..)| Reverse(*at));
+            found.truncate(limit);
+        }
+        found.sort_unstable_by_key(|(at, ..)| Reverse(*at));
+        let (may_read, mut holds, mut bytes, mut last) = (shared.readable_by(&by), Vec::new(), 0, None);
+        for (at, lock, past) in found {
+            if bytes >= HISTORY_BYTES_MAX {
+                break;
             }
-            (copied, holds.next().is_some(), since)
-        })?;
-        let may_read = shared.readable_by(&by);
-        let holds = copied.iter().map(|past| PastHold::new(lock.name(), past, &may_read)).collect();
-        Ok(response::ok(&LockHistory::new(lock.name(), holds, has_more, since)))
+            holds.push(PastHold::new(lock.name(), past, &may_read));
+            (bytes, last) = (bytes + past.memory_bytes(), Some(at));
+        }
+        let has_more = holds.len() < count;
+        let mut history = LockHistory::new(asked, holds, has_more, complete_since);
+        history.next = last.filter(|_| has_more).map(|at| format!("{}.{}", at.index, at.step));
+        Ok(response::ok(&history))
     };
     shared.pager.page(&by, make).await
 }
