@@ -60,6 +60,8 @@ struct Pending<'a> {
     unseen: Unseen,
     runtime: Handle,
     may_be_granted: AtomicBool,
+    /// A node has refused the rule of this host's zone, because it is too old for it.
+    omits_zone_rule: AtomicBool,
     /// `None` if the request goes alone.
     late: Option<LateAnswers>,
 }
@@ -140,7 +142,17 @@ impl<'a> Pending<'a> {
         let is_private = unseen == Unseen::IsReleased && request.owner.is_none() && request.request_id.is_none();
         let late = (is_private && request.wait.length() == Some(Duration::ZERO)).then(LateAnswers::default);
         let (runtime, may_be_granted) = (Handle::current(), false.into());
-        Self { client, request, terms, request_id, unseen, runtime, may_be_granted, late }
+        Self {
+            client,
+            request,
+            terms,
+            request_id,
+            unseen,
+            runtime,
+            may_be_granted,
+            omits_zone_rule: false.into(),
+            late,
+        }
     }
 
     /// A future is compiled in each crate that polls it. Boxed, the frequent calls are compiled and optimised here.
@@ -185,6 +197,11 @@ impl<'a> Pending<'a> {
                     }
                     continue;
                 }
+                Err(error)
+                    if error.refuses_field("zone_rule") && !self.omits_zone_rule.swap(true, Ordering::Relaxed) =>
+                {
+                    continue;
+                }
                 reply => reply?,
             };
             let goes_on = match &reply.outcome {
@@ -226,7 +243,8 @@ impl<'a> Pending<'a> {
 
     fn plan(&self, waited: Duration) -> Plan {
         self.may_be_granted.store(true, Ordering::Relaxed);
-        let body = self.terms.add_to(self.request.body(self.request_id, waited).into());
+        let mut body = self.terms.add_to(self.request.body(self.request_id, waited).into());
+        body.zone_rule.take_if(|_| self.omits_zone_rule.load(Ordering::Relaxed));
         let call = post::<AcquireAnswer>(ACQUIRE_PATH, &body);
         Plan { call, wait: self.request.wait.next(waited).ask, kind: self.late.clone().map(Kind::Acquire) }
     }

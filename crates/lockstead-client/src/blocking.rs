@@ -114,6 +114,20 @@ impl Client {
         Ok(self.runtime.block_on(self.client.job_page(prefix, after, overdue_after))?.outcome)
     }
 
+    /// Makes a job known before it runs: [`crate::Client::declare_job`].
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub fn declare_job(
+        &self,
+        name: &str,
+        schedule: &str,
+        zone: Option<&str>,
+        overdue_after: Option<Duration>,
+    ) -> Result<lockstead_api::DeclareJobAnswer, CallError> {
+        Ok(self.runtime.block_on(self.client.declare_job(name, schedule, zone, overdue_after))?.outcome)
+    }
+
     /// Clears a job's last successful period: [`crate::Client::reset_job`].
     ///
     /// # Errors

@@ -152,10 +152,12 @@ impl Client {
         &'a self,
         name: &'a str,
         token: Secret,
-        result: Option<JobResult>,
+        result: Option<(JobResult, Option<u8>)>,
     ) -> BoxFuture<'a, Result<Reply<ReleaseOutcome>, CallError>> {
         Box::pin(async move {
-            let call = post::<ReleaseAnswer>(RELEASE_PATH, &ReleaseRequest::new(name, token, result));
+            let mut body = ReleaseRequest::new(name, token, result.map(|(result, _)| result));
+            body.exit_code = result.and_then(|(_, exit_code)| exit_code);
+            let call = post::<ReleaseAnswer>(RELEASE_PATH, &body);
             let mut tries = self.tries();
             let decided = tries.until_decided(|_| Plan { kind: Some(Kind::Release), ..plan(&call) }).await?;
             let outcome = match decided.response.status {

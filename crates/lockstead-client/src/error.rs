@@ -110,6 +110,11 @@ pub enum CallError {
 }
 
 impl CallError {
+    /// Whether a node has refused this field of the request, as an older one does if it doesn't know the field.
+    pub(crate) fn refuses_field(&self, field: &str) -> bool {
+        matches!(self, Self::BadRequest(refusal) if refusal.body.error.field.as_deref() == Some(field))
+    }
+
     /// See [`Refusal::newer_code`]; `None` if this is no refusal.
     #[must_use]
     pub fn newer_code(&self) -> Option<NewerCode> {

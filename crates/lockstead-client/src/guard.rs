@@ -147,6 +147,23 @@ impl Guard {
         self.end_with(JobResult::Failed).await
     }
 
+    /// As [`Guard::failed`], and records the exit code of the job's command.
+    ///
+    /// # Errors
+    /// As of [`Guard::release`].
+    pub async fn failed_with_exit_code(self, exit_code: u8) -> Result<(), ReleaseError> {
+        let result = self.period.map(|_| (JobResult::Failed, Some(exit_code)));
+        self.end(End::Release(result)).await
+    }
+
+    /// As [`Guard::failed`], and records that the work was stopped because it took too long.
+    ///
+    /// # Errors
+    /// As of [`Guard::release`].
+    pub async fn timed_out(self) -> Result<(), ReleaseError> {
+        self.end_with(JobResult::TimedOut).await
+    }
+
     /// Keeps the lock from everyone until `length` has passed since it was granted, without a holder: for work that is to
     /// be done once in that time. It is never kept for less than the rest of its TTL, and released if `length` is over.
     ///
@@ -163,7 +180,7 @@ impl Guard {
 
     /// Older nodes refuse a result, so only a scheduled job sends one.
     pub(crate) fn end_with(self, result: JobResult) -> impl Future<Output = Result<(), ReleaseError>> {
-        let result = self.period.map(|_| result);
+        let result = self.period.map(|_| (result, None));
         self.end(End::Release(result))
     }
 

@@ -65,8 +65,8 @@ pub(crate) struct Turns {
 /// How a guard ends its hold.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum End {
-    /// With the result of the run, if the hold is a scheduled job's and it has one.
-    Release(Option<JobResult>),
+    /// With the result of the run, if the hold is a scheduled job's and it has one, and perhaps an exit code.
+    Release(Option<(JobResult, Option<u8>)>),
     /// For this long from its grant.
     Keep(Duration),
 }
@@ -190,7 +190,7 @@ impl Hold {
             }
             (Some(shared), _) => match shared.claim_release(&self.client, &self.token) {
                 None if self.lease.borrow().valid_for().is_zero() => return Err(ReleaseError::NotHolder),
-                None if matches!(end, End::Release(Some(JobResult::Done))) => {
+                None if matches!(end, End::Release(Some((JobResult::Done, _)))) => {
                     return Err(CallError::wrong("another guard with this request id still runs the job").into());
                 }
                 None => return Ok(()),
@@ -201,7 +201,7 @@ impl Hold {
         let _turn = self.client.shared.turns.of_an_end(self.silence()).await;
         match end {
             End::Keep(length) => self.keep_for(length).await,
-            End::Release(Some(JobResult::Done)) => self.succeed().await,
+            End::Release(Some((JobResult::Done, _))) => self.succeed().await,
             End::Release(result) => self.release(result).await,
         }
     }
@@ -223,7 +223,7 @@ impl Hold {
         let valid_for = self.lease.borrow().valid_for();
         if valid_for.is_zero() {
             // The work may have overlapped with that of the next holder.
-            let _lost_in_any_case = self.release(Some(JobResult::Failed)).await;
+            let _lost_in_any_case = self.release(Some((JobResult::Failed, None))).await;
             return Err(ReleaseError::NotHolder);
         }
         let error = match self.client.release_as_done(&self.name, self.token.clone(), self.silence(), valid_for).await {
@@ -235,8 +235,16 @@ impl Hold {
         if success.is_some_and(|run| run.fence == self.fence) { Ok(()) } else { Err(error) }
     }
 
-    async fn release(&self, result: Option<JobResult>) -> Result<(), ReleaseError> {
-        match self.client.release_with(&self.name, self.token.clone(), result).await?.outcome {
+    async fn release(&self, result: Option<(JobResult, Option<u8>)>) -> Result<(), ReleaseError> {
+        let release = |result| self.client.release_with(&self.name, self.token.clone(), result);
+        let reply = match release(result).await {
+            // An older node knows a failure, but not its cause.
+            Err(error) if error.refuses_field("exit_code") || error.refuses_field("result") => {
+                release(Some((JobResult::Failed, None))).await
+            }
+            reply => reply,
+        };
+        match reply?.outcome {
             // After a lost answer, "not holder" counts as released. This guard may know better.
             ReleaseOutcome::Released if self.loss.reason.get() != Some(&LostReason::NotHolder) => Ok(()),
             ReleaseOutcome::Released | ReleaseOutcome::NotHolder => Err(ReleaseError::NotHolder),

@@ -4,18 +4,22 @@ use std::time::Duration;
 
 use hyper::StatusCode;
 use lockstead_api::{
-    ChangeJobAnswer, ChangeJobBody, FORGET_JOB_PATH, JOB_PATH, JOBS_PATH, JobBody, JobPage, LISTED_MAX, NewerCode,
-    RESET_JOB_PATH,
+    ChangeJobAnswer, ChangeJobBody, DECLARE_JOB_PATH, DeclareJobAnswer, DeclareJobBody, FORGET_JOB_PATH, JOB_PATH,
+    JOBS_PATH, JobBody, JobPage, LISTED_MAX, NewerCode, PAUSE_JOB_PATH, PauseJobBody, RESET_JOB_PATH, RESUME_JOB_PATH,
+    ResumeJobBody,
 };
 use lockstead_core::Fence;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
-use crate::client::{Client, plan, post, refused};
+use crate::client::{Client, plan, post, read, refused};
 use crate::error::CallError;
 use crate::outcome::Reply;
 use crate::request::unsigned_ms;
+use crate::schedule::{Schedule, pass_on};
 
 impl Client {
-    /// The record of a scheduled job; `None` if it has never started. `overdue_after` says how long after the start of a
+    /// The record of a scheduled job; `None` if it has never started or been declared. `overdue_after` says how long after the start of a
     /// period the job counts as overdue; `None` leaves that to the node.
     ///
     /// # Errors
@@ -62,6 +66,68 @@ impl Client {
     /// As of [`Client::reset_job`].
     pub async fn forget_job(&self, name: &str, fence: u64) -> Result<Reply<()>, CallError> {
         self.change_job(FORGET_JOB_PATH, name, fence).await
+    }
+
+    /// Makes a job known before it runs, so that it becomes overdue if it never does. A changed schedule counts from now
+    /// on. Call it when the program that will run the job starts. The default `zone` is this host's. `overdue_after` says
+    /// how long after the start of a period this job is overdue; `None` keeps its setting.
+    ///
+    /// # Errors
+    /// [`CallError`]; it is safe to call again. A cluster below level 3 refuses the call.
+    pub async fn declare_job(
+        &self,
+        name: &str,
+        schedule: &str,
+        zone: Option<&str>,
+        overdue_after: Option<Duration>,
+    ) -> Result<Reply<DeclareJobAnswer>, CallError> {
+        let (expression, zone) = (Some(schedule.to_owned()), zone.map(str::to_owned));
+        let Schedule { zone, zone_rule, .. } = Schedule { expression, zone, ..Schedule::default() }.settled()?;
+        let mut body = DeclareJobBody::default();
+        (body.name, body.schedule, body.zone, body.zone_rule) = (name.to_owned(), schedule.to_owned(), zone, zone_rule);
+        body.overdue_after_ms = overdue_after.map(unsigned_ms);
+        let reply: Reply<DeclareJobAnswer> = match self.set_job(DECLARE_JOB_PATH, &body).await {
+            Err(error) if error.refuses_field("zone_rule") => {
+                body.zone_rule = None;
+                self.set_job(DECLARE_JOB_PATH, &body).await?
+            }
+            reply => reply?,
+        };
+        pass_on(name, &reply.outcome.warnings);
+        Ok(reply)
+    }
+
+    /// Pauses a job: no run begins, and it is not overdue, until [`Client::resume_job`]. A run that has begun goes on.
+    ///
+    /// # Errors
+    /// [`CallError`]; it is safe to call again. A refusal's [`crate::Refusal::newer_code`] says if the job is unknown.
+    pub async fn pause_job(&self, name: &str, reason: &str) -> Result<Reply<ChangeJobAnswer>, CallError> {
+        let mut body = PauseJobBody::default();
+        (body.name, body.reason) = (name.to_owned(), reason.to_owned());
+        self.set_job(PAUSE_JOB_PATH, &body).await
+    }
+
+    /// Ends the pause of a job.
+    ///
+    /// # Errors
+    /// As of [`Client::pause_job`].
+    pub async fn resume_job(&self, name: &str) -> Result<Reply<ChangeJobAnswer>, CallError> {
+        let mut body = ResumeJobBody::default();
+        name.clone_into(&mut body.name);
+        self.set_job(RESUME_JOB_PATH, &body).await
+    }
+
+    async fn set_job<T: DeserializeOwned>(
+        &self,
+        path: &'static str,
+        body: &impl Serialize,
+    ) -> Result<Reply<T>, CallError> {
+        let call = post::<T>(path, body);
+        let decided = self.tries().until_decided(|_| plan(&call)).await?;
+        match decided.response.status {
+            StatusCode::OK => Ok(Reply { outcome: read(&decided)?, body: decided.response.body }),
+            _ => Err(refused(&decided)),
+        }
     }
 
     async fn change_job(&self, path: &'static str, name: &str, fence: u64) -> Result<Reply<()>, CallError> {

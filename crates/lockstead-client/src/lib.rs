@@ -205,4 +205,4 @@ pub use run_job::{JobError, JobRun, Unconfirmed};
 pub use schedule::{AlreadyDone, JobInTheWay};
 pub use terms::AcquireTerms;
 pub use watch::{EventKind, Watch, WatchEvent};
-pub use zone::host_zone;
+pub use zone::{host_zone, host_zone_rule};

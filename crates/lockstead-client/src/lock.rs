@@ -22,7 +22,7 @@ use crate::not_acquired::NotAcquired;
 use crate::outcome::{Granted, ReleaseOutcome, RenewOutcome, Renewed};
 use crate::process::{Caller, GuardRequest, Repeatable, is_in_its_own_way};
 use crate::request::{Acquire, Claim, Renew, Wait};
-use crate::schedule::parse_time;
+use crate::schedule::{parse_time, pass_on};
 use crate::terms::AcquireTerms;
 
 /// A lock by its name, and how to take it. By default it is exclusive, its TTL is 30 s, and nothing waits.
@@ -299,12 +299,18 @@ impl Lock {
         let reply = self.client.acquire_or_withdraw(&request, &terms, Unseen::IsReleased, given_up).await?;
         let Some(reply) = reply else { return Ok(None) };
         let granted = reply.granted(&request).inspect_err(|refused| {
+            if let Some(Ok(refusal)) =
+                self.is_scheduled().then(|| serde_json::from_slice::<lockstead_api::Refusal>(&reply.body))
+            {
+                pass_on(&request.name, &refusal.more.warnings);
+            }
             if let Some(done) = refused.already_done() {
                 self.terms.schedule.warn_of(&request.name, done);
             }
         })?;
         let body = self.is_scheduled().then(|| serde_json::from_slice::<lockstead_api::Granted>(&reply.body).ok());
-        let period = body.flatten().and_then(|body| parse_time(body.period.as_deref()));
+        let body = body.flatten().inspect(|body| pass_on(&request.name, &body.warnings));
+        let period = body.and_then(|body| parse_time(body.period.as_deref()));
         Ok(Some(Guard::of_grant(acquire, granted, &terms, period)))
     }
 

@@ -1,24 +1,32 @@
 //! The schedule of an acquire, and the answers that only a scheduled job gets.
 
+use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use lockstead_api::{AcquireRequest, MoreDetail, RunBody, rfc3339};
+use lockstead_api::{AcquireRequest, MoreDetail, PauseBody, RunBody, rfc3339};
 use lockstead_core::WallTime;
 use lockstead_core::units::in_words;
 
 use crate::error::CallError;
 use crate::request::unsigned_ms;
-use crate::zone::host_zone;
+use crate::zone::{host_zone, host_zone_rule};
 
 /// A call this far into its period was probably not started by the same schedule.
 const LATE: Duration = Duration::from_mins(5);
+/// The most warnings that this process remembers. It forgets all of them when there are more.
+const WARNED_MAX: usize = 1_024;
+
+static WARNED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 /// What [`crate::Lock::schedule`], [`crate::Lock::zone`] and [`crate::Lock::at`] have set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Schedule {
     pub(crate) expression: Option<String>,
     pub(crate) zone: Option<String>,
+    /// Set if the zone is a guess, which the node has to check.
+    pub(crate) zone_rule: Option<String>,
     pub(crate) at: Option<SystemTime>,
 }
 
@@ -34,7 +42,7 @@ pub struct JobInTheWay {
     pub already_done: Option<AlreadyDone>,
 }
 
-/// The period of a scheduled job has succeeded already, or a later one has.
+/// The period of a scheduled job has succeeded already, or a later one has. Or else the job is paused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct AlreadyDone {
@@ -48,6 +56,8 @@ pub struct AlreadyDone {
     pub other_schedule: Option<String>,
     /// How far the caller's time is into the period.
     pub late: Duration,
+    /// Set if nothing is done, but an operator has paused the job.
+    pub paused: Option<PauseBody>,
 }
 
 impl Schedule {
@@ -72,11 +82,13 @@ impl Schedule {
         }
         let unknown = || CallError::wrong("this host's time zone has no name: give a zone, such as Europe/Berlin");
         let zone = self.zone.clone().or_else(host_zone).ok_or_else(unknown)?;
-        Ok(Self { zone: Some(zone), at: Some(self.at.unwrap_or_else(SystemTime::now)), ..self.clone() })
+        let zone_rule = self.zone.is_none().then(host_zone_rule).flatten();
+        Ok(Self { zone: Some(zone), zone_rule, at: Some(self.at.unwrap_or_else(SystemTime::now)), ..self.clone() })
     }
 
     pub(crate) fn add_to(&self, body: &mut AcquireRequest) {
         (body.schedule, body.zone, body.at) = (self.expression.clone(), self.zone.clone(), self.at.map(time_text));
+        body.zone_rule.clone_from(&self.zone_rule);
     }
 
     /// Warns of a refusal that is probably the result of a mistake.
@@ -101,6 +113,7 @@ impl JobInTheWay {
             last_success: more.last_success.clone(),
             other_schedule: more.other_schedule.clone(),
             late: Duration::from_millis(more.late_ms.unwrap_or(0)),
+            paused: more.paused.clone(),
         });
         Some(Self { period, holder_period: parse_time(more.holder_period.as_deref()), already_done })
     }
@@ -122,12 +135,29 @@ impl AlreadyDone {
 
 impl fmt::Display for AlreadyDone {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(PauseBody { reason, at, .. }) = &self.paused {
+            return write!(f, "paused since {at}: {reason:?}");
+        }
         let period = time_text(self.period);
         write!(f, "already done for the period {period}")?;
         let Some(run) = &self.last_success else { return Ok(()) };
         let host = run.host.as_ref().map(|host| format!(" on {host:?}")).unwrap_or_default();
         write!(f, ": it ran{host} at {} with fence {}", run.started_at, run.fence.0)?;
         if run.period == period { Ok(()) } else { write!(f, ", for the period {}", run.period) }
+    }
+}
+
+/// Passes a node's warnings about a job on, each once.
+pub(crate) fn pass_on(name: &str, warnings: &[String]) {
+    let mut warned = WARNED.lock().unwrap_or_else(PoisonError::into_inner);
+    for warning in warnings {
+        let message = format!("the job {name:?}: {}", warning.replace(char::is_control, " "));
+        if warned.len() >= WARNED_MAX {
+            warned.clear();
+        }
+        if warned.insert(message.clone()) {
+            tracing::warn!("{message}");
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Watches: streams of events that move from node to node without losing or repeating one.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::{Buf as _, Bytes};
 use http_body_util::BodyExt as _;
@@ -8,6 +8,7 @@ use hyper::body::Incoming;
 use lockstead_api::{
     ErrorCode, HISTORY_PATH, LockHistory, REQUEST_GRACE_MS, WATCH_BEAT_MS, WATCH_PATH, WatchState, WatchedHold,
 };
+use lockstead_core::events::Watched;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -19,6 +20,7 @@ use crate::exchange::{Call, Connection, SendError, Sending};
 use crate::failures::{Failure, Failures};
 use crate::outcome::Reply;
 use crate::random;
+use crate::schedule::time_text;
 use crate::sse::{Block, Reader};
 use crate::verdict::failure_in;
 
@@ -160,6 +162,27 @@ impl Client {
     /// [`CallError`], never an unknown outcome.
     pub async fn history(&self, name: &str, limit: u32) -> Result<Reply<LockHistory>, CallError> {
         self.ask(HISTORY_PATH, &[("name", name), ("limit", &limit.to_string())]).await
+    }
+
+    /// As [`Client::history`], for one lock or for a prefix, and only for holds that ended at or after `since`. It is
+    /// one page: `after` is empty for the first, and then the `next` of the page before.
+    ///
+    /// # Errors
+    /// [`CallError`], never an unknown outcome. Nodes before version 0.3.0 refuse a prefix, `since` and `after`.
+    pub async fn history_page(
+        &self,
+        locks: &Watched,
+        since: Option<SystemTime>,
+        after: &str,
+        limit: u32,
+    ) -> Result<Reply<LockHistory>, CallError> {
+        let locks = match locks {
+            Watched::Name(name) => ("name", name.as_str()),
+            Watched::Prefix(prefix) => ("prefix", prefix.as_str()),
+        };
+        let (since, limit) = (since.map(time_text).unwrap_or_default(), limit.to_string());
+        let optional = [("since", since.as_str()), ("after", after)].into_iter().filter(|(_, value)| !value.is_empty());
+        self.ask(HISTORY_PATH, &[locks, ("limit", &limit)].into_iter().chain(optional).collect::<Vec<_>>()).await
     }
 }
 

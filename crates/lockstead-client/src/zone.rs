@@ -1,23 +1,51 @@
 //! The time zone of this host, as cron sees it.
 
+use std::io::Read as _;
 use std::path::Path;
 use std::{env, fs};
 
 const LOCAL_TIME: &str = "/etc/localtime";
+/// The most bytes that are read of a zone file. Real ones have a few thousand.
+const FILE_BYTES_MAX: u64 = 256 << 10;
+const RULE_BYTES_MAX: usize = 128;
 
 /// The IANA name of this host's time zone: that of `TZ` if it is set, else what `/etc/localtime` or `/etc/timezone` says.
-/// A host without `/etc/localtime` is in UTC. `None` if the zone has no name that can be found, as with a POSIX rule.
+/// A Unix host without `/etc/localtime` is in UTC. `None` if the zone has no name that can be found, as with a POSIX rule.
+///
+/// The two files may name another zone than the clock shows: see [`host_zone_rule`].
 #[must_use]
 pub fn host_zone() -> Option<String> {
-    match env::var_os("TZ").unwrap_or_default().to_str()?.trim_start_matches(':') {
-        "" | LOCAL_TIME => system_zone(),
-        zone => name_in(zone),
-    }
+    if follows_the_system() { system_zone() } else { name_in(env::var_os("TZ")?.to_str()?) }
+}
+
+/// The POSIX rule that this host's clock follows, such as `JST-9`, by which a node checks [`host_zone`]. `None` if that
+/// needs no check, because `TZ` names it or all is plainly UTC, or if there is no rule.
+#[must_use]
+pub fn host_zone_rule() -> Option<String> {
+    let mut bytes = Vec::new();
+    let file = follows_the_system().then(|| fs::File::open(LOCAL_TIME))?;
+    file.ok()?.take(FILE_BYTES_MAX).read_to_end(&mut bytes).ok()?;
+    let is_utc = || matches!(system_zone().as_deref(), Some("UTC" | "Etc/UTC"));
+    rule_in(&bytes).filter(|rule| *rule != "UTC0" || !is_utc()).map(str::to_owned)
+}
+
+/// The last line of a zone file (RFC 8536, section 3.3).
+fn rule_in(file: &[u8]) -> Option<&str> {
+    let rule = file.strip_prefix(b"TZif")?.strip_suffix(b"\n")?.rsplit(|byte| *byte == b'\n').next()?;
+    let is_rule = (1..=RULE_BYTES_MAX).contains(&rule.len()) && rule.iter().all(u8::is_ascii_graphic);
+    str::from_utf8(rule).ok().filter(|_| is_rule)
+}
+
+fn follows_the_system() -> bool {
+    env::var_os("TZ")
+        .unwrap_or_default()
+        .to_str()
+        .is_some_and(|tz| matches!(tz.trim_start_matches(':'), "" | LOCAL_TIME))
 }
 
 fn system_zone() -> Option<String> {
     if !Path::new(LOCAL_TIME).exists() && !Path::new(LOCAL_TIME).is_symlink() {
-        return Some("UTC".to_owned());
+        return cfg!(unix).then(|| "UTC".to_owned());
     }
     let targets = [fs::read_link(LOCAL_TIME), fs::canonicalize(LOCAL_TIME)];
     let linked = targets.into_iter().find_map(|target| name_in_path(target.ok()?.to_str()?));
@@ -46,6 +74,14 @@ fn without_variant(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_rule_is_the_last_line_of_a_zone_file() {
+        assert_eq!(rule_in(b"TZif2\0\n\x01\nJST-9\n"), Some("JST-9"));
+        for file in [&b"TZif2\0\n\n"[..], b"TZif\0\0\n\x01\n", b"Asia/Tokyo\n", b"TZif2\nJST-9"] {
+            assert_eq!(rule_in(file), None);
+        }
+    }
 
     #[test]
     fn a_name_is_told_from_a_rule_and_found_in_a_path() {
