@@ -1,48 +1,115 @@
-//! `lockstead history`: the past holds of a lock.
+//! `lockstead history`: the past holds of a lock, or of all locks with a prefix.
 
-use clap::Args;
-use lockstead_client::api::{LockHistory, PastHold};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use clap::{ArgGroup, Args};
+use lockstead_client::api::{LISTED_MAX, LockHistory, PastHold};
+use lockstead_core::LockName;
+use lockstead_core::events::Watched;
 use lockstead_core::units::in_words;
+use lockstead_server::timetable::parse_time;
+use serde_json::Value;
 
-use crate::holders::labels::{self, end_reason};
-use crate::options::{ApiArgs, client};
+use crate::holders::labels::{self, end_reason, result_text};
+use crate::options::{ApiArgs, client, duration};
 use crate::output::{Exit, Failure, escaped, quoted, table};
 use crate::runtime::{ask, block_on, print};
 
 pub(crate) const AFTER_HELP: &str = "\
-Each node keeps its history in memory, from its start. For a lasting record, see --log-locks of `lockstead serve`.
+The history has a budget of memory. For a complete record, see --log-locks of `lockstead serve`.
 
 Examples:
   lockstead history deploy/prod
+  lockstead history --prefix jobs/ --since 12h    # what happened last night?
   lockstead history deploy/prod --limit 1000 --json";
 
+const LIMIT_DEFAULT: u32 = 20;
+const LIMIT_WITH_SINCE: u32 = 10_000;
+
 #[derive(Args, Clone, Debug)]
+#[command(group = ArgGroup::new("locks").args(["name", "prefix", "since"]).required(true).multiple(true))]
 pub(crate) struct HistoryArgs {
-    /// The lock.
-    name: String,
-    /// The most holds to show.
-    #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1_000))]
-    limit: u32,
+    /// The lock. With --since alone, all locks are shown.
+    name: Option<String>,
+    /// Show all locks whose names begin with this.
+    #[arg(long, conflicts_with = "name")]
+    prefix: Option<String>,
+    /// Only holds that ended since then: a duration such as 12h, or a time such as 2026-11-29T03:00:00Z.
+    #[arg(long, value_name = "WHEN", value_parser = parse_since)]
+    since: Option<SystemTime>,
+    /// The most holds to show [default: 20, or 10000 with --since].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    limit: Option<u32>,
     #[command(flatten)]
     api: ApiArgs,
 }
 
-/// Shows the past holds of a lock.
+fn parse_since(text: &str) -> Result<SystemTime, String> {
+    if let Some(time) = parse_time(text.trim()) {
+        return Ok(UNIX_EPOCH + std::time::Duration::from_millis(time.0));
+    }
+    let ago = duration::parse(text)
+        .map_err(|_| "give a duration such as 12h, or a time with its zone, such as 2026-11-29T03:00:00+01:00")?;
+    Ok(SystemTime::now().checked_sub(ago).map_or(UNIX_EPOCH, |time| time.max(UNIX_EPOCH)))
+}
+
+/// Shows past holds, the latest end first.
 pub(crate) fn run(args: &HistoryArgs) -> Result<Exit, Failure> {
     block_on(async {
-        let reply = ask(&args.api, client(&args.api.nodes)?.history(&args.name, args.limit)).await?;
-        let text = if args.api.json { reply.body.to_vec() } else { past_holds(&reply.outcome).into_bytes() };
+        let (history, json) = read(args).await?;
+        let text = if args.api.json { json } else { past_holds(args, &history).into_bytes() };
         print(&text).await.map(|()| Exit::Done)
     })
 }
 
-fn past_holds(LockHistory { name, holds, has_more, since, .. }: &LockHistory) -> String {
-    let (name, since) = (quoted(name), escaped(since));
-    if holds.is_empty() {
-        return format!("no hold of {name} has ended since {since}. The node that answered knows nothing earlier");
+/// Reads pages up to the limit, and joins them. The JSON keeps the fields that only a newer node knows.
+async fn read(args: &HistoryArgs) -> Result<(LockHistory, Vec<u8>), Failure> {
+    let (client, api) = (client(&args.api.nodes)?, &args.api);
+    let limit = args.limit.unwrap_or(if args.since.is_some() { LIMIT_WITH_SINCE } else { LIMIT_DEFAULT });
+    let page_limit =
+        |read: usize| (u64::from(limit).saturating_sub(read as u64).min(LISTED_MAX)).try_into().unwrap_or(0);
+    let locks = match args.name.as_deref().map(|name| (name, LockName::parse(name))) {
+        Some((_, Ok(name))) => Watched::Name(name),
+        // The node's refusal is the usual one, with `--json` too.
+        Some((name, Err(_))) => return ask(api, client.history(name, 1)).await.map(|it| (it.outcome, it.body.into())),
+        None => Watched::Prefix(args.prefix.clone().unwrap_or_default()),
+    };
+    let first = ask(api, client.history_page(&locks, args.since, "", page_limit(0))).await?;
+    let (mut history, mut joined) = (first.outcome, None);
+    while let Some(after) = history.next.take().filter(|_| page_limit(history.holds.len()) > 0) {
+        let page = ask(api, client.history_page(&locks, args.since, &after, page_limit(history.holds.len()))).await?;
+        let as_value = |body: &[u8]| serde_json::from_slice::<Value>(body).unwrap_or_default();
+        let (json, mut more) = (joined.get_or_insert_with(|| as_value(&first.body)), as_value(&page.body));
+        if let (Some(holds), Some(more)) = (json["holds"].as_array_mut(), more["holds"].as_array_mut()) {
+            holds.append(more);
+        }
+        history.holds.extend(page.outcome.holds);
+        (history.has_more, history.next) = (page.outcome.has_more, page.outcome.next);
+        history.since = history.since.max(page.outcome.since);
+        (json["has_more"], json["next"]) = (history.has_more.into(), history.next.clone().into());
+        json["since"] = history.since.clone().into();
     }
-    let headings = ["granted", "held for", "end", "fence", "holder"].map(str::to_owned);
-    let rows: Vec<_> = std::iter::once(headings).chain(holds.iter().map(row)).collect();
+    Ok((history, joined.map_or_else(|| first.body.into(), |json| json.to_string().into_bytes())))
+}
+
+fn past_holds(args: &HistoryArgs, LockHistory { name, holds, has_more, since, .. }: &LockHistory) -> String {
+    let asked = args.since.map(|since| humantime::format_rfc3339_millis(since).to_string());
+    let is_complete = asked.as_ref().is_some_and(|asked| asked >= since);
+    let since = escaped(asked.as_ref().filter(|_| is_complete).unwrap_or(since));
+    if holds.is_empty() {
+        let which = match (&args.name, name.as_str()) {
+            (Some(_), _) => quoted(name),
+            (None, "") => "any lock".to_owned(),
+            (None, _) => format!("a lock whose name begins with {}", quoted(name)),
+        };
+        let earlier = if is_complete { "" } else { ". The node that answered knows nothing earlier" };
+        return format!("no hold of {which} has ended since {since}{earlier}");
+    }
+    let has_names = args.name.is_none();
+    let holder = if has_names { "lock and holder" } else { "holder" };
+    let headings = ["granted", "held for", "end", "fence", holder].map(str::to_owned);
+    let width = holds.iter().map(|hold| escaped(&hold.name).chars().count()).max().filter(|_| has_names);
+    let rows: Vec<_> = std::iter::once(headings).chain(holds.iter().map(|hold| row(hold, width))).collect();
     let rest = if *has_more {
         "There are older holds: raise --limit.".to_owned()
     } else {
@@ -51,9 +118,18 @@ fn past_holds(LockHistory { name, holds, has_more, since, .. }: &LockHistory) ->
     format!("{}\n{rest}", table(&rows))
 }
 
-fn row(hold: &PastHold) -> [String; 5] {
+/// With `name_width`, the last cell begins with the lock's name.
+fn row(hold: &PastHold, name_width: Option<usize>) -> [String; 5] {
+    let name = name_width.map(|width| format!("{:width$}  ", escaped(&hold.name))).unwrap_or_default();
     let who = labels::in_full(hold.owner.as_deref(), hold.key.as_deref(), &hold.metadata);
-    let reason = hold.reason.as_ref().map(|reason| format!("; reason: {}", quoted(reason))).unwrap_or_default();
-    let (granted, end) = (escaped(&hold.acquired_at), end_reason(&hold.why));
-    [granted, in_words(hold.held_ms), end, hold.fence.0.to_string(), who + &reason]
+    let notes = [
+        hold.period.as_ref().map(|period| format!("; period: {}", escaped(period))),
+        hold.broken_by.as_ref().map(|key| format!("; broken by: {}", escaped(key))),
+        hold.reason.as_ref().map(|reason| format!("; reason: {}", quoted(reason))),
+    ];
+    let last = name + &who + &notes.into_iter().flatten().collect::<String>();
+    // A run that was released is told by its result. One that expired or was broken keeps that word.
+    let result = hold.result.as_deref().filter(|_| hold.why == "released");
+    let end = result.map_or_else(|| end_reason(&hold.why), |result| result_text(result, hold.exit_code));
+    [escaped(&hold.acquired_at), in_words(hold.held_ms), end, hold.fence.0.to_string(), last]
 }

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, Subcommand};
-use lockstead_client::api::{JobBody, OVERDUE_AFTER_MS_MAX, RunBody};
+use lockstead_client::api::{ChangeJobAnswer, JobBody, RunBody, rfc3339};
 use lockstead_client::{CallError, Client, Reply};
 use lockstead_core::units::in_words;
 use serde_json::{Value, json};
 
-use crate::options::{ApiArgs, client, duration};
+use crate::holders::labels::result_text;
+use crate::options::{ApiArgs, client, duration, schedule};
 use crate::output::{Exit, Failure, escaped, quoted, say, table};
 use crate::runtime::{ask, block_on, print};
 
@@ -17,6 +18,8 @@ pub(crate) const AFTER_HELP: &str = "Examples:
   lockstead job list
   lockstead job list jobs/ --overdue --overdue-after 3h
   lockstead job show jobs/nightly
+  lockstead job next '0 3 * * MON-FRI'
+  lockstead job pause jobs/nightly --reason 'the database is being moved'
   lockstead job reset jobs/nightly               # lets this period run again
   lockstead job forget --prefix digest/";
 
@@ -34,6 +37,12 @@ pub(crate) enum JobCommand {
     List(ListArgs),
     /// Show one job. The exit code is 1 if there is no such job.
     Show(ShowArgs),
+    /// Show the time zone and the next times of a cron expression. It needs no cluster.
+    Next(NextArgs),
+    /// Keep a job from running on any host, and from becoming overdue. A run that has begun goes on.
+    Pause(PauseArgs),
+    /// End the pause of a job. The periods that began during the pause don't make it overdue.
+    Resume(ResumeArgs),
     /// Clear a job's last successful period, so that it can run again.
     #[command(after_help = CHANGE_EXIT_CODES)]
     Reset(ChangeArgs),
@@ -64,10 +73,45 @@ pub(crate) struct ShowArgs {
 
 #[derive(Args, Clone, Debug)]
 struct ReadArgs {
-    /// A job is overdue if a period began this long ago and has not succeeded [default: the node's setting, or else the
-    /// period's length, at most 6h].
-    #[arg(long, value_name = "DURATION", value_parser = parse_overdue_after)]
+    /// A job is overdue if a period began this long ago and has not succeeded [default: the job's own setting, or else
+    /// the node's, or else the period's length, at most 6h].
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse_overdue_after)]
     overdue_after: Option<Duration>,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct NextArgs {
+    /// The cron expression, in quotes.
+    #[arg(value_name = "CRON")]
+    expression: String,
+    /// Its time zone, such as Europe/Berlin [default: this machine's].
+    #[arg(long, value_name = "ZONE")]
+    zone: Option<String>,
+    /// How many times to show.
+    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=1_000))]
+    limit: u16,
+    /// Print the zone, the times in UTC and the warnings as JSON.
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct PauseArgs {
+    /// The job's lock.
+    name: String,
+    /// Why, for people: 1 to 256 bytes. Every host that tries to run the job sees it.
+    #[arg(long, value_name = "TEXT")]
+    reason: String,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct ResumeArgs {
+    /// The job's lock.
+    name: String,
     #[command(flatten)]
     api: ApiArgs,
 }
@@ -105,6 +149,13 @@ pub(crate) fn run(command: JobCommand) -> Result<Exit, Failure> {
     match command {
         JobCommand::List(args) => block_on(list(&args)),
         JobCommand::Show(args) => block_on(show(&args)),
+        JobCommand::Next(args) => block_on(next(&args)),
+        JobCommand::Pause(PauseArgs { name, reason, api }) => {
+            block_on(set(&api, async |client| client.pause_job(&name, &reason).await, "is paused"))
+        }
+        JobCommand::Resume(ResumeArgs { name, api }) => {
+            block_on(set(&api, async |client| client.resume_job(&name).await, "may run again"))
+        }
         JobCommand::Reset(args) => block_on(change(&args, Client::reset_job, "is reset, and can run again")),
         JobCommand::Forget(ForgetArgs { prefix: Some(prefix), api, .. }) => block_on(forget_all(&prefix, &api)),
         JobCommand::Forget(ForgetArgs { name, prefix: None, fence, api }) => {
@@ -114,13 +165,33 @@ pub(crate) fn run(command: JobCommand) -> Result<Exit, Failure> {
     }
 }
 
-fn parse_overdue_after(text: &str) -> Result<Duration, String> {
-    let length = duration::parse(text)?;
-    if length > Duration::from_millis(OVERDUE_AFTER_MS_MAX) {
-        Err("at most 3650d is allowed".to_owned())
+async fn next(args: &NextArgs) -> Result<Exit, Failure> {
+    let timetable = schedule::timetable(&args.expression, args.zone.as_deref())?;
+    let first = timetable.period_at(schedule::now()).map_err(Failure::usage)?.ends;
+    let times = std::iter::successors(Some(first), |time| timetable.next_after(*time)).take(args.limit.into());
+    let zone = timetable.schedule().zone.as_str();
+    let text = if args.json {
+        json!({"zone": zone, "times": times.map(rfc3339).collect::<Vec<_>>(), "warnings": timetable.warnings()})
+            .to_string()
     } else {
-        Ok(length)
+        let rows = times.map(|at| [timetable.local_text(at), time(Some(&rfc3339(at)))]);
+        table(&std::iter::once([format!("in {zone}"), "in UTC".to_owned()]).chain(rows).collect::<Vec<_>>())
+    };
+    print(text.as_bytes()).await.map(|()| Exit::Done)
+}
+
+/// Pauses or resumes a job.
+async fn set(
+    api: &ApiArgs,
+    call: impl AsyncFnOnce(&Client) -> Result<Reply<ChangeJobAnswer>, CallError>,
+    outcome: &str,
+) -> Result<Exit, Failure> {
+    let reply = ask(api, call(&client(&api.nodes)?)).await?;
+    say(&format!("the job {} {outcome}", quoted(&reply.outcome.name)));
+    if api.json {
+        print(&reply.body).await?;
     }
+    Ok(Exit::Done)
 }
 
 async fn list(args: &ListArgs) -> Result<Exit, Failure> {
@@ -152,7 +223,7 @@ fn overview(jobs: &[JobBody]) -> String {
     let rows = jobs.iter().map(|job| {
         let [success, failure] =
             [&job.last_success, &job.last_failure].map(|run| run.as_ref().map(|run| &*run.started_at));
-        [time(success), time(failure), time(job.next_period.as_deref()), state(job).to_owned(), escaped(&job.name)]
+        [time(success), time(failure), time(next_run(job)), state(job).to_owned(), escaped(&job.name)]
     });
     table(&std::iter::once(headings).chain(rows).collect::<Vec<_>>())
 }
@@ -162,10 +233,17 @@ fn state(job: &JobBody) -> &'static str {
     match (job.overdue, job.running) {
         (true, true) => "overdue, running",
         (true, false) => "overdue",
+        (false, true) if job.paused.is_some() => "paused, running",
+        (false, false) if job.paused.is_some() => "paused",
         (false, true) => "running",
+        (false, false) if job.last_start.fence.0 == 0 => "not run yet",
         (false, false) if has_failed => "failed",
         (false, false) => "ok",
     }
+}
+
+fn next_run(job: &JobBody) -> Option<&str> {
+    job.next_period.as_deref().filter(|_| job.paused.is_none())
 }
 
 /// A timestamp from a response, without the fraction of a second.
@@ -201,13 +279,20 @@ fn description(job: &JobBody) -> String {
         ["schedule", &escaped(&format!("{} ({})", job.schedule, job.zone))],
         ["state", state(job)],
         ["done period", &time(job.done_period.as_deref())],
-        ["last start", &run_line(Some(&job.last_start))],
+        ["last start", &run_line(Some(&job.last_start).filter(|run| run.fence.0 != 0))],
         ["last success", &run_line(job.last_success.as_ref())],
         ["last failure", &run_line(job.last_failure.as_ref())],
-        ["next run", &time(job.next_period.as_deref())],
+        ["next run", &time(next_run(job))],
         ["overdue from", &time(job.overdue_at.as_deref())],
     ];
-    table(&rows.map(|row| row.map(str::to_owned)))
+    let failure = job.last_failure.as_ref().and_then(|run| Some(result_text(run.result.as_deref()?, run.exit_code)));
+    let pause = job.paused.as_ref().map(|pause| {
+        let by = pause.by.as_ref().map(|key| format!(" by {}", escaped(key))).unwrap_or_default();
+        format!("{}{by}: {}", time(Some(&pause.at)), quoted(&pause.reason))
+    });
+    let further = [("failed how", failure), ("overdue after", job.overdue_after_ms.map(in_words)), ("paused", pause)];
+    let further = further.into_iter().filter_map(|(heading, text)| Some([heading.to_owned(), text?]));
+    table(&rows.map(|row| row.map(str::to_owned)).into_iter().chain(further).collect::<Vec<_>>())
 }
 
 fn run_line(run: Option<&RunBody>) -> String {

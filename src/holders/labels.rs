@@ -141,6 +141,15 @@ pub(crate) fn end_reason(why: &str) -> String {
     escaped(why).replace('_', " ")
 }
 
+/// The result of a job's run, as in `failed (exit 3)`.
+pub(crate) fn result_text(result: &str, exit_code: Option<u8>) -> String {
+    match (result, exit_code) {
+        ("done" | "failed", None) => result.to_owned(),
+        (_, Some(code)) => format!("failed (exit {code})"),
+        (_, None) => format!("failed ({})", end_reason(result)),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

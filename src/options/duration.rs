@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use lockstead_client::Wait;
-use lockstead_client::api::DELAY_MS_MAX;
+use lockstead_client::api::{DELAY_MS_MAX, OVERDUE_AFTER_MS_MAX};
 
 const UNITS: &str = "give a unit, as in 500ms, 30s, 5m, 1h or '1m 30s'";
 
@@ -33,6 +33,26 @@ pub(crate) fn parse_ttl(text: &str) -> Result<Duration, String> {
 pub(crate) fn parse_delay(text: &str) -> Result<Duration, String> {
     let delay = parse(text)?;
     if delay <= Duration::from_millis(DELAY_MS_MAX) { Ok(delay) } else { Err("it can be at most 1m".to_owned()) }
+}
+
+/// Reads the time after which a job is overdue.
+pub(crate) fn parse_overdue_after(text: &str) -> Result<Duration, String> {
+    let length = parse(text)?;
+    if length > Duration::from_millis(OVERDUE_AFTER_MS_MAX) {
+        Err("at most 3650d is allowed".to_owned())
+    } else {
+        Ok(length)
+    }
+}
+
+/// Reads a time limit. Zero is refused, because other programs take it for no limit.
+pub(crate) fn parse_limit(text: &str) -> Result<Duration, String> {
+    let limit = parse_overdue_after(text)?;
+    if limit.is_zero() {
+        Err("it must be above 0: leave the option out to have no limit".to_owned())
+    } else {
+        Ok(limit)
+    }
 }
 
 /// Reads a duration, or `forever`.

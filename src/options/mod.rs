@@ -9,6 +9,7 @@ pub(crate) mod cluster_id;
 pub(crate) mod duration;
 mod endpoints;
 pub(crate) mod node_id;
+pub(crate) mod schedule;
 mod terms;
 mod token;
 

@@ -181,6 +181,7 @@ async fn start(config: &NodeConfig, tls: Option<Tls>) -> Result<(Node, Addresses
     let server_config = ServerConfig {
         ttl_ms_max: config.options.ttl_max_ms,
         overdue_after: config.options.overdue_after,
+        job_metrics: config.options.named_job_prefixes(),
         redis_default_ttl_ms: config.redis_default_ttl_ms,
         names: names(&config.options),
         drain_grace: SHUTDOWN_GRACE,
@@ -249,7 +250,7 @@ fn replica_config(options: &ServeOptions, addresses: &Addresses, tls: Option<Tls
         snapshot_age_ms: options.snapshot_age_ms,
         tail_bytes_max: options.tail_bytes_max,
         history_bytes: options.history_bytes,
-        logged_prefixes: options.log_locks.clone(),
+        logged_prefixes: options.logged_prefixes(),
         replaces_lost: options.replace_lost,
         tls,
     }

@@ -147,3 +147,19 @@ fn a_repeat_goes_on_after_a_failure_and_an_outage_and_ends_well_on_sigterm() {
     eventually("the present period is tried", secs(20), || host.said().contains("exit code 1: going on").then_some(()));
     assert_eq!(host.stop(), Some(0));
 }
+
+#[test]
+fn a_repeat_says_when_it_runs_first_and_declares_its_job_once_a_node_answers() {
+    let (mut cluster, home) = (Cluster::start(1), TempDir::new().unwrap());
+    let mut command = lockstead(&cluster.apis(), &["exec", "J", "--schedule=0 3 29 2 *", "--zone=UTC", "--repeat"]);
+    command.args(["--timeout=200ms", "--", "true"]);
+    cluster.kill_all();
+    let mut host = Host::start(command, home.path(), "host");
+    let address = cluster.api(1).address.to_string();
+    eventually("the outage is reported", secs(20), || host.said().contains(&address).then_some(()));
+    assert!(host.said().contains("-02-29 03:00:00 +00:00 (UTC), in "), "{}", host.said());
+    cluster.start_all();
+    eventually("it is declared", secs(30), || host.said().contains("knows the job").then_some(()));
+    cluster.api(1).read("/v1/jobs/get?name=J").unwrap().must_be_ok();
+    assert_eq!(host.stop(), Some(0));
+}

@@ -135,3 +135,69 @@ fn forgetting_a_prefix_spares_running_jobs_and_other_names() {
     must_say(forget(&["--prefix=old/"]), 1, "no job whose name begins with \"old/\"");
     run(&apis, &["job", "show", "older"]).must_exit(0);
 }
+
+#[test]
+fn a_job_that_takes_too_long_is_killed_under_its_lock_and_the_record_says_why() {
+    let cluster = Cluster::start(1);
+    let apis = cluster.apis();
+    // The command outlives SIGTERM, and looks at its own lock meanwhile.
+    let stubborn = r#"trap '"$0" get J >/dev/null && echo held' TERM; while :; do sleep 0.05; done"#;
+    let ran = exec(&apis, &["J", YEARLY, "--max-time=1s", "--grace=3s"], stubborn).must_exit(124);
+    assert!(ran.stdout == "held\n" && ran.stderr.contains("--max-time"), "{ran:?}");
+    assert_eq!(record(&apis, "J")["last_failure"]["result"], "timed_out");
+    exec(&apis, &["J", YEARLY, "--max-time=300ms", "--drain=forever"], "sleep 60 &").must_exit(124);
+    must_say(exec(&apis, &["J", YEARLY, "--max-time=0"], "true"), 2, "above 0");
+}
+
+#[test]
+fn each_retry_takes_the_lock_anew_for_the_same_period_and_is_on_record() {
+    let cluster = Cluster::start(1);
+    let apis = cluster.apis();
+    let third_works = r#"echo "$LOCKSTEAD_PERIOD"; [ "$("$0" history J | grep -c failed)" = 2 ] || exit 7"#;
+    let ran = exec(&apis, &["J", "--schedule=* * * * * *", "--retries=5"], third_works).must_exit(0);
+    let periods: Vec<_> = ran.stdout.lines().collect();
+    assert!(periods == [periods[0]; 3] && ran.stderr.contains("retry 2 of 5 in 2s"), "{ran:?}");
+    let history = run(&apis, &["history", "--prefix=J", "--since=1h"]).must_exit(0).stdout;
+    assert!(history.matches(" failed (exit 7) ").count() == 2 && history.contains(" done "), "{history}");
+
+    assert_eq!(exec(&apis, &["K", YEARLY, "--retries=1"], "echo ran; exit 7").must_exit(7).stdout, "ran\nran\n");
+    let paused = r#"echo ran; "$0" job pause K --reason stop; exit 7"#;
+    assert_eq!(exec(&apis, &["K", YEARLY, "--retries=3", "--skip-ok"], paused).must_exit(7).stdout, "ran\n");
+}
+
+#[test]
+fn a_late_start_is_refused_aloud() {
+    let cluster = Cluster::start(1);
+    let late = exec(&cluster.apis(), &["J", "--schedule=0 0 29 2 *", "--start-within=1ms", "--skip-ok"], "exit 9");
+    must_say(late, 75, "--start-within is 1ms");
+    exec(&cluster.apis(), &["J", YEARLY, "--start-within=400d"], "exit 9").must_exit(9);
+}
+
+#[test]
+fn a_paused_job_is_skipped_with_its_reason_until_it_is_resumed() {
+    let cluster = Cluster::start(1);
+    let apis = cluster.apis();
+    must_say(run(&apis, &["job", "pause", "J", "--reason=moving"]), 1, "no scheduled job");
+    exec(&apis, &["J", YEARLY, "--overdue-after=0"], "exit 3").must_exit(3);
+    run(&apis, &["job", "list", "--overdue"]).must_exit(1);
+    run(&apis, &["job", "pause", "J", "--reason=moving"]).must_exit(0);
+    run(&apis, &["job", "list", "--overdue"]).must_exit(0);
+    must_say(exec(&apis, &["J", YEARLY], "exit 9"), 75, "is paused since");
+    assert_eq!(exec(&apis, &["J", YEARLY, "--skip-ok", "--quiet"], "exit 9").must_exit(0).stderr, "");
+    let shown = run(&apis, &["job", "show", "J"]).must_exit(0).stdout;
+    assert!(shown.contains("\"moving\"") && shown.contains("failed (exit 3)"), "{shown}");
+    run(&apis, &["job", "resume", "J"]).must_exit(0);
+    exec(&apis, &["J", YEARLY], "exit 9").must_exit(9);
+}
+
+#[test]
+fn the_next_times_and_a_warning_need_no_cluster() {
+    let ran = run(&[], &["job", "next", "*/90 3 1 1 *", "--zone=asia/tokyo", "--limit=2"]).must_exit(0);
+    let lines: Vec<_> = ran.stdout.lines().collect();
+    assert!(
+        lines.len() == 3 && lines[0].starts_with("in Asia/Tokyo") && ran.stderr.contains("every 90 minutes"),
+        "{ran:?}"
+    );
+    assert!(lines[1].contains("-01-01 03:00:00 +09:00") && lines[1].ends_with("-12-31T18:00:00Z"), "{ran:?}");
+    must_say(run(&[], &["job", "next", "0 0 30 2 *", "--zone=UTC"]), 2, "never matches");
+}

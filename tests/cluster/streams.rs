@@ -148,7 +148,7 @@ fn history_and_log_say_who_held_a_lock_and_how_it_ended_and_a_restart_repeats_no
     let again = logged(cluster.node(1), "lock=\"db\"");
     assert!(again.iter().filter(|line| line.contains("v2")).count() <= 2, "{again:#?}");
     let after = api.read("/v1/locks/history?name=deploy/prod").unwrap();
-    assert!(after.string("since") > history.string("since"), "{after:?}");
+    assert_eq!(after.body["holds"], history.body["holds"]);
 }
 
 #[test]

@@ -44,6 +44,8 @@ class Upgrade:
             self.restart(load, [first, second], self.new)
             level = self.level()
             self.finish_is_refused(third, level)
+            for node in first, third:
+                self.failure_is_recorded_without_its_cause(node)
             self.restart(load, [third], self.new)
             self.restart(load, self.nodes, self.old)
             self.restart(load, self.nodes, self.new)
@@ -55,7 +57,8 @@ class Upgrade:
             self.old_command_line_shows(fences)
             first.output(self.old, "status")
             backup = json.loads(first.output(self.old, "backup", "save", first.folder / "backup", "--json"))
-            require(backup["jobs"] == 1, f"the backup lacks the job's record: {backup}")
+            require(backup["jobs"] == 3, f"the backup lacks a job's record: {backup}")
+            self.old_command_line_takes_a_pause()
             load.until_job_renews()
             for grant in load.kept:
                 load.renew(grant)
@@ -112,6 +115,20 @@ class Upgrade:
         for name, expected in fences.items():
             for shown in blocks.get(name, ""), self.nodes[0].output(self.old, "get", name):
                 require(all(f"fence {fence}" in shown for fence in expected), f"{name}, {expected}: {shown!r}")
+
+    def old_command_line_takes_a_pause(self):
+        """Exit code 75 is the one after which the old `--repeat` goes on."""
+        node, job = self.nodes[0], ["paused", "--schedule", "@daily", "--zone", "UTC"]
+        node.ok("/v1/jobs/declare", {"name": "paused", "schedule": "@daily"})
+        node.output(self.new, "job", "pause", "paused", "--reason", "moving")
+        require("paused" in node.output(self.old, "job", "list"), "the old `job list` lacks a declared job")
+        codes = [node.run(self.old, "exec", *job, *more, "--", "false").returncode for more in ([], ["--skip-ok"])]
+        require(codes == [75, 0], f"the old `exec` ended with {codes} for a paused job")
+
+    def failure_is_recorded_without_its_cause(self, node):
+        ran = node.run(self.new, "exec", f"failing/{node.id}", "--schedule", "@daily", "--zone", "UTC", "--", "false")
+        record = json.loads(node.output(self.new, "job", "show", f"failing/{node.id}", "--json"))
+        require(ran.returncode == 1 and record["last_failure"], f"a failure before the upgrade's end: {ran}, {record}")
 
     def old_binary_is_refused(self):
         member = self.nodes[2]

@@ -25,12 +25,13 @@ SIGUSR1 and SIGUSR2 to the command alone.
 Exit codes, in addition to the command's own:
   2    wrong options
   69   the cluster is unreachable, has no quorum, or is too slow for --ttl
-  75   somebody else has the lock, too few permits are left, or the period
-       is done
+  75   somebody else has the lock, too few permits are left, the period
+       is done, the job is paused, or it is too late for --start-within
   76   the lock was lost and the command was stopped, or its success is not
        confirmed
   77   refused: restored cluster, cluster full, key not allowed, upgrade not
        finished, or wrong clock or time zone for --schedule
+  124  the command was stopped at --max-time
   126  the command can't be run
   127  there is no such command
   128+n  signal n ended it
@@ -59,10 +60,17 @@ pub(crate) struct ExecArgs {
     /// the command is stopped before this time is over. Zero or less means 30s.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_ttl, allow_hyphen_values = true, default_value = "30s")]
     pub(super) ttl: Duration,
-    /// If the lock is lost, the command gets SIGTERM, and SIGKILL after this time. At most a sixth of --ttl
+    /// If the lock is lost or --max-time is over, the command gets SIGTERM, and SIGKILL after this time. At most a sixth of --ttl
     /// [default: a sixth of --ttl, up to 5s].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(super) grace: Option<Duration>,
+    /// Stop the command and the processes that it started after this time. The lock stays held until all are gone.
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse_limit)]
+    pub(super) max_time: Option<Duration>,
+    /// If the command fails, release the lock, take it again and run the command again, up to this many times. The pause
+    /// before the first retry is 1s, and doubles up to 5m. With --schedule, each retry is for the same period.
+    #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u16).range(..=1_000))]
+    pub(super) retries: u16,
     /// When the command has ended, wait this long for the processes that it started, or `forever`. The lock stays held.
     /// What is left then is stopped; under a file lock it goes on and keeps the lock [default: 30s; 0 for a finished
     /// command under a file lock].
@@ -84,6 +92,13 @@ pub(crate) struct ExecArgs {
     /// that exec was started late in a period that is done.
     #[arg(long, requires = "schedule")]
     pub(super) catch_up: bool,
+    /// With --schedule, don't start the command, or a retry, if its period began longer ago than this.
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse_limit, requires = "schedule")]
+    pub(super) start_within: Option<Duration>,
+    /// With --schedule: this job is overdue if a period began this long ago and has not succeeded. The job keeps this
+    /// setting until it is given another.
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse_overdue_after, requires = "schedule")]
+    pub(super) overdue_after: Option<Duration>,
     /// Run the command no more often than this: if it succeeds, keep the lock until this long after it was taken, and for
     /// the rest of --ttl at least. This ignores the calendar, so a run by hand or an outage shifts or drops later runs, and it
     /// lasts a day at most by default. For a cron job, use --schedule.
@@ -91,10 +106,10 @@ pub(crate) struct ExecArgs {
     #[arg(conflicts_with_all = ["repeat", "shared", "limit", "permits"])]
     pub(super) keep: Option<Duration>,
     /// Exit with 0 instead of 75 if somebody else has the lock: for a cron job on several machines. With --schedule, only
-    /// if the period is done, or the holder runs this period or a later one.
+    /// if the period is done, the job is paused, or the holder runs this period or a later one.
     #[arg(long)]
     pub(super) skip_ok: bool,
-    /// Print nothing if somebody else has the lock, or has done the job. Signs of a mistake in --schedule are still printed.
+    /// Print nothing if somebody else has the lock, or has done the job, and don't say when --repeat runs first. Signs of a mistake in --schedule are still printed.
     #[arg(long)]
     pub(super) quiet: bool,
     /// Start again when the command has ended or the lock was lost. Use it with `--wait forever`: without that, exec ends

@@ -113,7 +113,7 @@ async fn acquire(
 ) -> Result<Guard, Unacquired> {
     let lock = args.terms.apply_to(client.lock(&args.name).ttl(args.ttl).delay(args.delay));
     let lock = if let Some(keep) = args.keep { lock.will_keep(keep) } else { lock };
-    let lock = if let Some(turn) = turn { turn.apply_to(lock) } else { lock };
+    let lock = if let Some(turn) = turn { turn.apply_to(args, lock) } else { lock };
     let labels = labels::of_the_command(&args.command, args.labels.clone());
     let lock = labels.into_iter().fold(lock, |lock, (key, value)| lock.label(key, value));
     let mut attempt = async |wait: Wait| {
@@ -159,7 +159,7 @@ async fn hold(messages: &mut Messages, guard: &Guard, times: Times, exec: Pid) -
                     let Some(mut job) = job else { return ExecMessage::Unused };
                     job.stop(times, Some(guard.lease())).await;
                     job.until_gone().await;
-                    return ExecMessage::Release;
+                    return ExecMessage::Release(None);
                 }
             },
             () = sleep_until(start_by), if !is_started => return ExecMessage::Unused,
@@ -204,7 +204,9 @@ async fn end_hold(args: &ExecArgs, order: &ExecMessage, guard: Guard, client: &C
             .await
             .map_err(|error| format!("{shown} can't be kept, and the command may run again: {error}")),
         (ExecMessage::Done, _) => guard.done().await.map_err(|error| format!("{shown}: {error}")),
-        // Without a schedule, this is a plain release.
+        // Without a schedule, these are plain releases.
+        (ExecMessage::TimedOut, _) => return released(name, guard.timed_out().await),
+        (ExecMessage::Release(Some(code)), _) => return released(name, guard.failed_with_exit_code(*code).await),
         _ => return released(name, guard.failed().await),
     };
     recorded.map(|()| Exit::Done).map_err(|message| Failure::new(Exit::Lost, message))

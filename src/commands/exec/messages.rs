@@ -32,8 +32,11 @@ pub(super) enum ExecMessage {
     Unused,
     /// The command has left processes behind: hold the file lock until they have ended.
     Linger,
-    /// The command has ended: release the lock. For a scheduled job, this is a failure.
-    Release,
+    /// The command has ended, with this exit code if that is known: release the lock. For a scheduled job, this is a
+    /// failure.
+    Release(Option<u8>),
+    /// As `Release`, for a command that was stopped at `--max-time`.
+    TimedOut,
     /// The command has succeeded: keep the lock for the rest of `--keep`.
     Keep,
     /// The command of a scheduled job has succeeded: record that, and release the lock.

@@ -2,7 +2,7 @@
 //!
 //! Three processes take part. If any one of them dies or hangs, the others stop the job before its lock expires:
 //! - *exec* ([`supervisor`]) starts the command, passes signals on, and stops the job if the lock is lost. It calls no
-//!   node.
+//!   node while a command runs. `supervisor/tries.rs` decides when it starts one.
 //! - *the holder* ([`holder`]) keeps the lock. If exec dies, it stops the job.
 //! - *the command* runs in a process group of its own. If exec dies, the kernel kills it. Together with all that it
 //!   starts, it is *the job* ([`job`]).
@@ -16,6 +16,7 @@
 mod args;
 mod children;
 mod command;
+mod declare;
 mod holder;
 mod in_the_way;
 mod job;
@@ -36,6 +37,7 @@ use crate::options::{Backend, client};
 use crate::output::{Exit, Failure, format_duration, quoted, say};
 use crate::runtime::on_this_thread;
 use children::Children;
+use declare::Declaration;
 use schedule::Schedule;
 use supervisor::Supervisor;
 use times::Times;
@@ -59,18 +61,16 @@ pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
     if args.keep.is_some_and(|keep| args.wait.length().is_none_or(|wait| wait >= keep)) {
         return Err(Failure::usage("--wait must be shorter than --keep, or the command runs twice in one period"));
     }
-    let schedule = Schedule::of(args)?;
-    if schedule.is_some() {
-        // Check the endpoints and credentials now. With `--repeat`, a mistake would otherwise show only at the first
-        // period.
-        match args.backend.resolve()? {
-            Backend::Cluster(nodes) => drop(client(&nodes)?),
+    let scheduled = match Schedule::of(args)? {
+        None => None,
+        Some(schedule) => match args.backend.resolve()? {
+            Backend::Cluster(nodes) => Some((schedule, Declaration::new(args, client(&nodes)?))),
             Backend::Directory(_) => {
                 return Err(Failure::usage("--schedule needs a cluster: a file lock keeps no record of runs"));
             }
-        }
-    }
-    on_this_thread(async { Supervisor::new(args, times, &Children::watch()?)?.run(schedule).await })
+        },
+    };
+    on_this_thread(async { Supervisor::new(args, times, &Children::watch()?)?.run(scheduled).await })
 }
 
 /// Warns if the lock's name comes after `--`, which only a name with a leading dash needs. If `$LOCK` is empty, `exec

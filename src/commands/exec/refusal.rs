@@ -62,9 +62,11 @@ fn warn_of_mistakes(args: &ExecArgs, done: &AlreadyDone) {
     }
     if done.is_late() && !args.catch_up {
         let late = in_words(u64::try_from(done.late.as_millis()).unwrap_or(u64::MAX));
+        let has_tz = args.zone.is_none() && std::env::var_os("TZ").is_some_and(|zone| !zone.is_empty());
+        let of_tz = if has_tz { ". TZ is set: it moves --schedule, but not the times of Debian's cron" } else { "" };
         say(&format!(
             "warning: {name} was started {late} into its period: check that the crontab and --schedule agree, or add \
-             --catch-up if this is intended"
+             --catch-up if this is intended{of_tz}"
         ));
     }
 }

@@ -1,16 +1,17 @@
 //! The supervisor, which takes the lock, runs the command, waits for the processes that it started, and ends the hold.
 
+mod tries;
+
 use std::ops::ControlFlow;
 use std::pin::pin;
 use std::time::Duration;
 
 use lockstead_client::Wait;
-use lockstead_client::api::rfc3339;
 use nix::sys::signal::Signal::{
     SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGTSTP, SIGTTIN, SIGTTOU, SIGURG, SIGUSR1, SIGUSR2, SIGWINCH,
 };
-use rustix::process::{Signal, getpid, getppid};
-use tokio::time::{Instant, sleep, sleep_until};
+use rustix::process::{Signal, getpid};
+use tokio::time::{sleep, timeout};
 
 use super::args::ExecArgs;
 use super::children::{Children, Started};
@@ -20,18 +21,18 @@ use super::job::Job;
 use super::lock::Lock;
 use super::messages::ExecMessage;
 use super::relay::Relay;
-use super::schedule::{Schedule, Turn};
+use super::schedule::Turn;
 use super::terminal::{Terminal, suspend};
 use super::times::Times;
 use crate::output::{Exit, Failure, format_duration, quoted, say};
 use crate::system::processes::named;
-use crate::system::{Inbox, Received, Sender, end_by_interrupt, is_ignored};
+use crate::system::{Inbox, Received, Sender, is_ignored};
 
 const DRAIN_DEFAULT: Duration = Duration::from_secs(30);
 /// How long exec waits for the command's remaining processes before it names them.
 const SAY_DRAIN_AFTER: Duration = Duration::from_secs(2);
-/// With `--repeat`, the command is started at most this often: one that fails at once must not keep the cluster busy.
-const START_INTERVAL_MIN: Duration = Duration::from_secs(1);
+/// How long exec still waits for the confirmation of a success after a signal has asked for its end.
+const CONFIRM_TIME_AFTER_SIGNAL: Duration = Duration::from_secs(2);
 /// How much longer than `--timeout` the holder may take to release the lock.
 const RELEASE_TIME_MORE: Duration = Duration::from_secs(10);
 
@@ -65,76 +66,15 @@ impl<'a> Supervisor<'a> {
         Ok(Self { args, times, children, inbox, terminal, interruption: None })
     }
 
-    pub(super) async fn run(mut self, schedule: Option<Schedule>) -> Result<Exit, Failure> {
-        let exit = match schedule {
-            Some(schedule) if self.args.repeat => self.run_each_period(schedule).await?,
-            _ => self.run_now(schedule.as_ref().map(Schedule::present_turn).as_ref()).await?,
-        };
-        // Outside a terminal, a caller that has sent the signal itself gets the exit code.
-        let is_not_from_caller = self.interruption.is_some_and(|it| it.sender != Sender::Process(getppid()));
-        let had_terminal = self.terminal.as_ref().is_some_and(|terminal| terminal.was_lent.get());
-        if exit == Signal::INT.into() && (is_not_from_caller || had_terminal) {
-            end_by_interrupt();
-        }
-        Ok(exit)
-    }
-
-    /// Runs the command once, or with `--repeat` again and again.
-    async fn run_now(&mut self, turn: Option<&Turn>) -> Result<Exit, Failure> {
-        Ok(loop {
-            let started = Instant::now();
-            let exit = match self.take_lock(turn).await? {
-                ControlFlow::Continue(lock) => self.run_job(lock).await?,
-                ControlFlow::Break(exit) => break exit,
-            };
-            // A command that can't be run now can't be run a second later.
-            if !self.args.repeat || self.interruption.is_some() || matches!(exit.code(), 126 | 127 | 129..=131) {
-                break exit;
-            }
-            tokio::select! {
-                () = sleep_until(started + START_INTERVAL_MIN) => {}
-                exit = self.until_interrupted() => break exit,
-            }
-        })
-    }
-
-    /// Tries each period once. Ends only at a signal, or at an error that the next period would have too.
-    async fn run_each_period(&mut self, mut schedule: Schedule) -> Result<Exit, Failure> {
-        // A service manager takes exit code 143 for a failure, and nothing has failed if no command was running.
-        let stopped = |exit: Exit| if exit == Signal::TERM.into() { Exit::Done } else { exit };
-        loop {
-            let turn = tokio::select! {
-                biased;
-                exit = self.until_interrupted() => return Ok(stopped(exit)),
-                turn = schedule.next_turn() => turn?,
-            };
-            let taken =
-                self.take_lock(Some(&turn)).await.unwrap_or_else(|failure| ControlFlow::Break(failure.report()));
-            let exit = match taken {
-                ControlFlow::Continue(lock) => self.run_job(lock).await.unwrap_or_else(Failure::report),
-                ControlFlow::Break(exit) if self.interruption.is_some() => return Ok(stopped(exit)),
-                ControlFlow::Break(exit) if [Exit::Usage, Exit::Refused].map(Exit::code).contains(&exit.code()) => {
-                    return Ok(exit);
-                }
-                ControlFlow::Break(exit) if exit.code() == Exit::Busy.code() => continue,
-                ControlFlow::Break(exit) => exit,
-            };
-            if self.interruption.is_some() {
-                return Ok(exit);
-            }
-            if exit.code() != 0 {
-                let (period, code) = (rfc3339(turn.at), exit.code());
-                say(&format!(
-                    "the try for the period {period} ended with exit code {code}: going on with the next period"
-                ));
-            }
-        }
-    }
-
     /// Takes the lock. A grant that has too little time left, and can't be renewed, is given back and asked for again.
     async fn take_lock(&mut self, turn: Option<&Turn>) -> Result<ControlFlow<Exit, Lock>, Failure> {
         let mut is_retry = false;
+        let too_late =
+            |why| ControlFlow::Break(Failure::new(Exit::Busy, format!("the command is not started: {why}")).report());
         loop {
+            if let Some(why) = turn.and_then(Turn::lateness) {
+                return Ok(too_late(why));
+            }
             let mut lock =
                 match Lock::take(self.args, turn, self.times, self.children, self.until_interrupted()).await? {
                     ControlFlow::Continue(lock) => lock,
@@ -143,13 +83,16 @@ impl<'a> Supervisor<'a> {
             tokio::select! {
                 biased;
                 _ = self.until_interrupted() => {}
-                is_held = lock.confirm() => if is_held {
+                is_held = lock.confirm() => if is_held && turn.and_then(Turn::lateness).is_none() {
                     return Ok(ControlFlow::Continue(lock));
                 },
             }
             let is_given_back = self.dismiss_holder(lock, ExecMessage::Unused).await == Some(Exit::Done.code());
             if let Some(interruption) = self.interruption {
                 return Ok(ControlFlow::Break(interruption.signal.into()));
+            }
+            if let Some(why) = turn.and_then(Turn::lateness) {
+                return Ok(too_late(why));
             }
             let (name, ttl) = (quoted(&self.args.name), format_duration(self.times.ttl));
             let late = format!("the grant of {name} arrived too late for --ttl {ttl}");
@@ -165,13 +108,14 @@ impl<'a> Supervisor<'a> {
 
     async fn run_job(&mut self, lock: Lock) -> Result<Exit, Failure> {
         let mut run = self.start(lock).await?;
-        let end = match self.until_command_ends(&mut run).await {
-            Ok(exit) => {
-                self.drain(&mut run).await.map(|cut_short| cut_short.filter(|_| exit.code() == 0).unwrap_or(exit))
-            }
-            Err(lost) => Err(lost),
+        let (name, time_max) = (quoted(&self.args.name), self.args.max_time.unwrap_or(Duration::MAX));
+        let Ok(end) = timeout(time_max, self.until_job_ends(&mut run)).await else {
+            say(&format!("{name} has run for {}, its --max-time: stopping the command", format_duration(time_max)));
+            run.relay.iter().for_each(|relay| relay.process.send(Signal::KILL));
+            self.stop(&mut run, &format!("The lock {name} stays held until they end")).await;
+            self.take_terminal_back(&run);
+            return Ok(self.end_hold(run.lock, Exit::TimedOut).await);
         };
-        let name = quoted(&self.args.name);
         let Ok(mut exit) = end else {
             run.relay.iter().for_each(|relay| relay.process.send(Signal::KILL));
             self.stop(&mut run, &format!("The lock {name} was lost, so another job may run at the same time")).await;
@@ -196,6 +140,12 @@ impl<'a> Supervisor<'a> {
         Ok(self.end_hold(run.lock, exit).await)
     }
 
+    /// Waits for the command, and then for its remaining processes as long as `--drain` allows.
+    async fn until_job_ends(&mut self, run: &mut Run<'_>) -> Result<Exit, LockLost> {
+        let exit = self.until_command_ends(run).await?;
+        Ok(self.drain(run).await?.filter(|_| exit.code() == 0).unwrap_or(exit))
+    }
+
     /// Ends the hold after a job that has ended with `exit`, and returns the exit of exec.
     async fn end_hold(&mut self, lock: Lock, exit: Exit) -> Exit {
         // A command that was interrupted may end with 0, too.
@@ -217,7 +167,11 @@ impl<'a> Supervisor<'a> {
         if exit.code() == 0 && lock.period.is_some() {
             say(&format!("{}: the command was interrupted, so this run counts as failed", quoted(&self.args.name)));
         }
-        let order = if has_succeeded && self.args.keep.is_some() { ExecMessage::Keep } else { ExecMessage::Release };
+        let order = match exit {
+            Exit::TimedOut => ExecMessage::TimedOut,
+            _ if has_succeeded && self.args.keep.is_some() => ExecMessage::Keep,
+            _ => ExecMessage::Release(Some(exit.code())),
+        };
         if self.dismiss_holder(lock, order).await == Some(Exit::Lost.code()) { Exit::Lost } else { exit }
     }
 
@@ -322,10 +276,14 @@ impl<'a> Supervisor<'a> {
             }
             _ => self.args.backend.timeout.max(self.times.ttl).saturating_add(RELEASE_TIME_MORE),
         };
-        tokio::select! {
-            status = self.children.end_within(&lock.holder, time_max) => status.map(|status| Exit::of(status).code()),
-            _ = self.until_interrupted() => None,
-        }
+        let status = tokio::select! {
+            status = self.children.end_within(&lock.holder, time_max) => status,
+            _ = self.until_interrupted() => match order {
+                ExecMessage::Done => timeout(CONFIRM_TIME_AFTER_SIGNAL, self.children.until_ended(&lock.holder)).await.ok(),
+                _ => None,
+            },
+        };
+        status.map(|status| Exit::of(status).code())
     }
 
     fn pass_on(&mut self, run: &mut Run<'_>, received: Received) {

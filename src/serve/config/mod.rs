@@ -164,9 +164,13 @@ pub(crate) struct ServeOptions {
     #[arg(long, value_name = "N", default_value_t = JOBS_MAX_DEFAULT, value_parser = integer_in(0..=20_000))]
     pub(crate) jobs_max: u64,
     /// A scheduled job is overdue if it has not succeeded this long after a period began. This only decides what
-    /// `job list` and the metrics show [default: the period's length, at most 6h].
+    /// `job list` and the metrics show, for jobs without a setting of their own [default: the period's length, at most 6h].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) overdue_after: Option<Duration>,
+    /// The metrics name the scheduled jobs whose names begin with one of these prefixes, 1000 at most. `*` stands for all
+    /// jobs, and `off` for none.
+    #[arg(long, value_name = "PREFIX,…", value_delimiter = ',', value_parser = lock_prefix, default_value = "*")]
+    job_metrics: Vec<String>,
 
     /// About how long followers wait for a silent leader on a fast network, in milliseconds. Nodes add the delays that
     /// they measure. The default works up to round trips of 200 ms and syncs of 300 ms. Only values above 3000 lengthen
@@ -214,9 +218,9 @@ pub(crate) struct ServeOptions {
     pub(crate) log_level: LogLevel,
     /// Log each grant and each end of the locks whose names begin with one of these prefixes, at every log level. `*`
     /// stands for all locks.
-    #[arg(long, value_name = "PREFIX,…", value_delimiter = ',', value_parser = logged_prefix)]
-    pub(crate) log_locks: Vec<String>,
-    /// The memory for past holds, in bytes. Each takes about 250 bytes, plus its name, owner and labels. With a higher
+    #[arg(long, value_name = "PREFIX,…", value_delimiter = ',', value_parser = lock_prefix)]
+    log_locks: Vec<String>,
+    /// The memory for past holds, in bytes. Each takes about 270 bytes, plus its name, owner and labels. With a higher
     /// value, `lockstead history` reaches further back.
     #[arg(long, value_name = "BYTES", default_value_t = HISTORY_BYTES_DEFAULT, value_parser = integer_in(0..=256 << 20))]
     pub(crate) history_bytes: u64,
@@ -294,13 +298,33 @@ fn reachable(text: &str) -> Result<String, String> {
     Ok(endpoint.authority().to_owned())
 }
 
-/// Reads a prefix, which may end in `*` as in the scope of an API key. An empty prefix is refused, because it may be a
-/// mistake and would log all locks.
-fn logged_prefix(text: &str) -> Result<String, String> {
+/// Reads a prefix of a list. An empty one is refused, because it may be a mistake and would stand for all locks.
+fn lock_prefix(text: &str) -> Result<String, String> {
     if text.is_empty() || text.len() > NAME_BYTES_MAX {
         return Err(format!("allowed: the start of lock names, 1 to {NAME_BYTES_MAX} bytes, or * for all locks"));
     }
-    Ok(text.strip_suffix('*').unwrap_or(text).to_owned())
+    Ok(text.to_owned())
+}
+
+/// The prefixes that a list stands for. Each may end in `*`, as in the scope of an API key. Spaces around one are
+/// usually meant as part of the comma, but names may have them too. So it counts with and without them.
+fn prefixes<'a>(list: impl IntoIterator<Item = &'a String>) -> Vec<String> {
+    let spellings = list.into_iter().flat_map(|text| [text.as_str(), text.trim()]).filter(|text| !text.is_empty());
+    let mut prefixes: Vec<_> = spellings.map(|text| text.strip_suffix('*').unwrap_or(text).to_owned()).collect();
+    prefixes.dedup();
+    prefixes
+}
+
+impl ServeOptions {
+    /// The prefixes of the locks whose grants and ends are logged.
+    pub(crate) fn logged_prefixes(&self) -> Vec<String> {
+        prefixes(&self.log_locks)
+    }
+
+    /// The prefixes of the jobs that the metrics name.
+    pub(crate) fn named_job_prefixes(&self) -> Vec<String> {
+        prefixes(self.job_metrics.iter().filter(|text| text.trim() != "off"))
+    }
 }
 
 fn peer_route(text: &str) -> Result<(u64, String), String> {

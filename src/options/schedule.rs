@@ -1,0 +1,34 @@
+//! Schedules on the command line.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use lockstead_client::{host_zone, host_zone_rule};
+use lockstead_core::WallTime;
+use lockstead_server::timetable::{ScheduleError, Timetable};
+
+use crate::output::{Failure, say};
+
+/// Reads a schedule in the given zone, or else in the one that this host's clock shows. Prints its warnings.
+pub(crate) fn timetable(expression: &str, zone: Option<&str>) -> Result<Timetable, Failure> {
+    let timetable = if let Some(zone) = zone {
+        Timetable::new(expression, zone)
+    } else {
+        let unknown = || Failure::usage("this host's time zone has no name: give --zone, such as Europe/Berlin or UTC");
+        let guess = host_zone().ok_or_else(unknown)?;
+        match Timetable::on_host(expression, &guess, host_zone_rule().as_deref(), now()) {
+            Err(ScheduleError::MalformedRule) => Timetable::new(expression, &guess),
+            timetable => timetable,
+        }
+    };
+    let timetable = timetable.map_err(Failure::usage)?;
+    for warning in timetable.warnings() {
+        say(&format!("warning: {warning}"));
+    }
+    Ok(timetable)
+}
+
+/// This host's wall clock.
+pub(crate) fn now() -> WallTime {
+    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    WallTime(u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX))
+}

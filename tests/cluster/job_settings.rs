@@ -1,0 +1,122 @@
+//! Scheduled jobs that are declared, paused, guessed into a wrong zone, and named in the metrics.
+
+use serde_json::{Value, json};
+
+use crate::harness::api::Api;
+use crate::harness::clock::{eventually, secs};
+use crate::harness::cluster::{Cluster, Setup};
+use crate::harness::gather::divided;
+use crate::harness::http::Answer;
+use crate::harness::scale::scaled_len;
+
+const LONG_AGO: &str = "2020-06-01T00:00:00Z";
+
+fn declare(api: &Api, body: &Value) -> Answer {
+    api.post("/v1/jobs/declare", body).unwrap()
+}
+
+fn job(api: &Api, name: &str) -> Value {
+    api.read(&format!("/v1/jobs/get?name={name}")).unwrap().must_be_ok().body.clone()
+}
+
+fn succeed(api: &Api, run: &Value) -> Answer {
+    let granted = api.acquire(run).unwrap().must_be_ok();
+    let release = json!({"name": run["name"], "token": granted.body["token"], "result": "done"});
+    api.post("/v1/locks/release", &release).unwrap().must_be_ok();
+    granted
+}
+
+#[test]
+fn a_declared_job_is_overdue_if_its_first_run_never_comes() {
+    let cluster = Setup::steady(3).start();
+    let api = cluster.api(cluster.leader_and_others::<2>().1[0]);
+    let yearly = declare(&api, &json!({"name": "later", "schedule": "@yearly", "overdue_after_ms": 0})).must_be_ok();
+    let later = job(&api, "later");
+    assert_eq!((&later["overdue_at"], &later["last_start"]["fence"]), (&yearly.body["next_period"], &json!(0)));
+    declare(&api, &json!({"name": "never", "schedule": "* * * * * *"})).must_be_ok();
+    eventually("it is overdue", secs(10), || (job(&api, "never")["overdue"] == true).then_some(()));
+    api.post("/v1/admin/jobs/forget", &json!({"name": "never", "fence": 0})).unwrap().must_be_ok();
+}
+
+#[test]
+fn only_a_new_schedule_or_a_resumption_clears_an_overdue_job() {
+    let cluster = Cluster::start(1);
+    let api = cluster.api(1);
+    succeed(&api, &json!({"name": "J", "schedule": "@daily", "at": LONG_AGO}));
+    let before = job(&api, "J");
+    for same in ["@daily", "0 0 * * *", "0 0 0 * * 0-6"] {
+        declare(&api, &json!({"name": "J", "schedule": same, "zone": "Etc/UTC"})).must_be_ok();
+        assert_eq!(job(&api, "J")["overdue_at"], before["overdue_at"], "{same}");
+    }
+    declare(&api, &json!({"name": "J", "schedule": "@weekly", "zone": "Asia/Tokyo"})).must_be(409, "other_zone");
+    api.post("/v1/admin/jobs/resume", &json!({"name": "J"})).unwrap().must_be_ok();
+    assert_eq!(job(&api, "J")["overdue"], true);
+    declare(&api, &json!({"name": "J", "schedule": "@weekly"})).must_be_ok();
+    let after = job(&api, "J");
+    assert_eq!((&after["overdue"], &after["last_success"]), (&json!(false), &before["last_success"]));
+
+    succeed(&api, &json!({"name": "P", "schedule": "@daily", "at": LONG_AGO}));
+    api.post("/v1/admin/jobs/pause", &json!({"name": "P", "reason": "moving"})).unwrap().must_be_ok();
+    declare(&api, &json!({"name": "P", "schedule": "@daily"})).must_be_ok();
+    let refused = api.acquire(&json!({"name": "P", "schedule": "@daily"})).unwrap().must_be(409, "already_done");
+    assert_eq!(
+        (&refused.body["error"]["paused"]["reason"], &job(&api, "P")["overdue"]),
+        (&json!("moving"), &json!(false))
+    );
+    api.post("/v1/admin/jobs/resume", &json!({"name": "P"})).unwrap().must_be_ok();
+    assert_eq!(job(&api, "P")["overdue"], false);
+    succeed(&api, &json!({"name": "P", "schedule": "@daily"}));
+}
+
+#[test]
+fn a_host_with_a_wrong_guess_takes_its_own_record_over_and_no_other() {
+    let cluster = Cluster::start(1);
+    let api = cluster.api(1);
+    let run = |name: &str, zone: &str, rule: Option<&str>, at: Option<&str>| json!({"name": name, "schedule": "0 3 1 1 *", "zone": zone, "zone_rule": rule, "at": at});
+    succeed(&api, &run("J", "UTC", None, Some(LONG_AGO)));
+    let granted = succeed(&api, &run("J", "Etc/UTC", Some("JST-9"), None));
+    assert!(granted.string("period").ends_with("-12-31T18:00:00.000Z") && job(&api, "J")["zone"] == "Asia/Tokyo");
+    assert!(granted.body["warnings"][0].as_str().unwrap().contains("Asia/Tokyo"), "{granted:?}");
+
+    succeed(&api, &run("K", "Europe/Berlin", None, Some(LONG_AGO)));
+    api.acquire(&run("K", "Etc/UTC", Some("JST-9"), None)).unwrap().must_be(409, "other_zone");
+    // An older client has just run this period, and has counted it in UTC.
+    succeed(&api, &run("L", "Etc/UTC", None, Some(LONG_AGO)));
+    api.acquire(&run("L", "Etc/UTC", Some("JST-9"), None)).unwrap().must_be(409, "already_done");
+    for (rule, field) in [("nine", "zone_rule"), ("ODD-1:07", "zone")] {
+        let refused = api.acquire(&run("M", "Etc/UTC", Some(rule), None)).unwrap().must_be(400, "invalid_field");
+        assert_eq!(refused.body["error"]["field"], field);
+    }
+}
+
+fn series(api: &Api, metric: &str) -> Vec<String> {
+    let (text, start) = (api.read("/metrics").unwrap().text.clone(), format!("lockstead_{metric}{{"));
+    text.lines().filter_map(|line| line.strip_prefix(&start)).map(str::to_owned).collect()
+}
+
+#[test]
+fn the_metrics_name_only_the_allowed_jobs_and_keep_names_as_text() {
+    let cluster = Setup::of(1).with_args(&["--job-metrics", "open/, off"]).start();
+    let api = cluster.api(1);
+    succeed(&api, &json!({"name": "open/fine", "schedule": "@yearly"}));
+    for name in ["open/late\"} 0\n\\", "office/secret"] {
+        succeed(&api, &json!({"name": name, "schedule": "@daily", "at": LONG_AGO}));
+    }
+    assert_eq!(series(&api, "job_overdue"), [r#"name="open/late\"} 0\n\\"} 1"#, r#"name="open/fine"} 0"#]);
+    assert_eq!((series(&api, "job_last_success_timestamp_seconds").len(), api.metric("jobs_overdue")), (2, Some(2.0)));
+}
+
+/// No two of the jobs share a schedule, so each needs a search of its own.
+#[test]
+fn the_first_scrape_counts_every_overdue_job_and_names_a_bounded_number() {
+    let (cluster, count) = (Cluster::start(1), scaled_len(1_100, 10_000));
+    let api = cluster.api(1).patient_for(secs(120));
+    divided(count, move |number| {
+        let schedule = format!("{} {} {} * * *", number % 60, number / 60 % 60, number / 3_600);
+        succeed(&api, &json!({"name": format!("late/{number}"), "schedule": schedule, "at": LONG_AGO}));
+    });
+    succeed(&api, &json!({"name": "fine", "schedule": "@yearly"}));
+    assert_eq!(api.metric("jobs_overdue"), Some(f64::from(u32::try_from(count).unwrap())));
+    let named = series(&api, "job_overdue");
+    assert!(named.len() == 1_000 && named.iter().all(|series| series.ends_with(" 1")));
+}
