@@ -88,7 +88,7 @@ function cells(job, now) {
     [h("code", {}, text(job.schedule)), detail(text(job.zone))],
     run(job.last_success, now),
     run(job.last_failure, now),
-    job.next_period
+    job.next_period && !job.paused
       ? [
           when(job.next_period, now),
           detail(dateTime(Date.parse(job.next_period))),
@@ -101,10 +101,10 @@ function cells(job, now) {
  * @param {Job} job
  * @param {number} now
  */
-function state(
-  { running, overdue, overdue_at, last_start, last_success, last_failure },
-  now,
-) {
+function state(job, now) {
+  const { running, overdue, overdue_at, paused } = job;
+  const { last_start, last_success, last_failure } = job;
+  const pauseNote = paused && [badge("Paused"), detail(text(paused.reason))];
   const overdueNote = overdue && [
     badge("Overdue", "bad"),
     overdue_at && detail(`by ${duration(now - Date.parse(overdue_at))}`),
@@ -115,9 +115,12 @@ function state(
       badge("Running", "info"),
       detail(`for ${time}`, onHost(last_start)),
       overdueNote,
+      pauseNote,
     ];
   }
   if (overdue) return overdueNote;
+  if (paused) return pauseNote;
+  if (last_start.fence === 0) return badge("Not run yet");
   if (last_failure?.fence === last_start.fence) return badge("Failed", "warn");
   return last_success?.fence === last_start.fence
     ? badge("Succeeded", "good")

@@ -153,7 +153,12 @@ function pastHolds(name, { holds }) {
     key: hold.fence,
     cells: [
       [who(hold), labels(hold)],
-      [ending(hold.why), hold.reason && detail(text(hold.reason))],
+      [
+        ending(hold.result ?? hold.why),
+        hold.exit_code !== null && detail(`exit code ${hold.exit_code}`),
+        hold.broken_by && detail("by ", text(hold.broken_by)),
+        hold.reason && detail(text(hold.reason)),
+      ],
       terms(hold, name),
       h("code", {}, String(hold.fence)),
       h(

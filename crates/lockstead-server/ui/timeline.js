@@ -13,6 +13,8 @@ const ENDINGS = {
   held: { label: "Held", tone: "info" },
   released: { label: "Released", tone: "" },
   done: { label: "Done", tone: "good" },
+  failed: { label: "Failed", tone: "bad" },
+  timed_out: { label: "Timed out", tone: "bad" },
   expired: { label: "Expired", tone: "warn" },
   broken: { label: "Broken", tone: "bad" },
   given_back: { label: "Given back", tone: "warn" },
@@ -126,7 +128,9 @@ function barsOf(holders, pastHolds, now) {
   };
   const ended = new Set(pastHolds.map(({ fence }) => fence));
   return [
-    ...pastHolds.map((hold) => bar(hold, Date.parse(hold.ended_at), hold.why)),
+    ...pastHolds.map((hold) =>
+      bar(hold, Date.parse(hold.ended_at), hold.result ?? hold.why),
+    ),
     ...holders
       .filter(({ fence }) => !ended.has(fence))
       .map((holder) =>

@@ -35,6 +35,9 @@ export interface PastHold extends Party {
   held_ms: number;
   why: string;
   reason: string | null;
+  broken_by: string | null;
+  result: string | null;
+  exit_code: number | null;
 }
 
 export interface Lock {
@@ -79,6 +82,7 @@ export interface Job {
   next_period: string | null;
   overdue_at: string | null;
   overdue: boolean;
+  paused: { reason: string } | null;
 }
 
 export interface Member {
