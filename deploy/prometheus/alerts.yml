@@ -341,17 +341,24 @@ groups:
 
       - alert: LocksteadJobsOverdue
         # Each node counts in its own table. One that is not ready may have missed the latest successes.
-        # How late a job may be is set on the nodes, by overdue_after.
+        # How late a job may be is set on the job or on the nodes, by overdue_after.
+        # There is one alert for each job that the metrics name (job_metrics), and one for all others together.
         expr: |
-          max by (cluster) (
-            lockstead_jobs_overdue{job="lockstead"} > 0
-            and lockstead_ready{job="lockstead"} == 1
+          max by (cluster, name) (
+            (
+              lockstead_job_overdue{job="lockstead"}
+              or lockstead_jobs_overdue{job="lockstead"} - sum without (name) (lockstead_job_overdue{job="lockstead"})
+              or lockstead_jobs_overdue{job="lockstead"}
+            ) > 0
+            and ignoring (name) lockstead_ready{job="lockstead"} == 1
           )
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: scheduled jobs that have not succeeded in time: {{ $value }}"
+          summary: >-
+            {{ $labels.cluster }}: {{ if $labels.name }}the scheduled job {{ printf "%q" $labels.name }} has not succeeded in
+            time{{ else }}scheduled jobs that have not succeeded in time: {{ $value }}{{ end }}
           runbook: docs/operations.md#scheduled-jobs-that-are-overdue
 
       - alert: LocksteadManyWaiters

@@ -982,3 +982,32 @@ tests:
             exp_annotations:
               summary: "main: scheduled jobs that have not succeeded in time: 2"
               runbook: docs/operations.md#scheduled-jobs-that-are-overdue
+
+  - name: each overdue job that the metrics name has an alert of its own, and the others share one
+    interval: 1m
+    input_series:
+      - series: lockstead_ready{job="lockstead", cluster="main", instance="a:1"}
+        values: "1x30"
+      - series: lockstead_jobs_overdue{job="lockstead", cluster="main", instance="a:1"}
+        values: "1x9 3x20"
+      - series: lockstead_job_overdue{job="lockstead", cluster="main", instance="a:1", name="jobs/late"}
+        values: "1x30"
+      - series: lockstead_job_overdue{job="lockstead", cluster="main", instance="a:1", name="jobs/fine"}
+        values: "0x30"
+    alert_rule_test:
+      - alertname: LocksteadJobsOverdue
+        eval_time: 8m
+        exp_alerts:
+          - &named
+            exp_labels: {cluster: main, name: jobs/late, severity: warning}
+            exp_annotations:
+              summary: 'main: the scheduled job "jobs/late" has not succeeded in time'
+              runbook: docs/operations.md#scheduled-jobs-that-are-overdue
+      - alertname: LocksteadJobsOverdue
+        eval_time: 16m
+        exp_alerts:
+          - *named
+          - exp_labels: {cluster: main, severity: warning}
+            exp_annotations:
+              summary: "main: scheduled jobs that have not succeeded in time: 2"
+              runbook: docs/operations.md#scheduled-jobs-that-are-overdue
