@@ -23,6 +23,17 @@ install_packages() {
     DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends "${missing[@]}"
 }
 
+# Takes prometheus and promtool out of their package, because to install that is to run a server.
+unpack_prometheus() {
+    local folder=$target/tools
+    [[ ! -x $folder/prometheus ]] || return 0
+    ((EUID != 0)) || update_packages
+    mkdir -p "$folder/package"
+    (cd "$folder/package" && apt-get download prometheus && dpkg-deb --extract prometheus_*.deb .)
+    mv "$folder"/package/usr/bin/{promtool,prometheus} "$folder"
+    rm -rf "$folder/package"
+}
+
 # Installs the tools from PyPI and npm below the target directory, and puts them on the PATH.
 install_language_tools() {
     local pypi=(
