@@ -205,7 +205,8 @@ while (true) {
             $said['holder_period'] = $error->holderPeriod?->format(DATE_RFC3339);
         }
         if ($error instanceof AlreadyDoneException) {
-            $said += ['already_done' => true, 'success_fence' => $error->lastSuccess['fence']];
+            $said += ['already_done' => true, 'success_fence' => $error->lastSuccess['fence'] ?? null];
+            $said['paused'] = $error->paused;
         }
     }
     echo json_encode((object) $said, JSON_THROW_ON_ERROR), "\n";

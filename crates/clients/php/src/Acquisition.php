@@ -27,6 +27,8 @@ final class Acquisition
     private readonly Registry $registry;
     private readonly SelfWait $selfWait;
     private readonly float $start;
+    /** @var array<string, mixed> those of the terms, without `zone_rule` once a node has refused that */
+    private array $fields;
     private string $requestId;
     private ?Call $call = null;
     private ?Answer $grant = null;
@@ -41,6 +43,7 @@ final class Acquisition
         $this->registry = Registry::current();
         $this->selfWait = new SelfWait($cluster, $terms);
         $this->start = Cluster::now();
+        $this->fields = $terms->fields();
         $this->requestId = bin2hex(random_bytes(16));
     }
 
@@ -121,6 +124,11 @@ final class Acquisition
             $this->maybeGranted = $this->maybeGranted || $this->call?->maybeDone === true;
             $call = $this->call = new Call($this->cluster, $this->request($waitEnds));
             $answer = $call->run();
+            if ($answer->refusesZoneRule() && array_key_exists('zone_rule', $this->fields)) {
+                unset($this->fields['zone_rule']);
+                continue;
+            }
+            JobWarnings::passOn($this->cluster->log, $this->terms->name, $answer);
             if ($answer->code === 'held' && !$isLastRequest) {
                 continue;
             }
@@ -151,7 +159,7 @@ final class Acquisition
     private function request(float $waitEnds): Request
     {
         [$cluster, $claim, $selfWait, $start] = [$this->cluster, $this->terms->claim, $this->selfWait, $this->start];
-        $fields = $this->terms->fields() + ['request_id' => $this->requestId];
+        $fields = $this->fields + ['request_id' => $this->requestId];
         // A new client learns its cluster only during the call, so each try looks for this process's own holds.
         // The closure must not hold $this: a cycle would keep the call's connections open.
         $body = static function () use ($cluster, $claim, $selfWait, $fields, $start, $waitEnds): array {
@@ -171,7 +179,8 @@ final class Acquisition
         foreach ($this->terms->timetable?->warnings($done) ?? [] as $warning) {
             $this->cluster->log->warning("\"$name\": $warning");
         }
-        return new AlreadyDoneException($name, $done->time('period'), $done->time('next_period'), $done->lastSuccess());
+        [$period, $next] = [$done->time('period'), $done->time('next_period')];
+        return new AlreadyDoneException($name, $period, $next, $done->lastSuccess(), $done->pauseReason());
     }
 
     /** @return array{wait_ms: int, queued_ms: int} */
@@ -206,7 +215,7 @@ final class Acquisition
         if ($grant === null && ($this->maybeGranted || $this->call?->maybeDone === true)) {
             // The same request id gets the same grant, if there is one.
             $search = ['request_id' => $this->requestId, 'ttl_ms' => self::SEARCH_TTL_MS, 'delay_ms' => 0];
-            $grant = $this->cleanUp(Request::ACQUIRE, $search + $this->terms->fields());
+            $grant = $this->cleanUp(Request::ACQUIRE, $search + $this->fields);
         }
         if ($grant !== null) {
             $this->release($grant);

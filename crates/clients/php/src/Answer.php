@@ -38,6 +38,7 @@ final class Answer
         '/v1/locks/get' => ['name' => 'string', 'holders' => 'holders', 'waiters' => 'list'],
         '/v1/locks/list' => ['locks' => 'locks', 'next' => '?string'],
         '/v1/jobs/get' => ['name' => 'string', 'last_success' => '?run'],
+        '/v1/jobs/declare' => ['name' => 'string', 'next_period' => 'time'],
         '/v1/admin/locks/break' => ['fence' => 'int', 'free_in_ms' => 'int'],
     ];
     private const ERROR = [
@@ -153,6 +154,26 @@ final class Answer
         return $this->fields['last_success'] ?? null;
     }
 
+    /** @return list<string> the cluster's remarks on the schedule or zone of a job */
+    public function warnings(): array
+    {
+        $warnings = $this->fields['warnings'] ?? null;
+        return is_array($warnings) ? array_values(array_filter($warnings, is_string(...))) : [];
+    }
+
+    /** Why the job of an `already_done` is paused. Null if it is not. */
+    public function pauseReason(): ?string
+    {
+        $pause = $this->fields['paused'] ?? null;
+        return is_array($pause) ? (new self($pause))->string('reason') : null;
+    }
+
+    /** Whether the node is too old for `zone_rule`, or can't parse it. */
+    public function refusesZoneRule(): bool
+    {
+        return $this->code === 'invalid_field' && $this->string('field') === 'zone_rule';
+    }
+
     /** Whether this grants a lock that its owner did not have before. */
     public function isNewGrant(): bool
     {
@@ -193,6 +214,7 @@ final class Answer
             'locks' => self::isListOf($value, self::LOCK),
             'holds' => self::isListOf($value, self::HOLD),
             'error' => self::has($value, self::ERROR),
+            'time' => is_string($value) && Timestamp::parse($value) !== null,
             'run' => self::has($value, self::RUN),
             default => get_debug_type($value) === ltrim($type, '?'),
         } || ($value === null && str_starts_with($type, '?'));

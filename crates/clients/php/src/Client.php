@@ -6,6 +6,7 @@ namespace Lockstead;
 
 use Closure;
 use DateInterval;
+use DateTimeImmutable;
 use DateTimeInterface;
 use DateTimeZone;
 use Generator;
@@ -84,7 +85,9 @@ use Throwable;
  *     running: bool,
  *     next_period: string|null,
  *     overdue_at: string|null,
- *     overdue: bool
+ *     overdue: bool,
+ *     overdue_after_ms?: int|null,
+ *     paused?: array{reason: string, at: string, by: string|null}|null
  * }
  * @psalm-type Labels = array<string, scalar|\Stringable|\UnitEnum>
  */
@@ -112,7 +115,8 @@ class Client
      *     a file with the key, in place of `key`; it is read again when the cluster refuses the key
      * @param object|null $logger
      *     a PSR-3 logger: `debug` for tries that fail, `warning` for failing renewals and lost or forgotten locks,
-     *     and for a wait for your own lock, which goes to error_log() if there is no logger
+     *     for a wait for your own lock, and for a doubtful schedule or zone; without a logger the last two go to
+     *     error_log()
      */
     public function __construct(
         #[\SensitiveParameter] string|array|null $endpoints = null,
@@ -166,8 +170,9 @@ class Client
 
     /**
      * Returns a copy of this client whose with() and lock() run a job that is to succeed once in each period of a
-     * schedule. They throw an AlreadyDoneException if this period has succeeded. Work that returns is a success. After
-     * lock(), call Lock::done() or Lock::failed(). Not with `keep`, `owner`, `unlessDone` or the options of using().
+     * schedule. They throw an AlreadyDoneException if this period has succeeded, or if the job is paused. Work that
+     * returns is a success. After lock(), call Lock::done() or Lock::failed(). Not with `keep`, `owner`, `unlessDone`
+     * or the options of using().
      *
      * @param string                   $schedule a cron expression, such as "0 3 * * *"
      * @param string|DateTimeZone|null $zone     its IANA time zone; by default this host's, not PHP's date.timezone
@@ -211,6 +216,8 @@ class Client
      *
      * @throws NotHolderException if the lock was lost meanwhile: the work may have overlapped with somebody else's
      * @throws RefusedException   before the work, if the cluster keeps no lock for as long as $keep
+     * @throws InvalidArgumentException with a schedule or $keep, if $work returns a closure, or a generator, fiber or
+     *                                  promise that may not have ended: the work has failed then
      *
      * @see Client::lock() about the options
      */
@@ -238,6 +245,9 @@ class Client
         $lock = $this->lock($name, $ttl, $wait, $owner, $delay, $labels, $keep > 0);
         try {
             $result = $work($lock);
+            if (($this->timetable !== null || $keep > 0) && $lock->isHeld()) {
+                Outcome::requireDone($result);
+            }
         } catch (Throwable $failure) {
             try {
                 $this->timetable === null ? $lock->release() : $lock->failed();
@@ -332,7 +342,41 @@ class Client
     }
 
     /**
-     * Reads the record of a scheduled job, as in the HTTP interface.
+     * Makes a scheduled job known before its first run, so that it becomes overdue if it never runs. It is safe to
+     * repeat.
+     *
+     * @param string                   $schedule     as in scheduled()
+     * @param string|DateTimeZone|null $zone         as in scheduled()
+     * @param float|null               $overdueAfter how long after its beginning a period without a success is overdue;
+     *                                               by default the cluster decides
+     *
+     * @return DateTimeImmutable when the next period begins
+     *
+     * @throws RefusedException also with `needs_upgrade` below cluster level 3, and `not_found` from an older node
+     */
+    public function declareJob(
+        string $name,
+        string $schedule,
+        string|DateTimeZone|null $zone = null,
+        ?float $overdueAfter = null,
+    ): DateTimeImmutable {
+        $fields = ['name' => $name] + (new Timetable($schedule, $zone, null))->declaration();
+        if ($overdueAfter !== null) {
+            $fields['overdue_after_ms'] = Seconds::toMilliseconds(Seconds::finite('overdueAfter', $overdueAfter));
+        }
+        $answer = $this->cluster->call(Request::DECLARE, $fields);
+        if ($answer->refusesZoneRule() && array_key_exists('zone_rule', $fields)) {
+            unset($fields['zone_rule']);
+            $answer = $this->cluster->call(Request::DECLARE, $fields);
+        }
+        JobWarnings::passOn($this->cluster->log, $name, $answer);
+        /** @var DateTimeImmutable Answer::of() has checked it */
+        return $answer->orThrow()->time('next_period');
+    }
+
+    /**
+     * Reads the record of a scheduled job, as in the HTTP interface. If it was declared and has never run, the `fence`
+     * of `last_start` is 0.
      *
      * @return Job|null null if there is none
      */

@@ -62,7 +62,17 @@ final class Cluster
      */
     public function ask(string $path, ?array $body = null): Answer
     {
-        return (new Call($this, new Request($path, $body, self::now() + $this->timeout)))->run()->orThrow();
+        return $this->call($path, $body)->orThrow();
+    }
+
+    /**
+     * As ask(), but returns a refusal too.
+     *
+     * @param array<string, mixed>|null $body
+     */
+    public function call(string $path, ?array $body): Answer
+    {
+        return (new Call($this, new Request($path, $body, self::now() + $this->timeout)))->run();
     }
 
     /**

@@ -4,10 +4,14 @@ declare(strict_types=1);
 
 namespace Lockstead;
 
+use IntlTimeZone;
 use InvalidArgumentException;
 
 /**
- * The IANA name of the time zone that cron uses on this host. PHP's date.timezone often differs from it.
+ * The time zone that cron uses on this host.
+ *
+ * PHP's date.timezone says nothing about it, and is never used. It is UTC if nobody has set it, distributions and
+ * frameworks set it unasked, and it may differ between the command line and the web server of one host.
  *
  * @internal
  */
@@ -16,18 +20,45 @@ final class HostZone
     private const LOCALTIME = '/etc/localtime';
     /** Matches Europe/Berlin, UTC and EST5EDT, but neither a path nor a POSIX rule such as CET-1CEST. */
     private const NAME = '~\A:?(?:posix/|right/)?([A-Za-z_-]+(?:/[\w+-]+)*|[ECMP]ST\d[ECMP]DT)\z~';
+    private const FILE_BYTES_MAX = 256 * 1024;
+    /** From version 2 on, a TZif file ends with a POSIX rule on a line of its own (RFC 8536). */
+    private const RULE = '/\n([ -~]{1,128})\n\z/';
 
-    public static function find(): string
+    /**
+     * @param string      $name an IANA name
+     * @param string|null $rule the POSIX rule that the host's clock follows, by which the cluster checks a guessed name
+     */
+    private function __construct(public readonly string $name, public readonly ?string $rule = null)
+    {
+    }
+
+    public static function find(): self
     {
         $warnings = new Warnings();
         $given = ltrim((string) getenv('TZ'), ':');
-        $name = in_array($given, ['', self::LOCALTIME], true)
-            ? $warnings->during(static fn (): ?string => self::ofSystem($warnings))
-            : self::nameIn(explode('zoneinfo/', $given, 2)[1] ?? $given);
-        return $name
-            ?? throw new InvalidArgumentException(
-                "Can't tell this host's time zone. Give a zone, such as zone: 'Europe/Berlin'",
-            );
+        if (!in_array($given, ['', self::LOCALTIME], true)) {
+            return new self(self::nameIn(explode('zoneinfo/', $given, 2)[1] ?? $given) ?? throw self::unknown());
+        }
+        if (PHP_OS_FAMILY === 'Windows') {
+            return new self(self::ofWindows() ?? throw self::unknown());
+        }
+        $name = $warnings->during(static fn (): ?string => self::ofSystem($warnings)) ?? throw self::unknown();
+        $rule = $warnings->during(self::rule(...));
+        return new self($name, $rule === 'UTC0' && in_array($name, ['UTC', 'Etc/UTC'], true) ? null : $rule);
+    }
+
+    private static function unknown(): InvalidArgumentException
+    {
+        return new InvalidArgumentException(
+            "Can't tell this host's time zone. Give a zone, such as zone: 'Europe/Berlin'",
+        );
+    }
+
+    /** Only the intl extension asks Windows for its zone. */
+    private static function ofWindows(): ?string
+    {
+        $name = class_exists(IntlTimeZone::class, false) ? (string) IntlTimeZone::createDefault()->getID() : '';
+        return $name === 'Etc/Unknown' ? null : self::nameIn($name);
     }
 
     private static function ofSystem(Warnings $warnings): ?string
@@ -40,6 +71,16 @@ final class HostZone
         $target = $isLink ? (string) readlink(self::LOCALTIME) : '';
         return self::nameIn(explode('zoneinfo/', $target, 2)[1] ?? '')
             ?? self::nameIn(trim((string) file_get_contents('/etc/timezone')));
+    }
+
+    private static function rule(): ?string
+    {
+        $file = is_file(self::LOCALTIME)
+            ? (string) file_get_contents(self::LOCALTIME, length: self::FILE_BYTES_MAX)
+            : '';
+        $hasRule = strlen($file) < self::FILE_BYTES_MAX && preg_match('/\ATZif[2-9]/', $file) === 1;
+        $found = [];
+        return $hasRule && preg_match(self::RULE, $file, $found) === 1 ? $found[1] : null;
     }
 
     private static function nameIn(string $text): ?string

@@ -18,6 +18,7 @@ final class Request
     public const RENEW = '/v1/locks/renew';
     public const RELEASE = '/v1/locks/release';
     public const BREAK = '/v1/admin/locks/break';
+    public const DECLARE = '/v1/jobs/declare';
     public const JOB = '/v1/jobs/get?name=';
 
     /**

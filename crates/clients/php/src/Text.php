@@ -12,6 +12,7 @@ namespace Lockstead;
 final class Text
 {
     private const QUOTED_BYTES_MAX = 200;
+    private const UNPRINTABLE = '/[\p{C}\p{Zl}\p{Zp}]/u';
 
     /** The beginning of a string, as valid UTF-8. */
     public static function cut(string $text, int $bytes): string
@@ -24,7 +25,14 @@ final class Text
     /** Replaces the characters that could steer a terminal or forge a line in a log. */
     public static function printable(string $text): string
     {
-        return (string) preg_replace('/[\p{C}\p{Zl}\p{Zp}]/u', '?', self::cut($text, strlen($text)));
+        return (string) preg_replace(self::UNPRINTABLE, '?', self::cut($text, strlen($text)));
+    }
+
+    /** As printable(), but writes those characters as in C, such as \n or \033. */
+    public static function escaped(string $text): string
+    {
+        $escape = static fn (array $found): string => addcslashes((string) $found[0], "\0..\377");
+        return (string) preg_replace_callback(self::UNPRINTABLE, $escape, self::cut($text, strlen($text)));
     }
 
     /** Shortens a proxy's text, and hides keys, tokens and request ids, because a proxy may echo the request. */

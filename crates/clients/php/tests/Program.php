@@ -22,11 +22,12 @@ final class Program
     /**
      * @param list<string>          $options
      * @param array<string, string> $environment
+     * @param list<string>          $under       a command that starts PHP
      */
-    public function __construct(array $options, string $name, string $code, array $environment = [])
+    public function __construct(array $options, string $name, string $code, array $environment = [], array $under = [])
     {
         $start = 'require "autoload.php"; $client = new Lockstead\Client(timeout: 30); $name = $argv[1];';
-        $command = [PHP_BINARY, '-d', 'error_reporting=-1', ...$options, '-r', $start . $code, $name];
+        $command = [...$under, PHP_BINARY, '-d', 'error_reporting=-1', ...$options, '-r', $start . $code, $name];
         [$files, $pipes] = [[1 => ['pipe', 'w'], 2 => ['redirect', 1]], []];
         $this->process = proc_open($command, $files, $pipes, dirname(__DIR__), $environment + getenv());
         $this->output = $pipes[1];

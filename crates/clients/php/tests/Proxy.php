@@ -42,6 +42,15 @@ final class Proxy
         return $program->said();
     }
 
+    /** Gives a node's answer another status and body. */
+    public static function rewrite(string $answer, int $status, array $body): string
+    {
+        $cluster = implode(preg_grep('/^lockstead-cluster:/i', explode("\r\n", $answer)));
+        $json = json_encode($body);
+        return "HTTP/1.1 $status X\r\n$cluster\r\nconnection: close\r\ncontent-length: " . strlen($json)
+            . "\r\n\r\n$json";
+    }
+
     private function serveOne(?callable $change): void
     {
         $client = @stream_socket_accept($this->server, 0.01);
