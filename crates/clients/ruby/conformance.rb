@@ -88,8 +88,9 @@ class Conformance
   def held(error)
     answer = { error: 'held', message: error.message, name: error.name, fences: fences(error.holders),
                period: error.period&.iso8601(3), holder_period: error.holder_period&.iso8601(3) }
-    answer.update(already_done: true, success_fence: error.last_success[:fence]) if error.is_a?(Lockstead::AlreadyDone)
-    answer
+    return answer unless error.is_a?(Lockstead::AlreadyDone)
+
+    answer.update(already_done: true, success_fence: error.last_success&.fetch(:fence), paused: error.paused)
   end
 
   def job(record)

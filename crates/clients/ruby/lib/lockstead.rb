@@ -35,17 +35,20 @@ module Lockstead
     end
   end
 
-  # This period of a scheduled job, or a later one, has succeeded. There is nothing to do until the next period.
+  # This period of a scheduled job, or a later one, has succeeded, or the job is paused. There is nothing to do now.
   class AlreadyDone < Held
     # When the next period begins.
     attr_reader :next_period
     # The run that succeeded, as the API says it: +:fence+, +:period+, +:started_at+, +:duration_ms+ and +:host+.
     attr_reader :last_success
+    # Why an operator has paused the job; nil if it is not paused. A paused job has no +last_success+ here.
+    attr_reader :paused
 
-    def initialize(message = nil, name: nil, period: nil, next_period: nil, last_success: nil)
+    def initialize(message = nil, name: nil, period: nil, next_period: nil, last_success: nil, paused: nil)
       super(message, name:, period:)
       @next_period = next_period
       @last_success = last_success
+      @paused = paused
     end
   end
 
@@ -93,11 +96,13 @@ require_relative 'lockstead/held_message'
 require_relative 'lockstead/hold'
 require_relative 'lockstead/host_zone'
 require_relative 'lockstead/input'
+require_relative 'lockstead/job_warnings'
 require_relative 'lockstead/lease'
 require_relative 'lockstead/lock'
 require_relative 'lockstead/log'
 require_relative 'lockstead/node'
 require_relative 'lockstead/outage'
+require_relative 'lockstead/outcome'
 require_relative 'lockstead/pool'
 require_relative 'lockstead/registry'
 require_relative 'lockstead/renewal_queue'

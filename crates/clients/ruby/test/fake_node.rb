@@ -87,6 +87,7 @@ class FakeNode
     when 'renew' then renew(fields)
     when 'release' then mine(fields) ? ok(@locks.delete(fields[:name]).slice(:name)) : FakeNode.error(409, 'not_holder')
     when 'batch' then ok({ answers: fields[:operations].map { |operation| part(renew(operation[:renew])) } })
+    when 'declare' then ok({ **fields.slice(:name, :zone), next_period: '2030-01-01T00:00:00.000Z' })
     when 'list' then ok(fields[:query].include?('after=a') ? page('b', nil) : page('a', 'a'))
     else ok({ status: 'live' })
     end

@@ -4,10 +4,13 @@
 
 require_relative 'test_case'
 require_relative 'batch_test'
+require_relative 'host_zone_test'
 require_relative 'input_test'
 require_relative 'interruption_test'
+require_relative 'job_test'
 require_relative 'loading_test'
 require_relative 'network_test'
+require_relative 'outcome_test'
 require_relative 'owner_test'
 require_relative 'schedule_test'
 require_relative 'self_wait_test'

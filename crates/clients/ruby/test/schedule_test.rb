@@ -4,8 +4,6 @@ require_relative 'test_case'
 
 # Scheduled jobs: what the cases of all clients leave out.
 class ScheduleTest < TestCase
-  def results = @node.requests.filter_map { |call, fields| fields[:result] || 'none' if call == 'release' }
-
   def test_wrong_options_are_named_before_anything_is_sent
     [{ schedule: 3 }, { zone: 1 }, { at: '2026-01-01' }, { at: 0 }, { keep: 60 }, { owner: 'me' }, { shared: true },
      { limit: 2 }, { also: 'y' }, { schedule: nil, zone: 'UTC' }, { schedule: nil, at: Time.now }].each do |options|

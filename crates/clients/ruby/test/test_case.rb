@@ -30,6 +30,10 @@ class TestCase < Minitest::Test
 
   private
 
+  def real_endpoint = ENV.fetch('LOCKSTEAD_ENDPOINTS') { skip 'needs a node in LOCKSTEAD_ENDPOINTS' }.split(',').first
+  def new_name = "ruby/#{SecureRandom.hex(8)}"
+  def results = @node.requests.filter_map { |call, fields| fields[:result] || 'none' if call == 'release' }
+
   def eventually(what)
     give_up = Lockstead.now + 30
     until yield
@@ -53,10 +57,12 @@ class TestCase < Minitest::Test
     true
   end
 
-  # Runs a program in which +client+ is a client of the node, and returns all that it printed.
-  def program(code)
+  # Runs a program in which +client+ is a client of the node, and returns all that it printed. +under+ is a
+  # command that starts it.
+  def program(code, under: [])
     code = "$stdout.sync = true; client = Lockstead::Client.new(#{@node.url.inspect})\n#{code}"
-    Open3.popen2e(RbConfig.ruby, '--disable-gems', '-w', "-I#{LIB}", '-rlockstead', '-e', code) do |_, output, process|
+    ruby = [RbConfig.ruby, '--disable-gems', '-w', "-I#{LIB}", '-rlockstead', '-e', code]
+    Open3.popen2e(*under, *ruby) do |_, output, process|
       yield process.pid if block_given?
       Timeout.timeout(60) { output.read }
     ensure

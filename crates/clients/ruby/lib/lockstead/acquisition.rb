@@ -117,9 +117,12 @@ module Lockstead
     def ask_until_granted(queued)
       @fields = @fields.merge(request_id: SecureRandom.hex(16))
       while (answer = ask(queued))
+        JobWarnings.pass_on(@cluster.log, @terms.name, answer.warnings)
         raise already_done(answer) if answer.code == 'already_done'
 
-        if answer.code == 'held' && Lockstead.now < queued.end
+        if answer.refuses_zone_rule? && @fields.key?(:zone_rule)
+          @fields = @fields.except(:zone_rule)
+        elsif answer.code == 'held' && Lockstead.now < queued.end
           @bell.wait_until(answer.sent + ASK_INTERVAL) until Lockstead.now >= answer.sent + ASK_INTERVAL
         elsif answer.deadline > Lockstead.now
           return @grant = answer

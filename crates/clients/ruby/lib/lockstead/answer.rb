@@ -43,11 +43,18 @@ module Lockstead
 
     # The error for the job +name+, if this is +already_done+.
     def already_done(name)
-      run = body[:error][:last_success]
-      run = nil unless run.is_a?(Hash)
-      AlreadyDone.new(HeldMessage.already_done(name, body[:error][:period], run),
-                      name:, period: time(:period), next_period: time(:next_period), last_success: run)
+      run, pause = body[:error].values_at(:last_success, :paused).map { _1 if _1.is_a?(Hash) }
+      paused = pause[:reason].to_s if pause
+      message = paused ? HeldMessage.paused(name, paused) : HeldMessage.already_done(name, body[:error][:period], run)
+      AlreadyDone.new(message, name:, period: time(:period), next_period: time(:next_period), last_success: run,
+                               paused:)
     end
+
+    # The cluster's remarks on the schedule or zone of a job.
+    def warnings = Array((code ? body[:error] : body)[:warnings]).grep(String)
+
+    # Whether the node is too old for +zone_rule+, or can't parse it.
+    def refuses_zone_rule? = code == 'invalid_field' && body[:error][:field] == 'zone_rule'
 
     # A field of the grant or the error as a Time; nil if it is missing.
     def time(field)

@@ -15,7 +15,7 @@ module Lockstead
     # the system.
     #
     # A +logger+ gets retries as +debug+, and failing renewals and lost locks as +warn+. Without one, only a caller
-    # that waits for itself or drops a held Lock gets a warning, on stderr.
+    # that waits for itself, drops a held Lock, or has a doubtful schedule or zone gets a warning, on stderr.
     def initialize(endpoints = nil, timeout: 10, key: Credentials::FROM_ENVIRONMENT, key_file: nil,
                    ca: ENV.fetch('LOCKSTEAD_CA', nil), logger: nil)
       nodes = Endpoints.parse(endpoints)
@@ -41,14 +41,15 @@ module Lockstead
     #          somebody has done the work, the others stop waiting and raise Held. But the lock is released if the block
     #          raises, or is left by +return+ or +break+. +exit+ is a success, unless it comes from a trap handler or
     #          another thread. Without a block, call Lock#keep yourself. If the cluster does not keep locks for so long,
-    #          Refused is raised before the lock is taken
+    #          Refused is raised before the lock is taken. If the block's value is a thread, the client joins it. If it
+    #          is work that may never run, such as a lazy Enumerator, the block has failed with an ArgumentError
     # +shared+:: hold the lock beside any number of other shared holders. Not with +limit+, +permits+ or +keep+
     # +limit+:: a semaphore: all holders together take at most so many permits. Not with +keep+
     # +permits+:: how many of these permits you take, 1 by default
     # +also+:: the names of further locks. You get all or none, with one token and one fence
     # +schedule+:: a cron expression, for a job that is to succeed once in each of its periods. Raises AlreadyDone if
-    #              this period has succeeded. Success means what it means for +keep+. Without a block, call Lock#done or
-    #              Lock#failed. Not with +keep+, +owner+, +shared+, +limit+ or +also+
+    #              this period has succeeded, or if the job is paused. Success means what it means for +keep+. Without a
+    #              block, call Lock#done or Lock#failed. Not with +keep+, +owner+, +shared+, +limit+ or +also+
     # +zone+:: the IANA time zone of the schedule, by default this host's
     # +at+:: the Time that selects the period, by default now
     def lock(name, ttl: 30, wait: 0, owner: nil, delay: 0, labels: {}, keep: 0,
@@ -99,7 +100,26 @@ module Lockstead
       answer.value unless answer.code == 'not_held'
     end
 
-    # The record of a scheduled job, as the API says it; nil if there is none.
+    # Makes a scheduled job known before its first run, so that it becomes overdue if it never runs. Returns the Time at
+    # which the next period begins. It is safe to repeat. Raises Refused with 'needs_upgrade' below cluster level 3, and
+    # with 'not_found' from an older node.
+    #
+    # +schedule+, +zone+:: as in #lock
+    # +overdue_after+:: how long after its beginning a period without a success is overdue; by default the cluster
+    #                   decides
+    def declare_job(name, schedule, zone: nil, overdue_after: nil)
+      fields = { name: Input.string(:name, name), **Schedule.declaration(schedule, zone) }
+      fields[:overdue_after_ms] = Input.milliseconds(:overdue_after, overdue_after) unless overdue_after.nil?
+      answer = call(Request.declare_job(fields))
+      if answer.refuses_zone_rule? && fields.key?(:zone_rule)
+        answer = call(Request.declare_job(fields.except(:zone_rule)))
+      end
+      pass_on(fields[:name], answer.warnings)
+      answer.time(:next_period) if answer.value
+    end
+
+    # The record of a scheduled job, as the API says it; nil if there is none. If it was declared and has never run, the
+    # +:fence+ of +:last_start+ is 0.
     def job(name)
       answer = call(Request.job(Input.string(:name, name)))
       answer.value unless answer.code == 'unknown_job'
@@ -160,6 +180,15 @@ module Lockstead
       @cluster.log.flush
     end
 
+    def pass_on(name, warnings)
+      return if warnings.empty?
+
+      Background.run do
+        JobWarnings.pass_on(@cluster.log, name, warnings)
+        @cluster.log.flush
+      end
+    end
+
     def prepare(terms, ttl:, wait: 0, labels: {}, keep: 0, **fields)
       fields = { ttl_ms: Input.milliseconds(:ttl, ttl), metadata: Input.labels(labels), **fields }
       Acquisition.new(@shared, terms, fields, wait: Input.seconds_or_infinity(:wait, wait), keep:)
@@ -185,6 +214,7 @@ module Lockstead
         exits.start if success != failure
         ending = failure
         result = yield lock
+        pass_on(lock.name, Outcome.settle(result)) if success != failure && lock.held?
         ending = success
         result
       rescue Exception => e # rubocop:disable Lint/RescueException -- it is passed on

@@ -18,6 +18,9 @@ module Lockstead
         printable("\"#{name}\": the period #{period} is already done#{who}")
       end
 
+      # The message of AlreadyDone for a job that is paused.
+      def paused(name, reason) = printable("\"#{name}\": the job is paused#{": #{reason}" unless reason.empty?}")
+
       private
 
       # No name or label may steer a terminal.

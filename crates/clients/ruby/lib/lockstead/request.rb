@@ -24,6 +24,7 @@ module Lockstead
     FOUND = ->(body) { body in { name: String, holders: HOLDERS } }
     PAGE = ->(body) { (body in { locks: Array => locks, next: String | nil }) && locks.all?(NAMED) }
     JOB = ->(body) { NAMED.call(body) && (body[:last_success] in { fence: Integer } | nil) }
+    DECLARED = ->(body) { body in { name: String, next_period: String } }
     BROKEN = ->(body) { body in { fence: Integer, free_in_ms: Integer } }
 
     class << self
@@ -34,6 +35,7 @@ module Lockstead
       def renew(name, token, **terms) = new('/v1/locks/renew', RENEWED, { name:, token:, **terms }.compact)
       def release(name, token, result: nil) = new('/v1/locks/release', NAMED, { name:, token:, result: }.compact)
       def break_lock(fields) = new('/v1/admin/locks/break', BROKEN, fields)
+      def declare_job(fields) = new('/v1/jobs/declare', DECLARED, fields)
       def get(name) = new("/v1/locks/get?#{URI.encode_www_form(name:)}", FOUND)
       def job(name) = new("/v1/jobs/get?#{URI.encode_www_form(name:)}", JOB)
       def list(prefix, after) = new("/v1/locks/list?#{URI.encode_www_form(prefix:, after:, limit: 1000)}", PAGE)

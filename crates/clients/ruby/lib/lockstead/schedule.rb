@@ -16,11 +16,16 @@ module Lockstead
       raise ArgumentError, 'at needs a schedule' unless at.nil?
     end
 
+    # The fields that say when a job is due.
+    def self.declaration(expression, zone)
+      { schedule: Input.string(:schedule, expression),
+        **(zone.nil? ? HostZone.fields : { zone: Input.string(:zone, zone) }) }
+    end
+
     def initialize(expression, zone, at)
       @starts_now = at.nil?
-      @fields = { schedule: Input.string(:schedule, expression),
-                  zone: zone.nil? ? HostZone.find : Input.string(:zone, zone),
-                  at: (@starts_now ? Time.now : Input.time(:at, at)).getutc.iso8601(3) }
+      time = @starts_now ? Time.now : Input.time(:at, at)
+      @fields = Schedule.declaration(expression, zone).merge(at: time.getutc.iso8601(3))
     end
 
     # Signs in an +already_done+ error that the run was skipped by mistake.
@@ -30,8 +35,10 @@ module Lockstead
       warnings = []
       warnings << "it last ran with the schedule #{other.inspect}, not #{ours}. Use the same one everywhere" if other
       if @starts_now && late_ms.is_a?(Integer) && late_ms > LATE_MS
+        # The cluster may have replaced a guess.
+        zone = fields[:zone_rule] ? "this host's time zone" : fields[:zone]
         warnings << "it was started #{late_ms / 60_000} min into a period that is already done. Check that #{ours} " \
-                    "in #{fields[:zone]} matches the times at which it is started"
+                    "in #{zone} matches the times at which it is started"
       end
       warnings
     end
