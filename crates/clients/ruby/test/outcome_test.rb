@@ -7,17 +7,16 @@ class OutcomeTest < TestCase
   def run_job(&) = @client.lock(new_name, schedule: '@daily', &)
 
   def test_work_that_has_not_run_fails_the_job
-    undone = [[1].lazy.map { flunk }, Enumerator.new { flunk }, Enumerator.produce { flunk }, Fiber.new { flunk },
-              -> { flunk }, method(:flunk)]
+    undone = [Fiber.new { flunk }, -> { flunk }, method(:flunk)]
     undone.each { |work| assert_match(/no success/, assert_raises(ArgumentError) { run_job { work } }.message) }
     assert_equal ['failed'] * undone.size, results
   end
 
   def test_work_that_has_not_run_is_not_kept_but_a_plain_lock_may_return_it
-    lazy = [1].lazy.map { flunk }
-    assert_raises(ArgumentError) { @client.lock('x', keep: 60) { lazy } }
+    work = -> { flunk }
+    assert_raises(ArgumentError) { @client.lock('x', keep: 60) { work } }
     assert_empty @node.locks
-    assert_same lazy, @client.lock('x') { lazy }
+    assert_same work, @client.lock('x') { work }
   end
 
   def test_threads_are_joined_and_their_errors_fail_the_job
@@ -50,7 +49,7 @@ class OutcomeTest < TestCase
   def test_other_values_are_a_success_and_an_enumerator_gets_a_warning
     run_job { BasicObject.new }
     run_job { Fiber.new { nil }.tap(&:resume) }
-    run_job { [1, 2].each.each_slice(2) { nil } }
+    run_job { [1, 2].lazy.each_slice(2) { nil } }
     assert_equal %w[done done done], results
     eventually('the warning') { @log.warnings.grep(/Enumerator/).size == 1 }
   end

@@ -42,7 +42,7 @@ module Lockstead
     #          raises, or is left by +return+ or +break+. +exit+ is a success, unless it comes from a trap handler or
     #          another thread. Without a block, call Lock#keep yourself. If the cluster does not keep locks for so long,
     #          Refused is raised before the lock is taken. If the block's value is a thread, the client joins it. If it
-    #          is work that may never run, such as a lazy Enumerator, the block has failed with an ArgumentError
+    #          is work that may never run, such as a Proc, the block has failed with an ArgumentError
     # +shared+:: hold the lock beside any number of other shared holders. Not with +limit+, +permits+ or +keep+
     # +limit+:: a semaphore: all holders together take at most so many permits. Not with +keep+
     # +permits+:: how many of these permits you take, 1 by default

@@ -3,10 +3,10 @@
 module Lockstead
   # The check that a block has done its work and not just returned it, before its success is recorded.
   module Outcome # :nodoc:
-    # How an Enumerator shows that it comes from Enumerator.new or Enumerator.produce.
-    GENERATOR = /\A(#<Enumerator: )+#<Enumerator::(Generator|Producer)/
     # Promises of concurrent-ruby. They are not waited for, because one that nobody has started never ends.
     PROMISES = %w[Concurrent::Concern::Obligation Concurrent::Promises::Future].freeze
+    # Ruby doesn't say whether an Enumerator has run, and <tt>each_slice(100) { }</tt> returns one that has. To run it,
+    # or to fail the job, could repeat the work.
     DOUBT = 'the block has returned an Enumerator, and counts as a success. Check that it has iterated over it, and ' \
             'end it with nil'
 
@@ -19,7 +19,7 @@ module Lockstead
         when Thread then join(result)
         when Proc, Method then refuse(result, 'Call it')
         when Fiber then refuse(result, 'Run it to its end') if result.alive?
-        when Enumerator then return settle_enumerator(result)
+        when Enumerator then return [DOUBT]
         when Kernel then settle_foreign(result)
         end
         []
@@ -28,13 +28,6 @@ module Lockstead
       private
 
       def join(thread) = (thread.join unless [Thread.current, Thread.main].include?(thread))
-
-      # Ruby doesn't say whether an Enumerator has run, and running it again would repeat the work. One that has run
-      # is the value of <tt>CSV.foreach(path).each_slice(100) { }</tt>. So only those that carry code are refused.
-      def settle_enumerator(enumerator)
-        carries_code = enumerator.is_a?(Enumerator::Lazy) || GENERATOR.match?(enumerator.inspect.b)
-        carries_code ? refuse(enumerator, 'Iterate over it') : [DOUBT]
-      end
 
       # These gems need not be loaded, so their classes are found by name.
       def settle_foreign(result)
