@@ -58,10 +58,11 @@ class Reply(NamedTuple):
 
 
 class _Try:
-    def __init__(self, exchange: Exchange, key: str, wait: float) -> None:
+    def __init__(self, exchange: Exchange, key: str, wait: float, body: Json | None) -> None:
         self.exchange = exchange
         self.address = exchange.address
         self.key = key
+        self.body = body or {}
         self.wait = wait  # How long the node may keep it in the queue.
         self.is_slow = False
         self.probe: Exchange | None = None
@@ -179,6 +180,10 @@ class Ask:
 
         if answer.code == "clock_ahead" and self._may_another_accept_clock(one.address):
             return self._failed(one, _answers.as_trouble(answer))
+        if answer.status == 400 and answer.body.get("field") == "zone_rule" and "zone_rule" in one.body:
+            # An older node, or a rule that it can't parse. The request id stays: another try may have got the lock.
+            self._body = {field: value for field, value in (self._body or {}).items() if field != "zone_rule"}
+            return self._failed(one, Trouble(Fault.STALE, "the zone's rule was refused", changed_nothing=True))
         if answer.code in ("unauthenticated", "forbidden"):
             self._refused_keys.add(one.key)
             if cluster.access.replace_key(self._refused_keys):
@@ -336,7 +341,7 @@ class Ask:
         self._not_before[address] = started + delay
         self._next_start = started + (delay if is_last else self._slow)
         self._last_start[address], self._is_try_owed = started, False
-        self._tries.append(_Try(exchange, key, wait))
+        self._tries.append(_Try(exchange, key, wait, body))
         exchange.advance()
 
     def _livez(self, address: Address, key: str, *, may_reuse: bool) -> Exchange:

@@ -15,7 +15,7 @@ from collections.abc import Collection, Iterable, Mapping
 from datetime import datetime, timedelta, timezone
 from typing import Any, NamedTuple, SupportsFloat, Union
 
-from ._zone import host_zone
+from ._zone import Zone, host_zone
 
 Json = dict[str, Any]
 Duration = Union[float, timedelta]
@@ -51,12 +51,12 @@ class Schedule(NamedTuple):
     """The schedule of a job, and the caller's time if it gave one."""
 
     expression: str
-    zone: str
+    zone: Zone
     at: datetime | None
 
     def fields(self) -> Json:
         at = (self.at or datetime.now(timezone.utc)).isoformat(timespec="milliseconds")
-        return {"schedule": self.expression, "zone": self.zone, "at": at}
+        return {"schedule": self.expression, **self.zone.fields(), "at": at}
 
 
 class Terms(NamedTuple):
@@ -112,7 +112,7 @@ def terms(
     permits: int | None,
     also: Names | None,
     schedule: str | None = None,
-    zone: str | None = None,
+    zone: str | Zone | None = None,
     at: datetime | None = None,
 ) -> Terms:
     wanted = Terms(
@@ -240,7 +240,13 @@ def _schedule(expression: object, zone: object, at: object) -> Schedule | None:
             raise ValueError(f"{'at' if zone is None else 'zone'} needs a schedule")
         return None
     time = None if at is None else _in_utc("at", at)
-    return Schedule(string("schedule", expression), host_zone() if zone is None else string("zone", zone), time)
+    return Schedule(string("schedule", expression), _zone(zone), time)
+
+
+def _zone(zone: object) -> Zone:
+    if isinstance(zone, Zone):  # From an adapter, which knows what its scheduler follows.
+        return zone
+    return host_zone() if zone is None else Zone(string("zone", zone))
 
 
 def _in_utc(option: str, value: object) -> datetime:
