@@ -30,6 +30,7 @@ UNMISTAKABLE = ("held", "done", "already_done", "not_holder", "not_held")
 # After these a request has surely changed nothing.
 UNCHANGED = ("no_leader", "catching_up", "overloaded", "request_timeout", "clock_ahead")
 QUOTED_LETTERS_MAX = 200
+WARNINGS_MAX = 16
 
 
 class Answer(NamedTuple):
@@ -104,6 +105,16 @@ def as_error(answer: Answer, name: str | None = None) -> Error:
     return Refused(message, answer.code)
 
 
+def warnings_of(answer: Answer) -> list[str]:
+    """The node's warnings about a schedule or zone, with control characters escaped."""
+    found = answer.body.get("warnings")
+    texts = [text for text in found if _is_string(text)] if isinstance(found, list) else []
+    return [
+        "".join(letter if letter.isprintable() else ascii(letter)[1:-1] for letter in text[:2000])
+        for text in texts[:WARNINGS_MAX]
+    ]
+
+
 def time_of(text: object) -> datetime | None:
     """A time in an answer, if it is one."""
     if not isinstance(text, str) or not re.fullmatch(r"[\d-]{10}T[\d:.]+Z", text):
@@ -120,9 +131,18 @@ def _already_done(refusal: Json, name: str | None) -> AlreadyDone:
     run = refusal["last_success"] if isinstance(refusal.get("last_success"), dict) else {}
     who, when = run.get("host") or "an unnamed host", run.get("started_at", "an unknown time")
     message = f"the period {run.get('period')} is already done: {who} ran it at {when}" if run else refusal["message"]
-    period, next_period = time_of(refusal.get("period")), time_of(refusal.get("next_period"))
+    paused = None
+    if isinstance(pause := refusal.get("paused"), dict):
+        # Never empty, so that `if error.paused` works.
+        paused = pause["reason"] if _is_string(pause.get("reason")) else "no reason was given"
+        message = refusal["message"]
     return AlreadyDone(
-        printable(f"{name!r}: {message}"), name=name, period=period, next_period=next_period, last_success=run
+        printable(f"{name!r}: {message}"),
+        name=name,
+        period=time_of(refusal.get("period")),
+        next_period=time_of(refusal.get("next_period")),
+        last_success=run,
+        paused=paused,
     )
 
 

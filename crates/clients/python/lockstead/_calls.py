@@ -17,7 +17,7 @@ from urllib.parse import quote, urlencode
 from . import _inputs, _log, _registry
 from ._access import Access, Path
 from ._address import read_endpoints
-from ._answers import ACQUIRE, BREAK, GET, JOB, LIST, LIVEZ, RELEASE, RENEW, Answer, as_error
+from ._answers import ACQUIRE, BREAK, GET, JOB, LIST, LIVEZ, RELEASE, RENEW, Answer, as_error, warnings_of
 from ._ask import ANSWER_MAX, Ask, Budget, Reply
 from ._cluster import Cluster
 from ._follower import Follower
@@ -111,6 +111,7 @@ class Calls:
                 if isinstance(error, Unavailable) or not ask.is_unsure:
                     claim.request = None
                 raise
+            _pass_on_warnings(terms.names[0], reply.answer)
             if reply.answer.status != 200:
                 claim.request = claim.request if ask.is_unsure else None
                 _warn_of_other_schedule(terms, reply.answer)
@@ -373,6 +374,11 @@ def _warn_if_waiting_for_itself(claim: Claim) -> None:
 def _may_undo(terms: Terms) -> bool:
     """A grant with an owner is never released unasked: another program with that owner may be counting on it."""
     return terms.owner is None
+
+
+def _pass_on_warnings(name: str, answer: Answer) -> None:
+    for text in warnings_of(answer):
+        _log.warn_once(f"the job {name!r}: {text}")
 
 
 def _warn_of_other_schedule(terms: Terms, refusal: Answer) -> None:

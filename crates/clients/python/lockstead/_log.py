@@ -20,6 +20,7 @@ from . import _green
 
 RELAY_POLL = 0.1
 UNSENT_MAX = 1000
+WARNED_MAX = 10_000
 
 _logger = logging.getLogger("lockstead")
 _silent = logging.NullHandler()
@@ -28,6 +29,8 @@ _logger.addHandler(_silent)
 _local = _green.original(_thread, "_local")()
 # Each message has the process that wrote it, so that a forked child doesn't repeat it.
 _unsent: deque[tuple[int, Callable[[], None]]] = deque(maxlen=UNSENT_MAX)
+# The hashes of the messages of `warn_once`, each with the mark of the call that came first.
+_warned: dict[int, object] = {}
 
 
 def debug(message: str, *arguments: object) -> None:
@@ -48,6 +51,15 @@ def warn_aloud(message: str) -> None:
     handlers = [*_logger.handlers, *(logging.root.handlers if _logger.propagate else ())]
     if handlers == [_silent] and _logger.isEnabledFor(logging.WARNING) and logging.lastResort:
         logging.lastResort.handle(logging.makeLogRecord({"msg": f"lockstead: {message}"}))
+
+
+def warn_once(message: str) -> None:
+    """As `warn_aloud`, once per process. After `WARNED_MAX` different messages, each may come again."""
+    key, mark = hash((os.getpid(), message)), object()
+    if key not in _warned and len(_warned) >= WARNED_MAX:
+        _warned.clear()
+    if _warned.setdefault(key, mark) is mark:
+        warn_aloud(message)
 
 
 def relayed(work: Callable[[], None]) -> Callable[[], None]:

@@ -47,6 +47,9 @@ class AlreadyDone(Held):
     """This `period` of a scheduled job, or a later one, has succeeded. The next one begins at `next_period`.
 
     `last_success` is that run, as in the JSON of the API: `fence`, `period`, `started_at`, `duration_ms` and `host`.
+
+    A job that an operator has paused is refused in the same way. Then `paused` is the reason, and `last_success` is
+    empty. Otherwise `paused` is None.
     """
 
     def __init__(
@@ -57,10 +60,12 @@ class AlreadyDone(Held):
         period: datetime | None = None,
         next_period: datetime | None = None,
         last_success: dict[str, Any] | None = None,
+        paused: str | None = None,
     ) -> None:
         super().__init__(message, name=name, period=period)
         self.next_period = next_period
         self.last_success = last_success or {}
+        self.paused = paused
 
 
 class NotHolder(Error):
