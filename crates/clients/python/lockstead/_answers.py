@@ -23,6 +23,7 @@ GET = "/v1/locks/get"
 LIST = "/v1/locks/list"
 WATCH = "/v1/locks/watch"
 JOB = "/v1/jobs/get"
+DECLARE = "/v1/jobs/declare"
 BREAK = "/v1/admin/locks/break"
 
 # No proxy makes these up, so they count even without the header `lockstead-cluster`.
@@ -202,6 +203,7 @@ FIELDS: dict[str, dict[str, Callable[[object], bool]]] = {
     GET: {"name": _is_string, "holders": _is_objects, "waiters": _is_objects},
     LIST: {"locks": _is_objects, "next": lambda value: value is None or _is_string(value)},
     JOB: {"name": _is_string, "last_success": lambda value: value is None or isinstance(value, dict)},
+    DECLARE: {"next_period": lambda value: time_of(value) is not None},
     BREAK: {"fence": _is_count, "free_in_ms": _is_count},
 }
 

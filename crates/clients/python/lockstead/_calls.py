@@ -11,13 +11,28 @@ import secrets
 import sys
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from typing import Any
+from datetime import datetime
+from typing import Any, cast
 from urllib.parse import quote, urlencode
 
 from . import _inputs, _log, _registry
 from ._access import Access, Path
 from ._address import read_endpoints
-from ._answers import ACQUIRE, BREAK, GET, JOB, LIST, LIVEZ, RELEASE, RENEW, Answer, as_error, warnings_of
+from ._answers import (
+    ACQUIRE,
+    BREAK,
+    DECLARE,
+    GET,
+    JOB,
+    LIST,
+    LIVEZ,
+    RELEASE,
+    RENEW,
+    Answer,
+    as_error,
+    time_of,
+    warnings_of,
+)
 from ._ask import ANSWER_MAX, Ask, Budget, Reply
 from ._cluster import Cluster
 from ._follower import Follower
@@ -207,6 +222,11 @@ class Calls:
     def job(self, name: str) -> Steps[Json | None]:
         answer = yield from self._ask(f"{JOB}?{_query(name=_inputs.string('name', name))}")
         return None if answer.code == "unknown_job" else _body(answer)
+
+    def declare_job(self, declaration: Json) -> Steps[datetime]:
+        answer = yield from self._ask(DECLARE, declaration)
+        _pass_on_warnings(declaration["name"], answer)
+        return cast(datetime, time_of(_body(answer)["next_period"]))
 
     def page(self, prefix: str, after: str) -> Steps[Json]:
         """One page of the locks that are held."""

@@ -140,6 +140,17 @@ def terms(
     return wanted
 
 
+def declaration(name: str, schedule: str, zone: str | Zone | None, overdue_after: Duration | None) -> Json:
+    """The request that declares a job."""
+    request: Json = {"name": string("name", name), "schedule": string("schedule", schedule), **_zone(zone).fields()}
+    if overdue_after is None:
+        return request
+    number = _finite("overdue_after", overdue_after)
+    if number < 0:
+        raise ValueError(f"overdue_after must not be negative, but is {number:g} s")
+    return {**request, "overdue_after_ms": ms(number)}
+
+
 def string(option: str, value: object) -> str:
     if not isinstance(value, str):
         raise wrong_type(option, "a string", value)

@@ -9,7 +9,7 @@ from ._access import Path
 from ._awaiting import AsyncLock, Taking, take, take_token
 from ._calls import TIMEOUT, Calls
 from ._decorator import F, decorator
-from ._inputs import Duration, Json, Labels, Names, terms
+from ._inputs import Duration, Json, Labels, Names, declaration, terms
 from ._interrupts import is_called_by_with
 from ._loop import run
 from ._watch import AsyncWatch
@@ -154,6 +154,12 @@ class AsyncClient:
     async def job(self, name: str) -> Json | None:
         """As `Client.job`."""
         return await run(self._calls.job(name))
+
+    async def declare_job(
+        self, name: str, schedule: str, *, zone: str | None = None, overdue_after: Duration | None = None
+    ) -> datetime:
+        """As `Client.declare_job`."""
+        return await run(self._calls.declare_job(declaration(name, schedule, zone, overdue_after)))
 
     async def list(self, prefix: str = "") -> AsyncIterator[Json]:
         """As `Client.list`."""

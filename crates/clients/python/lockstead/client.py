@@ -9,7 +9,7 @@ from ._access import Path
 from ._blocking import Lock, take, take_token
 from ._calls import TIMEOUT, Calls
 from ._decorator import F, decorator
-from ._inputs import Duration, Json, Labels, Names, terms
+from ._inputs import Duration, Json, Labels, Names, declaration, terms
 from ._interrupts import is_called_by_with
 from ._steps import run
 from ._watch import Watch
@@ -193,8 +193,19 @@ class Client:
         return run(self._calls.get(name))
 
     def job(self, name: str) -> Json | None:
-        """The record of a scheduled job, as in the API: its last start, success and failure. None if it never ran."""
+        """The record of a scheduled job, as in the API: its last start, success and failure. None if it has none."""
         return run(self._calls.job(name))
+
+    def declare_job(
+        self, name: str, schedule: str, *, zone: str | None = None, overdue_after: Duration | None = None
+    ) -> datetime:
+        """Makes a job known before its first run, so that it becomes overdue if it never runs. Safe to repeat.
+
+        Returns when its next period begins. `schedule` and `zone` are those of `lock`. `overdue_after` is how long after
+        the start of a period the job is overdue without a success. A cluster that is too old for this raises `Refused`,
+        with the code `needs_upgrade` or `not_found`.
+        """
+        return run(self._calls.declare_job(declaration(name, schedule, zone, overdue_after)))
 
     def list(self, prefix: str = "") -> Iterator[Json]:
         """The locks that are held and whose names begin with `prefix`, in the order of their names."""
