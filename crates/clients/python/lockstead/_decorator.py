@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import functools
 import inspect
-from collections.abc import Callable
-from typing import Any, TypeVar, cast
+from collections.abc import Awaitable, Callable
+from typing import Any, NoReturn, TypeVar, cast
 
-from . import _awaiting, _blocking
+from . import _awaiting, _blocking, _work
 from ._calls import Calls
 from ._inputs import Terms, wrong_type
 
@@ -24,11 +24,10 @@ def _decorate(function: F, calls: Calls, terms: Terms) -> F:
     """Wraps a function or a coroutine function. Any other kind would do its work after the release."""
     if not callable(function):
         raise wrong_type("what `locked` decorates", "a function", function)
-    kinds: list[Any] = [function, type(function).__call__]
-    if any(
-        inspect.isgeneratorfunction(kind) or inspect.isasyncgenfunction(kind) for kind in map(inspect.unwrap, kinds)
-    ):
+    if _work.is_generator_function(function):
         raise TypeError(_NO_GENERATOR)
+    # Under a plain lock, a function may well start a task and return it.
+    records_success = terms.schedule is not None or terms.keep > 0
 
     @functools.wraps(function)
     def locked(*args: Any, **kwargs: Any) -> Any:
@@ -39,11 +38,19 @@ def _decorate(function: F, calls: Calls, terms: Terms) -> F:
                 raise TypeError("the function returned a coroutine: put `locked` right above the `async def`")
             if inspect.isgenerator(result) or inspect.isasyncgen(result):
                 raise TypeError(_NO_GENERATOR)
-            return result
+            return _work.finish(result, _refuse_awaitable) if records_success else result
 
     @functools.wraps(function)
     async def locked_async(*args: Any, **kwargs: Any) -> Any:
         async with _awaiting.Taking(_awaiting.take(calls, terms, is_for_block=True)):
-            return await function(*args, **kwargs)
+            result = await function(*args, **kwargs)
+            return await _work.finish_async(result) if records_success else result
 
+    kinds: list[Any] = [function, type(function).__call__]
     return cast(F, locked_async if any(map(inspect.iscoroutinefunction, kinds)) else locked)
+
+
+def _refuse_awaitable(awaitable: Awaitable[Any]) -> NoReturn:
+    _work.discard(awaitable)
+    kind = type(awaitable).__name__
+    raise TypeError(f"the function returned an awaitable {kind}: make it an `async def`, and await that inside it")
