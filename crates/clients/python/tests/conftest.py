@@ -6,13 +6,16 @@ import asyncio
 import inspect
 import secrets
 import ssl
+import zoneinfo
 from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
 from support import Proxy
 
 import lockstead
+from lockstead import _zone
 
 
 @pytest.fixture
@@ -54,3 +57,17 @@ def result() -> Iterator[Callable[[Any], Any]]:
     loop = asyncio.new_event_loop()
     yield lambda value: loop.run_until_complete(value) if inspect.isawaitable(value) else value
     loop.close()
+
+
+@pytest.fixture
+def localtime(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """The /etc/localtime of a container: it links to Etc/UTC, and a mount has put Tokyo's file there."""
+    files = (Path(folder, "Asia/Tokyo") for folder in zoneinfo.TZPATH)
+    target, link = tmp_path / "zoneinfo/Etc/UTC", tmp_path / "localtime"
+    target.parent.mkdir(parents=True)
+    target.write_bytes(next(file for file in files if file.exists()).read_bytes())
+    link.symlink_to(target)
+    monkeypatch.delenv("TZ", raising=False)
+    monkeypatch.setattr(_zone, "LOCALTIME", str(link))
+    monkeypatch.setattr(_zone, "TIMEZONE", str(tmp_path / "timezone"))
+    return link

@@ -114,6 +114,12 @@ class Proxy(ThreadingHTTPServer):
         self.server_close()
 
 
+def refusal(status: int, code: str, **fields: object) -> bytes:
+    """An error, as the node would send it."""
+    body = json.dumps({"error": {"code": code, "message": f"it says {code}", **fields}}).encode()
+    return forward(Asked("/livez", {}, 0))._replace(status=status, body=body).whole()
+
+
 def forward(asked: Asked) -> Said:
     node = HTTPConnection(NODE.removeprefix("http://"), timeout=PATIENCE)
     try:

@@ -1,13 +1,18 @@
 """Scheduled jobs, beyond the cases that all clients share."""
 
+import asyncio
+import itertools
+import json
 import pickle
 import time
-from datetime import datetime, timezone
+from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timedelta, timezone
 
 import pytest
-from support import NODE, forward, output, response
+from support import NODE, Asked, forward, output, refusal, response
 
 import lockstead
+from lockstead import _log
 
 NIGHTLY = {"schedule": "0 3 * * *", "zone": "UTC"}
 FIRST, SECOND = (datetime(2024, 7, day, 3, tzinfo=timezone.utc) for day in (1, 2))
@@ -103,3 +108,125 @@ def test_a_node_that_is_down_does_not_hide_a_wrong_clock_for_the_whole_wait(prox
     with pytest.raises(lockstead.Refused) as refused:
         lockstead.Client([NODE, proxy.url], timeout=0.5).lock(name, wait=600, at=future, **NIGHTLY)
     assert refused.value.code == "clock_ahead"
+
+
+def test_a_node_s_warning_goes_to_stderr_once_for_each_name(name):
+    code = """
+        for job in name, name, name + "/2":
+            client.lock(job, schedule="*/90 * * * *", zone="UTC").release()
+    """
+    first, second = output(code, name).splitlines()
+    assert first.startswith(f"lockstead: the job '{name}': ")
+    assert second == first.replace(name, f"{name}/2")
+
+
+def test_warnings_of_grants_refusals_and_declarations_are_logged_and_escaped(kind, result, proxy, name, caplog):
+    def with_warnings(asked):
+        said = forward(asked)
+        body = json.loads(said.body)
+        part = body.get("error", body)
+        part["warnings"] = [f"{part.get('code', asked.path)}\x1b[2J\n", 7, None]
+        return said._replace(body=json.dumps(body).encode()).whole()
+
+    proxy.answer, client = with_warnings, kind(proxy.url)
+    result(client.declare_job(name, **NIGHTLY))
+    lock = result(client.lock(name, **NIGHTLY, at=FIRST))
+    for _ in range(2):
+        with pytest.raises(lockstead.Held):
+            result(client.lock(name, **NIGHTLY, at=FIRST))
+        result(lock.done())
+    texts = ["/v1/jobs/declare", "/v1/locks/acquire", "held", "already_done"]
+    assert caplog.messages == [f"the job '{name}': {text}\\x1b[2J\\n" for text in texts]
+
+
+def test_the_memory_of_warnings_is_bounded(monkeypatch, name):
+    monkeypatch.setattr(_log, "WARNED_MAX", 3)
+    for number in range(10):
+        _log.warn_once(f"{name} {number}")
+    assert 1 <= len(_log._warned) <= 3
+
+
+def test_a_paused_job_says_so(kind, result, client, name):
+    client.lock(name, **NIGHTLY, at=FIRST).done()
+    with pytest.raises(lockstead.AlreadyDone) as done:
+        result(kind().lock(name, **NIGHTLY, at=FIRST))
+    assert done.value.paused is None
+    assert forward(Asked("/v1/jobs/pause", {"name": name, "reason": "new disks"}, 0)).status == 200
+    with pytest.raises(lockstead.AlreadyDone, match=r"paused.*new disks") as paused:
+        result(kind().lock(name, **NIGHTLY, at=SECOND))
+    copy = pickle.loads(pickle.dumps(paused.value))
+    assert (copy.paused, copy.period, copy.last_success) == ("new disks", SECOND, {})
+    assert "done" not in str(copy)
+
+
+def test_a_declared_job_has_a_record_before_its_first_run(kind, result, client, name):
+    before = datetime.now(timezone.utc)
+    first = result(kind().declare_job(name, "@yearly", zone="UTC", overdue_after=timedelta(minutes=5)))
+    assert first == datetime(before.year + 1, 1, 1, tzinfo=timezone.utc)
+    record = client.job(name)
+    assert (record["schedule"], record["overdue_after_ms"], record["last_success"]) == ("@yearly", 300_000, None)
+
+
+def test_the_errors_of_a_declaration_reach_the_caller(kind, result, proxy, name):
+    for options, error in [({"overdue_after": -1}, ValueError), ({"overdue_after": "1h"}, TypeError)]:
+        with pytest.raises(error, match="overdue_after"):
+            result(kind(proxy.url).declare_job(name, **NIGHTLY, **options))
+    assert proxy.asked == []
+    with pytest.raises(lockstead.Refused) as malformed:
+        result(kind().declare_job(name, "at three", zone="UTC"))
+    proxy.answer = lambda asked: refusal(404, "not_found") if asked.body else forward(asked).whole()
+    with pytest.raises(lockstead.Refused) as too_old:
+        result(kind(proxy.url).declare_job(name, **NIGHTLY))
+    assert (malformed.value.code, too_old.value.code) == ("invalid_field", "not_found")
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+@pytest.mark.parametrize(
+    "lazy", [lambda: map(print, "ab"), lambda: itertools.starmap(print, ["ab"]), lambda: (print() for _ in "ab")]
+)
+def test_lazy_work_that_a_job_returns_is_a_failure(client, result, name, lazy, is_async):
+    async def lazy_async():
+        return lazy()
+
+    with pytest.raises(TypeError, match=r"lazy|generator"):
+        result(client.locked(name, **NIGHTLY)(lazy_async if is_async else lazy)())
+    assert client.job(name)["last_success"] is None
+
+
+async def fail():
+    raise ZeroDivisionError
+
+
+@pytest.mark.parametrize("start", [fail, lambda: asyncio.ensure_future(fail())])
+def test_an_awaitable_that_an_async_job_returns_is_awaited(client, name, start):
+    @client.locked(name, **NIGHTLY)
+    async def job():
+        return start()
+
+    with pytest.raises(ZeroDivisionError):
+        asyncio.run(job())
+    assert client.job(name)["last_success"] is None
+
+
+def test_a_future_that_a_job_returns_decides_its_result(client, name):
+    with ThreadPoolExecutor() as pool:
+        job = client.locked(name, **NIGHTLY)(lambda divisor: pool.submit(divmod, 1, divisor))
+        with pytest.raises(ZeroDivisionError):
+            job(0)
+        assert job(1).result(timeout=0) == (1, 0)
+
+
+def test_a_task_that_a_blocking_job_returns_is_refused_only_if_it_would_count_as_a_success(client, name):
+    async def main():
+        tasks = []
+
+        def start():
+            tasks.append(asyncio.ensure_future(asyncio.sleep(0, "ran")))
+            return tasks[-1]
+
+        with pytest.raises(TypeError, match="awaitable"):
+            client.locked(name, keep=600)(start)()
+        assert await client.locked(name)(start)() == "ran"
+        assert tasks[0].cancelled()
+
+    asyncio.run(main())
