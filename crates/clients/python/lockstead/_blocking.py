@@ -24,13 +24,15 @@ from ._guard import Guard, release_orphan
 from ._hold import Ending
 from ._inputs import Duration, Terms
 from ._registry import Claim
-from ._steps import NAP_MAX, Wait, now, pause, run
+from ._steps import NAP_MAX, Wait, checked, now, pause, run
 from .errors import Error
 
 
-def take(calls: Calls, claim: Claim, *, is_for_block: bool) -> Lock:
+def take(calls: Calls, claim: Claim, *, is_for_block: bool, check: Callable[[], None] | None = None) -> Lock:
+    """`check` is called at least once a second, and may end the wait by raising."""
     try:
-        hold = run(calls.acquire(claim))
+        acquire = calls.acquire(claim)
+        hold = run(checked(acquire, check) if check else acquire)
         lock = Lock(calls, hold, claim.terms.keep, is_for_block=is_for_block)
         calls.renew_in_thread(hold)
         return lock

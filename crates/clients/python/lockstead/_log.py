@@ -37,6 +37,10 @@ def debug(message: str, *arguments: object) -> None:
     _write(logging.DEBUG, message, arguments)
 
 
+def info(message: str, *arguments: object) -> None:
+    _write(logging.INFO, message, arguments)
+
+
 def warning(message: str, *arguments: object) -> None:
     _write(logging.WARNING, message, arguments)
 

@@ -13,7 +13,7 @@ import math
 import select
 import sys
 import time
-from collections.abc import Generator, Sequence
+from collections.abc import Callable, Generator, Sequence
 from typing import NamedTuple, TypeVar, cast
 
 from . import _green
@@ -59,6 +59,19 @@ def run(call: Steps[T]) -> T:
         while True:
             wait = next(call)
             pause(wait)
+    except StopIteration as end:
+        return cast(T, end.value)
+    finally:
+        call.close()
+
+
+def checked(call: Steps[T], check: Callable[[], None]) -> Steps[T]:
+    """The call, with `check` before each nap. It interrupts the call by raising."""
+    try:
+        while True:
+            wait = next(call)
+            check()
+            yield wait
     except StopIteration as end:
         return cast(T, end.value)
     finally:

@@ -1,0 +1,112 @@
+"""Jobs that APScheduler 3 starts on several hosts, and that one of them does. This needs the extra `apscheduler`.
+
+add_job_on_one_host(scheduler, make_report, CronTrigger(hour=3))
+"""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any
+
+from apscheduler.job import Job
+from apscheduler.schedulers.base import BaseScheduler
+from apscheduler.triggers.cron import CronTrigger
+from apscheduler.util import check_callable_args
+
+from .. import _inputs, _work
+from .._inputs import Duration
+from ..aio import AsyncClient
+from ..client import Client
+from ..errors import Held
+from ._executor import Executor, Work
+from ._runs import WAIT, await_in_new_loop, take
+
+__all__ = ["add_job_on_one_host", "run_on_one_host"]
+
+
+def add_job_on_one_host(
+    scheduler: BaseScheduler,
+    job: Callable[..., object],
+    trigger: CronTrigger,
+    *,
+    args: Iterable[object] | None = None,
+    kwargs: Mapping[str, object] | None = None,
+    lock_name: str | None = None,
+    overdue_after: Duration | None = None,
+    client: Client | AsyncClient | None = None,
+    **options: Any,
+) -> Job:
+    """Adds a job that succeeds once for each time of the trigger, on one host. If it fails there, another runs it.
+
+    `lock_name` is the job's name in Lockstead, by default `jobs/` and the name of the function. APScheduler's `id` and
+    `name` don't change it. The job is declared when the scheduler starts, with `overdue_after` as in
+    `Client.declare_job`. The default `client` is `Client()`.
+
+    The other options are those of `add_job`, except `executor`, `coalesce` and `max_instances`. The default of
+    `misfire_grace_time` is None, so a run that starts late still takes place, and counts for its scheduled time.
+
+    Each run has a thread of its own. An `async def` runs in the scheduler's event loop, or in a new one if it has none.
+
+    Raises `ValueError` if Lockstead has no schedule like this trigger, or if another job of this scheduler has the
+    same lock name.
+    """
+    work = Work(job, _lock_name(job, lock_name), overdue_after)
+    work.declaration(trigger)  # For its checks.
+    if isinstance(args, (str, bytes)):
+        raise _inputs.wrong_type("args", "a list", args)
+    args, kwargs = tuple(() if args is None else args), dict(kwargs or {})
+    check_callable_args(job, args, kwargs)
+    if fixed := [option for option in ("executor", "coalesce", "max_instances") if option in options]:
+        raise TypeError(f"add_job_on_one_host sets {' and '.join(fixed)} itself: leave that out")
+    options = {"misfire_grace_time": None, **options}
+    options["name"] = options.get("name") or getattr(job, "__name__", work.lock_name)
+    calls = _client(client)._calls
+    return Executor.of(scheduler).add(scheduler, work, calls, trigger, args, kwargs, options)
+
+
+def run_on_one_host(
+    job: Callable[[], object],
+    keep: Duration,
+    *,
+    lock_name: str | None = None,
+    client: Client | AsyncClient | None = None,
+) -> None:
+    """For other triggers: runs the job, unless another host has done so within the last `keep` seconds.
+
+    Give this function to `add_job`, with the job and `keep` as its `args`. An `async def` runs in a new event loop.
+    """
+    name = _lock_name(job, lock_name)
+    terms = _inputs.terms(name, 30.0, WAIT, keep=keep, shared=False, limit=None, permits=None, also=None)
+    try:
+        lock = take(_client(client)._calls, terms)
+    except Held:
+        return
+    with lock:
+        _work.finish(job(), await_in_new_loop)
+
+
+def _lock_name(job: Callable[..., object], given: str | None) -> str:
+    """Only `lock_name` renames a job. Two hosts that disagree about the name would both run it."""
+    if not callable(job):
+        raise _inputs.wrong_type("job", "a function", job)
+    if _work.is_generator_function(job):
+        raise TypeError("job must not be a generator: calling it would do no work")
+    if given is not None:
+        return _inputs.string("lock_name", given)
+    if not hasattr(job, "__name__"):
+        raise ValueError(f"a {type(job).__name__} object has no name: pass lock_name, as in lock_name='jobs/nightly'")
+    return f"jobs/{job.__name__}"
+
+
+def _client(given: object) -> Client | AsyncClient:
+    if given is None:
+        return _default_client()
+    if not isinstance(given, (Client, AsyncClient)):
+        raise _inputs.wrong_type("client", "a Client or an AsyncClient", given)
+    return given
+
+
+@functools.cache
+def _default_client() -> Client:
+    return Client()

@@ -1,0 +1,98 @@
+"""The thread that declares a scheduler's jobs, so that the scheduler never waits for a node."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Hashable
+from dataclasses import dataclass
+
+from .. import _log
+from .._calls import Calls
+from .._inputs import Json
+from .._steps import run
+from ..errors import Error, Refused, Unavailable
+
+PAUSE_MIN = 0.5
+PAUSE_MAX = 30.0
+# The refusals of a cluster that knows no declarations. It runs the jobs all the same.
+TOO_OLD = ("needs_upgrade", "not_found")
+
+
+@dataclass
+class _Declaration:
+    calls: Calls
+    request: Json
+    has_warned: bool = False
+
+
+class Declarer:
+    """Sends the latest declaration of each job until a node answers. Its thread exists only while one is unsent."""
+
+    def __init__(self, stopping: threading.Event) -> None:
+        self._stopping = stopping
+        self._mutex = threading.Lock()
+        self._latest: dict[Hashable, _Declaration] = {}
+        self._unsent: dict[Hashable, _Declaration] = {}
+        self._is_running = False
+
+    def declare(self, job: Hashable, calls: Calls, request: Json) -> None:
+        """Does nothing if this is the job's latest declaration already."""
+        with self._mutex:
+            latest = self._latest.get(job)
+            if latest and latest.calls is calls and latest.request == request:
+                return
+            self._latest[job] = self._unsent[job] = _Declaration(calls, request)
+            if not self._is_running:
+                threading.Thread(target=self._run, name="lockstead-declarer", daemon=True).start()
+                self._is_running = True
+
+    def forget(self, job: Hashable) -> None:
+        """A job that is declared after its removal would become overdue."""
+        with self._mutex:
+            self._latest.pop(job, None)
+            self._unsent.pop(job, None)
+
+    def forget_all(self) -> None:
+        with self._mutex:
+            self._latest.clear()
+            self._unsent.clear()
+
+    def _run(self) -> None:
+        pause = PAUSE_MIN
+        while True:
+            with self._mutex:
+                if not self._unsent or self._stopping.is_set():
+                    self._is_running = False
+                    return
+                job = next(iter(self._unsent))
+                declaration = self._unsent.pop(job)
+            if _is_answered(declaration):
+                pause = PAUSE_MIN
+                continue
+            with self._mutex:
+                if self._latest.get(job) is declaration:
+                    self._unsent[job] = declaration  # At the end, because other jobs may have another cluster.
+            self._stopping.wait(pause)
+            pause = min(2 * pause, PAUSE_MAX)
+
+
+def _is_answered(declaration: _Declaration) -> bool:
+    """Sends a declaration, and logs what became of it."""
+    name = declaration.request["name"]
+    try:
+        next_period = run(declaration.calls.declare_job(declaration.request))
+    except Unavailable as error:
+        if not declaration.has_warned:
+            _log.warn_aloud(f"the job {name!r} is not declared yet, and the client keeps trying: {error}")
+        declaration.has_warned = True
+        return False
+    except Error as error:
+        if not isinstance(error, Refused) or error.code not in TOO_OLD:
+            _log.warn_aloud(f"the job {name!r} could not be declared: {error}")
+        elif "overdue_after_ms" in declaration.request:
+            _log.warn_aloud(f"overdue_after has no effect on the job {name!r}: upgrade the cluster, then restart this")
+    except Exception as error:  # noqa: BLE001 The other jobs must still be declared.
+        _log.failure(f"the job {name!r} could not be declared", error)
+    else:
+        _log.info("the job %r is declared, and runs first at %s", name, next_period.isoformat())
+    return True
