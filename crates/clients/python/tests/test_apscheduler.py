@@ -278,9 +278,12 @@ def test_an_exit_waits_for_a_run_but_not_for_another_host(client, name) -> None:
         from apscheduler.triggers.cron import CronTrigger
         from lockstead.apscheduler import add_job_on_one_host
 
+        def job():
+            threading.main_thread().join()
+            assert not threading.current_thread().daemon
+
         scheduler, trigger = BackgroundScheduler(), CronTrigger(month=1, timezone="UTC")
         for lock_name in name, name + "/own":
-            job = threading.main_thread().join
             add_job_on_one_host(scheduler, job, trigger, lock_name=lock_name, next_run_time=datetime.now())
         scheduler.start()
         while not (client.get(name)["waiters"] and client.get(name + "/own")):
@@ -294,7 +297,7 @@ def test_an_exit_waits_for_a_run_but_not_for_another_host(client, name) -> None:
 def test_a_paused_job_is_skipped(host, client, name, caplog) -> None:
     caplog.set_level(logging.INFO, "lockstead")
     client.declare_job(name, "0 3 * * *", zone="UTC")
-    forward(Asked("/v1/jobs/pause", {"name": name, "reason": "new disks"}, 0))
+    forward(Asked("/v1/admin/jobs/pause", {"name": name, "reason": "new disks"}, 0))
     host.add(lambda: "ran", **only(FIRST), lock_name=name)
     assert host.outcome() is None
     assert "new disks" in caplog.text

@@ -151,7 +151,7 @@ def test_a_paused_job_says_so(kind, result, client, name):
     with pytest.raises(lockstead.AlreadyDone) as done:
         result(kind().lock(name, **NIGHTLY, at=FIRST))
     assert done.value.paused is None
-    assert forward(Asked("/v1/jobs/pause", {"name": name, "reason": "new disks"}, 0)).status == 200
+    assert forward(Asked("/v1/admin/jobs/pause", {"name": name, "reason": "new disks"}, 0)).status == 200
     with pytest.raises(lockstead.AlreadyDone, match=r"paused.*new disks") as paused:
         result(kind().lock(name, **NIGHTLY, at=SECOND))
     copy = pickle.loads(pickle.dumps(paused.value))
