@@ -37,10 +37,14 @@ func (c *Client) acquire(ctx context.Context, body acquisition, b budget) (grant
 		body.RequestID = hex.EncodeToString(id[:])
 		t := c.tries(body.request(), b)
 		// The grant of an owner is never freed by cleanUp, so only closing its own connection withdraws the request.
-		t.mayCombine, t.onAcquire = body.Owner == nil, onAcquire
+		// An older node would refuse a whole batch for one zone rule.
+		t.mayCombine, t.onAcquire = body.Owner == nil && !hasZoneRule(t.body), onAcquire
 		won, err := t.run(ctx)
 		if err == nil {
 			granted := won.answer.(grant)
+			if granted.Warnings != nil {
+				c.passOnWarnings(body.Name, *granted.Warnings)
+			}
 			if deadline := granted.deadline(won.sent); now() < deadline {
 				if kept := granted.Fence; len(t.open) > 0 {
 					c.cleanUp(t, body, func(l *leftovers) { l.collect(kept) })
@@ -51,7 +55,10 @@ func (c *Client) acquire(ctx context.Context, body acquisition, b budget) (grant
 		if held := new(Error); errors.As(err, &held) && held.Kind == ErrHeld {
 			held.describeHeld(body.Name)
 			held.describePeriod()
-			c.warnIfMisscheduled(body, held)
+			if body.due != nil {
+				c.passOnWarnings(body.Name, held.warnings)
+				c.warnIfMisscheduled(body, held)
+			}
 		}
 		// The program may exit right after an error, so the call waits a little for the clean-up.
 		switch {

@@ -1,6 +1,7 @@
 package lockstead
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/http"
 	"slices"
@@ -52,9 +53,18 @@ type grant struct {
 
 	Period     time.Time `json:"period"`
 	NextPeriod time.Time `json:"next_period"`
+	Warnings   *[]string `json:"warnings"` // A slice would make every grant take a larger allocation.
 }
 
 func (g grant) isWhole() bool { return g.lease.isWhole() && g.Token != "" && g.Fence > 0 }
+
+// declared is the answer to the declaration of a job.
+type declared struct {
+	NextPeriod time.Time `json:"next_period"`
+	Warnings   []string  `json:"warnings"`
+}
+
+func (d declared) isWhole() bool { return !d.NextPeriod.IsZero() }
 
 // released is the answer to a release.
 type released struct {
@@ -96,7 +106,7 @@ func (live) isWhole() bool { return true }
 func decodeError(status int, text []byte) *Error {
 	var body struct {
 		Error struct {
-			Code, Message, Allowed string
+			Code, Message, Field, Allowed string
 			LockState
 			HoldOffMS int64 `json:"hold_off_ms"`
 
@@ -106,6 +116,9 @@ func decodeError(status int, text []byte) *Error {
 			LastSuccess   *JobRun   `json:"last_success"`
 			OtherSchedule string    `json:"other_schedule"`
 			LateMS        int64     `json:"late_ms"`
+			Warnings      []string  `json:"warnings"`
+
+			Paused *struct{ Reason string }
 		}
 	}
 	if status < 400 || json.Unmarshal(text, &body) != nil || body.Error.Code == "" {
@@ -113,6 +126,7 @@ func decodeError(status int, text []byte) *Error {
 	}
 	refused := &Error{Kind: ErrRefused, Code: body.Error.Code, Holders: body.Error.info().Holders, allowed: body.Error.Allowed}
 	refused.Message = unprintable.ReplaceAllString(body.Error.Message, "?")
+	refused.field, refused.warnings = body.Error.Field, body.Error.Warnings
 	switch {
 	case status >= 500 || status == http.StatusRequestTimeout:
 		refused.Kind = ErrUnavailable
@@ -127,6 +141,9 @@ func decodeError(status int, text []byte) *Error {
 		refused.Kind, refused.LastSuccess = ErrHeld, body.Error.LastSuccess
 		refused.Period, refused.NextPeriod = body.Error.Period, body.Error.NextPeriod
 		refused.otherSchedule, refused.late = body.Error.OtherSchedule, time.Duration(body.Error.LateMS)*time.Millisecond
+		if pause := body.Error.Paused; pause != nil {
+			refused.Paused = cmp.Or(pause.Reason, "no reason was given")
+		}
 	}
 	return refused
 }

@@ -59,7 +59,7 @@ type acquisition struct {
 	Wait       int64
 	Queued     int64  // how long it has waited already, which keeps its place in the queue
 	RequestID  string // The same request again gets the same grant.
-	due
+	due        *due   // nil without a schedule
 }
 
 // names returns a new slice of all names.
@@ -90,10 +90,58 @@ func (a *acquisition) appendJSON(text []byte) []byte {
 	text = strconv.AppendInt(append(text, `,"wait_ms":`...), a.Wait, 10)
 	text = strconv.AppendInt(append(text, `,"queued_ms":`...), a.Queued, 10)
 	text = appendString(append(text, `,"request_id":`...), a.RequestID)
-	text = appendStringIfAny(text, `,"schedule":`, a.Schedule)
-	text = appendStringIfAny(text, `,"zone":`, a.Zone)
-	text = appendStringIfAny(text, `,"at":`, a.At)
+	if a.due != nil {
+		text = a.due.appendFields(text)
+		text = appendStringIfAny(text, `,"at":`, a.due.at)
+	}
 	return append(text, '}')
+}
+
+// declaration is the body of a request that declares a job.
+type declaration struct {
+	name string
+	timetable
+	overdueAfterMS int64 // 0 means the default of the nodes
+}
+
+func (d declaration) appendJSON(text []byte) []byte {
+	text = d.appendFields(appendString(append(text, `{"name":`...), d.name))
+	return append(appendNumberIfAny(text, `,"overdue_after_ms":`, d.overdueAfterMS), '}')
+}
+
+// timetable says when the periods of a job begin.
+type timetable struct {
+	schedule string
+	zone     zone
+}
+
+func (t timetable) appendFields(text []byte) []byte {
+	text = appendStringIfAny(text, `,"schedule":`, t.schedule)
+	text = appendStringIfAny(text, `,"zone":`, t.zone.name)
+	return appendStringIfAny(text, `,"zone_rule":`, t.zone.rule)
+}
+
+// hasZoneRule says whether a body has the field zone_rule.
+func hasZoneRule(body payload) bool {
+	switch body := body.(type) {
+	case *acquisition:
+		return body.due != nil && body.due.zone.rule != ""
+	case declaration:
+		return body.zone.rule != ""
+	}
+	return false
+}
+
+// withoutZoneRule returns a copy of a body that has a schedule. Other goroutines may still be sending the original.
+func withoutZoneRule(body payload) payload {
+	if job, ok := body.(declaration); ok {
+		job.zone.rule = ""
+		return job
+	}
+	asked := *body.(*acquisition)
+	due := *asked.due
+	due.zone.rule, asked.due = "", &due
+	return &asked
 }
 
 var (

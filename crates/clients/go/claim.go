@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"log/slog"
 	"math"
 	"slices"
 )
@@ -71,11 +70,8 @@ func (c *Client) warnIfWaitingForItself(ctx context.Context, asked claim) {
 		if asked.fitsBeside(own, name) {
 			continue
 		}
-		logger := c.logger
-		if logger == noLogger { // The program may hang for ever, and nothing else would say why.
-			logger = slog.Default()
-		}
-		logger.Warn(fmt.Sprintf("the lock %q is already held by this context, which now waits for itself; "+
+		// The program may hang for ever, and nothing else would say why.
+		c.loggerOrDefault().Warn(fmt.Sprintf("the lock %q is already held by this context, which now waits for itself; "+
 			"give both calls the same owner and terms to nest them", name))
 		return
 	}

@@ -15,10 +15,10 @@ const lateMax = 5 * time.Minute
 // Job is the record of a scheduled job: see [Terms]. A time that it doesn't have is zero.
 type Job struct {
 	Name        string    `json:"name"`
-	Schedule    string    `json:"schedule"`    // of the last start
-	Zone        string    `json:"zone"`        // of the last start
-	DonePeriod  time.Time `json:"done_period"` // the last period that succeeded
-	LastStart   JobRun    `json:"last_start"`
+	Schedule    string    `json:"schedule"`     // of the last start or declaration
+	Zone        string    `json:"zone"`         // of the last start or declaration
+	DonePeriod  time.Time `json:"done_period"`  // the last period that succeeded
+	LastStart   JobRun    `json:"last_start"`   // its Fence is 0 if the job was declared and has never run
 	LastSuccess *JobRun   `json:"last_success"` // nil if there is none
 	LastFailure *JobRun   `json:"last_failure"` // nil if there is none; a lock that expired or was broken counts
 	Running     bool      `json:"running"`
@@ -29,7 +29,7 @@ type Job struct {
 	_ extensible
 }
 
-func (j Job) isWhole() bool { return j.Name != "" && j.LastStart.Fence > 0 }
+func (j Job) isWhole() bool { return j.Name != "" && j.Schedule != "" }
 
 // JobRun is one run of a scheduled job.
 type JobRun struct {
@@ -54,6 +54,34 @@ func (c *Client) GetJob(ctx context.Context, name string) (*Job, error) {
 		err = nil
 	}
 	return nil, err
+}
+
+// DeclareJob makes a scheduled job known before its first run, so that it becomes overdue if it never runs. It returns when
+// the next period begins. Call it as your scheduler starts: it takes no lock, and is safe to repeat.
+//
+// The schedule and the zone are as in [Terms]. The job is overdue if a period has not succeeded within overdueAfter; 0
+// means the default of the nodes.
+//
+// A cluster that is too old for it gives [ErrRefused] with the Code "not_found" or "needs_upgrade". Jobs still run there.
+func (c *Client) DeclareJob(ctx context.Context, name, schedule, zone string, overdueAfter time.Duration) (time.Time, error) {
+	if schedule == "" {
+		return time.Time{}, argumentError("the schedule is empty")
+	}
+	if overdueAfter < 0 {
+		return time.Time{}, argumentError("overdueAfter is %v, but it can't be negative", overdueAfter)
+	}
+	known, err := zoneOrHost(zone)
+	if err != nil {
+		return time.Time{}, err
+	}
+	body := declaration{name, timetable{schedule, known}, milliseconds(overdueAfter)}
+	won, err := c.tries(request{"/v1/jobs/declare", body, decode[declared]}, c.budget(0)).call(ctx)
+	if err != nil {
+		return time.Time{}, err
+	}
+	job := won.answer.(declared)
+	c.passOnWarnings(name, job.Warnings)
+	return job.NextPeriod, nil
 }
 
 // Done releases a lock that was taken with a schedule, and records that its period has succeeded. It does so even if the
@@ -107,40 +135,39 @@ func (h *hold) releaseDone(validFor time.Duration) error {
 	return unconfirmed
 }
 
-// due is the part of an acquire that picks a period. It is empty without a schedule.
+// due is the part of an acquire that picks a period.
 type due struct {
-	Schedule  string
-	Zone      string
-	At        string
+	timetable
+	at        string
 	isAtGiven bool
 }
 
 // due checks the terms of a scheduled job, and fills in their defaults. The cluster checks the expression and the zone.
-func (t Terms) due(options Options) (due, error) {
+// Without a schedule it returns nil.
+func (t Terms) due(options Options) (*due, error) {
 	switch {
 	case t.Schedule == "" && (t.Zone != "" || !t.At.IsZero()):
-		return due{}, argumentError("Zone and At need a schedule: set Schedule too")
+		return nil, argumentError("Zone and At need a schedule: set Schedule too")
 	case t.Schedule == "":
-		return due{}, nil
+		return nil, nil
 	case !t.isExclusive():
-		return due{}, notExclusiveError("Schedule")
+		return nil, notExclusiveError("Schedule")
 	case len(t.Also) > 0:
-		return due{}, notWithScheduleError("Also")
+		return nil, notWithScheduleError("Also")
 	case options.Owner != "":
-		return due{}, notWithScheduleError("Owner")
+		return nil, notWithScheduleError("Owner")
 	case options.UnlessDone:
-		return due{}, notWithScheduleError("UnlessDone")
+		return nil, notWithScheduleError("UnlessDone")
 	}
-	if t.Zone == "" {
-		if t.Zone = hostZone(); t.Zone == "" {
-			return due{}, argumentError("the time zone of this host is unknown: set Zone to an IANA name, such as Europe/Berlin")
-		}
+	zone, err := zoneOrHost(t.Zone)
+	if err != nil {
+		return nil, err
 	}
 	at := t.At
 	if at.IsZero() {
 		at = time.Now()
 	}
-	return due{Schedule: t.Schedule, Zone: t.Zone, At: at.UTC().Format(time.RFC3339Nano), isAtGiven: !t.At.IsZero()}, nil
+	return &due{timetable: timetable{t.Schedule, zone}, at: at.UTC().Format(time.RFC3339Nano), isAtGiven: !t.At.IsZero()}, nil
 }
 
 func notWithScheduleError(what string) error {
@@ -163,10 +190,10 @@ func (e *Error) describePeriod() {
 func (c *Client) warnIfMisscheduled(body acquisition, done *Error) {
 	if done.otherSchedule != "" {
 		c.logger.Warn("the job is already done, but it last ran with another schedule: use the same one on all hosts",
-			"lock", body.Name, "schedule", body.Schedule, "other_schedule", done.otherSchedule)
+			"lock", body.Name, "schedule", body.due.schedule, "other_schedule", done.otherSchedule)
 	}
-	if done.late > lateMax && !body.isAtGiven {
+	if done.late > lateMax && !body.due.isAtGiven {
 		c.logger.Warn("the job is already done, and was started late in its period: check that the schedule matches its timer",
-			"lock", body.Name, "schedule", body.Schedule, "late", done.late.Truncate(time.Second))
+			"lock", body.Name, "schedule", body.due.schedule, "late", done.late.Truncate(time.Second))
 	}
 }

@@ -114,7 +114,7 @@ func (c *Client) lock(ctx context.Context, body acquisition, b budget) (*Lock, e
 func (c *Client) newHold(ctx context.Context, body acquisition, granted grant) *hold {
 	h := &hold{client: c, name: body.Name, token: granted.Token, fence: granted.Fence, granted: now()}
 	h.also, h.isExclusive = body.Also, body.Mode == "" && body.Limit == 0
-	h.isScheduled = body.Schedule != ""
+	h.isScheduled = body.due != nil
 	h.ttl = time.Duration(*granted.TTL) * time.Millisecond
 	h.claim, h.outer = body.claim(), innermostHold(ctx)
 	h.ctx, h.end = context.WithCancelCause(context.WithValue(ctx, holdKey{}, h))

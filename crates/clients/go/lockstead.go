@@ -63,7 +63,8 @@ func KeyFile(path string) Option { return func(c *Client) { c.keys.file = path }
 
 // Logger gets retries at level Debug. At level Warn it gets failing renewals, lost locks, interrupted watches, schedules
 // that look wrong, and locks that were garbage-collected while held. It never gets a token or a key. By default nothing
-// is logged, except that [slog.Default] gets the warning about a call that waits for its own lock.
+// is logged, except that [slog.Default] gets the nodes' warnings about a schedule or a zone, and the warning about a call
+// that waits for its own lock.
 func Logger(logger *slog.Logger) Option {
 	return func(c *Client) { c.logger = cmp.Or(logger, noLogger) }
 }
@@ -260,8 +261,8 @@ func (c *Client) Break(ctx context.Context, name string, fence uint64, reason st
 var (
 	// ErrHeld means that somebody else has the lock, or waits for it.
 	ErrHeld = errors.New("lockstead: somebody else has the lock")
-	// ErrAlreadyDone means that this period of a scheduled job, or a later one, has succeeded. Such an error is also
-	// [ErrHeld], which is its Kind.
+	// ErrAlreadyDone means that this period of a scheduled job, or a later one, has succeeded, or that the job is paused:
+	// see Error.Paused. Such an error is also [ErrHeld], which is its Kind.
 	ErrAlreadyDone = errors.New("lockstead: the job is already done")
 	// ErrNotHolder means that the lock isn't yours any more: it has expired, was released or was broken. Somebody else
 	// may have it, so stop what it protects.
@@ -288,14 +289,17 @@ type Error struct {
 	Period       time.Time // ErrHeld, with a schedule: the period that was asked for
 	HolderPeriod time.Time // ErrHeld, with a schedule: the period that the holder runs; zero if it runs none
 	NextPeriod   time.Time // ErrAlreadyDone: when the period after Period begins
-	LastSuccess  *JobRun   // ErrAlreadyDone: who ran the job, and when
+	LastSuccess  *JobRun   // ErrAlreadyDone: who ran the job, and when; nil if it is paused
+	Paused       string    // ErrAlreadyDone: why the job is paused; empty if it is not
 
 	otherSchedule string        // ErrAlreadyDone: the expression in the job's record, if it differs
 	late          time.Duration // ErrAlreadyDone: how far into Period the request was
 	unsure        bool          // ErrUnavailable: the request may have taken effect all the same
 	stranger      bool          // ErrUnavailable: what answers there is no node
 	misconfigured bool          // ErrUnavailable: the scheme is wrong, or the certificate is not trusted
+	field         string        // ErrRefused: the field of the request that is wrong
 	allowed       string        // ErrRefused: what the field may be, in the words of the node
+	warnings      []string      // ErrHeld: about the schedule or the zone
 }
 
 func (e *Error) Error() string { return "lockstead: " + e.Message }

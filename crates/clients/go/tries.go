@@ -326,6 +326,12 @@ func (t *tries) settle(ctx context.Context, x *try) bool {
 		} else if mayGoOn {
 			t.begin(ctx, x.node, x.isGreeting())
 		}
+	case x.err.field == "zone_rule" && hasZoneRule(x.body):
+		// The node is older, or can't parse the rule. The request keeps its id, since another copy may have got the lock.
+		t.body = withoutZoneRule(t.body)
+		if mayGoOn {
+			t.begin(ctx, x.node, false)
+		}
 	default:
 		return true
 	}
