@@ -147,6 +147,7 @@ class Acquirer {
       unless_done: terms.unlessDone,
       schedule: due?.schedule,
       zone: due?.zone,
+      zone_rule: due?.zoneRule,
       at: due?.at,
       // Labels would replace those of the outer guard.
       metadata: isNested(claim) ? undefined : withProgram(terms.labels),

@@ -36,6 +36,7 @@ const GET = "/v1/locks/get";
 const LIST = "/v1/locks/list";
 const WATCH = "/v1/locks/watch";
 const GET_JOB = "/v1/jobs/get";
+const DECLARE_JOB = "/v1/jobs/declare";
 const BREAK = "/v1/admin/locks/break";
 
 // With these codes a node says that it has changed nothing.
@@ -84,6 +85,7 @@ const IS_COMPLETE = {
   // Only an event stream answers a watch.
   [WATCH]: () => false,
   [GET_JOB]: (job) => isString(job.name) && isRecord(job.last_start),
+  [DECLARE_JOB]: (job) => isString(job.next_period),
   [BREAK]: (answer) => isInteger(answer.free_in_ms),
 };
 
@@ -229,6 +231,7 @@ exports.ACQUIRE = ACQUIRE;
 exports.BATCH = BATCH;
 exports.BREAK = BREAK;
 exports.deadlineOf = deadlineOf;
+exports.DECLARE_JOB = DECLARE_JOB;
 exports.GET = GET;
 exports.GET_JOB = GET_JOB;
 exports.judge = judge;

@@ -40,6 +40,7 @@ const { watchPulse } = require("./pulse.js");
  * @property {number} [timeout] default: that of the client
  * @property {number} [patience] the silence after which the next try starts
  * @property {boolean} [persists] it goes on even if the endpoints look wrong
+ * @property {boolean} [isRecent] an older node answers `not_found` to its path
  * @property {boolean} [mustBeValid] a renewal that has run out is no answer
  * @property {Json} [done] the answer if another try has ended the lock
  * @property {boolean} [background] it doesn't keep the program running
@@ -55,6 +56,7 @@ const { watchPulse } = require("./pulse.js");
  * @property {Exchange} exchange
  * @property {boolean} isGreeting it only asks for the id of the cluster
  * @property {string | undefined} key
+ * @property {Json | undefined} body
  * @property {number} started
  * @property {number} wait how long it may wait for the lock
  * @property {boolean} waitsOn the call has more time to wait than this try
@@ -244,11 +246,18 @@ class Call {
 
   /**
    * What is asked of one cluster must not be asked of another one as well, so
-   * a client that has no id yet greets a node first.
+   * a client that has no id yet greets a node first. A greeting also shows
+   * whether a prefix is right, where `not_found` for the call itself would not.
    *
    * @param {Address} address
    */
-  #start(address, isGreeting = !this.#cluster.id) {
+  #needsGreeting(address) {
+    if (!this.#cluster.id) return true;
+    return Boolean(this.#options.isRecent && address.prefix);
+  }
+
+  /** @param {Address} address */
+  #start(address, isGreeting = this.#needsGreeting(address)) {
     const { query, background } = this.#options;
     const waitLeft = isGreeting ? 0 : this.#waitLeft;
     const wait = Math.min(waitLeft, WAIT_MAX);
@@ -262,6 +271,7 @@ class Call {
       exchange: new Exchange(address, path, { headers, body, background }),
       isGreeting,
       key: this.#key,
+      body,
       started: performance.now(),
       wait,
       waitsOn: waitLeft > wait,
@@ -369,6 +379,10 @@ class Call {
     if (error?.code === "wrong_cluster") {
       this.#cluster.addresses.failed(address);
     }
+    const warnings = (answer ?? error)?.warnings;
+    if (attempt.body?.schedule && Array.isArray(warnings)) {
+      this.#cluster.log.passOn(attempt.body.name, warnings);
+    }
     if (error) this.#takeRefusal(attempt, error);
     else if (isGreeting) this.#takeGreeting(address);
     else if (answer) this.#takeAnswer(address, { answer, sent: exchange.sent });
@@ -417,7 +431,7 @@ class Call {
       if (!this.#allEndpoints("isClockAhead"))
         return this.#advance("after a pause");
     }
-    if (this.#mend(attempt, error.code)) return this.#start(address);
+    if (this.#mend(attempt, error)) return this.#start(address);
     if (error.code === "not_holder" && this.#options.done) {
       return this.#takeNotHolder(attempt, error);
     }
@@ -450,10 +464,20 @@ class Call {
    * Changes the request if that may cure a refusal, and says whether it has.
    *
    * @param {Try} attempt
-   * @param {string} code
+   * @param {NonNullable<Verdict["error"]>} error
    */
-  #mend({ address, key, started }, code) {
-    if (code === "not_found") return this.#cluster.dropPrefix(address, started);
+  #mend({ address, key, body, isGreeting, started }, { code, field }) {
+    if (field === "zone_rule" && body?.zone_rule) {
+      // The node is older, or can't parse the rule. The request keeps its id,
+      // since another try may have got the lock.
+      const plain = { ...this.#options.body, zone_rule: undefined };
+      this.#options = { ...this.#options, body: plain };
+      return true;
+    }
+    if (code === "not_found") {
+      if (this.#options.isRecent && !isGreeting) return false;
+      return this.#cluster.dropPrefix(address, started);
+    }
     if (code !== "unauthenticated" && code !== "forbidden") return false;
     const other = this.#cluster.key.other(this.#refusedKeys.add(key));
     this.#key = other ?? this.#key;

@@ -66,6 +66,9 @@ function alreadyDone(error) {
     lastSuccess: error.last_success,
     lateBy: error.late_ms,
     otherSchedule: error.other_schedule,
+    paused: error.paused
+      ? error.paused.reason || "no reason was given"
+      : undefined,
   });
 }
 

@@ -44,7 +44,8 @@ function inWords(lock, otherwise) {
 }
 
 /**
- * Says in one line who has done a scheduled job, and when.
+ * Says in one line who has done a scheduled job, and when. The refusal of a
+ * paused job has no success, and the node's message says why it is paused.
  *
  * @param {Json} refusal an `already_done`, with the name of the lock
  */

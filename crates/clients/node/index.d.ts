@@ -24,6 +24,10 @@ export class Client {
    *
    * With a `schedule`, the period is done if `work` returns, and the run has
    * failed if it throws. See `done` of `Lock`.
+   *
+   * With a `schedule` or a `keep`, only finished work counts. If `work` returns an
+   * array, the promises in it are awaited. If it returns a function, a generator
+   * or an iterator helper, it has failed, and you get a `TypeError`.
    */
   withLock<T>(name: string, work: Work<T>): Promise<T>;
   withLock<T>(name: string, options: WorkOptions, work: Work<T>): Promise<T>;
@@ -60,6 +64,24 @@ export class Client {
 
   /** The record of a scheduled job; `undefined` if there is none. */
   getJob(name: string): Promise<Job | undefined>;
+
+  /**
+   * Makes a scheduled job known before its first run, so that it becomes overdue
+   * if it never runs. Resolves to when the next period begins. Call it as your
+   * scheduler starts: it takes no lock, and is safe to repeat.
+   *
+   * A cluster that is too old for it gives a `RefusedError` with the code
+   * `not_found` or `needs_upgrade`. Jobs still run there.
+   *
+   * @param schedule as in `LockOptions`, like `zone`
+   * @param options.overdueAfter the job is overdue if a period has not succeeded
+   * within this time. Default, also for 0: that of the nodes
+   */
+  declareJob(
+    name: string,
+    schedule: string,
+    options?: { zone?: string; overdueAfter?: number; signal?: AbortSignal },
+  ): Promise<Date>;
 
   /** The locks that are held and whose names begin with `prefix`. */
   list(prefix?: string): AsyncGenerator<HeldLock, void, undefined>;
@@ -144,7 +166,10 @@ export interface ClientOptions {
    * knows. Default: LOCKSTEAD_CA of the environment.
    */
   ca?: string | URL;
-  /** Default: nothing is logged. */
+  /**
+   * Default: nothing is logged, but a task that waits for itself and a node's
+   * doubts about a schedule or a zone are process warnings.
+   */
   logger?: Logger;
 }
 
@@ -314,11 +339,12 @@ export interface Lock extends AsyncDisposable {
 /** A scheduled job, as the HTTP interface shows it. Times are RFC 3339, in UTC. */
 export interface Job {
   name: string;
-  /** The expression and the zone of the last start. */
+  /** The expression and the zone of the last start or declaration. */
   schedule: string;
   zone: string;
   /** The last period that succeeded. */
   done_period: string | null;
+  /** Its `fence` is 0 if the job was declared and has never run. */
   last_start: JobRun;
   last_success: JobRun | null;
   /** A lock that expired or was broken counts as a failure. */
@@ -328,6 +354,10 @@ export interface Job {
   /** From when on it is overdue, unless it succeeds. */
   overdue_at: string | null;
   overdue: boolean;
+  /** The job's own `overdueAfter`. An older node leaves this and `paused` out. */
+  overdue_after_ms?: number | null;
+  /** `by` is the name of an API key. */
+  paused?: { reason: string; at: string; by: string | null } | null;
 }
 
 export interface JobRun {
@@ -485,8 +515,13 @@ export class HeldError extends LocksteadError {
   readonly holderPeriod?: Date;
 }
 
-/** This period of a scheduled job, or a later one, has succeeded. */
+/**
+ * This period of a scheduled job, or a later one, has succeeded. Or the job is
+ * paused: check `paused` first.
+ */
 export class AlreadyDoneError extends HeldError {
+  /** Why the job is paused, if it is. `lastSuccess` and `lateBy` are `undefined` then. */
+  readonly paused?: string;
   readonly period: Date;
   /** When the period after `period` begins. */
   readonly nextPeriod: Date;

@@ -17,13 +17,14 @@ const {
   UnavailableError,
 } = require("./errors.js");
 const { completeLock } = require("./holders.js");
-const { readJob } = require("./jobs.js");
+const { declareJob, readJob } = require("./jobs.js");
 const { Key } = require("./key.js");
 const { Lease } = require("./lease.js");
 const { Lock } = require("./lock.js");
 const { Log } = require("./log.js");
 const {
   ACQUIRE_OPTIONS,
+  checkDeclaration,
   checkFlag,
   checkInteger,
   checkString,
@@ -31,6 +32,7 @@ const {
   checkTimeLimit,
   checkTtl,
   checkWatchTerms,
+  DECLARE_OPTIONS,
   knownOptions,
   LOCK_OPTIONS,
   WATCH_OPTIONS,
@@ -38,7 +40,7 @@ const {
 } = require("./options.js");
 const { releaseToken } = require("./registry.js");
 const { Renewer } = require("./renewer.js");
-const { runHolding } = require("./task.js");
+const { requireFinished, runHolding } = require("./task.js");
 const { Watcher } = require("./watcher.js");
 
 const CLIENT_OPTIONS = ["timeout", "key", "keyFile", "ca", "logger"];
@@ -80,7 +82,10 @@ class Client {
     const { lock, lease } = await this.#lock(name, terms);
     let result;
     try {
-      result = await runHolding(lease, () => work(lock, lock.signal));
+      await runHolding(lease, async () => {
+        result = await work(lock, lock.signal);
+        if (due || keep > 0) await requireFinished(result);
+      });
     } catch (error) {
       await (due ? lock.fail() : lock.release()).catch(() => {});
       throw error;
@@ -135,6 +140,12 @@ class Client {
 
   async getJob(name) {
     return readJob(this.#cluster, checkString("name", name));
+  }
+
+  async declareJob(name, schedule, options) {
+    const known = knownOptions(options, DECLARE_OPTIONS, this.#log);
+    const terms = checkDeclaration(schedule, known);
+    return declareJob(this.#cluster, checkString("name", name), terms);
   }
 
   async *list(prefix) {

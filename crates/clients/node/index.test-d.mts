@@ -110,7 +110,11 @@ const run = await client.lock("a", nightly);
 await run.done?.();
 await run.fail?.();
 const job: Job | undefined = await client.getJob("a");
-console.log(job?.last_success?.fence, job?.overdue);
+console.log(job?.last_success?.fence, job?.overdue, job?.paused?.reason);
+const next: Date = await client.declareJob("a", "@daily", { overdueAfter: 1 });
+await client.declareJob("a", "@daily").catch((error: unknown) => {
+  if (error instanceof AlreadyDoneError) console.log(error.paused, next);
+});
 
 const resumed = { renewals: true, after: "id", signal: lock.signal };
 for await (const event of client.watchPrefix("jobs/", resumed)) {

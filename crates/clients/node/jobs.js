@@ -1,8 +1,9 @@
-// Scheduled jobs: their records, and the release that records a success.
+// Scheduled jobs: their records, their declaration, and the release that records
+// a success.
 
 "use strict";
 
-const { GET_JOB, RELEASE } = require("./answers.js");
+const { DECLARE_JOB, GET_JOB, RELEASE } = require("./answers.js");
 const { Call } = require("./call.js");
 const { harmless } = require("./log.js");
 
@@ -28,6 +29,26 @@ async function readJob(cluster, name) {
     if (/** @type {Failure} */ (error).code !== "unknown_job") throw error;
     return undefined;
   }
+}
+
+/**
+ * Resolves to when the next period begins.
+ *
+ * @param {Cluster} cluster
+ * @param {string} name
+ * @param {ReturnType<typeof import("./options.js").checkDeclaration>} terms
+ */
+async function declareJob(cluster, name, terms) {
+  const body = {
+    name,
+    schedule: terms.schedule,
+    zone: terms.zone,
+    zone_rule: terms.zoneRule,
+    overdue_after_ms: terms.overdueAfter || undefined,
+  };
+  const options = { body, signal: terms.signal, isRecent: true };
+  const { answer } = await cluster.call(DECLARE_JOB, options);
+  return new Date(answer.next_period);
 }
 
 /**
@@ -84,6 +105,7 @@ function warnIfMisscheduled(log, due, error) {
   }
 }
 
+exports.declareJob = declareJob;
 exports.readJob = readJob;
 exports.releaseDone = releaseDone;
 exports.warnIfMisscheduled = warnIfMisscheduled;

@@ -32,6 +32,7 @@ const { hostZone } = require("./zone.js");
  * @typedef {object} Due
  * @property {string} schedule
  * @property {string} zone
+ * @property {string} [zoneRule] see `Zone`
  * @property {string} at
  * @property {boolean} isAtGiven
  */
@@ -61,6 +62,7 @@ const ACQUIRE_OPTIONS = [
 ];
 const LOCK_OPTIONS = [...ACQUIRE_OPTIONS, "schedule", "zone", "at"];
 const WORK_OPTIONS = [...LOCK_OPTIONS, "keep"];
+const DECLARE_OPTIONS = ["zone", "overdueAfter", "signal"];
 const WATCH_OPTIONS = ["renewals", "outages", "after", "signal"];
 
 /**
@@ -143,17 +145,34 @@ function checkDue({ schedule, zone, at }, terms) {
   }
   return {
     schedule: checkString("schedule", schedule),
-    zone: checkZone(zone),
+    ...checkZone(zone),
     at: checkDate("at", at ?? new Date()).toISOString(),
     isAtGiven: at != null,
   };
 }
 
-/** @param {unknown} value */
+/**
+ * @param {unknown} schedule
+ * @param {Record<string, unknown>} options
+ */
+function checkDeclaration(schedule, { zone, overdueAfter, signal }) {
+  const length = finite("overdueAfter", overdueAfter);
+  return {
+    schedule: checkString("schedule", schedule),
+    ...checkZone(zone),
+    overdueAfter: notNegative("overdueAfter", length),
+    signal: checkSignal(signal),
+  };
+}
+
+/**
+ * @param {unknown} value
+ * @returns {Pick<Due, "zone" | "zoneRule">}
+ */
 function checkZone(value) {
-  if (value != null) return checkString("zone", value);
-  const zone = hostZone();
-  if (zone) return zone;
+  if (value != null) return { zone: checkString("zone", value) };
+  const { zone, zoneRule } = hostZone();
+  if (zone) return { zone, zoneRule };
   throw new TypeError(
     "the time zone of this host is unknown: set zone to an IANA name, such as Europe/Berlin",
   );
@@ -378,6 +397,7 @@ function outOfRange(name, wanted, value) {
 }
 
 exports.ACQUIRE_OPTIONS = ACQUIRE_OPTIONS;
+exports.checkDeclaration = checkDeclaration;
 exports.checkFlag = checkFlag;
 exports.checkInteger = checkInteger;
 exports.checkKeep = checkKeep;
@@ -386,6 +406,7 @@ exports.checkTerms = checkTerms;
 exports.checkTimeLimit = checkTimeLimit;
 exports.checkTtl = checkTtl;
 exports.checkWatchTerms = checkWatchTerms;
+exports.DECLARE_OPTIONS = DECLARE_OPTIONS;
 exports.isRecord = isRecord;
 exports.knownOptions = knownOptions;
 exports.LOCK_OPTIONS = LOCK_OPTIONS;

@@ -1,9 +1,9 @@
 // The locks that the running task holds. A task is the work of a `withLock`,
-// with all that it calls and starts.
+// with all that it calls and starts. Also the check that such work is finished.
 
 "use strict";
 
-const { asyncHooks } = require("./builtins.js");
+const { asyncHooks, util } = require("./builtins.js");
 
 /** @typedef {import("./lease.js").Lease} Lease */
 
@@ -28,6 +28,34 @@ async function runHolding(lease, work) {
   }
 }
 
+/**
+ * Makes sure that work is finished before it counts as done. It awaits an array
+ * of promises, as from `map(async ...)`, and rejects if the result is work that
+ * has not run.
+ *
+ * @param {any} result what the work has resolved to
+ */
+async function requireFinished(result) {
+  const lazy = lazyKindOf(result);
+  if (lazy) {
+    throw new TypeError(
+      `work returned ${lazy}, which has not run, so the work doesn't count as done: run it before work returns`,
+    );
+  }
+  if (!Array.isArray(result)) return;
+  // The lock must outlast them all, even if one fails.
+  const ends = await Promise.allSettled(result.filter(util.types.isPromise));
+  for (const end of ends) if (end.status === "rejected") throw end.reason;
+}
+
+/** @param {any} value */
+function lazyKindOf(value) {
+  if (typeof value === "function") return "a function";
+  if (util.types.isGeneratorObject(value)) return "a generator";
+  const isHelper = value?.[Symbol.toStringTag] === "Iterator Helper";
+  return isHelper ? "a lazy iterator" : undefined;
+}
+
 /** What the running task holds: one claim for each token. */
 function claimsOfTask() {
   const holdings = new Set(leasesOfTask().map((lease) => lease.holding));
@@ -39,4 +67,5 @@ function leasesOfTask() {
 }
 
 exports.claimsOfTask = claimsOfTask;
+exports.requireFinished = requireFinished;
 exports.runHolding = runHolding;

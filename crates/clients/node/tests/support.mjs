@@ -32,7 +32,7 @@ export async function proxy(t, change = (_, forward) => forward()) {
     const request = { path: incoming.url, headers: incoming.headers, body };
     seen.requests.push(request);
     const response = await change(request, (path = request.path) =>
-      ask(path, body),
+      ask(path, path === "/livez" ? "" : body),
     );
     outgoing.writeHead(response.status ?? 200, response.headers);
     if (response.isCut) outgoing.write(response.body, () => outgoing.destroy());
@@ -60,6 +60,26 @@ async function ask(path, body) {
     headers: { "lockstead-cluster": response.headers["lockstead-cluster"] },
     body: await text(response),
   };
+}
+
+/** Pauses a job, as an operator does. */
+export async function pause(name, reason) {
+  const request = JSON.stringify({ name, reason });
+  const { status, body } = await ask("/v1/admin/jobs/pause", request);
+  if (status !== 200) throw new Error(body);
+}
+
+/** For `proxy`: an error in the name of the node. */
+export async function refusal(forward, status, error) {
+  const { headers } = await forward("/livez");
+  const body = JSON.stringify({ error: { message: "no", ...error } });
+  return { status, headers, body };
+}
+
+/** A logger that keeps its warnings. */
+export function recorder() {
+  const warnings = [];
+  return { warnings, debug() {}, warn: (text) => warnings.push(text) };
 }
 
 /** Runs `code` in a process of its own, with `Client` and a `client`. */
