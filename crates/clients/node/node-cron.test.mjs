@@ -6,7 +6,14 @@ import { randomUUID } from "node:crypto";
 import { after, test } from "node:test";
 import cron from "node-cron";
 import { scheduleOnce, toCrontab } from "./examples/node-cron.mjs";
-import { direct, newName } from "./tests/support.mjs";
+import {
+  direct,
+  newName,
+  pause,
+  program,
+  proxy,
+  refusal,
+} from "./tests/support.mjs";
 
 const timeout = 30_000;
 
@@ -103,5 +110,125 @@ test(
       assert.ok(task.match(lock.period), expression);
       assert.ok(task.match(lock.nextPeriod), expression);
     }
+  },
+);
+
+/** A logger whose `next` resolves to its first line of that level. */
+function listener(level) {
+  const logger = { info() {}, warn() {}, error() {}, debug() {} };
+  const next = new Promise((resolve) => (logger[level] = resolve));
+  return { logger, next };
+}
+
+test("a job is declared as it is scheduled", { timeout }, async () => {
+  const { logger, next } = listener("info");
+  const name = newName();
+  const options = {
+    name,
+    timezone: "Asia/Tokyo",
+    overdueAfter: 90_000,
+    logger,
+  };
+  scheduleOnce("@yearly", assert.fail, options);
+  assert.match(await next, /runs first at \d+-12-31T15:00.*Asia\/Tokyo/);
+  assert.equal((await direct.getJob(name)).overdue_after_ms, 90_000);
+});
+
+test("a paused job is skipped with a warning", { timeout }, async () => {
+  const { logger, next } = listener("warn");
+  const name = newName();
+  await direct.declareJob(name, "0 0 1 1 *", { zone: "UTC" });
+  await pause(name, "a migration");
+  const options = { name, timezone: "UTC", logger };
+  await scheduleOnce("@yearly", assert.fail, options).execute();
+  assert.match(await next, /paused.*a migration/);
+});
+
+test("a generator is no success", { timeout }, async () => {
+  const options = { name: newName(), logger: listener("error").logger };
+  const task = scheduleOnce("@yearly", function* () {}, options);
+  await assert.rejects(task.execute(), /has not run/);
+  assert.equal((await direct.getJob(options.name)).last_success, null);
+});
+
+test("two jobs can't have one name", { timeout }, async () => {
+  const options = { name: newName(), logger: listener("error").logger };
+  const [one, other] = [() => {}, () => {}];
+  const first = scheduleOnce("@yearly", one, options);
+  assert.throws(() => scheduleOnce("@yearly", other, options), /two jobs/);
+  assert.throws(() => scheduleOnce("@monthly", one, options), /two jobs/);
+  first.stop();
+  const second = scheduleOnce("@yearly", other, options);
+  first.start();
+  await assert.rejects(second.execute(), /two jobs/);
+  first.destroy();
+  await second.execute();
+});
+
+test("two distributed tasks of one name warn", { timeout }, async (t) => {
+  const name = randomUUID();
+  const warn = t.mock.method(console, "warn", () => {});
+  await outcomes(name, 2);
+  const lines = warn.mock.calls.map((call) => call.arguments[0]);
+  assert.ok(lines.some((line) => line.includes(name)));
+});
+
+/**
+ * Schedules a job in a process of its own, and resolves to the lines that it has
+ * logged. The process ends when the job is declared, or when nothing is left to do.
+ */
+async function declaration(link, options = {}) {
+  const example = new URL("examples/node-cron.mjs", import.meta.url);
+  const code = `
+    import cron from "node-cron";
+    import { scheduleOnce } from ${JSON.stringify(example)};
+    cron.getTasks().forEach((task) => task.destroy());
+    const { isRetried, ...options } = ${JSON.stringify(options)};
+    const logger = {
+      info: (line) => (console.log("info", line), task.destroy()),
+      warn: (line) => console.log("warn", line),
+    };
+    const task = scheduleOnce("@yearly", () => {}, {
+      name: "${newName()}", logger, unref: !isRetried, ...options,
+    });`;
+  const { stdout } = await program(code, { LOCKSTEAD_ENDPOINTS: link.url });
+  return stdout;
+}
+
+test(
+  "a refused declaration warns, unless the cluster is just old",
+  { timeout },
+  async (t) => {
+    for (const [status, code, options, expected] of [
+      [404, "not_found", {}, /^$/],
+      [409, "needs_upgrade", {}, /^$/],
+      [
+        404,
+        "not_found",
+        { overdueAfter: 60_000 },
+        /^warn .*can't be declared.*\n$/,
+      ],
+      [409, "other_zone", {}, /^warn .*can't be declared.*\n$/],
+    ]) {
+      const link = await proxy(t, ({ body }, forward) =>
+        body ? refusal(forward, status, { code }) : forward(),
+      );
+      assert.match(await declaration(link, options), expected);
+    }
+  },
+);
+
+test(
+  "a declaration is repeated until a node answers",
+  { timeout: 2 * timeout },
+  async (t) => {
+    // The outage outlasts the timeout of the client's first call.
+    let end;
+    const link = await proxy(t, (_, forward) => {
+      end ??= performance.now() + 11_000;
+      return performance.now() < end ? { status: 502 } : forward();
+    });
+    const lines = await declaration(link, { isRetried: true });
+    assert.match(lines, /^warn .*not declared yet.*\ninfo .*runs first.*\n$/);
   },
 );

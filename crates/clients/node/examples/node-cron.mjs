@@ -1,27 +1,60 @@
 // A job that is scheduled on several machines, and succeeds on one of them each
 // time: `npm install node-cron lockstead`, and start this on all of them.
 
+import { setTimeout as sleep } from "node:timers/promises";
 import cron, { setRunCoordinator } from "node-cron";
-import { AlreadyDoneError, Client, HeldError } from "lockstead";
+import {
+  AlreadyDoneError,
+  Client,
+  HeldError,
+  RefusedError,
+  UnavailableError,
+} from "lockstead";
 
-const client = new Client();
+const DECLARE_PAUSE_MAX = 60_000;
+
+// The warnings tell of hosts that use one name with different schedules.
+const client = new Client(undefined, {
+  logger: { debug() {}, warn: (message) => console.warn(message) },
+});
 
 /**
- * `cron.schedule` for a job that succeeds once per period. `name` is its lock.
- * If `work` throws, a machine that still waits takes over, so `wait` should be
- * longer than the work takes. `signal` aborts if the lock is lost.
+ * @typedef {object} Job
+ * @property {string} name
+ * @property {string} schedule
+ * @property {string | undefined} zone
+ * @property {Function} work
+ */
+
+/** @type {WeakMap<import("node-cron").ScheduledTask, Job>} */
+const jobs = new WeakMap();
+
+/**
+ * `cron.schedule` for a job that succeeds once per period. `name` is its lock,
+ * and no other job may have it. If `work` throws, a machine that still waits
+ * takes over, so `wait` should be longer than the work takes. `signal` aborts if
+ * the lock is lost. The job is overdue if a period has not succeeded within
+ * `overdueAfter`.
  *
  * @param {string} expression
  * @param {(context: import("node-cron").TaskContext, signal: AbortSignal) => unknown} work
- * @param {import("node-cron").TaskOptions & { name: string, wait?: number }} options
+ * @param {import("node-cron").TaskOptions & { name: string, wait?: number, overdueAfter?: number }} options
  */
-export function scheduleOnce(expression, work, { wait, ...options }) {
-  const { name, timezone } = options;
+export function scheduleOnce(
+  expression,
+  work,
+  { wait, overdueAfter, ...options },
+) {
+  const { name, timezone, logger = console } = options;
   if (!name) throw new TypeError("scheduleOnce needs a name for its lock");
   const schedule = toCrontab(expression);
-  const zone = timezone || new Intl.DateTimeFormat().resolvedOptions().timeZone;
+  const zone = timezone || defaultZone();
+  const job = { name, schedule, zone, work };
+  requireOwnName(job);
   /** @type {import("node-cron").TaskFn} */
   const run = async (context) => {
+    // A task that was stopped may have been started again.
+    requireOwnName(job);
     const terms = { schedule, zone, at: context.date, wait };
     let hasStarted = false;
     try {
@@ -31,15 +64,93 @@ export function scheduleOnce(expression, work, { wait, ...options }) {
       });
     } catch (error) {
       if (hasStarted || !isTakenCareOf(error)) throw error;
+      if (error instanceof AlreadyDoneError && error.paused) {
+        logger.warn(error.message);
+      }
     }
   };
   // The lock picks the machine, so the task needs no coordinator.
-  return cron.schedule(expression, run, { ...options, distributed: false });
+  const task = cron.schedule(expression, run, {
+    ...options,
+    distributed: false,
+  });
+  jobs.set(task, job);
+  const destroyed = new AbortController();
+  task.once("task:destroyed", () => destroyed.abort());
+  declare(job, overdueAfter, logger, destroyed.signal);
+  return task;
 }
 
 /**
- * Whether another machine has run this period, or runs it now. A run of an
- * earlier period that still has the lock is an error.
+ * The zone in which node-cron starts a task without a `timezone`. The periods
+ * must be in that zone, even where Node.js ignores the host's.
+ */
+function defaultZone() {
+  return new Intl.DateTimeFormat().resolvedOptions().timeZone;
+}
+
+/**
+ * Of two jobs with one name, the success of one would skip the other.
+ *
+ * @param {Job} job
+ */
+function requireOwnName({ name, schedule, zone, work }) {
+  for (const task of cron.getTasks().values()) {
+    const other = jobs.get(task);
+    if (other?.name !== name || task.getStatus() === "stopped") continue;
+    const isSame =
+      other.work === work && other.schedule === schedule && other.zone === zone;
+    if (isSame) continue;
+    throw new TypeError(
+      `two jobs have the name ${JSON.stringify(name)}, so one would skip the other: give each its own`,
+    );
+  }
+}
+
+/**
+ * Makes the job known, so that it becomes overdue if it never runs. It tries
+ * until a node answers, and only logs its errors: the job runs without it too.
+ *
+ * @param {Job} job
+ * @param {number | undefined} overdueAfter
+ * @param {Pick<Console, "info" | "warn">} logger
+ * @param {AbortSignal} signal
+ */
+async function declare({ name, schedule, zone }, overdueAfter, logger, signal) {
+  const job = `the job ${JSON.stringify(name)}`;
+  const options = { zone, overdueAfter, signal };
+  for (let tries = 0; !signal.aborted; tries++) {
+    try {
+      const next = await client.declareJob(name, schedule, options);
+      const where = zone ? ` (its zone is ${zone})` : "";
+      return logger.info(`${job} runs first at ${next.toISOString()}${where}`);
+    } catch (error) {
+      if (signal.aborted || (isTooOld(error) && !overdueAfter)) return;
+      if (!(error instanceof UnavailableError)) {
+        return logger.warn(`${job} can't be declared: ${error}`);
+      }
+      if (tries === 0) {
+        logger.warn(`${job} is not declared yet, trying again: ${error}`);
+      }
+    }
+    const pause = Math.min(1_000 * 2 ** tries, DECLARE_PAUSE_MAX);
+    await sleep(pause, undefined, { ref: false });
+  }
+}
+
+/**
+ * Whether the cluster knows no declarations yet.
+ *
+ * @param {unknown} error
+ */
+function isTooOld(error) {
+  const codes = ["not_found", "needs_upgrade"];
+  return error instanceof RefusedError && codes.includes(error.code);
+}
+
+/**
+ * Whether another machine has run this period or runs it now, or the job is
+ * paused. A run of an earlier period that still has the lock is an error.
  *
  * @param {unknown} error
  */
@@ -99,12 +210,26 @@ function toField(values, first, last) {
   return [step > 1 ? `${range}/${step}` : range, ...special].join();
 }
 
+/**
+ * The keys that this process has asked for lately.
+ *
+ * @type {Set<string>}
+ */
+const recentKeys = new Set();
+
 // For tasks of `cron.schedule` with `distributed: true`, such as background
 // tasks. One machine starts each run, and none takes over if that one fails.
 setRunCoordinator({
   // `key` names the job and its time. Nobody releases the lock, so a machine
   // whose clock is slow by less than `ttl` (30 s) doesn't run the job again.
   async shouldRun(key, ttl) {
+    if (recentKeys.has(key)) {
+      console.warn(
+        `two tasks have the name and time ${JSON.stringify(key)}, so only one of them runs: give each its own name`,
+      );
+    }
+    recentKeys.add(key);
+    setTimeout(() => recentKeys.delete(key), ttl).unref();
     try {
       await client.acquire(key, { ttl });
       return true;
