@@ -161,6 +161,8 @@ fn each_retry_takes_the_lock_anew_for_the_same_period_and_is_on_record() {
     assert!(history.matches(" failed (exit 7) ").count() == 2 && history.contains(" done "), "{history}");
 
     assert_eq!(exec(&apis, &["K", YEARLY, "--retries=1"], "echo ran; exit 7").must_exit(7).stdout, "ran\nran\n");
+    let broken = r#"echo ran; "$0" break B --fence "$LOCKSTEAD_FENCE" --reason stop --holder-is-dead >&2; exit 7"#;
+    assert_eq!(exec(&apis, &["B", YEARLY, "--retries=3"], broken).must_exit(7).stdout, "ran\n");
     let paused = r#"echo ran; "$0" job pause K --reason stop; exit 7"#;
     assert_eq!(exec(&apis, &["K", YEARLY, "--retries=3", "--skip-ok"], paused).must_exit(7).stdout, "ran\n");
 }
@@ -170,7 +172,9 @@ fn a_late_start_is_refused_aloud() {
     let cluster = Cluster::start(1);
     let late = exec(&cluster.apis(), &["J", "--schedule=0 0 29 2 *", "--start-within=1ms", "--skip-ok"], "exit 9");
     must_say(late, 75, "--start-within is 1ms");
-    exec(&cluster.apis(), &["J", YEARLY, "--start-within=400d"], "exit 9").must_exit(9);
+    run(&cluster.apis(), &["job", "list", "--overdue", "--overdue-after=0"]).must_exit(1);
+    exec(&cluster.apis(), &["K", YEARLY, "--start-within=400d"], "true").must_exit(0);
+    exec(&cluster.apis(), &["K", YEARLY, "--start-within=1ms", "--skip-ok"], "exit 9").must_exit(0);
 }
 
 #[test]

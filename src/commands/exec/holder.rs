@@ -205,11 +205,16 @@ async fn end_hold(args: &ExecArgs, order: &ExecMessage, guard: Guard, client: &C
             .map_err(|error| format!("{shown} can't be kept, and the command may run again: {error}")),
         (ExecMessage::Done, _) => guard.done().await.map_err(|error| format!("{shown}: {error}")),
         // Without a schedule, these are plain releases.
-        (ExecMessage::TimedOut, _) => return released(name, guard.timed_out().await),
-        (ExecMessage::Release(Some(code)), _) => return released(name, guard.failed_with_exit_code(*code).await),
+        (ExecMessage::TimedOut, _) => return after_run(name, guard.timed_out().await),
+        (ExecMessage::Release(Some(code)), _) => return after_run(name, guard.failed_with_exit_code(*code).await),
         _ => return released(name, guard.failed().await),
     };
     recorded.map(|()| Exit::Done).map_err(|message| Failure::new(Exit::Lost, message))
+}
+
+/// As [`released`], but [`Exit::Busy`] tells exec that the lock was gone, so that it does not retry.
+fn after_run(name: &str, outcome: Result<(), ReleaseError>) -> Result<Exit, Failure> {
+    if matches!(outcome, Err(ReleaseError::NotHolder)) { Ok(Exit::Busy) } else { released(name, outcome) }
 }
 
 /// A release that fails does no harm if the lock was held until then.

@@ -46,7 +46,9 @@ impl Schedule {
         let (timetable, seen) = (timetable(expression, args.zone.as_deref())?, now());
         let present = timetable.period_at(seen).map_err(Failure::usage)?;
         // Timers may be early, so `present` can be one that is about to begin.
-        let due = if args.catch_up || present.begins > seen { present.begins } else { present.ends };
+        let late = Duration::from_millis(seen.0.saturating_sub(present.begins.0));
+        let may_catch_up = args.catch_up && args.start_within.is_none_or(|limit| late <= limit);
+        let due = if may_catch_up || present.begins > seen { present.begins } else { present.ends };
         Ok(Some(Self { timetable, due, seen, present, start_within: args.start_within }))
     }
 

@@ -44,6 +44,8 @@ pub(super) struct Supervisor<'a> {
     terminal: Option<Terminal>,
     /// The last signal that asked for the end.
     interruption: Option<Received>,
+    /// The last run found at its end that it had its lock no more.
+    was_lock_gone: bool,
 }
 
 /// One run of the command.
@@ -63,7 +65,7 @@ impl<'a> Supervisor<'a> {
         let passed_on = [SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGURG, SIGUSR1, SIGUSR2, SIGWINCH];
         let job_control = terminal.iter().flat_map(|_| [SIGTSTP, SIGTTIN, SIGTTOU]);
         let inbox = Inbox::open(passed_on.into_iter().chain(job_control))?;
-        Ok(Self { args, times, children, inbox, terminal, interruption: None })
+        Ok(Self { args, times, children, inbox, terminal, interruption: None, was_lock_gone: false })
     }
 
     /// Takes the lock. A grant that has too little time left, and can't be renewed, is given back and asked for again.
@@ -72,9 +74,7 @@ impl<'a> Supervisor<'a> {
         let too_late =
             |why| ControlFlow::Break(Failure::new(Exit::Busy, format!("the command is not started: {why}")).report());
         loop {
-            if let Some(why) = turn.and_then(Turn::lateness) {
-                return Ok(too_late(why));
-            }
+            // A late start asks too: the period may be done, and otherwise the job must get a record to become overdue.
             let mut lock =
                 match Lock::take(self.args, turn, self.times, self.children, self.until_interrupted()).await? {
                     ControlFlow::Continue(lock) => lock,
@@ -172,7 +172,9 @@ impl<'a> Supervisor<'a> {
             _ if has_succeeded && self.args.keep.is_some() => ExecMessage::Keep,
             _ => ExecMessage::Release(Some(exit.code())),
         };
-        if self.dismiss_holder(lock, order).await == Some(Exit::Lost.code()) { Exit::Lost } else { exit }
+        let code = self.dismiss_holder(lock, order).await;
+        self.was_lock_gone = code == Some(Exit::Busy.code());
+        if code == Some(Exit::Lost.code()) { Exit::Lost } else { exit }
     }
 
     async fn start(&self, mut lock: Lock) -> Result<Run<'a>, Failure> {

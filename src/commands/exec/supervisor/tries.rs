@@ -24,7 +24,7 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_mins(5);
 enum Tried {
     /// The command has run. This is the exit of its last run.
     Ran(Exit),
-    /// The command has not run, for this reason.
+    /// The command has not run, or was interrupted between two runs. This is the reason.
     Refused(Exit),
 }
 
@@ -141,7 +141,8 @@ impl Supervisor<'_> {
         let (mut pause, retries) = (RETRY_PAUSE_MIN, self.args.retries);
         for retry in 1..=retries {
             // An operator may have broken a lock that is lost, and then wants the job to stop.
-            if self.interruption.is_some() || exit == Exit::Lost || matches!(exit.code(), 0 | 126 | 127 | 130 | 131) {
+            let is_lost = exit == Exit::Lost || self.was_lock_gone;
+            if self.interruption.is_some() || is_lost || matches!(exit.code(), 0 | 126 | 127 | 130 | 131) {
                 break;
             }
             let failed = format!("the command failed with exit code {}", exit.code());
@@ -152,10 +153,11 @@ impl Supervisor<'_> {
             say(&format!("{failed}: retry {retry} of {retries} in {}", format_duration(pause)));
             tokio::select! {
                 () = sleep(pause) => pause = RETRY_PAUSE_MAX.min(pause * 2),
-                _ = self.until_interrupted() => break,
+                signal = self.until_interrupted() => return Ok(Tried::Refused(signal)),
             }
             match self.take_lock(turn).await.unwrap_or_else(|failure| ControlFlow::Break(failure.report())) {
                 ControlFlow::Continue(lock) => exit = self.run_job(lock).await?,
+                ControlFlow::Break(signal) if self.interruption.is_some() => return Ok(Tried::Refused(signal)),
                 // The cluster may be back for the next retry.
                 ControlFlow::Break(refusal) if refusal.code() == Exit::Unavailable.code() => {}
                 ControlFlow::Break(_) => break,
