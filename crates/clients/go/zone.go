@@ -77,6 +77,9 @@ func guessZoneName() string {
 // readZoneRule returns the rule in /etc/localtime, or "" if there is none. From version 2 on, a TZif file ends with
 // "\nRULE\n" (RFC 8536, section 3.3).
 func readZoneRule() string {
+	if info, err := os.Stat(etc + "/localtime"); err != nil || info.IsDir() || info.Size() == 0 {
+		return "UTC0" // The clock shows UTC then, whatever the link or /etc/timezone says.
+	}
 	file, err := os.Open(etc + "/localtime")
 	if err != nil {
 		return ""

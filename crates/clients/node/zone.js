@@ -39,6 +39,9 @@ function hostZone() {
 function readRule() {
   let file;
   try {
+    // Without a zone file the clock shows UTC, whatever the names say.
+    const found = fs.statSync("/etc/localtime", { throwIfNoEntry: false });
+    if (!found?.isFile() || found.size === 0) return "UTC0";
     file = fs.openSync("/etc/localtime", "r");
     const data = Buffer.allocUnsafe(FILE_BYTES_MAX);
     const length = fs.readSync(file, data);

@@ -22,11 +22,19 @@ pub fn host_zone() -> Option<String> {
 /// needs no check, because `TZ` names it or all is plainly UTC, or if there is no rule.
 #[must_use]
 pub fn host_zone_rule() -> Option<String> {
-    let mut bytes = Vec::new();
-    let file = follows_the_system().then(|| fs::File::open(LOCAL_TIME))?;
-    file.ok()?.take(FILE_BYTES_MAX).read_to_end(&mut bytes).ok()?;
     let is_utc = || matches!(system_zone().as_deref(), Some("UTC" | "Etc/UTC"));
-    rule_in(&bytes).filter(|rule| *rule != "UTC0" || !is_utc()).map(str::to_owned)
+    let rule = (cfg!(unix) && follows_the_system()).then(|| rule_of(Path::new(LOCAL_TIME)))?;
+    rule.filter(|rule| rule != "UTC0" || !is_utc())
+}
+
+/// With a dangling link, a directory or an empty file in the place of the zone file, the clock shows UTC.
+fn rule_of(path: &Path) -> Option<String> {
+    if !fs::metadata(path).is_ok_and(|file| file.is_file() && file.len() > 0) {
+        return Some("UTC0".to_owned());
+    }
+    let mut bytes = Vec::new();
+    fs::File::open(path).ok()?.take(FILE_BYTES_MAX).read_to_end(&mut bytes).ok()?;
+    rule_in(&bytes).map(str::to_owned)
 }
 
 /// The last line of a zone file (RFC 8536, section 3.3).
@@ -80,6 +88,13 @@ mod tests {
         assert_eq!(rule_in(b"TZif2\0\n\x01\nJST-9\n"), Some("JST-9"));
         for file in [&b"TZif2\0\n\n"[..], b"TZif\0\0\n\x01\n", b"Asia/Tokyo\n", b"TZif2\nJST-9"] {
             assert_eq!(rule_in(file), None);
+        }
+    }
+
+    #[test]
+    fn without_a_zone_file_the_rule_is_that_of_utc() {
+        for path in ["/no/such/file", "/"] {
+            assert_eq!(rule_of(Path::new(path)).as_deref(), Some("UTC0"), "{path}");
         }
     }
 

@@ -75,9 +75,11 @@ final class HostZone
 
     private static function rule(): ?string
     {
-        $file = is_file(self::LOCALTIME)
-            ? (string) file_get_contents(self::LOCALTIME, length: self::FILE_BYTES_MAX)
-            : '';
+        if (!is_file(self::LOCALTIME) || filesize(self::LOCALTIME) === 0) {
+            // Without a zone file the clock shows UTC, whatever the names say. But open_basedir may only hide it.
+            return (string) ini_get('open_basedir') === '' ? 'UTC0' : null;
+        }
+        $file = (string) file_get_contents(self::LOCALTIME, length: self::FILE_BYTES_MAX);
         $hasRule = strlen($file) < self::FILE_BYTES_MAX && preg_match('/\ATZif[2-9]/', $file) === 1;
         $found = [];
         return $hasRule && preg_match(self::RULE, $file, $found) === 1 ? $found[1] : null;

@@ -44,6 +44,8 @@ def guess(name: str) -> Zone:
 
 
 def _system_rule() -> str | None:
+    if not os.path.isfile(LOCALTIME) or os.path.getsize(LOCALTIME) == 0:
+        return "UTC0"  # The clock shows UTC then, whatever the link or /etc/timezone says.
     with suppress(OSError), open(LOCALTIME, "rb") as file:
         if os.fstat(file.fileno()).st_size <= FILE_BYTES_MAX and (found := TZIF.fullmatch(file.read(FILE_BYTES_MAX))):
             return found[1].decode("ascii")

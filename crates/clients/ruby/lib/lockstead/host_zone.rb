@@ -40,7 +40,10 @@ module Lockstead
       def windows? = !File::ALT_SEPARATOR.nil?
 
       def rule
-        file = File.binread(LOCALTIME, FILE_BYTES_MAX) if File.file?(LOCALTIME)
+        # Without a zone file the clock shows UTC, whatever the names say.
+        return 'UTC0' unless File.file?(LOCALTIME) && File.size?(LOCALTIME)
+
+        file = File.binread(LOCALTIME, FILE_BYTES_MAX)
         return unless file&.match?(/\ATZif[2-9]/) && file.bytesize < FILE_BYTES_MAX
 
         file[RULE, 1]&.force_encoding(Encoding::UTF_8)
