@@ -16,7 +16,8 @@ pub(super) fn doubts(fields: &[&str]) -> Vec<String> {
 fn step(part: &str, (unit, values): (&str, u32)) -> Option<String> {
     let (range, step) = part.split_once('/')?;
     let step: u32 = step.parse().ok()?;
-    let is_uneven = range == "*" && step > values / 2 && step < values;
+    let is_whole = matches!(range, "*" | "0") || range == format!("0-{}", values - 1);
+    let is_uneven = is_whole && step > values / 2 && step < values;
     (step > values || is_uneven || (step == values && unit == "day")).then(|| {
         format!(
             "{part:?} does not mean every {step} {unit}s: a step starts again after the field's {values} values, so \
@@ -64,6 +65,8 @@ mod tests {
             ("*/90 * * * *", "every 90 minutes"),
             ("5,0-59/61 * * * *", "every 61 minutes"),
             ("*/45 * * * *", "every 45 minutes"),
+            ("0 0/45 * * * ?", "every 45 minutes"),
+            ("0-59/45 * * * *", "every 45 minutes"),
             ("*/120 * * * * *", "every 120 seconds"),
             ("0 */48 * * *", "every 48 hours"),
             ("0 0 */30 * *", "every 30 days"),

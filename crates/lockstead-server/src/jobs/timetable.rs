@@ -101,9 +101,10 @@ impl Timetable {
         for (at, name) in ["second", "minute", "hour", "day", "month", "weekday"].into_iter().enumerate() {
             let mut alone = ["*"; 7];
             alone[at] = &fields[at];
+            let hint = if fields[at] == "?" { ". A sixth field is the second, in front, and not a year" } else { "" };
             parser
                 .parse(&alone.join(" "))
-                .map_err(|error| wrong(&format!("{name} {:?}: {}", fields[at], why(error))))?;
+                .map_err(|error| wrong(&format!("{name} {:?}: {}{hint}", fields[at], why(error))))?;
         }
         let unknown = || ScheduleError::UnknownZone(zone.chars().take(64).collect());
         let zone = TimeZone::get(zone).map_err(|_| unknown())?;
