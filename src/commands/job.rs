@@ -236,7 +236,7 @@ fn state(job: &JobBody) -> &'static str {
         (false, true) if job.paused.is_some() => "paused, running",
         (false, false) if job.paused.is_some() => "paused",
         (false, true) => "running",
-        (false, false) if job.last_start.fence.0 == 0 => "not run yet",
+        (false, false) if is_declaration(&job.last_start) => "not run yet",
         (false, false) if has_failed => "failed",
         (false, false) => "ok",
     }
@@ -279,7 +279,7 @@ fn description(job: &JobBody) -> String {
         ["schedule", &escaped(&format!("{} ({})", job.schedule, job.zone))],
         ["state", state(job)],
         ["done period", &time(job.done_period.as_deref())],
-        ["last start", &run_line(Some(&job.last_start).filter(|run| run.fence.0 != 0))],
+        ["last start", &run_line(Some(&job.last_start).filter(|run| !is_declaration(run)))],
         ["last success", &run_line(job.last_success.as_ref())],
         ["last failure", &run_line(job.last_failure.as_ref())],
         ["next run", &time(next_run(job))],
@@ -293,6 +293,11 @@ fn description(job: &JobBody) -> String {
     let further = [("failed how", failure), ("overdue after", job.overdue_after_ms.map(in_words)), ("paused", pause)];
     let further = further.into_iter().filter_map(|(heading, text)| Some([heading.to_owned(), text?]));
     table(&rows.map(|row| row.map(str::to_owned)).into_iter().chain(further).collect::<Vec<_>>())
+}
+
+/// Whether a job's last start only stands for its declaration.
+fn is_declaration(run: &RunBody) -> bool {
+    run.result.as_deref() == Some("declared")
 }
 
 fn run_line(run: Option<&RunBody>) -> String {

@@ -32,10 +32,11 @@ fn a_declared_job_is_overdue_if_its_first_run_never_comes() {
     let api = cluster.api(cluster.leader_and_others::<2>().1[0]);
     let yearly = declare(&api, &json!({"name": "later", "schedule": "@yearly", "overdue_after_ms": 0})).must_be_ok();
     let later = job(&api, "later");
-    assert_eq!((&later["overdue_at"], &later["last_start"]["fence"]), (&yearly.body["next_period"], &json!(0)));
+    assert_eq!((&later["overdue_at"], &later["last_start"]["fence"]), (&yearly.body["next_period"], &json!(1)));
+    assert_eq!(later["last_start"]["result"], "declared");
     declare(&api, &json!({"name": "never", "schedule": "* * * * * *"})).must_be_ok();
     eventually("it is overdue", secs(10), || (job(&api, "never")["overdue"] == true).then_some(()));
-    api.post("/v1/admin/jobs/forget", &json!({"name": "never", "fence": 0})).unwrap().must_be_ok();
+    api.post("/v1/admin/jobs/forget", &json!({"name": "never", "fence": 1})).unwrap().must_be_ok();
 }
 
 #[test]
@@ -82,6 +83,8 @@ fn a_host_with_a_wrong_guess_takes_its_own_record_over_and_no_other() {
     api.acquire(&run("K", "Etc/UTC", Some("JST-9"), None)).unwrap().must_be(409, "other_zone");
     // An older client has just run this period, and has counted it in UTC.
     succeed(&api, &run("L", "Etc/UTC", None, Some(LONG_AGO)));
+    declare(&api, &json!({"name": "L", "schedule": "0 3 1 1 *", "zone": "Etc/UTC", "zone_rule": "JST-9"})).must_be_ok();
+    assert_eq!(job(&api, "L")["zone"], "Etc/UTC");
     api.acquire(&run("L", "Etc/UTC", Some("JST-9"), None)).unwrap().must_be(409, "already_done");
     for (rule, field) in [("nine", "zone_rule"), ("ODD-1:07", "zone")] {
         let refused = api.acquire(&run("M", "Etc/UTC", Some(rule), None)).unwrap().must_be(400, "invalid_field");

@@ -53,7 +53,7 @@ func TestDeclaredJobHasARecordBeforeItsFirstRun(t *testing.T) {
 		t.Fatalf("got %v and %v", next, err)
 	}
 	job, err := client.GetJob(t.Context(), name)
-	if err != nil || job == nil || job.LastStart.Fence != 0 || !job.OverdueAt.Equal(next.Add(90*time.Minute)) {
+	if err != nil || job == nil || job.LastStart.Fence != 1 || !job.OverdueAt.Equal(next.Add(90*time.Minute)) {
 		t.Errorf("got %+v and %v", job, err)
 	}
 }

@@ -18,7 +18,7 @@ type Job struct {
 	Schedule    string    `json:"schedule"`     // of the last start or declaration
 	Zone        string    `json:"zone"`         // of the last start or declaration
 	DonePeriod  time.Time `json:"done_period"`  // the last period that succeeded
-	LastStart   JobRun    `json:"last_start"`   // its Fence is 0 if the job was declared and has never run
+	LastStart   JobRun    `json:"last_start"`   // until the first run: Fence 1, and the time of the declaration
 	LastSuccess *JobRun   `json:"last_success"` // nil if there is none
 	LastFailure *JobRun   `json:"last_failure"` // nil if there is none; a lock that expired or was broken counts
 	Running     bool      `json:"running"`
@@ -29,7 +29,7 @@ type Job struct {
 	_ extensible
 }
 
-func (j Job) isWhole() bool { return j.Name != "" && j.Schedule != "" }
+func (j Job) isWhole() bool { return j.Name != "" && j.LastStart.Fence > 0 }
 
 // JobRun is one run of a scheduled job.
 type JobRun struct {

@@ -344,7 +344,7 @@ export interface Job {
   zone: string;
   /** The last period that succeeded. */
   done_period: string | null;
-  /** Its `fence` is 0 if the job was declared and has never run. */
+  /** Until the first run, its `result` is `declared`. */
   last_start: JobRun;
   last_success: JobRun | null;
   /** A lock that expired or was broken counts as a failure. */
@@ -367,6 +367,8 @@ export interface JobRun {
   /** `null` while it runs, and if it was released without a result. */
   duration_ms: number | null;
   host: string | null;
+  /** In a `Job`, such as `done` or `timed_out`. An older node leaves it out. */
+  result?: string;
 }
 
 /**

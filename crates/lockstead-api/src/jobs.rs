@@ -82,7 +82,7 @@ pub struct RunBody {
     pub duration_ms: Option<u64>,
     /// The first 64 bytes of its label `host`.
     pub host: Option<String>,
-    /// In a job's record: `done`, `failed`, `timed_out`, `expired` or `broken`. Absent without a result.
+    /// In a job's record: `done`, `failed`, `timed_out`, `expired`, `broken` or `declared`. Absent without a result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result: Option<String>,
     /// The exit code of a command that `failed`, if it was reported.
@@ -92,6 +92,10 @@ pub struct RunBody {
 
 impl RunBody {
     fn of(job: &Job, run: &Run) -> Self {
+        if run.fence == Fence(0) {
+            // The Go client of 0.2.0 takes a record with fence 0 for the answer of a stranger.
+            return Self { fence: Fence(1), result: Some("declared".to_owned()), ..run.into() };
+        }
         let result = job.result_of(run.fence);
         let exit_code = result.and_then(RunResult::exit_code);
         Self { result: result.map(|result| result.as_str().to_owned()), exit_code, ..run.into() }
@@ -142,7 +146,7 @@ pub struct JobBody {
     pub zone: String,
     /// The last successful period. Null before the first success, and after a reset.
     pub done_period: Option<String>,
-    /// The last run that began. If the job was declared and has never run, this has `fence` 0 and the time of that.
+    /// The last run that began. Until the first, it has the `result` `declared`, `fence` 1, and the time of the declaration.
     pub last_start: RunBody,
     /// The last run that succeeded.
     pub last_success: Option<RunBody>,
@@ -218,8 +222,8 @@ pub struct ChangeJobBody {
     /// The job's lock.
     #[schemars(length(min = 1, max = 1_024))]
     pub name: String,
-    /// The fence of its last start, or 0 if it has never run. A job that has started since is not touched.
-    #[schemars(range(max = 9_007_199_254_740_991_u64))]
+    /// The fence of its last start. A job that has started since is not touched.
+    #[schemars(range(min = 1, max = 9_007_199_254_740_991_u64))]
     pub fence: u64,
 }
 
@@ -235,7 +239,7 @@ impl ChangeJobBody {
     /// # Errors
     /// The name of the field that is wrong.
     pub fn check(self, action: JobAction) -> Result<JobChange, &'static str> {
-        let fence = Some(Fence(self.fence)).filter(|fence| *fence <= FENCE_MAX).ok_or("fence of a job")?;
+        let fence = Some(Fence(self.fence)).filter(|fence| (Fence(1)..=FENCE_MAX).contains(fence)).ok_or("fence")?;
         Ok(JobChange { lock: lock(&self.name)?, fence, action })
     }
 }

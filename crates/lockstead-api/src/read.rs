@@ -89,9 +89,6 @@ fn broken_rule(fault: &str) -> Option<ErrorBody> {
         "exit_code of a success" => {
             ErrorBody::field(ErrorCode::InvalidField, "exit_code", r#"given only with the result "failed""#)
         }
-        "fence of a job" => {
-            ErrorBody::field(ErrorCode::InvalidField, "fence", format!("an integer from 0 to {}", FENCE_MAX.0))
-        }
         "no schedule" => ErrorBody::field(ErrorCode::InvalidField, "schedule", "given if zone or at is"),
         _ => return None,
     })

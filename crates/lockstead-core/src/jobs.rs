@@ -166,13 +166,14 @@ pub struct Pause {
 }
 
 impl Job {
-    /// The record after a host has said that it will run the job. No run is changed.
+    /// The record after a host has said that it will run the job. No run is changed, and neither is the zone, in
+    /// which the last success was counted.
     pub(crate) fn declared(before: Option<&Self>, lock: &LockKey, due: &Due, overdue_after_ms: Option<u64>) -> Self {
         let mut job = before.cloned().unwrap_or_else(|| Self::unstarted(lock, due));
         if before.is_none_or(|before| before.schedule.expression != due.schedule.expression) {
             job.notes.counts_after = Some(due.at);
         }
-        job.schedule = due.schedule.clone();
+        job.schedule.expression = due.schedule.expression.clone();
         job.notes.overdue_after_ms = overdue_after_ms.or(job.notes.overdue_after_ms);
         job
     }

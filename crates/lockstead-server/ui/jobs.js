@@ -120,7 +120,7 @@ function state(job, now) {
   }
   if (overdue) return overdueNote;
   if (paused) return pauseNote;
-  if (last_start.fence === 0) return badge("Not run yet");
+  if (last_start.result === "declared") return badge("Not run yet");
   if (last_failure?.fence === last_start.fence) return badge("Failed", "warn");
   return last_success?.fence === last_start.fence
     ? badge("Succeeded", "good")

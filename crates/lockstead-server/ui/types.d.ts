@@ -69,6 +69,7 @@ export interface Run {
   started_at: string;
   duration_ms: number | null;
   host: string | null;
+  result?: string;
 }
 
 export interface Job {

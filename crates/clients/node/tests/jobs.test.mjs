@@ -87,7 +87,7 @@ test("a declared job has a record before its first run", limit, async () => {
   const next = await direct.declareJob(name, "@yearly", options);
   assert.match(next.toISOString(), /-01-01T00:00:00/);
   const job = await direct.getJob(name);
-  assert.equal(job.last_start.fence, 0);
+  assert.equal(job.last_start.result, "declared");
   assert.equal(new Date(job.overdue_at) - next, 90_000);
 });
 

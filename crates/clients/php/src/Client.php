@@ -375,8 +375,8 @@ class Client
     }
 
     /**
-     * Reads the record of a scheduled job, as in the HTTP interface. If it was declared and has never run, the `fence`
-     * of `last_start` is 0.
+     * Reads the record of a scheduled job, as in the HTTP interface. Until the first run, the `result` of `last_start`
+     * is "declared".
      *
      * @return Job|null null if there is none
      */

@@ -35,7 +35,7 @@ final class JobTest extends TestCase
         $job = $this->client->getJob($this->name);
         self::assertSame('01-01 00:00', $first->format('m-d H:i'));
         self::assertGreaterThan(new DateTimeImmutable(), $first);
-        self::assertSame([0, 7_200_000], [$job['last_start']['fence'], $job['overdue_after_ms']]);
+        self::assertSame([1, 7_200_000], [$job['last_start']['fence'], $job['overdue_after_ms']]);
         $this->expectException(RefusedException::class);
         $this->client->declareJob($this->name, 'often');
     }

@@ -19,7 +19,7 @@ class JobTest < TestCase
     job = client.job(name)
     assert_equal [1, 1, 0], [first.month, first.day, first.hour]
     assert_operator first, :>, Time.now
-    assert_equal [0, 7_200_000], [job[:last_start][:fence], job[:overdue_after_ms]]
+    assert_equal [1, 7_200_000], [job[:last_start][:fence], job[:overdue_after_ms]]
     assert_equal 'invalid_field', assert_raises(Lockstead::Refused) { client.declare_job(name, 'often') }.code
   end
 

@@ -9,7 +9,7 @@ use crate::level::Level;
 use crate::name::{KeyName, LockKey};
 use crate::record::{Hold, Record};
 use crate::request::{Acquire, Limited, Outcome, Request};
-use crate::units::WallTime;
+use crate::units::{Fence, WallTime};
 
 impl RoundBuilder<'_> {
     /// The refusal of an acquire for a run that may not begin.
@@ -91,9 +91,13 @@ impl RoundBuilder<'_> {
 
     pub(super) fn change_job(&mut self, request: &Request, JobChange { lock, fence, action }: &JobChange) {
         let waited_ms = self.waited_ms(request);
+        // Callers see fence 1 for a job that has never run.
+        let seen = |fence: Fence| fence.max(Fence(1));
         let refusal = match self.view.job(lock) {
             None => JobRefusal::Unknown,
-            Some(job) if job.last_start.fence != *fence => JobRefusal::OtherStart(job.last_start.fence),
+            Some(job) if seen(job.last_start.fence) != seen(*fence) => {
+                JobRefusal::OtherStart(seen(job.last_start.fence))
+            }
             Some(_) if self.running_period(lock).is_some() => JobRefusal::Running,
             Some(job) => {
                 match action {

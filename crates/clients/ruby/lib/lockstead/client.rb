@@ -118,8 +118,8 @@ module Lockstead
       answer.time(:next_period) if answer.value
     end
 
-    # The record of a scheduled job, as the API says it; nil if there is none. If it was declared and has never run, the
-    # +:fence+ of +:last_start+ is 0.
+    # The record of a scheduled job, as the API says it; nil if there is none. Until the first run, the +:result+ of
+    # +:last_start+ is 'declared'.
     def job(name)
       answer = call(Request.job(Input.string(:name, name)))
       answer.value unless answer.code == 'unknown_job'

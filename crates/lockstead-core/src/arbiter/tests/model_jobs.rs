@@ -50,7 +50,8 @@ impl Model {
                 if !due.agreeing_zones.iter().chain([&due.schedule.zone]).any(|zone| *zone == job.schedule.zone) {
                     return Outcome::JobRefused(JobRefusal::OtherZone(job.schedule.zone.clone()));
                 }
-                if std::mem::replace(&mut job.schedule, due.schedule.clone()).expression != due.schedule.expression {
+                let expression = &due.schedule.expression;
+                if std::mem::replace(&mut job.schedule.expression, expression.clone()) != *expression {
                     job.notes.counts_after = Some(due.at);
                 }
                 if overdue_after_ms.is_some() {
@@ -99,8 +100,8 @@ impl Model {
     pub(super) fn change_job(&mut self, JobChange { lock, fence, action }: &JobChange) -> Outcome {
         let (now, is_running) = (self.wall(), self.running_period(lock).is_some());
         let Some(job) = self.jobs.get_mut(lock) else { return Outcome::JobRefused(JobRefusal::Unknown) };
-        if job.last_start.fence != *fence {
-            return Outcome::JobRefused(JobRefusal::OtherStart(job.last_start.fence));
+        if job.last_start.fence.0.max(1) != fence.0.max(1) {
+            return Outcome::JobRefused(JobRefusal::OtherStart(Fence(job.last_start.fence.0.max(1))));
         }
         if is_running {
             return Outcome::JobRefused(JobRefusal::Running);
