@@ -41,10 +41,11 @@ def test_the_rule_is_the_last_line_of_a_zone_file(localtime, content, rule):
     assert _zone.host_zone() == ("Etc/UTC", rule)
 
 
-def test_the_clock_shows_utc_if_the_link_has_no_file(localtime):
+def test_the_clock_shows_utc_if_the_zone_file_is_empty(localtime):
     localtime.unlink()
-    localtime.symlink_to(localtime.with_name("zoneinfo") / "Asia/Nowhere")
-    assert _zone.host_zone() == ("Asia/Nowhere", "UTC0")
+    localtime.touch()
+    localtime.with_name("timezone").write_text("Asia/Tokyo\n")
+    assert _zone.host_zone() == ("Asia/Tokyo", "UTC0")
 
 
 def test_a_stale_name_beside_a_copied_file_is_a_guess_too(localtime):
