@@ -223,6 +223,11 @@ fn every_metric_stands_in_the_manual_with_its_labels_and_every_metric_of_the_man
     assert!(fresh.shows(&[(r#"refusals_total{code="limit_exceeded"}"#, 0.0)]), "an alert needs the 0: {fresh:?}");
     take(&api, "L", secs(60));
     api.acquire(&json!({"name": "L"})).unwrap().must_be(409, "held");
+    let run = api.acquire(&json!({"name": "J", "schedule": "@daily"})).unwrap().must_be_ok();
+    let done = json!({"name": "J", "token": run.body["token"], "result": "done"});
+    api.post("/v1/locks/release", &done).unwrap().must_be_ok();
+    let has_job = |text: &String| text.contains("job_last_success_timestamp_seconds{");
+    eventually("the job has its series", WITHIN, || page(api).filter(has_job));
     let waits = cluster.start_standby();
     let not_ready = eventually("a node that waits answers", WITHIN, || page(cluster.api(waits)));
     let shown = metrics_on(&[page(api).unwrap(), not_ready]);
