@@ -76,7 +76,10 @@ impl View {
     fn successor_at(&self, address: &Endpoint) -> Option<&MemberBody> {
         let member = self.member_at(address).filter(|member| self.more.successors.contains(&member.id))?;
         let answers_leader = self.more.vitals.iter().any(|it| it.id == member.id && it.answers_leader == Some(true));
-        (answers_leader || member.reachable != Some(false)).then_some(member)
+        // A new leader calls a member unreachable until it has answered a heartbeat, even if it answers probes.
+        let silence = member.last_contact_ms.map_or(self.asked_after, Duration::from_millis);
+        let may_still_answer = silence < ANSWER_TIME_MAX;
+        (answers_leader || may_still_answer || member.reachable != Some(false)).then_some(member)
     }
 
     /// Whether a successor at one of the addresses has not answered since the command began. It may have just died.
