@@ -9,7 +9,7 @@ mod scale;
 
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::LazyLock;
+use std::sync::{Condvar, LazyLock, Mutex};
 use std::thread;
 use std::time::Duration;
 
@@ -21,6 +21,8 @@ use lockstead_chaos::faults::Kind;
 const CHAOS: &str = env!("CARGO_BIN_EXE_lockstead-chaos");
 /// A bug is found by then.
 const FOUND_WITHIN: Duration = secs(300);
+/// The most runs at once. Each takes most of a slow core, and starved nodes miss deadlines, which is a violation.
+const RUNS_MAX: usize = 3;
 
 /// A mistake that nodes make if told so, for how many seconds each run tries to find it, and how.
 struct Bug {
@@ -84,8 +86,15 @@ fn brief_faults() -> String {
 
 /// The exit code of a run, and what it said.
 fn chaos(args: &[&str]) -> (Option<i32>, String) {
+    static RUNNING: Mutex<usize> = Mutex::new(0);
+    static ENDED: Condvar = Condvar::new();
     LazyLock::force(&LOCKSTEAD);
-    let output = Command::new(CHAOS).args(args).output().expect("the program runs");
+    let running = RUNNING.lock().expect("nothing panics under it");
+    *ENDED.wait_while(running, |running| *running == RUNS_MAX).expect("nothing panics under it") += 1;
+    let output = Command::new(CHAOS).args(args).output();
+    *RUNNING.lock().expect("nothing panics under it") -= 1;
+    ENDED.notify_one();
+    let output = output.expect("the program runs");
     let said = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
     (output.status.code(), said.concat())
 }
