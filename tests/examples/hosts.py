@@ -111,6 +111,8 @@ def localised(example: Example, cluster: Cluster, folder: Path) -> str:
         code = code.replace("locks.example.com", host).replace("6380", str(port))
     if cluster.certificates:
         code = code.replace("/etc/lockstead/ca.pem", str(cluster.certificates.ca))
+    # The test runs at any time of day.
+    code = re.sub(r"--start-within \w+", "--start-within 25h", code)
     if is_endless(example) and "--catch-up" not in code:
         for nightly, every_second in EVERY_SECOND.items():
             code = code.replace(nightly, every_second)
