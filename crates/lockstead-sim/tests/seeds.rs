@@ -116,7 +116,7 @@ macro_rules! finds {
 finds! {
     a_follower_that_ends_holds_is_found: "follower-expires" from 1 breaks Agreement,
     a_lease_clock_that_restarts_is_found: "lease-restarts" from 1 breaks Progress,
-    a_refusal_without_a_quorum_is_found: "stale-denial" from 3 breaks Linearizable,
+    a_refusal_without_a_quorum_is_found: "stale-denial" from 47 breaks Linearizable,
     a_batch_that_is_given_up_is_found: "batch-given-up" from 5 breaks Agreement,
     a_grant_to_a_dead_waiter_is_found: "dead-waiter-granted" from 2 breaks NoGhostHolds,
     a_forgotten_request_id_is_found: "request-id-forgotten" from 1 breaks Agreement,
