@@ -168,7 +168,7 @@ impl Clients {
                 Some(format!("{verb} {} #{} {rest}", hold.asked.terms().locks().last()?.name(), hold.fence.0))
             }
             Ask::Job(lock, below, action) => {
-                let started = model.jobs.get(&lock_key(lock)).map_or(1, |job| job.last_start.fence.0);
+                let started = model.jobs.get(&lock_key(lock)).map_or(1, |job| job.last_start.fence.0.max(1));
                 Some(format!("job {lock} #{} {action}", started - below))
             }
             Ask::Swap(id, steps) => {
