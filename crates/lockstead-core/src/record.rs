@@ -101,7 +101,7 @@ enum StoredMode {
     Extended(Mode, Extent),
 }
 
-/// Writes a [`StoredHold`] without making one, because a hold is encoded whenever its size is needed.
+/// Writes a `StoredHold` without making one, because a hold is encoded whenever its size is needed.
 impl Serialize for Hold {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // Every field is named, so that a new one can't be left out of the log. `StoredHold` is released and can't gain
