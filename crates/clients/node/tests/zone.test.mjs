@@ -25,7 +25,8 @@ function pretend(t, { tz, link, file, timezone }) {
   if (link) fs.symlinkSync(target, localtime);
   if (file) fs.writeFileSync(target, file);
   if (timezone) fs.writeFileSync(join(root, "timezone"), timezone);
-  for (const method of ["openSync", "readFileSync", "readlinkSync"]) {
+  const methods = ["openSync", "readFileSync", "readlinkSync", "statSync"];
+  for (const method of methods) {
     const real = fs[method];
     t.mock.method(fs, method, (path, ...rest) =>
       real(String(path).replace(/^\/etc\b/, root), ...rest),
@@ -56,6 +57,7 @@ for (const [what, host, zone, zoneRule] of [
   ["true UTC", { link: "Etc/UTC", file: tzif("UTC0") }, "Etc/UTC"],
   ["UTC called Tokyo", inTokyo(tzif("UTC0")), "Asia/Tokyo", "UTC0"],
   ["no file", {}, "UTC"],
+  ["a dangling link", { link: "Asia/Tokyo" }, "Asia/Tokyo", "UTC0"],
   ["the longest rule", inTokyo(tzif(longest)), "Asia/Tokyo", longest],
   ["a longer rule", inTokyo(tzif(`${longest}A`)), "Asia/Tokyo"],
   ["an empty rule", inTokyo(tzif("")), "Asia/Tokyo"],
