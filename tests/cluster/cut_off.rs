@@ -105,6 +105,22 @@ fn a_leader_that_is_heard_but_hears_nothing_is_replaced_or_still_leads_honestly(
     cluster.must_work();
 }
 
+/// The ticks of the held lock make that follower's log the longest, and its vote is needed, so nobody else can win. With
+/// this election timeout, its turn comes after 4 s of silence.
+#[test]
+fn a_leader_without_a_quorum_is_replaced_by_its_last_follower_even_if_that_campaigns_last() {
+    let mut cluster = Setup::of(5).with_args(&["--election-ms", "3000"]).with_proxied_peers().start();
+    let (old, [first, second, dead, last]) = cluster.leader_and_others();
+    let held = take(&cluster.api(old), "L", secs(600));
+    cluster.node(dead).kill();
+    for cut in [first, second] {
+        cluster.link(old, cut).set(Mode::Cut);
+        cluster.link(cut, old).set(Mode::Cut);
+    }
+    cluster.leader_among(&[first, second, last]);
+    insist(&[cluster.api(first)], secs(20), |api| api.renew("L", &held.token, 60_000)).must_be_ok();
+}
+
 #[test]
 fn a_follower_that_is_cut_off_answers_503_and_disturbs_nobody() {
     let cluster = Setup::steady(3).through_proxies().start();

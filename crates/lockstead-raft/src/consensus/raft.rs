@@ -82,7 +82,7 @@ pub(crate) fn raft_config(timing: Timing) -> Config {
         election_timeout_max: millis(timing.lease()),
         // A leader without a quorum pauses its heartbeats. Otherwise the followers that it still reaches would never
         // elect another leader.
-        quorum_loss_probe_interval: Some(2 * millis(timing.lease())),
+        quorum_loss_probe_interval: Some(millis(timing.heartbeat_pause())),
         // The `snapshots` module decides when to take a snapshot.
         snapshot_policy: SnapshotPolicy::Never,
         // That module also purges the log, because openraft's limit counts entries and ignores their size.

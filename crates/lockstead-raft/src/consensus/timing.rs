@@ -10,6 +10,11 @@ use std::time::Duration;
 /// moment at which the heartbeat was sent.
 const LEASE_MIN: Duration = Duration::from_millis(1_500);
 const SIGN_MIN: Duration = Duration::from_secs(3);
+/// The slowest network and disk that the timeouts cover.
+const SLOW_ROUND_TRIP: Duration = Duration::from_millis(200);
+const SLOW_SYNC: Duration = Duration::from_millis(300);
+/// With seven voters, the last follower campaigns after this many turns.
+const TURNS_MAX: u32 = 5;
 
 /// The timeouts that follow from `--election-ms`.
 #[derive(Clone, Copy, Debug)]
@@ -27,6 +32,15 @@ impl Timing {
     /// that its followers can elect another leader.
     pub(crate) fn lease(self) -> Duration {
         LEASE_MIN.max(self.election / 2)
+    }
+
+    /// The time for which a leader without a quorum pauses its heartbeats, before it sends them again for as long.
+    ///
+    /// The follower that it still reaches has the longest log, so that may be the only one that can win. The pause
+    /// outlasts its campaign even if it goes last. Otherwise the heartbeats would stop every one of its campaigns.
+    pub(crate) fn heartbeat_pause(self) -> Duration {
+        let last_turn = self.first_turn(SLOW_ROUND_TRIP) + self.turn(SLOW_ROUND_TRIP, SLOW_SYNC) * TURNS_MAX;
+        self.silence(SLOW_ROUND_TRIP) + last_turn.max(self.stand_back()) + self.vote()
     }
 
     /// The timeout of a vote request.
