@@ -183,6 +183,7 @@ async fn start(config: &NodeConfig, tls: Option<Tls>) -> Result<(Node, Addresses
         overdue_after: config.options.overdue_after,
         job_metrics: config.options.named_job_prefixes(),
         redis_default_ttl_ms: config.redis_default_ttl_ms,
+        cluster_name: config.options.cluster_name.clone(),
         names: names(&config.options),
         drain_grace: SHUTDOWN_GRACE,
         log_lines: STDERR.counts().clone(),

@@ -41,6 +41,7 @@ mod quorum;
 mod redis;
 mod renewals;
 mod restarts;
+mod searches;
 mod secure;
 mod sharing;
 mod slow_clients;

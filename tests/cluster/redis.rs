@@ -152,7 +152,7 @@ fn a_key_is_an_ordinary_hold_that_outlives_the_leader() {
     let (mut redis, api) = (Redis::at(&mut cluster, follower), cluster.api(follower));
     redis.check("SETNX L me => :1\nPTTL L => :-1");
     let holder = api.acquire(&json!({"name": "L"})).unwrap().must_be(409, "held").body["error"]["holders"][0].clone();
-    assert_eq!(holder["metadata"], json!({"lockstead.redis": "me", "lockstead.redis.no_ttl": ""}));
+    assert_eq!(holder["metadata"], json!({"host": "127.0.0.1", "lockstead.redis": "me", "lockstead.redis.no_ttl": ""}));
     assert_eq!(holder["via"], "redis");
     cluster.node(leader).kill();
     let fence = eventually("there is a leader", secs(60), || {
@@ -175,6 +175,26 @@ fn a_key_is_an_ordinary_hold_that_outlives_the_leader() {
          PEXPIRE short 500 => :1",
     );
     api.acquire(&json!({"name": "short", "wait_ms": 20_000})).unwrap().must_be_ok();
+}
+
+#[test]
+fn the_labels_name_the_client_that_took_a_lock_if_they_have_room() {
+    let mut cluster = Setup::of(1).with_args(&LISTEN).start();
+    let (mut first, mut second, api) = (Redis::at(&mut cluster, 1), Redis::at(&mut cluster, 1), cluster.api(1));
+    let name_on = |lock| api.get(lock).unwrap().must_be_ok().body["holders"][0]["metadata"]["client"].clone();
+    first.check("CLIENT SETNAME billing => +OK\nSET L a EX 600 => +OK");
+    second.call(&["HELLO", "2", "SETNAME", &"ü".repeat(1_000)]);
+    second.check("EXPIRE L 900 => :1");
+    assert_eq!(name_on("L"), "billing");
+    second.check("SET L b EX 600 => +OK");
+    assert_eq!(name_on("L"), "ü".repeat(64));
+
+    let keys: Vec<_> = (0..64).map(|number| format!("k{number}")).collect();
+    let (script, value) =
+        ("for _, key in ipairs(KEYS) do redis.call('set', key, ARGV[1], 'ex', 600) end", "v".repeat(250));
+    let command: Vec<_> = ["EVAL", script, "64"].into_iter().chain(keys.iter().map(String::as_str)).collect();
+    assert_eq!(second.call(&[&command[..], &[&value]].concat()), "$-1");
+    assert!(name_on("k0").is_null());
 }
 
 #[test]

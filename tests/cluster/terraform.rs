@@ -55,6 +55,24 @@ fn runs_exclude_each_other_and_native_clients() {
 }
 
 #[test]
+fn the_labels_name_the_user_and_the_host_of_a_run_if_they_have_room() {
+    let cluster = Cluster::start(1);
+    let api = cluster.api(1);
+    for (who, user, host) in [
+        (json!("ann@example.com@runner-7"), json!("ann@example.com"), json!("runner-7")),
+        (json!("ann"), json!("ann"), Value::Null),
+        (json!(7), Value::Null, Value::Null),
+        (json!("a@".repeat(1_500)), Value::Null, Value::Null),
+    ] {
+        let info = json!({"ID": "a", "Who": who}).to_string();
+        api.call("LOCK", PATH, Some(info.as_bytes()), secs(30)).unwrap().must_be_ok();
+        let labels = api.get("tf/prod").unwrap().body["holders"][0]["metadata"].clone();
+        assert_eq!((&labels["user"], &labels["host"], &labels["lockstead.terraform"]), (&user, &host, &json!(info)));
+        call(api, "UNLOCK", "", Some("a")).must_be_ok();
+    }
+}
+
+#[test]
 fn a_wrong_request_changes_nothing_and_the_log_says_why() {
     let cluster = Cluster::start(1);
     let api = cluster.api(1);

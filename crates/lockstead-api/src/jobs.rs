@@ -204,13 +204,62 @@ pub struct JobPage {
     pub jobs: Vec<JobBody>,
     /// Give this as `after` to get the next page; null after the last one.
     pub next: Option<String>,
+    /// Only if `state` was given: how many jobs with the `prefix` are in each state, whatever `contains` and `after` are.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub counts: Option<JobCounts>,
+}
+
+/// The state of a job. It is the first of these that applies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum JobState {
+    /// An operator has paused it.
+    Paused,
+    /// A period has not succeeded in time.
+    Overdue,
+    /// Its last start still holds the lock.
+    Running,
+    /// Its last start failed, expired or was broken.
+    Failed,
+    /// None of the above.
+    Ok,
+}
+
+/// The number of jobs in each state. A job counts only for the first that applies: paused, overdue, running, failed, ok.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct JobCounts {
+    /// Jobs that an operator has paused.
+    pub paused: u64,
+    /// Jobs with a period that has not succeeded in time.
+    pub overdue: u64,
+    /// Jobs whose last start still holds the lock.
+    pub running: u64,
+    /// Jobs whose last start failed, expired or was broken.
+    pub failed: u64,
+    /// All other jobs.
+    pub ok: u64,
+}
+
+impl Extend<JobState> for JobCounts {
+    fn extend<T: IntoIterator<Item = JobState>>(&mut self, states: T) {
+        for state in states {
+            *match state {
+                JobState::Paused => &mut self.paused,
+                JobState::Overdue => &mut self.overdue,
+                JobState::Running => &mut self.running,
+                JobState::Failed => &mut self.failed,
+                JobState::Ok => &mut self.ok,
+            } += 1;
+        }
+    }
 }
 
 impl JobPage {
     /// A page of these jobs.
     #[must_use]
     pub fn new(jobs: Vec<JobBody>, has_more: bool) -> Self {
-        Self { next: jobs.last().filter(|_| has_more).map(|last| last.name.clone()), jobs }
+        Self { next: jobs.last().filter(|_| has_more).map(|last| last.name.clone()), jobs, counts: None }
     }
 }
 

@@ -153,6 +153,9 @@ pub struct CallerAnswer {
     pub key: Option<String>,
     /// What it may do, as scopes.
     pub allow: Vec<String>,
+    /// The `--cluster-name` of the node that responds. Null if it has none.
+    #[serde(default)]
+    pub cluster_name: Option<String>,
 }
 
 impl CallerAnswer {
@@ -163,6 +166,7 @@ impl CallerAnswer {
         Self {
             key: key.map(|name| name.as_str().to_owned()),
             allow: scopes.map_or_else(|| vec!["admin:*".to_owned()], listed),
+            cluster_name: None,
         }
     }
 }

@@ -43,7 +43,10 @@ pub use compat::{
 pub use error::{ErrorBody, ErrorCode, ErrorDetail};
 pub use holders::{BrokenHold, HeldLock, Holder, Holders, LockPage, LockState, Terms, Waiter};
 pub use job_settings::{DeclareJobAnswer, DeclareJobBody, PauseJobBody, ResumeJobBody};
-pub use jobs::{ChangeJobAnswer, ChangeJobBody, JobBody, JobPage, JobResult, PauseBody, ReleaseRequest, RunBody};
+pub use jobs::{
+    ChangeJobAnswer, ChangeJobBody, JobBody, JobCounts, JobPage, JobResult, JobState, PauseBody, ReleaseRequest,
+    RunBody,
+};
 pub use keys::{
     CallerAnswer, KEY_MS_MAX, KEY_PREFIX, KeyAnswer, KeyBody, KeysAnswer, NewKeyBody, RevokeKeyBody, RotateKeyBody,
     key_hash, key_hash_hex,
@@ -58,8 +61,8 @@ pub use members::{
 };
 pub use operate::{BreakAnswer, BreakBody, CheckAnswer, WaitedForBody, WaitingAnswer};
 pub use query::{
-    CheckQuery, Consistency, GetQuery, HistoryQuery, JobQuery, JobsQuery, ListQuery, TerraformQuery, WaitingQuery,
-    WatchQuery,
+    CheckQuery, Consistency, GetQuery, HistoryQuery, JobQuery, JobsQuery, ListOptions, ListQuery, TerraformQuery,
+    WaitingQuery, WatchQuery,
 };
 pub use read::parse;
 pub use refusal::{MoreDetail, NewerCode, Refusal};

@@ -13,6 +13,7 @@ use lockstead_core::{Fence, LockKey, LockName, Ttl};
 use percent_encoding::percent_decode_str;
 
 use crate::error::{ErrorBody, ErrorCode};
+use crate::jobs::JobState;
 use crate::watch::EventId;
 use crate::{LISTED_MAX, OVERDUE_AFTER_MS_MAX, QUEUED_MS_MAX, WAIT_MS_MAX};
 
@@ -45,11 +46,7 @@ impl GetQuery {
     /// What is wrong, as the body of a 400.
     pub fn parse(query: &str) -> Result<Self, ErrorBody> {
         let [name, consistency] = fields(query, ["name", "consistency"])?;
-        let consistency = match consistency.as_deref() {
-            None | Some("linearizable") => Consistency::Linearizable,
-            Some("stale") => Consistency::Stale,
-            Some(_) => return Err(wrong("consistency", "linearizable or stale")),
-        };
+        let consistency = consistency_of(consistency.as_deref())?;
         Ok(Self { name: lock_name(name)?, consistency })
     }
 
@@ -57,6 +54,34 @@ impl GetQuery {
     #[must_use]
     pub fn lock(&self) -> LockKey {
         LockKey::in_default(&self.name)
+    }
+}
+
+fn consistency_of(text: Option<&str>) -> Result<Consistency, ErrorBody> {
+    match text {
+        None | Some("linearizable") => Ok(Consistency::Linearizable),
+        Some("stale") => Ok(Consistency::Stale),
+        Some(_) => Err(wrong("consistency", "linearizable or stale")),
+    }
+}
+
+/// The fields that the lists of locks, jobs and past holds have in common.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ListOptions {
+    /// Only names that contain this text are listed, whatever the case of their ASCII letters. It may be empty.
+    pub contains: String,
+    /// How fresh the response must be.
+    pub consistency: Consistency,
+}
+
+impl ListOptions {
+    fn of(contains: Option<String>, consistency: Option<&str>) -> Result<Self, ErrorBody> {
+        let contains = contains.unwrap_or_default();
+        if contains.len() > NAME_BYTES_MAX {
+            return Err(wrong("contains", format!("at most {NAME_BYTES_MAX} bytes of UTF-8")));
+        }
+        Ok(Self { contains, consistency: consistency_of(consistency)? })
     }
 }
 
@@ -81,6 +106,16 @@ impl ListQuery {
         Self::of(prefix, after, limit)
     }
 
+    /// As [`ListQuery::parse`], for a query that may have the fields of [`ListOptions`] too.
+    ///
+    /// # Errors
+    /// What is wrong, as the body of a 400.
+    pub fn parse_with_options(query: &str) -> Result<(Self, ListOptions), ErrorBody> {
+        let [prefix, after, limit, contains, consistency] =
+            fields(query, ["prefix", "after", "limit", "contains", "consistency"])?;
+        Ok((Self::of(prefix, after, limit)?, ListOptions::of(contains, consistency.as_deref())?))
+    }
+
     fn of(prefix: Option<String>, after: Option<String>, limit: Option<String>) -> Result<Self, ErrorBody> {
         Ok(Self { prefix: prefix.unwrap_or_default(), after: after.unwrap_or_default(), limit: listed_max(limit)? })
     }
@@ -94,6 +129,10 @@ pub struct JobsQuery {
     pub page: ListQuery,
     /// How long after the start of a period a job is overdue, if not as the node says.
     pub overdue_after: Option<Duration>,
+    /// Only the jobs in this state.
+    pub state: Option<JobState>,
+    /// The search text and the consistency.
+    pub options: ListOptions,
 }
 
 impl JobsQuery {
@@ -102,8 +141,14 @@ impl JobsQuery {
     /// # Errors
     /// What is wrong, as the body of a 400.
     pub fn parse(query: &str) -> Result<Self, ErrorBody> {
-        let [prefix, after, limit, after_ms] = fields(query, ["prefix", "after", "limit", "overdue_after_ms"])?;
-        Ok(Self { page: ListQuery::of(prefix, after, limit)?, overdue_after: overdue_after(after_ms)? })
+        let [prefix, after, limit, after_ms, state, contains, consistency] =
+            fields(query, ["prefix", "after", "limit", "overdue_after_ms", "state", "contains", "consistency"])?;
+        Ok(Self {
+            page: ListQuery::of(prefix, after, limit)?,
+            overdue_after: overdue_after(after_ms)?,
+            state: state.as_deref().map(job_state).transpose()?,
+            options: ListOptions::of(contains, consistency.as_deref())?,
+        })
     }
 }
 
@@ -115,6 +160,8 @@ pub struct JobQuery {
     pub lock: LockKey,
     /// As in [`JobsQuery`].
     pub overdue_after: Option<Duration>,
+    /// How fresh the response must be.
+    pub consistency: Consistency,
 }
 
 impl JobQuery {
@@ -123,8 +170,23 @@ impl JobQuery {
     /// # Errors
     /// What is wrong, as the body of a 400.
     pub fn parse(query: &str) -> Result<Self, ErrorBody> {
-        let [name, after_ms] = fields(query, ["name", "overdue_after_ms"])?;
-        Ok(Self { lock: LockKey::in_default(&lock_name(name)?), overdue_after: overdue_after(after_ms)? })
+        let [name, after_ms, consistency] = fields(query, ["name", "overdue_after_ms", "consistency"])?;
+        Ok(Self {
+            lock: LockKey::in_default(&lock_name(name)?),
+            overdue_after: overdue_after(after_ms)?,
+            consistency: consistency_of(consistency.as_deref())?,
+        })
+    }
+}
+
+fn job_state(text: &str) -> Result<JobState, ErrorBody> {
+    match text {
+        "paused" => Ok(JobState::Paused),
+        "overdue" => Ok(JobState::Overdue),
+        "running" => Ok(JobState::Running),
+        "failed" => Ok(JobState::Failed),
+        "ok" => Ok(JobState::Ok),
+        _ => Err(wrong("state", "paused, overdue, running, failed or ok")),
     }
 }
 
@@ -254,6 +316,8 @@ pub struct HistoryQuery {
     pub since: Option<String>,
     /// Only holds that ended before this position: `next` of the page before.
     pub after: Option<Position>,
+    /// The search text and the consistency.
+    pub options: ListOptions,
 }
 
 impl HistoryQuery {
@@ -262,7 +326,9 @@ impl HistoryQuery {
     /// # Errors
     /// What is wrong, as the body of a 400.
     pub fn parse(query: &str) -> Result<Self, ErrorBody> {
-        let [name, prefix, since, after, limit] = fields(query, ["name", "prefix", "since", "after", "limit"])?;
+        let [name, prefix, since, after, limit, contains, consistency] =
+            fields(query, ["name", "prefix", "since", "after", "limit", "contains", "consistency"])?;
+        let options = ListOptions::of(contains, consistency.as_deref())?;
         let lock = LockKey::in_default(&lock_name(name.clone().or_else(|| Some("*".to_owned())))?);
         let position = |text: String| {
             let numbers = text.split_once('.').and_then(|(index, step)| index.parse().ok().zip(step.parse().ok()));
@@ -270,7 +336,7 @@ impl HistoryQuery {
             numbers.map(|(index, step)| Position { index, step }).ok_or_else(wrong)
         };
         let after = after.filter(|after| !after.is_empty()).map(position).transpose()?;
-        Ok(Self { lock, watched: name_or_prefix(name, prefix)?, limit: listed_max(limit)?, since, after })
+        Ok(Self { lock, watched: name_or_prefix(name, prefix)?, limit: listed_max(limit)?, since, after, options })
     }
 }
 

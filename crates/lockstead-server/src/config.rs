@@ -17,6 +17,8 @@ const RESERVED_DESCRIPTORS_MAX: u64 = 128;
 pub struct ServerConfig {
     /// The longest TTL granted, in milliseconds (86,400,000: a day). Raising it lets a dead holder block for longer.
     pub ttl_ms_max: u64,
+    /// The name of the cluster, for people to read. `None`: it has none.
+    pub cluster_name: Option<String>,
     /// The host names of this machine. A node that listens on loopback refuses all other names, except `localhost`.
     pub names: Vec<String>,
     /// The largest request body, in bytes (64 KiB). Raising it lets each connection take more memory.
@@ -52,6 +54,7 @@ impl Default for ServerConfig {
     fn default() -> Self {
         Self {
             ttl_ms_max: Ttl::MAX_MS_DEFAULT,
+            cluster_name: None,
             names: Vec::new(),
             body_bytes_max: 64 * 1_024,
             connections_max: 10_000,

@@ -55,6 +55,7 @@ const DAY_MS: u64 = 86_400_000;
 /// The default of `--ttl-max-ms`.
 pub(crate) const TTL_MAX_MS_DEFAULT: u64 = DAY_MS;
 const ELECTION_MS_MIN: u64 = 60;
+const CLUSTER_NAME_CHARS_MAX: usize = 64;
 const TIB: u64 = 1 << 40;
 
 /// What one value shows by itself is checked here, the rest by [`NodeConfig::new`]. See [`alike`] for what all have.
@@ -90,6 +91,10 @@ pub(crate) struct ServeOptions {
     /// reach them can take every lock, and destroy the cluster through the peer port.
     #[arg(long)]
     pub(crate) allow_unauthenticated: bool,
+    /// The name by which the web page and `lockstead whoami` show the cluster, as in prod-eu. Set the same name on all
+    /// nodes. It can be changed at any restart [default: the page shows the node's address].
+    #[arg(long, value_name = "NAME", value_parser = cluster_name)]
+    pub(crate) cluster_name: Option<String>,
     /// Read options from this TOML file. Their names have underscores there: `election_ms = 300`.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
@@ -288,6 +293,14 @@ fn integer_in(allowed: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, Stri
         let number = text.parse().ok().filter(|number| allowed.contains(number));
         number.ok_or_else(|| format!("allowed: {} to {}", allowed.start(), allowed.end()))
     }
+}
+
+fn cluster_name(text: &str) -> Result<String, String> {
+    let name = text.trim();
+    if !(1..=CLUSTER_NAME_CHARS_MAX).contains(&name.chars().count()) || name.contains(char::is_control) {
+        return Err(format!("allowed: 1 to {CLUSTER_NAME_CHARS_MAX} characters, without control characters"));
+    }
+    Ok(name.to_owned())
 }
 
 fn reachable(text: &str) -> Result<String, String> {

@@ -8,14 +8,15 @@
 //! 4. The handler reads the `body`, asks the node, and makes its `response`.
 //!
 //! Handlers share one `state`. `pager` limits the CPU time of long responses, and `streams` sends server-sent events.
-//! `scheduled` computes the period of an acquire with a schedule. `starting` stands in for all of this until the node
-//! has opened its data.
+//! `scheduled` computes the period of an acquire with a schedule, and `name_search` filters lists. `starting` stands in
+//! for all of this until the node has opened its data.
 
 mod access;
 mod body;
 mod browser;
 mod connection;
 mod leader_headers;
+mod name_search;
 mod observed;
 mod pager;
 mod response;

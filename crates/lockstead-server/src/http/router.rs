@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use axum::extract::{MatchedPath, Request, State};
 use axum::http::Method;
-use axum::http::header::CONTENT_TYPE;
+use axum::http::header::{ACCEPT, CONTENT_TYPE};
+use axum::response::{IntoResponse as _, Redirect};
 use axum::routing::{MethodRouter, get};
 use axum::{Extension, Router};
 use lockstead_api::{CLUSTER_HEADER, ErrorBody, ErrorCode, LEADER_HEADER, NODE_ID_MAX, NewerCode, Refusal};
@@ -13,7 +14,7 @@ use schemars::generate::{SchemaGenerator, SchemaSettings};
 use serde_json::{Map, Value, json};
 
 use super::access::{MatchedRoute, Need, Route, check_site_and_cluster, gated};
-use super::response::JSON;
+use super::response::{HttpResult, JSON};
 use super::state::Shared;
 use crate::node::Node;
 use crate::refused::Refused;
@@ -156,6 +157,25 @@ impl Operation<'_> {
         operation
     }
 
+    /// Describes the query field `consistency`.
+    pub(super) fn takes_consistency(self) -> Self {
+        let about = "`stale` asks this node only: it needs no leader, and the response may be old. With a key, the node \
+                     must have reached a leader in the last minute.";
+        self.takes_parameter(
+            "query",
+            "consistency",
+            about,
+            &json!({"type": "string", "enum": ["linearizable", "stale"]}),
+        )
+    }
+
+    /// Describes the query fields `contains` and `consistency`.
+    pub(super) fn takes_list_options(self) -> Self {
+        let about = "Only names that contain this text. The case of ASCII letters doesn't matter.";
+        self.takes_parameter("query", "contains", about, &json!({"type": "string", "maxLength": 1_024}))
+            .takes_consistency()
+    }
+
     /// Describes a JSON body. It is optional if the example is empty.
     pub(super) fn takes<B: JsonSchema>(self, example: &Value) -> Self {
         let is_required = example.as_object().is_some_and(|fields| !fields.is_empty());
@@ -208,7 +228,19 @@ impl Operation<'_> {
     }
 }
 
-async fn not_found<N: Node>(State(shared): State<Arc<Shared<N>>>, request: Request) -> Refused {
+async fn not_found<N: Node>(State(shared): State<Arc<Shared<N>>>, request: Request) -> HttpResult {
+    if is_browser_at_root(&request) {
+        // The URL is relative, so that it works behind a proxy with a path prefix.
+        return Ok(Redirect::temporary("ui").into_response());
+    }
     let error = ErrorBody::new(ErrorCode::NotFound, "there is no such path");
-    check_site_and_cluster(&shared, &request).err().unwrap_or(error).into()
+    Err(check_site_and_cluster(&shared, &request).err().unwrap_or(error).into())
+}
+
+/// Only browsers are led to the web page. A health check of `/` would take the redirect for a sign of health.
+fn is_browser_at_root(request: &Request) -> bool {
+    let accepted = request.headers().get(ACCEPT).and_then(|types| types.to_str().ok()).unwrap_or_default();
+    request.uri().path() == "/"
+        && matches!(*request.method(), Method::GET | Method::HEAD)
+        && accepted.contains("text/html")
 }

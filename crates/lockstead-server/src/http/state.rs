@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lockstead_api::{ErrorBody, REQUEST_GRACE_MS};
+use lockstead_api::{Consistency, ErrorBody, ErrorCode, REQUEST_GRACE_MS};
 use lockstead_core::jobs::RunResult;
 use lockstead_core::{Caller, Level, LockKey, Op, Release, Table, Target, Verb};
 use tokio::sync::Semaphore;
@@ -101,6 +101,37 @@ impl<N: Locks> Shared<N> {
             |table: &Table| table.keys().judge(by, Verb::Read, target, self.node.cluster_time()).map(|_| show(table));
         let shown = self.node.read(judge_and_show, READ_TIME_MAX).await?;
         shown.map_err(|denied| ErrorBody::denied(denied, target).into())
+    }
+
+    /// As [`Shared::read_table`], or from this node's own copy of the table if the caller accepts stale data.
+    pub(super) async fn read_table_with<T: Send>(
+        &self,
+        consistency: Consistency,
+        by: &Caller,
+        target: Target<'_>,
+        show: impl FnOnce(&Table) -> T + Send,
+    ) -> Result<T, Refused> {
+        match consistency {
+            Consistency::Linearizable => self.read_table(by, target, show).await,
+            Consistency::Stale => self.read_stale_table(by, target, show),
+        }
+    }
+
+    /// Reads this node's own copy of the table, if the caller may read `target`.
+    pub(super) fn read_stale_table<T>(
+        &self,
+        by: &Caller,
+        target: Target<'_>,
+        show: impl FnOnce(&Table) -> T,
+    ) -> Result<T, Refused> {
+        if matches!(by, Caller::Key(_)) && self.node.is_cut_off() {
+            let message =
+                "this node can't reach a leader, so it can't tell whether the key is still valid: try another node";
+            return Err(ErrorBody::new(ErrorCode::NoLeader, message).retry_after_ms(1_000).into());
+        }
+        let judge_and_show =
+            |table: &Table| table.keys().judge(by, Verb::Read, target, self.node.cluster_time()).map(|_| show(table));
+        self.node.read_now(judge_and_show)?.map_err(|denied| ErrorBody::denied(denied, target).into())
     }
 
     /// A function that says whether the caller may read a lock. Each call of it takes the table's lock.

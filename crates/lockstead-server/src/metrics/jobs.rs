@@ -1,55 +1,36 @@
 //! The gauges of scheduled jobs, from this node's own table at each scrape.
 
-use std::collections::HashMap;
 use std::fmt::{self, Write as _};
-use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
+use std::sync::Arc;
 
 use lockstead_core::WallTime;
-use lockstead_core::jobs::{Job, Jobs, Schedule};
+use lockstead_core::jobs::{Job, Jobs};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::MetricType;
 
 use crate::config::ServerConfig;
-use crate::jobs::timetable::Timetable;
+use crate::jobs::overdue::Overdue;
 use crate::node::Locks;
 
 /// The most jobs that have series of their own. Those that are overdue come first.
 const NAMED_MAX: usize = 1_000;
 
-/// All that decides when a job becomes overdue: its schedule, its `done_period` or else its `due_since`, its
-/// `counts_after`, and its own `overdue_after_ms`.
-type Basis = (Schedule, Result<WallTime, WallTime>, Option<WallTime>, Option<u64>);
-
 pub(super) struct JobMetrics<N> {
     node: N,
-    overdue_after: Option<Duration>,
+    overdue: Arc<Overdue>,
     named_prefixes: Vec<String>,
-    /// The results of the last scrape, as a cache. Most jobs don't change between two scrapes.
-    overdue_at: Mutex<HashMap<Basis, Option<WallTime>>>,
 }
 
 impl<N> JobMetrics<N> {
-    pub(super) fn new(node: N, config: &ServerConfig) -> Self {
-        let (overdue_after, named_prefixes) = (config.overdue_after, config.job_metrics.clone());
-        Self { node, overdue_after, named_prefixes, overdue_at: Mutex::default() }
+    pub(super) fn new(node: N, overdue: Arc<Overdue>, config: &ServerConfig) -> Self {
+        Self { node, overdue, named_prefixes: config.job_metrics.clone() }
     }
 
     /// Each job, with whether it is overdue.
     fn judge<'a>(&self, jobs: &'a Jobs, now: WallTime) -> Vec<(&'a Job, bool)> {
-        let mut known = self.overdue_at.lock().unwrap_or_else(PoisonError::into_inner);
-        let before = std::mem::take(&mut *known);
-        let mut is_overdue = |job: &Job| {
-            let (settled, own_ms) = (job.done_period.ok_or(job.due_since), job.notes.overdue_after_ms);
-            let after = own_ms.map(Duration::from_millis).or(self.overdue_after);
-            let search = || Timetable::of(&job.schedule)?.overdue_at(job, after);
-            let entry = known.entry((job.schedule.clone(), settled, job.notes.counts_after, own_ms));
-            entry
-                .or_insert_with_key(|basis| before.get(basis).copied().unwrap_or_else(search))
-                .is_some_and(|at| now > at)
-        };
-        jobs.list("", "").map(|job| (&**job, job.notes.pause.is_none() && is_overdue(job))).collect()
+        let is_overdue = |job: &Job| self.overdue.at(job, None, jobs.count()).is_some_and(|at| now > at);
+        jobs.list("", "").map(|job| (&**job, is_overdue(job))).collect()
     }
 
     fn is_named(&self, job: &Job) -> bool {

@@ -28,6 +28,7 @@ pub use self::log_lines::LogLines;
 use self::process::ProcessMetrics;
 use self::requests::RequestMetrics;
 use crate::config::ServerConfig;
+use crate::jobs::overdue::Overdue;
 use crate::node::Node;
 
 /// All metrics of a node.
@@ -40,6 +41,8 @@ pub(crate) struct Metrics {
     /// The open streams of events.
     pub(crate) watchers: Gauge,
     pub(crate) disk: DiskMetrics,
+    /// The lists of jobs use it too.
+    pub(crate) overdue: Arc<Overdue>,
 }
 
 impl Metrics {
@@ -52,11 +55,12 @@ impl Metrics {
         node.register_metrics(prefixed);
         config.log_lines.register(prefixed);
         prefixed.register_collector(Box::new(ClusterMetrics { node: node.clone(), tls: config.tls.clone() }));
-        prefixed.register_collector(Box::new(JobMetrics::new(node.clone(), config)));
+        let overdue = Arc::new(Overdue::new(config.overdue_after));
+        prefixed.register_collector(Box::new(JobMetrics::new(node.clone(), Arc::clone(&overdue), config)));
         prefixed.register("watchers", "Open streams of watch", watchers.clone());
         let disk = DiskMetrics::default();
         prefixed.register_collector(Box::new(disk.clone()));
-        Self { registry: Arc::new(Mutex::new(registry)), requests, connections, watchers, disk }
+        Self { registry: Arc::new(Mutex::new(registry)), requests, connections, watchers, disk, overdue }
     }
 
     /// The current values, in the `OpenMetrics` text format.

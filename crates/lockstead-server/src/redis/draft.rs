@@ -5,6 +5,7 @@ use lockstead_core::{LockKey, LockName, Metadata, Ttl};
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, percent_encode};
 
 use super::failure::Failure;
+use super::origin;
 use super::resp::Reply;
 
 /// The label with the value of a key.
@@ -29,6 +30,8 @@ pub(super) struct Ttls {
 pub(super) struct Draft {
     states: Vec<KeyState>,
     ttls: Ttls,
+    /// The labels that name the client, for the locks that it takes.
+    origin: Metadata,
 }
 
 #[derive(Clone, Debug)]
@@ -36,6 +39,7 @@ struct KeyState {
     key: Vec<u8>,
     lock: LockKey,
     found: Standing,
+    found_labels: Metadata,
     /// `None` if the key does not exist.
     value: Option<Vec<u8>>,
     /// `None` if it has no TTL.
@@ -69,7 +73,7 @@ pub(super) fn integer(text: &[u8]) -> Result<i64, Failure> {
 
 impl Draft {
     /// A draft of these keys of a database, which assumes that none of them exists.
-    pub(super) fn new(database: u8, keys: &[Vec<u8>], ttls: Ttls) -> Result<Self, Failure> {
+    pub(super) fn new(database: u8, keys: &[Vec<u8>], ttls: Ttls, origin: Metadata) -> Result<Self, Failure> {
         let mut states = Vec::<KeyState>::new();
         for key in keys {
             if states.iter().any(|state| state.key == *key) {
@@ -83,7 +87,7 @@ impl Draft {
             let name = name.ok_or_else(|| Failure::General(format!("a key must be {}", LockName::ALLOWED)))?;
             states.push(KeyState::new(key.clone(), LockKey::in_default(&name), Found::free()));
         }
-        Ok(Self { states, ttls })
+        Ok(Self { states, ttls, origin })
     }
 
     pub(super) fn has_keys(&self) -> bool {
@@ -93,12 +97,16 @@ impl Draft {
     /// The same keys, as the leader has found them.
     pub(super) fn as_found(&self, found: Vec<Found>) -> Self {
         let state = |(state, found): (&KeyState, Found)| KeyState::new(state.key.clone(), state.lock.clone(), found);
-        Self { states: self.states.iter().zip(found).map(state).collect(), ttls: self.ttls }
+        Self {
+            states: self.states.iter().zip(found).map(state).collect(),
+            ttls: self.ttls,
+            origin: self.origin.clone(),
+        }
     }
 
     /// The steps of a swap: the expected state of each lock, and its change.
     pub(super) fn steps(&self) -> Result<Vec<Step>, Failure> {
-        self.states.iter().map(|state| Ok(state.step(state.change(self.ttls)?))).collect()
+        self.states.iter().map(|state| Ok(state.step(state.change(self.ttls, &self.origin)?))).collect()
     }
 
     /// The steps of a swap that only checks the expected states, and changes nothing.
@@ -207,7 +215,7 @@ impl KeyState {
             Standing::Taken => Some(TAKEN_VALUE.into()),
         };
         let left_ms = label(NO_TTL_LABEL).is_none().then_some(left_ms);
-        Self { key, lock, found: standing, value, left_ms, is_timed: false, is_replaced: false }
+        Self { key, lock, found: standing, found_labels: metadata, value, left_ms, is_timed: false, is_replaced: false }
     }
 
     fn must_be_changeable(&self) -> Result<(), Failure> {
@@ -236,7 +244,7 @@ impl KeyState {
         Step { lock: self.lock.clone(), expected: self.found.clone(), change }
     }
 
-    fn change(&self, ttls: Ttls) -> Result<Option<Change>, Failure> {
+    fn change(&self, ttls: Ttls, origin: &Metadata) -> Result<Option<Change>, Failure> {
         let Some(value) = &self.value else { return Ok((self.found != Standing::Free).then_some(Change::End)) };
         if !self.is_timed {
             return Ok(None);
@@ -247,6 +255,8 @@ impl KeyState {
             Ttl::from_request(Some(ttl_ms.try_into().unwrap_or(i64::MAX)), ttls.max_ms).map_err(|_| too_long(ttls))?;
         let mut labels = vec![(VALUE_LABEL.to_owned(), percent_encode(value, ESCAPED).to_string())];
         labels.extend(self.left_ms.is_none().then(|| (NO_TTL_LABEL.to_owned(), String::new())));
+        // Any client may extend a lock, but the labels still name the one that took it.
+        labels.extend(origin::among(if self.is_replaced { origin } else { &self.found_labels }));
         let labels = Metadata::parse(labels).map_err(|error| Failure::General(error.to_string()))?;
         Ok(Some(if self.is_replaced { Change::Take(ttl, labels) } else { Change::Retime(ttl, labels) }))
     }

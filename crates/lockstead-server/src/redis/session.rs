@@ -3,16 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lockstead_core::{Caller, Hold, Table, Target, Verb};
+use lockstead_core::{Caller, Hold, Metadata, Table, Target, Verb};
 use tokio::time::{Instant, sleep};
 
 use super::draft::{self, Draft, Ttls, integer, prefix_of};
 use super::failure::Failure;
 use super::lua::SIGNAL_PREFIX;
-use super::pattern;
 use super::resp::{Reply, Version};
 use super::scripts::{Invocation, Script, Scripts};
 use super::swap::Work;
+use super::{origin, pattern};
 use crate::gate::Gate;
 use crate::net::Sender;
 use crate::node::{Node, READ_TIME_MAX};
@@ -41,6 +41,8 @@ pub(super) struct Session<'a, N> {
     scripts: &'a Scripts,
     ttls: Ttls,
     sender: Sender,
+    /// The labels with the client's address and name.
+    origin: Metadata,
     /// The caller. `None` while an API key is needed and the client has not given one.
     by: Option<Caller>,
     database: u8,
@@ -62,6 +64,7 @@ impl<'a, N: Node> Session<'a, N> {
             scripts,
             ttls,
             sender,
+            origin: origin::labels_of(sender.address, b""),
             by: gate.identify(sender, None),
             database: 0,
             is_in_transaction: false,
@@ -143,8 +146,12 @@ impl<'a, N: Node> Session<'a, N> {
         }
     }
 
-    async fn run_subcommand(&self, by: &Caller, command: &str, arguments: &[Vec<u8>]) -> Result<Reply, Failure> {
+    async fn run_subcommand(&mut self, by: &Caller, command: &str, arguments: &[Vec<u8>]) -> Result<Reply, Failure> {
         match (command, arguments) {
+            ("client setname", [name]) => {
+                self.origin = origin::labels_of(self.sender.address, name);
+                Ok(Reply::ok())
+            }
             ("client setname" | "client setinfo", _) => Ok(Reply::ok()),
             ("script load", [source]) => Ok(Reply::Bulk(self.scripts.load(source)?.1)),
             ("script exists", [_, ..]) => {
@@ -197,7 +204,10 @@ impl<'a, N: Node> Session<'a, N> {
                     self.log_in(password).await?;
                     rest
                 }
-                [option, _, rest @ ..] if option.eq_ignore_ascii_case(b"setname") => rest,
+                [option, name, rest @ ..] if option.eq_ignore_ascii_case(b"setname") => {
+                    self.origin = origin::labels_of(self.sender.address, name);
+                    rest
+                }
                 _ => return Err(Failure::syntax_error()),
             };
         }
@@ -215,7 +225,7 @@ impl<'a, N: Node> Session<'a, N> {
     }
 
     async fn decide(&self, by: &Caller, database: u8, keys: &[Vec<u8>], work: Work<'_>) -> Result<Reply, Failure> {
-        work.decide(self.node, by, Draft::new(database, keys, self.ttls)?).await
+        work.decide(self.node, by, Draft::new(database, keys, self.ttls, self.origin.clone())?).await
     }
 
     async fn eval(&self, by: &Caller, script: Arc<Script>, count: &[u8], rest: &[Vec<u8>]) -> Result<Reply, Failure> {

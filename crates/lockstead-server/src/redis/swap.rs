@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep};
 
 use super::draft::Draft;
 use super::failure::Failure;
+use super::origin;
 use super::resp::Reply;
 use super::scripts::{Invocation, Scripts};
 use crate::node::Locks;
@@ -73,7 +74,10 @@ impl Work<'_> {
                 }
                 (Some(reply), steps)
             };
-            let swap = Swap { request_id: request_id()?, steps };
+            let mut swap = Swap { request_id: request_id()?, steps };
+            if !swap.is_possible() {
+                origin::remove_from(&mut swap.steps);
+            }
             if !swap.is_possible() {
                 return Err(Failure::general("the keys and values that are changed at once take more than 32 KiB"));
             }

@@ -29,7 +29,9 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let about = "Say which API key the caller has, and what it allows. It needs no leader, unless the key is new.";
     routes
         .add(Need::Key, Method::GET, WHOAMI_PATH, about, get(whoami::<N>))
-        .responds::<CallerAnswer>(&json!({"key": "billing-worker", "allow": ["acquire:billing/*"]}))
+        .responds::<CallerAnswer>(
+            &json!({"key": "billing-worker", "allow": ["acquire:billing/*"], "cluster_name": "prod-eu"}),
+        )
         .fails_with(&[]);
     routes
         .add(
@@ -67,7 +69,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
 
 async fn whoami<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
     refuse_query(request.uri())?;
-    let caller = match by.0 {
+    let mut caller = match by.0 {
         Caller::Trusted => CallerAnswer::new(None, None),
         Caller::Admin => CallerAnswer::new(Some(&KeyName::admin()), None),
         Caller::Key(hash) => {
@@ -77,6 +79,7 @@ async fn whoami<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Ca
             CallerAnswer::new(Some(&key.name), Some(&key.scopes))
         }
     };
+    caller.cluster_name.clone_from(&shared.config.cluster_name);
     Ok(response::ok(&caller))
 }
 

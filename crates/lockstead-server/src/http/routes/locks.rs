@@ -15,13 +15,14 @@ use lockstead_api::{
 };
 use lockstead_core::units::FENCE_MAX;
 use lockstead_core::{
-    Acquire, Caller, Get, HolderView, LockKey, LockView, MayRead, Op, Record, Table, Target, Unshown, Verb,
+    Acquire, Caller, Get, HolderView, LockKey, LockView, MayRead, Op, Record, Table, Target, Unshown,
 };
 use serde_json::json;
 
 use crate::gate::AuditObject;
 use crate::http::access::Need;
 use crate::http::body::read;
+use crate::http::name_search::NameSearch;
 use crate::http::pager::PAGE_BYTES;
 use crate::http::response::{self, HttpResult};
 use crate::http::router::Routes;
@@ -31,6 +32,10 @@ use crate::node::{Locks, Node, READ_TIME_MAX};
 use crate::outcome::RequestEcho;
 
 pub(super) const EXAMPLE_TOKEN: &str = "5b0c3f2a9d184e6fb7c05d21e8a94c63";
+/// A search skips this many bytes of names per page at most, because it keeps the table locked meanwhile.
+const SKIPPED_BYTES_MAX: usize = 1 << 20;
+/// The cost of looking at a name, whatever its length is.
+const SKIP_OVERHEAD_BYTES: usize = 32;
 
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let about = "Take a lock: alone, shared, as a semaphore, or several at once. It stays yours until you release it, or until its TTL runs out without a renewal.";
@@ -100,12 +105,10 @@ fn add_reads<N: Node>(routes: &mut Routes<N>) {
         "expires_in_ms": 21_400, "metadata": {"host": "web-3"}, "cooldown": null, "done": false,
         "names": ["jobs/nightly"], "permits": 1, "limit": 1,
     });
-    let about = "`stale` asks this node only: it needs no leader, and the answer may be old. With a key, the node \
-                 must have reached a leader in the last minute.";
     routes
         .add(Need::Key, Method::GET, GET_PATH, "Say who holds a lock and who waits for it.", get_route(get::<N>))
         .needs_parameter("query", "name", "The lock.", &name)
-        .takes_parameter("query", "consistency", about, &json!({"type": "string", "enum": ["linearizable", "stale"]}))
+        .takes_consistency()
         .responds::<LockState>(&json!({
             "name": "jobs/nightly",
             "holders": [holder], "holder_count": 1, "permits_taken": 1,
@@ -130,13 +133,15 @@ fn add_reads<N: Node>(routes: &mut Routes<N>) {
         .takes_parameter(
             "query",
             "limit",
-            "The maximum number of locks per page. A page may have fewer: go on until `next` is null.",
+            "The maximum number of locks per page. A page may have fewer, and with `contains` none at all: go on until \
+             `next` is null.",
             &limit,
         )
+        .takes_list_options()
         .responds::<LockPage>(&json!({
             "locks": [{"name": "jobs/nightly", "holders": [holder], "holder_count": 1, "permits_taken": 1}], "next": null,
         }))
-        .fails_with(&[]);
+        .fails_with(&[ErrorCode::InvalidConsistency]);
     let about =
         "Check whether a fencing token is current. For systems that locks protect, where they can't compare them.";
     let fence = json!({"type": "integer", "minimum": 1, "maximum": FENCE_MAX.0});
@@ -212,7 +217,7 @@ async fn get<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Calle
     let query = GetQuery::parse(request.uri().query().unwrap_or_default())?;
     match query.consistency {
         Consistency::Linearizable => shared.submit(by.0, query.lock(), Op::Get(Get { lock: query.lock() })).await,
-        Consistency::Stale => get_stale(&shared.node, &by, &query),
+        Consistency::Stale => get_stale(&shared, &by, &query),
     }
 }
 
@@ -232,14 +237,17 @@ async fn break_hold<N: Locks>(
 
 /// Lists locks. The page is copied first, so that the table is not locked during the encoding.
 async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
-    let query = ListQuery::parse(request.uri().query().unwrap_or_default())?;
-    shared.read_table(&by, Target::Prefix(&query.prefix), |_| ()).await?;
+    let (query, options) = ListQuery::parse_with_options(request.uri().query().unwrap_or_default())?;
+    shared.read_table_with(options.consistency, &by, Target::Prefix(&query.prefix), |_| ()).await?;
     let make = || {
-        let (page, has_more) = shared
-            .node
-            .read_now(|table| copy_page(table, &query, &table.keys().readable_by(&by, shared.node.cluster_time())))?;
-        let locks = page.iter().map(|(lock, (shown, unshown))| HeldLock::new(lock.name(), shown, *unshown));
-        Ok(response::ok(&LockPage::new(locks.collect(), has_more)))
+        let (copied, next) = shared.node.read_now(|table| {
+            let may_read = table.keys().readable_by(&by, shared.node.cluster_time());
+            copy_page(table, &query, NameSearch::new(&options.contains), &may_read)
+        })?;
+        let locks = copied.iter().map(|(lock, (shown, unshown))| HeldLock::new(lock.name(), shown, *unshown));
+        let mut page = LockPage::new(locks.collect(), false);
+        page.next = next;
+        Ok(response::ok(&page))
     };
     shared.pager.page(&by, make).await
 }
@@ -247,18 +255,29 @@ async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
 /// A lock with the holders that are shown of it.
 type Copied = (LockKey, (Vec<HolderView>, Unshown));
 
-/// The locks of one page, and whether more follow. The lock that fills [`PAGE_BYTES`] is the last one.
-fn copy_page(table: &Table, query: &ListQuery, may_read: MayRead<'_>) -> (Vec<Copied>, bool) {
-    let (mut page, mut bytes) = (Vec::new(), 0);
+/// The locks of one page, and the last name that was looked at if more follow. The page ends with the lock that fills
+/// [`PAGE_BYTES`], or once it has skipped [`SKIPPED_BYTES_MAX`] of names.
+fn copy_page(
+    table: &Table,
+    query: &ListQuery,
+    mut search: NameSearch,
+    may_read: MayRead<'_>,
+) -> (Vec<Copied>, Option<String>) {
+    let (mut page, mut bytes, mut skipped_bytes, mut last) = (Vec::new(), 0, 0, "");
     for (lock, holders) in table.locks(&query.prefix, &query.after) {
-        if page.len() == query.limit || bytes >= PAGE_BYTES {
-            return (page, true);
+        if page.len() == query.limit || bytes >= PAGE_BYTES || skipped_bytes >= SKIPPED_BYTES_MAX {
+            return (page, Some(last.to_owned()));
+        }
+        last = lock.name();
+        if !search.matches(last) {
+            skipped_bytes += last.len() + SKIP_OVERHEAD_BYTES;
+            continue;
         }
         let shown = holders.show(table.time(), may_read);
         bytes += holders.by_fence().take(shown.0.len()).map(Record::restated_bytes).sum::<u64>();
         page.push((lock.clone(), shown));
     }
-    (page, false)
+    (page, None)
 }
 
 async fn check<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
@@ -276,19 +295,12 @@ async fn waiting<N: Locks>(State(shared): State<Arc<Shared<N>>>, request: Reques
     Ok(response::ok(&WaitingAnswer::from(waits)))
 }
 
-fn get_stale<N: Locks>(node: &N, by: &Caller, query: &GetQuery) -> HttpResult {
-    if matches!(by, Caller::Key(_)) && node.is_cut_off() {
-        let message =
-            "this node can't reach a leader, so it can't tell whether the key is still valid: try another node";
-        return Err(ErrorBody::new(ErrorCode::NoLeader, message).retry_after_ms(1_000).into());
-    }
-    let (lock, target) = (query.lock(), Target::Lock(query.name.as_str()));
-    let holders = node.read_now(|table| {
-        let now = node.cluster_time();
-        table.keys().judge(by, Verb::Read, target, now)?;
-        Ok(table.holders(&lock).map(|holders| holders.show(table.time(), &table.keys().readable_by(by, now))))
+fn get_stale<N: Locks>(shared: &Shared<N>, by: &Caller, query: &GetQuery) -> HttpResult {
+    let holders = shared.read_stale_table(by, Target::Lock(query.name.as_str()), |table| {
+        let may_read = table.keys().readable_by(by, shared.node.cluster_time());
+        table.holders(&query.lock()).map(|holders| holders.show(table.time(), &may_read))
     })?;
-    let Some((holders, unshown)) = holders.map_err(|denied| ErrorBody::denied(denied, target))? else {
+    let Some((holders, unshown)) = holders else {
         return Err(ErrorBody::new(ErrorCode::NotHeld, "nobody holds the lock, as this node knows").into());
     };
     let mut state = LockState::new(query.name.as_str(), &LockView { holders, waiters: Vec::new() }, unshown);

@@ -6,6 +6,7 @@
 mod batch;
 mod cluster;
 mod health;
+mod job_lists;
 mod jobs;
 mod keys;
 mod locks;
@@ -30,6 +31,7 @@ pub(super) fn router<N: Node>(shared: Arc<Shared<N>>) -> Router {
     batch::add(&mut routes);
     terraform::add(&mut routes);
     watch::add(&mut routes);
+    job_lists::add(&mut routes);
     jobs::add(&mut routes);
     cluster::add(&mut routes);
     members::add(&mut routes);

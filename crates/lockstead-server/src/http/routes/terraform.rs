@@ -20,7 +20,7 @@ use lockstead_core::{
 };
 use lockstead_raft::{Reply, SubmitError};
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::http::body::bytes_of;
 use crate::http::response::{self, HttpResult};
@@ -101,12 +101,24 @@ impl Run {
         let id_bytes_max = REQUEST_ID_BYTES_MAX - REQUEST_ID_PREFIX.len();
         let request_id = request_id
             .ok_or_else(|| ErrorBody::field(ErrorCode::InvalidField, "ID", format!("1 to {id_bytes_max} bytes")))?;
-        let labels = Metadata::parse(vec![(LABEL.to_owned(), text.to_owned())]).map_err(|_| {
+        let info = vec![(LABEL.to_owned(), text.to_owned())];
+        // Lock info that fills all the room for labels is still accepted.
+        let traced = Metadata::parse([info.clone(), origin_labels(text)].concat());
+        let labels = traced.or_else(|_| Metadata::parse(info)).map_err(|_| {
             let message = format!("the lock info has at most {} bytes", METADATA_BYTES_MAX - LABEL.len());
             ErrorBody::new(ErrorCode::TooLarge, message)
         })?;
         Ok(Self { id, request_id, labels })
     }
+}
+
+/// The labels `user` and `host`, which Lockstead's own clients send too. Terraform has them in `Who`, as `user@host`.
+fn origin_labels(info: &str) -> Vec<(String, String)> {
+    let info: Value = serde_json::from_str(info).unwrap_or_default();
+    let who = info["Who"].as_str().unwrap_or_default();
+    let (user, host) = who.rsplit_once('@').unwrap_or((who, ""));
+    let known = [("user", user), ("host", host)].into_iter().filter(|(_, text)| !text.is_empty());
+    known.map(|(name, text)| (name.to_owned(), text.to_owned())).collect()
 }
 
 fn id_in(info: &str) -> Option<String> {

@@ -19,6 +19,7 @@ use lockstead_core::{Caller, Target, WallTime};
 use serde_json::json;
 
 use crate::http::access::Need;
+use crate::http::name_search::NameSearch;
 use crate::http::response::{self, HttpResult};
 use crate::http::router::Routes;
 use crate::http::scheduled::time_of_field;
@@ -54,6 +55,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
         .takes_parameter("query", "since", "Only holds that ended at or after this time, in RFC 3339.", &text)
         .takes_parameter("query", "after", "Only older holds than those of the page before: its `next`.", &text)
         .takes_parameter("query", "limit", "The most holds shown.", &limit)
+        .takes_list_options()
         .responds::<LockHistory>(&json!({
             "name": "deploy/prod",
             "holds": [{
@@ -64,7 +66,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
             }],
             "has_more": false, "since": "2026-11-20T09:14:52.310Z", "next": null,
         }))
-        .fails_with(&[ErrorCode::InvalidName, ErrorCode::Overloaded]);
+        .fails_with(&[ErrorCode::InvalidName, ErrorCode::InvalidConsistency, ErrorCode::Overloaded]);
 }
 
 async fn watch<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
@@ -81,19 +83,20 @@ async fn watch<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
 }
 
 async fn history<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
-    let HistoryQuery { watched, since, after, limit, .. } =
+    let HistoryQuery { watched, since, after, limit, options, .. } =
         HistoryQuery::parse(request.uri().query().unwrap_or_default())?;
     let since = since.map_or(Ok(WallTime(0)), |since| time_of_field("since", &since))?;
     let (asked, target) = match &watched {
         Watched::Name(name) => (name.as_str(), Target::Lock(name.as_str())),
         Watched::Prefix(prefix) => (prefix.as_str(), Target::Prefix(prefix)),
     };
-    shared.read_table(&by, target, |_| ()).await?;
+    shared.read_table_with(options.consistency, &by, target, |_| ()).await?;
     let make = || {
         let view = shared.node.with_feed(|_, feed| feed.history_view())?;
         let (found, complete_since) = view.search(&watched);
-        let mut found: Vec<_> =
-            found.filter(|(at, _, past)| past.ended_at >= since && after.is_none_or(|after| *at < after)).collect();
+        let found = found.filter(|(at, _, past)| past.ended_at >= since && after.is_none_or(|after| *at < after));
+        let mut search = NameSearch::new(&options.contains);
+        let mut found: Vec<_> = found.filter(|(_, lock, _)| search.matches(lock.name())).collect();
         let count = found.len();
         if count > limit {
             found.select_nth_unstable_by_key(limit, |(at, ..)| Reverse(*at));

@@ -1,0 +1,173 @@
+//! The routes that show scheduled jobs.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Extension;
+use axum::extract::{Request, State};
+use axum::http::Method;
+use axum::routing::get;
+use lockstead_api::{
+    ErrorCode, JOB_PATH, JOBS_PATH, JobBody, JobCounts, JobPage, JobQuery, JobState, JobsQuery, LISTED_MAX, NewerCode,
+    OVERDUE_AFTER_MS_MAX, Refusal,
+};
+use lockstead_core::jobs::Job;
+use lockstead_core::{Caller, Table, Target, WallTime};
+use serde_json::json;
+
+use crate::http::access::Need;
+use crate::http::name_search::NameSearch;
+use crate::http::response::{self, HttpResult};
+use crate::http::router::Routes;
+use crate::http::state::Shared;
+use crate::jobs::timetable::Timetable;
+use crate::node::{Locks, Node};
+use crate::refused::Refused;
+
+/// The most jobs on a page. A job takes longer to show than a lock, because its periods have to be searched.
+const PAGE_JOBS_MAX: usize = 128;
+/// The states of this many jobs are found in one turn. Usually they are cached, but each may need a search.
+const STATES_PER_TURN: usize = 32;
+
+/// A job's record, copied out of the table.
+struct CopiedJob {
+    record: Arc<Job>,
+    is_running: bool,
+    /// The number of all jobs in the table.
+    job_count: u64,
+}
+
+pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
+    let run = json!({
+        "fence": 42, "period": "2026-11-29T02:00:00.000Z", "started_at": "2026-11-29T02:00:01.007Z",
+        "duration_ms": 754_000, "host": "web-3", "result": "done",
+    });
+    let job = json!({
+        "name": "jobs/nightly", "schedule": "0 3 * * *", "zone": "Europe/Berlin",
+        "done_period": "2026-11-29T02:00:00.000Z", "last_start": run, "last_success": run, "last_failure": null,
+        "running": false, "next_period": "2026-11-30T02:00:00.000Z", "overdue_at": "2026-11-30T08:00:00.000Z",
+        "overdue": false, "overdue_after_ms": null, "paused": null,
+    });
+    let text = json!({"type": "string"});
+    let limit = json!({"type": "integer", "minimum": 1, "maximum": LISTED_MAX, "default": 100});
+    let after = "A job is overdue this long after a period began, in milliseconds. The default is the job's own \
+                 setting, or else the node's `--overdue-after`.";
+    let after_ms = json!({"type": "integer", "minimum": 0, "maximum": OVERDUE_AFTER_MS_MAX});
+    let state = "Only jobs in this state. A job has the first one that applies: `paused`, `overdue`, `running`, `failed`, `ok`. \
+                 The response then has `counts`.";
+    let states = json!({"type": "string", "enum": ["paused", "overdue", "running", "failed", "ok"]});
+    routes
+        .add(Need::Key, Method::GET, JOB_PATH, "Say when a scheduled job last ran, and when it is due.", get(show::<N>))
+        .needs_parameter(
+            "query",
+            "name",
+            "The job's lock.",
+            &json!({"type": "string", "minLength": 1, "maxLength": 1_024}),
+        )
+        .takes_parameter("query", "overdue_after_ms", after, &after_ms)
+        .takes_consistency()
+        .responds::<JobBody>(&job)
+        .also_fails_with(&[NewerCode::UnknownJob])
+        .fails_with(&[ErrorCode::InvalidName, ErrorCode::InvalidConsistency, ErrorCode::Overloaded]);
+    routes
+        .add(Need::Key, Method::GET, JOBS_PATH, "List the scheduled jobs, in the order of their names.", get(list::<N>))
+        .takes_parameter("query", "prefix", "Only jobs whose names begin with this.", &text)
+        .takes_parameter("query", "after", "Only jobs after this name: `next` of the page before.", &text)
+        .takes_parameter("query", "limit", "The most jobs per page. Go on until `next` is null.", &limit)
+        .takes_parameter("query", "overdue_after_ms", after, &after_ms)
+        .takes_parameter("query", "state", state, &states)
+        .takes_list_options()
+        .responds::<JobPage>(&json!({"jobs": [job], "next": null}))
+        .fails_with(&[ErrorCode::InvalidConsistency, ErrorCode::Overloaded]);
+}
+
+async fn show<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
+    let JobQuery { lock, overdue_after, consistency, .. } = JobQuery::parse(request.uri().query().unwrap_or_default())?;
+    let copy = |table: &Table| table.jobs().get(&lock).map(|job| CopiedJob::of(table, Arc::new(job.clone())));
+    let found = shared.read_table_with(consistency, &by, Target::Lock(lock.name()), copy).await?;
+    let job = found.ok_or_else(|| Refusal::from(NewerCode::UnknownJob))?;
+    Ok(response::ok(&shared.searches.run(&by, || job.body(&shared, overdue_after)).await?))
+}
+
+/// Lists jobs. They are copied first, so that the table is not locked during the searches and the encoding.
+async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
+    let query = JobsQuery::parse(request.uri().query().unwrap_or_default())?;
+    shared.read_table_with(query.options.consistency, &by, Target::Prefix(&query.page.prefix), |_| ()).await?;
+    let limit = query.page.limit.min(PAGE_JOBS_MAX);
+    let mut search = NameSearch::new(&query.options.contains);
+    let (copied, counts) = if let Some(state) = query.state {
+        let (jobs, counts) = in_state(&shared, &by, &query, state).await?;
+        let is_wanted = |job: &CopiedJob| {
+            let name = job.record.lock.name();
+            *name > *query.page.after && search.matches(name)
+        };
+        (shared.searches.run(&by, || jobs.into_iter().filter(is_wanted).take(limit + 1).collect()).await?, Some(counts))
+    } else {
+        let copy = |table: &Table| -> Vec<_> {
+            let jobs = table.jobs().list(&query.page.prefix, &query.page.after);
+            let wanted = jobs.filter(|job| search.matches(job.lock.name())).take(limit + 1);
+            wanted.map(|job| CopiedJob::of(table, Arc::clone(job))).collect()
+        };
+        (shared.searches.run(&by, || shared.node.read_now(copy)).await??, None)
+    };
+    let mut bodies = Vec::new();
+    for job in copied.iter().take(limit) {
+        bodies.push(shared.searches.run(&by, || job.body(&shared, query.overdue_after)).await?);
+    }
+    let mut page = JobPage::new(bodies, copied.len() > limit);
+    page.counts = counts;
+    shared.pager.page(&by, || Ok(response::ok(&page))).await
+}
+
+/// The jobs with the query's prefix that are in the state `wanted`, and the counts of all states. The limit on job
+/// records bounds this work.
+async fn in_state<N: Locks>(
+    shared: &Shared<N>,
+    by: &Caller,
+    query: &JobsQuery,
+    wanted: JobState,
+) -> Result<(Vec<CopiedJob>, JobCounts), Refused> {
+    let copy = |table: &Table| -> Vec<_> {
+        table.jobs().list(&query.page.prefix, "").map(|job| CopiedJob::of(table, Arc::clone(job))).collect()
+    };
+    let jobs = shared.searches.run(by, || shared.node.read_now(copy)).await??;
+    let (mut states, now) = (Vec::with_capacity(jobs.len()), shared.node.cluster_time());
+    for some in jobs.chunks(STATES_PER_TURN) {
+        let state = |job: &CopiedJob| job.state(job.overdue_at(shared, query.overdue_after), now);
+        shared.searches.run(by, || states.extend(some.iter().map(state))).await?;
+    }
+    let mut counts = JobCounts::default();
+    counts.extend(states.iter().copied());
+    Ok((jobs.into_iter().zip(states).filter_map(|(job, state)| (state == wanted).then_some(job)).collect(), counts))
+}
+
+impl CopiedJob {
+    fn of(table: &Table, record: Arc<Job>) -> Self {
+        Self { is_running: table.is_running(&record), job_count: table.jobs().count(), record }
+    }
+
+    fn overdue_at<N>(&self, shared: &Shared<N>, after: Option<Duration>) -> Option<WallTime> {
+        shared.metrics.overdue.at(&self.record, after, self.job_count)
+    }
+
+    fn state(&self, overdue_at: Option<WallTime>, now: WallTime) -> JobState {
+        let Job { notes, last_start, last_failure, .. } = &*self.record;
+        if notes.pause.is_some() {
+            JobState::Paused
+        } else if overdue_at.is_some_and(|at| now > at) {
+            JobState::Overdue
+        } else if self.is_running {
+            JobState::Running
+        } else if last_failure.as_ref().is_some_and(|run| run.fence == last_start.fence) {
+            JobState::Failed
+        } else {
+            JobState::Ok
+        }
+    }
+
+    fn body<N: Locks>(&self, shared: &Shared<N>, overdue_after: Option<Duration>) -> JobBody {
+        let now = shared.node.cluster_time();
+        let next_period = Timetable::of(&self.record.schedule).and_then(|timetable| timetable.next_after(now));
+        JobBody::new(&self.record, self.is_running, next_period, self.overdue_at(shared, overdue_after), now)
+    }
+}
