@@ -8,9 +8,7 @@ use lockstead_client::api::{ErrorCode, NewerCode};
 use lockstead_raft::{OpenError, StopReason};
 use rustix::process::{Signal, WaitStatus};
 
-use super::fields::refusal_message;
 use super::logging::STDERR;
-use super::screen::Screen;
 use super::text::escaped;
 
 /// The result of the program, which decides its exit code.
@@ -146,10 +144,7 @@ impl From<CallError> for Failure {
             | CallError::NotUnderstood { .. } => Exit::Unavailable,
             CallError::NoRandomness(_) => Exit::Internal,
         };
-        match &error {
-            CallError::BadRequest(refusal) => Self::new(exit, refusal_message(refusal)),
-            _ => Self::new(exit, error),
-        }
+        Self::new(exit, error)
     }
 }
 
@@ -186,11 +181,9 @@ impl From<&StopReason> for Exit {
     }
 }
 
-/// Writes a message to stderr, as one line unless that is a terminal. The message is escaped, because it may contain
-/// names that somebody else chose.
+/// Writes one line to stderr. The message is escaped, because it may contain names that somebody else chose.
 pub(crate) fn say(message: &str) {
-    let line = format!("lockstead: {}\n", escaped(message));
-    STDERR.put(Screen::of_stderr().map(|screen| screen.wrap(&line)).unwrap_or(line).into_bytes());
+    STDERR.put(format!("lockstead: {}\n", escaped(message)).into_bytes());
 }
 
 #[cfg(test)]

@@ -169,7 +169,6 @@ mod not_acquired;
 mod operate;
 mod outcome;
 mod process;
-mod protocol;
 mod random;
 mod request;
 mod route;
