@@ -1,9 +1,7 @@
 // The scopes of an API key. The node enforces them; the page reads them so that it asks only for what it may have.
 
-/** @import { Identity, Page } from "./types.js" */
+/** @import { Identity } from "./types.js" */
 /** @typedef {{ name: string, isPrefix: boolean }} Range All names with a prefix, or one name. */
-
-const PAGE_SIZE = 50;
 
 /**
  * Whether the key sees every lock, and the cluster. Each verb includes `read`.
@@ -24,10 +22,11 @@ export function mayRead(identity, name) {
 }
 
 /**
+ * Whether the key may break the lock, and pause its job.
  * @param {Identity} identity
  * @param {string} name
  */
-export function mayBreak(identity, name) {
+export function mayAdminister(identity, name) {
   const scopes = identity.allow.filter((scope) => scope.startsWith("admin:"));
   return ranges(scopes).some((range) => contains(range, name));
 }
@@ -44,38 +43,11 @@ export function exampleName(identity) {
 }
 
 /**
- * One page of the locks or jobs that the key may read. The API refuses a prefix that is wider than a scope, so this
- * goes through the scopes in the order of their names.
- * @template {{ name: string }} T
+ * Some name that the key may read.
  * @param {Identity} identity
- * @param {{ prefix: string, after: string }} place
- * @param {object} source
- * @param {(query: { prefix: string, after: string, limit: number }) => Promise<Page<T>>} source.list
- * @param {(name: string) => Promise<T | null>} source.get
- * @returns {Promise<Page<T>>}
  */
-export async function readablePage(identity, { prefix, after }, source) {
-  /** @type {T[]} */
-  const items = [];
-  for (const { name, isPrefix } of readableRanges(identity, prefix)) {
-    const isBegun = isPrefix && after.startsWith(name);
-    if (!isBegun && compareBytes(name, after) <= 0) continue;
-    const limit = PAGE_SIZE - items.length;
-    if (limit === 0) return { items, next: items[items.length - 1].name };
-    if (isPrefix) {
-      const page = await source.list({
-        prefix: name,
-        after: isBegun ? after : "",
-        limit,
-      });
-      items.push(...page.items);
-      if (page.next !== null) return { items, next: page.next };
-    } else {
-      const item = await source.get(name);
-      if (item) items.push(item);
-    }
-  }
-  return { items, next: null };
+export function anyReadableName(identity) {
+  return readableRanges(identity, "")[0]?.name || "-";
 }
 
 /**
@@ -83,7 +55,7 @@ export async function readablePage(identity, { prefix, after }, source) {
  * @param {Identity} identity
  * @param {string} prefix
  */
-function readableRanges(identity, prefix) {
+export function readableRanges(identity, prefix) {
   const sorted = ranges(identity.allow)
     .map((range) =>
       range.isPrefix && contains(range, prefix)
@@ -128,7 +100,7 @@ function contains(range, name) {
  * @param {string} a
  * @param {string} b
  */
-function compareBytes(a, b) {
+export function compareBytes(a, b) {
   const [left, right] = [a, b].map((name) => new TextEncoder().encode(name));
   const index = left.findIndex((byte, at) => byte !== right[at]);
   return index < 0

@@ -1,8 +1,6 @@
 // Calls to the node that served the page. URLs are relative, so that a proxy's path prefix works.
 
-import { noteLeader, noteMembers } from "./members.js";
-
-/** @import { Cluster, LockDetails } from "./types.js" */
+import { noteLeader } from "./members.js";
 
 /** Longer than a node looks for a leader, so that its own `no_leader` comes first. */
 const TIMEOUT_MS = 8000;
@@ -52,12 +50,14 @@ export function nodeTime() {
 }
 
 /**
- * @param {string} path
+ * @param {string} path It may have a query of its own.
  * @param {Record<string, string | number>} query Empty values are left out.
- * @param {AbortSignal} signal
+ * @param {AbortSignal} [signal]
  */
 export async function get(path, query, signal) {
-  return JSON.parse(await call(path + queryString(query), { signal }));
+  const more = queryString(query);
+  const url = path + (path.includes("?") ? more.replace("?", "&") : more);
+  return JSON.parse(await call(url, { signal }));
 }
 
 /**
@@ -68,37 +68,6 @@ export async function post(path, body) {
   return JSON.parse(
     await call(path, { method: "POST", body: JSON.stringify(body) }),
   );
-}
-
-/**
- * A lock, which has no holders if it is free.
- * @param {string} name
- * @param {AbortSignal} signal
- * @returns {Promise<LockDetails>}
- */
-export async function getLock(name, signal) {
-  try {
-    return await get("v1/locks/get", { name }, signal);
-  } catch (error) {
-    if (!hasCode(error, "not_held")) throw error;
-    return {
-      name,
-      holders: [],
-      holder_count: 0,
-      permits_taken: 0,
-      waiters: [],
-    };
-  }
-}
-
-/**
- * @param {AbortSignal} signal
- * @returns {Promise<Cluster>}
- */
-export async function getCluster(signal) {
-  const cluster = await get("v1/admin/cluster", {}, signal);
-  noteMembers(cluster);
-  return cluster;
 }
 
 /** @param {AbortSignal} signal */

@@ -1,14 +1,14 @@
 // The dialog that breaks a hold. It is bound to the fence that was shown when it opened, so it can't hit a later holder.
 
-import { ApiError, hasCode, nodeTime, post } from "./api.js";
+import { hasCode, nodeTime, post } from "./api.js";
+import { reload } from "./cache.js";
+import { explain, facts, reasonError } from "./dialog.js";
 import { byId, h, patch } from "./dom.js";
-import { clock, exactDuration } from "./format.js";
+import { exactDuration, zonedClock } from "./format.js";
 import { who } from "./holders.js";
-import { text } from "./widgets.js";
+import { text } from "./text.js";
 
-/** @import { Holder } from "./types.js" */
-
-const REASON_BYTES_MAX = 256;
+/** @import { Holder, Identity } from "./types.js" */
 
 const dialog = byId("break", HTMLDialogElement);
 const form = byId("break-form", HTMLFormElement);
@@ -23,7 +23,7 @@ const result = byId("break-result", HTMLElement);
 /** @type {{ name: string, fence: number } | undefined} */
 let target;
 
-close.onclick = closeBreakDialog;
+close.onclick = () => dialog.close();
 form.onsubmit = (event) => {
   event.preventDefault();
   breakTarget();
@@ -32,22 +32,20 @@ form.onsubmit = (event) => {
 /**
  * @param {string} name
  * @param {Holder} holder
+ * @param {Identity} identity
  */
-export function openBreakDialog(name, holder) {
+export function openBreakDialog(name, holder, identity) {
   target = { name, fence: holder.fence };
   const names = holder.names.length > 1 ? holder.names : [name];
-  patch(byId("break-target", HTMLElement), [
-    h("dt", {}, names.length > 1 ? "Locks" : "Lock"),
-    h(
-      "dd",
-      {},
-      names.map((each) => h("div", { class: "name" }, text(each))),
-    ),
-    h("dt", {}, "Holder"),
-    h("dd", {}, who(holder)),
-    h("dt", {}, "Fence"),
-    h("dd", {}, h("code", {}, String(holder.fence))),
-  ]);
+  const locks = names.map((each) => h("div", { class: "name" }, text(each)));
+  patch(
+    byId("break-target", HTMLElement),
+    facts(identity, [
+      [names.length > 1 ? "Locks" : "Lock", locks],
+      ["Holder", who(holder)],
+      ["Fence", h("code", {}, String(holder.fence))],
+    ]),
+  );
   form.reset();
   fields.hidden = submit.hidden = submit.disabled = false;
   patch(close, "Cancel");
@@ -56,21 +54,11 @@ export function openBreakDialog(name, holder) {
   dialog.showModal();
 }
 
-export function closeBreakDialog() {
-  dialog.close();
-}
-
 async function breakTarget() {
   const asked = target;
-  const bytes = new TextEncoder().encode(reason.value).length;
-  if (bytes > REASON_BYTES_MAX) {
-    patch(
-      error,
-      `The reason has ${bytes} bytes. The limit is ${REASON_BYTES_MAX}.`,
-    );
-    return;
-  }
-  patch(error, null);
+  const tooLong = reasonError(reason.value);
+  patch(error, tooLong);
+  if (tooLong) return;
   submit.disabled = true;
   try {
     const body = {
@@ -81,9 +69,10 @@ async function breakTarget() {
     const { free_in_ms } = await post("v1/admin/locks/break", body);
     // The dialog may have been opened for another hold meanwhile.
     if (target === asked) showBroken(free_in_ms);
+    reload();
   } catch (failure) {
     if (target !== asked) return;
-    patch(error, text(explain(failure)));
+    patch(error, text(whyNotBroken(failure)));
     submit.disabled = false;
     reason.focus();
   }
@@ -93,7 +82,7 @@ async function breakTarget() {
 function showBroken(freeInMs) {
   const free =
     freeInMs > 0
-      ? `in ${exactDuration(freeInMs)}, at ${clock(nodeTime() + freeInMs)}`
+      ? `in ${exactDuration(freeInMs)}, at ${zonedClock(nodeTime() + freeInMs)}`
       : "now";
   patch(result, `The hold is broken. What it held is free ${free}.`);
   fields.hidden = submit.hidden = true;
@@ -102,15 +91,9 @@ function showBroken(freeInMs) {
 }
 
 /** @param {unknown} failure */
-function explain(failure) {
+function whyNotBroken(failure) {
   if (hasCode(failure, "not_holder") || hasCode(failure, "not_held")) {
     return "Nothing was broken: this hold has ended already. Somebody else may hold the lock now.";
   }
-  if (
-    failure instanceof ApiError &&
-    !["disconnected", "outcome_unknown"].includes(failure.code)
-  ) {
-    return `Nothing was broken: ${failure.message}.`;
-  }
-  return "The cluster did not confirm the break, so it may or may not have happened. It is safe to try again.";
+  return explain(failure, "Nothing was broken", "the break");
 }

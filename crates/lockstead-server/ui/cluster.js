@@ -1,6 +1,6 @@
 // The cluster as this node sees it: members, charts and certificates. It needs no leader.
 
-import { get, getCluster, getMetrics, nodeTime } from "./api.js";
+import { get, getMetrics, nodeTime } from "./api.js";
 import { chart } from "./chart.js";
 import { h } from "./dom.js";
 import {
@@ -10,18 +10,21 @@ import {
   number,
   relative,
   rounded,
+  zoneName,
 } from "./format.js";
 import { nodeLink } from "./members.js";
 import { gauge, parseMetrics, record } from "./metrics.js";
+import { getCluster } from "./reads.js";
+import { text } from "./text.js";
+import { tiles } from "./tiles.js";
+import { unhealthyMembers } from "./trouble.js";
 import {
   badge,
   detail,
-  holdOffNotice,
+  grantNotices,
   none,
   section,
   table,
-  text,
-  tiles,
 } from "./widgets.js";
 
 /** @import { Sample, Series } from "./metrics.js" */
@@ -51,9 +54,8 @@ export function clusterView() {
       const metrics = parseMetrics(await getMetrics(signal));
       return { cluster, upgrade, metrics, trend: record(metrics, nodeTime()) };
     },
-    lacksLeader: ({ cluster }) => cluster.leader === null,
     render: ({ cluster, upgrade, metrics, trend }, { now }) => [
-      holdOffNotice(cluster),
+      grantNotices(cluster),
       summary(cluster, upgrade),
       section("Members", members(cluster), lagNote(cluster)),
       section("Activity", charts(trend)),
@@ -75,22 +77,24 @@ function summary(cluster, upgrade) {
       ? `this node supports ${upgrade.level_max}`
       : "the newest";
   return tiles([
-    [
-      "Leader",
-      cluster.leader === null ? "None" : `Node ${cluster.leader}`,
-      `term ${number(cluster.term)}`,
-    ],
-    [
-      "Failures tolerated",
-      number(cluster.failures_tolerated),
-      `of ${counted(voters, "voter")}`,
-    ],
-    ["Level", String(upgrade.level), level],
-    [
-      "Disk",
-      `${rounded(cluster.disk_bytes / 2 ** 20)} MiB`,
-      `on node ${cluster.node_id}`,
-    ],
+    {
+      label: "Leader",
+      value: cluster.leader === null ? "None" : `Node ${cluster.leader}`,
+      remark: `term ${number(cluster.term)}`,
+      tone: cluster.leader === null ? "bad" : "",
+    },
+    {
+      label: "Failures tolerated",
+      value: number(cluster.failures_tolerated),
+      remark: `of ${counted(voters, "voter")}`,
+      tone: voters > 2 && cluster.failures_tolerated === 0 ? "warn" : "",
+    },
+    { label: "Level", value: String(upgrade.level), remark: level },
+    {
+      label: "Disk",
+      value: `${rounded(cluster.disk_bytes / 2 ** 20)} MiB`,
+      remark: `on node ${cluster.node_id}`,
+    },
   ]);
 }
 
@@ -98,19 +102,26 @@ function summary(cluster, upgrade) {
 function members(cluster) {
   const micros = (/** @type {number | null | undefined} */ us) =>
     typeof us === "number" ? exactDuration(us / 1000) : none();
-  const rows = cluster.members.map((member) => {
+  const unhealthy = unhealthyMembers(cluster);
+  const unhealthyFirst = new Set([
+    ...unhealthy.map(({ member }) => member),
+    ...cluster.members,
+  ]);
+  const rows = [...unhealthyFirst].map((member) => {
+    const trouble = unhealthy.find((each) => each.member === member);
     const vitals = cluster.vitals.find(({ id }) => id === member.id);
     const isThisNode = member.id === cluster.node_id;
     const skewMs = vitals?.clock_skew_ms ?? null;
     return {
       key: member.id,
+      tone: trouble && "bad",
       cells: [
         [
           h("strong", {}, `Node ${member.id}`),
           isThisNode && h("span", { class: "muted" }, " (this node)"),
           detail(nodeLink(member.api)),
         ],
-        role(member, cluster),
+        role(member, trouble),
         member.lag === null
           ? none()
           : `${number(member.lag)} ${member.lag === 1 ? "entry" : "entries"}`,
@@ -138,15 +149,12 @@ function members(cluster) {
 
 /**
  * @param {Member} member
- * @param {Cluster} cluster
+ * @param {{ state: string, cause: string }} [trouble]
  */
-function role({ id, role, reachable }, { unhealthy }) {
+function role({ role }, trouble) {
   const name = role[0].toUpperCase() + role.slice(1);
-  const trouble = unhealthy?.find((member) => member.id === id);
-  if (trouble && (trouble.reason !== "silent" || reachable !== false))
-    return [badge("Not healthy", "bad"), detail(`${name}: ${trouble.message}`)];
-  if (reachable === false)
-    return [badge("Unreachable", "bad"), role === "learner" && detail(name)];
+  if (trouble)
+    return [badge(trouble.state, "bad"), detail(`${name}: ${trouble.cause}`)];
   return badge(name, role === "leader" ? "info" : "");
 }
 
@@ -192,7 +200,9 @@ function charts({ samples, isLeader }) {
   });
   return [
     h("div", { class: "charts" }, grants, latency),
-    detail("Sampled once a second while this view is open."),
+    detail(
+      `Sampled once a second while this view is open. Times are in ${zoneName(times[0])}.`,
+    ),
   ];
 }
 

@@ -4,7 +4,7 @@ import { ApiError } from "./api.js";
 import { byId, h, patch } from "./dom.js";
 import { dateTime } from "./format.js";
 import { nodeLink, otherNodes } from "./members.js";
-import { text } from "./widgets.js";
+import { text } from "./text.js";
 
 const light = byId("connection", HTMLElement);
 const banner = byId("trouble", HTMLElement);
@@ -19,11 +19,32 @@ export function showNoConnection() {
   patch(banner, null);
 }
 
+/** Says that there is no quorum, while the view shows what this node knows without one. */
+export function showOwnCopy() {
+  showBanner(
+    new ApiError("no_leader", ""),
+    "The data below is this node's own copy, and may be out of date.",
+  );
+}
+
 /**
  * @param {unknown} error
  * @param {number} [dataTime] When the data that is still shown was loaded.
  */
 export function showTrouble(error, dataTime) {
+  showBanner(
+    error,
+    dataTime === undefined
+      ? "No data could be loaded."
+      : `The data below is old: it is from ${dateTime(dataTime)}.`,
+  );
+}
+
+/**
+ * @param {unknown} error
+ * @param {string} aboutData
+ */
+function showBanner(error, aboutData) {
   const { title, tone, detail, mayBeThisNode } = describe(error);
   const others = mayBeThisNode ? otherNodes() : [];
   setLight(title, tone);
@@ -39,8 +60,7 @@ export function showTrouble(error, dataTime) {
         text(detail),
         mayBeThisNode && " The page keeps trying.",
       ),
-      dataTime !== undefined &&
-        h("p", {}, `The data below is old: it is from ${dateTime(dataTime)}.`),
+      h("p", {}, aboutData),
       others.length > 0 &&
         h(
           "p",

@@ -1,4 +1,4 @@
-// Numbers and times as people read them. Times are in the browser's time zone.
+// Numbers and times as people read them. Times are in the browser's time zone, and name it.
 
 /** @type {[string, number][]} */
 const UNITS = [
@@ -12,6 +12,7 @@ const numbers = new Intl.NumberFormat("en-US");
 const roundNumbers = new Intl.NumberFormat("en-US", {
   maximumSignificantDigits: 3,
 });
+const zoneNames = new Intl.DateTimeFormat("en-US", { timeZoneName: "short" });
 
 /** @param {number} value */
 export function number(value) {
@@ -23,7 +24,8 @@ export function number(value) {
  * @param {number} value
  */
 export function rounded(value) {
-  return roundNumbers.format(value);
+  // Adding 0 turns -0 into 0.
+  return roundNumbers.format(value + 0);
 }
 
 /**
@@ -68,7 +70,10 @@ export function relative(time, now) {
     : `in ${duration(time - now)}`;
 }
 
-/** @param {number} time */
+/**
+ * A time of day for an axis, whose caption names the zone.
+ * @param {number} time
+ */
 export function clock(time) {
   const date = new Date(time);
   return [date.getHours(), date.getMinutes(), date.getSeconds()]
@@ -86,7 +91,41 @@ export function day(time) {
 
 /** @param {number} time */
 export function dateTime(time) {
-  return `${day(time)} ${clock(time)}`;
+  return `${day(time)} ${zonedClock(time)}`;
+}
+
+/** @param {number} time */
+export function zonedClock(time) {
+  return `${clock(time)} ${zoneName(time)}`;
+}
+
+/**
+ * Such as `UTC`, `EST` or `GMT+1`. It depends on the time, because of daylight saving.
+ * @param {number} time
+ */
+export function zoneName(time) {
+  const parts = zoneNames.formatToParts(time);
+  return parts.find(({ type }) => type === "timeZoneName")?.value ?? "";
+}
+
+/**
+ * Like `dateTime`, in another zone. Null if the browser doesn't know that zone.
+ * @param {number} time
+ * @param {string} timeZone An IANA name.
+ */
+export function dateTimeIn(time, timeZone) {
+  const date = new Date(time);
+  try {
+    // Swedish writes dates and times as ISO 8601 does.
+    const local = date.toLocaleString("sv-SE", { timeZone });
+    const named = date.toLocaleString("en-US", {
+      timeZone,
+      timeZoneName: "short",
+    });
+    return `${local} ${named.split(" ").at(-1)}`;
+  } catch {
+    return null;
+  }
 }
 
 /** @param {number} value */

@@ -1,28 +1,37 @@
 // The cells that describe a holder, a waiter or a past hold.
 
 import { h } from "./dom.js";
+import { ending } from "./endings.js";
 import { counted, duration, number } from "./format.js";
-import { badge, detail, lockLink, text } from "./widgets.js";
+import { linkedText, text } from "./text.js";
+import { badge, detail, lockLink } from "./widgets.js";
 
-/** @import { Holder, Moment, Party } from "./types.js" */
+/** @import { Holder, Moment, Party, PastHold } from "./types.js" */
 
 /** The labels that clients set by themselves, and that `who` shows. */
 const STANDARD_LABELS = ["host", "program", "user", "pid"];
+/** The node keeps what another protocol needs in labels with this prefix. */
+const INTERNAL_PREFIX = "lockstead.";
+/** @type {Record<string, string | undefined>} */
+const PROTOCOLS = { redis: "Redis client", terraform: "Terraform" };
 
 /**
  * The best short name of a party.
  * @param {Party} party
  */
-export function nameOf({ owner, metadata, key }) {
-  return owner || metadata.host || (key ? `key ${key}` : "");
+export function nameOf({ owner, metadata, key, via }) {
+  const protocol = PROTOCOLS[via ?? ""] ?? "";
+  return owner || metadata.host || (key ? `key ${key}` : protocol);
 }
 
 /** @param {Party} party */
 export function who(party) {
-  const { host, program, user, pid } = party.metadata;
+  const { host, program, user, pid, client } = party.metadata;
+  const protocol = PROTOCOLS[party.via ?? ""];
   const name = nameOf(party);
   const facts = [
     host,
+    party.via === "redis" && client ? `${protocol} ${client}` : protocol,
     program,
     user && `user ${user}`,
     pid && `pid ${pid}`,
@@ -38,14 +47,36 @@ export function who(party) {
 }
 
 /**
- * The labels that `who` leaves out.
+ * The labels that `who` leaves out, without the node's own.
  * @param {Party} party
  * @param {number} [countMax]
  */
-export function labels({ metadata }, countMax = Infinity) {
-  const all = Object.entries(metadata).filter(
-    ([name]) => !STANDARD_LABELS.includes(name),
-  );
+export function labels(party, countMax = Infinity) {
+  const isNoise = (/** @type {string} */ name) =>
+    Boolean(party.via) && name.startsWith(INTERNAL_PREFIX);
+  const own = otherLabels(party).filter(([name]) => !isNoise(name));
+  return labelList(own, countMax);
+}
+
+/**
+ * All labels that `who` leaves out. The node's own have Terraform's lock ID, or the value of a Redis key.
+ * @param {Party} party
+ */
+export function allLabels(party) {
+  return labelList(otherLabels(party), Infinity);
+}
+
+/** @param {Party} party */
+function otherLabels({ metadata, via }) {
+  const shown = [...STANDARD_LABELS, ...(via === "redis" ? ["client"] : [])];
+  return Object.entries(metadata).filter(([name]) => !shown.includes(name));
+}
+
+/**
+ * @param {[string, string][]} all
+ * @param {number} countMax
+ */
+function labelList(all, countMax) {
   if (all.length === 0) return null;
   return h(
     "div",
@@ -53,7 +84,7 @@ export function labels({ metadata }, countMax = Infinity) {
     all
       .slice(0, countMax)
       .map(([name, value]) =>
-        h("span", { class: "label" }, text(name), "=", text(value)),
+        h("span", { class: "label" }, text(name), "=", linkedText(value)),
       ),
     all.length > countMax &&
       detail(`and ${number(all.length - countMax)} more`),
@@ -105,5 +136,19 @@ export function timeLeft(holder, { ageMs }) {
   return [
     duration(holder.expires_in_ms - ageMs),
     holder.cooldown ? detail("cooldown") : holder.done && detail("kept"),
+  ];
+}
+
+/**
+ * How a hold ended.
+ * @param {PastHold} hold
+ * @param {string} [why]
+ */
+export function outcome(hold, why = hold.result ?? hold.why) {
+  return [
+    ending(why),
+    hold.exit_code !== null && detail(`exit code ${hold.exit_code}`),
+    hold.broken_by && detail("by ", text(hold.broken_by)),
+    hold.reason && detail(text(hold.reason)),
   ];
 }

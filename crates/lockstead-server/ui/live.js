@@ -1,14 +1,13 @@
-// The life of a view: it is loaded again and again, drawn, and marked as old while that fails.
+// The life of a view: it is loaded again and again, drawn, and marked while its data may be out of date.
 
-import { ApiError, hasCode, nodeTime } from "./api.js";
-import { showLive, showTrouble } from "./connection.js";
+import { hasCode, nodeTime } from "./api.js";
+import { showLive, showOwnCopy, showTrouble } from "./connection.js";
 import { byId, h, patch } from "./dom.js";
 import { poll } from "./poll.js";
+import { confirmConnection, quorumSignal } from "./quorum.js";
 
 /** @import { View } from "./types.js" */
 
-/** A load that takes longer than this makes the data old, well before the request times out. */
-const SLOW_MS = 3000;
 const TICK_MS = 1000;
 
 const container = byId("view", HTMLElement);
@@ -27,43 +26,48 @@ export function clearView() {
  * @param {() => void} onUnauthenticated
  */
 export function showView(view, signal, onUnauthenticated) {
-  /** @type {{ data: T, now: number, receivedAt: number } | undefined} */
+  /** @type {{ data: T, isStale: boolean, now: number, receivedAt: number } | undefined} */
   let last;
-  let isOld = false;
+  let isCurrent = false;
 
   function draw() {
-    container.classList.toggle("old", isOld);
+    container.classList.toggle("old", !isCurrent);
     if (!last) return;
-    const ageMs = isOld ? 0 : performance.now() - last.receivedAt;
-    patch(container, view.render(last.data, { now: last.now + ageMs, ageMs }));
+    const { data, isStale, now, receivedAt } = last;
+    const ageMs = isCurrent ? performance.now() - receivedAt : 0;
+    const moment = { now: now + ageMs, ageMs, isCurrent, isStale };
+    patch(container, view.render(data, moment));
+  }
+
+  async function load() {
+    const lost = quorumSignal();
+    const data = await view.load(signal);
+    await confirmConnection(signal);
+    return { data, isStale: lost.aborted };
+  }
+
+  /** @param {{ data: T, isStale: boolean }} loaded */
+  function onData(loaded) {
+    last = { ...loaded, now: nodeTime(), receivedAt: performance.now() };
+    isCurrent = !loaded.isStale;
+    if (isCurrent) showLive();
+    else showOwnCopy();
+    draw();
   }
 
   /** @param {unknown} error */
   function onError(error) {
     if (hasCode(error, "unauthenticated")) return onUnauthenticated();
-    isOld = true;
+    isCurrent = false;
     showTrouble(error, last?.now);
     if (!last) container.replaceChildren();
     draw();
   }
 
-  /** @param {T} data */
-  function onData(data) {
-    last = { data, now: nodeTime(), receivedAt: performance.now() };
-    isOld = false;
-    if (view.lacksLeader?.(data)) showTrouble(new ApiError("no_leader", ""));
-    else showLive();
-    draw();
-  }
-
-  async function load() {
-    const slow = setTimeout(() => {
-      if (!isOld && !signal.aborted) onError(new ApiError("slow", ""));
-    }, SLOW_MS);
-    return view.load(signal).finally(() => clearTimeout(slow));
-  }
-
-  const ticks = setInterval(() => document.hidden || isOld || draw(), TICK_MS);
+  const ticks = setInterval(
+    () => isCurrent && !document.hidden && draw(),
+    TICK_MS,
+  );
   signal.addEventListener("abort", () => clearInterval(ticks));
-  poll(signal, load, onData, onError);
+  poll(signal, { load, onData, onError, intervalMs: view.intervalMs });
 }

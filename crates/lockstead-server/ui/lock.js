@@ -1,58 +1,55 @@
 // One lock: its holders, its waiters and its past holds.
 
-import { mayBreak, mayRead } from "./access.js";
-import { get, getLock } from "./api.js";
-import { openBreakDialog } from "./break.js";
+import { mayRead } from "./access.js";
+import { cached } from "./cache.js";
 import { h } from "./dom.js";
-import {
-  counted,
-  dateTime,
-  duration,
-  exactDuration,
-  number,
-} from "./format.js";
-import { labels, state, terms, timeLeft, who } from "./holders.js";
+import { dateTime, exactDuration, number } from "./format.js";
+import { holderTable, waiterSection } from "./hold-tables.js";
+import { labels, outcome, terms, who } from "./holders.js";
+import { jobNotice } from "./job-state.js";
+import { read } from "./quorum.js";
+import { getJob, getLock } from "./reads.js";
 import { href } from "./routes.js";
-import { ending, timeline } from "./timeline.js";
-import { badge, detail, empty, section, table, text, when } from "./widgets.js";
+import { timeline } from "./timeline.js";
+import { detail, empty, section, table } from "./widgets.js";
 
 /** @import { Route } from "./routes.js" */
-/** @import { Holder, Identity, LockDetails, LockHistory, Moment, View } from "./types.js" */
+/** @import { Identity, Job, LockDetails, LockHistory, View } from "./types.js" */
 
 /** How many past holds are shown: at first, and after each "Show more". The last is the API's limit. */
 const HISTORY_SIZES = [25, 100, 1000];
-const WAITERS_MAX = 100;
+const JOB_KEEP_MS = 5000;
 
 /**
  * @param {Route} route
  * @param {Identity} identity
- * @returns {View<{ lock: LockDetails, history: LockHistory } | null>}
+ * @returns {View<{ lock: LockDetails, history: LockHistory, job: Job | null } | null>}
  */
 export function lockView({ query }, identity) {
   const name = query.get("name") ?? "";
   const limit =
     HISTORY_SIZES.find((size) => String(size) === query.get("holds")) ??
     HISTORY_SIZES[0];
+  const loadJob = cached(getJob, JOB_KEEP_MS);
   return {
     title: name || "Lock",
     async load(signal) {
-      if (!mayRead(identity, name)) {
-        // The node is asked all the same, so that a lost connection or a revoked key is noticed.
-        await get("v1/whoami", {}, signal);
-        return null;
-      }
-      const lock = await getLock(name, signal);
-      return {
-        lock,
-        history: await get("v1/locks/history", { name, limit }, signal),
-      };
+      if (!mayRead(identity, name)) return null;
+      const [lock, job] = await Promise.all([
+        getLock(name, signal),
+        loadJob(name, signal),
+      ]);
+      // The history is read last, so that a hold that ends meanwhile is not missing from both.
+      const history = await read("v1/locks/history", { name, limit }, signal);
+      return { lock, history, job };
     },
     render(data, moment) {
       if (!data) return empty("Your key does not allow you to see this lock.");
-      const { lock, history } = data;
+      const { lock, history, job } = data;
       return [
-        section("Holders", holders(lock, identity, moment)),
-        lock.waiters.length > 0 && section("Waiters", waiters(lock, moment)),
+        job && jobNote(job, moment.now),
+        section("Holders", holderTable(lock, identity, moment)),
+        waiterSection(lock, moment),
         section(
           "History",
           timeline(lock.holders, history.holds, moment.now),
@@ -65,81 +62,17 @@ export function lockView({ query }, identity) {
 }
 
 /**
- * @param {LockDetails} lock
- * @param {Identity} identity
- * @param {Moment} moment
+ * The lock of a job that is in trouble is usually free, which must not look as if all were well.
+ * @param {Job} job
+ * @param {number} now
  */
-function holders(
-  { name, holders, holder_count, permits_taken },
-  identity,
-  moment,
-) {
-  if (holders.length === 0)
-    return empty([badge("Free", "good"), " Nobody holds this lock."]);
-  const hasActions = mayBreak(identity, name);
-  const breakButton = (/** @type {Holder} */ holder) =>
-    holder.names.every((other) => mayBreak(identity, other)) &&
-    h(
-      "button",
-      { type: "button", onclick: () => openBreakDialog(name, holder) },
-      "Break…",
-    );
-  const rows = holders.map((holder) => ({
-    key: holder.fence,
-    cells: [
-      [who(holder), labels(holder)],
-      [
-        state(holder),
-        holder.cooldown?.reason && detail(text(holder.cooldown.reason)),
-      ],
-      terms(holder, name),
-      h("code", {}, String(holder.fence)),
-      when(holder.acquired_at, moment.now),
-      timeLeft(holder, moment),
-      ...(hasActions ? [breakButton(holder)] : []),
-    ],
-  }));
-  const columns = [
-    "Holder",
-    "State",
-    "Mode",
-    "Fence",
-    "Acquired",
-    "Time left",
-    ...(hasActions ? ["Action"] : []),
-  ];
-  const cut =
-    holder_count > holders.length
-      ? ` The oldest ${number(holders.length)} are shown.`
-      : "";
-  return [
-    table("Holders", columns, rows),
-    holder_count > 1 &&
-      detail(
-        `${counted(holder_count, "holder")} take ${counted(permits_taken, "permit")}.${cut}`,
-      ),
-  ];
-}
-
-/**
- * @param {LockDetails} lock
- * @param {Moment} moment
- */
-function waiters({ name, waiters }, { ageMs }) {
-  const rows = waiters.map((waiter, index) => ({
-    key: JSON.stringify([waiter.owner, waiter.metadata]),
-    cells: [
-      String(index + 1),
-      [who(waiter), labels(waiter)],
-      terms(waiter, name),
-      duration(waiter.waiting_ms + ageMs),
-    ],
-  }));
-  return [
-    table("Waiters", ["Place", "Waiter", "Mode", "Waiting for"], rows),
-    waiters.length >= WAITERS_MAX &&
-      detail(`Only the first ${WAITERS_MAX} waiters are shown.`),
-  ];
+function jobNote(job, now) {
+  const url = href("job", { name: job.name });
+  const link = h("a", { href: url }, "Open the job");
+  return (
+    jobNotice(job, now, h("p", {}, link)) ||
+    h("p", { class: "muted" }, "This is the lock of a scheduled job. ", link)
+  );
 }
 
 /**
@@ -153,12 +86,7 @@ function pastHolds(name, { holds }) {
     key: hold.fence,
     cells: [
       [who(hold), labels(hold)],
-      [
-        ending(hold.result ?? hold.why),
-        hold.exit_code !== null && detail(`exit code ${hold.exit_code}`),
-        hold.broken_by && detail("by ", text(hold.broken_by)),
-        hold.reason && detail(text(hold.reason)),
-      ],
+      outcome(hold),
       terms(hold, name),
       h("code", {}, String(hold.fence)),
       h(

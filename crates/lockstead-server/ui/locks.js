@@ -1,154 +1,221 @@
-// The list of held locks.
+// The list of held locks. Those that are waited for come first.
 
-import { mayRead, readablePage, readsAll } from "./access.js";
-import { get, getCluster, getLock } from "./api.js";
+import { mayRead, readsAll } from "./access.js";
 import { h } from "./dom.js";
-import { counted, duration, number } from "./format.js";
-import { labels, modeName, state, timeLeft, who } from "./holders.js";
-import { emptyPage, pageLinks, scopeNote } from "./paging.js";
-import { placeOf } from "./routes.js";
+import { counted, number } from "./format.js";
+import { listLoader, momentOf } from "./listing.js";
+import { lockSource, lockTable, longestWait } from "./lock-table.js";
 import {
-  badge,
+  ageNote,
+  cutNotice,
+  emptyPage,
+  pageLinks,
+  prefixNote,
+  scopeNote,
+} from "./paging.js";
+import { href, isAt, placeOf } from "./routes.js";
+import { countTile, tiles, unknownTile } from "./tiles.js";
+import { contendedLoader, loadTotals } from "./trouble.js";
+import {
   detail,
-  holdOffNotice,
+  empty,
+  grantNotices,
   lockLink,
   none,
   table,
-  tiles,
-  when,
 } from "./widgets.js";
 
 /** @import { Route } from "./routes.js" */
-/** @import { Cluster, Identity, Lock, Moment, Page, View, Waiting } from "./types.js" */
-/** @typedef {{ waiting: Waiting, cluster: Cluster }} Totals Only for a key that reads everything. */
+/** @import { Contended, Identity, Listing, Lock, Moment, Place, Totals, View, Waiting } from "./types.js" */
 
-const COLUMNS = ["Lock", "State", "Holder", "Mode", "Acquired", "Time left"];
-const WAITED_FOR_MAX = 1000;
-const LABELS_MAX = 3;
+/** The most locks that are moved to the top of the first page. Each costs a request. */
+const FIRST_MAX = 5;
+const QUEUES_MAX = 200;
 
 /**
  * @param {Route} route
  * @param {Identity} identity
- * @returns {View<{ page: Page<Lock>, totals: Totals | null }>}
+ * @returns {View<unknown>}
  */
 export function locksView(route, identity) {
-  const place = placeOf(route);
+  const place = placeOf(route, readsAll(identity) ? ["waiting"] : []);
+  return place.state === "waiting"
+    ? waitedForView(place, identity)
+    : heldView(place, identity);
+}
+
+/**
+ * @param {Place} place
+ * @param {Identity} identity
+ * @returns {View<{ page: Listing<Lock>, totals: Totals | null, first: Contended[] }>}
+ */
+function heldView(place, identity) {
+  const loadPage = listLoader(identity, place, lockSource);
+  const loadContended = contendedLoader();
   return {
     title: "Locks",
     async load(signal) {
-      const page = await readablePage(identity, place, source(signal));
-      if (!readsAll(identity)) return { page, totals: null };
-      const waiting = await get(
-        "v1/locks/waiting",
-        { limit: WAITED_FOR_MAX },
-        signal,
-      );
-      return { page, totals: { waiting, cluster: await getCluster(signal) } };
+      const [page, totals] = await Promise.all([
+        loadPage(signal),
+        loadTotals(identity),
+      ]);
+      const queues = place.after === "" ? queuesAt(place, totals?.waiting) : [];
+      const first = await loadContended(queues.slice(0, FIRST_MAX), signal);
+      return { page, totals, first };
     },
-    render({ page, totals }, moment) {
-      const rows = page.items.map((lock) => ({
-        key: lock.name,
-        cells: [
-          ...cells(lock, moment),
-          ...(totals ? [waiters(lock, totals.waiting)] : []),
-        ],
-      }));
-      const { prefix, after } = place;
-      const mayBeFree =
-        prefix !== "" &&
-        after === "" &&
-        page.items[0]?.name !== prefix &&
-        mayRead(identity, prefix);
+    render({ page, totals, first }, moment) {
+      const names = new Set(first.map(({ lock }) => lock.name));
+      const rows = [
+        ...first.map((each) => ({ ...each, moment: momentOf(each, moment) })),
+        ...page.items
+          .filter(({ name }) => !names.has(name))
+          .map((lock) => ({ lock, moment: momentOf(page, moment) })),
+      ];
       return [
-        totals && [holdOffNotice(totals.cluster), summary(totals)],
+        totals && summary(totals, place, moment),
         scopeNote(identity),
+        prefixNote("locks", place),
+        cutNotice("locks", place, page),
+        first.length > 0 && moreQueues(place, totals?.waiting),
         rows.length > 0
-          ? table("Locks", totals ? [...COLUMNS, "Waiters"] : COLUMNS, rows)
-          : emptyPage(identity, place, "held locks", "-- sleep 60"),
-        mayBeFree &&
-          h(
-            "p",
-            { class: "muted" },
-            "Nobody holds a lock with exactly this name. See its history: ",
-            lockLink(prefix),
-          ),
+          ? lockTable(rows, totals)
+          : emptyPage(identity, place, page, "held locks", "-- sleep 60"),
+        ageNote(page),
+        place.q !== "" && elsewhere(place, identity),
         pageLinks("locks", place, page.next),
       ];
     },
   };
 }
 
-/** @param {AbortSignal} signal */
-function source(signal) {
+/**
+ * @param {Place} place
+ * @param {Identity} identity
+ * @returns {View<Totals | null>}
+ */
+function waitedForView(place, identity) {
   return {
-    /**
-     * @param {Record<string, string | number>} query
-     * @returns {Promise<Page<Lock>>}
-     */
-    async list(query) {
-      const { locks, next } = await get("v1/locks/list", query, signal);
-      return { items: locks, next };
-    },
-    /** @param {string} name */
-    async get(name) {
-      const lock = await getLock(name, signal);
-      return lock.holder_count > 0 ? lock : null;
-    },
+    title: "Locks",
+    load: () => loadTotals(identity),
+    render: (totals, moment) =>
+      totals && [
+        summary(totals, place, moment),
+        prefixNote("locks", place),
+        totals.waiting
+          ? queueTable(totals.waiting, place, identity, moment)
+          : empty("The waiters are not known: the leader has not answered."),
+      ],
   };
 }
 
-/** @param {Totals} totals */
-function summary({ waiting, cluster }) {
-  return tiles([
-    ["Holds", number(cluster.live_records)],
-    ["Waiters", number(waiting.waiting)],
-    [
-      "Longest wait",
-      waiting.waiting > 0 ? duration(waiting.longest_wait_ms) : none(),
-    ],
-  ]);
-}
-
 /**
- * A lock with several holders is shown by the oldest one that still holds it.
- * @param {Lock} lock
+ * @param {Waiting} waiting
+ * @param {Place} place
+ * @param {Identity} identity
  * @param {Moment} moment
  */
-function cells(lock, moment) {
-  const holder =
-    lock.holders.find(({ cooldown }) => !cooldown) ?? lock.holders[0];
-  const limit = holder.limit ?? 0;
-  return [
-    lockLink(lock.name),
-    state(holder),
-    [who(holder), labels(holder, LABELS_MAX)],
-    [
-      modeName(holder),
-      lock.holder_count > 1 && detail(counted(lock.holder_count, "holder")),
-      limit > 1 &&
-        detail(`${number(lock.permits_taken)} of ${counted(limit, "permit")}`),
-      holder.names.length > 1 &&
-        detail(`with ${counted(holder.names.length - 1, "other lock")}`),
+function queueTable(waiting, place, identity, moment) {
+  const queues = queuesAt(place, waiting);
+  const rows = queues.slice(0, QUEUES_MAX).map((queue) => ({
+    key: queue.name,
+    tone: "warn",
+    cells: [
+      lockLink(queue.name),
+      number(queue.waiting),
+      longestWait(queue, waiting, moment),
     ],
-    when(holder.acquired_at, moment.now),
-    timeLeft(holder, moment),
+  }));
+  const isCut = waiting.locks.length < waiting.locks_waited_for;
+  return [
+    rows.length > 0
+      ? table("Queues", ["Lock", "Waiters", "Longest wait"], rows)
+      : emptyPage(identity, place, { isCut }, "locks with waiters"),
+    queues.length > rows.length &&
+      detail(`Only the ${QUEUES_MAX} longest waits are shown.`),
+    isCut &&
+      detail(
+        `The page knows only the ${number(waiting.locks.length)} locks with the longest waits and queues.`,
+      ),
   ];
 }
 
 /**
- * @param {Lock} lock
- * @param {Waiting} waiting
+ * @param {Place} place
+ * @param {Waiting | null} [waiting]
  */
-function waiters(lock, waiting) {
-  const queue = waiting.locks.find(({ name }) => name === lock.name);
-  if (queue) return badge(number(queue.waiting), "warn");
-  if (waiting.locks.length >= waiting.locks_waited_for) return none();
+function queuesAt(place, waiting) {
+  return waiting?.locks.filter(({ name }) => isAt(place, name)) ?? [];
+}
+
+/**
+ * @param {Totals} totals
+ * @param {Place} place
+ * @param {Moment} moment
+ */
+function summary({ waiting, cluster }, place, moment) {
+  const filterBy = (/** @type {string} */ state) => ({
+    href: href("locks", { ...place, state, after: "" }),
+    isChosen: state === place.state,
+  });
+  const waitedFor = {
+    label: "Waited for",
+    tone: "warn",
+    remark: waiting?.waiting ? `by ${counted(waiting.waiting, "waiter")}` : "",
+    ...filterBy("waiting"),
+  };
+  const [longest] = waiting?.locks ?? [];
+  const label = "Longest wait";
+  return [
+    cluster && grantNotices(cluster),
+    tiles([
+      countTile(
+        { label: "All holds", ...filterBy("") },
+        cluster && cluster.live_records,
+        moment,
+      ),
+      countTile(waitedFor, waiting && waiting.locks_waited_for, moment),
+      waiting && longest
+        ? {
+            label,
+            value: longestWait(longest, waiting, moment),
+            href: href("lock", { name: longest.name }),
+          }
+        : waiting && moment.isCurrent
+          ? { label, value: none() }
+          : unknownTile({ label }),
+    ]),
+  ];
+}
+
+/**
+ * @param {Place} place
+ * @param {Waiting | null} [waiting]
+ */
+function moreQueues(place, waiting) {
+  if (queuesAt(place, waiting).length <= FIRST_MAX) return null;
+  const all = href("locks", { ...place, state: "waiting" });
   return h(
-    "span",
-    {
-      class: "muted",
-      title: "Too many locks have waiters. Open the lock to see its own.",
-    },
-    "?",
+    "p",
+    { class: "muted links", "data-key": "more" },
+    `The ${FIRST_MAX} longest waits come first.`,
+    h("a", { href: all }, "Show all locks with waiters"),
+  );
+}
+
+/**
+ * The places to look for a lock that is not held.
+ * @param {Place} place
+ * @param {Identity} identity
+ */
+function elsewhere({ q }, identity) {
+  return h(
+    "p",
+    { class: "muted", "data-key": "elsewhere" },
+    "Free locks are not listed here. Search ",
+    h("a", { href: href("activity", { q }) }, "recent activity"),
+    " or ",
+    h("a", { href: href("jobs", { q }) }, "jobs"),
+    mayRead(identity, q) && [", or open the lock named ", lockLink(q)],
+    ".",
   );
 }

@@ -1,13 +1,21 @@
-// The addresses of the cluster's nodes, remembered for the time when this page's node is gone.
+// The cluster's name, and the addresses of its nodes, remembered for the time when this page's node is gone.
 
 import { h } from "./dom.js";
 
-/** @import { Cluster } from "./types.js" */
+/** @import { Cluster, Identity } from "./types.js" */
 
 /** @type {URL | undefined} */
 let leader;
 /** @type {string[] | undefined} */
 let others;
+
+/**
+ * The node's `--cluster-name`, or else its address.
+ * @param {Identity | null} identity
+ */
+export function clusterName(identity) {
+  return identity?.cluster_name ?? location.host;
+}
 
 /** @param {string | null} url The header `lockstead-leader`. */
 export function noteLeader(url) {

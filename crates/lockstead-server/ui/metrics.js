@@ -78,7 +78,8 @@ export function record(metrics, time) {
  */
 function between(before, after) {
   const { time } = after;
-  if (!before || time - before.time > GAP_MS)
+  // The time goes back when the page corrects its estimate of the node's clock.
+  if (!before || time <= before.time || time - before.time > GAP_MS)
     return { time, grantsPerSecond: null, p50Ms: null, p99Ms: null };
   const rate = ((after.fence - before.fence) * 1000) / (time - before.time);
   const counts = [...after.buckets].map(([bound, count]) => ({

@@ -1,11 +1,21 @@
 // The search field of the lists. Its text is the `q` of the route.
 
 import { byId } from "./dom.js";
-import { currentRoute, href, placeOf } from "./routes.js";
+import { currentRoute, href } from "./routes.js";
 
 /** @import { Route } from "./routes.js" */
 
-const TYPING_PAUSE_MS = 120;
+const TYPING_PAUSE_MS = 200;
+/**
+ * The list that is searched from each view that has the field.
+ * @type {Record<string, { list: string, label: string } | undefined>}
+ */
+const SEARCHES = {
+  overview: { list: "locks", label: "Search locks" },
+  locks: { list: "locks", label: "Search locks" },
+  jobs: { list: "jobs", label: "Search jobs" },
+  activity: { list: "activity", label: "Search past holds" },
+};
 
 const box = byId("search-box", HTMLElement);
 const input = byId("search", HTMLInputElement);
@@ -18,10 +28,15 @@ export function startSearch(onSearch) {
   input.addEventListener("input", () => {
     clearTimeout(typing);
     typing = window.setTimeout(() => {
-      const { prefix, after } = placeOf(currentRoute());
-      const url = href(listView, { q: input.value });
+      const { query } = currentRoute();
+      const url = href(listView, {
+        q: input.value,
+        prefix: query.get("prefix") ?? "",
+        state: query.get("state") ?? "",
+      });
       // A search is one step in the browser's history, not one for each letter.
-      if (prefix !== "" && after === "") history.replaceState(null, "", url);
+      if (query.has("q") && !query.has("after"))
+        history.replaceState(null, "", url);
       else history.pushState(null, "", url);
       onSearch();
     }, TYPING_PAUSE_MS);
@@ -49,8 +64,12 @@ export function startSearch(onSearch) {
  */
 export function showSearch(view, route) {
   clearTimeout(typing);
-  box.hidden = view !== "locks" && view !== "jobs";
-  listView = view;
-  const { prefix } = placeOf(route);
-  if (input.value !== prefix) input.value = prefix;
+  const search = SEARCHES[view];
+  box.hidden = !search;
+  if (!search) return;
+  listView = search.list;
+  input.placeholder = `${search.label} by any part of the name`;
+  input.setAttribute("aria-label", search.label);
+  const q = route.query.get("q") ?? "";
+  if (input.value !== q) input.value = q;
 }

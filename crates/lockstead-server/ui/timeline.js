@@ -1,34 +1,18 @@
 // The holds of a lock, drawn as bars on a time axis that ends now.
 
 import { h, svg } from "./dom.js";
-import { clock, dateTime, day, exactDuration } from "./format.js";
+import { legend, styleOf } from "./endings.js";
+import { clock, dateTime, day, exactDuration, zoneName } from "./format.js";
 import { nameOf } from "./holders.js";
-import { badge, escaped } from "./widgets.js";
+import { escaped } from "./text.js";
 
 /** @import { Holder, Party, PastHold } from "./types.js" */
 /** @typedef {{ fence: number, party: Party, start: number, end: number, why: string }} Bar */
 
-/** @type {Record<string, { label: string, tone: string } | undefined>} */
-const ENDINGS = {
-  held: { label: "Held", tone: "info" },
-  released: { label: "Released", tone: "" },
-  done: { label: "Done", tone: "good" },
-  failed: { label: "Failed", tone: "bad" },
-  timed_out: { label: "Timed out", tone: "bad" },
-  expired: { label: "Expired", tone: "warn" },
-  broken: { label: "Broken", tone: "bad" },
-  given_back: { label: "Given back", tone: "warn" },
-};
 /** Holds that overlap get a lane each. Any more than these share the last lane. */
 const LANES_MAX = 8;
 const LANE_HEIGHT = 26;
 const DAY_MS = 86_400_000;
-
-/** @param {string} why How a hold ended, as the API says it. */
-export function ending(why) {
-  const { label, tone } = styleOf(why);
-  return badge(label, tone);
-}
 
 /**
  * @param {Holder[]} holders
@@ -83,7 +67,6 @@ export function timeline(holders, pastHolds, now) {
       ),
     ];
   });
-  const legend = [...new Set(bars.map(({ why }) => why))].sort().map(styleOf);
   return h(
     "figure",
     { class: "card timeline" },
@@ -98,17 +81,11 @@ export function timeline(holders, pastHolds, now) {
       svg("line", { x1: 0, x2: "100%", y1: height, y2: height }),
       rectangles,
     ),
-    h(
-      "figcaption",
-      { class: "legend" },
-      legend.map(({ label, tone }) => h("span", { class: tone }, label)),
+    legend(
+      bars.map(({ why }) => why),
+      `Times are in ${zoneName(end)}.`,
     ),
   );
-}
-
-/** @param {string} why A newer node may know more endings than this page. */
-function styleOf(why) {
-  return ENDINGS[why] ?? { label: why, tone: "" };
 }
 
 /**

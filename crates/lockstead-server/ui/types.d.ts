@@ -3,12 +3,14 @@
 export interface Identity {
   key: string | null;
   allow: string[];
+  cluster_name: string | null;
 }
 
 /** The fields that holders, waiters and past holds share. */
 export interface Party {
   owner: string | null;
   key?: string | null;
+  via?: string | null;
   metadata: Record<string, string>;
   mode: string;
   names: string[];
@@ -29,6 +31,8 @@ export interface Waiter extends Party {
 }
 
 export interface PastHold extends Party {
+  name: string;
+  period: string | null;
   fence: number;
   acquired_at: string;
   ended_at: string;
@@ -55,21 +59,45 @@ export interface LockHistory {
   holds: PastHold[];
   has_more: boolean;
   since: string;
+  next: string | null;
+}
+
+export interface Queue {
+  name: string;
+  waiting: number;
+  longest_wait_ms: number;
 }
 
 export interface Waiting {
   waiting: number;
   locks_waited_for: number;
   longest_wait_ms: number;
-  locks: { name: string; waiting: number }[];
+  locks: Queue[];
+  /** When the page got this, by the node's wall clock. */
+  time: number;
+}
+
+/** A lock that is waited for, as it was at `time`. */
+export interface Contended {
+  queue: Queue;
+  lock: Lock;
+  time: number;
+}
+
+/** What only a key that reads everything gets. A part that could not be loaded is null. */
+export interface Totals {
+  waiting: Waiting | null;
+  cluster: Cluster | null;
 }
 
 export interface Run {
   fence: number;
+  period: string;
   started_at: string;
   duration_ms: number | null;
   host: string | null;
   result?: string;
+  exit_code?: number | null;
 }
 
 export interface Job {
@@ -83,7 +111,17 @@ export interface Job {
   next_period: string | null;
   overdue_at: string | null;
   overdue: boolean;
-  paused: { reason: string } | null;
+  overdue_after_ms: number | null;
+  paused: { reason: string; at: string; by: string | null } | null;
+}
+
+export type JobState = "paused" | "overdue" | "running" | "failed" | "ok";
+
+/** The number of jobs in each state, and the first few that are in trouble. */
+export interface JobTrouble {
+  counts: Record<JobState, number>;
+  overdue: Job[];
+  failed: Job[];
 }
 
 export interface Member {
@@ -103,6 +141,7 @@ export interface Cluster {
   failures_tolerated: number;
   live_records: number;
   hold_off_ms: number;
+  founders: number;
   disk_bytes: number;
   members: Member[];
   unhealthy?: { id: number; reason: string; message: string }[];
@@ -125,6 +164,19 @@ export interface Page<T> {
   next: string | null;
 }
 
+/** A page as it was loaded, perhaps by a search. */
+export interface Listing<T> extends Page<T> {
+  /** The search stopped before it had filled the page or reached the end. */
+  isCut: boolean;
+  /** How often the search had to go on with another request. */
+  steps: number;
+  /** When it was loaded, by the node's wall clock. */
+  time: number;
+}
+
+/** The search, the filters and the page of a list, as in its URL. Each is empty if it is not set. */
+export type Place = { q: string; prefix: string; state: string; after: string };
+
 export type Child = Node | string | false | null | undefined | Child[];
 
 /** The moment for which data is drawn. It stands still while the data is old. */
@@ -133,12 +185,16 @@ export interface Moment {
   now: number;
   /** How long ago the data came. */
   ageMs: number;
+  /** The last load succeeded, with a quorum. Only then may a view say that all is well. */
+  isCurrent: boolean;
+  /** The data is the node's own copy, read without a quorum. */
+  isStale: boolean;
 }
 
 export interface View<T> {
   title: string;
   load(signal: AbortSignal): Promise<T>;
   render(data: T, moment: Moment): Child;
-  /** For data that a node gives without a leader: whether it has none. */
-  lacksLeader?(data: T): boolean;
+  /** The time between two loads. The default is a second. */
+  intervalMs?: number;
 }

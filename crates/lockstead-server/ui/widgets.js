@@ -3,42 +3,18 @@
 import { h } from "./dom.js";
 import { dateTime, duration, relative } from "./format.js";
 import { href } from "./routes.js";
+import { text } from "./text.js";
 
 /** @import { Child, Cluster } from "./types.js" */
-
-/** Characters that can't be seen, or that change the direction of the text around them. */
-const INVISIBLE = /([\p{Cc}\p{Bidi_Control}\u200b\u2028\u2029\ufeff])/gu;
-
-/**
- * A user's text. It can't reorder its neighbours, and invisible characters are shown as escapes.
- * @param {string} value
- */
-export function text(value) {
-  const parts = value.split(INVISIBLE);
-  return h(
-    "bdi",
-    {},
-    parts.map((part, index) =>
-      index % 2 ? h("span", { class: "escape" }, escaped(part)) : part,
-    ),
-  );
-}
-
-/**
- * A user's text for a place that takes no elements.
- * @param {string} value
- */
-export function escaped(value) {
-  return value.replace(INVISIBLE, (character) =>
-    character === "\n"
-      ? "\\n"
-      : `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`,
-  );
-}
 
 /** @param {string} name */
 export function lockLink(name) {
   return h("a", { class: "name", href: href("lock", { name }) }, text(name));
+}
+
+/** @param {string} name */
+export function jobLink(name) {
+  return h("a", { class: "name", href: href("job", { name }) }, text(name));
 }
 
 /**
@@ -75,7 +51,7 @@ export function when(time, now) {
  * A table. On a phone each row becomes a block, and each cell shows the name of its column.
  * @param {string} name For screen readers. In lower case it is the class that sets the columns' widths.
  * @param {string[]} columns
- * @param {{ key: string | number, cells: Child[] }[]} rows
+ * @param {{ key: string | number, cells: Child[], tone?: string }[]} rows A tone marks a row as trouble.
  */
 export function table(name, columns, rows) {
   const row = (/** @type {Child[]} */ cells) =>
@@ -100,7 +76,9 @@ export function table(name, columns, rows) {
       h(
         "tbody",
         {},
-        rows.map(({ key, cells }) => h("tr", { "data-key": key }, row(cells))),
+        rows.map(({ key, cells, tone }) =>
+          h("tr", { "data-key": key, "data-tone": tone || false }, row(cells)),
+        ),
       ),
     ),
   );
@@ -112,25 +90,6 @@ export function table(name, columns, rows) {
  */
 export function section(title, ...children) {
   return h("section", { "data-key": title }, h("h2", {}, title), children);
-}
-
-/**
- * A row of figures.
- * @param {[string, Child, Child?][]} figures Each has a label, a value, and perhaps a remark.
- */
-export function tiles(figures) {
-  return h(
-    "dl",
-    { class: "tiles" },
-    figures.map(([label, value, remark]) =>
-      h(
-        "div",
-        { class: "card" },
-        h("dt", {}, label),
-        h("dd", {}, value, remark && detail(remark)),
-      ),
-    ),
-  );
 }
 
 /**
@@ -147,11 +106,38 @@ export function empty(message, commands) {
   );
 }
 
-/** @param {Cluster} cluster */
-export function holdOffNotice({ hold_off_ms }) {
-  const message = `No locks are granted for another ${duration(hold_off_ms)}: the cluster was restored, and old holders may still be running.`;
-  return (
-    hold_off_ms > 0 &&
-    h("p", { class: "notice warn", "data-key": "hold-off" }, message)
+/**
+ * @param {string} tone
+ * @param {string} title A sentence.
+ * @param {Child} message
+ * @param {Child} [actions]
+ */
+export function notice(tone, title, message, actions) {
+  return h(
+    "div",
+    { class: `notice ${tone}`, "data-key": "notice" },
+    h("p", {}, h("strong", {}, title), " ", message),
+    actions,
   );
+}
+
+/**
+ * Says why a cluster that has a leader grants no locks, if that is so.
+ * @param {Cluster} cluster
+ */
+export function grantNotices({ hold_off_ms, founders }) {
+  return [
+    hold_off_ms > 0 &&
+      notice(
+        "warn",
+        `No locks are granted for another ${duration(hold_off_ms)}.`,
+        "The cluster was restored, and old holders may still be running.",
+      ),
+    founders > 0 &&
+      notice(
+        "warn",
+        "No locks are granted yet.",
+        `The cluster is being created, and too few of its ${founders} nodes vote.`,
+      ),
+  ];
 }

@@ -1,0 +1,45 @@
+// The word and the colour for each way in which a hold or a run can end.
+
+import { h } from "./dom.js";
+import { badge } from "./widgets.js";
+
+/** @type {Record<string, { label: string, tone: string } | undefined>} */
+const ENDINGS = {
+  held: { label: "Held", tone: "info" },
+  running: { label: "Running", tone: "info" },
+  released: { label: "Released", tone: "" },
+  no_result: { label: "No result", tone: "" },
+  done: { label: "Done", tone: "good" },
+  succeeded: { label: "Succeeded", tone: "good" },
+  failed: { label: "Failed", tone: "bad" },
+  timed_out: { label: "Timed out", tone: "bad" },
+  expired: { label: "Expired", tone: "warn" },
+  broken: { label: "Broken", tone: "bad" },
+  given_back: { label: "Given back", tone: "warn" },
+};
+
+/** @param {string} why A newer node may know more endings than this page. */
+export function styleOf(why) {
+  return ENDINGS[why] ?? { label: why, tone: "" };
+}
+
+/** @param {string} why */
+export function ending(why) {
+  const { label, tone } = styleOf(why);
+  return badge(label, tone);
+}
+
+/**
+ * The caption of a figure whose bars have these endings.
+ * @param {string[]} endings
+ * @param {string} remark
+ */
+export function legend(endings, remark) {
+  const styles = [...new Set(endings)].sort().map(styleOf);
+  return h(
+    "figcaption",
+    { class: "legend" },
+    styles.map(({ label, tone }) => h("span", { class: tone }, label)),
+    h("p", { class: "muted" }, remark),
+  );
+}

@@ -1,0 +1,114 @@
+// The table of held locks, and the reads that fill it.
+
+import { h } from "./dom.js";
+import { counted, duration, number } from "./format.js";
+import { labels, modeName, state, timeLeft, who } from "./holders.js";
+import { momentOf } from "./listing.js";
+import { read } from "./quorum.js";
+import { getLock } from "./reads.js";
+import { badge, detail, lockLink, none, table, when } from "./widgets.js";
+
+/** @import { Lock, Moment, Queue, Totals, Waiting } from "./types.js" */
+
+const COLUMNS = ["Lock", "State", "Holder", "Mode", "Acquired", "Time left"];
+const LABELS_MAX = 3;
+
+/** @param {AbortSignal} signal */
+export function lockSource(signal) {
+  return {
+    /** @param {Record<string, string | number>} query */
+    async list(query) {
+      const { locks, next } = await read("v1/locks/list", query, signal);
+      return { items: /** @type {Lock[]} */ (locks), next };
+    },
+    /** @param {string} name */
+    async get(name) {
+      const lock = await getLock(name, signal);
+      return lock.holder_count > 0 ? lock : null;
+    },
+  };
+}
+
+/**
+ * @param {{ lock: Lock, moment: Moment }[]} locks
+ * @param {Totals | null} totals Without them, there is no column for the waiters.
+ */
+export function lockTable(locks, totals) {
+  const waiting = totals?.waiting ?? null;
+  const queues = new Map(waiting?.locks.map((queue) => [queue.name, queue]));
+  const rows = locks.map(({ lock, moment }) => {
+    const queue = queues.get(lock.name);
+    return {
+      key: lock.name,
+      tone: queue ? "warn" : "",
+      cells: [
+        ...cells(lock, moment),
+        ...(totals ? [waiters(queue, waiting, moment)] : []),
+      ],
+    };
+  });
+  return table("Locks", totals ? [...COLUMNS, "Waiters"] : COLUMNS, rows);
+}
+
+/**
+ * @param {Queue} queue
+ * @param {Waiting} waiting
+ * @param {Moment} moment
+ */
+export function longestWait(queue, waiting, moment) {
+  return duration(queue.longest_wait_ms + momentOf(waiting, moment).ageMs);
+}
+
+/**
+ * A lock with several holders is shown by the oldest one that still holds it.
+ * @param {Lock} lock
+ */
+export function mainHolder({ holders }) {
+  return holders.find(({ cooldown }) => !cooldown) ?? holders.at(0);
+}
+
+/**
+ * @param {Lock} lock
+ * @param {Moment} moment
+ */
+function cells(lock, moment) {
+  const holder = mainHolder(lock);
+  // A free lock has waiters if they also need another lock, or during a hold-off.
+  if (!holder)
+    return [lockLink(lock.name), badge("Free"), none(), none(), none(), none()];
+  const limit = holder.limit ?? 0;
+  return [
+    lockLink(lock.name),
+    state(holder),
+    [who(holder), labels(holder, LABELS_MAX)],
+    [
+      modeName(holder),
+      lock.holder_count > 1 && detail(counted(lock.holder_count, "holder")),
+      limit > 1 &&
+        detail(`${number(lock.permits_taken)} of ${counted(limit, "permit")}`),
+      holder.names.length > 1 &&
+        detail(`with ${counted(holder.names.length - 1, "other lock")}`),
+    ],
+    when(holder.acquired_at, moment.now),
+    timeLeft(holder, moment),
+  ];
+}
+
+/**
+ * @param {Queue | undefined} queue
+ * @param {Waiting | null} waiting
+ * @param {Moment} moment
+ */
+function waiters(queue, waiting, moment) {
+  if (queue && waiting)
+    return [
+      badge(number(queue.waiting), "warn"),
+      detail(`for ${longestWait(queue, waiting, moment)}`),
+    ];
+  if (waiting && waiting.locks.length >= waiting.locks_waited_for)
+    return none();
+  const title = waiting
+    ? "Too many locks have waiters. Open the lock to see its own."
+    : "Only the leader knows the waiters.";
+  return h("span", { class: "muted", title }, "Unknown");
+}

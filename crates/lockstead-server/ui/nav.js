@@ -1,0 +1,94 @@
+// The counts of trouble in the navigation. No badge means none. A count that is not known shows as "?".
+
+import { readsAll } from "./access.js";
+import { byId, h, patch } from "./dom.js";
+import { counted, number } from "./format.js";
+import { poll } from "./poll.js";
+import { hasQuorum } from "./quorum.js";
+import {
+  loadCluster,
+  loadJobTrouble,
+  loadWaiting,
+  unhealthyMembers,
+} from "./trouble.js";
+
+/** @import { Identity } from "./types.js" */
+/** @typedef {{ sign: string, tone: string, words: string }} Count The words are for tooltips and screen readers. */
+
+const LOADING = { sign: "…", tone: "", words: "loading" };
+const UNKNOWN = { sign: "?", tone: "", words: "state not known" };
+
+/**
+ * Keeps the counts up to date until `signal` aborts.
+ * @param {Identity} identity
+ * @param {AbortSignal} signal
+ */
+export function startCounts(identity, signal) {
+  follow("jobs", signal, () => jobCount(identity));
+  if (readsAll(identity)) {
+    follow("locks", signal, lockCount);
+    follow("cluster", signal, nodeCount);
+  } else {
+    show("locks", { ...UNKNOWN, words: "your key can't count the waiters" });
+  }
+}
+
+/**
+ * @param {string} view
+ * @param {AbortSignal} signal
+ * @param {() => Promise<Count | null>} load
+ */
+function follow(view, signal, load) {
+  show(view, LOADING);
+  poll(signal, {
+    load,
+    // Without a quorum, the node's own copy can show trouble, but not that there is none.
+    onData: (count) => show(view, count ?? (hasQuorum() ? null : UNKNOWN)),
+    onError: () => show(view, UNKNOWN),
+  });
+}
+
+/**
+ * @param {string} view
+ * @param {Count | null} count
+ */
+function show(view, count) {
+  patch(
+    byId(`${view}-count`, HTMLElement),
+    count &&
+      h(
+        "span",
+        { class: `count ${count.tone}`, title: count.words },
+        h("span", { "aria-hidden": "true" }, count.sign),
+        h("span", { class: "unseen" }, `(${count.words})`),
+      ),
+  );
+}
+
+/** @param {Identity} identity */
+async function jobCount(identity) {
+  const { overdue, failed } = (await loadJobTrouble(identity)).counts;
+  const words = `${number(overdue)} overdue, ${number(failed)} failed`;
+  return ifAny(overdue + failed, "bad", words);
+}
+
+async function lockCount() {
+  const count = (await loadWaiting()).locks_waited_for;
+  return ifAny(count, "warn", `${number(count)} waited for`);
+}
+
+async function nodeCount() {
+  const count = unhealthyMembers(await loadCluster()).length;
+  if (count === 0 && !hasQuorum())
+    return { sign: "!", tone: "bad", words: "no quorum" };
+  return ifAny(count, "bad", counted(count, "unhealthy node"));
+}
+
+/**
+ * @param {number} count
+ * @param {string} tone
+ * @param {string} words
+ */
+function ifAny(count, tone, words) {
+  return count > 0 ? { sign: number(count), tone, words } : null;
+}
