@@ -63,13 +63,13 @@ install_conda_packages() {
     echo "$*" >"$1/installed"
 }
 
-# Installs Chromium, and playwright-core where Node.js's `require` finds it.
+# Installs Chromium, and axe-core and playwright-core where Node.js's `require` finds them.
 install_browser() {
-    local folder=$target/tools/browser wanted=playwright-core@1.64.1
+    local folder=$target/tools/browser wanted=(axe-core@4.14.1 playwright-core@1.64.1)
     install_packages chromium
-    if ! cmp --silent - "$folder/installed" <<<"$wanted"; then
-        npm install --prefix "$folder" --loglevel error --no-audit --no-fund "$wanted"
-        echo "$wanted" >"$folder/installed"
+    if ! cmp --silent - "$folder/installed" <<<"${wanted[*]}"; then
+        npm install --prefix "$folder" --loglevel error --no-audit --no-fund "${wanted[@]}"
+        echo "${wanted[*]}" >"$folder/installed"
     fi
     export NODE_PATH=$folder/node_modules
 }

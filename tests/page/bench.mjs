@@ -1,11 +1,10 @@
-// Measures the time from the start of a navigation until the first screen of locks is painted, in a new tab.
+// Measures the time from the start of a navigation until the first screen, the overview, is painted, in a new tab.
 //
 //   .ci/page bench [LOCKS]        100,000 locks by default
 
 import { launchBrowser, newContext } from "./browser.mjs";
 import { Cluster } from "./cluster.mjs";
 
-const CLIENTS = 128;
 const RUNS = 5;
 
 const count = Number(process.argv[2] ?? 100_000);
@@ -24,14 +23,14 @@ const [browser, cluster] = await Promise.all([
 const context = await newContext(browser);
 await context.newPage();
 
-let next = 0;
-const fill = async () => {
-  while (next < count) {
-    const metadata = { host: `web-${next % 100}`, program: "worker" };
-    await cluster.acquire(`orders/${next++}`, { ttl_ms: 3_600_000, metadata });
-  }
-};
-await Promise.all(Array.from({ length: CLIENTS }, fill));
+await cluster.batch(
+  "acquire",
+  Array.from({ length: count }, (_, index) => ({
+    name: `orders/${index}`,
+    ttl_ms: 3_600_000,
+    metadata: { host: `web-${index % 100}`, program: "worker" },
+  })),
+);
 
 const leader = await cluster.leader();
 for (const id of cluster.ids) {

@@ -1,12 +1,15 @@
-// Chromium, for the page's tests and scripts. `.ci/page` installs it and playwright-core.
+// Chromium, for the page's tests and scripts. `.ci/page` installs it, playwright-core and axe-core.
 
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { createRequire } from "node:module";
 import { delimiter, join } from "node:path";
+import { fileURLToPath } from "node:url";
 
 // Unlike `import`, `require` looks in NODE_PATH.
 const { chromium } = createRequire(import.meta.url)("playwright-core");
+
+const UI = new URL("../../crates/lockstead-server/ui/", import.meta.url);
 
 export function launchBrowser() {
   const executablePath = process.env.PATH.split(delimiter)
@@ -30,7 +33,21 @@ export async function newContext(browser, options) {
     ...options,
   });
   context.setDefaultTimeout(60_000);
+  if (process.env.UI_FROM_TREE) await serveFromTree(context);
   return context;
+}
+
+/** Takes the page's files from the working tree, so that a change needs no build. The node still sets the CSP. */
+function serveFromTree(context) {
+  return context.route(/\/ui(\/[\w.-]+)?$/, async (route) => {
+    const [, file] = route
+      .request()
+      .url()
+      .split(/\/ui\/(?=[^/]+$)/);
+    const path = fileURLToPath(new URL(file ?? "index.html", UI));
+    const response = file ? undefined : await route.fetch();
+    await route.fulfill({ response, path });
+  });
 }
 
 export async function signIn(page, key) {

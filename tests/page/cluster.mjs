@@ -10,6 +10,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 
 const READY_TIMEOUT_MS = 60_000;
+const BATCH_SIZE = 256;
 
 const program =
   process.env.LOCKSTEAD ??
@@ -25,16 +26,18 @@ export class Cluster {
   #processes = new Map();
   #ports = [];
   #secure = false;
+  #options = {};
   /** The ids of the nodes. */
   ids = [];
 
-  /** Starts a cluster, and waits until all nodes are ready. */
-  static async start({ nodes = 3, secure = false } = {}) {
+  /** Starts a cluster, and waits until all nodes are ready. `options` are those of `lockstead serve`. */
+  static async start({ nodes = 3, secure = false, options = {} } = {}) {
     const cluster = new Cluster();
     process.on("exit", () => cluster.#remove());
     cluster.ids = Array.from({ length: nodes }, (_, index) => index + 1);
     cluster.#ports = await freePorts(2 * nodes);
     cluster.#secure = secure;
+    cluster.#options = options;
     if (secure)
       await run(program, [
         "cert",
@@ -59,6 +62,7 @@ export class Cluster {
       listen: this.#address(id),
       "peer-listen": this.#address(this.ids.length + id),
       bootstrap: true,
+      ...this.#options,
       ...(this.ids.length > 1 && {
         join: this.ids.map((other) => this.#address(other)).join(","),
       }),
@@ -129,6 +133,22 @@ export class Cluster {
 
   release({ name, token }, fields) {
     return this.call("/v1/locks/release", { name, token, ...fields });
+  }
+
+  /** Makes one `acquire` or `release` with each of the bodies, in batches. Gives the responses. */
+  async batch(operation, bodies) {
+    const responses = [];
+    for (let start = 0; start < bodies.length; start += BATCH_SIZE) {
+      const operations = bodies
+        .slice(start, start + BATCH_SIZE)
+        .map((body) => ({ [operation]: body }));
+      const { answers } = await this.call("/v1/locks/batch", { operations });
+      for (const { status, body } of answers) {
+        assert.equal(status, 200, JSON.stringify(body));
+        responses.push(body);
+      }
+    }
+    return responses;
   }
 
   async leader() {

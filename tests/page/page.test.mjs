@@ -7,6 +7,18 @@ import { after, before, describe, test } from "node:test";
 
 import { launchBrowser, newContext, signIn } from "./browser.mjs";
 import { Cluster } from "./cluster.mjs";
+import {
+  assertAccessible,
+  button,
+  go,
+  isLive,
+  link,
+  names,
+  row,
+  says,
+  tile,
+  withTab,
+} from "./tab.mjs";
 
 let browser, context, cluster, secure;
 
@@ -22,40 +34,7 @@ before(async () => {
 });
 after(() => Promise.all([browser?.close(), cluster?.stop(), secure?.stop()]));
 
-/**
- * Runs `use` with a tab that shows `url`. Then fails if the page logged an error, which includes a violation of its
- * CSP, or if it called another origin. Chromium also logs failed requests, such as the 404 of a free
- * lock: `failures` matches the expected ones.
- */
-async function withPage(url, use, failures = /^$/) {
-  const page = await context.newPage();
-  const problems = [];
-  page.on("pageerror", (error) => problems.push(error.stack));
-  page.on("dialog", (dialog) => problems.push(`a dialog: ${dialog.message()}`));
-  page.on("console", (message) => {
-    if (message.type() === "error" && !failures.test(message.text()))
-      problems.push(message.text());
-  });
-  page.on("request", (sent) => {
-    const isOwn =
-      new URL(sent.url()).origin === new URL(page.url()).origin ||
-      sent.isNavigationRequest();
-    if (!isOwn || sent.url().includes("lsk_"))
-      problems.push(`a request to ${sent.url()}`);
-  });
-  try {
-    await page.goto(url);
-    await use(page);
-  } catch (error) {
-    throw new Error(
-      `${error.message}\n${[...new Set(problems)].join("\n")}\nThe page shows:\n${await page.innerText("body")}`,
-      { cause: error },
-    );
-  } finally {
-    await page.close();
-  }
-  assert.deepEqual(problems, []);
-}
+const withPage = (...rest) => withTab(context, ...rest);
 
 /** Serves HTTP on a free port until the test ends, and gives the port. */
 async function serve(t, handler) {
@@ -65,22 +44,13 @@ async function serve(t, handler) {
   return server.address().port;
 }
 
-const rows = (page, table) =>
-  page.getByRole("table", { name: table }).locator("tbody tr");
-const row = (page, table, ...texts) =>
-  texts.reduce(
-    (found, hasText) => found.filter({ hasText }),
-    rows(page, table),
-  );
-const names = (page) => rows(page, "Locks").locator("a").allTextContents();
-const link = (page, name) => page.getByRole("link", { name, exact: true });
-const button = (page, name) => page.getByRole("button", { name, exact: true });
-const says = (page, text) => page.getByText(text).first().waitFor();
-const isLive = (page) => page.getByText("Live", { exact: true }).waitFor();
-
 test("a grant appears without a reload, and leaves the focus and the selection alone", () =>
   withPage(`${cluster.url()}/ui`, async (page) => {
     await says(page, "lockstead exec demo");
+    await says(page, "Nothing needs attention");
+    assert.ok(
+      (await page.innerText("header")).includes(new URL(page.url()).host),
+    );
     await cluster.acquire("live/b", {
       metadata: { host: "web-3", ticket: "T-7" },
     });
@@ -108,28 +78,24 @@ test("the search and the page of the list are in the URL", async () => {
   const many = Array.from({ length: 55 }, (_, index) => `many/${100 + index}`);
   await Promise.all(many.map((name) => cluster.acquire(name)));
   await cluster.release(await cluster.acquire("many/", { owner: "ann" }));
-  await withPage(
-    `${cluster.url()}/ui`,
-    async (page) => {
-      await isLive(page);
-      await page.keyboard.press("/");
-      await page.keyboard.type("many/");
-      await link(page, "many/").waitFor();
-      assert.deepEqual(await names(page), many.slice(0, 50));
+  await withPage(`${cluster.url()}/ui`, async (page) => {
+    await isLive(page);
+    await page.keyboard.press("/");
+    await page.keyboard.type("many/");
+    await link(page, "many/").waitFor();
+    assert.deepEqual(await names(page), many.slice(0, 50));
 
-      await link(page, "Next").click();
-      await page.reload();
-      await link(page, "many/154").waitFor();
-      assert.deepEqual(await names(page), many.slice(50));
-      assert.equal(await page.getByRole("searchbox").inputValue(), "many/");
+    await link(page, "Next").click();
+    await page.reload();
+    await link(page, "many/154").waitFor();
+    assert.deepEqual(await names(page), many.slice(50));
+    assert.equal(await page.getByRole("searchbox").inputValue(), "many/");
 
-      await page.goBack();
-      await link(page, "many/").click();
-      await says(page, "Nobody holds this lock");
-      await row(page, "History", "ann", "Released").waitFor();
-    },
-    /status of 404/,
-  );
+    await page.goBack();
+    await link(page, "many/").click();
+    await says(page, "Nobody holds this lock");
+    await row(page, "History", "ann", "Released").waitFor();
+  });
 });
 
 test("a break ends the hold that was shown, and never a later one", async () => {
@@ -139,9 +105,10 @@ test("a break ends the hold that was shown, and never a later one", async () => 
     wait_ms: 120_000,
   });
   const use = async (page) => {
+    const reason = page.getByRole("textbox", { name: "Reason" });
     await row(page, "Waiters", "second").waitFor();
     await button(page, "Break…").click();
-    await page.getByLabel("Reason").fill("too late");
+    await reason.fill("too late");
     await cluster.release(first);
     await second;
     await row(page, "Holders", "second").waitFor();
@@ -150,31 +117,27 @@ test("a break ends the hold that was shown, and never a later one", async () => 
     await button(page, "Cancel").click();
 
     await button(page, "Break…").click();
-    await page.getByLabel("Reason").fill("it hangs");
+    await reason.fill("it hangs");
     await page.keyboard.press("Enter");
     await says(page, /is free in \d+ min/);
     await button(page, "Close").click();
     await row(page, "Holders", "second", "Broken", "it hangs").waitFor();
 
     await button(page, "Break…").click();
-    await page.getByLabel("Reason").fill("it hangs");
+    await reason.fill("it hangs");
     await page.getByLabel("The holder is dead").check();
     await button(page, "Break").click();
     await says(page, "Nobody holds this lock");
     await row(page, "History", "second", "Broken", "it hangs").waitFor();
     assert.equal(await page.locator(".timeline rect").count(), 2);
   };
-  await withPage(
-    `${cluster.url()}/ui#/lock?name=stuck`,
-    use,
-    /status of (404|409)/,
-  );
+  await withPage(`${cluster.url()}/ui#/lock?name=stuck`, use, /status of 409/);
 });
 
 test("names, owners, labels and reasons stay text", async () => {
   const markup = '<img src=x onerror="alert(1)">';
-  const name = `text/${markup} #?%41+&a=é\n\u202e..`;
-  const shown = `text/${markup} #?%41+&a=é\\n\\u202e..`;
+  const name = `text/${markup} #?%41+&a=é\n\u202e..\u00a0\u{e0041} `;
+  const shown = `text/${markup} #?%41+&a=é\\n\\u202e..\\u00a0\\u{e0041}␣`;
   const terms = {
     owner: markup,
     metadata: { [markup]: "javascript:alert(1)", host: "https://example.com/" },
@@ -208,6 +171,41 @@ test("names, owners, labels and reasons stay text", async () => {
       shown,
     );
     assert.equal(await elements(), 0);
+  });
+});
+
+test("only a plain http or https URL in a label is a link", async () => {
+  const metadata = {
+    build: "see https://ci.example/runs/7?a=1.",
+    data: "data:text/html,hello",
+    idn: "https://\u0441i.example/",
+    login: "https://ci.example@other.example/",
+  };
+  await cluster.acquire("links", { metadata });
+  await withPage(`${cluster.url()}/ui#/lock?name=links`, async (page) => {
+    await row(page, "Holders", `build=${metadata.build}`).waitFor();
+    const links = await page
+      .locator("main a")
+      .evaluateAll((all) => all.map(({ href, rel }) => [href, rel]));
+    assert.deepEqual(links, [
+      ["https://ci.example/runs/7?a=1", "noopener noreferrer"],
+    ]);
+  });
+});
+
+test("a run of Terraform is shown by its user and host", async () => {
+  const info = { ID: "3f1c9b52", Who: "builder@runner-7" };
+  const url = `${cluster.url()}/v1/terraform?name=tf/prod`;
+  const headers = { "content-type": "application/json" };
+  await fetch(url, { method: "LOCK", headers, body: JSON.stringify(info) });
+  await withPage(`${cluster.url()}/ui#/locks?q=tf/`, async (page) => {
+    const holder = row(page, "Locks", "tf/prod").getByRole("cell").nth(2);
+    assert.equal(
+      await holder.innerText(),
+      "runner-7\nTerraform · user builder",
+    );
+    await link(page, "tf/prod").click();
+    await row(page, "Holders", info.ID).waitFor();
   });
 });
 
@@ -284,21 +282,46 @@ describe("losing a key or a node", { concurrency: true }, () => {
         secure.cli("acquire", name, "--ttl", "10m"),
       ),
     );
+    for (const name of ["billing/run", "jobs/c"])
+      await secure.cli(
+        "exec",
+        name,
+        "--schedule",
+        "@yearly",
+        "--zone",
+        "UTC",
+        "--",
+        "true",
+      );
     const use = async (page) => {
       await signIn(page, "lsk_wrong");
       await says(page, "The key is unknown");
+      await assertAccessible(page);
       await signIn(page, key);
       await isLive(page);
       await page.reload();
       await isLive(page);
       assert.deepEqual(await names(page), ["deploy", "jobs/a", "jobs/b"]);
       assert.equal(await link(page, "Cluster").count(), 0);
+      await says(page, "Your key does not allow the page to check the nodes");
+
+      await link(page, "Jobs").click();
+      await tile(page, "All jobs", "1$").waitFor();
+      await link(page, "Activity").click();
+      await row(page, "Activity", "jobs/c").waitFor();
+      assert.deepEqual(await names(page, "Activity"), ["jobs/c"]);
+      await link(page, "jobs/c").click();
+      await row(page, "Runs", "Succeeded").waitFor();
+      assert.equal(await button(page, "Pause…").count(), 0);
+      await go(page, "#/locks?q=A");
+      await says(page, "Free locks are not listed");
+      assert.deepEqual(await names(page), ["jobs/a"]);
 
       await link(page, "jobs/a").click();
       await row(page, "Holders").waitFor();
       assert.equal(await button(page, "Break…").count(), 0);
       await page.goto(`${secure.url()}/ui#/lock?name=billing`);
-      await says(page, "Your key does not allow");
+      await says(page, "Your key does not allow you");
       await page.goto(`${secure.url()}/ui#/lock?name=deploy`);
       await button(page, "Break…").waitFor();
 
@@ -323,6 +346,8 @@ describe("losing a key or a node", { concurrency: true }, () => {
   test("the page outlives the leader, says when the quorum or its node is gone, and recovers", async () => {
     const leader = await cluster.leader();
     const [own, other] = cluster.ids.filter((id) => id !== leader);
+    const run = await cluster.acquire("failover/job", { schedule: "@yearly" });
+    await cluster.release(run, { result: "done" });
     const use = async (page) => {
       await says(page, "Only the leader knows the lag");
       await cluster.acquire("failover/before");
@@ -346,10 +371,29 @@ describe("losing a key or a node", { concurrency: true }, () => {
 
       await cluster.kill(other);
       await says(page, "No quorum");
-      await says(page, "The data below is old");
+      await says(page, "this node's own copy");
+      await page.reload();
+      await link(page, "Cluster (2 unhealthy nodes)").waitFor();
+      await link(page, "Locks (state not known)").waitFor();
+      for (const [route, ...shown] of [
+        ["#/overview", "Trouble", `Node ${other}`],
+        ["#/jobs", "Jobs", "failover/job"],
+        ["#/job?name=failover/job", "Runs", "Succeeded"],
+        ["#/activity?q=failover/", "Activity", "failover/job"],
+        ["#/cluster", "Members", `Node ${other}`, "Unreachable"],
+        ["#/lock?name=failover/after", "Holders"],
+        ["#/locks?q=failover/", "Locks", "failover/after", "Unknown"],
+      ]) {
+        await go(page, route);
+        await row(page, ...shown).waitFor();
+        await says(page, "this node's own copy");
+        await assertAccessible(page);
+      }
 
       await cluster.kill(own);
       await says(page, "Disconnected");
+      await says(page, "The data below is old");
+      await assertAccessible(page);
       assert.deepEqual(await names(page), [
         "failover/after",
         "failover/before",

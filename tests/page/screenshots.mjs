@@ -2,7 +2,7 @@
 //
 //   .ci/page screenshots FOLDER
 //
-// docs/images/locks.png is locks-light.png.
+// docs/images/overview.png is overview-light.png.
 
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -15,12 +15,12 @@ const LOOKS = {
   dark: { viewport: { width: 1280, height: 720 }, colorScheme: "dark" },
   phone: { viewport: { width: 375, height: 720 }, isMobile: true },
 };
-const ODD_NAME = `x/\u202eשלום <b>#?%\n${"long".repeat(30)}`;
+const ODD_NAME = `x/\u202eשלום <b>#?%\n${"long".repeat(30)} `;
 
 const folder = process.argv[2] ?? "target/screenshots";
 const [browser, cluster, secure] = await Promise.all([
   launchBrowser(),
-  Cluster.start(),
+  Cluster.start({ options: { "cluster-name": "prod-eu" } }),
   Cluster.start({ nodes: 1, secure: true }),
 ]);
 const tabs = await Promise.all(
@@ -34,32 +34,47 @@ const by = (host, program, labels) => ({
   metadata: { host, program, ...labels },
 });
 
-await shoot("empty", "#/locks", "There are no");
+await shoot("empty", "#/overview", "Nothing needs attention");
 await fillHistory();
 await fillJobs();
 await fillLocks();
-await shoot("locks", "#/locks", "deploy/production");
+await shoot("overview", "#/overview", /Overdue by \d/);
+await shoot("locks", "#/locks", "All holds");
+await shoot("waited-for", "#/locks?state=waiting", "Waiters");
 await shoot("lock", "#/lock?name=deploy/production", "This node knows");
 await shoot("break", null, "Break this hold?", (page) =>
   page.getByRole("button", { name: "Break…" }).click(),
 );
 await shoot("semaphore", "#/lock?name=video/encoders", "holders take");
 await shoot("jobs", "#/jobs", "jobs/report");
+await shoot("job", "#/job?name=sync/prices", "Recent runs");
+await shoot("job-running", "#/job?name=jobs/backup", "db-2");
+await shoot("pause", null, "Pause this job?", (page) =>
+  page.getByRole("button", { name: "Pause…" }).click(),
+);
+await shoot("job-paused", "#/job?name=jobs/report", "This job is paused");
+await shoot("activity", "#/activity", "This node knows every hold");
 await cluster.acquire(
   ODD_NAME,
   by("web-1", "sh", { url: `https://ci.example/${"7".repeat(120)}` }),
 );
-await shoot("odd-name", "#/locks?q=x/", "See its history");
+await shoot("odd-name", "#/locks?q=x/", "Free locks are not");
 await shoot("cluster", "#/cluster", "Members", () =>
   cluster.cli("bench", "--clients", "1", "--seconds", "10"),
 );
 
-await shoot("search", "#/locks?q=d", "See its history");
+await shoot("search", "#/locks?q=prod", "Free locks are not");
 await Promise.all(
   cluster.ids.filter((id) => id !== leader).map((id) => cluster.kill(id)),
 );
-await shoot("no-quorum", null, "No quorum");
+await shoot("no-quorum", null, "own copy");
+await shoot(
+  "lock-no-quorum",
+  "#/lock?name=deploy/production",
+  "waiters are not known",
+);
 await shoot("cluster-no-quorum", "#/cluster", "Unreachable");
+await shoot("overview-no-quorum", "#/overview", "Needs attention");
 await cluster.stop();
 await shoot("disconnected", null, "Disconnected");
 
@@ -83,10 +98,10 @@ function shoot(name, route, text, prepare) {
     tabs.map(async ({ look, page }) => {
       if (route) await page.goto(`${cluster.url(leader)}/ui${route}`);
       await prepare?.(page);
-      await page.getByText(text).first().waitFor();
+      await page.getByText(text).filter({ visible: true }).first().waitFor();
       await page.screenshot({
         path: join(folder, `${name}-${look}.png`),
-        fullPage: name !== "break",
+        fullPage: !["break", "pause"].includes(name),
       });
     }),
   );
@@ -127,18 +142,40 @@ async function fillJobs() {
   });
   await cluster.release(await start("jobs/reindex", "*/15 * * * *", "cron-2"), {
     result: "failed",
+    exit_code: 2,
   });
   const daysAgo = new Date(Date.now() - 3 * 86_400_000).toISOString();
   await cluster.release(
     await start("jobs/report", "30 6 * * *", "cron-1", daysAgo),
     { result: "done" },
   );
+  const reason = "the warehouse is being moved";
+  await cluster.call("/v1/admin/jobs/pause", { name: "jobs/report", reason });
+
+  const runs = 18;
+  for (let run = 0; run < runs; run += 1) {
+    const at = new Date(Date.now() - (runs - run) * 60_000).toISOString();
+    const lock = await cluster.acquire("sync/prices", {
+      schedule: "* * * * *",
+      at,
+      ...by(`cron-${1 + (run % 2)}`, "prices.py"),
+    });
+    await sleep(100 + ((run * 70) % 200));
+    const fails = run === 6 || run >= runs - 3;
+    await cluster.release(
+      lock,
+      fails ? { result: "failed", exit_code: 1 } : { result: "done" },
+    );
+  }
 }
 
 async function fillLocks() {
   await cluster.acquire(
     "deploy/production",
-    by("ci-2", "deploy.sh", { user: "raj", commit: "9f2c1ab" }),
+    by("ci-2", "deploy.sh", {
+      user: "raj",
+      build: "https://ci.example/runs/4182",
+    }),
   );
   for (const user of ["mei", "ann"]) {
     // These wait until the cluster stops.
@@ -167,6 +204,11 @@ async function fillLocks() {
     });
     await sleep(1000);
   }
+  await fetch(`${cluster.url()}/v1/terraform?name=terraform/dns`, {
+    method: "LOCK",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify({ ID: "3f1c9b52", Who: "builder@runner-7" }),
+  });
   await cluster.acquire("terraform/network", {
     ttl_ms: 100,
     delay_ms: 60_000,
