@@ -2,7 +2,7 @@
 //
 //   .ci/page screenshots FOLDER
 //
-// docs/images/overview.png is overview-light.png.
+// docs/images/locks.png is overview-light.png.
 
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";

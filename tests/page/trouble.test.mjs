@@ -130,6 +130,7 @@ test("lists lead with trouble, and their filters and searches are in the URL", (
     assert.deepEqual(await names(page), ["orders/9999"]);
     await assertAccessible(page);
     await page.getByRole("searchbox").fill("stock");
+    await link(page, "warehouse/Stock").waitFor();
     await tile(page, "Waited for", 1).click();
     await row(page, "Queues", "warehouse/Stock").waitFor();
     await assertAccessible(page);
@@ -150,7 +151,7 @@ test("a search that stops early says so, can go on, and is not repeated each sec
   withPage("#/cluster", async (page) => {
     // A node stops after some 25,000 names. This makes it seem to stop after 20.
     let scans = 0;
-    await page.route("**/v1/locks/list?*contains=*", async (route) => {
+    await page.route(/v1\/locks\/list\?.*contains=/, async (route) => {
       scans += 1;
       const { searchParams } = new URL(route.request().url());
       const part = searchParams.get("contains");
