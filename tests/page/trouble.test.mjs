@@ -164,7 +164,7 @@ test("a search that stops early says so, can go on, and is not repeated each sec
     await row(page, "Members", "Leader").waitFor();
     await assertAccessible(page);
 
-    await go(page, "#/locks?q=s/1200");
+    await go(page, "#/locks?q=s/10205");
     await says(page, "The search is not complete");
     await says(page, "Nothing was found so far");
     await assertAccessible(page);
@@ -172,7 +172,7 @@ test("a search that stops early says so, can go on, and is not repeated each sec
     await page.waitForResponse(/locks\/waiting/);
     assert.equal(scans, 8);
     await link(page, "Search further").click();
-    await link(page, "orders/1200").waitFor();
+    await link(page, "orders/10205").waitFor();
 
     await go(page, "#/locks?q=orders/9998");
     await row(page, "Locks", "orders/9998").waitFor();

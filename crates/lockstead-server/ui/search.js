@@ -14,7 +14,7 @@ const SEARCHES = {
   overview: { list: "locks", label: "Search locks" },
   locks: { list: "locks", label: "Search locks" },
   jobs: { list: "jobs", label: "Search jobs" },
-  activity: { list: "activity", label: "Search past holds" },
+  activity: { list: "activity", label: "Search holds" },
 };
 
 const box = byId("search-box", HTMLElement);
