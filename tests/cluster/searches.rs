@@ -8,6 +8,7 @@ use crate::harness::clock::{eventually, secs};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::http::Conn;
 use crate::harness::locker::take;
+use crate::harness::node::Node;
 
 /// The names in the array `field` of each page, from the first page to the last.
 fn pages(api: &Api, path: &str, field: &str) -> Vec<Vec<String>> {
@@ -112,7 +113,7 @@ fn stale_lists_need_no_quorum() {
     let api = cluster.api(leader);
     run(&api, "job", None, Some("done"));
     take(&api, "lock", secs(600));
-    cluster.each(&followers, |node| node.kill());
+    cluster.each(&followers, Node::kill);
     eventually("the node knows that it has no quorum", secs(30), || api.reason_not_ready());
     assert_eq!(pages(&api, "/v1/locks/list?consistency=stale", "locks"), [["lock"]]);
     assert_eq!(pages(&api, "/v1/jobs?consistency=stale&state=ok", "jobs"), [["job"]]);
