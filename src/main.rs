@@ -27,8 +27,8 @@ use clap::CommandFactory;
 
 use crate::command_line::{Cli, Command};
 use crate::commands::{
-    acquire, backup, bench, break_lock, cert, completion, dev, exec, get, history, hold_off, job, key, list, man,
-    member, recover, release, renew, status, upgrade, waiting, watch,
+    acquire, backup, bench, break_lock, cert, check, completion, dev, exec, get, history, hold_off, job, key, list,
+    man, member, recover, release, renew, status, upgrade, waiting, watch, whoami,
 };
 use crate::output::{Exit, Failure, say};
 
@@ -58,6 +58,7 @@ fn run() -> Result<Exit, Failure> {
         Command::Waiting(args) => waiting::run(&args),
         Command::Watch(args) => watch::run(&args),
         Command::History(args) => history::run(&args),
+        Command::Check(args) => check::run(&args),
         Command::Break(args) => break_lock::run(args),
         Command::Job(command) => job::run(command),
         Command::Status(args) => status::run(&args),
@@ -66,6 +67,7 @@ fn run() -> Result<Exit, Failure> {
         Command::Upgrade(command) => upgrade::run(command),
         Command::Cert(command) => cert::run(command),
         Command::Key(command) => key::run(command),
+        Command::Whoami(args) => whoami::run(&args),
         Command::Backup(args) => backup::run(args),
         Command::Recover(args) => recover::run(&args),
         Command::Bench(args) => bench::run(&args),

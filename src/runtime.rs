@@ -13,7 +13,7 @@ use serde::Serialize;
 use tokio::sync::watch;
 
 use crate::options::ApiArgs;
-use crate::output::{Exit, Failure, logging, stdout};
+use crate::output::{Exit, Failure, fitted, logging, stdout};
 use crate::system::{Inbox, Received, Sender, end_by_interrupt};
 
 tokio::task_local! {
@@ -89,6 +89,11 @@ pub(crate) async fn print(answer: &[u8]) -> Result<(), Failure> {
     let printing = tokio::task::spawn_blocking(move || stdout::print_line(&answer));
     until_signal(async { printing.await.map_err(io::Error::other).flatten().map_err(|error| print_failure(&error)) })
         .await
+}
+
+/// Prints text for people. Long lines are broken if stdout is a terminal.
+pub(crate) async fn print_text(text: &str) -> Result<(), Failure> {
+    print(fitted(text).as_bytes()).await
 }
 
 /// Prints a value as one line of JSON.

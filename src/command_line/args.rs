@@ -3,12 +3,14 @@
 use clap::{Parser, Subcommand};
 
 use crate::commands::{
-    acquire, backup, bench, break_lock, cert, completion, dev, exec, get, history, hold_off, job, key, list, man,
-    member, recover, release, renew, status, upgrade, waiting, watch,
+    acquire, backup, bench, break_lock, cert, check, completion, dev, exec, get, history, hold_off, job, key, list,
+    man, member, recover, release, renew, status, upgrade, waiting, watch, whoami,
 };
 use crate::serve;
 
-const EXIT_CODES: &str = "\
+const AFTER_HELP: &str = "\
+The connection options, such as --endpoints, may also stand before the command.
+
 Exit codes:
   0      done
   1      get: nobody holds the lock; job: no such job, or a job is overdue
@@ -16,7 +18,7 @@ Exit codes:
   69     no node answers, there is no quorum, or the outcome is unknown
   70     internal error
   75     somebody else has the lock, or too few permits are left
-  76     the lock was lost, or was never held with this token
+  76     the lock was lost, or is not held with this token or fencing token
   77     refused: restored cluster, cluster full, key not allowed, or upgrade
          not finished
   128+n  signal n ended the command
@@ -24,7 +26,7 @@ For the exit codes of a node, see `lockstead serve --help`.";
 
 /// Distributed locks with fencing tokens, replicated by Raft.
 #[derive(Debug, Parser)]
-#[command(name = "lockstead", version, after_help = EXIT_CODES)]
+#[command(name = "lockstead", version, after_help = AFTER_HELP)]
 pub(crate) struct Cli {
     #[command(subcommand)]
     pub(crate) command: Command,
@@ -54,7 +56,7 @@ pub(crate) enum Command {
         #[arg(value_parser = clap::value_parser!(i32).range(1..))]
         group: i32,
     },
-    /// Take a lock and print its token.
+    /// Acquire a lock and print its token.
     #[command(after_help = acquire::AFTER_HELP)]
     Acquire(acquire::AcquireArgs),
     /// Release a lock, and all that were taken together with it.
@@ -66,7 +68,7 @@ pub(crate) enum Command {
     /// Show who holds a lock and who waits for it.
     #[command(after_help = get::AFTER_HELP)]
     Get(get::GetArgs),
-    /// List the locks that are held, the one held longest first.
+    /// List the locks that are held.
     #[command(after_help = list::AFTER_HELP)]
     List(list::ListArgs),
     /// Show which locks are waited for, the longest wait first.
@@ -77,10 +79,13 @@ pub(crate) enum Command {
     /// Show who held a lock before, for how long, and how each hold ended.
     #[command(after_help = history::AFTER_HELP)]
     History(history::HistoryArgs),
+    /// Check whether a lock is still held with a fencing token.
+    #[command(after_help = check::AFTER_HELP)]
+    Check(check::CheckArgs),
     /// Break a lock that its holder does not release.
     #[command(after_help = break_lock::AFTER_HELP)]
     Break(break_lock::BreakArgs),
-    /// List, show, reset and forget scheduled jobs. `exec --schedule` runs them.
+    /// List, show, pause, reset and forget scheduled jobs. `exec --schedule` runs them.
     #[command(subcommand, after_help = job::AFTER_HELP)]
     Job(job::JobCommand),
     /// Show the cluster as each endpoint sees it, and where they disagree.
@@ -89,18 +94,20 @@ pub(crate) enum Command {
     /// Show, add, promote, demote, remove and move members, or make another node the leader.
     #[command(subcommand, after_help = member::after_help())]
     Member(member::MemberCommand),
-    /// End the hold-off (the time after a restore in which no locks are granted) early.
+    /// End the hold-off early. That is the time after a restore in which no locks are granted.
     #[command(subcommand)]
     HoldOff(hold_off::HoldOffCommand),
     /// Show or finish a rolling upgrade.
     #[command(subcommand, after_help = upgrade::AFTER_HELP)]
     Upgrade(upgrade::UpgradeCommand),
-    /// Make and show the certificates of a cluster.
+    /// Create and show the certificates of a cluster.
     #[command(subcommand, after_help = cert::AFTER_HELP)]
     Cert(cert::CertCommand),
-    /// Make, list, rotate and revoke API keys.
+    /// Create, list, rotate and revoke API keys.
     #[command(subcommand, after_help = key::AFTER_HELP)]
     Key(key::KeyCommand),
+    /// Show which cluster you are talking to, your API key, and what it allows.
+    Whoami(whoami::WhoamiArgs),
     /// Save or inspect a backup. It contains no locks, but the highest fence, the members, hashes of the keys, and
     /// the records of scheduled jobs.
     #[command(subcommand, after_help = backup::AFTER_HELP)]
@@ -114,7 +121,7 @@ pub(crate) enum Command {
     /// Measure how many locks a cluster can grant, and how long each takes.
     #[command(after_help = bench::AFTER_HELP)]
     Bench(bench::BenchArgs),
-    /// Print what a shell needs to complete commands and options.
+    /// Print a completion script for a shell.
     #[command(after_help = completion::AFTER_HELP)]
     Completion(completion::CompletionArgs),
     /// Write manual pages into a directory.
@@ -146,7 +153,7 @@ mod tests {
 
     #[test]
     fn mistakes_say_what_is_needed() {
-        check_refused(&["acquire", "l", "--ttl", "30"], "give a unit");
+        check_refused(&["acquire", "l", "--ttl", "30"], "needs a unit");
         check_refused(&["acquire", "l", "--wait", "30"], "forever");
         check_refused(&["acquire", "l", "--endpoints", "localhost"], "a port from 1 to 65535");
         check_refused(&["acquire"], "<NAME>");

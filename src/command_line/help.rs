@@ -3,20 +3,30 @@
 use clap::CommandFactory;
 
 use super::args::Cli;
+use crate::output::Screen;
 
 /// The commands by purpose.
 pub(super) const COMMANDS: [(&str, &[&str]); 3] = [
-    ("Locks", &["exec", "acquire", "renew", "release", "get", "list", "waiting", "watch", "history", "break", "job"]),
+    (
+        "Locks",
+        &["exec", "acquire", "renew", "release", "get", "list", "waiting", "watch", "history", "check", "break", "job"],
+    ),
     (
         "Clusters",
-        &["dev", "serve", "status", "member", "upgrade", "hold-off", "cert", "key", "backup", "recover", "bench"],
+        &[
+            "dev", "serve", "status", "member", "upgrade", "hold-off", "cert", "key", "whoami", "backup", "recover",
+            "bench",
+        ],
     ),
     ("This program", &["completion", "man"]),
 ];
 
 /// The command line, with its help ordered.
 pub(crate) fn command() -> clap::Command {
-    let command = Cli::command();
+    let mut command = Cli::command();
+    if let Some(screen) = Screen::of_stdout() {
+        command = command.term_width(screen.width);
+    }
     let commands = by_purpose(&command);
     command.help_template(format!(
         "{{about}}\n\n{{usage-heading}} {{usage}}\n{commands}\nOptions:\n{{options}}{{after-help}}"

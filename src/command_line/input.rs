@@ -1,15 +1,15 @@
 //! The parsing of the arguments and the environment, with warnings about input that is probably a mistake.
 
 use std::env;
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgMatches, Command, FromArgMatches};
 use lockstead_raft::has_node;
 
 use super::args::{self, Cli};
 use super::help;
-use crate::options::duration;
+use super::mistakes::exit_with;
+use crate::options::{duration, move_behind_command};
 use crate::output::{Failure, escaped};
 use crate::serve::{self, ServeOptions};
 
@@ -30,13 +30,25 @@ pub(crate) fn read() -> Result<(args::Command, Vec<String>), Failure> {
             |option: Arg| if option.get_env().is_some_and(is_empty) { option.env(None) } else { option };
         *serve = std::mem::take(serve).mut_args(unset_if_empty);
     }
-    let mut all = serve::with_file(all, env::args_os())?;
-    let given = all.try_get_matches_from_mut(env::args_os()).unwrap_or_else(|error| with_variable(error).exit());
-    let command = Cli::from_arg_matches(&given).unwrap_or_else(|error| error.exit()).command;
+    let words = with_command_first(&all, env::args_os().collect());
+    let mut all = serve::with_file(all, &words)?;
+    let given = all.try_get_matches_from_mut(&words).unwrap_or_else(|error| exit_with(error, &words));
+    let command = Cli::from_arg_matches(&given).unwrap_or_else(|error| exit_with(error, &words)).command;
     if let args::Command::Serve(options) = &command {
         check_empty_variables(options).map_err(Failure::usage)?;
     }
     Ok((command, warnings(&all, &given, &known)))
+}
+
+/// Moves connection options that stand before a command or its subcommand behind these.
+fn with_command_first(program: &Command, mut words: Vec<OsString>) -> Vec<OsString> {
+    let (mut command, mut at) = (Some(program), 1);
+    while let Some(parent) = command.filter(|command| command.has_subcommands()) {
+        move_behind_command(&mut words, at);
+        command = words.get(at).and_then(|word| parent.find_subcommand(word));
+        at += 1;
+    }
+    words
 }
 
 /// Refuses an empty variable if it would be dangerous to take it as unset. A template may have lost its value.
@@ -63,20 +75,6 @@ fn is_empty(variable: impl AsRef<OsStr>) -> bool {
 fn variables(command: &Command) -> Vec<String> {
     let own = command.get_arguments().filter_map(Arg::get_env).map(|name| name.to_string_lossy().into_owned());
     own.chain(command.get_subcommands().flat_map(variables)).collect()
-}
-
-/// Adds the variable's name to an error. clap names only the option, even if the wrong value came from a variable.
-fn with_variable(mut error: clap::Error) -> clap::Error {
-    let shown = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
-    let option = shown.split([' ', '[', '=']).next().unwrap_or_default();
-    let variable = format!("{PREFIX}{}", option.trim_start_matches('-').replace('-', "_").to_uppercase());
-    if matches!(error.kind(), ErrorKind::InvalidValue | ErrorKind::ValueValidation)
-        && env::var_os(&variable).is_some()
-        && !env::args_os().any(|word| word.to_string_lossy().split('=').next() == Some(option))
-    {
-        error.insert(ContextKind::InvalidArg, ContextValue::String(format!("{variable} ({option})")));
-    }
-    error
 }
 
 fn warnings(command: &Command, given: &ArgMatches, known: &[String]) -> Vec<String> {

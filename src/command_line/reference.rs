@@ -2,6 +2,7 @@
 //!
 //! The tests fail if a page differs from the command line's definition. With `UPDATE_DOCS=1` they rewrite it instead.
 
+use std::collections::HashMap;
 use std::fmt::Write as _;
 use std::path::Path;
 
@@ -12,6 +13,9 @@ use crate::options::Nodes;
 
 const UPDATE: &str = "UPDATE_DOCS=1 cargo test -p lockstead --bin lockstead reference";
 const END: &str = "<!-- end of generated text -->\n";
+
+/// Each block of exit codes on the page so far, and the command that has it.
+type ExitCodes = HashMap<String, String>;
 
 #[test]
 fn the_configuration_page_has_every_option_of_serve() {
@@ -27,11 +31,13 @@ fn the_configuration_page_has_every_option_of_serve() {
 fn the_command_line_page_has_every_command_and_option() {
     let program = command();
     let connection = rows(&Nodes::augment_args(Command::new("connection")));
-    let mut page = format!("{}\n## Connection options\n{}", after_help(&program), table(&connection));
+    let mut exit_codes = ExitCodes::new();
+    let general = after_help("lockstead", &program, &mut exit_codes);
+    let mut page = format!("{general}\n## Connection options\n{}", table(&connection));
     for (purpose, names) in COMMANDS {
         writeln!(page, "\n## {purpose}").unwrap();
         for name in names {
-            describe(&mut page, "lockstead", program.find_subcommand(name).unwrap(), &connection);
+            describe(&mut page, "lockstead", program.find_subcommand(name).unwrap(), &connection, &mut exit_codes);
         }
     }
     check_page("docs/cli.md", &page);
@@ -52,7 +58,7 @@ fn check_page(name: &str, expected: &str) {
 }
 
 /// Appends a section for a command and each of its subcommands. A link replaces the `connection` rows.
-fn describe(page: &mut String, parent: &str, command: &Command, connection: &[String]) {
+fn describe(page: &mut String, parent: &str, command: &Command, connection: &[String], exit_codes: &mut ExitCodes) {
     let name = format!("{parent} {}", command.get_name());
     let about = command.get_long_about().or(command.get_about()).map(ToString::to_string).unwrap_or_default();
     writeln!(page, "\n### `{name}`\n\n{}.", about.trim_end_matches('.')).unwrap();
@@ -65,14 +71,27 @@ fn describe(page: &mut String, parent: &str, command: &Command, connection: &[St
         options.retain(|option| !connection.contains(option));
     }
     page.push_str(&table(&options));
-    page.push_str(&after_help(command));
+    page.push_str(&after_help(&name, command, exit_codes));
     for subcommand in command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set()) {
-        describe(page, &name, subcommand, connection);
+        describe(page, &name, subcommand, connection, exit_codes);
     }
 }
 
-fn after_help(command: &Command) -> String {
-    command.get_after_help().map(|text| format!("\n```text\n{text}\n```\n")).unwrap_or_default()
+/// The text after a command's options. If an earlier command has the same exit codes, a link replaces them.
+fn after_help(name: &str, command: &Command, exit_codes: &mut ExitCodes) -> String {
+    let text = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+    let (mut link, mut paragraphs) = (String::new(), Vec::new());
+    for paragraph in text.split_terminator("\n\n") {
+        if let Some(first) = exit_codes.get(paragraph) {
+            link = format!("\nIt has the exit codes of [`{first}`](#{}).\n", first.replace(' ', "-"));
+            continue;
+        }
+        if paragraph.starts_with("Exit codes") {
+            exit_codes.insert(paragraph.to_owned(), name.to_owned());
+        }
+        paragraphs.push(paragraph);
+    }
+    if paragraphs.is_empty() { link } else { format!("{link}\n```text\n{}\n```\n", paragraphs.join("\n\n")) }
 }
 
 fn table(rows: &[String]) -> String {

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use crate::holders::{labels, refused_line, sharing};
 use crate::options::{ApiArgs, Nodes, TermsArgs, client, duration};
-use crate::output::{Exit, Failure, format_duration, format_ms, quoted, say, stdout};
+use crate::output::{Exit, Failure, format_duration, quoted, say, stdout};
 use crate::runtime::{block_on, interrupted, print, print_refusal};
 
 pub(crate) const AFTER_HELP: &str = "Examples:
@@ -25,23 +25,26 @@ const GIVE_BACK_TIME_MAX: Duration = Duration::from_secs(2);
 pub(crate) struct AcquireArgs {
     /// The lock: 1 to 1024 bytes. After `--` it may begin with dashes.
     name: String,
-    /// How long the lock lasts without a renewal, as in 500ms, 30s or '1m 30s' [default: 30s].
+    /// How long the lock lasts without a renewal. Examples are 500ms, 30s and '1m 30s' [default: 30s].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_ttl, allow_hyphen_values = true)]
     ttl: Option<Duration>,
-    /// How long to wait if somebody else holds the lock: a time such as 10s, or `forever`.
+    /// How long to wait if the lock is held. Give a duration such as 10s, or `forever`.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_wait, default_value = "0")]
     wait: Wait,
-    /// If the lock expires or is broken, keep it taken for this much longer, up to 1m. A release frees it at once.
+    /// Keep a lost lock taken for this much longer. This applies if it expires or is broken, and can be up to 1m. A
+    /// release frees it at once.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_delay, default_value = "0")]
     delay: Duration,
-    /// If this owner holds the lock already on the same terms, renew it, replace its labels and get the same token. Don't use this as a
-    /// label: two jobs with the same owner both get the lock.
+    /// A name with which to get the same hold back. If this owner already holds the lock on the same terms, the hold is
+    /// renewed, its labels are replaced, and you get the same token. Don't use it as a label: two jobs with the same
+    /// owner both get the lock.
     #[arg(long)]
     owner: Option<String>,
-    /// Tell others who holds the lock and why, as in --label why=report. Host, user, process and program are added.
+    /// Add a label for others to see, as in why=report. The host, user, process and program are added automatically.
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = labels::parser())]
     labels: Vec<(String, String)>,
-    /// Repeat an acquire with the same id, and you get the same lock and token. 16 to 128 bytes. Keep it secret.
+    /// A secret id that makes a retry safe. An acquire with the same id gets the same hold and token. It has 16 to 128
+    /// bytes.
     #[arg(long, value_name = "ID")]
     request_id: Option<String>,
     /// What to print. With `fence` you don't get the token, so you can't release the lock: it stays taken until its TTL runs
@@ -64,7 +67,7 @@ enum Print {
     Token,
     /// The number to send with every write.
     Fence,
-    /// The server's JSON answer unchanged, also when it is an error.
+    /// The node's JSON response, unchanged, also if it is an error.
     Json,
 }
 
@@ -145,7 +148,7 @@ async fn unless_signal(
 /// If the outcome is unknown, tells the user how to find it out: a retry with the same request id returns the grant.
 fn with_retry_advice(error: CallError) -> Failure {
     let CallError::OutcomeUnknown { request_id: Some(request_id), .. } = &error else { return error.into() };
-    let advice = format!("the same command with --request-id {request_id} brings the grant, if there is one");
+    let advice = format!("run the same command with --request-id {request_id} to get the grant, if there was one");
     Failure::new(Exit::Unavailable, format!("{error}; {advice}"))
 }
 
@@ -178,7 +181,8 @@ async fn without_token(request: &Acquire, granted: &Granted, nodes: &Nodes) -> S
 fn granted_line(granted: &Granted, also: &[String]) -> String {
     let answer = &granted.answer;
     let verb = if answer.renewed { "renewed" } else { "granted" };
-    let (ttl, valid_for) = (format_ms(answer.ttl_ms), format_duration(granted.valid_for()));
+    let (ttl, valid_for) =
+        (format_duration(Duration::from_millis(answer.ttl_ms)), format_duration(granted.valid_for()));
     let others = sharing::together_with(&answer.name, also);
     format!("{verb} {}{others}: fence {}, ttl {ttl}, valid for {valid_for}", quoted(&answer.name), answer.fence.0)
 }

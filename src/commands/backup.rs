@@ -12,7 +12,7 @@ use lockstead_raft::{Backup, BackupMember};
 use serde_json::{Value, json};
 
 use crate::options::{ApiArgs, client};
-use crate::output::{Exit, Failure, escaped, format_ms};
+use crate::output::{Exit, Failure, Screen, duration_in_words, escaped, fitted, format_ms};
 use crate::runtime::{ask, block_on, print};
 use crate::serve::TTL_MAX_MS_DEFAULT;
 use crate::serve::lineage::read_backup;
@@ -24,7 +24,7 @@ To restore it, see the options of `lockstead serve`.";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BackupCommand {
-    /// Get a backup from the first node that can give one, and save it to a file.
+    /// Save a backup to a file. It comes from the first node that can provide one.
     Save(BackupSaveArgs),
     /// Show what is in a backup.
     Inspect(BackupInspectArgs),
@@ -106,7 +106,7 @@ fn not_written(file: &Path, error: &io::Error) -> Failure {
 }
 
 fn exists(file: &Path) -> Failure {
-    Failure::usage(format!("{} is there already; --force overwrites it", file.display()))
+    Failure::usage(format!("{} exists already; --force overwrites it", file.display()))
 }
 
 async fn inspect(args: BackupInspectArgs) -> Result<Exit, Failure> {
@@ -115,7 +115,7 @@ async fn inspect(args: BackupInspectArgs) -> Result<Exit, Failure> {
 }
 
 async fn show(backup: &Backup, as_json: bool) -> Result<Exit, Failure> {
-    let text = if as_json { json_of(backup).to_string() } else { description(backup) };
+    let text = if as_json { json_of(backup).to_string() } else { fitted(&description(backup)) };
     print(text.as_bytes()).await?;
     Ok(Exit::Done)
 }
@@ -146,23 +146,24 @@ fn json_of(backup: &Backup) -> Value {
 }
 
 fn description(backup: &Backup) -> String {
+    let length = if Screen::of_stdout().is_some() { duration_in_words } else { format_ms };
     let residue = &backup.residue;
     let members = backup.members.iter().map(|member| {
         let (api, peer) = (escaped(&member.api), escaped(&member.peer));
         format!("node {} ({}), {api}, peers {peer}", member.id, role(member))
     });
     let hold_off = match restore_hold_off_ms(backup) {
-        Some(ms) => format!("{} without grants after a restore with the default options", format_ms(ms)),
+        Some(ms) => format!("{} without grants after a restore with the default options", length(ms)),
         None => "none: it can't be restored, because the fencing tokens are used up".to_owned(),
     };
     let rows = [
         ("cluster", backup.cluster_id.to_string()),
         ("taken at", rfc3339(backup.taken_at)),
         ("log", format!("index {} of term {}, built at {}", backup.index, backup.term, backup.built_at)),
-        ("lease time", format_ms(residue.time.0)),
+        ("lease time", length(residue.time.0)),
         ("last fence", residue.last_fence.0.to_string()),
-        ("longest ttl", format_ms(residue.ttl_max_ms)),
-        ("longest delay", format_ms(residue.delay_max_ms)),
+        ("longest ttl", length(residue.ttl_max_ms)),
+        ("longest delay", length(residue.delay_max_ms)),
         ("hold-off", hold_off),
         ("retired", residue.retired.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")),
         ("keys", keys(backup).collect::<Vec<_>>().join(", ")),

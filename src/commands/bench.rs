@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::holders::{labels, refused_line};
 use crate::options::{Nodes, TermsArgs, client};
-use crate::output::{Exit, Failure, say};
+use crate::output::{Exit, Failure, fitted, say};
 use crate::runtime::{block_on, print, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "\
@@ -42,16 +42,16 @@ const BAR_WIDTH: u64 = 40;
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct BenchArgs {
-    /// What the clients do.
+    /// The workload.
     #[arg(value_enum, default_value_t = Workload::Acquire)]
     workload: Workload,
     /// The number of clients.
     #[arg(long, value_name = "N", default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=10_000))]
     clients: u16,
-    /// How long to measure.
+    /// How long to measure, in seconds.
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600))]
     seconds: u64,
-    /// All callers share one client, which sends calls that are made at the same time in one request.
+    /// Let all callers share one client. It sends calls that are made at the same time in one request.
     #[arg(long)]
     combined: bool,
     /// Print JSON.
@@ -87,7 +87,7 @@ pub(crate) fn run(args: &BenchArgs) -> Result<Exit, Failure> {
         if let Some(why) = &measured.why {
             say(&format!("{} failed. The last error: {why}", measured.failed));
         }
-        let text = if args.json { measured.as_json(args) } else { measured.description(args) };
+        let text = if args.json { measured.as_json(args) } else { fitted(&measured.description(args)) };
         print(text.as_bytes()).await?;
         Ok(Exit::Done)
     })

@@ -14,15 +14,15 @@ use crate::output::{Exit, Failure, quoted, say};
 use crate::runtime::{ask, block_on, print};
 
 pub(crate) const AFTER_HELP: &str = "\
-The holder can't renew the lock any more. Nobody else gets it before the time is over for which the holder may still \
-count on it. Everyone who looks at the lock sees the reason, and so does the log.
+The holder can't renew the lock any more. Nobody else gets it until the holder's TTL has run out, because the holder \
+may still be working. Everyone who looks at the lock sees the reason, and so does the log.
 
 This ends the one hold that has the fence, on all its locks. Other holders of a shared lock or a semaphore keep theirs.
 
 Exit codes: 0 broken; 76 nobody holds the lock with this fence; 69 no answer.
 
 Examples:
-  lockstead list jobs/nightly                    # shows the fence
+  lockstead get jobs/nightly                     # shows the fence
   lockstead break jobs/nightly --fence 42 --reason 'web-3 hangs'";
 
 /// How long `break` waits to learn who else holds the lock. Only the wording of its message depends on that.
@@ -33,13 +33,14 @@ const FREE_IT_NOW: &str = "If its holder has stopped, repeat this with --holder-
 pub(crate) struct BreakArgs {
     /// The lock.
     name: String,
-    /// The fencing token of the holder, as `lockstead list` shows it: whoever gets the lock meanwhile keeps it.
+    /// The holder's fencing token. `lockstead get` shows it. If somebody else has got the lock meanwhile, they keep it.
     #[arg(long, value_name = "N")]
     fence: u64,
-    /// Why, in up to 256 bytes.
+    /// The reason, in up to 256 bytes.
     #[arg(long, value_name = "TEXT")]
     reason: String,
-    /// Free the lock at once. Only if you are sure that the holder has stopped: else two programs have the lock.
+    /// Free the lock at once. Use this only if you are sure that the holder has stopped, or two programs will have the
+    /// lock.
     #[arg(long)]
     holder_is_dead: bool,
     #[command(flatten)]
@@ -65,7 +66,7 @@ pub(crate) fn run(args: BreakArgs) -> Result<Exit, Failure> {
                 (format!("{name} is not held with fence {fence}: perhaps this command has freed it"), Exit::Done)
             }
             BreakOutcome::NotHolder => {
-                (format!("{name} is not held with fence {fence}: `lockstead list` shows the fences"), Exit::Lost)
+                (format!("{name} is not held with fence {fence}: `lockstead get` shows the fences"), Exit::Lost)
             }
         };
         say(&message);

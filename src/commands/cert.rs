@@ -20,9 +20,11 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
 use crate::output::stdout::print_line;
-use crate::output::{Exit, Failure, shell_word, table};
+use crate::output::{
+    Cell, Column, Exit, Failure, Screen, Tone, escaped, fitted, listing, pastable, shell_word, table, time_until,
+};
 
-pub(crate) const AFTER_HELP: &str = "Example: all that a cluster of three needs
+pub(crate) const AFTER_HELP: &str = "Example: everything that a cluster of three needs
   lockstead cert new certs --node 10.0.0.1 --node 10.0.0.2 --node 10.0.0.3";
 
 /// Certificates are valid for years, because a forgotten renewal stops the cluster.
@@ -30,6 +32,8 @@ const NODE_VALIDITY: Duration = Duration::from_hours(5 * 365 * 24);
 const CA_VALIDITY: Duration = Duration::from_hours(10 * 365 * 24);
 /// A certificate is valid from this long before it was made, because the clocks of other machines may be behind.
 const BACKDATE: Duration = Duration::from_hours(24);
+/// On a terminal, a certificate that expires within this time is shown as a warning.
+const EXPIRES_SOON: Duration = Duration::from_hours(30 * 24);
 /// The start of the first line of `node.pem`, which lists the node's names for `cert renew`. PEM parsers skip that
 /// line.
 const NAMES_PREFIX: &str = "names: ";
@@ -38,11 +42,11 @@ const FILES: [&str; 6] = ["ca.pem", "ca.crt", "admin.pem", "node.pem", "tls.crt"
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CertCommand {
-    /// Make a CA, a certificate for each node, and one for the administrator.
+    /// Create a CA, and certificates for the nodes and the administrator.
     New(CertArgs),
-    /// Make certificates for more nodes.
+    /// Create certificates for more nodes.
     Add(CertArgs),
-    /// Make all certificates anew, with new keys. The CA's own key stays.
+    /// Reissue all certificates with new keys. The CA keeps its own key.
     Renew(DirArgs),
     /// Show all certificates, and when they expire.
     Show(DirArgs),
@@ -52,7 +56,8 @@ pub(crate) enum CertCommand {
 pub(crate) struct CertArgs {
     /// The directory with the CA. Keep `ca.key` away from the nodes: whoever has it can do everything.
     dir: PathBuf,
-    /// The names and IP addresses by which clients reach one node, separated by commas. Give it once for each node.
+    /// One node's host names and IP addresses. Clients reach it by these. Separate them by commas, and repeat the
+    /// option for each node.
     #[arg(long = "node", value_name = "NAME,…", required = true, value_parser = parse_names)]
     nodes: Vec<Names>,
 }
@@ -105,13 +110,13 @@ pub(crate) fn run(command: CertCommand) -> Result<Exit, Failure> {
     match command {
         CertCommand::New(CertArgs { dir, nodes }) => {
             new(&dir, &nodes)?;
-            print(&format!(
-                "{}\nTo see the cluster:\n  lockstead status --endpoints https://{}:7401 --ca {} --cert {}",
-                what_to_copy(&dir, &nodes),
+            let status = pastable(&format!(
+                "  lockstead status --endpoints https://{}:7401 --ca {} --cert {}",
                 in_url(&nodes[0].0[0]),
                 shell_word(&dir.join("ca.pem")),
                 shell_word(&dir.join("admin.pem")),
-            ))
+            ));
+            print(&format!("{}\nTo see the cluster:\n{status}", what_to_copy(&dir, &nodes)))
         }
         CertCommand::Add(CertArgs { dir, nodes }) => {
             let ca = Ca::open(&dir)?;
@@ -162,7 +167,7 @@ fn in_url(name: &str) -> String {
 
 fn what_to_copy(dir: &Path, nodes: &[Names]) -> String {
     let dirs: Vec<_> = nodes.iter().map(|names| shell_word(&dir.join(names.dir_name()))).collect();
-    format!("Copy each of these to its node, and start the node with it as --tls-dir: {}", dirs.join(", "))
+    fitted(&format!("Copy each of these to its node, and start the node with it as --tls-dir: {}", dirs.join(", ")))
 }
 
 fn renew(dir: &Path) -> Result<Exit, Failure> {
@@ -188,15 +193,36 @@ fn show(path: &Path) -> Result<Exit, Failure> {
     if files.is_empty() {
         return Err(Failure::usage(format!("{} has none of these files: {}", path.display(), FILES.join(", "))));
     }
-    let mut rows = vec![["file", "expires", "names"].map(str::to_owned)];
+    let mut rows = Vec::new();
     for file in files {
         for certificate in certificates_in(&file).map_err(Failure::usage)? {
-            let date = rfc3339(WallTime(certificate.not_after_unix_s * 1_000)).chars().take(10).collect();
+            let expiry = rfc3339(WallTime(certificate.not_after_unix_s * 1_000));
             let names = if certificate.names.is_empty() { certificate.subject } else { certificate.names.join(",") };
-            rows.push([file.display().to_string(), date, names.replace(char::is_control, "?")]);
+            rows.push([file.display().to_string(), expiry, names.replace(char::is_control, "?")]);
         }
     }
-    print(&table(&rows))
+    if let Some(screen) = Screen::of_stdout() {
+        return print(&for_a_terminal(screen, rows));
+    }
+    let rows = rows.into_iter().map(|[file, expiry, names]| [file, date(&expiry), names]);
+    print(&table(&[["file", "expires", "names"].map(str::to_owned)].into_iter().chain(rows).collect::<Vec<_>>()))
+}
+
+/// Formats rows of file, expiry and names. The names are wrapped and not shortened, because people look for a missing one.
+fn for_a_terminal(screen: Screen, rows: Vec<[String; 3]>) -> String {
+    let rows = rows.into_iter().map(|[file, expiry, names]| {
+        let expiry = match time_until(&expiry) {
+            None => Cell::new(Tone::Trouble, format!("{} (expired)", date(&expiry))),
+            Some(left) if left < EXPIRES_SOON => Cell::new(Tone::Warning, format!("{} (soon)", date(&expiry))),
+            Some(_) => date(&expiry).into(),
+        };
+        [Cell::name(&file), expiry, escaped(&names.replace(',', ", ")).into()]
+    });
+    listing(screen, ["file", "expires", "names"].map(Column::essential), &rows.collect::<Vec<_>>())
+}
+
+fn date(timestamp: &str) -> String {
+    timestamp.chars().take(10).collect()
 }
 
 /// The certificates of all nodes.

@@ -7,10 +7,10 @@ use lockstead_client::Freshness;
 use lockstead_client::api::{GetAnswer, Holder, LockState};
 use serde_json::Value;
 
-use crate::holders::{file_locks, labels, sharing};
-use crate::options::{ApiArgs, Backend, BackendArgs, client};
-use crate::output::{Exit, Failure, escaped, format_ms, quoted, say};
-use crate::runtime::{ask, block_on, print, print_json};
+use crate::holders::{details, file_locks, labels, sharing};
+use crate::options::{ApiArgs, Backend, BackendArgs, client, hint_at_name};
+use crate::output::{Exit, Failure, Reader, Screen, Tone, duration_in_words, escaped, format_ms, quoted, say};
+use crate::runtime::{ask, block_on, print, print_json, print_text};
 
 pub(crate) const AFTER_HELP: &str = "Examples:
   lockstead get jobs/nightly
@@ -20,12 +20,12 @@ pub(crate) const AFTER_HELP: &str = "Examples:
 pub(crate) struct GetArgs {
     /// The lock.
     name: String,
-    /// Accept an answer that may be out of date. It needs no leader.
+    /// Accept a stale response, which needs no leader.
     #[arg(long)]
     stale: bool,
     #[command(flatten)]
     backend: BackendArgs,
-    /// Print the server's JSON answer unchanged, also when it is an error.
+    /// Print the node's JSON response. It is printed unchanged, also if it is an error.
     #[arg(long, help_heading = "Cluster")]
     json: bool,
 }
@@ -41,8 +41,12 @@ pub(crate) fn run(args: &GetArgs) -> Result<Exit, Failure> {
         let reply = ask(&api, client(&api.nodes)?.lock_state(&args.name, freshness)).await?;
         match (&reply.outcome, args.json) {
             (_, true) => print(&reply.body).await?,
-            (Some(answer), false) => print(description(answer, &reply.body).as_bytes()).await?,
-            (None, false) => say(&format!("{} is not held", quoted(&args.name))),
+            (Some(answer), false) => {
+                let text = Screen::of_stdout()
+                    .map_or_else(|| description(answer, &reply.body), |screen| for_a_terminal(screen, answer));
+                print(text.as_bytes()).await?;
+            }
+            (None, false) => say_not_held(&args.name),
         }
         let is_held = reply.outcome.is_some_and(|answer| answer.held.holder_count > 0);
         Ok(if is_held { Exit::Done } else { Exit::NothingHeld })
@@ -50,19 +54,40 @@ pub(crate) fn run(args: &GetArgs) -> Result<Exit, Failure> {
 }
 
 async fn get_on_file(directory: &Path, name: &str, json: bool) -> Result<Exit, Failure> {
-    let hold =
-        file_locks::open(directory)?.map(|locks| locks.inspect(name)).transpose().map_err(Failure::usage)?.flatten();
+    let hold = file_locks::hold(directory, name)?;
     let not_held = format!("{} is not held", quoted(name));
     match (&hold, json) {
-        (Some(hold), false) => print(format!("{}\n  {}", quoted(name), file_locks::held_line(hold)).as_bytes()).await?,
+        (Some(hold), false) => print_text(&format!("{}\n  {}", quoted(name), file_locks::held_line(hold))).await?,
         (Some(hold), true) => {
             let holders = vec![file_locks::holder_body(hold)];
             print_json(&GetAnswer { name: name.to_owned(), holders, waiters: Vec::new(), stale: false }).await?;
         }
-        (None, false) => say(&not_held),
+        (None, false) => say_not_held(name),
         (None, true) => print_json(&serde_json::json!({"error": {"code": "not_held", "message": not_held}})).await?,
     }
     Ok(if hold.is_some() { Exit::Done } else { Exit::NothingHeld })
+}
+
+fn say_not_held(name: &str) {
+    say(&format!("{} is not held", quoted(name)));
+    hint_at_name(name, "list");
+}
+
+fn for_a_terminal(screen: Screen, LockState { name, held, waiters, stale, .. }: &LockState) -> String {
+    let mut lines = vec![screen.paint(Tone::Heading, &quoted(name))];
+    if *stale {
+        lines.push(screen.paint(Tone::Warning, "  This may be out of date."));
+    }
+    lines.push(if held.holders.is_empty() { "  not held".to_owned() } else { details::of_holders(screen, name, held) });
+    if !waiters.is_empty() {
+        lines.push(format!("\n  {}", screen.paint(Tone::Warning, "Waiting:")));
+    }
+    for (position, waiter) in (1..).zip(waiters) {
+        let who = labels::in_short(waiter.body.owner.as_deref(), &waiter.body.metadata);
+        let (waited, terms) = (duration_in_words(waiter.body.waiting_ms), sharing::terms(name, &waiter.terms));
+        lines.push(screen.wrap(&format!("  {position}. {who}, for {waited}{terms}")));
+    }
+    lines.join("\n")
 }
 
 fn description(answer: &LockState, body: &[u8]) -> String {
@@ -88,13 +113,13 @@ fn holder_line(name: &str, Holder { body, terms, .. }: &Holder, mode: &str) -> S
     let mode = if terms.limit == Some(1) { format!(", {mode}") } else { String::new() };
     let (fence, terms) = (body.fence.0, sharing::terms(name, terms));
     if body.cooldown.is_some() {
-        return format!("{}, fence {fence}{terms}", labels::cooldown(body));
+        return format!("{}, fence {fence}{terms}", labels::cooldown(body, Reader::Script));
     }
-    if let Some(done) = labels::done(body) {
+    if let Some(done) = labels::done(body, Reader::Script) {
         return format!("{done}, fence {fence}{terms}");
     }
     let left = format_ms(body.expires_in_ms);
-    format!("held by {}, fence {fence}{mode}{terms}, for {left} more", labels::holder_since(body))
+    format!("held by {}, fence {fence}{mode}{terms}, for {left} more", labels::holder_since(body, Reader::Script))
 }
 
 #[cfg(test)]

@@ -11,12 +11,14 @@ use lockstead_server::timetable::parse_time;
 use serde_json::Value;
 
 use crate::holders::labels::{self, end_reason, result_text};
-use crate::options::{ApiArgs, client, duration};
-use crate::output::{Exit, Failure, escaped, quoted, table};
+use crate::options::{ApiArgs, client, duration, hint_at_name, hint_at_prefix};
+use crate::output::{
+    Cell, Column, Exit, Failure, Screen, Tone, ago, escaped, fitted, in_seconds, listing, quoted, table,
+};
 use crate::runtime::{ask, block_on, print};
 
 pub(crate) const AFTER_HELP: &str = "\
-The history has a budget of memory. For a complete record, see --log-locks of `lockstead serve`.
+Each node keeps as much history as fits into --history-bytes. For a complete record, see --log-locks in `lockstead serve --help`.
 
 Examples:
   lockstead history deploy/prod
@@ -26,6 +28,17 @@ Examples:
 const LIMIT_DEFAULT: u32 = 20;
 const LIMIT_WITH_SINCE: u32 = 10_000;
 
+/// The columns on a terminal, after the lock's name.
+const COLUMNS: [Column; 7] = [
+    Column::essential("ended"),
+    Column::essential("how"),
+    Column::optional("held for", 4),
+    Column::optional("holder", 5).shortened_to(20),
+    Column::optional("reason", 3).shortened_to(16),
+    Column::optional("fence", 2),
+    Column::optional("details", 1).shortened_to(40),
+];
+
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("locks").args(["name", "prefix", "since"]).required(true).multiple(true))]
 pub(crate) struct HistoryArgs {
@@ -34,7 +47,7 @@ pub(crate) struct HistoryArgs {
     /// Show all locks whose names begin with this.
     #[arg(long, conflicts_with = "name")]
     prefix: Option<String>,
-    /// Only holds that ended since then: a duration such as 12h, or a time such as 2026-11-29T03:00:00Z.
+    /// Show only holds that ended since then. Give a duration such as 12h, or a time such as 2026-11-29T03:00:00Z.
     #[arg(long, value_name = "WHEN", value_parser = parse_since)]
     since: Option<SystemTime>,
     /// The most holds to show [default: 20, or 10000 with --since].
@@ -57,6 +70,11 @@ fn parse_since(text: &str) -> Result<SystemTime, String> {
 pub(crate) fn run(args: &HistoryArgs) -> Result<Exit, Failure> {
     block_on(async {
         let (history, json) = read(args).await?;
+        match (&args.name, &args.prefix) {
+            (Some(name), _) if history.holds.is_empty() => hint_at_name(name, "history"),
+            (_, Some(prefix)) if history.holds.is_empty() => hint_at_prefix(prefix),
+            _ => {}
+        }
         let text = if args.api.json { json } else { past_holds(args, &history).into_bytes() };
         print(&text).await.map(|()| Exit::Done)
     })
@@ -95,7 +113,8 @@ async fn read(args: &HistoryArgs) -> Result<(LockHistory, Vec<u8>), Failure> {
 fn past_holds(args: &HistoryArgs, LockHistory { name, holds, has_more, since, .. }: &LockHistory) -> String {
     let asked = args.since.map(|since| humantime::format_rfc3339_millis(since).to_string());
     let is_complete = asked.as_ref().is_some_and(|asked| asked >= since);
-    let since = escaped(asked.as_ref().filter(|_| is_complete).unwrap_or(since));
+    let (since, screen) = (asked.as_ref().filter(|_| is_complete).unwrap_or(since), Screen::of_stdout());
+    let since = if screen.is_some() { format!("{} ({})", in_seconds(since), ago(since)) } else { escaped(since) };
     if holds.is_empty() {
         let which = match (&args.name, name.as_str()) {
             (Some(_), _) => quoted(name),
@@ -103,19 +122,62 @@ fn past_holds(args: &HistoryArgs, LockHistory { name, holds, has_more, since, ..
             (None, _) => format!("a lock whose name begins with {}", quoted(name)),
         };
         let earlier = if is_complete { "" } else { ". The node that answered knows nothing earlier" };
-        return format!("no hold of {which} has ended since {since}{earlier}");
+        return fitted(&format!("no hold of {which} has ended since {since}{earlier}"));
     }
-    let has_names = args.name.is_none();
-    let holder = if has_names { "lock and holder" } else { "holder" };
-    let headings = ["granted", "held for", "end", "fence", holder].map(str::to_owned);
-    let width = holds.iter().map(|hold| escaped(&hold.name).chars().count()).max().filter(|_| has_names);
-    let rows: Vec<_> = std::iter::once(headings).chain(holds.iter().map(|hold| row(hold, width))).collect();
     let rest = if *has_more {
         "There are older holds: raise --limit.".to_owned()
     } else {
         format!("The node that answered knows all holds that ended since {since}.")
     };
+    let has_names = args.name.is_none();
+    if let Some(screen) = screen {
+        let table = if has_names { of_several_locks(screen, holds) } else { of_one_lock(screen, holds) };
+        return format!("{table}\n{}", screen.wrap(&rest));
+    }
+    let holder = if has_names { "lock and holder" } else { "holder" };
+    let headings = ["granted", "held for", "end", "fence", holder].map(str::to_owned);
+    let width = holds.iter().map(|hold| escaped(&hold.name).chars().count()).max().filter(|_| has_names);
+    let rows: Vec<_> = std::iter::once(headings).chain(holds.iter().map(|hold| row(hold, width))).collect();
     format!("{}\n{rest}", table(&rows))
+}
+
+fn of_one_lock(screen: Screen, holds: &[PastHold]) -> String {
+    listing(screen, COLUMNS, &holds.iter().map(cells).collect::<Vec<_>>())
+}
+
+fn of_several_locks(screen: Screen, holds: &[PastHold]) -> String {
+    let [ended, end, held_for, holder, reason, fence, details] = COLUMNS;
+    let rows = holds.iter().map(|hold| {
+        let [ended, end, held_for, holder, reason, fence, details] = cells(hold);
+        [Cell::name(&hold.name), ended, end, held_for, holder, reason, fence, details]
+    });
+    let columns = [Column::essential("lock"), ended, end, held_for, holder, reason, fence, details];
+    listing(screen, columns, &rows.collect::<Vec<_>>())
+}
+
+/// The cells for [`COLUMNS`].
+fn cells(hold: &PastHold) -> [Cell; 7] {
+    let has_failed = hold.result.as_deref().is_some_and(|result| result != "done");
+    let tone =
+        if has_failed || matches!(hold.why.as_str(), "expired" | "broken") { Tone::Trouble } else { Tone::Plain };
+    let by = hold.broken_by.as_ref().map(|key| format!(" by {}", escaped(key))).unwrap_or_default();
+    let mut details = labels::details(hold.owner.as_deref(), hold.key.as_deref(), &labels::for_people(&hold.metadata));
+    details.extend(hold.period.as_deref().map(|period| format!("period {}", in_seconds(period))));
+    [
+        ago(&hold.ended_at).into(),
+        Cell::new(tone, end(hold)),
+        in_words(hold.held_ms).into(),
+        labels::in_short(hold.owner.as_deref(), &hold.metadata).into(),
+        (hold.reason.as_deref().map(quoted).unwrap_or_default() + &by).into(),
+        hold.fence.0.to_string().into(),
+        details.join(", ").into(),
+    ]
+}
+
+/// How a hold ended. A run that was released is described by its result. One that expired or was broken keeps that word.
+fn end(hold: &PastHold) -> String {
+    let result = hold.result.as_deref().filter(|_| hold.why == "released");
+    result.map_or_else(|| end_reason(&hold.why), |result| result_text(result, hold.exit_code))
 }
 
 /// With `name_width`, the last cell begins with the lock's name.
@@ -128,8 +190,5 @@ fn row(hold: &PastHold, name_width: Option<usize>) -> [String; 5] {
         hold.reason.as_ref().map(|reason| format!("; reason: {}", quoted(reason))),
     ];
     let last = name + &who + &notes.into_iter().flatten().collect::<String>();
-    // A run that was released is told by its result. One that expired or was broken keeps that word.
-    let result = hold.result.as_deref().filter(|_| hold.why == "released");
-    let end = result.map_or_else(|| end_reason(&hold.why), |result| result_text(result, hold.exit_code));
-    [escaped(&hold.acquired_at), in_words(hold.held_ms), end, hold.fence.0.to_string(), last]
+    [escaped(&hold.acquired_at), in_words(hold.held_ms), end(hold), hold.fence.0.to_string(), last]
 }

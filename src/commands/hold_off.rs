@@ -26,7 +26,7 @@ Example:
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct HoldOffEndArgs {
-    /// The id of the cluster, to confirm that it is the right one. `lockstead status` shows it.
+    /// The id of the cluster, as a confirmation. `lockstead status` shows it.
     #[arg(long, value_name = "CLUSTER_ID", value_parser = cluster_id::parse)]
     confirm: ClusterId,
     #[command(flatten)]

@@ -4,12 +4,15 @@
 //!
 //! To add a subcommand, write its module here, list it in `args.rs` and `help.rs` of [`crate::command_line`], and call
 //! it in `main.rs`.
+//!
+//! The first sentence of an option's doc comment is its line in `-h`, so keep it under about 50 characters.
 
 pub(crate) mod acquire;
 pub(crate) mod backup;
 pub(crate) mod bench;
 pub(crate) mod break_lock;
 pub(crate) mod cert;
+pub(crate) mod check;
 pub(crate) mod completion;
 pub(crate) mod dev;
 pub(crate) mod exec;
@@ -28,3 +31,4 @@ pub(crate) mod status;
 pub(crate) mod upgrade;
 pub(crate) mod waiting;
 pub(crate) mod watch;
+pub(crate) mod whoami;

@@ -9,7 +9,7 @@ use lockstead_raft::{NewLineage, RecoverError, Recovered};
 
 use crate::options::{cluster_id, duration};
 use crate::output::{Exit, Failure, escaped};
-use crate::runtime::{block_on, print};
+use crate::runtime::{block_on, print_text};
 use crate::serve::{self, lineage};
 
 pub(crate) const AFTER_HELP: &str = "Example:
@@ -17,10 +17,10 @@ pub(crate) const AFTER_HELP: &str = "Example:
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct RecoverArgs {
-    /// The data directory of the node that is left.
+    /// The data directory of the surviving node.
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
-    /// The id of its cluster, to confirm that it is the right one. It is in node/identity.json in the data directory.
+    /// The id of its cluster, as a confirmation. It is in node/identity.json in the data directory.
     #[arg(long, value_name = "CLUSTER_ID", value_parser = cluster_id::parse)]
     confirm: ClusterId,
     /// Grant locks immediately. Use this only if you are sure that all programs that held a lock are dead.
@@ -34,7 +34,7 @@ pub(crate) struct RecoverArgs {
     /// in that unit, or the highest fence ever given out if that is larger.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(..lineage::FENCE_FLOOR_MAX))]
     fence_floor: Option<u64>,
-    /// The --ttl-max-ms of the lost cluster, in milliseconds.
+    /// The --ttl-max-ms of the lost cluster.
     #[arg(long, value_name = "MS", default_value_t = 86_400_000, value_parser = clap::value_parser!(u64).range(30_000..))]
     ttl_max_ms: u64,
 }
@@ -45,7 +45,7 @@ pub(crate) fn run(args: &RecoverArgs) -> Result<Exit, Failure> {
     block_on(async {
         let recovering = lockstead_raft::recover(&args.data_dir, args.confirm, new_lineage(args));
         let recovered = serve::while_opening(&args.data_dir, recovering).await.map_err(failure)?;
-        print(description(&recovered).as_bytes()).await?;
+        print_text(&description(&recovered)).await?;
         Ok(Exit::Done)
     })
 }

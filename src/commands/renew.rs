@@ -6,7 +6,7 @@ use clap::Args;
 use lockstead_client::{Claim, Renew, RenewOutcome};
 
 use crate::options::{ApiArgs, client, duration, find_token};
-use crate::output::{Exit, Failure, format_duration, format_ms, quoted, say};
+use crate::output::{Exit, Failure, format_duration, quoted, say};
 use crate::runtime::{ask, block_on, print};
 
 pub(crate) const AFTER_HELP: &str =
@@ -23,7 +23,7 @@ pub(crate) struct RenewArgs {
     /// The token that acquire printed.
     #[arg(long)]
     token: Option<String>,
-    /// The owner who holds the lock, instead of the token.
+    /// The lock's owner, instead of the token.
     #[arg(long, conflicts_with = "token")]
     owner: Option<String>,
     /// The new TTL, counted from now. Renewing never shortens the lock [default: its current TTL].
@@ -57,7 +57,8 @@ fn report(name: &str, outcome: &RenewOutcome) -> Exit {
         say(&format!("{name} is not held with this token or owner"));
         return Exit::Lost;
     };
-    let (fence, ttl, valid_for) = (renewed.answer.fence.0, format_ms(renewed.answer.ttl_ms), renewed.valid_for());
+    let (fence, valid_for) = (renewed.answer.fence.0, renewed.valid_for());
+    let ttl = format_duration(Duration::from_millis(renewed.answer.ttl_ms));
     say(&format!("renewed {name}: fence {fence}, ttl {ttl}, valid for {}", format_duration(valid_for)));
     if valid_for.is_zero() { Exit::Lost } else { Exit::Done }
 }

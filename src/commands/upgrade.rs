@@ -5,7 +5,7 @@ use lockstead_client::api::{ErrorCode, UpgradeAnswer};
 use lockstead_client::{CallError, Client};
 
 use crate::options::{ApiArgs, Nodes, client};
-use crate::output::{Exit, Failure, escaped, with_addresses};
+use crate::output::{Exit, Failure, escaped, fitted, with_addresses};
 use crate::runtime::{block_on, print, print_refusal, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "Example: restart each node with the new version, one at a time. Then:
@@ -14,7 +14,7 @@ pub(crate) const AFTER_HELP: &str = "Example: restart each node with the new ver
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum UpgradeCommand {
-    /// Show the level of the cluster, and the version that each member runs.
+    /// Show the cluster's level and each member's version.
     Status(ApiArgs),
     /// Switch the new formats on. Afterwards no node can go back to an older version.
     #[command(after_help = "\
@@ -35,7 +35,7 @@ pub(crate) fn run(command: UpgradeCommand) -> Result<Exit, Failure> {
 async fn status(api: &ApiArgs) -> Result<Exit, Failure> {
     let reply = until_signal(ask_an_upgraded_node(api, Client::upgrade_status)).await?;
     let addresses = super::status::addresses_for_a_terminal(&client(&api.nodes)?).await;
-    let text = with_addresses(&description(&reply.outcome), &addresses);
+    let text = fitted(&with_addresses(&description(&reply.outcome), &addresses));
     print(if api.json { &reply.body } else { text.as_bytes() }).await?;
     Ok(Exit::Done)
 }

@@ -12,12 +12,12 @@ use serde_json::json;
 
 use crate::holders::labels::{self, end_reason};
 use crate::holders::sharing;
-use crate::options::{Nodes, client};
-use crate::output::{Exit, Failure, escaped, quoted, stdout};
+use crate::options::{Nodes, client, hint_at_name, hint_at_prefix};
+use crate::output::{Exit, Failure, Reader, Screen, Tone, escaped, quoted, stdout};
 use crate::runtime::{block_on, print, print_failure, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "\
-It begins with the state, which comes again whenever changes were missed. If its node fails, it goes on at another one. \
+It prints the current state first, and again whenever changes were missed. If its node fails, it moves to another one. \
 --timeout applies only until the first node has answered.
 
 Examples:
@@ -30,19 +30,20 @@ pub(crate) struct WatchArgs {
     /// The lock.
     #[arg(group = "locks")]
     name: Option<String>,
-    /// Watch all locks whose names begin with this, if they have at most 10,000 holders. '' means all locks.
+    /// Watch all locks whose names begin with this. They can have at most 10,000 holders. '' means all locks.
     #[arg(long, group = "locks")]
     prefix: Option<String>,
     /// Show renewals too.
     #[arg(long)]
     renewals: bool,
-    /// Also print `disconnected` when no node can be reached, and `reconnected` when one answers again.
+    /// Show outages too. It prints `disconnected` when no node can be reached, and `reconnected` when one answers
+    /// again.
     #[arg(long)]
     outages: bool,
-    /// Go on after the event with this id, which --json shows.
+    /// Resume after the event with this id. --json shows the ids.
     #[arg(long, value_name = "ID")]
     after: Option<String>,
-    /// Print one JSON object per event, with the fields event, id and data.
+    /// Print one JSON object per event. It has the fields event, id and data.
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -66,15 +67,26 @@ pub(crate) fn run(args: &WatchArgs) -> Result<Exit, Failure> {
         if let Some(id) = &args.after {
             watch = watch.after(id);
         }
-        // Watching stdout lets `watch
-        //  grep -m1 ended` exit at once, and not only at the next event.
+        // Watching stdout lets `watch | grep -m1 ended` exit at once, and not only at the next event.
         let mut abandoned = pin!(stdout::until_abandoned());
+        let mut is_first = true;
         loop {
             let event = tokio::select! {
                 event = until_signal(watch.next()) => event?,
                 () = &mut abandoned => return Err(print_failure(&io::ErrorKind::BrokenPipe.into())),
             };
-            let text = if args.json { as_json(&event) } else { description(&event, SystemTime::now()) };
+            if std::mem::take(&mut is_first) && event.kind == EventKind::State && event.holds.is_empty() {
+                match &args.name {
+                    Some(name) => hint_at_name(name, "watch"),
+                    None => hint_at_prefix(args.prefix.as_deref().unwrap_or_default()),
+                }
+            }
+            let now = humantime::format_rfc3339_seconds(SystemTime::now()).to_string();
+            let text = match Screen::of_stdout() {
+                _ if args.json => as_json(&event),
+                Some(screen) => for_a_terminal(screen, &event, &now),
+                None => description(&event, &format!("{now} {:8}", event.kind.as_str()), Reader::Script),
+            };
             print(text.as_bytes()).await?;
         }
     })
@@ -86,27 +98,37 @@ fn as_json(event: &WatchEvent) -> String {
     format!(r#"{{"event":{},"id":{},"data":{data}}}"#, json!(event.kind.as_str()), json!(event.id))
 }
 
-/// One line for each hold in the event. Each line begins with the time at which the event arrived.
-fn description(event: &WatchEvent, now: SystemTime) -> String {
-    let start = format!("{} {:8}", humantime::format_rfc3339_seconds(now), event.kind.as_str());
+/// An event with the time of day instead of a whole timestamp, and in colour if a hold or the connection was lost.
+fn for_a_terminal(screen: Screen, event: &WatchEvent, now: &str) -> String {
+    let is_lost = event.holds.iter().any(|hold| matches!(hold.why.as_deref(), Some("expired" | "broken")));
+    let is_trouble = is_lost || matches!(event.kind, EventKind::Cooldown | EventKind::Disconnected);
+    let kind = screen.paint(if is_trouble { Tone::Trouble } else { Tone::Plain }, event.kind.as_str());
+    let padding = " ".repeat(8_usize.saturating_sub(event.kind.as_str().len()));
+    let time = now.split_once('T').map_or(now, |(_, time)| time);
+    screen.wrap(&description(event, &format!("{time} {kind}{padding} "), Reader::Person))
+}
+
+/// One line for each hold in the event. Each begins with `start`: the time at which the event arrived, and its kind.
+fn description(event: &WatchEvent, start: &str, reader: Reader) -> String {
     match event.kind {
         EventKind::Disconnected => return format!("{start} {}", escaped(&event.message)),
-        EventKind::Reconnected => return start,
+        EventKind::Reconnected => return start.to_owned(),
         _ if event.holds.is_empty() => return format!("{start} nothing is held"),
         _ => {}
     }
-    let lines: Vec<_> = event.holds.iter().map(|hold| format!("{start} {}", hold_line(event.kind, hold))).collect();
+    let lines: Vec<_> =
+        event.holds.iter().map(|hold| format!("{start} {}", hold_line(event.kind, hold, reader))).collect();
     lines.join("\n")
 }
 
-fn hold_line(kind: EventKind, WatchedHold { name, holder, why, .. }: &WatchedHold) -> String {
+fn hold_line(kind: EventKind, WatchedHold { name, holder, why, .. }: &WatchedHold, reader: Reader) -> String {
     let body = &holder.body;
-    let what = match (why, labels::done(body)) {
-        (Some(why), _) => format!("{}; was held by {}", end_reason(why), labels::holder(body)),
-        _ if body.cooldown.is_some() => labels::cooldown(body),
+    let what = match (why, labels::done(body, reader)) {
+        (Some(why), _) => format!("{}; was held by {}", end_reason(why), labels::holder(body, reader)),
+        _ if body.cooldown.is_some() => labels::cooldown(body, reader),
         (None, Some(done)) => done,
-        _ if kind == EventKind::State => format!("held by {}", labels::holder_since(body)),
-        _ => format!("held by {}, expires in {}", labels::holder(body), in_words(body.expires_in_ms)),
+        _ if kind == EventKind::State => format!("held by {}", labels::holder_since(body, reader)),
+        _ => format!("held by {}, expires in {}", labels::holder(body, reader), in_words(body.expires_in_ms)),
     };
     format!("{} fence {}: {what}{}", quoted(name), body.fence.0, sharing::terms(name, &holder.terms))
 }

@@ -25,6 +25,13 @@ pub(crate) fn held_line(hold: &Hold) -> String {
     escaped(&format!("held by {}, fence {}{last}", named(&inheritors), hold.fence))
 }
 
+/// As in `pid 311 (host=web-3 program=backup.sh)`, or the processes that have inherited the lock.
+pub(crate) fn holder(hold: &Hold) -> String {
+    let inheritors = inheritors(hold);
+    let owner = || format!("pid {} ({})", hold.metadata.owner_pid, hold.metadata.owner_id);
+    escaped(&if inheritors.is_empty() { owner() } else { named(&inheritors) })
+}
+
 /// The processes that keep a lock after the one named in its metadata has ended.
 fn inheritors(hold: &Hold) -> Vec<Process> {
     let (owner, mut others): (Vec<_>, Vec<_>) = Process::all()
@@ -54,6 +61,11 @@ pub(crate) fn holder_body(hold: &Hold) -> HolderBody {
         cooldown: None,
         done: false,
     }
+}
+
+/// The hold of a lock, if it has one.
+pub(crate) fn hold(directory: &Path, name: &str) -> Result<Option<Hold>, Failure> {
+    Ok(open(directory)?.map(|locks| locks.inspect(name)).transpose().map_err(Failure::usage)?.flatten())
 }
 
 /// Opens the lock directory if it exists. A read must not create it, because it would belong to the wrong user.

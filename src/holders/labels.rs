@@ -10,14 +10,15 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use lockstead_client::api::{CooldownBody, CooldownWhy, HolderBody};
 use lockstead_core::units::in_words;
 
-use crate::output::{escaped, quoted};
+use super::foreign;
+use crate::output::{Reader, ago, escaped, quoted};
 use crate::system::read_lossy;
 
 /// A longer value is truncated, so that it leaves room for the other labels.
 const VALUE_BYTES_MAX: usize = 256;
 
 const HOST: &str = "host";
-const USER: &str = "user";
+pub(super) const USER: &str = "user";
 pub(crate) const PID: &str = "pid";
 const PROGRAM: &str = "program";
 
@@ -68,44 +69,71 @@ fn parse(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// The kinds of client that a label identifies. Any client can set these labels, so they prove nothing.
-const KINDS: [(&str, &str); 2] = [("lockstead.redis", "a Redis client"), ("lockstead.terraform", "Terraform")];
+pub(super) type Labels = BTreeMap<String, String>;
 
-type Labels = BTreeMap<String, String>;
-
-fn label(labels: &Labels, key: &str) -> Option<String> {
+pub(super) fn label(labels: &Labels, key: &str) -> Option<String> {
     labels.get(key).filter(|value| !value.is_empty()).map(|value| escaped(value))
 }
 
 /// Who holds or wants a lock, as in `backup.sh on web-3`.
 pub(crate) fn in_short(owner: Option<&str>, labels: &Labels) -> String {
+    program_on_host(owner, labels, foreign::named_kind(labels).as_deref())
+}
+
+fn program_on_host(owner: Option<&str>, labels: &Labels, kind: Option<&str>) -> String {
     let program = label(labels, PROGRAM).or_else(|| owner.map(quoted));
     let on_host = label(labels, HOST).map_or_else(String::new, |host| format!(" on {host}"));
-    let kind = KINDS.iter().find(|(key, _)| labels.contains_key(*key)).map_or("an unnamed client", |(_, kind)| kind);
-    program.unwrap_or_else(|| kind.to_owned()) + &on_host
+    program.unwrap_or_else(|| kind.unwrap_or("an unnamed client").to_owned()) + &on_host
 }
 
 /// As in `backup.sh on web-3 (pid 311, user root, team="db")`.
-pub(crate) fn holder(holder: &HolderBody) -> String {
-    in_full(holder.owner.as_deref(), holder.key.as_deref(), &holder.metadata)
+pub(crate) fn holder(holder: &HolderBody, reader: Reader) -> String {
+    let labels = if reader == Reader::Person { &for_people(&holder.metadata) } else { &holder.metadata };
+    let details = details(holder.owner.as_deref(), holder.key.as_deref(), labels);
+    with_details(holder.owner.as_deref(), &holder.metadata, &details)
 }
 
-/// As [`holder`], from its parts.
+/// As [`holder`] for a script, from its parts.
 pub(crate) fn in_full(owner: Option<&str>, key: Option<&str>, labels: &Labels) -> String {
+    with_details(owner, labels, &details(owner, key, labels))
+}
+
+fn with_details(owner: Option<&str>, labels: &Labels, details: &[String]) -> String {
+    let who = program_on_host(owner, labels, foreign::kind(labels));
+    if details.is_empty() { who } else { format!("{who} ({})", details.join(", ")) }
+}
+
+/// What is known of a holder beside its program and host, as in `pid 311` and `team="db"`.
+pub(crate) fn details(owner: Option<&str>, key: Option<&str>, labels: &Labels) -> Vec<String> {
     // Without a program label, `in_short` shows the owner already.
     let named_owner = owner.filter(|_| label(labels, PROGRAM).is_some()).map(quoted);
     let [pid, user] = [PID, USER].map(|key| label(labels, key));
     let named = [(PID, pid), (USER, user), ("owner", named_owner), ("key", key.map(escaped))];
     let named = named.into_iter().filter_map(|(key, value)| Some(format!("{key} {}", value?)));
     let others = labels.iter().filter(|(key, _)| ![HOST, USER, PID, PROGRAM].contains(&key.as_str()));
-    let others = others.map(|(key, value)| format!("{}={}", escaped(key), quoted(value)));
-    let details: Vec<_> = named.chain(others).collect();
-    let details = if details.is_empty() { String::new() } else { format!(" ({})", details.join(", ")) };
-    in_short(owner, labels) + &details
+    named.chain(others.map(|(key, value)| format!("{}={}", escaped(key), quoted(value)))).collect()
+}
+
+/// The labels without those that the node keeps for a protocol.
+pub(crate) fn for_people(labels: &Labels) -> Labels {
+    labels
+        .iter()
+        .filter(|(key, _)| !foreign::is_internal(key))
+        .map(|(key, value)| (key.clone(), value.clone()))
+        .collect()
+}
+
+/// How a hold was lost, in one word.
+pub(crate) fn how_lost(cooldown: &CooldownBody) -> &'static str {
+    match cooldown.why {
+        CooldownWhy::Broken => "broken",
+        CooldownWhy::Expired if cooldown.unknown_why().is_some() => "lost",
+        CooldownWhy::Expired => "expired",
+    }
 }
 
 /// Describes a cooldown: when the lock is free, and who lost it and how.
-pub(crate) fn cooldown(body: &HolderBody) -> String {
+pub(crate) fn cooldown(body: &HolderBody, reader: Reader) -> String {
     let why = match &body.cooldown {
         Some(CooldownBody { why: CooldownWhy::Broken, reason }) => {
             format!("broken ({})", quoted(reason.as_deref().unwrap_or_default()))
@@ -115,13 +143,17 @@ pub(crate) fn cooldown(body: &HolderBody) -> String {
             None => "expired".to_owned(),
         },
     };
-    format!("free in {}; {why} while held by {}", in_words(body.expires_in_ms), holder(body))
+    format!("free in {}; {why} while held by {}", in_words(body.expires_in_ms), holder(body, reader))
 }
 
 /// Describes a hold that is kept after its work was done; `None` for any other hold.
-pub(crate) fn done(body: &HolderBody) -> Option<String> {
-    let (who, started_at) = (holder(body), escaped(&body.acquired_at));
-    body.done.then(|| format!("done by {who}, started at {started_at}; free in {}", in_words(body.expires_in_ms)))
+pub(crate) fn done(body: &HolderBody, reader: Reader) -> Option<String> {
+    let started = match reader {
+        Reader::Person => ago(&body.acquired_at),
+        Reader::Script => format!("at {}", escaped(&body.acquired_at)),
+    };
+    let who = holder(body, reader);
+    body.done.then(|| format!("done by {who}, started {started}; free in {}", in_words(body.expires_in_ms)))
 }
 
 /// The age of a hold. It compares this machine's wall clock with the leader's, so it is only fit for display.
@@ -132,8 +164,11 @@ pub(crate) fn age_ms(holder: &HolderBody) -> u64 {
 }
 
 /// As [`holder`], with the time of the grant by the leader's wall clock.
-pub(crate) fn holder_since(body: &HolderBody) -> String {
-    format!("{} since {}", holder(body), escaped(&body.acquired_at))
+pub(crate) fn holder_since(body: &HolderBody, reader: Reader) -> String {
+    match reader {
+        Reader::Person => format!("{}, granted {}", holder(body, reader), ago(&body.acquired_at)),
+        Reader::Script => format!("{} since {}", holder(body, reader), escaped(&body.acquired_at)),
+    }
 }
 
 /// The API's reason for the end of a hold, with spaces for its underscores.
@@ -158,7 +193,7 @@ mod tests {
         let json = format!(
             r#"{{"fence":6,"owner":{owner},"mode":"exclusive","acquired_at":"","expires_in_ms":0,"metadata":{metadata}}}"#
         );
-        assert_eq!(holder(&serde_json::from_str(&json).unwrap()), expected);
+        assert_eq!(holder(&serde_json::from_str(&json).unwrap(), Reader::Script), expected);
     }
 
     #[test]
@@ -169,6 +204,13 @@ mod tests {
         let caller = r#"{"host":"web-3","pid":"311","program":"backup.sh","user":"root","team":"db"}"#;
         check_holder("null", caller, r#"backup.sh on web-3 (pid 311, user root, team="db")"#);
         check_holder(r#""o""#, r#"{"program":"a\nb"}"#, r#"a\nb (owner "o")"#);
+    }
+
+    #[test]
+    fn a_foreign_holder_is_named_by_its_user_or_its_client_name() {
+        let check = |json| in_short(None, &serde_json::from_str(json).unwrap());
+        assert_eq!(check(r#"{"lockstead.terraform":"{}","user":"ann","host":"ci-7"}"#), "Terraform as ann on ci-7");
+        assert_eq!(check(r#"{"lockstead.redis":"1","client":"w","host":"::1"}"#), r#"a Redis client "w" on ::1"#);
     }
 
     #[test]

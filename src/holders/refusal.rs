@@ -1,12 +1,14 @@
 //! The line that says why a lock was not granted.
 
+use std::time::Duration;
+
 use lockstead_client::api::Holder;
 use lockstead_client::{InTheWay, NotAcquired};
 use lockstead_core::HoldOff;
 
 use super::{labels, sharing};
 use crate::options::TermsArgs;
-use crate::output::{format_ms, quoted};
+use crate::output::{Reader, format_duration, quoted};
 
 /// Why a lock was not granted.
 pub(crate) fn refused_line(name: &str, terms: &TermsArgs, refused: &NotAcquired) -> String {
@@ -37,11 +39,13 @@ fn held_line(InTheWay { name, held, queue_len, hold_off_ms, .. }: &InTheWay) -> 
 
 fn holder_line(name: &str, Holder { body, terms, .. }: &Holder) -> String {
     let (fence, others) = (body.fence.0, sharing::together_with(name, &terms.names));
+    let reader = Reader::of_messages();
     if body.cooldown.is_some() {
-        return format!("{}, fence {fence}{others}", labels::cooldown(body));
+        return format!("{}, fence {fence}{others}", labels::cooldown(body, reader));
     }
-    labels::done(body).unwrap_or_else(|| {
-        let (who, left) = (labels::holder_since(body), format_ms(body.expires_in_ms));
+    labels::done(body, reader).unwrap_or_else(|| {
+        let (who, left) =
+            (labels::holder_since(body, reader), format_duration(Duration::from_millis(body.expires_in_ms)));
         format!("held by {who}, fence {fence}{others}; it expires in {left} unless renewed")
     })
 }

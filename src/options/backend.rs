@@ -16,8 +16,8 @@ use crate::output::Failure;
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Cluster")]
 pub(crate) struct BackendArgs {
-    /// Nodes of one cluster, separated by commas. Or, for programs of this machine only, a directory for file locks, as in
-    /// `file:///var/lock/app`.
+    /// The cluster's nodes, separated by commas. For programs on this machine only, it can also be a directory for file
+    /// locks, as in `file:///var/lock/app`.
     #[arg(
         long,
         env = "LOCKSTEAD_ENDPOINTS",
@@ -28,8 +28,8 @@ pub(crate) struct BackendArgs {
     endpoints: Vec<Address>,
     #[command(flatten)]
     access: Access,
-    /// Start no new request after this time, not counting the wait for a lock. If a request is still unanswered at that
-    /// moment, wait up to 6s longer for its answer.
+    /// How long to keep trying. The wait for a lock doesn't count. A request that has already been sent may add up to
+    /// 6s.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "10s")]
     pub(crate) timeout: Duration,
 }

@@ -24,7 +24,7 @@ pub(crate) struct Nodes {
 #[derive(Args)]
 #[command(next_help_heading = "Cluster")]
 struct NodesArgs {
-    /// Nodes of one cluster, separated by commas. Any of them finds the leader.
+    /// The cluster's nodes, separated by commas. Any of them finds the leader.
     #[arg(
         long,
         env = "LOCKSTEAD_ENDPOINTS",
@@ -35,8 +35,8 @@ struct NodesArgs {
     endpoints: Vec<EndpointList>,
     #[command(flatten)]
     access: Access,
-    /// Start no new request after this time, not counting the wait for a lock. If a request is still unanswered at that
-    /// moment, wait up to 6s longer for its answer.
+    /// How long to keep trying. The wait for a lock doesn't count. A request that has already been sent may add up to
+    /// 6s.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "10s")]
     timeout: Duration,
 }
@@ -69,13 +69,14 @@ impl FromArgMatches for Nodes {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Cluster")]
 pub(crate) struct Access {
-    /// For https:// addresses: the file with the certificate of the cluster's CA [default: what the system trusts].
+    /// The certificate of the cluster's CA, for https:// [default: the system's trusted CAs].
     #[arg(long, env = "LOCKSTEAD_CA", value_name = "FILE")]
     ca: Option<OsString>,
-    /// The file with the key of this program. It is read again when the key is refused [default: the key in the variable `LOCKSTEAD_KEY`].
+    /// The file with this program's API key. It is read again if the key is refused [default: the key in the variable
+    /// `LOCKSTEAD_KEY`].
     #[arg(long, env = "LOCKSTEAD_KEY_FILE", value_name = "FILE")]
     key_file: Option<OsString>,
-    /// The file with the administrator's certificate, instead of a key.
+    /// The admin certificate, instead of an API key.
     #[arg(long, env = "LOCKSTEAD_CERT", hide_env_values = true, value_name = "FILE")]
     cert: Option<OsString>,
 }
@@ -100,7 +101,7 @@ impl Access {
 pub(crate) struct ApiArgs {
     #[command(flatten)]
     pub(crate) nodes: Nodes,
-    /// Print the server's JSON answer unchanged, also when it is an error.
+    /// Print the node's JSON response. It is printed unchanged, also if it is an error.
     #[arg(long)]
     pub(crate) json: bool,
 }

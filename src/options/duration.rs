@@ -5,7 +5,7 @@ use std::time::Duration;
 use lockstead_client::Wait;
 use lockstead_client::api::{DELAY_MS_MAX, OVERDUE_AFTER_MS_MAX};
 
-const UNITS: &str = "give a unit, as in 500ms, 30s, 5m, 1h or '1m 30s'";
+const UNITS: &str = "a duration needs a unit, as in 500ms, 30s, 5m, 1h or '1m 30s'";
 
 /// Reads a duration with units, in whole milliseconds. `0` needs no unit.
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
@@ -14,10 +14,14 @@ pub(crate) fn parse(text: &str) -> Result<Duration, String> {
         return Ok(Duration::ZERO);
     }
     if text.parse::<f64>().is_ok() {
-        return Err(format!("a bare number says no length: {UNITS}"));
+        return Err(UNITS.to_owned());
     }
     let length = humantime::parse_duration(text).map_err(|error| format!("{error}: {UNITS}"))?;
-    if length.subsec_nanos() % 1_000_000 == 0 { Ok(length) } else { Err("whole milliseconds are needed".to_owned()) }
+    if length.subsec_nanos() % 1_000_000 == 0 {
+        Ok(length)
+    } else {
+        Err("a duration must be a whole number of milliseconds".to_owned())
+    }
 }
 
 /// Reads a TTL. A negative one, with or without a unit, becomes zero: the API takes both for the default.
@@ -39,7 +43,7 @@ pub(crate) fn parse_delay(text: &str) -> Result<Duration, String> {
 pub(crate) fn parse_overdue_after(text: &str) -> Result<Duration, String> {
     let length = parse(text)?;
     if length > Duration::from_millis(OVERDUE_AFTER_MS_MAX) {
-        Err("at most 3650d is allowed".to_owned())
+        Err("it can be at most 3650d".to_owned())
     } else {
         Ok(length)
     }

@@ -15,16 +15,17 @@ const START_BYTES: usize = 32;
 
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct TermsArgs {
-    /// Hold the lock beside any number of other shared holders, and never beside an exclusive one.
+    /// Take a shared lock. Any number of shared holders can have it at once, but never together with an exclusive one.
     #[arg(long, conflicts_with_all = ["limit", "permits"])]
     shared: bool,
-    /// Use the lock as a semaphore: its holders take at most N permits together, one each by default.
+    /// Use the lock as a semaphore with N permits. Each holder takes one by default.
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=i64::from(LIMIT_MAX)), allow_negative_numbers = true)]
     limit: Option<u32>,
     /// How many permits of --limit to take [default: 1].
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=i64::from(LIMIT_MAX)), allow_negative_numbers = true, requires = "limit")]
     permits: Option<u32>,
-    /// Take this lock too: all or none, with one token and one fence. Repeat it for up to 64 locks in all.
+    /// Take this lock too. You get all locks or none, with one token and one fence. Repeat the option for up to 64
+    /// locks in all.
     #[arg(long, value_name = "NAME")]
     also: Vec<String>,
 }

@@ -8,7 +8,9 @@ use lockstead_client::api::{ErrorCode, NewerCode};
 use lockstead_raft::{OpenError, StopReason};
 use rustix::process::{Signal, WaitStatus};
 
+use super::fields::refusal_message;
 use super::logging::STDERR;
+use super::screen::Screen;
 use super::text::escaped;
 
 /// The result of the program, which decides its exit code.
@@ -144,7 +146,10 @@ impl From<CallError> for Failure {
             | CallError::NotUnderstood { .. } => Exit::Unavailable,
             CallError::NoRandomness(_) => Exit::Internal,
         };
-        Self::new(exit, error)
+        match &error {
+            CallError::BadRequest(refusal) => Self::new(exit, refusal_message(refusal)),
+            _ => Self::new(exit, error),
+        }
     }
 }
 
@@ -181,9 +186,11 @@ impl From<&StopReason> for Exit {
     }
 }
 
-/// Writes one line to stderr. The message is escaped, because it may contain names that somebody else chose.
+/// Writes a message to stderr, as one line unless that is a terminal. The message is escaped, because it may contain
+/// names that somebody else chose.
 pub(crate) fn say(message: &str) {
-    STDERR.put(format!("lockstead: {}\n", escaped(message)).into_bytes());
+    let line = format!("lockstead: {}\n", escaped(message));
+    STDERR.put(Screen::of_stderr().map(|screen| screen.wrap(&line)).unwrap_or(line).into_bytes());
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! The setup of logging. Log lines go to stderr through a queue, so logging never blocks.
 
-use std::io::{self, IsTerminal};
+use std::io::{self, Write};
 use std::sync::LazyLock;
 
 use clap::ValueEnum;
@@ -9,6 +9,7 @@ use tracing_subscriber::fmt::SubscriberBuilder;
 use tracing_subscriber::fmt::format::{DefaultFields, Format};
 
 use super::lines::LineQueue;
+use super::screen::Screen;
 
 /// The queue for everything that this process writes to stderr. A direct write could block for ever.
 pub(crate) static STDERR: LazyLock<LineQueue> = LazyLock::new(|| LineQueue::to(io::stderr()));
@@ -37,7 +38,22 @@ pub(crate) fn start_for_a_node(format: LogFormat, filter: EnvFilter) {
 pub(crate) fn start_for_a_client() {
     // `exec` says by itself that its lock is lost, or that its schedule looks wrong.
     let filter = EnvFilter::new("warn,lockstead_client::hold=off,lockstead_client::schedule=off");
-    to_stderr(filter).without_time().with_target(false).init();
+    to_stderr(filter).without_time().with_target(false).with_writer(|| Wrapping).init();
+}
+
+/// A writer to [`STDERR`] that breaks long lines if that is a terminal. The log formatter writes whole lines.
+struct Wrapping;
+
+impl Write for Wrapping {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        let wrapped = Screen::of_stderr().map(|screen| screen.wrap(&String::from_utf8_lossy(line)));
+        STDERR.put(wrapped.map_or_else(|| line.to_owned(), String::into_bytes));
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 fn to_stderr(filter: EnvFilter) -> SubscriberBuilder<DefaultFields, Format, EnvFilter, fn() -> &'static LineQueue> {
@@ -45,7 +61,7 @@ fn to_stderr(filter: EnvFilter) -> SubscriberBuilder<DefaultFields, Format, EnvF
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(stderr)
-        .with_ansi(io::stderr().is_terminal())
+        .with_ansi(Screen::of_stderr().is_some_and(|screen| screen.has_colour))
         // The subscriber would print its own errors directly to stderr, and panic if that fails.
         .log_internal_errors(false)
 }

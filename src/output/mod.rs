@@ -3,17 +3,27 @@
 //! Results go to stdout. Messages ([`say`]) and log lines go to stderr through one queue, so that a slow reader never
 //! blocks the program. Text that came from somebody else is escaped before it is shown. A subcommand ends with an
 //! [`Exit`], or with a [`Failure`] if it has a message for the user.
+//!
+//! A pipe gets the lines that scripts parse. A terminal ([`Screen`]) gets a layout for people that fits its width.
 
 mod addresses;
 mod exit;
+mod fields;
 mod lines;
+mod listing;
 pub(crate) mod logging;
+mod moments;
+mod screen;
 pub(crate) mod stdout;
 mod table;
 mod text;
+mod wrap;
 
 pub(crate) use addresses::{Addresses, addresses_in, with_addresses};
 pub(crate) use exit::{Exit, Failure, say};
 pub(crate) use lines::LineQueue;
-pub(crate) use table::table;
-pub(crate) use text::{escaped, format_duration, format_ms, quoted, shell_word};
+pub(crate) use listing::{Cell, Column, listing};
+pub(crate) use moments::{ago, from_now, in_seconds, time_until};
+pub(crate) use screen::{Reader, Screen, Tone, fitted, pastable};
+pub(crate) use table::{facts, table};
+pub(crate) use text::{counted, duration_in_words, escaped, format_duration, format_ms, quoted, shell_word};

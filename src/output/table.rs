@@ -1,4 +1,6 @@
-//! Tables with aligned columns.
+//! Tables with aligned columns, of any width. For lists on a terminal, see [`mod@super::listing`].
+
+use super::screen::Screen;
 
 /// Formats rows as a table. Each column is as wide as its widest cell, and columns are two spaces apart.
 pub(crate) fn table<const N: usize>(rows: &[[String; N]]) -> String {
@@ -9,6 +11,12 @@ pub(crate) fn table<const N: usize>(rows: &[[String; N]]) -> String {
         cells.join("  ").trim_end().to_owned()
     };
     rows.iter().map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// Formats the properties of one thing for a terminal, one per row. Those without a value are left out.
+pub(crate) fn facts<'a>(screen: Screen, facts: impl IntoIterator<Item = (&'a str, String)>) -> String {
+    let rows = facts.into_iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| [name.to_owned(), value]);
+    screen.wrap(&table(&rows.collect::<Vec<_>>()))
 }
 
 #[cfg(test)]

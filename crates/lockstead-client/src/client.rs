@@ -15,6 +15,7 @@ use lockstead_api::{
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::time::timeout;
 
 use crate::acquire::Withdrawals;
 use crate::batch_reply::Kind;
@@ -22,12 +23,13 @@ use crate::batches::Batches;
 use crate::credentials::Credentials;
 use crate::endpoint::{Endpoint, EndpointError};
 use crate::error::{CallError, Refusal};
-use crate::exchange::{Call, Connection, Exchange, Response, Sending};
+use crate::exchange::{Call, Connection, Exchange, Response, SendError, Sending};
 use crate::files::directory_of;
 use crate::hold::Turns;
 use crate::lease::Lease;
 use crate::outcome::{ReleaseOutcome, RenewOutcome, Renewed, Reply};
 use crate::process::Freeing;
+use crate::protocol::Protocol;
 use crate::request::{Claim, Freshness, Renew, whole_ms};
 use crate::route::Router;
 use crate::transport::{Plan, Transport};
@@ -272,9 +274,16 @@ impl Client {
 
     async fn one_try(&self, endpoint: &Endpoint, path: &str, time_max: Duration) -> Result<Decided, CallError> {
         let sending = Sending::new(Connection::Pooled, time_max);
-        let response = self.exchange.send(endpoint, &Call::get_any(path.to_owned()), None, &sending).await;
-        let response = response.map_err(|error| CallError::Unreachable { last: format!("{endpoint}: {error}") })?;
-        Ok(Decided { response, endpoint: endpoint.clone(), left_copy: false, others: Vec::new() })
+        let why = match self.exchange.send(endpoint, &Call::get_any(path.to_owned()), None, &sending).await {
+            Ok(response) => {
+                return Ok(Decided { response, endpoint: endpoint.clone(), left_copy: false, others: Vec::new() });
+            }
+            Err(SendError::NotHttp) => {
+                timeout(time_max, Protocol::at(endpoint)).await.unwrap_or(Protocol::Other).advice().to_owned()
+            }
+            Err(error) => error.to_string(),
+        };
+        Err(CallError::Unreachable { last: format!("{endpoint}: {why}") })
     }
 
     pub(crate) fn tries(&self) -> Tries<'_> {
@@ -356,7 +365,8 @@ fn not_understood(endpoint: &Endpoint, why: String) -> CallError {
     CallError::NotUnderstood { endpoint: endpoint.to_string(), why }
 }
 
-/// A read changes nothing, so there is no outcome to be unknown.
+/// A read changes nothing, so there is no outcome to be unknown. Released programs expect [`CallError::NoQuorum`] here,
+/// so its message must not claim that the leader is missing.
 pub(crate) fn of_a_read(error: CallError) -> CallError {
     match error {
         CallError::OutcomeUnknown { last, .. } => CallError::NoQuorum { last },

@@ -61,9 +61,9 @@ pub enum CallError {
         /// What the last try met at each node.
         last: String,
     },
-    /// Nodes were reached, but no leader with a quorum. Nothing was changed: call again when the cluster has its
-    /// quorum.
-    #[error("no leader with a majority answered in time, and nothing was changed: {last}")]
+    /// The request was not served in time, usually because there is no leader with a quorum. `last` says what was seen:
+    /// a node may also be overloaded, and a read may have got no response at all. Nothing was changed: call again later.
+    #[error("the request was not served in time, and nothing was changed: {last}")]
     NoQuorum {
         /// What the last try met at each node.
         last: String,

@@ -16,9 +16,9 @@ use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::{CaptureConnection, HttpConnector, capture_connection};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use lockstead_api::{CLUSTER_HEADER, LEADER_HEADER};
+use lockstead_core::units::in_words;
 use rustix::net::sockopt::set_socket_linger;
 use rustls::{AlertDescription, CertificateError, RootCertStore};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -28,9 +28,10 @@ use tower::util::MapResponse;
 use crate::clock::Moment;
 use crate::credentials::{Credentials, KeyInUse, tls};
 use crate::endpoint::Endpoint;
+use crate::request::unsigned_ms;
 
 /// The addresses of one host name share this time, so a dead one does not keep a client from the next.
-const CONNECT: Duration = Duration::from_secs(6);
+pub(crate) const CONNECT: Duration = Duration::from_secs(6);
 const IDLE: Duration = Duration::from_secs(15);
 const IDLE_PER_NODE_MAX: usize = 64;
 const ANSWER_BYTES_MAX: usize = 32 << 20;
@@ -111,11 +112,11 @@ impl Sending {
     }
 
     pub(crate) fn timed_out(&self) -> SendError {
-        let ms = self.time_max.as_millis();
+        let time = in_words(unsigned_ms(self.time_max));
         if self.has_connected() {
-            SendError::NoAnswer(format!("no answer within {ms} ms"))
+            SendError::NoAnswer(format!("no answer within {time}"))
         } else {
-            SendError::NotSent(format!("no connection within {ms} ms"))
+            SendError::NotSent(format!("no connection within {time}"))
         }
     }
 }
@@ -148,11 +149,17 @@ pub(crate) enum SendError {
     /// The connection was lost, or no answer came in time: it may or may not have taken effect.
     #[error("{0}")]
     NoAnswer(String),
+    /// The other side closed the connection before a response began: it may or may not have taken effect. The message
+    /// is for an endpoint that is not known to be a node's.
+    #[error(
+        "it closed the connection without a response: check that this is a node's client port, and not its peer port"
+    )]
+    Closed,
     /// The response began, and was cut off or too long.
     #[error("{0}")]
     Broken(String),
-    /// The bytes that came back are garbage, or TLS.
-    #[error("it doesn't speak HTTP: try https://")]
+    /// The bytes that came back are not HTTP. [`crate::protocol::Protocol::at`] finds out what they are.
+    #[error("its response is not HTTP")]
     NotHttp,
     /// TLS fails because of a wrong scheme, version or certificate. Trying again won't help.
     #[error("{0}")]
@@ -192,17 +199,6 @@ impl Exchange {
     /// The same connections, for an address that may not be a node's.
     pub(crate) fn without_key(&self) -> Self {
         Self { clients: Arc::clone(&self.clients), key: None }
-    }
-
-    /// Whether an `http://` endpoint answers with a TLS record. hyper does not show the bytes that it can't parse.
-    pub(crate) async fn expects_tls(endpoint: &Endpoint) -> bool {
-        let first_bytes = async {
-            let mut stream = TcpStream::connect(endpoint.authority()).await?;
-            stream.write_all(b"GET /livez HTTP/1.0\r\n\r\n").await?;
-            stream.read_u16().await.map(u16::to_be_bytes)
-        };
-        // An alert or a handshake, and the major version.
-        !endpoint.is_tls() && matches!(timeout(CONNECT, first_bytes).await, Ok(Ok([21 | 22, 3])))
     }
 
     /// Sends a request and reads the whole answer. Dropping the future drops the connection, by which the node learns
@@ -328,8 +324,24 @@ fn send_error(error: &hyper_util::client::legacy::Error) -> SendError {
     if error.source().and_then(|cause| cause.downcast_ref()).is_some_and(hyper::Error::is_parse) {
         return SendError::NotHttp;
     }
-    let why = innermost(error);
-    if error.is_connect() { SendError::NotSent(why) } else { SendError::NoAnswer(why) }
+    match (error.is_connect(), is_closed(error)) {
+        (true, true) => SendError::NotSent(
+            "it closed the connection during the handshake: check the port and the scheme".to_owned(),
+        ),
+        (true, false) => SendError::NotSent(innermost(error)),
+        (false, true) => SendError::Closed,
+        (false, false) => SendError::NoAnswer(innermost(error)),
+    }
+}
+
+/// Whether the other side has closed or reset the connection.
+fn is_closed(error: &(dyn Error + 'static)) -> bool {
+    use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+    error.downcast_ref().is_some_and(hyper::Error::is_incomplete_message)
+        || error
+            .downcast_ref()
+            .is_some_and(|it: &io::Error| matches!(it.kind(), BrokenPipe | ConnectionReset | UnexpectedEof))
+        || cause(error).is_some_and(is_closed)
 }
 
 /// Why the other side speaks another protocol, or is not who it should be.
@@ -345,6 +357,9 @@ fn misconfiguration(error: &(dyn Error + 'static)) -> Option<String> {
         ) => Some("it shares no TLS version or cipher with this client: if it is a proxy, turn on TLS 1.3".to_owned()),
         // These errors are transient, and may come after the request was sent.
         Some(rustls::Error::DecryptError | rustls::Error::AlertReceived(AlertDescription::InternalError)) => None,
+        Some(rustls::Error::AlertReceived(AlertDescription::CertificateRequired)) => {
+            Some("it requires a client certificate, as a node's peer port does: use the client port".to_owned())
+        }
         Some(rustls::Error::AlertReceived(alert)) => {
             let advice = match alert {
                 AlertDescription::CertificateExpired => "it has expired, or is not valid yet",
@@ -382,6 +397,7 @@ mod tests {
             (AlertDescription::CertificateExpired, "has expired"),
             (AlertDescription::UnsupportedCertificate, "clientAuth"),
             (AlertDescription::UnknownCA, "same cluster"),
+            (AlertDescription::CertificateRequired, "peer port"),
         ] {
             let why = misconfiguration(&io::Error::other(rustls::Error::AlertReceived(alert))).unwrap();
             assert!(why.contains(cause), "{why}");

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use lockstead_core::units::in_words;
 use tokio::time::Instant;
 
 use crate::endpoint::Endpoint;
 use crate::error::CallError;
+use crate::request::unsigned_ms;
 use crate::route::Router;
 
 const WARN_AFTER: Duration = Duration::from_secs(1);
@@ -81,7 +83,8 @@ impl Failures {
             // This endpoint has shown that it is not a node, and a slow response does not change that.
             return;
         }
-        self.set_last(router, endpoint, Failure::Unknown(format!("no answer for {} ms", asked.elapsed().as_millis())));
+        let silence = in_words(unsigned_ms(asked.elapsed()));
+        self.set_last(router, endpoint, Failure::Unknown(format!("no answer for {silence}")));
     }
 
     /// Records that a try was closed after its request was sent, so it may have taken effect.

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use hyper::StatusCode;
 use lockstead_api::{
-    KEYS_PATH, KeyAnswer, KeysAnswer, NEW_KEY_PATH, NewKeyBody, REVOKE_KEY_PATH, ROTATE_KEY_PATH, RevokeKeyBody,
-    RotateKeyBody, Secret, key_hash, key_hash_hex,
+    CallerAnswer, KEYS_PATH, KeyAnswer, KeysAnswer, NEW_KEY_PATH, NewKeyBody, REVOKE_KEY_PATH, ROTATE_KEY_PATH,
+    RevokeKeyBody, RotateKeyBody, Secret, WHOAMI_PATH, key_hash, key_hash_hex,
 };
 use serde::Serialize;
 
@@ -86,6 +86,14 @@ impl Client {
     /// [`CallError`], never an unknown outcome.
     pub async fn keys(&self) -> Result<Reply<KeysAnswer>, CallError> {
         self.ask(KEYS_PATH, &[]).await
+    }
+
+    /// The name of this client's API key, and what it allows.
+    ///
+    /// # Errors
+    /// [`CallError`], never an unknown outcome.
+    pub async fn whoami(&self) -> Result<Reply<CallerAnswer>, CallError> {
+        self.ask(WHOAMI_PATH, &[]).await
     }
 
     async fn change_key(&self, path: &'static str, body: &impl Serialize) -> Result<(), CallError> {

@@ -169,6 +169,7 @@ mod not_acquired;
 mod operate;
 mod outcome;
 mod process;
+mod protocol;
 mod random;
 mod request;
 mod route;

@@ -11,6 +11,7 @@ use crate::batches::Batches;
 use crate::endpoint::Endpoint;
 use crate::exchange::{Call, Connection, Exchange, Response, SendError, Sending};
 use crate::failures::Failure;
+use crate::protocol::Protocol;
 use crate::route::{HINT_CHECK, Router};
 use crate::verdict::failure_in;
 
@@ -20,6 +21,9 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// The bounds of the timeout of a probe.
 const PROBE_TIME_MIN: Duration = Duration::from_secs(1);
 const PROBE_TIME_MAX: Duration = Duration::from_secs(6);
+
+/// The reason for [`SendError::Closed`] once a node has answered, when the address is probably right.
+pub(crate) const CLOSED: &str = "it closed the connection without a response";
 
 /// The connections of a client, and what it knows about its nodes.
 #[derive(Clone, Copy)]
@@ -83,6 +87,7 @@ impl Transport<'_> {
             Err(SendError::Broken(_) | SendError::NotHttp) => Ok(false),
             Err(SendError::Misconfigured(why)) => Err(Failure::Misconfigured(why)),
             Err(SendError::NotSent(why) | SendError::NoAnswer(why)) => Err(Failure::NotSent(why)),
+            Err(SendError::Closed) => Err(Failure::NotSent(self.why_closed())),
         }
     }
 
@@ -95,10 +100,15 @@ impl Transport<'_> {
             let usual = PROBE_TIME_MIN.max(self.router.round_trip(endpoint) * 3);
             let time_max = usual.saturating_mul(2_u32.saturating_pow(abandoned)).min(PROBE_TIME_MAX);
             let answer = self.is_alive(endpoint, &Sending::new(Connection::Pooled, time_max)).await;
-            if let Err(error @ (SendError::NotSent(_) | SendError::NoAnswer(_))) = answer {
-                return format!("it stopped answering during the wait: {error}");
-            }
-            sleep(PROBE_INTERVAL).await;
+            let why = match answer {
+                Err(SendError::NotSent(why) | SendError::NoAnswer(why)) => why,
+                Err(SendError::Closed) => self.why_closed(),
+                _ => {
+                    sleep(PROBE_INTERVAL).await;
+                    continue;
+                }
+            };
+            return format!("it stopped answering during the wait: {why}");
         }
     }
 
@@ -133,9 +143,16 @@ impl Transport<'_> {
             SendError::NotSent(why) => Failure::NotSent(why),
             SendError::NoAnswer(why) | SendError::Broken(why) => Failure::Unknown(why),
             SendError::Misconfigured(why) => Failure::Misconfigured(why),
-            SendError::NotHttp if Exchange::expects_tls(endpoint).await => Failure::Misconfigured(error.to_string()),
-            SendError::NotHttp => Failure::NotANode("its answer is not HTTP".to_owned()),
+            SendError::Closed => Failure::Unknown(self.why_closed()),
+            SendError::NotHttp => match Protocol::at(endpoint).await {
+                Protocol::Tls => Failure::Misconfigured(Protocol::Tls.advice().to_owned()),
+                other => Failure::NotANode(other.advice().to_owned()),
+            },
         }
+    }
+
+    fn why_closed(self) -> String {
+        if self.router.cluster().is_some() { CLOSED.to_owned() } else { SendError::Closed.to_string() }
     }
 
     fn learn_cluster(self, response: &Response) -> Result<(), Failure> {

@@ -19,9 +19,11 @@ use crate::error::CallError;
 use crate::exchange::{Call, Connection, SendError, Sending};
 use crate::failures::{Failure, Failures};
 use crate::outcome::Reply;
+use crate::protocol::Protocol;
 use crate::random;
 use crate::schedule::time_text;
 use crate::sse::{Block, Reader};
+use crate::transport::CLOSED;
 use crate::verdict::failure_in;
 
 /// A stream without a byte for this long is dead.
@@ -31,6 +33,8 @@ const OPENING_MAX: Duration = Duration::from_millis(REQUEST_GRACE_MS + 2_000);
 const OPENING_MIN: Duration = Duration::from_secs(1);
 /// A stream that ends sooner counts as a failed try, so that the pauses grow.
 const STEADY_AFTER: Duration = Duration::from_secs(1);
+/// A stream never ends, so a proxy that waits for the end of a response passes nothing on.
+const BUFFERING: &str = "if this is a proxy, turn off its response buffering";
 
 /// The changes of one lock, or of all locks with a prefix. Dropping it closes its connection.
 ///
@@ -260,9 +264,16 @@ impl Watch {
                 Err(Break::Ended(why)) => {
                     tracing::debug!("a watch moves to another node: {why}");
                     self.tries_in_vain += usize::from(!stream.has_delivered);
-                    self.client.router.set_last_failure(why);
                     if stream.opened.elapsed() >= STEADY_AFTER {
                         self.backoff = Backoff::new();
+                    }
+                    // A node sends a block at once, so a stream that stays empty is held back on its way.
+                    if !stream.has_delivered && stream.opened.elapsed() >= SILENCE_MAX {
+                        let why = format!("{}: the stream opened, but sent no events: {BUFFERING}", self.endpoint());
+                        tracing::warn!("{why}; still trying");
+                        self.client.router.set_last_failure(why);
+                    } else {
+                        self.client.router.set_last_failure(why);
                     }
                     self.stream = None;
                     sleep(self.backoff.next_pause()).await;
@@ -342,9 +353,16 @@ impl Watch {
         let response = match self.client.exchange.send(endpoint, call, None, &sending).await {
             Ok(response) => response,
             Err(SendError::NotSent(why)) => return Ok(Err(Failure::NotSent(why))),
-            Err(SendError::NoAnswer(why) | SendError::Broken(why)) => return Ok(Err(Failure::Unknown(why))),
-            Err(error @ (SendError::NotHttp | SendError::Misconfigured(_))) => {
-                return Ok(Err(Failure::Misconfigured(error.to_string())));
+            Err(SendError::NoAnswer(why)) => {
+                let why = format!("it accepted the connection, but sent no events ({why}): {BUFFERING}");
+                return Ok(Err(Failure::Unknown(why)));
+            }
+            Err(SendError::Broken(why)) => return Ok(Err(Failure::Unknown(why))),
+            Err(SendError::Closed) if self.has_opened => return Ok(Err(Failure::Unknown(CLOSED.to_owned()))),
+            Err(error @ SendError::Closed) => return Ok(Err(Failure::Unknown(error.to_string()))),
+            Err(SendError::Misconfigured(why)) => return Ok(Err(Failure::Misconfigured(why))),
+            Err(SendError::NotHttp) => {
+                return Ok(Err(Failure::Misconfigured(Protocol::at(endpoint).await.advice().to_owned())));
             }
         };
         if let Some(body) = sending.into_stream() {

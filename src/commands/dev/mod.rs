@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::commands::{cert, status};
 use crate::options::duration;
-use crate::output::{Exit, Failure, LineQueue, shell_word};
+use crate::output::{Exit, Failure, LineQueue, fitted, pastable, shell_word};
 use crate::runtime::on_this_thread;
 use crate::system::Signals;
 use node::Node;
@@ -50,30 +50,30 @@ pub(crate) struct DevArgs {
     /// The number of nodes. A cluster of 3 keeps working if one is lost, a cluster of 5 if two are.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=7))]
     nodes: u16,
-    /// Where to keep the data and the nodes' logs [default: a temporary directory, deleted at the end].
+    /// The directory for the nodes' data and logs [default: a temporary directory, deleted at the end].
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     /// The first node's port for clients. The other nodes use the next ports. To talk to each other, each node uses its
     /// client port + 100.
     #[arg(long, default_value_t = 7401, value_parser = clap::value_parser!(u16).range(1..=65_400))]
     port: u16,
-    /// The IP address on which the nodes serve clients. In a container, use 0.0.0.0. Without --secure, anyone who can
-    /// reach it can take every lock.
+    /// The IP address on which to serve clients. In a container, use 0.0.0.0. Without --secure, anyone who can reach it
+    /// can take every lock.
     #[arg(long, value_name = "IP", default_value = "127.0.0.1", value_parser = parse_ip)]
     listen: IpAddr,
-    /// Serve Redis lock clients at this address, as in 127.0.0.1:6379. The other nodes use the next ports.
+    /// Serve Redis lock clients at this address. An example is 127.0.0.1:6379. The other nodes use the next ports.
     #[arg(long, value_name = "IP:PORT", value_parser = parse_redis_address)]
     redis_listen: Option<SocketAddr>,
-    /// The TTL of a key that a Redis client sets without one, as in 10m [default: such keys are refused].
+    /// The TTL for Redis keys that have none. An example is 10m [default: such keys are refused].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, requires = "redis_listen")]
     redis_default_ttl: Option<Duration>,
-    /// Don't start a killed node again. By default it starts after 3 s.
+    /// Don't restart a killed node. By default it is restarted after 3 s.
     #[arg(long)]
     no_restart: bool,
     /// Show the nodes' logs here, too.
     #[arg(long)]
     verbose: bool,
-    /// Use TLS and keys, with new certificates in the data directory.
+    /// Use TLS and API keys. New certificates are created in the data directory.
     #[arg(long)]
     secure: bool,
 }
@@ -143,7 +143,8 @@ impl<'a> Cluster<'a> {
     async fn watch(&mut self) -> Result<Exit, Failure> {
         let (id, pid) = self.first_leader().await?;
         let nodes: Vec<_> = self.running().map(|(node, endpoint)| (node.id, endpoint.to_string())).collect();
-        print(&commands::to_try(&nodes, id, pid, self.certs.as_deref()));
+        let script = commands::to_try(&nodes, id, pid, self.certs.as_deref());
+        STDOUT.put((script.split('\n').map(pastable).collect::<Vec<_>>().join("\n") + "\n").into_bytes());
         let (mut announced, mut missed) = (Some((id, pid)), 0);
         loop {
             sleep(POLL).await;
@@ -281,5 +282,5 @@ fn reached_at(listen: IpAddr) -> IpAddr {
 
 /// Writes a line to stdout.
 fn print(line: &str) {
-    STDOUT.put(format!("{line}\n").into_bytes());
+    STDOUT.put(format!("{}\n", fitted(line)).into_bytes());
 }

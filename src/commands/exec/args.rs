@@ -53,7 +53,7 @@ pub(crate) struct ExecArgs {
     /// The command and its arguments. Its exit code becomes that of exec.
     #[arg(trailing_var_arg = true, required = true, value_name = "CMD", value_hint = ValueHint::CommandWithArguments)]
     pub(super) command: Vec<OsString>,
-    /// How long to wait if somebody else holds the lock: a time such as 10s, or `forever`.
+    /// How long to wait if the lock is held. Give a duration such as 10s, or `forever`.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_wait, default_value = "0")]
     pub(super) wait: Wait,
     /// How long the lock stays taken if this machine dies. The lock is renewed automatically. If renewals keep failing,
@@ -64,7 +64,8 @@ pub(crate) struct ExecArgs {
     /// [default: a sixth of --ttl, up to 5s].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(super) grace: Option<Duration>,
-    /// Stop the command and the processes that it started after this time. The lock stays held until all are gone.
+    /// Stop the command after this time. The processes that it started are stopped too, and the lock stays held until
+    /// all are gone.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_limit)]
     pub(super) max_time: Option<Duration>,
     /// If the command fails, release the lock, take it again and run the command again, up to this many times. The pause
@@ -80,9 +81,9 @@ pub(crate) struct ExecArgs {
     /// free at once.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_delay, default_value = "0")]
     pub(super) delay: Duration,
-    /// Succeed at most once per period of this cron expression, such as '0 3 * * *', on whichever machine comes first. If
-    /// the command fails, another machine can run it. A sixth field in front is the second. Start exec from cron with the
-    /// same expression, or add --repeat.
+    /// Succeed at most once per period of this schedule. It is a cron expression such as '0 3 * * *', and the command
+    /// runs on whichever machine comes first. If it fails, another machine can run it. A sixth field in front is the
+    /// second. Start exec from cron with the same expression, or add --repeat.
     #[arg(long, value_name = "CRON", conflicts_with_all = ["keep", "shared", "limit", "permits", "also"])]
     pub(super) schedule: Option<String>,
     /// The time zone of --schedule, such as Europe/Berlin [default: this machine's].
@@ -105,19 +106,19 @@ pub(crate) struct ExecArgs {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     #[arg(conflicts_with_all = ["repeat", "shared", "limit", "permits"])]
     pub(super) keep: Option<Duration>,
-    /// Exit with 0 instead of 75 if somebody else has the lock: for a cron job on several machines. With --schedule, only
-    /// if the period is done, the job is paused, or the holder runs this period or a later one.
+    /// Exit with 0 instead of 75 if the lock is held. This is for a cron job on several machines. With --schedule, it
+    /// applies only if the period is done, the job is paused, or the holder runs this period or a later one.
     #[arg(long)]
     pub(super) skip_ok: bool,
     /// Print nothing if somebody else has the lock, or has done the job, and don't say when --repeat runs first. Signs of a mistake in --schedule are still printed.
     #[arg(long)]
     pub(super) quiet: bool,
-    /// Start again when the command has ended or the lock was lost. Use it with `--wait forever`: without that, exec ends
-    /// as soon as somebody else has the lock. With --schedule: try each period once when it begins, and wait for the lock
+    /// Start again when the command ends or the lock is lost. Use it with `--wait forever`: without that, exec ends as
+    /// soon as somebody else has the lock. With --schedule: try each period once when it begins, and wait for the lock
     /// until the next one, or for --wait if that is above 0 and shorter.
     #[arg(long)]
     pub(super) repeat: bool,
-    /// Tell others why the lock is held, as in --label why=report. Host, user, process and program are added.
+    /// Add a label for others to see, as in why=report. The host, user, process and program are added automatically.
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = labels::parser())]
     pub(super) labels: Vec<(String, String)>,
     #[command(flatten)]

@@ -9,7 +9,7 @@ use lockstead_client::{CallError, Client};
 use tokio::time::sleep;
 
 use super::args::ExecArgs;
-use crate::output::{quoted, say};
+use crate::output::{Failure, quoted, say};
 
 /// The pause before a declaration is sent again.
 const PAUSE: Duration = Duration::from_secs(5);
@@ -54,7 +54,7 @@ impl<'a> Declaration<'a> {
                 }
             }
             Err(error @ CallError::BadRequest(_)) => {
-                say(&format!("warning: the cluster refuses the job {name}: {error}"));
+                say(&format!("warning: the cluster refuses the job {name}: {}", Failure::from(error).message));
             }
             Err(error) => {
                 if !std::mem::replace(&mut self.has_failed, true) {

@@ -18,7 +18,7 @@ use super::schedule::Turn;
 use super::times::Times;
 use crate::holders::labels;
 use crate::options::{Backend, client};
-use crate::output::{Exit, Failure, escaped, logging, quoted, say};
+use crate::output::{Exit, Failure, Reader, escaped, logging, quoted, say};
 use crate::runtime::on_this_thread;
 use crate::system::{Signals, mark};
 
@@ -240,7 +240,9 @@ async fn give_up(name: &str, guard: Guard, client: &Client) -> Exit {
             }
             Some(HolderBody { cooldown: Some(_), .. }) => say(&format!("{shown} had expired")),
             None => say(&format!("{shown} had expired, or was broken")),
-            Some(holder) => say(&format!("{shown} is held by {}", labels::holder_since(&holder))),
+            Some(holder) => {
+                say(&format!("{shown} is held by {}", labels::holder_since(&holder, Reader::of_messages())))
+            }
         },
         Ok(Err(ReleaseError::Call(error))) => say(&format!("no node can renew {shown}: {error}")),
         Err(_) => say(&format!("no node answers, so {shown} can't be renewed")),

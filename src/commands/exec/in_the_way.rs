@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use super::args::ExecArgs;
 use super::refusal::SAY_AFTER;
 use crate::holders::{labels, sharing};
-use crate::output::{quoted, say};
+use crate::output::{Reader, quoted, say};
 use crate::system::mark;
 
 /// The timeout of a lookup. It is short, because exec can go on without the result.
@@ -38,7 +38,8 @@ async fn waiting_line(args: &ExecArgs, client: &Client) -> Option<String> {
 }
 
 fn behind_holders(lock: &LockState) -> Option<String> {
-    let (name, oldest) = (quoted(&lock.name), labels::holder_since(&lock.held.holders.first()?.body));
+    let (name, oldest) =
+        (quoted(&lock.name), labels::holder_since(&lock.held.holders.first()?.body, Reader::of_messages()));
     Some(match sharing::summary(&lock.held) {
         Some(summary) => format!("waiting for {name}, {summary}; the oldest is {oldest}"),
         None => format!("waiting for {name}, held by {oldest}"),

@@ -15,7 +15,7 @@ use super::messages::{ExecMessage, HolderMessage, Messages};
 use super::on_file::HeldFile;
 use super::schedule::Turn;
 use super::times::Times;
-use crate::options::Backend;
+use crate::options::{Backend, move_behind_command};
 use crate::output::{Exit, Failure};
 
 /// The holder has at least this long to answer, even if the lease seems to be over: exec may have been stopped alone.
@@ -172,7 +172,9 @@ impl KnownLease {
 fn start_holder(children: &Children, turn: Option<&Turn>, stderr: Stdio) -> Result<(Started, Messages), Failure> {
     let mut command = this_program("exec-hold");
     command.args(turn.map(|turn| format!("--turn={}", serde_json::json!(turn))));
-    command.args(std::env::args_os().skip(2)).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(stderr);
+    let mut words = std::env::args_os().collect();
+    move_behind_command(&mut words, 1);
+    command.args(words.iter().skip(2)).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(stderr);
     let started = children.spawn(&mut command).and_then(|(holder, child)| {
         let (to_holder, from_holder) = child.stdin.zip(child.stdout).ok_or(io::ErrorKind::BrokenPipe)?;
         Ok((holder, Messages::new(from_holder.into(), to_holder.into())?))

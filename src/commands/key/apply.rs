@@ -23,16 +23,17 @@ const RANDOM_LEN_MIN: usize = 32;
 pub(crate) struct ApplyKeyArgs {
     /// Its name: the program that uses it.
     name: String,
-    /// The file with its secret: `lsk_` and at least 32 random letters and digits.
+    /// The file with its secret. That is `lsk_` and at least 32 random letters and digits.
     #[arg(long, value_name = "FILE")]
     secret_file: PathBuf,
     /// What it allows, as for `key new`. This can't be changed later.
     #[arg(long, value_name = "VERB:NAMES", required = true)]
     allow: Vec<String>,
-    /// The most locks that can be held with it at once, and the most job records made with it. This can't be changed later.
+    /// The most locks that it can hold at once. This is also the most job records that it can create. It can't be
+    /// changed later.
     #[arg(long, value_name = "N")]
     locks_max: Option<u64>,
-    /// If the key has another secret now: how long that one still works.
+    /// How long its previous secret still works.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "24h")]
     overlap: Duration,
     #[command(flatten)]

@@ -9,7 +9,9 @@ use lockstead_client::NewKey;
 use lockstead_client::api::KeyBody;
 
 use crate::options::{ApiArgs, Nodes, client, duration};
-use crate::output::{Exit, Failure, escaped, say, table};
+use crate::output::{
+    Cell, Column, Exit, Failure, Screen, Tone, ago, escaped, from_now, listing, say, table, time_until,
+};
 use crate::runtime::{ask, block_on, print, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "Examples:
@@ -17,11 +19,14 @@ pub(crate) const AFTER_HELP: &str = "Examples:
   lockstead key new web --allow 'acquire:web/*' --cert certs/admin.pem
   lockstead key revoke web --cert certs/admin.pem";
 
+/// On a terminal, a key that expires within this time is shown as a warning.
+const EXPIRES_SOON: Duration = Duration::from_hours(14 * 24);
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {
-    /// Make an API key for a program, and print it. It is shown only once.
+    /// Create an API key for a program, and print it. It is shown only once.
     New(NewKeyArgs),
-    /// Make an API key with the secret in a file, or give the key that secret. Repeating it changes nothing.
+    /// Create or rotate an API key with the secret in a file. Repeating it changes nothing.
     Apply(apply::ApplyKeyArgs),
     /// List the API keys.
     List(KeyListArgs),
@@ -35,15 +40,16 @@ pub(crate) enum KeyCommand {
 pub(crate) struct NewKeyArgs {
     /// Its name: the program that uses it.
     name: String,
-    /// What it allows: read, acquire or admin, and which locks. `acquire:jobs/*` is for all locks whose names begin with
-    /// jobs/. `read:*` includes the state of the cluster, its metrics and backups, `admin:*` is everything. Repeat it for more.
+    /// What it allows, as in `acquire:jobs/*`. That is for all locks whose names begin with jobs/. The verbs are read,
+    /// acquire and admin. `read:*` includes the state of the cluster, its metrics and backups, and `admin:*` is
+    /// everything. Repeat the option for more scopes.
     #[arg(long, value_name = "VERB:NAMES", required = true)]
     allow: Vec<String>,
-    /// Refuse it after this time, as in 90days.
+    /// Let it expire after this time, as in 90days.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     expires: Option<Duration>,
-    /// The most locks that can be held with it at once, and the most job records made with it. The two are
-    /// counted apart.
+    /// The most locks that it can hold at once. This is also the most job records that it can create. The two are
+    /// counted separately.
     #[arg(long, value_name = "N")]
     locks_max: Option<u64>,
     #[command(flatten)]
@@ -95,7 +101,12 @@ pub(crate) fn run(command: KeyCommand) -> Result<Exit, Failure> {
             }
             KeyCommand::List(KeyListArgs { api }) => {
                 let reply = ask(&api, client(&api.nodes)?.keys()).await?;
-                let text = if api.json { reply.body.to_vec() } else { list(&reply.outcome.keys).into_bytes() };
+                let keys = &reply.outcome.keys;
+                let text = match Screen::of_stdout() {
+                    _ if api.json => reply.body.to_vec(),
+                    Some(screen) if !keys.is_empty() => for_a_terminal(screen, keys).into_bytes(),
+                    _ => list(keys).into_bytes(),
+                };
                 print(&text).await?;
             }
         }
@@ -148,6 +159,36 @@ fn list(keys: &[KeyBody]) -> String {
     };
     let headings = ["key", "since", "old until", "expires", "most locks", "allows"].map(str::to_owned);
     table(&std::iter::once(headings).chain(keys.iter().map(row)).collect::<Vec<_>>())
+}
+
+/// One row for each key. Those that have expired or soon will come first.
+fn for_a_terminal(screen: Screen, keys: &[KeyBody]) -> String {
+    let columns = [
+        Column::essential("key"),
+        Column::essential("expires"),
+        Column::optional("allows", 4).shortened_to(36),
+        Column::optional("changed", 2),
+        Column::optional("old secret ends", 3),
+        Column::optional("locks max", 1),
+    ];
+    let expiry = |key: &KeyBody| match key.expires_at.as_deref().map(|at| (at, time_until(at))) {
+        None => (Tone::Plain, "never".to_owned()),
+        Some((at, None)) => (Tone::Trouble, format!("expired {}", ago(at))),
+        Some((at, Some(left))) => (if left < EXPIRES_SOON { Tone::Warning } else { Tone::Plain }, from_now(at)),
+    };
+    let mut keys: Vec<_> = keys.iter().map(|key| (expiry(key), key)).collect();
+    keys.sort_by_key(|((tone, _), _)| *tone);
+    let rows = keys.into_iter().map(|((tone, expires), key)| {
+        [
+            Cell::name(&key.key),
+            Cell::new(tone, expires),
+            escaped(&key.allow.join(", ")).into(),
+            ago(&key.changed_at).into(),
+            key.old_until.as_deref().map(from_now).unwrap_or_default().into(),
+            key.locks_max.map(|max| max.to_string()).unwrap_or_default().into(),
+        ]
+    });
+    listing(screen, columns, &rows.collect::<Vec<_>>())
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use lockstead_core::ClusterId;
 use crate::commands::status;
 use crate::options::{ApiArgs, client, cluster_id, duration, member_address, node_id};
 use crate::output::{Exit, Failure, escaped, say, with_addresses};
-use crate::runtime::{block_on, print, print_refusal, until_signal};
+use crate::runtime::{block_on, print, print_refusal, print_text, until_signal};
 
 /// The exit codes of `member` and its subcommands.
 const EXIT_CODES: &str = "\
@@ -78,7 +78,7 @@ pub(crate) struct AddArgs {
     id: u64,
     #[command(flatten)]
     addresses: AddressesArgs,
-    /// How long to wait until the node answers and has caught up.
+    /// How long to wait for the node to catch up. That includes the time until it answers.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "10s")]
     wait: Duration,
     #[command(flatten)]
@@ -111,7 +111,7 @@ pub(crate) struct PromoteArgs {
     /// The node's id.
     #[arg(value_parser = node_id::parse)]
     id: u64,
-    /// How long to wait until the node has caught up.
+    /// How long to wait for the node to catch up.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "10s")]
     wait: Duration,
     #[command(flatten)]
@@ -129,7 +129,7 @@ pub(crate) struct DemoteArgs {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct TransferArgs {
-    /// Which node is to lead [default: the best one that doesn't lead now].
+    /// The new leader [default: the best node that doesn't lead now].
     #[arg(value_parser = node_id::parse)]
     to: Option<u64>,
     #[command(flatten)]
@@ -138,10 +138,10 @@ pub(crate) struct TransferArgs {
 
 #[derive(Args, Clone, Debug)]
 struct ChangeArgs {
-    /// Make the change only if the members are still the same: give the `membership` that `status` or `member list` showed.
+    /// Act only if the membership is still this one. `status` and `member list` show it.
     #[arg(long, value_name = "MEMBERSHIP", value_parser = membership)]
     if_membership: Option<MembershipId>,
-    /// Make the change even if the cluster loses its majority. Give the cluster's id to confirm.
+    /// Act even if the cluster loses its quorum. Give the cluster's id to confirm.
     #[arg(long, value_name = "CLUSTER_ID", value_parser = cluster_id::parse)]
     force: Option<ClusterId>,
     #[command(flatten)]
@@ -216,7 +216,7 @@ async fn apply_change(
             MemberChange::Add { id, .. } if !reply.outcome.changed => role_line(client, id).await.unwrap_or(done),
             _ => done,
         };
-        print(with_addresses(&line(&reply.outcome, &request.change, &done), &addresses).as_bytes()).await?;
+        print_text(&with_addresses(&line(&reply.outcome, &request.change, &done), &addresses)).await?;
     }
     Ok(reply.outcome.membership)
 }

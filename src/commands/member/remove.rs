@@ -25,11 +25,12 @@ const ASK_AGAIN: Duration = Duration::from_millis(250);
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct RemoveArgs {
-    /// The node's id, or its address for clients or for peers, as `member list` shows it. Several are removed one after
-    /// the other: those that are down first, and the leader last.
+    /// The node's id, client address or peer address. `member list` shows them. Several nodes are removed one after the
+    /// other: those that are down first, and the leader last.
     #[arg(value_name = "ID|HOST:PORT", value_parser = parse, required = true)]
     members: Vec<MemberRef>,
-    /// Skip an address that no member has, or only a successor. Without this it is an error.
+    /// Skip an address that no member has. One that only a successor has is skipped too. Without this option, both are
+    /// errors.
     #[arg(long)]
     missing_ok: bool,
     /// Remove a successor by its address too. That is a member which answers, and has the address of one that was

@@ -154,7 +154,7 @@ fn what_is_said_about_a_restore_must_fit_together() {
         check_refused(&[&["--bootstrap", "--restore", "/no/such/file"], more].concat(), expected);
     };
     restore(&["--holders-are-dead", "--hold-off", "5s"], &["--hold-off: not together with --holders-are-dead"]);
-    restore(&["--hold-off", "5"], &["--hold-off", "give a unit"]);
+    restore(&["--hold-off", "5"], &["--hold-off", "needs a unit"]);
     restore(&["--fence-floor", "9007199254740991"], &["--fence-floor", "0 to 9007199254740990"]);
     restore(&[], &["--restore: /no/such/file"]);
     let no_clock_is_so_late = lockstead_raft::Backup {

@@ -1,7 +1,8 @@
 //! `lockstead status`.
 
+mod terminal;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{IsTerminal, stdout};
 use std::time::Duration;
 
 use clap::Args;
@@ -12,7 +13,7 @@ use lockstead_core::units::in_words;
 use serde::Deserialize;
 
 use crate::options::{ApiArgs, client};
-use crate::output::{Addresses, Exit, Failure, addresses_in, escaped, table, with_addresses};
+use crate::output::{Addresses, Exit, Failure, Screen, Tone, addresses_in, escaped, table};
 use crate::runtime::{block_on, print, print_refusal, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "\
@@ -53,7 +54,7 @@ const VERSION: Column = ("version", |member, _| escaped(&member.version));
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct StatusArgs {
-    /// Check only whether the node in --endpoints is ready: a health check for containers.
+    /// Check only whether one node is ready. This is a health check for containers: give the node in --endpoints.
     #[arg(long)]
     ready: bool,
     #[command(flatten)]
@@ -65,7 +66,7 @@ pub(crate) fn run(args: &StatusArgs) -> Result<Exit, Failure> {
     if args.ready {
         return block_on(check_ready(&args.api));
     }
-    show(&args.api, |views| {
+    show(&args.api, terminal::status, |views| {
         let description = description(&views.best.outcome, &views.new_roles, &views.unhealthy);
         format!("{description}{}{}", measurements(&views.vitals), views.others())
     })
@@ -73,30 +74,29 @@ pub(crate) fn run(args: &StatusArgs) -> Result<Exit, Failure> {
 
 /// Shows the members alone.
 pub(super) fn list_members(api: &ApiArgs) -> Result<Exit, Failure> {
-    show(api, |views| members(&views.best.outcome, &views.new_roles))
+    show(api, terminal::members, |views| members(&views.best.outcome, &views.new_roles))
 }
 
-fn show(api: &ApiArgs, describe: fn(&Views) -> String) -> Result<Exit, Failure> {
+fn show(
+    api: &ApiArgs,
+    for_a_terminal: fn(Screen, &Views) -> String,
+    for_a_pipe: fn(&Views) -> String,
+) -> Result<Exit, Failure> {
     block_on(async {
         let views = until_signal(Views::ask(api)).await?;
-        if api.json {
-            print(&views.best.body).await?;
-        } else if stdout().is_terminal() {
-            print(with_addresses(&describe(&views), &addresses_in(&views.best.outcome)).as_bytes()).await?;
-        } else {
-            print(describe(&views).as_bytes()).await?;
+        match Screen::of_stdout() {
+            _ if api.json => print(&views.best.body).await?,
+            Some(screen) => print(for_a_terminal(screen, &views).as_bytes()).await?,
+            None => print(for_a_pipe(&views).as_bytes()).await?,
         }
-        let cluster = &views.best.outcome;
-        let is_led = cluster.leader.is_some() && !has_unhealthy_leader(cluster, &views.unhealthy);
-        let grants = is_led && voters_surely_missing(cluster, &views.new_roles) == 0 && cluster.founders == 0;
-        Ok(if grants { Exit::Done } else { Exit::Unavailable })
+        Ok(if views.can_grant() { Exit::Done } else { Exit::Unavailable })
     })
 }
 
 /// The members' addresses, for the output of another command. There are none unless stdout is a terminal, and a node
 /// answers soon.
 pub(super) async fn addresses_for_a_terminal(client: &Client) -> Addresses {
-    if !stdout().is_terminal() || client.endpoints().is_empty() {
+    if Screen::of_stdout().is_none() || client.endpoints().is_empty() {
         return Addresses::new();
     }
     let asking = client.endpoints().iter().map(|endpoint| Box::pin(client.cluster_at(endpoint, ANSWER_TIME_MAX)));
@@ -155,6 +155,13 @@ impl Views {
         let Measured { vitals, unhealthy } = serde_json::from_slice(&best.body).unwrap_or_default();
         adopt_leaders_verdict(&mut best.outcome, &vitals);
         Ok(Self { new_roles: new_roles(&best.body), best, vitals, unhealthy, all })
+    }
+
+    /// Whether the cluster has a healthy leader and a quorum.
+    fn can_grant(&self) -> bool {
+        let cluster = &self.best.outcome;
+        let is_led = cluster.leader.is_some() && !has_unhealthy_leader(cluster, &self.unhealthy);
+        is_led && voters_surely_missing(cluster, &self.new_roles) == 0 && cluster.founders == 0
     }
 
     /// One line for each endpoint that has a different view, or that does not answer.
@@ -225,36 +232,53 @@ fn difference(best: &ClusterAnswer, view: &ClusterAnswer) -> Option<String> {
 
 fn description(cluster: &ClusterAnswer, new_roles: &NewRoles, unhealthy: &[UnhealthyMember]) -> String {
     let Some(cluster_id) = &cluster.cluster_id else { return no_cluster(cluster) };
+    let facts = facts_of(cluster, cluster_id, health(cluster, new_roles, unhealthy));
+    let facts = table(&facts.map(|(name, fact)| [name.to_owned(), fact]));
+    let members = member_table(cluster, new_roles, [NODE, ROLE, ANSWERS, LAG, API, VERSION]);
+    format!("{facts}\n{}{}\n{members}", causes(cluster, unhealthy), advice(cluster, cluster_id, new_roles))
+}
+
+fn facts_of(cluster: &ClusterAnswer, cluster_id: &str, health: String) -> [(&'static str, String); 8] {
     let snapshot = cluster.snapshot.map_or_else(
         || "none".to_owned(),
         |snapshot| format!("of the log up to {} ({})", snapshot.index, bytes(snapshot.bytes)),
     );
     let tail = format!("{} entries ({})", cluster.tail.entries, bytes(cluster.tail.bytes));
-    let facts = [
+    [
         ("cluster", format!("{}, as node {} sees it", escaped(cluster_id), cluster.node_id)),
         ("leader", format!("{}, term {}", leader(cluster), cluster.term)),
         ("membership", cluster.membership.map_or_else(|| "none known".to_owned(), |membership| membership.to_string())),
-        ("health", health(cluster, new_roles, unhealthy)),
+        ("health", health),
         ("locks", locks(cluster)),
         ("log", format!("applied {} of {}, {tail} kept", cluster.applied, cluster.last_log)),
         ("snapshot", snapshot),
         ("disk", bytes(cluster.disk_bytes)),
-    ];
-    let facts: Vec<_> = facts.into_iter().map(|(name, fact)| [name.to_owned(), fact]).collect();
-    let hold_off = if cluster.hold_off_ms > 0 { after_a_restore(cluster_id) } else { String::new() };
-    let members = member_table(cluster, new_roles, [NODE, ROLE, ANSWERS, LAG, API, VERSION]);
+    ]
+}
+
+/// What to do without a quorum or after a restore. Each paragraph follows an empty line.
+fn advice(cluster: &ClusterAnswer, cluster_id: &str, new_roles: &NewRoles) -> String {
     let recover = if voters_surely_missing(cluster, new_roles) > 0 { WITHOUT_A_MAJORITY } else { "" };
-    format!("{}\n{}{recover}{hold_off}\n{members}", table(&facts), causes(cluster, unhealthy))
+    let hold_off = if cluster.hold_off_ms > 0 { after_a_restore(cluster_id) } else { String::new() };
+    format!("{recover}{hold_off}")
 }
 
 /// One line for each member that is not healthy, after an empty one.
 fn causes(cluster: &ClusterAnswer, unhealthy: &[UnhealthyMember]) -> String {
-    let lines = unhealthy.iter().filter_map(|UnhealthyMember { id, message, .. }| {
-        let member = cluster.members.iter().find(|member| member.id == *id)?;
-        Some(format!("node {id} ({}): {}", escaped(&member.api), escaped(message)))
-    });
-    let lines: Vec<_> = lines.collect();
+    let lines: Vec<_> = unhealthy.iter().filter_map(|member| cause(cluster, member)).collect();
     if lines.is_empty() { String::new() } else { format!("\n{}\n", lines.join("\n")) }
+}
+
+/// Why a member is not healthy. The node's message names other members by their peer addresses. So if the trouble is
+/// between peers, the line has only such addresses, and says so.
+fn cause(cluster: &ClusterAnswer, UnhealthyMember { id, reason, message, .. }: &UnhealthyMember) -> Option<String> {
+    let member = cluster.members.iter().find(|member| member.id == *id)?;
+    let message = cluster.members.iter().fold(message.clone(), |message, MemberBody { id, peer, .. }| {
+        message.replace(&format!("node {id} ({peer})"), &format!("node {id} (peer address {peer})"))
+    });
+    let is_between_peers = matches!(reason.as_str(), "link" | "refused");
+    let address = if is_between_peers { format!("peer address {}", member.peer) } else { member.api.clone() };
+    Some(escaped(&format!("node {id} ({address}): {message}")))
 }
 
 fn has_unhealthy_leader(cluster: &ClusterAnswer, unhealthy: &[UnhealthyMember]) -> bool {
@@ -266,20 +290,25 @@ fn measurements(vitals: &[MemberVitals]) -> String {
     if vitals.is_empty() {
         return String::new();
     }
-    let time =
-        |us: u64, us_max| format!("{}.{} ms{}", us / 1_000, us % 1_000 / 100, if us > us_max { " (SLOW)" } else { "" });
-    let skew = |ms: i64| match ms.unsigned_abs() {
-        0..=SKEW_MS_MAX => format!("{ms:+} ms"),
-        length_ms => format!("{} {}", in_words(length_ms), if ms < 0 { "BEHIND" } else { "AHEAD" }),
-    };
-    let rows = vitals.iter().map(|member| {
-        let round_trip = member.round_trip_us.map(|us| time(us, ROUND_TRIP_US_MAX));
-        let sync = member.sync_us.map(|us| time(us, SYNC_US_MAX));
-        let cells = [Some(member.id.to_string()), round_trip, sync, member.clock_skew_ms.map(skew)];
-        cells.map(|cell| cell.unwrap_or_else(|| "?".to_owned()))
-    });
     let headings = ["node", "round trip", "sync", "clock skew"].map(str::to_owned);
+    let rows = vitals.iter().map(|member| measured(member).map(|(_, text)| text));
     format!("\n\n{}", table(&std::iter::once(headings).chain(rows).collect::<Vec<_>>()))
+}
+
+/// A member's id, round trip, sync time and clock skew.
+fn measured(member: &MemberVitals) -> [(Tone, String); 4] {
+    let time = |us: u64, us_max| {
+        let text = format!("{}.{} ms", us / 1_000, us % 1_000 / 100);
+        if us > us_max { (Tone::Warning, text + " (SLOW)") } else { (Tone::Plain, text) }
+    };
+    let skew = |ms: i64| match ms.unsigned_abs() {
+        0..=SKEW_MS_MAX => (Tone::Plain, format!("{ms:+} ms")),
+        length_ms => (Tone::Warning, format!("{} {}", in_words(length_ms), if ms < 0 { "BEHIND" } else { "AHEAD" })),
+    };
+    let round_trip = member.round_trip_us.map(|us| time(us, ROUND_TRIP_US_MAX));
+    let sync = member.sync_us.map(|us| time(us, SYNC_US_MAX));
+    let cells = [Some((Tone::Plain, member.id.to_string())), round_trip, sync, member.clock_skew_ms.map(skew)];
+    cells.map(|cell| cell.unwrap_or_else(|| (Tone::Plain, "?".to_owned())))
 }
 
 fn locks(cluster: &ClusterAnswer) -> String {
@@ -483,9 +512,16 @@ node  role      answers            lag  api   version
         let refused = [UnhealthyMember::new(2, "refused".to_owned(), "another\x1b cluster".to_owned())];
         let shown = description(&cluster, &NewRoles::new(), &refused);
         assert!(shown.contains("health      node 2 IS NOT HEALTHY, no more can be lost\n"), "{shown}");
-        assert!(shown.contains("\n\nnode 2 (h2:1): another") && !shown.contains('\x1b'), "{shown}");
+        assert!(shown.contains("\n\nnode 2 (peer address h2:2): another") && !shown.contains('\x1b'), "{shown}");
         let stuck = [UnhealthyMember::new(1, "no_commit".to_owned(), String::new())];
         assert!(health(&cluster, &NewRoles::new(), &stuck).starts_with("THE LEADER IS NOT HEALTHY"));
+    }
+
+    #[test]
+    fn the_cause_of_a_broken_link_has_only_peer_addresses() {
+        let link = UnhealthyMember::new(2, "link".to_owned(), "it can't call node 1 (h1:2)".to_owned());
+        let expected = "node 2 (peer address h2:2): it can't call node 1 (peer address h1:2)";
+        assert_eq!(cause(&two_nodes(), &link).unwrap(), expected);
     }
 
     #[test]

@@ -1,32 +1,35 @@
 //! `lockstead list`: the locks that are held.
 
+mod terminal;
+
 use std::collections::HashMap;
 use std::path::Path;
 
 use clap::Args;
-use lockstead_client::api::{
-    CooldownBody, CooldownWhy, HeldLock, HolderBody, ListAnswer, ListedLock, LockPage, WaitingAnswer,
-};
+use lockstead_client::api::{HeldLock, HolderBody, ListAnswer, ListedLock, LockPage, WaitingAnswer};
 use lockstead_client::{CallError, Client, Reply};
 use lockstead_core::units::in_words;
 use serde_json::{Value, json};
 
 use crate::holders::{file_locks, labels, sharing};
-use crate::options::{Backend, BackendArgs, client};
-use crate::output::{Exit, Failure, escaped, quoted};
-use crate::runtime::{block_on, print, print_json, until_signal};
+use crate::options::{Backend, BackendArgs, PrefixArgs, client, hint_at_prefix};
+use crate::output::{Exit, Failure, Reader, Screen, escaped, quoted};
+use crate::runtime::{block_on, print, print_json, print_text, until_signal};
 
-pub(crate) const AFTER_HELP: &str = "Examples:
+pub(crate) const AFTER_HELP: &str = "\
+A terminal gets one row for each lock, and locks that are waited for or were lost come first. A pipe gets a few lines for \
+each, the one held longest first.
+
+Examples:
   lockstead list
-  lockstead list jobs/ --long
+  lockstead list --prefix jobs/ --long
   lockstead list --json";
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ListArgs {
-    /// Only locks whose names begin with this.
-    #[arg(default_value = "")]
-    prefix: String,
-    /// Show all that is known of the holders.
+    #[command(flatten)]
+    prefix: PrefixArgs,
+    /// Show everything that is known about each holder.
     #[arg(long)]
     long: bool,
     #[command(flatten)]
@@ -38,12 +41,16 @@ pub(crate) struct ListArgs {
 
 /// Shows who holds which lock.
 pub(crate) fn run(args: &ListArgs) -> Result<Exit, Failure> {
+    let prefix = args.prefix.as_str();
     block_on(async {
         let client = match args.backend.resolve()? {
             Backend::Cluster(nodes) => client(&nodes)?,
-            Backend::Directory(directory) => return list_on_file(&directory, &args.prefix, args.json).await,
+            Backend::Directory(directory) => return list_on_file(&directory, prefix, args.json).await,
         };
-        let pages = until_signal(list(&client, &args.prefix)).await?;
+        let pages = until_signal(list(&client, prefix)).await?;
+        if pages.iter().all(|page| page.outcome.locks.is_empty()) {
+            hint_at_prefix(prefix);
+        }
         if args.json {
             return print(as_one_page(&pages).as_bytes()).await.map(|()| Exit::Done);
         }
@@ -51,13 +58,18 @@ pub(crate) fn run(args: &ListArgs) -> Result<Exit, Failure> {
         // The holders are shown even if the request for the waiters fails.
         let waiting = until_signal(async { Ok::<_, CallError>(client.waiting().await.ok()) }).await?;
         let waiting = waiting.map(|reply| reply.outcome).unwrap_or_default();
-        if locks.is_empty() && !args.prefix.is_empty() {
-            let none = format!("no lock is held whose name begins with {}", quoted(&args.prefix));
-            return print(none.as_bytes()).await.map(|()| Exit::Done);
+        if locks.is_empty() && !prefix.is_empty() {
+            let none = format!("no lock is held whose name begins with {}", quoted(prefix));
+            return print_text(&none).await.map(|()| Exit::Done);
         }
         locks.sort_by(|one, other| since(one).cmp(since(other)));
-        let show = if args.long { held_in_full } else { held_in_short };
-        print(description(&locks, &waiting, show).as_bytes()).await.map(|()| Exit::Done)
+        let text = match (Screen::of_stdout().filter(|_| !locks.is_empty()), args.long) {
+            (Some(screen), true) => terminal::in_full(screen, &locks, &waiting),
+            (Some(screen), false) => terminal::in_short(screen, &locks, &waiting),
+            (None, true) => description(&locks, &waiting, held_in_full),
+            (None, false) => description(&locks, &waiting, held_in_short),
+        };
+        print(text.as_bytes()).await.map(|()| Exit::Done)
     })
 }
 
@@ -65,6 +77,9 @@ async fn list_on_file(directory: &Path, prefix: &str, json: bool) -> Result<Exit
     let mut holds =
         file_locks::open(directory)?.map_or(Ok(Vec::new()), |locks| locks.holds()).map_err(Failure::usage)?;
     holds.retain(|hold| hold.name.starts_with(prefix));
+    if holds.is_empty() {
+        hint_at_prefix(prefix);
+    }
     if json {
         let locks = holds
             .iter()
@@ -72,9 +87,12 @@ async fn list_on_file(directory: &Path, prefix: &str, json: bool) -> Result<Exit
         print_json(&ListAnswer { locks: locks.collect(), next: None }).await?;
     } else {
         holds.sort_by_key(|hold| hold.fence);
-        let locks: Vec<_> =
-            holds.iter().map(|hold| format!("{}\n  {}", escaped(&hold.name), file_locks::held_line(hold))).collect();
-        let text = if locks.is_empty() { "no lock is held".to_owned() } else { locks.join("\n\n") };
+        let blocks = holds.iter().map(|hold| format!("{}\n  {}", escaped(&hold.name), file_locks::held_line(hold)));
+        let text = match Screen::of_stdout() {
+            _ if holds.is_empty() => "no lock is held".to_owned(),
+            Some(screen) => terminal::of_files(screen, &holds),
+            None => blocks.collect::<Vec<_>>().join("\n\n"),
+        };
         print(text.as_bytes()).await?;
     }
     Ok(Exit::Done)
@@ -134,24 +152,20 @@ fn block(HeldLock { name, held, .. }: &HeldLock, waiting: Option<u64>, show: fn(
 
 fn lines(holder: &HolderBody, show: fn(&HolderBody) -> String) -> String {
     let fence = holder.fence.0;
-    if let Some(cooldown @ CooldownBody { why, reason }) = &holder.cooldown {
-        let why = match why {
-            CooldownWhy::Broken => "broken",
-            CooldownWhy::Expired if cooldown.unknown_why().is_some() => "lost",
-            CooldownWhy::Expired => "expired",
-        };
+    if let Some(cooldown) = &holder.cooldown {
+        let (why, reason) = (labels::how_lost(cooldown), &cooldown.reason);
         let reason = reason.as_ref().map_or_else(String::new, |reason| format!("\n  reason: {}", escaped(reason)));
         let left = in_words(holder.expires_in_ms);
         return format!("  free in {left}\n  {why} while held {}{reason}\n  fence {fence}", show(holder));
     }
-    if let Some(done) = labels::done(holder) {
+    if let Some(done) = labels::done(holder, Reader::Script) {
         return format!("  {done}\n  fence {fence}");
     }
     format!("  held {}\n  fence {fence}, expires in {}", show(holder), in_words(holder.expires_in_ms))
 }
 
 fn held_in_full(holder: &HolderBody) -> String {
-    format!("by {}", labels::holder_since(holder))
+    format!("by {}", labels::holder_since(holder, Reader::Script))
 }
 
 fn held_in_short(holder: &HolderBody) -> String {

@@ -1,5 +1,7 @@
 //! `lockstead job`: the records of scheduled jobs.
 
+mod terminal;
+
 use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
@@ -10,13 +12,13 @@ use lockstead_core::units::in_words;
 use serde_json::{Value, json};
 
 use crate::holders::labels::result_text;
-use crate::options::{ApiArgs, client, duration, schedule};
-use crate::output::{Exit, Failure, escaped, quoted, say, table};
+use crate::options::{ApiArgs, PrefixArgs, client, duration, hint_at_name, hint_at_prefix, schedule};
+use crate::output::{Exit, Failure, Screen, escaped, fitted, in_seconds, quoted, say, table};
 use crate::runtime::{ask, block_on, print};
 
 pub(crate) const AFTER_HELP: &str = "Examples:
   lockstead job list
-  lockstead job list jobs/ --overdue --overdue-after 3h
+  lockstead job list --prefix jobs/ --overdue --overdue-after 3h
   lockstead job show jobs/nightly
   lockstead job next '0 3 * * MON-FRI'
   lockstead job pause jobs/nightly --reason 'the database is being moved'
@@ -33,30 +35,30 @@ Exit codes:
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum JobCommand {
-    /// List the scheduled jobs with their last success, last failure and next run. Times are in UTC.
+    /// List the jobs with their last success, last failure and next run. On a terminal, overdue and failed jobs come
+    /// first. On a pipe, times are in UTC.
     List(ListArgs),
     /// Show one job. The exit code is 1 if there is no such job.
     Show(ShowArgs),
     /// Show the time zone and the next times of a cron expression. It needs no cluster.
     Next(NextArgs),
-    /// Keep a job from running on any host, and from becoming overdue. A run that has begun goes on.
+    /// Pause a job on all hosts. It doesn't become overdue meanwhile. A run that has begun goes on.
     Pause(PauseArgs),
-    /// End the pause of a job. The periods that began during the pause don't make it overdue.
+    /// Resume a paused job. The periods that began during the pause don't make it overdue.
     Resume(ResumeArgs),
     /// Clear a job's last successful period, so that it can run again.
     #[command(after_help = CHANGE_EXIT_CODES)]
     Reset(ChangeArgs),
-    /// Delete a job's record: for a job that is retired, or moves to another time zone.
+    /// Delete a job's record. Use this for a job that is retired, or moves to another time zone.
     #[command(after_help = CHANGE_EXIT_CODES)]
     Forget(ForgetArgs),
 }
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ListArgs {
-    /// Only jobs whose names begin with this.
-    #[arg(default_value = "")]
-    prefix: String,
-    /// Show only the overdue jobs, and exit with 1 if there is one.
+    #[command(flatten)]
+    prefix: PrefixArgs,
+    /// Show only overdue jobs. The exit code is 1 if there is one.
     #[arg(long)]
     overdue: bool,
     #[command(flatten)]
@@ -73,8 +75,8 @@ pub(crate) struct ShowArgs {
 
 #[derive(Args, Clone, Debug)]
 struct ReadArgs {
-    /// A job is overdue if a period began this long ago and has not succeeded [default: the job's own setting, or else
-    /// the node's, or else the period's length, at most 6h].
+    /// How late a job must be to count as overdue. It is overdue if a period began this long ago and has not succeeded
+    /// [default: the job's own setting, or else the node's, or else the period's length, at most 6h].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_overdue_after)]
     overdue_after: Option<Duration>,
     #[command(flatten)]
@@ -101,7 +103,7 @@ pub(crate) struct NextArgs {
 pub(crate) struct PauseArgs {
     /// The job's lock.
     name: String,
-    /// Why, for people: 1 to 256 bytes. Every host that tries to run the job sees it.
+    /// The reason, in 1 to 256 bytes. Every host that tries to run the job sees it.
     #[arg(long, value_name = "TEXT")]
     reason: String,
     #[command(flatten)]
@@ -120,8 +122,8 @@ pub(crate) struct ResumeArgs {
 pub(crate) struct ChangeArgs {
     /// The job's lock.
     name: String,
-    /// Do it only if the job's last start has this fencing token, as `lockstead job show` shows it [default: that of the
-    /// last start now].
+    /// Act only if the last start has this fencing token. `lockstead job show` shows it [default: that of the current
+    /// last start].
     #[arg(long, value_name = "N")]
     fence: Option<u64>,
     #[command(flatten)]
@@ -134,11 +136,11 @@ pub(crate) struct ForgetArgs {
     /// The job's lock.
     #[arg(group = "jobs")]
     name: Option<String>,
-    /// Forget all jobs whose names begin with this, except those that are running. --json prints a line for each.
+    /// Forget all jobs whose names begin with this. Running jobs are kept. --json prints a line for each job.
     #[arg(long, group = "jobs", conflicts_with = "fence", value_parser = NonEmptyStringValueParser::new())]
     prefix: Option<String>,
-    /// Do it only if the job's last start has this fencing token, as `lockstead job show` shows it [default: that of the
-    /// last start now].
+    /// Act only if the last start has this fencing token. `lockstead job show` shows it [default: that of the current
+    /// last start].
     #[arg(long, value_name = "N")]
     fence: Option<u64>,
     #[command(flatten)]
@@ -151,10 +153,10 @@ pub(crate) fn run(command: JobCommand) -> Result<Exit, Failure> {
         JobCommand::Show(args) => block_on(show(&args)),
         JobCommand::Next(args) => block_on(next(&args)),
         JobCommand::Pause(PauseArgs { name, reason, api }) => {
-            block_on(set(&api, async |client| client.pause_job(&name, &reason).await, "is paused"))
+            block_on(set(&name, &api, async |client| client.pause_job(&name, &reason).await, "is paused"))
         }
         JobCommand::Resume(ResumeArgs { name, api }) => {
-            block_on(set(&api, async |client| client.resume_job(&name).await, "may run again"))
+            block_on(set(&name, &api, async |client| client.resume_job(&name).await, "may run again"))
         }
         JobCommand::Reset(args) => block_on(change(&args, Client::reset_job, "is reset, and can run again")),
         JobCommand::Forget(ForgetArgs { prefix: Some(prefix), api, .. }) => block_on(forget_all(&prefix, &api)),
@@ -182,11 +184,16 @@ async fn next(args: &NextArgs) -> Result<Exit, Failure> {
 
 /// Pauses or resumes a job.
 async fn set(
+    name: &str,
     api: &ApiArgs,
     call: impl AsyncFnOnce(&Client) -> Result<Reply<ChangeJobAnswer>, CallError>,
     outcome: &str,
 ) -> Result<Exit, Failure> {
-    let reply = ask(api, call(&client(&api.nodes)?)).await?;
+    let reply = ask(api, call(&client(&api.nodes)?)).await.inspect_err(|failure| {
+        if failure.exit == Exit::UnknownJob {
+            hint_at_name(name, "job list");
+        }
+    })?;
     say(&format!("the job {} {outcome}", quoted(&reply.outcome.name)));
     if api.json {
         print(&reply.body).await?;
@@ -195,11 +202,14 @@ async fn set(
 }
 
 async fn list(args: &ListArgs) -> Result<Exit, Failure> {
-    let api = &args.read.api;
+    let (api, prefix) = (&args.read.api, args.prefix.as_str());
     let client = client(&api.nodes)?;
     let (mut jobs, mut raw, mut after) = (Vec::new(), Vec::new(), Some(String::new()));
     while let Some(last) = after {
-        let page = ask(api, client.job_page(&args.prefix, &last, args.read.overdue_after)).await?;
+        let page = ask(api, client.job_page(prefix, &last, args.read.overdue_after)).await?;
+        if last.is_empty() && page.outcome.jobs.is_empty() {
+            hint_at_prefix(prefix);
+        }
         // The JSON keeps the fields that only a newer node knows.
         if let Ok(Value::Array(page)) = serde_json::from_slice(&page.body).map(|mut page: Value| page["jobs"].take()) {
             raw.extend(page.into_iter().filter(|job| !args.overdue || job["overdue"] == true));
@@ -210,9 +220,9 @@ async fn list(args: &ListArgs) -> Result<Exit, Failure> {
     let text = match &jobs[..] {
         _ if api.json => json!({"jobs": raw, "next": null}).to_string(),
         [] if args.overdue => "no job is overdue".to_owned(),
-        [] if args.prefix.is_empty() => "no scheduled job has run yet".to_owned(),
-        [] => format!("there is no job whose name begins with {}", quoted(&args.prefix)),
-        jobs => overview(jobs),
+        [] if prefix.is_empty() => "no scheduled job has run yet".to_owned(),
+        [] => fitted(&format!("there is no job whose name begins with {}", quoted(prefix))),
+        jobs => Screen::of_stdout().map_or_else(|| overview(jobs), |screen| terminal::overview(screen, jobs)),
     };
     print(text.as_bytes()).await?;
     Ok(if args.overdue && !jobs.is_empty() { Exit::Overdue } else { Exit::Done })
@@ -248,14 +258,14 @@ fn next_run(job: &JobBody) -> Option<&str> {
 
 /// A timestamp from a response, without the fraction of a second.
 fn time(time: Option<&str>) -> String {
-    let Some(time) = time else { return "-".to_owned() };
-    escaped(&time.split_once('.').map_or_else(|| time.to_owned(), |(seconds, _)| format!("{seconds}Z")))
+    time.map_or_else(|| "-".to_owned(), in_seconds)
 }
 
 async fn show(args: &ShowArgs) -> Result<Exit, Failure> {
     let api = &args.read.api;
     let (job, raw) = read(&client(&api.nodes)?, &args.name, args.read.overdue_after, api).await?;
-    print(&if api.json { raw } else { description(&job).into_bytes() }).await.map(|()| Exit::Done)
+    let text = Screen::of_stdout().map_or_else(|| description(&job), |screen| terminal::description(screen, &job));
+    print(&if api.json { raw } else { text.into_bytes() }).await.map(|()| Exit::Done)
 }
 
 /// Reads a job, and returns it with its raw JSON. Fails if there is no such job.
@@ -266,8 +276,11 @@ async fn read(
     api: &ApiArgs,
 ) -> Result<(JobBody, Vec<u8>), Failure> {
     let Reply { outcome, body } = ask(api, client.job(name, overdue_after)).await?;
-    if outcome.is_none() && api.json {
-        print(&body).await?;
+    if outcome.is_none() {
+        hint_at_name(name, "job list");
+        if api.json {
+            print(&body).await?;
+        }
     }
     let unknown = || Failure::new(Exit::UnknownJob, format!("there is no scheduled job {}", quoted(name)));
     Ok((outcome.ok_or_else(unknown)?, body.into()))
@@ -350,6 +363,7 @@ async fn forget_all(prefix: &str, api: &ApiArgs) -> Result<Exit, Failure> {
         after = page.next;
     }
     if forgotten + kept == 0 {
+        hint_at_prefix(prefix);
         return Err(Failure::new(
             Exit::UnknownJob,
             format!("there is no job whose name begins with {}", quoted(prefix)),
