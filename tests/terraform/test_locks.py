@@ -4,6 +4,7 @@ import base64
 import json
 import os
 import subprocess
+import zipfile
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -143,6 +144,13 @@ def test_wrong_settings_are_refused(cluster: Cluster, tofu: Tofu, name: str) -> 
     assert not cluster.get(name)["holders"]
 
 
+def test_a_run_without_a_lock_address_is_unlocked_but_one_without_addresses_fails(proxy: Proxy, tofu: Tofu) -> None:
+    tofu.start("apply", lock_address="", unlock_address="", address="").fails("address")
+    assert not tofu.server.state
+    tofu.start("apply", lock_address="", unlock_address="").succeeds()
+    assert not proxy.answers
+
+
 def test_the_lock_stays_held_when_the_leader_is_killed(cluster: Cluster, tofu: Tofu, name: str) -> None:
     run = tofu.hold()
     fence, lock_id = holder(cluster, name)
@@ -206,5 +214,35 @@ def test_with_tls_the_key_is_the_password_in_the_address(tofu: Tofu, tmp_path: P
         tofu.start("force-unlock", "-force", lock_id, **using(other)).fails("Failed to unlock", "403")
         tofu.start("force-unlock", "-force", lock_id, **using(admin)).succeeds()
         assert not cluster.get(name)["holders"]
+    finally:
+        cluster.end()
+
+
+def test_with_the_lock_address_in_the_backend_block_a_run_without_a_key_fails(tofu: Tofu, tmp_path: Path) -> None:
+    cluster, name = Cluster(1, LOCKSTEAD, tmp_path / "nodes", speaks_tls=True), "tf/prod"
+    try:
+        key = cluster.certificates.new_key(cluster.endpoints, "ci", "acquire:tf/*")
+        lock = f"{cluster.endpoints}/v1/terraform?name={name}"
+        tofu.configure(address=tofu.server.url, lock_address=lock, unlock_address=lock, username="terraform")
+        # Empty addresses in the environment don't switch the lock off.
+        ca = cluster.certificates.ca.read_text()
+        keyless = {"lock_address": "", "unlock_address": "", "client_ca_certificate_pem": ca}
+        tofu.start("init", "-reconfigure", password=key, **keyless).succeeds()
+        tofu.start("plan", "-out=saved", password=key, **keyless).succeeds()
+
+        for words in (["plan"], ["apply"], ["apply", "saved"]):
+            tofu.start(*words, **keyless).fails(NOT_LOCKED, "requires auth")
+        assert not tofu.server.state
+
+        assert key not in (tmp_path / ".terraform/terraform.tfstate").read_text()
+        with zipfile.ZipFile(tmp_path / "saved") as plan:
+            assert not any(key.encode() in plan.read(part) for part in plan.namelist())
+
+        tofu.server.credentials.clear()
+        run = tofu.hold(password=key, **keyless)
+        assert cluster.get(name)["holders"]
+        run.succeeds()
+        assert not cluster.get(name)["holders"]
+        assert tofu.server.credentials == {f"Basic {base64.b64encode(f'terraform:{key}'.encode()).decode()}"}
     finally:
         cluster.end()

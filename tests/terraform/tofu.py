@@ -11,7 +11,9 @@ from expect import eventually
 # The resource needs no provider, and changes in every run.
 CONFIGURATION = """
 terraform {
-  backend "http" {}
+  backend "http" {
+    SETTINGS
+  }
 }
 resource "terraform_data" "example" {
   input = uuid()
@@ -88,7 +90,12 @@ class Tofu:
     def __init__(self, folder: Path, lock: str) -> None:
         self.folder, self.lock, self.server = folder, lock, StateServer()
         self.runs: list[Run] = []
-        (folder / "main.tf").write_text(CONFIGURATION)
+        self.configure()
+
+    def configure(self, **settings: str) -> None:
+        """Writes the configuration, with these settings in its `backend` block."""
+        block = "\n".join(f'{name} = "{value}"' for name, value in settings.items())
+        (self.folder / "main.tf").write_text(CONFIGURATION.replace("SETTINGS", block))
 
     def start(self, command: str, *words: str, lock: str = "", **settings: str) -> Run:
         lock = lock or self.lock
