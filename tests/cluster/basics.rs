@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::harness::clock::{LATE_MAX, NOISE, eventually, ms, now, pause_until, secs};
+use crate::harness::clock::{LATE_MAX, NOISE, eventually, now, pause_until, secs};
 use crate::harness::cluster::Cluster;
 use crate::harness::gather::{all, client};
 use crate::harness::locker::{Held, take, waiting_body};
@@ -51,8 +51,9 @@ fn an_expired_lock_goes_to_its_waiter_neither_early_nor_late() {
     let cluster = Cluster::start(3);
     let apis = cluster.apis();
     let held = take(&apis[0], "L", secs(2));
+    // A grant whose commit takes longer than its TTL is never reported, so the TTL has to outlast a slow sync.
     let waiters = [apis[1], apis[2]].map(|api| {
-        client(move || Held::from(&api.acquire(&waiting_body("L", ms(500), secs(15))).unwrap().must_be_ok()))
+        client(move || Held::from(&api.acquire(&waiting_body("L", secs(2), secs(15))).unwrap().must_be_ok()))
     });
     let mut granted = all(waiters.into());
     granted.sort_by_key(|held| held.fence);
