@@ -35,8 +35,8 @@ pub(super) fn summary(screen: Screen, path: &str, command: &mut Command) -> Stri
     let (shown, named): (Vec<_>, Vec<_>) = items.into_iter().partition(|item| rank(item).is_some());
     let mut list = rows(screen, &shown);
     if !named.is_empty() {
-        let names: Vec<_> = named.into_iter().map(|item| item.name).collect();
-        list = format!("{list}\n\n{} {}", screen.paint(Tone::Heading, "Also:"), names.join(", "));
+        let others: Vec<_> = named.into_iter().map(|item| item.name).collect();
+        list = format!("{list}\n\n{} {}", screen.paint(Tone::Heading, "Also:"), others.join(", "));
     }
     let about = first_sentence(&command.get_about().map(ToString::to_string).unwrap_or_default());
     let usage = command.render_usage().to_string().replacen("Usage:", &screen.paint(Tone::Heading, "Usage:"), 1);

@@ -241,7 +241,7 @@ async fn give_up(name: &str, guard: Guard, client: &Client) -> Exit {
             Some(HolderBody { cooldown: Some(_), .. }) => say(&format!("{shown} had expired")),
             None => say(&format!("{shown} had expired, or was broken")),
             Some(holder) => {
-                say(&format!("{shown} is held by {}", labels::holder_since(&holder, Reader::of_messages())))
+                say(&format!("{shown} is held by {}", labels::holder_since(&holder, Reader::of_messages())));
             }
         },
         Ok(Err(ReleaseError::Call(error))) => say(&format!("no node can renew {shown}: {error}")),

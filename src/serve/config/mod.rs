@@ -91,7 +91,7 @@ pub(crate) struct ServeOptions {
     /// reach them can take every lock, and destroy the cluster through the peer port.
     #[arg(long)]
     pub(crate) allow_unauthenticated: bool,
-    /// The name by which the web page and `/v1/whoami` show the cluster, as in prod-eu. Set the same name on all
+    /// The name by which the web page and `lockstead whoami` show the cluster, as in prod-eu. Set the same name on all
     /// nodes. It can be changed at any restart [default: the page shows the node's address].
     #[arg(long, value_name = "NAME", value_parser = cluster_name)]
     pub(crate) cluster_name: Option<String>,
