@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! 1. Every node whose table is complete makes the same events of an entry, at the same positions.
-//! 2. An event has neither a token nor a request id.
+//! 2. An event has neither a token nor a request id that leads to one.
 //! 3. The ring has every event after `known_after`, in order.
 
 use std::collections::VecDeque;
@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use serde::{Deserialize, Serialize};
 
 use crate::jobs::RunResult;
-use crate::name::{BreakReason, KeyName, LockKey, LockName};
+use crate::name::{BreakReason, KeyName, LockKey, LockName, RequestId};
 use crate::record::{Cooldown, DropReason, Hold};
 use crate::table::Table;
 use crate::terms::NAMES_MAX;
@@ -109,6 +109,8 @@ pub struct Event {
     pub ended_at: Option<WallTime>,
     /// Set for the grant and the end of a job's run, and for a break by an operator with a key.
     pub details: Option<Box<Details>>,
+    /// The request id of the swap that made this change, if the log names it.
+    pub swap: Option<RequestId>,
 }
 
 /// What the log says about a hold, in records other than the hold's own.
@@ -135,7 +137,8 @@ impl Event {
             }
             (Some(_), None) => (Change::Renewed, None),
         };
-        Self::new(position, change, hold, ending.filter(|_| before.is_some_and(is_in_use)))
+        let swap = hold.request_id.as_ref().filter(|_| hold.is_redis()).cloned();
+        Self { swap, ..Self::new(position, change, hold, ending.filter(|_| before.is_some_and(is_in_use))) }
     }
 
     /// The event of a record that drops `hold`.
@@ -153,7 +156,7 @@ impl Event {
 
     fn new(position: Position, change: Change, hold: Hold, ending: Option<Ending>) -> Self {
         let hold = Hold { token: Token([0; 16]), request_id: None, ..hold };
-        Self { position, change, hold, ending, ended_at: None, details: None }
+        Self { position, change, hold, ending, ended_at: None, details: None, swap: None }
     }
 
     /// Completes a grant or an end. A run's job record comes before its hold in the log, so `table` has it already.

@@ -21,6 +21,7 @@ pub mod lease_clock;
 pub mod level;
 pub mod name;
 pub mod record;
+pub mod redisson;
 pub mod request;
 pub mod residue;
 pub mod saved_text;

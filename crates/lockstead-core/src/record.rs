@@ -274,6 +274,9 @@ pub enum Record {
     EndTime(WallTime),
     /// The next record breaks a hold for the operator with this key. It is for the history, and changes nothing.
     BrokenBy(KeyName),
+    /// The next `Drop` belongs to the swap with this request id. It lets a node find out that a swap was applied, and
+    /// changes nothing.
+    EndedBy(RequestId),
 }
 
 impl Record {
@@ -292,7 +295,9 @@ impl Record {
         match self {
             Self::Hold(hold) | Self::Restate(Live::Hold(hold)) if !hold.extent.is_empty() => Level::TWO,
             Self::Job(_) | Self::ForgetJob(_) => Level::TWO,
-            Self::JobKey(..) | Self::NotedJob(_) | Self::EndTime(_) | Self::BrokenBy(_) => Level::THREE,
+            Self::JobKey(..) | Self::NotedJob(_) | Self::EndTime(_) | Self::BrokenBy(_) | Self::EndedBy(_) => {
+                Level::THREE
+            }
             Self::Hold(_) | Self::Restate(_) | Self::Drop { .. } | Self::Key(_) => Level::ONE,
         }
     }

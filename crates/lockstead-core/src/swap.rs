@@ -89,15 +89,30 @@ impl Swap {
         self.steps.iter().any(|step| step.change.is_some())
     }
 
+    /// The step whose event shows that it was applied: the first that leaves a hold, or else the first that ends one.
+    /// The log names the swap of such an end from level 3 on.
+    #[must_use]
+    pub fn witness(&self) -> Option<&Step> {
+        let changing = || self.steps.iter().filter(|step| step.change.is_some());
+        changing().find(|step| step.change != Some(Change::End)).or_else(|| changing().next())
+    }
+
+    /// Whether it changes locks, but leaves no hold that has its request id.
+    #[must_use]
+    pub fn only_ends(&self) -> bool {
+        self.witness().is_some_and(|step| step.change == Some(Change::End))
+    }
+
     /// Whether it has 1 to [`STEPS_MAX`] different locks, each change suits what is expected, and all records fit into
     /// one step of a round.
     #[must_use]
     pub fn is_possible(&self) -> bool {
         let is_first = |(at, step): (usize, &Step)| self.steps[..at].iter().all(|earlier| earlier.lock != step.lock);
+        let ended_by = if self.only_ends() { self.request_id.as_str().len() + DROP_BYTES_MAX } else { 0 };
         (1..=STEPS_MAX).contains(&self.steps.len())
             && self.steps.iter().enumerate().all(is_first)
             && self.steps.iter().all(Step::is_possible)
-            && self.steps.iter().map(|step| self.bytes_max_of(step)).sum::<usize>() <= REQUEST_BYTES_MAX
+            && ended_by + self.steps.iter().map(|step| self.bytes_max_of(step)).sum::<usize>() <= REQUEST_BYTES_MAX
     }
 
     fn bytes_max_of(&self, step: &Step) -> usize {

@@ -103,7 +103,7 @@ impl Table {
             return Applied::Void;
         }
         self.residue.time = self.residue.time.max(batch.time);
-        let (mut end_time, mut broken_by) = (None, None);
+        let (mut end_time, mut broken_by, mut ended_by) = (None, None, None);
         for (number, record) in (0..).zip(batch.records) {
             let position = Position::of_record(index, number);
             match record {
@@ -114,8 +114,10 @@ impl Table {
                 }
                 Record::Restate(Live::Hold(hold)) => drop(self.state(index, hold)),
                 Record::Drop { lock, fence, reason } => {
+                    let swap = ended_by.take();
                     if let Some(hold) = self.drop_hold(&lock, fence) {
-                        observe(batch.time, Event::of_drop(position, hold, reason).completed(self, end_time, None));
+                        let event = Event { swap, ..Event::of_drop(position, hold, reason) };
+                        observe(batch.time, event.completed(self, end_time, None));
                     }
                 }
                 Record::Key(key) => self.residue.keys.put(key),
@@ -125,6 +127,7 @@ impl Table {
                 Record::NotedJob(noted) => self.residue.jobs.put(Job { notes: noted.1, ..noted.0 }),
                 Record::EndTime(time) => end_time = Some(time),
                 Record::BrokenBy(key) => broken_by = Some(key),
+                Record::EndedBy(swap) => ended_by = Some(swap),
             }
         }
         assert_eq!(self.deadlines.len(), self.statements.len(), "invariant 3 of the table");

@@ -147,6 +147,12 @@ fn a_job_with_its_key_and_notes_lies_in_these_bytes() {
         (5, Record::BrokenBy(key().name), "09 026162".to_owned(), String::new()),
         (
             6,
+            Record::EndedBy(RequestId::parse(&"r".repeat(16)).unwrap()),
+            format!("0a 10{}", "72".repeat(16)),
+            String::new(),
+        ),
+        (
+            7,
             Record::NotedJob(Box::new((job, notes))),
             format!("07 {JOB} {NOTES}"),
             format!("01 {JOB} 01 00 01 {NOTES}"),

@@ -2,12 +2,14 @@
 
 use super::decide::RoundBuilder;
 use crate::keys::{Caller, Denied, Target, Verb};
+use crate::level::Level;
 use crate::name::{KeyName, LockKey, Metadata};
 use crate::record::{DropReason, Hold, Mode, REQUEST_BYTES_MAX, Record};
+use crate::redisson::locks_of_latch;
 use crate::request::{Limited, Outcome, Request};
 use crate::swap::{Change, Found, Standing, Step, Swap};
 use crate::terms::{Extent, Via};
-use crate::units::{Fence, Token, Ttl};
+use crate::units::{FENCE_MAX, Fence, Token, Ttl};
 
 impl RoundBuilder<'_> {
     /// Checks that the swap is well formed, and that the caller may read these locks and make these changes. Returns
@@ -19,7 +21,10 @@ impl RoundBuilder<'_> {
         let mut key = None;
         for Step { lock, change, .. } in &swap.steps {
             let verb = if change.is_some() { Verb::Acquire } else { Verb::Read };
-            key = match self.authorize(by, verb, Target::Lock(lock.name())) {
+            let on = |name: &str| self.authorize(by, verb, Target::Lock(name));
+            // Whoever may take a lock may also set its latch.
+            let as_latch = |denied| locks_of_latch(lock.name()).find_map(|name| on(&name).ok()).ok_or(denied);
+            key = match on(lock.name()).or_else(as_latch) {
                 Err(Outcome::Denied(Denied::Lacks(verb))) => {
                     Err(Outcome::DeniedFurther { verb, lock: Some(lock.clone()) })
                 }
@@ -41,6 +46,9 @@ impl RoundBuilder<'_> {
         }
         if let Err(refusal) = self.check_changes(swap, key) {
             return self.answer(number, waited_ms, refusal);
+        }
+        if swap.only_ends() && self.view.table().level() >= Level::THREE {
+            self.entry.push(&Record::EndedBy(swap.request_id.clone()));
         }
         for step in &swap.steps {
             self.change(swap, step, key);
@@ -73,7 +81,7 @@ impl RoundBuilder<'_> {
 
     /// The holds that are changed must be the caller's, and the new ones must be within the limits.
     fn check_changes(&self, swap: &Swap, key: Option<&KeyName>) -> Result<(), Outcome> {
-        let (mut fences, mut places, mut bytes) = (0, 0, 0);
+        let (mut fences, mut places, mut bytes, mut latches) = (0, 0, 0, 0);
         for step in &swap.steps {
             let before = self.view.of(&step.lock).any();
             if step.change.is_some() && before.is_some_and(|hold| !hold.is_of(key)) {
@@ -82,12 +90,15 @@ impl RoundBuilder<'_> {
             if let Some(Change::Take(ttl, labels)) = &step.change {
                 fences += 1;
                 places += u64::from(before.is_none());
-                let added = Record::restated_bytes(&self.redis_hold(swap, &step.lock, (*ttl, labels), key));
-                bytes += added.saturating_sub(before.map_or(0, Record::restated_bytes));
+                let hold = self.redis_hold(swap, &step.lock, (*ttl, labels), key);
+                bytes += Record::restated_bytes(&hold).saturating_sub(before.map_or(0, Record::restated_bytes));
+                latches += u64::from(hold.is_latch());
             }
         }
-        // An end or a renewal is never refused, even above a limit that was lowered.
-        if fences == 0 { Ok(()) } else { self.check_capacity(key, (fences, places, bytes)) }
+        // An end or a renewal is never refused, even above a limit that was lowered. Nor is an end that leaves a latch.
+        let ends = swap.steps.iter().filter(|step| step.change == Some(Change::End)).count() as u64;
+        let is_unlock = fences == latches && latches <= ends && self.view.last_fence().0 + fences <= FENCE_MAX.0;
+        if fences == 0 || is_unlock { Ok(()) } else { self.check_capacity(key, (fences, places, bytes)) }
     }
 
     fn change(&mut self, swap: &Swap, Step { lock, change, .. }: &Step, key: Option<&KeyName>) {

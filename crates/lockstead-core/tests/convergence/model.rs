@@ -85,7 +85,8 @@ impl State {
                 | Record::JobKey(..)
                 | Record::NotedJob(_)
                 | Record::EndTime(_)
-                | Record::BrokenBy(_) => {
+                | Record::BrokenBy(_)
+                | Record::EndedBy(_) => {
                     unreachable!("nobody makes keys here")
                 }
             }

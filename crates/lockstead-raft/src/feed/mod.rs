@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use lockstead_core::events::{Change, Event, Position, Ring, Watched};
 use lockstead_core::history::History;
-use lockstead_core::{Hold, LeaseTime, LockKey};
+use lockstead_core::{Hold, LeaseTime, LockKey, RequestId};
 
 pub(crate) use lock_log::LockLog;
 pub use past::HistoryView;
@@ -61,6 +61,8 @@ pub struct Seen {
     pub lock: LockKey,
     /// The hold, without its secrets.
     pub hold: Hold,
+    /// As [`Event::swap`].
+    pub swap: Option<RequestId>,
 }
 
 impl Cursor {
@@ -80,6 +82,12 @@ impl Cursor {
     #[must_use]
     pub fn position(&self) -> Position {
         self.after
+    }
+
+    /// Whether the last read went to the end of the feed.
+    #[must_use]
+    pub fn has_read_all(&self) -> bool {
+        self.wakeup.is_some()
     }
 
     /// Resolves once there may be something to read.
@@ -128,7 +136,8 @@ impl Feed {
                 }
                 if is_wanted && cursor.watched.has(lock) {
                     bytes += event.hold.memory_bytes();
-                    seen.push(Seen { position, change: event.change, lock: lock.clone(), hold: event.hold.clone() });
+                    let (lock, hold, swap) = (lock.clone(), event.hold.clone(), event.swap.clone());
+                    seen.push(Seen { position, change: event.change, lock, hold, swap });
                 }
                 (cursor.after, looked_at) = (position, looked_at + 1);
             }

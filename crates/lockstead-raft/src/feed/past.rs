@@ -162,7 +162,7 @@ impl Past {
         if let Some(log) = &mut self.log {
             log.ended(&past);
         }
-        if position.index > self.recorded_upto {
+        if position.index > self.recorded_upto && !hold.is_latch() {
             if self.waiting.len() < WAITING_MAX {
                 self.waiting.push(past);
             } else {

@@ -28,6 +28,7 @@ pub(crate) struct Health {
     requests: Arc<Requests>,
     /// The moment at which the last successful probe began.
     last_success: watch::Sender<Option<Instant>>,
+    started: Instant,
 }
 
 impl Health {
@@ -37,7 +38,7 @@ impl Health {
         leader: Arc<LocalLeader>,
         requests: Arc<Requests>,
     ) -> Self {
-        Self { node, vitals, leader, requests, last_success: watch::Sender::new(None) }
+        Self { node, vitals, leader, requests, last_success: watch::Sender::new(None), started: Instant::now() }
     }
 
     /// Logs and counts changes of the leader, and stops the node when openraft has stopped by itself.

@@ -62,6 +62,11 @@ impl Health {
         self.last_success.borrow().is_none_or(|sent| sent.elapsed() > CUT_OFF_AFTER)
     }
 
+    /// Whether no probe has succeeded for longer than the slowest election takes.
+    pub(crate) fn has_lost_leader(&self) -> bool {
+        self.last_success.borrow().unwrap_or(self.started).elapsed() > self.node.timing.heartbeat_pause()
+    }
+
     /// Probes whether requests that come to this node are decided, until the future is dropped.
     ///
     /// A follower may hear a leader that has no quorum, or a leader that the follower can't call. So each node

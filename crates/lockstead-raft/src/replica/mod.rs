@@ -194,6 +194,12 @@ impl Replica {
         self.health.is_cut_off()
     }
 
+    /// Whether this node has reached no leader for longer than a failover takes: 5.8 s with the default timeouts.
+    #[must_use]
+    pub fn has_lost_leader(&self) -> bool {
+        self.health.has_lost_leader()
+    }
+
     /// The leader, if this node has heard from it recently. A node names itself only while a quorum answers it.
     #[must_use]
     pub fn leader(&self) -> Option<LeaderView> {

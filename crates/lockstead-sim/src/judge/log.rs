@@ -93,7 +93,8 @@ impl Judge {
                 | Record::JobKey(..)
                 | Record::NotedJob(_)
                 | Record::EndTime(_)
-                | Record::BrokenBy(_) => {}
+                | Record::BrokenBy(_)
+                | Record::EndedBy(_) => {}
             }
         }
         self.check_give_backs();

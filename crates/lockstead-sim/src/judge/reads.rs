@@ -111,7 +111,7 @@ impl Judge {
         let is_wanted =
             |event: &&WatchEvent| watched.has(&event.lock) && (has_renewals || event.change != Change::Renewed);
         let mut due = self.events[from(after)..from(upto.max(after))].iter().filter(is_wanted);
-        let mut seen = seen.into_iter().map(|Seen { position, lock, change, hold }| WatchEvent {
+        let mut seen = seen.into_iter().map(|Seen { position, lock, change, hold, .. }| WatchEvent {
             position,
             lock,
             change,

@@ -479,6 +479,7 @@ fn show_record(record: &Record) -> String {
         Record::NotedJob(noted) => show_job(&noted.0) + &show_notes(&noted.1),
         Record::EndTime(time) => format!("at {}", time.0),
         Record::BrokenBy(key) => format!("by {}", key.as_str()),
+        Record::EndedBy(_) => "by a swap".to_owned(),
     }
 }
 

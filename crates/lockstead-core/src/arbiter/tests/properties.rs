@@ -139,7 +139,9 @@ impl Model {
                 assert!(reason == DropReason::Expired || is_asked_for, "nobody ended #{fence:?}");
             }
             Record::Job(_) | Record::ForgetJob(_) | Record::JobKey(..) => {}
-            Record::NotedJob(_) | Record::EndTime(_) | Record::BrokenBy(_) => unreachable!("it needs level 3"),
+            Record::NotedJob(_) | Record::EndTime(_) | Record::BrokenBy(_) | Record::EndedBy(_) => {
+                unreachable!("it needs level 3")
+            }
             Record::Key(_) => unreachable!("nobody makes keys here"),
             Record::Restate(Live::Hold(hold)) => {
                 assert!(now < hold.deadline, "an expired hold was restated");

@@ -119,6 +119,40 @@ fn keys_and_limits_refuse_all_steps_or_none() {
 }
 
 #[test]
+fn the_log_names_a_swap_that_leaves_no_hold() {
+    check(
+        "level 3
+         1 swap a K,free,take=1000 L,free,take=1000 M,free,take=1000
+         2 swap b K,#1a,end L,#2a,retime=500
+         3 swap c L,#2b,end M,#3a,end
+         go
+         > log K#1 until 1000, L#2 until 1000, M#3 until 1000, K#1 Released, L#2 until 500, by a swap, L#2 Released, M#3 Released
+         > 1 Swapped *
+         > 2 Swapped *
+         > 3 Swapped *",
+    );
+}
+
+#[test]
+fn the_latch_of_an_unlock_needs_neither_a_scope_nor_room() {
+    check(
+        "level 2
+         1 key one new 1 acquire:L locks=1
+         2 swap a L,free,take=1000 by=1
+         3 swap b redisson_unlock_latch:{L}:1,free,take=500 by=1
+         4 swap c L,#1a,end redisson_unlock_latch:{M}:1,free,take=500 by=1
+         5 swap d L,#1a,end redisson_unlock_latch:{L}:1,free,take=500 by=1
+         go
+         > log key one 1, L#1 until 1000, L#1 Released, redisson_unlock_latch:{L}:1#2 until 500
+         > 1 KeyChanged *
+         > 2 Swapped *
+         > 3 LocksOfKey limit 1 current 1
+         > 4 DeniedFurther { verb: Acquire, lock: Some(default:\"redisson_unlock_latch:{M}:1\") }
+         > 5 Swapped *",
+    );
+}
+
+#[test]
 fn the_largest_swaps_fit_into_their_batches() {
     let mut script = at_level_2();
     let labels = Metadata::parse(vec![("label".to_owned(), "x".repeat(3_000))]).unwrap();
