@@ -74,6 +74,11 @@ pub trait Locks: Clone + Send + Sync + 'static {
     /// As [`Replica::is_cut_off`].
     fn is_cut_off(&self) -> bool;
 
+    /// As [`Replica::has_lost_leader`]. By default it is whether the node is cut off.
+    fn has_lost_leader(&self) -> bool {
+        self.is_cut_off()
+    }
+
     /// As [`Replica::read`].
     fn read<T: Send>(
         &self,
@@ -221,6 +226,10 @@ impl Locks for Arc<Replica> {
 
     fn is_cut_off(&self) -> bool {
         Replica::is_cut_off(self)
+    }
+
+    fn has_lost_leader(&self) -> bool {
+        Replica::has_lost_leader(self)
     }
 
     fn read<T: Send>(

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join3;
+use futures::future::{join, join3};
 use lockstead_raft::Replica;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
@@ -81,7 +81,7 @@ pub async fn serve_with_redis<N: Node>(
             let redis = Arc::clone(&redis);
             tracker.spawn(async move { redis.run(stream, handle).await });
         };
-        accept_all(listener, &connections, serve).await;
+        join(accept_all(listener, &connections, serve), redis.shed_clients_without_leader()).await;
     };
     shutdown.run_until_cancelled(join3(http, redis, measuring)).await;
     tracker.close();

@@ -37,7 +37,7 @@ impl WaitingRoom {
     /// Takes the permits for a request with this key and this many locks. If it refuses the request, it takes none.
     pub(super) fn enter(self: &Arc<Self>, key: Option<KeyName>, locks: usize) -> Result<WaitPermit, ErrorBody> {
         let full = |what| {
-            let message = format!("too many {what} wait at this node: try another node, try later, or send wait_ms 0");
+            let message = format!("too many {what} wait at this node: try another node, try later, or don't wait");
             ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000)
         };
         // Cap the permits, so that any request fits into an empty waiting room, however small that is.

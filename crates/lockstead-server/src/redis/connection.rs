@@ -1,7 +1,10 @@
 //! One connection of a Redis client.
 //!
-//! Invariant: a command is dropped once its client has left. Otherwise a command that waited in a paused node could
-//! shorten a hold that its client has since renewed through another node.
+//! Invariants:
+//! 1. A command is dropped once its client has left. Otherwise a command that waited in a paused node could shorten a
+//!    hold that its client has since renewed through another node.
+//! 2. A node that has lost its leader keeps no connection. A Redis client knows one address, and moves to another node
+//!    behind it only when its connection closes.
 
 use std::io;
 use std::pin::pin;
@@ -9,25 +12,29 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustix::net::sockopt::{set_socket_keepalive, set_tcp_keepidle};
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::sync::Notify;
+use tokio::time::{sleep, timeout};
 
-use super::draft::Ttls;
+use super::command::Command;
 use super::failure::Failure;
-use super::resp::{self, Parts, Reply};
+use super::input::{BUFFER_BYTES, Input, Patience};
+use super::key::Ttls;
+use super::refusal_log::RefusalLog;
+use super::resp::Reply;
 use super::scripts::Scripts;
-use super::session::{self, Session};
+use super::session::Session;
 use crate::config::ServerConfig;
 use crate::gate::Gate;
 use crate::metrics::Metrics;
-use crate::net::{Client, ConnectionHandle, close_socket, open_socket};
+use crate::net::{Client, ConnectionHandle, Sender, close_socket, open_socket};
 use crate::node::Node;
 
 /// Redis clients keep idle connections for ever. After this time, TCP keepalive checks whether their hosts still exist.
 const KEEPALIVE: Duration = Duration::from_mins(5);
-/// A connection keeps buffers of this size between commands.
-const BUFFER_BYTES: usize = 4_096;
+/// How often a node checks whether it has lost its leader.
+const LEADER_CHECK: Duration = Duration::from_millis(250);
 
 /// The Redis server of a node: the state that all its connections share.
 pub(crate) struct Redis<N> {
@@ -36,11 +43,39 @@ pub(crate) struct Redis<N> {
     gate: Arc<Gate<N>>,
     metrics: Arc<Metrics>,
     scripts: Scripts,
+    refusals: RefusalLog,
+    /// Wakes the idle connections while the node has lost its leader.
+    leader_lost: Notify,
+}
+
+/// The reason why a connection wakes up.
+enum Arrived {
+    /// Commands, or the reason why the input is none.
+    Input(Result<(), &'static str>),
+    Messages(Vec<Reply>),
 }
 
 impl<N: Node> Redis<N> {
     pub(crate) fn start(node: N, config: ServerConfig, gate: Arc<Gate<N>>, metrics: Arc<Metrics>) -> io::Result<Self> {
-        Ok(Self { node, config, gate, metrics, scripts: Scripts::start()? })
+        let (scripts, refusals) = (Scripts::start()?, RefusalLog::new());
+        Ok(Self { node, config, gate, metrics, scripts, refusals, leader_lost: Notify::new() })
+    }
+
+    /// Closes the idle connections whenever the node has lost its leader, until the future is dropped.
+    pub(crate) async fn shed_clients_without_leader(&self) {
+        let mut was_lost = false;
+        loop {
+            sleep(LEADER_CHECK).await;
+            let is_lost = self.node.has_lost_leader();
+            if is_lost {
+                self.leader_lost.notify_waiters();
+            }
+            match (std::mem::replace(&mut was_lost, is_lost), is_lost) {
+                (false, true) => tracing::warn!("turning Redis clients away until this node reaches a leader"),
+                (true, false) => tracing::info!("serving Redis clients, because this node reaches a leader"),
+                _ => {}
+            }
+        }
     }
 
     /// Serves a connection to its end.
@@ -65,34 +100,36 @@ impl<N: Node> Redis<N> {
         let config = &self.config;
         let ttls = Ttls { max_ms: config.ttl_ms_max, default_ms: config.redis_default_ttl_ms };
         let mut session = Session::new(&self.node, &self.gate, &self.scripts, ttls, client.sender);
-        let (mut input, mut output) = (Vec::with_capacity(BUFFER_BYTES), Vec::new());
-        let mut grace_over = pin!(async {
-            handle.close.cancelled().await;
-            sleep(config.drain_grace).await;
-        });
+        let (mut input, mut output) = (Input::default(), Vec::new());
         loop {
-            let reading = self.read(&mut stream, &mut input, session.is_admitted());
-            let Some(read) = handle.close.run_until_cancelled(reading).await else { return Ok(()) };
-            let (reply, is_last) = match read? {
-                Ok(parts) => {
-                    handle.activity.enter_busy();
-                    let command = String::from_utf8_lossy(&parts[0]).to_ascii_lowercase();
-                    let replying = pin!(session.reply(&command, &parts[1..]));
-                    let reply = tokio::select! {
-                        biased;
-                        reply = client.while_connected(replying) => reply?,
-                        () = &mut grace_over => Reply::Error(Failure::OutcomeUnknown),
-                    };
-                    self.count(&command, &reply);
-                    (reply, command == "quit")
-                }
-                Err(why) => {
-                    handle.activity.note_unread_input();
-                    (Reply::Error(Failure::General(format!("Protocol error: {why}"))), true)
+            let in_all = (!session.is_admitted()).then_some(config.header_timeout);
+            let reading = input.read(&mut stream, Patience { in_all, once_begun: config.body_timeout });
+            let arrived = tokio::select! {
+                biased;
+                () = handle.close.cancelled() => return Ok(()),
+                read = reading => Arrived::Input(read?),
+                () = self.leader_lost.notified() => return stream.shutdown().await,
+                messages = session.messages() => match messages {
+Some(messages) => Arrived::Messages(messages),
+None => return stream.shutdown().await,
+},
+            };
+            let (replies, is_last) = match arrived {
+                Arrived::Messages(messages) => (messages, false),
+                Arrived::Input(Ok(())) => self.run_commands(&mut session, &mut input, client, handle).await?,
+                Arrived::Input(Err(why)) => {
+                    (vec![Reply::Error(Failure::General(format!("Protocol error: {why}")))], true)
                 }
             };
-            handle.activity.enter_idle();
-            reply.write(session.version, &mut output);
+            // A subscriber waits for a lock, so its connection must not be closed for a new one.
+            if session.is_subscribed() && !is_last {
+                handle.activity.enter_busy();
+            } else {
+                handle.activity.enter_idle();
+            }
+            for reply in replies {
+                reply.write(session.version, &mut output);
+            }
             let writing = async { stream.write_all(&output).await.and(stream.flush().await) };
             tokio::select! {
                 biased;
@@ -102,49 +139,52 @@ impl<N: Node> Redis<N> {
                 () = handle.close.cancelled() => return Ok(()),
             }
             if is_last {
+                handle.activity.note_unread_input();
                 return stream.shutdown().await;
             }
             output.clear();
             output.shrink_to(BUFFER_BYTES);
-            input.shrink_to(BUFFER_BYTES);
         }
     }
 
-    /// Reads the next command, or says why the input is none. Only an admitted client may stay idle without a timeout.
-    async fn read(
+    /// Runs the first commands of the input. Returns their replies, and whether the connection ends with them.
+    async fn run_commands(
         &self,
-        stream: &mut (impl AsyncRead + Unpin),
-        input: &mut Vec<u8>,
-        is_admitted: bool,
-    ) -> io::Result<Result<Parts, &'static str>> {
-        let mut deadline = (!is_admitted).then(|| Instant::now() + self.config.header_timeout);
-        loop {
-            match resp::parse(input) {
-                Ok(Some((parts, bytes))) => {
-                    input.drain(..bytes);
-                    return Ok(Ok(parts));
-                }
-                Ok(None) if !input.is_empty() => {
-                    deadline.get_or_insert(Instant::now() + self.config.body_timeout);
-                }
-                Ok(None) => {}
-                Err(why) => return Ok(Err(why)),
+        session: &mut Session<'_, N>,
+        input: &mut Input,
+        client: Client<'_>,
+        handle: &ConnectionHandle,
+    ) -> io::Result<(Vec<Reply>, bool)> {
+        handle.activity.enter_busy();
+        let grace_over = async {
+            handle.close.cancelled().await;
+            sleep(self.config.drain_grace).await;
+        };
+        let (replies, is_last) = if self.node.has_lost_leader() {
+            (vec![Reply::Error(Failure::NoLeader); input.commands.len()], true)
+        } else {
+            let replying = pin!(session.replies(&input.commands));
+            tokio::select! {
+                biased;
+                replies = client.while_connected(replying) => (replies?, input.commands[0].name == "quit"),
+                () = grace_over => (vec![Reply::Error(Failure::OutcomeUnknown)], true),
             }
-            let reading = stream.read_buf(input);
-            let bytes =
-                if let Some(deadline) = deadline { timeout_at(deadline, reading).await? } else { reading.await };
-            if bytes? == 0 {
-                return Err(io::ErrorKind::UnexpectedEof.into());
-            }
+        };
+        for (command, reply) in input.commands.drain(..replies.len()).zip(&replies) {
+            self.report(&command, reply, client.sender);
         }
+        Ok((replies, is_last))
     }
 
-    fn count(&self, command: &str, reply: &Reply) {
+    fn report(&self, command: &Command, reply: &Reply, sender: Sender) {
         let result = match reply {
             Reply::Error(failure) if failure.means_unavailable() => "unavailable",
-            Reply::Error(_) => "error",
+            Reply::Error(failure) => {
+                self.refusals.note(&command.name, failure, sender);
+                "error"
+            }
             _ => "ok",
         };
-        self.metrics.requests.count_redis(if session::is_known(command) { command } else { "unknown" }, result);
+        self.metrics.requests.count_redis(if command.is_known() { &command.name } else { "unknown" }, result);
     }
 }

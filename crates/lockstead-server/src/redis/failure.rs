@@ -1,4 +1,7 @@
 //! The errors that Redis clients get. The first word of each is its code, by which client libraries decide what to do.
+//!
+//! A *refusal* is an error that Redis would not give. No client expects it, so it must not pass for an ordinary reply:
+//! it ends a script even under `redis.pcall`, it fails a whole transaction, and the node logs it.
 
 use lockstead_api::{ErrorCode, Refusal};
 
@@ -10,9 +13,17 @@ const COMMAND_CHARS_MAX: usize = 40;
 /// An error reply. `Display` gives its text on the wire.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Failure {
-    /// Any error for which Redis has no code of its own.
+    /// An error that Redis gives too, and for which it has no code of its own.
     #[error("ERR {0}")]
     General(String),
+    #[error("WRONGTYPE Operation against a key holding the wrong kind of value")]
+    WrongType,
+    /// A refusal. Its code is not `ERR`, because phpredis returns that as `false`, which also means "held".
+    #[error("REFUSED {0}")]
+    Refused(String),
+    /// The refusal of a command or an option. It has Redis's words, because libraries fall back when they see them.
+    #[error("ERR {0}")]
+    Unsupported(String),
     /// A change may or may not have been made.
     #[error("ERR outcome unknown")]
     OutcomeUnknown,
@@ -36,7 +47,7 @@ pub(super) enum Failure {
     NoScript,
     #[error("NOPROTO unsupported protocol version")]
     UnsupportedProtocol,
-    #[error("EXECABORT Lockstead has no transactions: use a script")]
+    #[error("EXECABORT Transaction discarded because of previous errors.")]
     TransactionAborted,
     /// An error that a script has returned or raised. The script chooses the whole text, including the code.
     #[error("{0}")]
@@ -48,8 +59,16 @@ impl Failure {
         Self::General(message.into())
     }
 
+    pub(super) fn refused(message: impl Into<String>) -> Self {
+        Self::Refused(message.into())
+    }
+
     pub(super) fn unknown_command(command: &str) -> Self {
-        Self::General(format!("unknown command '{command:.COMMAND_CHARS_MAX$}': Lockstead keeps locks, not data"))
+        Self::Unsupported(format!("unknown command '{command:.COMMAND_CHARS_MAX$}': Lockstead keeps locks, not data"))
+    }
+
+    pub(super) fn unknown_option() -> Self {
+        Self::Unsupported("syntax error".to_owned())
     }
 
     pub(super) fn wrong_arguments(command: &str) -> Self {
@@ -61,15 +80,19 @@ impl Failure {
     }
 
     /// An error of the API, under the code that Redis has for it.
-    pub(super) fn refused(refused: impl Into<Refused>) -> Self {
+    pub(super) fn of_api(refused: impl Into<Refused>) -> Self {
         let error = Refusal::from(refused.into()).body.error;
         match error.code {
             ErrorCode::Unauthenticated => Self::Unauthenticated(error.message),
             ErrorCode::Forbidden => Self::Forbidden(error.message),
             ErrorCode::Overloaded => Self::TryAgain(error.message),
             ErrorCode::NoLeader | ErrorCode::CatchingUp | ErrorCode::OutcomeUnknown => Self::NoLeader,
-            _ => Self::General(error.message),
+            _ => Self::Refused(error.message),
         }
+    }
+
+    pub(super) fn is_refusal(&self) -> bool {
+        matches!(self, Self::Refused(_) | Self::Unsupported(_) | Self::TryAgain(_) | Self::TooManyLocks)
     }
 
     /// Whether the client is told that the cluster is unavailable. A script can tell it so too, with the same text.

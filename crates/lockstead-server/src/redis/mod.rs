@@ -1,18 +1,40 @@
 //! The Redis server, for lock libraries that were written for Redis. Each key is a hold.
 //!
-//! `connection` serves a client, `resp` reads and writes the protocol, and `session` dispatches the commands. A command
-//! about keys runs on a `draft`, and so does a script (`lua`, on the threads of `scripts`). Then `swap` asks the leader
-//! to confirm the result. `failure` has the error replies, and `origin` the labels that name a client.
+//! A command about keys, a script or a transaction is a piece of `work`. It runs on a `draft` of its keys, and then the
+//! leader is asked to confirm the result with a swap.
+//!
+//! | files | job |
+//! |---|---|
+//! | `connection.rs`, `input.rs`, `resp.rs` | the socket and the protocol |
+//! | `session.rs`, `command.rs`, `transaction.rs`, `listing.rs` | the state of a connection, and its commands |
+//! | `subscriptions.rs`, `channels.rs`, `changes.rs` | messages that a lock is free |
+//! | `work.rs`, `draft.rs`, `key.rs`, `key_commands.rs`, `origin.rs` | the effect of a command on its keys |
+//! | `scripts.rs`, `lua/` | scripts |
+//! | `decide.rs`, `renewal.rs`, `leader.rs` | swaps |
+//! | `failure.rs`, `refusal_log.rs` | errors |
 
+mod changes;
+mod channels;
+mod command;
 mod connection;
+mod decide;
 mod draft;
 mod failure;
+mod input;
+mod key;
+mod key_commands;
+mod leader;
+mod listing;
 mod lua;
 mod origin;
 mod pattern;
+mod refusal_log;
+mod renewal;
 mod resp;
 mod scripts;
 mod session;
-mod swap;
+mod subscriptions;
+mod transaction;
+mod work;
 
 pub(crate) use connection::Redis;

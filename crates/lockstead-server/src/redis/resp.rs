@@ -1,14 +1,14 @@
 //! RESP, the wire format of Redis, in versions 2 and 3.
 //!
 //! A command must be a flat array of bulk strings. Inline commands are refused, because a browser could send them in
-//! the body of a POST.
+//! the body of a POST. The one exception is `PING`, which health checks send that way.
 
 use std::io::Write as _;
 
 use super::failure::Failure;
 
 /// The most parts of a command.
-const PARTS_MAX: usize = 256;
+const PARTS_MAX: usize = 512;
 /// The most bytes of a command.
 const BYTES_MAX: usize = 128 * 1_024;
 /// The most digits of a length.
@@ -31,6 +31,10 @@ pub(super) enum Reply {
     NilArray,
     Array(Vec<Reply>),
     Map(Vec<(&'static str, Reply)>),
+    /// A message, or the confirmation of a subscription. It is an array in version 2.
+    Push(Vec<Reply>),
+    /// The replies of a command that has more than one.
+    Several(Vec<Reply>),
 }
 
 /// The version of the protocol that a connection speaks.
@@ -45,9 +49,15 @@ pub(super) enum Version {
 /// # Errors
 /// The reason why the input is no command, as soon as enough of it has arrived to tell.
 pub(super) fn parse(input: &[u8]) -> Result<Option<(Parts, usize)>, &'static str> {
+    for ping in [&b"ping\r\n"[..], b"ping\n"] {
+        let length = input.len().min(ping.len());
+        if input[..length].eq_ignore_ascii_case(&ping[..length]) {
+            return Ok((length == ping.len()).then(|| (vec![b"ping".to_vec()], length)));
+        }
+    }
     let Some((count, mut at)) = length(input, b'*')? else { return Ok(None) };
     if !(1..=PARTS_MAX).contains(&count) {
-        return Err("a command has 1 to 256 parts");
+        return Err("a command has 1 to 512 parts");
     }
     let mut parts = Vec::with_capacity(count);
     for _ in 0..count {
@@ -110,8 +120,12 @@ impl Reply {
                 output.extend_from_slice(bytes);
                 output.extend_from_slice(b"\r\n");
             }
-            (Self::Array(replies), _) => {
-                line('*', &replies.len());
+            (Self::Array(replies) | Self::Push(replies) | Self::Several(replies), _) => {
+                match (self, version) {
+                    (Self::Several(_), _) => {}
+                    (Self::Push(_), Version::Three) => line('>', &replies.len()),
+                    _ => line('*', &replies.len()),
+                }
                 for reply in replies {
                     reply.write(version, output);
                 }
@@ -180,8 +194,17 @@ mod tests {
 
     #[test]
     fn what_is_too_large_or_nested_is_refused_before_it_has_arrived() {
-        let wrong =
-            ["*257\r\n", "*0\r\n", "*-1\r\n", "*1\r\n*1", "*1\r\n$131072\r\n", "*1\r\n$99999999999", "P", "*1\r\n:"];
+        let wrong = [
+            "*513\r\n",
+            "*0\r\n",
+            "*-1\r\n",
+            "*1\r\n*1",
+            "*1\r\n$131072\r\n",
+            "*1\r\n$99999999999",
+            "PO",
+            "PING a",
+            "*1\r\n:",
+        ];
         for input in wrong {
             assert!(parse(input.as_bytes()).is_err(), "{input:?}");
         }

@@ -14,6 +14,7 @@ use sha1::{Digest as _, Sha1};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, timeout};
 
+use super::channels::is_channel;
 use super::draft::Draft;
 use super::failure::Failure;
 use super::lua::{self, Budget, Stop};
@@ -28,8 +29,11 @@ const WAIT_MAX: Duration = Duration::from_secs(2);
 
 pub(super) struct Script {
     source: Vec<u8>,
-    /// Whether the script has ever taken a lock. Only then is it worth evaluating on the guess that its locks are free.
-    pub(super) takes_locks: AtomicBool,
+    /// The source for this version of Lua.
+    pub(super) adapted: Vec<u8>,
+    /// Whether to evaluate it on the guess that its locks are free, instead of reading them first. That pays if it has
+    /// ever taken a lock, or if only an evaluation can tell in which database its keys are.
+    pub(super) is_worth_a_guess: AtomicBool,
 }
 
 /// A script with the values of `KEYS` and `ARGV`.
@@ -43,7 +47,7 @@ struct Evaluation {
     invocation: Arc<Invocation>,
     draft: Draft,
     budget: Budget,
-    done: oneshot::Sender<Result<(Reply, Draft), Stop>>,
+    done: oneshot::Sender<(Result<Reply, Stop>, Draft)>,
     _turn: Option<OwnedSemaphorePermit>,
 }
 
@@ -52,10 +56,24 @@ type Kept = HashMap<Vec<u8>, (Arc<Script>, Instant)>;
 
 pub(super) struct Scripts {
     kept: Mutex<Kept>,
-    /// The queue of the threads. It needs no bound, because a connection waits for one evaluation at a time.
+    /// The queue of the threads. It needs no bound, because a connection waits for at most 64 evaluations.
     evaluations: Sender<Evaluation>,
     /// The one permit to run with the full budget.
     full_budget: Arc<Semaphore>,
+}
+
+impl Script {
+    fn new(source: &[u8]) -> Self {
+        let selects = source.windows(6).any(|word| word.eq_ignore_ascii_case(b"select"));
+        Self { source: source.to_vec(), adapted: lua::adapt(source), is_worth_a_guess: selects.into() }
+    }
+}
+
+impl Invocation {
+    /// The keys that are locks.
+    pub(super) fn locks(&self) -> impl Iterator<Item = &[u8]> {
+        self.keys.iter().map(Vec::as_slice).filter(|key| !is_channel(key))
+    }
 }
 
 impl Scripts {
@@ -73,7 +91,7 @@ impl Scripts {
     /// Caches a script, and returns it with its SHA-1.
     pub(super) fn load(&self, source: &[u8]) -> Result<(Arc<Script>, Vec<u8>), Failure> {
         if source.len() > SOURCE_BYTES_MAX {
-            return Err(Failure::general("script: it is longer than 8 KiB"));
+            return Err(Failure::refused("script: it is longer than 8 KiB"));
         }
         let sha = format!("{:x}", Sha1::digest(source)).into_bytes();
         let mut kept = self.kept();
@@ -84,7 +102,7 @@ impl Scripts {
             kept.remove(&oldest);
         }
         let known = kept.remove(&sha).map(|(script, _)| script).filter(|known| known.source == source);
-        let script = known.unwrap_or_else(|| Arc::new(Script { source: source.to_vec(), takes_locks: false.into() }));
+        let script = known.unwrap_or_else(|| Arc::new(Script::new(source)));
         kept.insert(sha.clone(), (Arc::clone(&script), Instant::now()));
         Ok((script, sha))
     }
@@ -104,12 +122,8 @@ impl Scripts {
         self.kept().clear();
     }
 
-    /// Evaluates a script on a copy of `draft`, and returns its reply with the changed copy.
-    pub(super) async fn evaluate(
-        &self,
-        invocation: &Arc<Invocation>,
-        draft: &Draft,
-    ) -> Result<(Reply, Draft), Failure> {
+    /// Evaluates a script. If it fails, `draft` has the changes that it had made until then.
+    pub(super) async fn evaluate(&self, invocation: &Arc<Invocation>, draft: &mut Draft) -> Result<Reply, Failure> {
         let run = async |budget, turn| {
             let (invocation, (done, result)) = (Arc::clone(invocation), oneshot::channel());
             let _reported_by_result =
@@ -118,14 +132,17 @@ impl Scripts {
         };
         let evaluating = async {
             match run(Budget::SMALL, None).await? {
-                Err(Stop::OutOfMemory | Stop::OutOfTime) => {
+                (Err(Stop::OutOfMemory | Stop::OutOfTime), _) => {
                     run(Budget::FULL, Arc::clone(&self.full_budget).acquire_owned().await.ok()).await
                 }
                 result => Some(result),
             }
         };
         let result = timeout(WAIT_MAX, evaluating).await.ok().flatten();
-        Ok(result.ok_or_else(|| Failure::TryAgain("too many slow scripts are waiting".to_owned()))??)
+        let (reply, changed) =
+            result.ok_or_else(|| Failure::TryAgain("too many slow scripts are waiting".to_owned()))?;
+        *draft = changed;
+        Ok(reply?)
     }
 
     fn kept(&self) -> MutexGuard<'_, Kept> {
@@ -136,8 +153,7 @@ impl Scripts {
 fn work(queue: &Mutex<Receiver<Evaluation>>) {
     let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).recv().ok();
     for mut evaluation in std::iter::from_fn(next).filter(|evaluation| !evaluation.done.is_closed()) {
-        let Invocation { script, keys, arguments } = &*evaluation.invocation;
-        let reply = lua::evaluate(&script.source, (keys, arguments), &mut evaluation.draft, evaluation.budget);
-        let _client_has_left = evaluation.done.send(reply.map(|reply| (reply, evaluation.draft)));
+        let reply = lua::evaluate(&evaluation.invocation, &mut evaluation.draft, evaluation.budget);
+        let _client_has_left = evaluation.done.send((reply, evaluation.draft));
     }
 }

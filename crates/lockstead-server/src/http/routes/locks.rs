@@ -15,7 +15,7 @@ use lockstead_api::{
 };
 use lockstead_core::units::FENCE_MAX;
 use lockstead_core::{
-    Acquire, Caller, Get, HolderView, LockKey, LockView, MayRead, Op, Record, Table, Target, Unshown,
+    Acquire, Caller, Get, Hold, HolderView, LockKey, LockView, MayRead, Op, Record, Table, Target, Unshown,
 };
 use serde_json::json;
 
@@ -269,7 +269,7 @@ fn copy_page(
             return (page, Some(last.to_owned()));
         }
         last = lock.name();
-        if !search.matches(last) {
+        if !search.matches(last) || holders.by_fence().next().is_some_and(Hold::is_latch) {
             skipped_bytes += last.len() + SKIP_OVERHEAD_BYTES;
             continue;
         }

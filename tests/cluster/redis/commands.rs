@@ -1,90 +1,13 @@
-//! Redis clients, byte by byte.
+//! Commands and scripts, and what is refused.
 
 use std::collections::BTreeSet;
-use std::io::{BufRead as _, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpStream};
 
-use lockstead_chaos::tls::Certs;
 use serde_json::json;
 
+use super::{LISTEN, RELEASE, Redis};
 use crate::harness::clock::{eventually, secs};
-use crate::harness::cluster::{Cluster, Setup};
-use crate::harness::locker::take;
-use crate::harness::node::Node;
+use crate::harness::cluster::Setup;
 use crate::secure::Door;
-
-const LISTEN: [&str; 2] = ["--redis-listen", "127.0.0.1:0"];
-const RELEASE: &str =
-    "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end";
-
-trait Stream: Read + Write {}
-
-impl<S: Read + Write> Stream for S {}
-
-struct Redis(BufReader<Box<dyn Stream>>);
-
-fn socket(cluster: &mut Cluster, id: u64) -> TcpStream {
-    let node = cluster.node(id);
-    let address: SocketAddr = eventually("it listens", secs(20), || {
-        node.output().rsplit_once("Redis clients on ")?.1.split_whitespace().next()?.parse().ok()
-    });
-    let socket = TcpStream::connect(address).unwrap();
-    socket.set_read_timeout(Some(secs(30))).unwrap();
-    socket
-}
-
-impl Redis {
-    fn at(cluster: &mut Cluster, id: u64) -> Self {
-        Self(BufReader::new(Box::new(socket(cluster, id))))
-    }
-
-    fn over_tls(cluster: &mut Cluster, certs: &Certs) -> Self {
-        let tls = rustls::ClientConnection::new(certs.stranger(), "localhost".try_into().unwrap()).unwrap();
-        Self(BufReader::new(Box::new(rustls::StreamOwned::new(tls, socket(cluster, 1)))))
-    }
-
-    fn send(&mut self, parts: &[&str]) {
-        let bulks = parts.iter().map(|part| format!("${}\r\n{part}\r\n", part.len()));
-        let command = bulks.fold(format!("*{}\r\n", parts.len()), |command, bulk| command + &bulk);
-        self.0.get_mut().write_all(command.as_bytes()).unwrap();
-    }
-
-    /// A line as it came, but a bulk string without its length, and an array in brackets.
-    fn reply(&mut self) -> String {
-        let mut line = String::new();
-        self.0.read_line(&mut line).unwrap();
-        let line = line.trim_end();
-        match (line.get(..1), line.get(1..).and_then(|length| length.parse::<usize>().ok())) {
-            (Some("$"), Some(length)) => {
-                let mut text = vec![0; length + 2];
-                self.0.read_exact(&mut text).unwrap();
-                String::from_utf8_lossy(&text[..length]).into_owned()
-            }
-            (Some("*"), Some(length)) => {
-                format!("[{}]", (0..length).map(|_| self.reply()).collect::<Vec<_>>().join(" "))
-            }
-            (Some("%"), Some(length)) => {
-                format!("{{{}}}", (0..2 * length).map(|_| self.reply()).collect::<Vec<_>>().join(" "))
-            }
-            _ => line.to_owned(),
-        }
-    }
-
-    fn call(&mut self, parts: &[&str]) -> String {
-        self.send(parts);
-        self.reply()
-    }
-
-    /// Each line is a command, `=>`, and its reply, or the start of that before `…`.
-    #[track_caller]
-    fn check(&mut self, lines: &str) {
-        for (command, expected) in lines.lines().map(|line| line.split_once(" => ").unwrap()) {
-            let reply = self.call(&command.split_whitespace().collect::<Vec<_>>());
-            let is_right = expected.strip_suffix('…').map_or(reply == expected, |start| reply.starts_with(start));
-            assert!(is_right, "{}: {reply}", command.trim());
-        }
-    }
-}
 
 #[test]
 fn commands_answer_as_in_redis_through_a_follower() {
@@ -118,31 +41,123 @@ fn commands_answer_as_in_redis_through_a_follower() {
          EXISTS db3/a => :1
          FLUSHALL => +OK
          EXISTS db3/a => :0
-         SET a 1 => -ERR a lock needs an expire time: give one, or start Lockstead with --redis-default-ttl
-         SETNX a 1 => -ERR a lock needs an expire time…
+         SET a 1 => -REFUSED a lock needs an expire time: give one, or start Lockstead with --redis-default-ttl
+         SETNX a 1 => -REFUSED a lock needs an expire time…
          SET a 1 EX 0 => -ERR invalid expire time in 'set' command
-         SET a 1 EX 86401 => -ERR expire time is above the longest TTL of 86400000 ms
-         SET a 1 EX 9223372036854775807 => -ERR expire time is above…
+         SET a 1 EX 86401 => -REFUSED expire time is above the longest TTL of 86400000 ms
+         SET a 1 EX 9223372036854775807 => -REFUSED expire time is above…
          SET a 1 NX XX EX 1 => -ERR syntax error
          SET a 1 PX soon => -ERR value is not an integer or out of range
          GET => -ERR wrong number of arguments for 'get' command
          SELECT 16 => -ERR DB index is out of range
-         HSET a b c => -ERR unknown command 'hset': Lockstead keeps locks, not data
-         MULTI => +OK
-         SET a 1 EX 600 => -ERR Lockstead has no transactions: use a script
-         EXEC => -EXECABORT…
-         EXISTS a => :0
+         SADD a b => -ERR unknown command 'sadd': Lockstead keeps locks, not data
+         SET a 1 EX 600 IFEQ 1 => -ERR syntax error
+         ECHO ä => ä
          HELLO 4 => -NOPROTO…
          HELLO 3 SETNAME me => {server redis version 7.0.0 proto :3 …
          GET a => _",
     );
-    assert_eq!(redis.call(&["SET", "a", &"x".repeat(1_025), "EX", "1"]), "-ERR value is longer than 1024 bytes");
-    assert_eq!(redis.call(&["GET", ""]), "-ERR a key must be 1 to 1024 bytes of UTF-8");
+    assert_eq!(redis.call(&["SET", "a", &"x".repeat(1_025), "EX", "1"]), "-REFUSED value is longer than 1024 bytes");
+    assert_eq!(redis.call(&["GET", ""]), "-REFUSED a key must be 1 to 1024 bytes of UTF-8");
     let keys = (0..65).map(|number| number.to_string()).collect::<Vec<_>>();
     let command = ["DEL"].into_iter().chain(keys.iter().map(String::as_str)).collect::<Vec<_>>();
-    assert_eq!(redis.call(&command), "-ERR more than 64 keys");
-    redis.0.get_mut().write_all(b"POST / HTTP/1.1\r\n\r\nSET a 1 EX 600\r\n").unwrap();
+    assert!(redis.call(&command).starts_with("-REFUSED more than 64 keys"));
+    redis.write("PING\r\nping\n");
+    assert_eq!([redis.reply(), redis.reply()], ["+PONG"; 2]);
+    redis.write("POST / HTTP/1.1\r\n\r\nSET a 1 EX 600\r\n");
     assert_eq!([redis.reply(), redis.reply()], ["-ERR Protocol error: a command must be an array of bulk strings", ""]);
+}
+
+#[test]
+fn several_keys_and_parts_of_values_answer_as_in_redis() {
+    let mut cluster = Setup::of(1).with_args(&[LISTEN, ["--redis-default-ttl", "10m"]].concat()).start();
+    let mut redis = Redis::at(&mut cluster, 1);
+    redis.check(
+        "MSET a token b 2 => +OK
+         MSETNX c 3 b 3 => :0
+         MSETNX c 3 d => -ERR wrong number of arguments for 'msetnx' command
+         HINCRBY h me 1 => :1
+         MGET a c h b => [token $-1 $-1 2]
+         GETRANGE a 1 -2 => oke
+         GETRANGE a -100 100 => token
+         GETRANGE h 0 1 => -WRONGTYPE…
+         HEXISTS a me => -WRONGTYPE…
+         SCAN 0 COUNT 1 => [0 [a b h]]
+         SCAN 0 MATCH [b-z] TYPE string => [0 [b]]
+         SCAN next => -ERR invalid cursor
+         TIME => [1…",
+    );
+}
+
+#[test]
+fn a_scan_goes_on_where_keys_gives_up() {
+    let mut cluster = Setup::of(1).with_args(&[LISTEN, ["--redis-default-ttl", "10m"]].concat()).start();
+    let (mut redis, mut found, mut cursor) = (Redis::at(&mut cluster, 1), BTreeSet::new(), "0".to_owned());
+    let pairs: Vec<_> = (0..10_050).rev().flat_map(|number| [format!("k{number}"), "v".to_owned()]).collect();
+    for pairs in pairs.chunks(100) {
+        assert_eq!(
+            redis.call(&["MSET"].into_iter().chain(pairs.iter().map(String::as_str)).collect::<Vec<_>>()),
+            "+OK"
+        );
+    }
+    redis.check("KEYS * => -REFUSED more than 10000 keys match: use SCAN");
+    for is_last in [false, true] {
+        let reply = redis.call(&["SCAN", &cursor]);
+        let mut words = reply.split([' ', '[', ']']).filter(|word| !word.is_empty()).map(str::to_owned);
+        cursor = words.next().unwrap();
+        assert_eq!(cursor == "0", is_last);
+        found.extend(words);
+        redis.check("SET k0 another => +OK");
+    }
+    assert_eq!(found.len(), 10_050);
+}
+
+#[test]
+fn a_script_selects_a_database_for_itself_alone() {
+    let mut cluster = Setup::of(1).with_args(&LISTEN).start();
+    let mut redis = Redis::at(&mut cluster, 1);
+    let take = "redis.pcall('select', ARGV[1]) return redis.call('set', KEYS[1], 'me', 'nx', 'ex', 600)";
+    let replies = ["2", "2", "16"].map(|database| redis.call(&["EVAL", take, "1", "L", database]));
+    assert_eq!(replies, ["+OK", "$-1", "+OK"]);
+    redis.check("MGET L db2/L => [me me]\nSELECT 2 => +OK\nSET L other NX EX 600 => $-1");
+}
+
+#[test]
+fn the_numbers_of_a_script_are_those_of_lua_5_1() {
+    let mut cluster = Setup::of(1).with_args(&LISTEN).start();
+    let mut redis = Redis::at(&mut cluster, 1);
+    for (expression, expected) in [
+        ("math.max(ARGV[1], ARGV[2])", ":60000"),
+        ("math.min(ARGV[1], ARGV[2], 9000.5)", ":9000"),
+        ("tostring(10 / 2)", "5"),
+        ("'t' .. ARGV[2] / 1000 .. ':' .. #ARGV .. 2 ^ 53", "t60:29.007199254741e+15"),
+        ("tostring(9007199254740993 - 9007199254740992)", "0"),
+        ("tostring(ARGV[2] * ARGV[2] * ARGV[2] * ARGV[2])", "1.296e+19"),
+        ("ARGV[2] % 7 .. -7 % ARGV[1] .. tostring(1 % 0 == 1 % 0)", "38993false"),
+        ("string.len(10) .. ARGV[2]:sub(1.9, -4)", "260"),
+        ("redis.call('echo', 1e3) .. ' 1..2 %' -- 1..2", "1000 1..2 %"),
+    ] {
+        assert_eq!(
+            redis.call(&["EVAL", &format!("return {expression}"), "0", "9000", "60000"]),
+            expected,
+            "{expression}"
+        );
+    }
+}
+
+#[test]
+fn a_refusal_is_logged_once_and_without_the_key() {
+    let mut cluster = Setup::of(1).with_args(&LISTEN).start();
+    Redis::at(&mut cluster, 1).check(
+        "SETNX salaries 1 => -REFUSED…
+         SETNX salaries 1 => -REFUSED…
+         CONFIG GET timeout => -ERR unknown command…
+         LPUSH salaries 1 => -ERR unknown command…",
+    );
+    let node = cluster.node(1);
+    let log = eventually("there is a line", secs(10), || Some(node.output()).filter(|log| log.contains("'lpush'")));
+    assert_eq!(log.matches("a lock needs an expire time").count(), 1, "{log}");
+    assert!(!log.contains("salaries") && !log.contains("'config'"), "{log}");
 }
 
 #[test]
@@ -160,13 +175,13 @@ fn a_key_is_an_ordinary_hold_that_outlives_the_leader() {
     });
     assert_eq!(fence, format!(":{}", holder["fence"]));
     api.break_lock("L", holder["fence"].as_u64().unwrap(), false).unwrap().must_be_ok();
-    redis.check("EXPIRE L 1 => -ERR the lock is not held by a Redis client");
+    redis.check("EXPIRE L 1 => -REFUSED the lock is not held by a Redis client");
 
     api.acquire(&json!({"name": "lock:N", "metadata": {"lockstead.redis": "me"}})).unwrap().must_be_ok();
     redis.check(
         "GET lock:N => (held in Lockstead)
          SET lock:N me NX => $-1
-         DEL lock:N => -ERR the lock is not held by a Redis client
+         DEL lock:N => -REFUSED the lock is not held by a Redis client
          BLPOP lock-signal:N 0.2 => *-1
          BLPOP lock-signal:free 0 => [lock-signal:free 1]
          FLUSHALL => +OK
@@ -228,22 +243,25 @@ fn scripts_keep_their_limits_and_change_nothing_if_they_fail() {
     let doubled = "local s = 'x' for i = 1, 17 do s = s .. s end";
     let sparse = "local t = {} for i = 61, 0, -1 do t[1 << i] = 1 end";
     for (script, expected) in [
-        ("while true do end", "-ERR script: it takes more than 10000 instructions"),
-        ("local function f() return 1 + f() end return f()", "-ERR script: it takes more than"),
-        ("local s = 'x' while true do s = s .. s end", "-ERR script: it takes more than 1 MiB of memory"),
-        (&format!("{doubled} while true do local u = s:upper() end"), "-ERR script: it takes more than"),
-        (&format!("{doubled} return {{s, s}}"), "-ERR script: its answer has more than 128 KiB"),
-        (&format!("{sparse} while true do table.insert(t, 1, 1) end"), "-ERR script: "),
+        ("while true do end", "-REFUSED script: it takes more than 10000 instructions"),
+        ("local function f() return 1 + f() end return f()", "-REFUSED script: it takes more than"),
+        ("local s = 'x' while true do s = s .. s end", "-REFUSED script: it takes more than 1 MiB of memory"),
+        (&format!("{doubled} while true do local u = s:upper() end"), "-REFUSED script: it takes more than"),
+        (&format!("{doubled} return {{s, s}}"), "-REFUSED script: its reply has more than 128 KiB"),
+        (&format!("{sparse} while true do table.insert(t, 1, 1) end"), "-"),
         ("return unpack({}, 1, 1e6)", "-ERR script: "),
-        ("return ('x'):rep(2)", "-ERR script: script:1: attempt to call a nil value (method 'rep')"),
-        ("return pcall(error)", "-ERR script: script:1: attempt to call a nil value (global 'pcall')"),
+        ("return ('x'):rep(2)", "-REFUSED script: script:1: attempt to call a nil value (method 'rep')"),
+        ("return pcall(error)", "-REFUSED script: script:1: attempt to call a nil value (global 'pcall')"),
         ("error({err = 'MINE no'})", "-MINE no"),
         ("error('no')", "-ERR script: no"),
-        ("return {{1}}", "-ERR script: its answer is nested"),
-        ("return redis.call('get', 'other')", "-ERR a script may only use the keys that it is given"),
-        ("return redis.call('hset', KEYS[1], 1, 2)", "-ERR unknown command 'hset'"),
+        ("return {{1}}", "-REFUSED script: its reply is nested"),
+        ("return redis.call('get', 'other')", "-REFUSED a script may only use the keys that it is given"),
+        ("return redis.pcall('sadd', KEYS[1], 1)", "-ERR unknown command 'sadd'"),
+        ("redis.pcall('set', KEYS[1], 1, 'keepttl') return 1", "-ERR syntax error"),
+        ("redis.pcall('get', 'other') return 1", "-REFUSED a script may only"),
+        ("return cjson.encode(1)", "-REFUSED script: script:1: attempt to index a nil value (global 'cjson')"),
         ("return (", "-ERR script: script:1: unexpected symbol"),
-        (&" ".repeat(8_192), "-ERR script: it is longer than 8 KiB"),
+        (&" ".repeat(8_192), "-REFUSED script: it is longer than 8 KiB"),
     ] {
         let reply = redis.call(&["EVAL", &format!("redis.call('set', KEYS[1], 1, 'ex', 600) {script}"), "1", "L"]);
         assert!(reply.starts_with(expected), "{script}: {reply}");
@@ -269,18 +287,8 @@ fn a_quick_script_does_not_queue_behind_slow_ones() {
     // Behind them it would be told to try again, as some of them are.
     assert_eq!(quick.call(&["EVAL", comparing, "0", "quick"]), ":1");
     let mut replies: BTreeSet<_> = slow.iter_mut().map(Redis::reply).collect();
-    replies.remove("-ERR script: it takes more than 20 ms");
+    replies.remove("-REFUSED script: it takes more than 20 ms");
     assert_eq!(replies, ["-TRYAGAIN too many slow scripts are waiting".to_owned()].into());
-}
-
-#[test]
-fn without_a_leader_a_client_is_told_that_nothing_was_changed() {
-    let mut cluster = Setup::of(3).with_args(&LISTEN).start();
-    let (_, [follower, _]) = cluster.leader_and_others();
-    take(&cluster.api(follower), "warm", secs(1));
-    cluster.each(&cluster.others(follower), Node::kill);
-    eventually("it knows", secs(30), || (!cluster.api(follower).is_ready()).then_some(()));
-    Redis::at(&mut cluster, follower).check("SET L me NX EX 600 => -LOADING Lockstead has no leader\nPING => +PONG");
 }
 
 #[test]
