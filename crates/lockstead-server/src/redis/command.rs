@@ -83,8 +83,9 @@ fn definition(name: &str) -> Option<(Kind, usize, usize)> {
         "publish" => (OnDraft(Keys::None), 2, 2),
         "eval" | "evalsha" => (Script, 2, ANY),
         "multi" | "exec" | "discard" | "unwatch" => (OfSession, 0, 0),
-        "flushdb" | "flushall" => (OfSession, 0, 1),
-        "hello" | "quit" | "info" | "blpop" | "unsubscribe" | "punsubscribe" => (OfSession, 0, ANY),
+        "flushdb" | "flushall" | "hello" | "quit" | "info" | "blpop" | "unsubscribe" | "punsubscribe" => {
+            (OfSession, 0, ANY)
+        }
         "keys" => (OfSession, 1, 1),
         "auth" => (OfSession, 1, 2),
         "script" | "client" | "watch" | "scan" | "subscribe" | "psubscribe" => (OfSession, 1, ANY),

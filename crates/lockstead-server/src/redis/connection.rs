@@ -105,15 +105,15 @@ impl<N: Node> Redis<N> {
             let in_all = (!session.is_admitted()).then_some(config.header_timeout);
             let reading = input.read(&mut stream, Patience { in_all, once_begun: config.body_timeout });
             let arrived = tokio::select! {
-                biased;
-                () = handle.close.cancelled() => return Ok(()),
-                read = reading => Arrived::Input(read?),
-                () = self.leader_lost.notified() => return stream.shutdown().await,
-                messages = session.messages() => match messages {
-Some(messages) => Arrived::Messages(messages),
-None => return stream.shutdown().await,
-},
-            };
+                            biased;
+                            () = handle.close.cancelled() => return Ok(()),
+                            read = reading => Arrived::Input(read?),
+                            () = self.leader_lost.notified() => return stream.shutdown().await,
+                            messages = session.messages() => match messages {
+            Some(messages) => Arrived::Messages(messages),
+            None => return stream.shutdown().await,
+            },
+                        };
             let (replies, is_last) = match arrived {
                 Arrived::Messages(messages) => (messages, false),
                 Arrived::Input(Ok(())) => self.run_commands(&mut session, &mut input, client, handle).await?,

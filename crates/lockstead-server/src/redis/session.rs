@@ -162,7 +162,9 @@ impl<'a, N: Node> Session<'a, N> {
             ("scan", [cursor, options @ ..]) => {
                 return Search::of_scan(cursor, options)?.run(self.node, self.gate, by, self.database).await;
             }
-            ("flushdb" | "flushall", [mode]) if !matches!(&mode.to_ascii_lowercase()[..], b"sync" | b"async") => {
+            ("flushdb" | "flushall", [mode, rest @ ..])
+                if !rest.is_empty() || !matches!(&mode.to_ascii_lowercase()[..], b"sync" | b"async") =>
+            {
                 return Err(Failure::syntax_error());
             }
             ("flushdb" | "flushall", _) => self.flush(by, name).await?,

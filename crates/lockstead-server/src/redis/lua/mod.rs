@@ -31,6 +31,8 @@ const CHECK_EVERY: u32 = 10;
 const BYTES_MAX: usize = 128 * 1_024;
 /// The length limit for the message of a Lua error.
 const ERROR_CHARS_MAX: usize = 300;
+/// An error shows this many characters of a name that is not defined.
+const NAME_CHARS_MAX: usize = 40;
 /// The fields by which a table stands for a reply of RESP3.
 const RESP3_FIELDS: [&str; 5] = ["double", "big_number", "verbatim_string", "map", "set"];
 /// The prefix of the lists that python-redis-lock's scripts push to, to wake their waiters.
@@ -129,18 +131,40 @@ fn environment(lua: &Lua, call: Function, pcall: Function) -> mlua::Result<Table
     environment.raw_set("table", lua.create_table_from([("insert", lua.create_function(insert)?)])?)?;
     numbers::install(lua, &environment)?;
 
-    let reply =
-        |field: &'static str| lua.create_function(move |lua, text: Value| lua.create_table_from([(field, text)]));
     let redis = [
         ("call", call),
         ("pcall", pcall),
-        ("status_reply", reply("ok")?),
-        ("error_reply", reply("err")?),
+        ("status_reply", lua.create_function(|lua, text: Value| lua.create_table_from([("ok", text)]))?),
+        ("error_reply", lua.create_function(error_reply)?),
         // Scripts for old versions of Redis call it before `TIME`.
         ("replicate_commands", lua.create_function(|_, ()| Ok(true))?),
     ];
     environment.raw_set("redis", lua.create_table_from(redis)?)?;
+
+    let refusing = lua.create_table_from([("__index", lua.create_function(refuse_missing)?)])?;
+    for library in ["math", "string", "table", "redis"] {
+        environment.raw_get::<Table>(library)?.set_metatable(Some(refusing.clone()))?;
+    }
+    environment.set_metatable(Some(refusing))?;
     Ok(environment)
+}
+
+/// Refuses a global or a part of a library that is missing. Redis may have it, so `nil` could change the script's result.
+fn refuse_missing(_: &Lua, (_, name): (Table, Value)) -> mlua::Result<()> {
+    match name.as_string().map(mlua::LuaString::to_string_lossy) {
+        // Redis lacks `table.unpack` too, and scripts test for it.
+        Some(name) if name != "unpack" => {
+            Err(mlua::Error::external(Failure::Refused(format!("script: '{name:.NAME_CHARS_MAX$}' is not defined"))))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// `redis.error_reply`. As in Redis, a text of one word gets the code `ERR`.
+fn error_reply(lua: &Lua, text: mlua::LuaString) -> mlua::Result<Table> {
+    let text = text.to_string_lossy();
+    let text = text.strip_prefix('-').unwrap_or(&text);
+    lua.create_table_from([("err", format!("{}{text}", if text.contains(' ') { "" } else { "ERR " }))])
 }
 
 /// A bounded `table.insert`. Lua's own shifts all elements up to the table's length, and a few keys can make that 2^62.
@@ -263,12 +287,10 @@ fn stop_of(error: &mlua::Error) -> Stop {
     let text = match error {
         mlua::Error::CallbackError { cause, .. } => return stop_of(cause),
         mlua::Error::MemoryError(_) => return Stop::OutOfMemory,
+        _ if let Some(failure) = error.downcast_ref::<Failure>() => return Stop::Failed(failure.clone()),
         mlua::Error::RuntimeError(text) | mlua::Error::SyntaxError { message: text, .. } => text,
         other => &other.to_string(),
     };
     // Keep only the first line, to leave out the stack trace.
-    let text = format!("script: {:.ERROR_CHARS_MAX$}", text.lines().next().unwrap_or_default());
-    // Only the text of a Lua error tells that a function or a library is missing, which Redis may have.
-    let is_missing = text.contains("attempt to call a nil value") || text.contains("a nil value (global");
-    Stop::Failed(if is_missing { Failure::Refused(text) } else { Failure::General(text) })
+    Stop::Failed(Failure::General(format!("script: {:.ERROR_CHARS_MAX$}", text.lines().next().unwrap_or_default())))
 }

@@ -3,7 +3,7 @@
 //! There every number is a float, a string that looks like a number counts as one, and a number is written with 14
 //! digits. Lua 5.4 would write `10 / 2` as `5.0`, and would compare the arguments of `math.max` as strings.
 
-use mlua::{Function, Lua, LuaString, Table, Value, Variadic};
+use mlua::{Lua, LuaString, Table, Value, Variadic};
 
 use super::source::HOOK;
 
@@ -14,10 +14,12 @@ const ARGUMENT_DIGITS: usize = 17;
 /// Adds `tonumber`, `tostring`, `math`, `string` and the operators to a script's environment.
 pub(super) fn install(lua: &Lua, environment: &Table) -> mlua::Result<()> {
     let to_number = lua.create_function(|lua, (value, base): (Value, Value)| {
-        if base.is_nil() || number_in(&base) == Some(10.0) {
-            return coerced(lua, &value);
+        let base = if base.is_nil() { 10 } else { truncated(number(lua, &base)?) };
+        match u32::try_from(base) {
+            Ok(10) => coerced(lua, &value),
+            Ok(base @ 2..=36) => Ok(in_base(&string(lua, &value)?.as_bytes(), base)),
+            _ => Err(mlua::Error::runtime("base out of range")),
         }
-        lua.globals().raw_get::<Function>("tonumber")?.call((string(lua, &value)?, base))
     })?;
     let to_string = lua.create_function(|lua, value: Value| match value {
         Value::Integer(_) | Value::Number(_) | Value::String(_) => string(lua, &value),
@@ -25,7 +27,9 @@ pub(super) fn install(lua: &Lua, environment: &Table) -> mlua::Result<()> {
     })?;
     environment.raw_set("tonumber", to_number)?;
     environment.raw_set("tostring", to_string)?;
-    environment.raw_set("math", math(lua)?)?;
+    let math = math(lua)?;
+    math.raw_set("huge", f64::INFINITY)?;
+    environment.raw_set("math", math)?;
     environment.raw_set("string", strings(lua)?)?;
     environment.raw_set(HOOK, hook(lua)?)
 }
@@ -112,7 +116,7 @@ fn keep(lua: &Lua, hook: &Value, operand: Value) -> mlua::Result<Value> {
     Ok(Value::Table(list))
 }
 
-/// The operand in a list that [`keep`] has made. A script can't give a metatable to a table of its own.
+/// The operand in a list that [`keep`] has made. No table that a script has made has a metatable.
 fn kept_in(value: &Value) -> mlua::Result<Option<Value>> {
     value.as_table().filter(|table| table.metatable().is_some()).map(|list| list.raw_get(1)).transpose()
 }
@@ -128,6 +132,19 @@ fn coerced(lua: &Lua, value: &Value) -> mlua::Result<Option<f64>> {
     // Lua 5.4 would reject `inf` and `nan`, and lose the sign of `-0`. It is needed for hexadecimal numbers.
     let decimal = str::from_utf8(text.as_bytes().trim_ascii()).ok().and_then(|text| text.parse().ok());
     if decimal.is_some() { Ok(decimal) } else { lua.coerce_number(value.clone()) }
+}
+
+/// Reads an integer as C's `strtoul` does: a negative one wraps around, and one that is too large gives the greatest.
+#[expect(clippy::cast_precision_loss, reason = "Lua 5.1 loses the same precision")]
+fn in_base(text: &[u8], base: u32) -> Option<f64> {
+    let text = str::from_utf8(text.trim_ascii()).ok()?.to_ascii_lowercase();
+    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(&text);
+    let digits = unsigned.strip_prefix("0x").filter(|_| base == 16).unwrap_or(unsigned);
+    if digits.is_empty() || !digits.chars().all(|digit| digit.is_digit(base)) {
+        return None;
+    }
+    let with_sign = |number: u64| if text.starts_with('-') { number.wrapping_neg() } else { number };
+    Some(u64::from_str_radix(digits, base).map_or(u64::MAX, with_sign) as f64)
 }
 
 fn number(lua: &Lua, value: &Value) -> mlua::Result<f64> {

@@ -3,6 +3,8 @@
 //! Lua 5.1 has only floats, so every integer literal becomes a float. It also defines `..` and `%` differently for
 //! numbers, and a metatable can't override an operator between two numbers. So `a .. b` becomes `a .. HOOK .. b`, which
 //! has the same precedence, and calls the metamethods of the table `HOOK`. Line numbers stay as they are.
+//!
+//! Lua 5.1 also has fewer escapes in strings: `\x41` is `x41`.
 
 /// The global name of that table.
 pub(super) const HOOK: &str = "_LOCKSTEAD_OPERATOR";
@@ -11,16 +13,29 @@ pub(in crate::redis) fn adapt(mut source: &[u8]) -> Vec<u8> {
     let mut adapted = Vec::with_capacity(source.len());
     while !source.is_empty() {
         let (token, rest) = source.split_at(token_len(source).min(source.len()));
-        adapted.extend(token);
-        match token {
-            b".." | b"%" => adapted.extend([HOOK.as_bytes(), token].concat()),
-            [b'0', b'x' | b'X', digits @ ..] if digits.iter().all(u8::is_ascii_hexdigit) => adapted.extend(b"p0"),
-            _ if token.iter().all(u8::is_ascii_digit) => adapted.extend(b".0"),
-            _ => {}
-        }
+        adapted.extend(match token {
+            b".." | b"%" => [token, HOOK.as_bytes(), token].concat(),
+            [b'"' | b'\'', ..] => without_unknown_escapes(token),
+            [b'0', b'x' | b'X', digits @ ..] if digits.iter().all(u8::is_ascii_hexdigit) => [token, b"p0"].concat(),
+            _ if token.iter().all(u8::is_ascii_digit) => [token, b".0"].concat(),
+            _ => token.to_vec(),
+        });
         source = rest;
     }
     adapted
+}
+
+fn without_unknown_escapes(mut string: &[u8]) -> Vec<u8> {
+    let mut kept = Vec::with_capacity(string.len());
+    loop {
+        let (skipped, length) = match string {
+            [] => return kept,
+            [b'\\', escaped, ..] => (usize::from(!b"abfnrtv0123456789\\\"'\r\n".contains(escaped)), 2),
+            _ => (0, 1),
+        };
+        kept.extend(&string[skipped..length]);
+        string = &string[length..];
+    }
 }
 
 /// The length of the comment, string, number, name or run of dots at the start, or else 1. It may be above the length of
@@ -77,6 +92,7 @@ mod tests {
         for (source, expected) in [
             ("a1..b % 2 + 0x1F + 1e-3 + .5 + 0xe+1", "a1..H..b %H% 2.0 + 0x1Fp0 + 1e-3 + .5 + 0xep0+1.0"),
             (r#"'1 \' ..' .. "%" ... t[1]"#, r#"'1 \' ..' ..H.. "%" ... t[1.0]"#),
+            (r"'\x41\65\\x\n'", r"'x41\65\\x\n'"),
             ("-- it's 1\n1 --[[ 2\n3 ]] 4 [=[ ]] 5 ]=] 6", "-- it's 1\n1.0 --[[ 2\n3 ]] 4.0 [=[ ]] 5 ]=] 6.0"),
         ] {
             assert_eq!(String::from_utf8(adapt(source.as_bytes())).unwrap().replace(HOOK, "H"), expected);
