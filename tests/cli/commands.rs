@@ -96,7 +96,7 @@ fn what_is_wrong_is_exit_code_2_and_says_what_is_needed() {
         (&["acquire"][..], "NAME"),
         (&["acquire", "L", "--ttl", "30"], "unit"),
         (&["acquire", "L", "--ttl", "1ms"], "100"),
-        (&["acquire", "L", "--ttl", "2days"], "86400000"),
+        (&["acquire", "L", "--ttl", "2days"], "between 100 ms and 1 d"),
         (&["acquire", "L", "--wait", "soon"], "forever"),
         (&["acquire", "L", "--no-such-flag"], "--no-such-flag"),
         (&["acquire", "L", "--endpoints", "ftp"], "port"),
