@@ -23,9 +23,11 @@ from pathlib import Path
 from cluster import Cluster, Node
 from driver import LANGUAGES, PROGRAM, Driver, command_of
 from redis_clients import RedisClient
+from redisson_clients import RedissonClient
 
 LOCKS = [f"chaos/{number}" for number in range(20)]
 CLIENTS_OF_EACH, REDIS_CLIENTS = 4, 8
+REDIS_KINDS = {"redis": RedisClient, "redisson": RedissonClient}
 
 
 class History:
@@ -127,12 +129,14 @@ def main():
         commands = {language: command_of(language, binary, folder) for language in languages}
         cluster, history = Cluster(3, binary, folder / "nodes", speaks_redis=True), History()
         until = time.monotonic() + args.seconds
-        with ThreadPoolExecutor(len(languages) * CLIENTS_OF_EACH + REDIS_CLIENTS) as pool:
+        with ThreadPoolExecutor(len(languages) * CLIENTS_OF_EACH + len(REDIS_KINDS) * REDIS_CLIENTS) as pool:
             drivers = [Driver(commands[language], cluster.endpoints) for language in languages * CLIENTS_OF_EACH]
             working = [pool.submit(work, client, driver, history, until) for client, driver in enumerate(drivers)]
             groups = {language: working[number :: len(languages)] for number, language in enumerate(languages)}
-            redis = [RedisClient(len(drivers) + n, cluster.redis_addresses, history) for n in range(REDIS_CLIENTS)]
-            groups["redis"] = [pool.submit(client.work, LOCKS, until) for client in redis]
+            numbers = itertools.count(len(drivers))
+            for group, kind in REDIS_KINDS.items():
+                redis = [kind(next(numbers), cluster.redis_addresses, history) for _ in range(REDIS_CLIENTS)]
+                groups[group] = [pool.submit(client.work, LOCKS, until) for client in redis]
             print(f"faults: {dict(disturb(cluster, drivers, until))}")
         saved = args.history or folder / "history.jsonl"
         history.save(saved)
@@ -143,7 +147,7 @@ def main():
             print(f"{group}: {dict(seen)}")
             taken[group] = seen["taken"]
         native = sum(taken[language] for language in languages)
-        print(f"locks taken: {native} by native clients, {taken['redis']} by Redis clients", flush=True)
+        print(f"locks taken: {native} by native clients, {sum(taken.values()) - native} by Redis clients", flush=True)
         checked = subprocess.run([binary.parent / "lockstead-chaos", "check", saved], check=False)
         if idle := [group for group, count in taken.items() if count < max(args.seconds / 4, 1)]:
             return f"{', '.join(idle)} took too few locks to mean anything"

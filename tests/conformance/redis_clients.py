@@ -6,7 +6,7 @@ import socket
 import time
 from collections import Counter
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, BinaryIO, Literal
 
 from expect import Unexpected
 
@@ -17,15 +17,45 @@ RENEW = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('pexpir
 RELEASE = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end"
 TTLS_MS = 200, 1_000, 2_000, 5_000
 TIMEOUTS_SECONDS = 0.05, 0.3, 1
-# The errors that faults may cause. Any other fails the run.
-EXCUSED = b"-ERR outcome unknown", b"-LOADING ", b"-TRYAGAIN "
 
-Reply = int | Literal["ok", "nil", "unknown"]
+# "unavailable" has changed nothing. "other type" means that the key is a hash and not a string, or the reverse.
+Reply = int | list["Reply"] | Literal["ok", "nil", "other type", "unavailable", "unknown"]
+# Any other error fails the run.
+REPLIES: dict[bytes, Reply] = {
+    b"+OK": "ok",
+    b"$-1": "nil",
+    b"-WRONGTYPE ": "other type",
+    b"-LOADING ": "unavailable",
+    b"-TRYAGAIN ": "unavailable",
+    b"-ERR outcome unknown": "unknown",
+}
 
 
 def encode(*words: object) -> bytes:
     """A command in RESP. Its words are ASCII."""
     return (f"*{len(words)}\r\n" + "".join(f"${len(str(word))}\r\n{word}\r\n" for word in words)).encode()
+
+
+def read_reply(replies: BinaryIO) -> Reply:
+    """The only bulk strings that these clients ask for are counts."""
+
+    def read_line() -> bytes:
+        if not (line := replies.readline()).endswith(b"\r\n"):
+            raise ConnectionError("the node has closed the connection")
+        return line
+
+    line = read_line()
+    for start, reply in REPLIES.items():
+        if line.startswith(start):
+            return reply
+    match line[:1]:
+        case b":":
+            return int(line[1:])
+        case b"$":
+            return int(read_line())
+        case b"*":
+            return [read_reply(replies) for _ in range(int(line[1:]))]
+    raise Unexpected(f"expected a reply that a lock library knows; came {line!r}")
 
 
 class Connections:
@@ -36,6 +66,11 @@ class Connections:
         self.idle: dict[tuple[str, int], socket.socket] = {}
 
     def ask(self, *words: object) -> Reply:
+        """For a client that has no use for the difference between "unavailable" and "unknown"."""
+        reply = self.ask_exactly(*words)
+        return "unknown" if reply == "unavailable" else reply
+
+    def ask_exactly(self, *words: object) -> Reply:
         """Asks any node. A connection that gives no reply in time is closed, so that the node drops the command."""
         address, timeout = self.dice.choice(self.addresses), self.dice.choice(TIMEOUTS_SECONDS)
         connection = self.idle.pop(address, None)
@@ -44,21 +79,13 @@ class Connections:
             connection.settimeout(timeout)
             connection.sendall(encode(*words))
             with connection.makefile("rb") as replies:
-                line = replies.readline()
+                reply = read_reply(replies)
         except OSError:
-            line = b""
-        if not connection or not line.endswith(b"\r\n"):
             if connection:
                 connection.close()
             return "unknown"
         self.idle[address] = connection
-        if line.startswith(b":"):
-            return int(line[1:])
-        if line.startswith(EXCUSED):
-            return "unknown"
-        if line not in (b"+OK\r\n", b"$-1\r\n"):
-            raise Unexpected(f"expected a reply to {words}; came {line!r}")
-        return "ok" if line == b"+OK\r\n" else "nil"
+        return reply
 
 
 @dataclass
@@ -80,7 +107,8 @@ class RedisClient:
 
     def __init__(self, number: int, addresses: list[tuple[str, int]], history: "History") -> None:
         self.number, self.history, self.dice = number, history, random.Random(number)
-        self.ask = Connections(addresses, self.dice).ask
+        self.connections = Connections(addresses, self.dice)
+        self.ask = self.connections.ask
         self.seen: Counter[str] = Counter()
 
     def work(self, locks: list[str], until: float) -> Counter[str]:
@@ -88,14 +116,17 @@ class RedisClient:
         while time.monotonic() < until:
             time.sleep(self.dice.uniform(0, 0.3))
             lock, value = self.dice.choice(locks), secrets.token_hex(16)
-            if taken := self.take(lock, value):
+            if taken := self.take(lock, value, self.dice.choice(TTLS_MS)):
                 self.hold(lock, value, *taken)
         return self.seen
 
-    def take(self, lock: str, value: str) -> tuple[int, Lease] | None:
-        """The fence and the first lease. If SET is not answered, the fence shows whether it took the lock."""
-        sent_us, ttl_ms = self.history.now_us(), self.dice.choice(TTLS_MS)
-        reply = self.ask("SET", lock, value, "NX", "PX", ttl_ms)
+    def try_lock(self, lock: str, value: str, ttl_ms: int) -> Reply:
+        return self.ask("SET", lock, value, "NX", "PX", ttl_ms)
+
+    def take(self, lock: str, value: str, ttl_ms: int) -> tuple[int, Lease] | None:
+        """The fence and the first lease. If the command is not answered, the fence shows whether it took the lock."""
+        sent_us = self.history.now_us()
+        reply = self.try_lock(lock, value, ttl_ms)
         if reply == "nil":
             self.seen["held"] += 1
             return None
@@ -120,7 +151,7 @@ class RedisClient:
             sent_us, ttl_ms = self.history.now_us(), self.dice.choice(TTLS_MS)
             for lease in leases:
                 lease.end_by(sent_us + ttl_ms * 1_000)
-            reply = self.ask("EVAL", RENEW, 1, lock, value, ttl_ms)
+            reply = self.if_holder(RENEW, lock, value, ttl_ms)
             self.seen[{1: "renewed", 0: "lost", "unknown": "renewal unknown"}[reply]] += 1
             if reply == 0:
                 self.history.note(self.number, lock, sent_us, renewal(value, ttl_ms), {"kind": "not_holder"})
@@ -146,8 +177,13 @@ class RedisClient:
             0: {"kind": "not_holder"},
             "unknown": {"kind": "unknown", "why": "outcome_unknown"},
         }
-        answer = outcomes[self.ask("EVAL", RELEASE, 1, lock, value)]
+        answer = outcomes[self.if_holder(RELEASE, lock, value)]
         self.history.note(self.number, lock, sent_us, {"kind": "release", "token": value}, answer)
+
+    def if_holder(self, script: str, lock: str, *arguments: object) -> Reply:
+        """As in Redis, the script's GET fails if a Redisson client has the lock by now."""
+        reply = self.ask("EVAL", script, 1, lock, *arguments)
+        return 0 if reply == "other type" else reply
 
 
 def renewal(value: str, ttl_ms: int) -> dict[str, object]:
