@@ -34,6 +34,7 @@ fn commands_answer_as_in_redis_through_a_follower() {
          SELECT 0 => +OK
          GET db3/a => 3
          KEYS * => [a b]
+         EXPIRE b -9223372036854775808 => -ERR invalid expire time in 'expire' command
          EXPIRE b 0 => :1
          DEL a a b => :1
          FLUSHDB now => -ERR syntax error

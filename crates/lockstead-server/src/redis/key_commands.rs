@@ -24,7 +24,7 @@ impl Draft {
             ("set", [key, text, options @ ..]) => self.set_with(key, text, options),
             ("setnx" | "mset" | "msetnx", _) => self.set_all(command),
             ("setex" | "psetex", [key, time, text]) => {
-                let ttl_ms = self.ttl_ms(time, unit_ms)?.ok_or_else(|| invalid_time(name))?;
+                let ttl_ms = self.ttl_ms(name, time, unit_ms)?.ok_or_else(|| invalid_time(name))?;
                 self.key(key)?.set(string(text), Some(ttl_ms)).map(|()| Reply::ok())
             }
             ("get", [key]) => Ok(text_of(self.key(key)?)?.map_or(Reply::Nil, Reply::bulk)),
@@ -44,7 +44,7 @@ impl Draft {
                 Ok(key.left_ms().map_or(without_ttl, |left_ms| Reply::number((left_ms + unit_ms / 2) / unit_ms)))
             }
             ("expire" | "pexpire", [key, time]) => {
-                let (ttl_ms, key) = (self.ttl_ms(time, unit_ms)?, self.key(key)?);
+                let (ttl_ms, key) = (self.ttl_ms(name, time, unit_ms)?, self.key(key)?);
                 Ok(Reply::number(if ttl_ms.is_some() { key.expire(ttl_ms) } else { key.delete() }?))
             }
             ("expire" | "pexpire", _) => Err(Failure::unknown_option()),
@@ -75,8 +75,12 @@ impl Draft {
     }
 
     /// Parses a command's expire time into milliseconds. `None` if it is 0 or less.
-    fn ttl_ms(&self, time: &[u8], unit_ms: u64) -> Result<Option<u64>, Failure> {
-        let ms = u64::try_from(integer(time)?).unwrap_or(0).saturating_mul(unit_ms);
+    fn ttl_ms(&self, command: &str, time: &[u8], unit_ms: u64) -> Result<Option<u64>, Failure> {
+        let time = integer(time)?;
+        if time < i64::MIN / unit_ms.cast_signed() {
+            return Err(invalid_time(command));
+        }
+        let ms = u64::try_from(time).unwrap_or(0).saturating_mul(unit_ms);
         if ms > self.ttls.max_ms {
             return Err(self.ttls.too_long());
         }
@@ -103,7 +107,8 @@ impl Draft {
                 return Err(Failure::syntax_error());
             }
         }
-        let ttl_ms = time.map(|(length, unit_ms)| self.ttl_ms(length, unit_ms)?.ok_or_else(|| invalid_time("set")));
+        let ttl_ms =
+            time.map(|(length, unit_ms)| self.ttl_ms("set", length, unit_ms)?.ok_or_else(|| invalid_time("set")));
         let (ttl_ms, key) = (ttl_ms.transpose()?, self.key(key)?);
         if if_exists.is_some_and(|wanted| wanted != key.value().is_some()) {
             return Ok(Reply::Nil);
