@@ -11,6 +11,8 @@ ROOT = Path(__file__).resolve().parents[2]
 EXTENSIONS = {"go": "go", "js": "mjs", "php": "php", "python": "py", "ruby": "rb", "rust": "rs"}
 # These blocks are searched for commands that take a lock.
 SHELL_TAGS = {"console", "ini", "sh", "text"}
+# These use Redis libraries. .ci/redis-libraries runs the ones in Java. Nothing runs the ones in C#.
+FOREIGN_TAGS = {"csharp", "java"}
 # Any other tag is an error: it may be another spelling of a language.
 DATA_TAGS = {"dockerfile", "gemfile", "haproxy", "json", "lua", "nginx", "sql", "toml", "yaml"}
 # The other files in the clients' folders of examples are classes.
@@ -64,5 +66,5 @@ def examples_of(page: Path) -> Iterator[Example]:
         elif tag in SHELL_TAGS:
             for command in EXEC.finditer(code):
                 yield Example(page, line + code.count("\n", 0, command.start()), "sh", command[1])
-        elif tag not in DATA_TAGS:
+        elif tag not in DATA_TAGS | FOREIGN_TAGS:
             raise SystemExit(f"{page}:{line - 1}: the tag '{tag}' is unknown: use another, or add it to {__file__}")
