@@ -76,6 +76,10 @@ fn a_transaction_is_one_swap() {
          DEL a => +QUEUED
          DISCARD => +OK
          EXEC => -ERR EXEC without MULTI
+         MULTI => +OK
+         SET a other EX 600 => +QUEUED
+         LOCKSTEAD.FENCE a other => +QUEUED
+         EXEC => -REFUSED a lock has its fencing token only after…
          GET a => me",
     );
 }
@@ -96,6 +100,8 @@ fn a_transaction_gives_nil_if_a_watched_key_has_changed() {
         other.check(meanwhile);
         redis.check(&format!("MULTI => +OK\nEXPIRE held 900 => +QUEUED\nEXEC => {expected}"));
     }
+    assert!(redis.call(&["WATCH", "held", ""]).starts_with("-REFUSED"));
+    redis.check("MULTI => +OK\nDEL held => +QUEUED\nEXEC => *-1");
     redis.check("WATCH free => +OK");
     cluster.api(leader).acquire(&json!({"name": "free"})).unwrap().must_be_ok();
     redis.check("UNWATCH => +OK\nMULTI => +OK\nEXEC => []");

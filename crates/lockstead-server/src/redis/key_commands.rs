@@ -3,6 +3,7 @@
 //! Invariant: a command that fails has changed nothing, unless its error is a refusal. Then the caller undoes the work.
 
 use lockstead_core::Ttl;
+use lockstead_core::swap::Standing;
 
 use super::channels;
 use super::command::{Command, database, integer};
@@ -51,8 +52,12 @@ impl Draft {
             ("hset" | "hincrby" | "hget" | "hexists" | "hdel", [key, rest @ ..]) => on_hash(self.key(key)?, name, rest),
             ("lockstead.fence", [key, text]) => {
                 let key = self.key(key)?;
-                let fence = key.fence().filter(|_| key.value().is_some_and(|value| value.text == *text));
-                Ok(fence.map_or(Reply::Nil, |fence| Reply::number(fence.0)))
+                if key.found.standing == Standing::Taken || key.value().is_none_or(|value| value.text != *text) {
+                    return Ok(Reply::Nil);
+                }
+                let too_early =
+                    || Failure::refused("a lock has its fencing token only after the transaction that takes it");
+                key.fence().map(|fence| Reply::number(fence.0)).ok_or_else(too_early)
             }
             ("select", [number]) => {
                 self.database = database(number)?;

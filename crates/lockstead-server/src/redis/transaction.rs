@@ -34,6 +34,8 @@ pub(super) struct Watched {
     standings: Vec<(LockKey, Standing)>,
     /// The changes of the keys that no Redis client held. Such a key can change, and then look as it did before.
     changes: Vec<Changes>,
+    /// A `WATCH` has failed. Clients send more behind it without waiting, so `EXEC` must not run unguarded.
+    has_failed: bool,
 }
 
 impl Queue {
@@ -73,6 +75,15 @@ impl Watched {
         database: u8,
         keys: &[Vec<u8>],
     ) -> Result<(), Failure> {
+        self.try_add(leader, database, keys).await.inspect_err(|_| self.has_failed = true)
+    }
+
+    async fn try_add(
+        &mut self,
+        leader: &Leader<'_, impl Locks>,
+        database: u8,
+        keys: &[Vec<u8>],
+    ) -> Result<(), Failure> {
         let mut locks = Vec::new();
         for key in keys {
             let lock = LockKey::in_default(&name_of(database, key)?);
@@ -99,8 +110,11 @@ impl Watched {
         Ok(())
     }
 
-    /// The states that the swap of `EXEC` has to find. `None` if a key is known to have changed.
+    /// The states that the swap of `EXEC` has to find. `None` if a key may have changed.
     pub(super) async fn into_expected(self, node: &impl Locks) -> Result<Option<Vec<(LockKey, Standing)>>, Failure> {
+        if self.has_failed {
+            return Ok(None);
+        }
         if !self.changes.is_empty() {
             catch_up(node).await?;
         }
