@@ -106,7 +106,7 @@ pub(crate) enum Command {
     /// Create, list, rotate and revoke API keys.
     #[command(subcommand, after_help = key::AFTER_HELP)]
     Key(key::KeyCommand),
-    /// Show which cluster you are talking to, your API key, and what it allows.
+    /// Show your API key, what it allows, and the cluster's name if it has one.
     Whoami(whoami::WhoamiArgs),
     /// Save or inspect a backup. It contains no locks, but the highest fence, the members, hashes of the keys, and
     /// the records of scheduled jobs.
