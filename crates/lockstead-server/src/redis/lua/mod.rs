@@ -135,7 +135,7 @@ fn environment(lua: &Lua, call: Function, pcall: Function) -> mlua::Result<Table
         ("call", call),
         ("pcall", pcall),
         ("status_reply", lua.create_function(|lua, text: Value| lua.create_table_from([("ok", text)]))?),
-        ("error_reply", lua.create_function(error_reply)?),
+        ("error_reply", lua.create_function(|lua, text: mlua::LuaString| error_reply(lua, &text.to_string_lossy()))?),
         // Scripts for old versions of Redis call it before `TIME`.
         ("replicate_commands", lua.create_function(|_, ()| Ok(true))?),
     ];
@@ -161,9 +161,8 @@ fn refuse_missing(_: &Lua, (_, name): (Table, Value)) -> mlua::Result<()> {
 }
 
 /// `redis.error_reply`. As in Redis, a text of one word gets the code `ERR`.
-fn error_reply(lua: &Lua, text: mlua::LuaString) -> mlua::Result<Table> {
-    let text = text.to_string_lossy();
-    let text = text.strip_prefix('-').unwrap_or(&text);
+fn error_reply(lua: &Lua, text: &str) -> mlua::Result<Table> {
+    let text = text.strip_prefix('-').unwrap_or(text);
     lua.create_table_from([("err", format!("{}{text}", if text.contains(' ') { "" } else { "ERR " }))])
 }
 
