@@ -17,6 +17,7 @@ pub(crate) const AFTER_HELP: &str = "Examples:
   LOCKSTEAD_TOKEN=$(lockstead acquire jobs/nightly --ttl 5m --wait 10s) || exit
   export LOCKSTEAD_TOKEN
   lockstead acquire jobs/nightly --owner worker-7 --wait forever --print json
+  lockstead acquire --any-of staging/1,staging/2 --ttl 1h --print json
   lockstead acquire -- --a-name-that-begins-with-dashes";
 
 const GIVE_BACK_TIME_MAX: Duration = Duration::from_secs(2);
@@ -24,7 +25,8 @@ const GIVE_BACK_TIME_MAX: Duration = Duration::from_secs(2);
 #[derive(Args, Clone, Debug)]
 pub(crate) struct AcquireArgs {
     /// The lock: 1 to 1024 bytes. After `--` it may begin with dashes.
-    name: String,
+    #[arg(required_unless_present = "any_of", conflicts_with = "any_of")]
+    name: Option<String>,
     /// How long the lock lasts without a renewal. Examples are 500ms, 30s and '1m 30s' [default: 30s].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_ttl, allow_hyphen_values = true)]
     ttl: Option<Duration>,
@@ -38,7 +40,7 @@ pub(crate) struct AcquireArgs {
     /// A name with which to get the same hold back. If this owner already holds the lock on the same terms, the hold is
     /// renewed, its labels are replaced, and you get the same token. Don't use it as a label: two jobs with the same
     /// owner both get the lock.
-    #[arg(long)]
+    #[arg(long, conflicts_with = "any_of")]
     owner: Option<String>,
     /// Add a label for others to see, as in why=report. The host, user, process and program are added automatically.
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = labels::parser())]
@@ -48,7 +50,7 @@ pub(crate) struct AcquireArgs {
     #[arg(long, value_name = "ID")]
     request_id: Option<String>,
     /// What to print. With `fence` you don't get the token, so you can't release the lock: it stays taken until its TTL runs
-    /// out.
+    /// out. With --any-of, only `json` includes the name of the lock that you got.
     #[arg(long, value_enum, default_value_t = Print::Token)]
     print: Print,
     /// The first release's spelling of `--print json`.
@@ -73,16 +75,17 @@ enum Print {
 
 /// Takes a lock, and prints only what `--print` selects on stdout.
 pub(crate) fn run(args: AcquireArgs) -> Result<Exit, Failure> {
-    args.terms.check(&args.name)?;
+    let name = args.name.iter().chain(args.terms.pool()).next().cloned().unwrap_or_default();
+    args.terms.check(&name)?;
     // With an owner or a request id, a token that can't be printed is not lost: the same command returns it again.
     if args.owner.is_none() && args.request_id.is_none() {
         stdout::check_takes_a_token()?;
     }
-    block_on(acquire(args))
+    block_on(acquire(name, args))
 }
 
-async fn acquire(args: AcquireArgs) -> Result<Exit, Failure> {
-    let AcquireArgs { name, ttl, wait, delay, owner, labels, request_id, print: wanted, json, terms, nodes } = args;
+async fn acquire(name: String, args: AcquireArgs) -> Result<Exit, Failure> {
+    let AcquireArgs { ttl, wait, delay, owner, labels, request_id, print: wanted, json, terms, nodes, .. } = args;
     let (given_terms, terms) = (terms.clone(), AcquireTerms::from(terms));
     let wanted = if json { Print::Json } else { wanted };
     let api = ApiArgs { nodes, json: wanted == Print::Json };
@@ -165,14 +168,14 @@ fn report(granted: &Granted, also: &[String]) -> Exit {
 /// Handles a grant whose token could not be printed, and says what became of the lock. The lock is released, unless it
 /// has an owner or a request id: then an earlier run may have got the same token, and may still use it.
 async fn without_token(request: &Acquire, granted: &Granted, nodes: &Nodes) -> String {
-    let name = quoted(&request.name);
+    let name = quoted(&granted.answer.name);
     if request.owner.is_some() || request.request_id.is_some() {
         return format!("{name} is held; run the same command again to get its token");
     }
     let Ok(client) = client(&Nodes { timeout: GIVE_BACK_TIME_MAX, ..nodes.clone() }) else {
         return format!("{name} is held");
     };
-    match client.release(&request.name, granted.token()).await {
+    match client.release(&granted.answer.name, granted.token()).await {
         Ok(_) => format!("{name} was released again"),
         Err(error) => format!("{name} could not be released and is held until its TTL ends: {error}"),
     }
@@ -202,14 +205,17 @@ mod tests {
     #[test]
     fn an_acquire_is_read() {
         let args = acquire(&["l", "--ttl", "1m 30s", "--wait", "forever", "--endpoints", "a:1,http://b:2"]);
-        assert_eq!((args.name.as_str(), args.ttl, args.wait), ("l", Some(Duration::from_secs(90)), Wait::Forever));
+        assert_eq!(
+            (args.name.as_deref(), args.ttl, args.wait),
+            (Some("l"), Some(Duration::from_secs(90)), Wait::Forever)
+        );
         assert_eq!(args.nodes.endpoints, ["http://a:1".parse().unwrap(), "b:2".parse().unwrap()]);
         assert_eq!((args.owner, args.request_id), (None, None));
     }
 
     #[test]
     fn a_name_may_be_any_text() {
-        assert_eq!(acquire(&["--", "--ttl"]).name, "--ttl");
-        assert_eq!(acquire(&["a\nb"]).name, "a\nb");
+        assert_eq!(acquire(&["--", "--ttl"]).name.unwrap(), "--ttl");
+        assert_eq!(acquire(&["a\nb"]).name.unwrap(), "a\nb");
     }
 }

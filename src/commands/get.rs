@@ -84,7 +84,7 @@ fn for_a_terminal(screen: Screen, LockState { name, held, waiters, stale, .. }: 
     }
     for (position, waiter) in (1..).zip(waiters) {
         let who = labels::in_short(waiter.body.owner.as_deref(), &waiter.body.metadata);
-        let (waited, terms) = (duration_in_words(waiter.body.waiting_ms), sharing::terms(name, &waiter.terms));
+        let (waited, terms) = (duration_in_words(waiter.body.waiting_ms), sharing::waiter_terms(name, waiter));
         lines.push(screen.wrap(&format!("  {position}. {who}, for {waited}{terms}")));
     }
     lines.join("\n")
@@ -103,7 +103,7 @@ fn description(answer: &LockState, body: &[u8]) -> String {
     lines.extend(sharing::unshown(held));
     for (position, waiter) in waiters.iter().enumerate() {
         let who = labels::in_short(waiter.body.owner.as_deref(), &waiter.body.metadata);
-        let (waited, terms) = (format_ms(waiter.body.waiting_ms), sharing::terms(name, &waiter.terms));
+        let (waited, terms) = (format_ms(waiter.body.waiting_ms), sharing::waiter_terms(name, waiter));
         lines.push(format!("waiting {}: {who} for {waited}{terms}", position + 1));
     }
     lines.join("\n  ")

@@ -11,4 +11,4 @@ pub(crate) mod labels;
 mod refusal;
 pub(crate) mod sharing;
 
-pub(crate) use refusal::refused_line;
+pub(crate) use refusal::{none_is_free, refused_line};

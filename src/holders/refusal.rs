@@ -12,15 +12,28 @@ use crate::output::{Reader, format_duration, quoted};
 
 /// Why a lock was not granted.
 pub(crate) fn refused_line(name: &str, terms: &TermsArgs, refused: &NotAcquired) -> String {
+    let none_is_free = none_is_free(terms);
     match refused {
         NotAcquired::Held(lock @ InTheWay { hold_off_ms: 0, queue_len: 1.., held, .. })
             if held.holder_count > 0 && terms.has_room_beside(held) =>
         {
             let (name, summary) = (quoted(&lock.name), sharing::summary(held).unwrap_or_default());
-            format!("{name} is not free: an earlier request waits for it; {summary}; {} waiting", lock.queue_len)
+            format!(
+                "{none_is_free}{name} is not free: an earlier request waits for it; {summary}; {} waiting",
+                lock.queue_len
+            )
         }
+        NotAcquired::Held(lock @ InTheWay { hold_off_ms: 0, .. }) => none_is_free + &held_line(lock),
         NotAcquired::Held(lock) => held_line(lock),
         other => format!("{} is refused: {other}", quoted(name)),
+    }
+}
+
+/// The start of a pool's refusal, whose rest describes only the first lock. It is empty for other requests.
+pub(crate) fn none_is_free(terms: &TermsArgs) -> String {
+    match terms.pool().len() {
+        0 | 1 => String::new(),
+        locks => format!("all {locks} locks of the pool are taken. "),
     }
 }
 

@@ -1,6 +1,7 @@
-//! Descriptions of shared locks, semaphores and holds of several locks. They are empty for a single, exclusive lock.
+//! Descriptions of shared locks, semaphores, holds of several locks and pools. They are empty for a single, exclusive
+//! lock.
 
-use lockstead_client::api::{Holders, Terms};
+use lockstead_client::api::{Holders, Terms, Waiter};
 
 use crate::output::quoted;
 
@@ -38,12 +39,26 @@ pub(crate) fn terms(name: &str, terms: &Terms) -> String {
     share + &together_with(name, &terms.names)
 }
 
-/// As in `, together with "b", "c"`: those of `names` that are not `name`.
+/// As [`terms`], and as in `, or else "b", "c"` for a pool.
+pub(crate) fn waiter_terms(name: &str, waiter: &Waiter) -> String {
+    terms(name, &waiter.terms) + &or_else(name, &waiter.any_of)
+}
+
+pub(crate) fn or_else(name: &str, pool: &[String]) -> String {
+    others("or else", name, pool)
+}
+
+/// As in `, together with "b", "c"`.
 pub(crate) fn together_with(name: &str, names: &[String]) -> String {
+    others("together with", name, names)
+}
+
+/// Those of `names` that are not `name`, after a comma and these words.
+fn others(words: &str, name: &str, names: &[String]) -> String {
     let others: Vec<_> = names.iter().filter(|other| *other != name).map(|other| quoted(other)).collect();
     match others.split_at(others.len().min(NAMES_SHOWN_MAX)) {
         ([], _) => String::new(),
-        (shown, []) => format!(", together with {}", shown.join(", ")),
-        (shown, rest) => format!(", together with {} and {} more", shown.join(", "), rest.len()),
+        (shown, []) => format!(", {words} {}", shown.join(", ")),
+        (shown, rest) => format!(", {words} {} and {} more", shown.join(", "), rest.len()),
     }
 }

@@ -1,10 +1,10 @@
-//! The options of `exec` and `acquire` for shared locks, semaphores and several locks at once.
+//! The options of `exec` and `acquire` for shared locks, semaphores, several locks at once and pools.
 
 use std::iter::once;
 
 use clap::{Args, value_parser};
 use lockstead_client::api::{Holders, Terms};
-use lockstead_client::{AcquireTerms, Lock};
+use lockstead_client::{AcquireTerms, Client, Lock};
 use lockstead_core::name::NAME_BYTES_MAX;
 use lockstead_core::terms::{LIMIT_MAX, NAMES_BYTES_MAX, NAMES_MAX};
 
@@ -28,6 +28,10 @@ pub(crate) struct TermsArgs {
     /// locks in all.
     #[arg(long, value_name = "NAME")]
     also: Vec<String>,
+    /// Take any one of these locks, in place of NAME. You get the first that has room, or else the one that has room
+    /// first. Give up to 64 names, separated by commas.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', conflicts_with = "also")]
+    any_of: Vec<String>,
 }
 
 impl TermsArgs {
@@ -36,28 +40,41 @@ impl TermsArgs {
         if let Some((permits, limit)) = self.permits.zip(self.limit).filter(|(permits, limit)| permits > limit) {
             return Err(Failure::usage(format!("--permits {permits} is more than --limit {limit}")));
         }
-        let mut names = self.names(name);
+        let (mut names, option) = (self.names(name), if self.is_pool() { "--any-of" } else { "--also" });
         if names.len() > NAMES_MAX {
-            return Err(Failure::usage(format!("--also: at most {NAMES_MAX} locks can be taken at once")));
+            return Err(Failure::usage(format!("{option}: at most {NAMES_MAX} locks can be given")));
         }
-        // The node would reject a wrong name too, but its error names only the field `names`, not the name that is
-        // wrong.
-        if !self.also.is_empty() {
-            check_names(&names).map_err(Failure::usage)?;
+        // The node would reject a wrong name too, but its error names only the field, not the name that is wrong.
+        if self.is_pool() || !self.also.is_empty() {
+            check_names(option, &names, usize::from(self.is_pool())).map_err(Failure::usage)?;
+        }
+        // `a, b` would take the lock " b", which does not exclude those who take "b".
+        if let Some(name) = self.any_of.iter().find(|name| name.trim() != *name) {
+            return Err(Failure::usage(format!("--any-of: the name {} begins or ends with a space", quoted(name))));
         }
         names.sort_unstable();
         match names.windows(2).find(|pair| pair[0] == pair[1]) {
-            Some(pair) => Err(Failure::usage(format!("--also: the name {} is given twice", quoted(pair[0])))),
+            Some(pair) => Err(Failure::usage(format!("{option}: the name {} is given twice", quoted(pair[0])))),
             None => Ok(()),
         }
     }
 
     /// All locks, in the order given.
     pub(crate) fn names<'a>(&'a self, first: &'a str) -> Vec<&'a str> {
-        once(first).chain(self.also.iter().map(String::as_str)).collect()
+        let further = self.any_of.iter().skip(1).chain(&self.also);
+        once(first).chain(further.map(String::as_str)).collect()
     }
 
-    /// One of these options, if any is given.
+    /// The locks of `--any-of`. The first of them stands for the lock's name.
+    pub(crate) fn pool(&self) -> &[String] {
+        &self.any_of
+    }
+
+    pub(crate) fn is_pool(&self) -> bool {
+        !self.any_of.is_empty()
+    }
+
+    /// One of the options that need a cluster, if any is given.
     pub(crate) fn any_given(&self) -> Option<&'static str> {
         let options = [("--shared", self.shared), ("--limit", self.limit.is_some()), ("--also", !self.also.is_empty())];
         options.into_iter().find_map(|(option, is_given)| is_given.then_some(option))
@@ -79,8 +96,9 @@ impl TermsArgs {
         others.filter_map(|other| other.limit).chain(limit).all(|limit| taken <= limit.into())
     }
 
-    /// The same lock on these terms.
-    pub(crate) fn apply_to(&self, lock: Lock) -> Lock {
+    /// The lock of this name, or the pool, on these terms.
+    pub(crate) fn lock(&self, client: &Client, name: &str) -> Lock {
+        let lock = if self.is_pool() { client.any_of(&self.any_of) } else { client.lock(name) };
         let lock = if self.shared { lock.shared() } else { lock };
         let lock = self.limit.into_iter().fold(lock, Lock::limit);
         let lock = self.permits.into_iter().fold(lock, Lock::permits);
@@ -88,11 +106,11 @@ impl TermsArgs {
     }
 }
 
-/// Checks the lengths of the first name and those of `--also`.
-fn check_names(names: &[&str]) -> Result<(), String> {
-    for (number, name) in names.iter().enumerate() {
+/// Checks the lengths of names, which are numbered from `first_number`. Number 0 is the name before the option's own.
+fn check_names(option: &str, names: &[&str], first_number: usize) -> Result<(), String> {
+    for (number, name) in (first_number..).zip(names) {
         let which =
-            if number == 0 { "the lock's name".to_owned() } else { format!("the name of --also number {number}") };
+            if number == 0 { "the lock's name".to_owned() } else { format!("the name of {option} number {number}") };
         if name.is_empty() {
             return Err(format!("{which} is empty"));
         }
@@ -103,15 +121,16 @@ fn check_names(names: &[&str]) -> Result<(), String> {
     }
     let bytes: usize = names.iter().map(|name| name.len()).sum();
     if bytes > NAMES_BYTES_MAX {
-        return Err(format!("--also: the names have {bytes} bytes together: at most {NAMES_BYTES_MAX} are allowed"));
+        return Err(format!("{option}: the names have {bytes} bytes together: at most {NAMES_BYTES_MAX} are allowed"));
     }
     Ok(())
 }
 
 impl From<TermsArgs> for AcquireTerms {
-    fn from(TermsArgs { shared, limit, permits, also }: TermsArgs) -> Self {
+    fn from(TermsArgs { shared, limit, permits, also, any_of }: TermsArgs) -> Self {
         let mut terms = Self::default();
         (terms.shared, terms.limit, terms.permits, terms.also) = (shared, limit, permits, also);
+        terms.any_of = Some(any_of).filter(|pool| !pool.is_empty());
         terms
     }
 }

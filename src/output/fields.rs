@@ -6,7 +6,7 @@ use lockstead_client::api::ErrorCode;
 use super::text::duration_in_words;
 
 /// The API's fields, and what the user of the command line calls them.
-const NAMES: [(&str, &str); 26] = [
+const NAMES: [(&str, &str); 27] = [
     ("ttl_ms", "--ttl"),
     ("wait_ms", "--wait"),
     ("delay_ms", "--delay"),
@@ -15,6 +15,7 @@ const NAMES: [(&str, &str); 26] = [
     ("overlap_ms", "--overlap"),
     ("name", "the lock's name"),
     ("names", "the lock's name and those of --also"),
+    ("any_of", "--any-of"),
     ("key", "the key's name"),
     ("fence", "the fencing token"),
     ("token", "the lock token"),

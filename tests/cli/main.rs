@@ -24,6 +24,7 @@ mod layout;
 mod member;
 mod on_file;
 mod periods;
+mod pools;
 mod pty;
 mod releases;
 mod restore;

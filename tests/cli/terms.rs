@@ -9,12 +9,12 @@ use crate::harness::node::LOCKSTEAD;
 use crate::run::{Ran, run};
 
 /// Runs a command line whose words are separated by spaces. `lockstead` stands for the binary.
-fn words(apis: &[Api], line: &str) -> Ran {
+pub(crate) fn words(apis: &[Api], line: &str) -> Ran {
     run(apis, &line.split(' ').map(|word| if word == "lockstead" { LOCKSTEAD } else { word }).collect::<Vec<_>>())
 }
 
 #[track_caller]
-fn must_contain(text: &str, parts: &[&str]) {
+pub(crate) fn must_contain(text: &str, parts: &[&str]) {
     for part in parts {
         assert!(text.contains(part), "{part:?} in {text}");
     }

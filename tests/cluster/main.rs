@@ -36,6 +36,7 @@ mod membership;
 mod moves;
 mod names;
 mod out_of_touch;
+mod pools;
 mod queues;
 mod quorum;
 mod redis;

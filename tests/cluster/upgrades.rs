@@ -45,6 +45,7 @@ fn finish_names_a_member_that_is_down_and_succeeds_once_it_is_back() {
     check(&cluster, asked, &["upgrade", "finish"], 75, &format!("node {down} does not answer"));
     check(&cluster, asked, &["upgrade", "status", "--json"], 0, r#""level":1"#);
     assert_eq!(marks(&cluster), [1, 1, 1]);
+    check(&cluster, asked, &["acquire", "--any-of", "a,b"], 77, "pools need cluster level 3");
     cluster.node(down).start();
     cluster.wait_until_ready();
     check(&cluster, asked, &["upgrade", "status"], 0, "Run `lockstead upgrade finish`");

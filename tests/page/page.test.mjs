@@ -98,6 +98,19 @@ test("the search and the page of the list are in the URL", async () => {
   });
 });
 
+test("a waiter for a pool is shown with its other locks", async () => {
+  const first = await cluster.acquire("pool/1");
+  await cluster.acquire("pool/2");
+  const waiter = cluster.acquire(undefined, {
+    any_of: ["pool/1", "pool/2"],
+    wait_ms: 120_000,
+  });
+  const use = (page) => row(page, "Waiters", "or else", "pool/1").waitFor();
+  await withPage(`${cluster.url()}/ui#/lock?name=pool/2`, use);
+  await cluster.release(first);
+  assert.equal((await waiter).name, "pool/1");
+});
+
 test("a break ends the hold that was shown, and never a later one", async () => {
   const first = await cluster.acquire("stuck", { owner: "first" });
   const second = cluster.acquire("stuck", {

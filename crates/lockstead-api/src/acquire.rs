@@ -1,6 +1,6 @@
 //! The body of an acquire, with all its terms.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use lockstead_core::terms::{LIMIT_MAX, NAMES_BYTES_MAX, NAMES_MAX};
@@ -12,13 +12,13 @@ use serde::{Deserialize, Deserializer, Serialize};
 use crate::locks::{AcquireAnswer, LockMode, Secret, at_most, lock, owner};
 use crate::{DELAY_MS_MAX, NAMES_WAIT_MS_MAX, QUEUED_MS_MAX, WAIT_MS_MAX};
 
-/// Takes a lock, or several at once.
+/// Takes a lock, several at once, or any one of a pool.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "AcquireBody")]
 #[non_exhaustive]
 pub struct AcquireRequest {
-    /// The lock: 1 to 1,024 bytes of UTF-8, compared byte by byte. Give either this or `names`.
+    /// The lock: 1 to 1,024 bytes of UTF-8, compared byte by byte. Give one of `name`, `names` and `any_of`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1_024))]
     pub name: Option<String>,
@@ -27,6 +27,11 @@ pub struct AcquireRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 2, max = NAMES_MAX), inner(length(min = 1, max = 1_024)))]
     pub names: Option<Vec<String>>,
+    /// A pool: 1 to 64 different locks, at most 20 KiB together. You get the first of them that has room, and `name` in
+    /// the response says which. Not with `owner`, `schedule` or `unless_done`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = NAMES_MAX), inner(length(min = 1, max = 1_024)))]
+    pub any_of: Option<Vec<String>>,
     /// `shared` holds the lock beside any number of other shared holders. The default is `exclusive`. Not with
     /// `permits` or `limit`.
     #[serde(default, deserialize_with = "known_mode", skip_serializing_if = "Option::is_none")]
@@ -99,9 +104,9 @@ impl AcquireRequest {
     /// # Errors
     /// The name of the field that is wrong, or of the rule that [`parse`](crate::parse) explains.
     pub fn check(self, ttl_ms_max: u64) -> Result<Acquire, &'static str> {
-        let (lock, further) = self.locks()?;
+        let (lock, further) = self.any_of.as_deref().map_or_else(|| self.locks(), |pool| self.pool(pool))?;
         let share = self.share()?;
-        if !further.is_empty() && self.wait_ms > Some(NAMES_WAIT_MS_MAX) {
+        if self.names.is_some() && self.wait_ms > Some(NAMES_WAIT_MS_MAX) {
             return Err("wait_ms of names");
         }
         if self.unless_done && share != Share::EXCLUSIVE {
@@ -126,7 +131,7 @@ impl AcquireRequest {
             metadata: Metadata::parse(labels).map_err(|_| "metadata")?,
             unless_done: self.unless_done,
             mode: share.mode(),
-            extent: Extent::new(share, further),
+            extent: if self.any_of.is_some() { Extent::of_pool(share, further) } else { Extent::new(share, further) },
             due: None,
         })
     }
@@ -146,6 +151,28 @@ impl AcquireRequest {
         }
         if names.iter().map(String::len).sum::<usize>() > NAMES_BYTES_MAX {
             return Err("bytes of names");
+        }
+        Ok((locks.remove(0), locks))
+    }
+
+    /// The preferred lock of a pool, and the others in their order.
+    fn pool(&self, names: &[String]) -> Result<(LockKey, Vec<LockKey>), &'static str> {
+        let conflicts = [
+            ("any_of with name", self.name.is_some()),
+            ("any_of with names", self.names.is_some()),
+            ("any_of with owner", self.owner.is_some()),
+            ("any_of with schedule", self.schedule.is_some()),
+            ("any_of with unless_done", self.unless_done),
+        ];
+        if let Some((conflict, _)) = conflicts.into_iter().find(|(_, is_given)| *is_given) {
+            return Err(conflict);
+        }
+        if !(1..=NAMES_MAX).contains(&names.len()) || names.iter().collect::<BTreeSet<_>>().len() < names.len() {
+            return Err("any_of");
+        }
+        let mut locks = names.iter().map(|name| lock(name).map_err(|_| "any_of")).collect::<Result<Vec<_>, _>>()?;
+        if names.iter().map(String::len).sum::<usize>() > NAMES_BYTES_MAX {
+            return Err("bytes of any_of");
         }
         Ok((locks.remove(0), locks))
     }

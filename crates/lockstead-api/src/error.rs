@@ -123,7 +123,7 @@ error_codes! {
     WrongCluster = "wrong_cluster", 409;
     /// The membership is no longer the one of `if-match`. Nothing was changed.
     MembershipChanged = "membership_changed", 412;
-    /// The body is too large, its `names` are, or it has too many `operations`.
+    /// The body is too large, its `names` or `any_of` are, or it has too many `operations`.
     TooLarge = "too_large", 413;
     /// The body is not declared as JSON: send `content-type: application/json`.
     UnsupportedMediaType = "unsupported_media_type", 415;

@@ -34,7 +34,8 @@ impl Default for Terms {
 
 impl Terms {
     fn new(name: &str, terms: &TermsView) -> Self {
-        let names = if terms.locks.is_empty() { vec![name.to_owned()] } else { names_of(&terms.locks) };
+        let names =
+            if terms.locks.is_empty() || terms.is_pool { vec![name.to_owned()] } else { names_of(&terms.locks) };
         let via = match terms.via {
             Via::Native => None,
             Via::Redis => Some("redis".to_owned()),
@@ -81,6 +82,10 @@ pub struct Waiter {
     /// What it asks for.
     #[serde(flatten)]
     pub terms: Terms,
+    /// If it waits for any one lock of a pool: those that your key may read, in its order. `names` then has only this
+    /// lock.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub any_of: Vec<String>,
 }
 
 fn exclusive() -> LockMode {
@@ -162,6 +167,7 @@ impl LockState {
             body: waiter.into(),
             mode: waiter.terms.share.mode().into(),
             terms: Terms::new(name, &waiter.terms),
+            any_of: if waiter.terms.is_pool { names_of(&waiter.terms.locks) } else { Vec::new() },
         };
         let (held, waiters) = (Holders::new(name, &view.holders, unshown), view.waiters.iter().map(show).collect());
         Self { name: name.to_owned(), held, waiters, stale: false }

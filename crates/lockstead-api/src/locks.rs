@@ -106,7 +106,7 @@ pub(crate) fn at_most(max: u64, number: Option<u64>) -> Option<u64> {
 /// The lock is yours.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AcquireAnswer {
-    /// The lock.
+    /// The lock. With `any_of`, it is the one that you got.
     pub name: String,
     /// The secret that renews and releases the lock: 32 lower-case hex digits.
     #[serde(with = "token_hex")]

@@ -87,7 +87,7 @@ pub struct WaitingAnswer {
 pub struct WaitedForBody {
     /// The lock.
     pub name: String,
-    /// How many requests wait for it.
+    /// How many requests wait for it. One for a pool counts only for the first lock of its list.
     pub waiting: u64,
     /// How long the first of them has waited, in milliseconds.
     pub longest_wait_ms: u64,

@@ -66,14 +66,17 @@ fn missing(field: &str, ttl_ms_max: u64) -> ErrorBody {
 
 /// The error of a rule that depends on more than one field; `None` if `fault` names a field.
 fn broken_rule(fault: &str) -> Option<ErrorBody> {
+    if let Some(other) = fault.strip_prefix("any_of with ") {
+        return Some(ErrorBody::field(ErrorCode::InvalidField, "any_of", format!("given without {other}")));
+    }
+    if let Some(field) = fault.strip_prefix("bytes of ") {
+        let mut body =
+            ErrorBody::field(ErrorCode::TooLarge, field, format!("at most {NAMES_BYTES_MAX} bytes together"));
+        body.error.limit = Some(NAMES_BYTES_MAX as u64);
+        return Some(body);
+    }
     Some(match fault {
         "no name" => missing("name", 0),
-        "bytes of names" => {
-            let mut body =
-                ErrorBody::field(ErrorCode::TooLarge, "names", format!("at most {NAMES_BYTES_MAX} bytes together"));
-            body.error.limit = Some(NAMES_BYTES_MAX as u64);
-            body
-        }
         "wait_ms of names" => {
             let allowed = format!("an integer from 0 to {NAMES_WAIT_MS_MAX} (milliseconds) for several locks at once");
             ErrorBody::field(ErrorCode::InvalidWait, "wait_ms", allowed)
@@ -112,6 +115,7 @@ fn wrong(field: &str, ttl_ms_max: u64) -> ErrorBody {
                 format!("2 to {NAMES_MAX} different names, each {}, and given instead of name", LockName::ALLOWED);
             (ErrorCode::InvalidName, allowed)
         }
+        "any_of" => (ErrorCode::InvalidName, format!("1 to {NAMES_MAX} different names, each {}", LockName::ALLOWED)),
         "mode" => {
             (ErrorCode::InvalidField, r#""exclusive" or "shared", and not given with permits or limit"#.to_owned())
         }

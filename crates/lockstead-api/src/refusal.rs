@@ -90,7 +90,7 @@ pub struct Refusal {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct MoreDetail {
-    /// `held` and `done`: the lock that is in the way.
+    /// `held` and `done`: the lock that is in the way. For a pool, it is the first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// `held` and `done`: who holds it; nobody if only waiters are in the way.

@@ -33,6 +33,7 @@ struct Request {
     limit: Option<u32>,
     permits: Option<u32>,
     also: Vec<String>,
+    any_of: Option<Vec<String>>,
     schedule: Option<String>,
     zone: Option<String>,
     at: Option<String>,
@@ -100,6 +101,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
 async fn carry_out(client: &Client, guards: &mut Guards, request: Request) -> Result<Value, Failure> {
     let (lock, key) = (lock_of(client, &request), key_of(&request));
     Ok(match request.op.as_str() {
+        "acquire" if request.any_of.is_some() => {
+            let granted = acquire(client, &request).await?;
+            token_of(&granted, &client.lock(&granted.answer.name))
+        }
         "acquire" => token_of(&acquire(client, &request).await?, &lock),
         "acquire_as" => token_of(&lock.acquire_as(request.owner).await?, &lock),
         "renew" => lock.renew(request.token).await.map(|_| json!({}))?,
@@ -132,7 +137,7 @@ async fn carry_out(client: &Client, guards: &mut Guards, request: Request) -> Re
         }
         "job" => job(client, &request.name).await?,
         "with" if request.schedule.is_some() => run_job(&lock, &request).await?,
-        "with" if request.fails => work_and_fail(&lock, &request).await?,
+        "with" if request.fails || request.any_of.is_some() => work_with_guard(&lock, &request).await?,
         "with" => {
             let work = Duration::from_secs_f64(request.work);
             let fence = lock.run(|fence| async move {
@@ -184,14 +189,16 @@ async fn follow(client: &Client, open: &mut Option<Watch>, request: Request) -> 
     Ok(json!({}))
 }
 
-/// `Lock::run` can't tell that work has failed.
-async fn work_and_fail(lock: &Lock, request: &Request) -> Result<Value, Failure> {
+/// `Lock::run` can't tell that work has failed, or which lock of a pool it has.
+async fn work_with_guard(lock: &Lock, request: &Request) -> Result<Value, Failure> {
     let guard = lock.acquire_explained().await?;
     log_work(&request.name);
     if timeout(Duration::from_secs_f64(request.work), guard.lost()).await.is_ok() {
         return Err(RunError::Lost.into());
     }
-    Ok(guard.release().await.map(|()| json!({"failed": true}))?)
+    let ran =
+        if request.fails { json!({"failed": true}) } else { json!({"fence": guard.fence(), "names": guard.names()}) };
+    Ok(guard.release().await.map(|()| ran)?)
 }
 
 async fn run_job(lock: &Lock, request: &Request) -> Result<Value, Failure> {
@@ -269,7 +276,8 @@ fn reason(guard: &Guard) -> Option<&'static str> {
 
 fn lock_of(client: &Client, request: &Request) -> Lock {
     let (wait, delay) = (Duration::from_secs_f64(request.wait), Duration::from_secs_f64(request.delay));
-    let mut lock = client.lock(&request.name).wait(wait).delay(delay);
+    let lock = request.any_of.as_ref().map_or_else(|| client.lock(&request.name), |pool| client.any_of(pool));
+    let mut lock = lock.wait(wait).delay(delay);
     if let Some(ttl) = request.ttl {
         lock = lock.ttl(Duration::from_secs_f64(ttl));
     }
@@ -297,7 +305,7 @@ async fn acquire(client: &Client, request: &Request) -> Result<Granted, NotAcqui
     let wanted = Acquire { name: request.name.clone(), ttl, wait, ..Acquire::default() };
     let mut terms = AcquireTerms::default();
     (terms.shared, terms.limit, terms.permits) = (request.shared, request.limit, request.permits);
-    terms.also.clone_from(&request.also);
+    (terms.also, terms.any_of) = (request.also.clone(), request.any_of.clone());
     client.acquire_with(&wanted, &terms).await?.granted(&wanted).cloned()
 }
 

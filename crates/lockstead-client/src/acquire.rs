@@ -124,7 +124,7 @@ impl Client {
     /// Releases a grant that its call will not use, unless a guard has it from the same request id.
     async fn give_back(&self, grant: &AcquireAnswer, repeatable: Option<Repeatable>) {
         let token = grant.token.into();
-        let claimed = repeatable.map(|request| request.begin_use().claim_release(self, &token));
+        let claimed = repeatable.map(|request| request.begin_use().claim_release(self, &grant.name, &token));
         if !matches!(claimed, Some(None)) {
             self.release_unused(&grant.name, token).await;
         }

@@ -86,6 +86,12 @@ impl Client {
         Lock { lock: self.client.lock(name), runtime: self.runtime }
     }
 
+    /// Any one lock of a pool: [`crate::Client::any_of`].
+    #[must_use]
+    pub fn any_of(&self, names: impl IntoIterator<Item = impl Into<String>>) -> Lock {
+        Lock { lock: self.client.any_of(names), runtime: self.runtime }
+    }
+
     /// Watches one lock: [`crate::Client::watch`].
     #[must_use]
     pub fn watch(&self, name: &str) -> Watch {
@@ -352,6 +358,12 @@ impl Guard {
     #[must_use]
     pub fn fence(&self) -> u64 {
         self.guard.fence()
+    }
+
+    /// The lock that it holds; of several, the first. Of a pool, it is the one that was granted.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        self.guard.name()
     }
 
     /// The locks that it holds, in the order given.

@@ -29,21 +29,22 @@ pub fn directory_of(address: &str) -> Result<Option<PathBuf>, EndpointError> {
     if path.is_absolute() && !rest.contains(',') { Ok(Some(path.to_owned())) } else { Err(wrong()) }
 }
 
-/// Takes a lock in a file of `directory`, as the request says.
+/// Takes a lock in a file of `directory`, as the request says. Returns its name too.
 pub(crate) async fn acquire(
     directory: &Path,
     request: &Acquire,
     terms: &AcquireTerms,
-) -> Result<FileLock, NotAcquired> {
+) -> Result<(String, FileLock), NotAcquired> {
     terms.schedule.check()?;
     if terms.schedule.is_given() {
         return Err(unusable("a file lock keeps no record of runs: for a schedule, connect to a cluster"));
     }
-    if *terms != AcquireTerms::default() {
+    if *terms != (AcquireTerms { any_of: terms.any_of.clone(), ..AcquireTerms::default() }) {
         let why = "a file lock is exclusive and has one name: for shared, limit or also, connect to a cluster. A single \
                    node will do";
         return Err(unusable(why));
     }
+    terms.check(request)?;
     let impossible = [("a delay", !request.delay.is_zero()), ("a request id", request.request_id.is_some())];
     if let Some((what, _)) = impossible.into_iter().find(|(_, is_asked)| *is_asked) {
         return Err(unusable(format!("a lock in a file has no use for {what}: take it from a cluster")));
@@ -54,19 +55,23 @@ pub(crate) async fn acquire(
         AcquireOptions { wait_timeout: Duration::ZERO, owner: Owner { id: labels.join(" "), ..Owner::default() } };
     let started = Instant::now();
     loop {
-        // It never blocks.
-        let holder = match locks.acquire(&request.name, options.clone()) {
-            Ok(lock) => return Ok(lock),
-            Err(Refused::LockHeld { holder, .. }) => holder,
-            Err(error) => return Err(unusable(error)),
-        };
+        let mut holders = Vec::new();
+        for name in terms.names(request) {
+            // It never blocks.
+            match locks.acquire(name, options.clone()) {
+                Ok(lock) => return Ok((name.clone(), lock)),
+                Err(Refused::LockHeld { holder, .. }) if holders.is_empty() => holders.push(holder_body(&holder)),
+                Err(Refused::LockHeld { .. }) => {}
+                Err(error) => return Err(unusable(error)),
+            }
+        }
         let is_over = match request.wait {
             Wait::No => true,
             Wait::UpTo(length) => started.elapsed() >= length,
             Wait::Forever => false,
         };
         if is_over {
-            let held = Held { holders: vec![holder_body(&holder)], queue_len: 0, hold_off_ms: 0, is_done: false };
+            let held = Held { holders, queue_len: 0, hold_off_ms: 0, is_done: false };
             return Err(NotAcquired::Held(InTheWay::new(request, &held, MoreDetail::default())));
         }
         sleep(POLL_INTERVAL).await;
@@ -117,6 +122,20 @@ mod tests {
             let refused = lock.acquire().await.unwrap_err();
             assert!(refused.to_string().contains("connect to a cluster"), "{refused}");
         }
+    }
+
+    #[tokio::test]
+    async fn each_name_of_a_pool_is_tried_in_turn() {
+        let home = tempfile::tempdir().unwrap();
+        let client = Client::connect(&format!("file://{}/locks", home.path().display())).unwrap();
+        let pool = client.any_of(["b", "a"]);
+        let (first, second) = (pool.acquire().await.unwrap(), pool.acquire().await.unwrap());
+        assert_eq!([first.name(), second.name()], ["b", "a"]);
+        assert!(matches!(pool.acquire().await, Err(AcquireError::Held(_))));
+        second.release().await.unwrap();
+        assert_eq!(pool.acquire().await.unwrap().names(), ["a"]);
+        let empty = client.any_of([""; 0]).acquire().await.unwrap_err();
+        assert!(empty.to_string().contains("at least one name"), "{empty}");
     }
 
     #[test]

@@ -84,6 +84,12 @@ impl Guard {
         self.fence
     }
 
+    /// The lock that it holds; of several, the first. Of a [pool](crate::Client::any_of), it is the one that was granted.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.names()[0]
+    }
+
     /// The locks that it holds, in the order given: one, and those of [`crate::Lock::also`].
     #[must_use]
     pub fn names(&self) -> &[String] {

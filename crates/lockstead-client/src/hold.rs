@@ -188,7 +188,7 @@ impl Hold {
                 shared.keep(&self.token, self.left_of(length));
                 Some(shared)
             }
-            (Some(shared), _) => match shared.claim_release(&self.client, &self.token) {
+            (Some(shared), _) => match shared.claim_release(&self.client, &self.name, &self.token) {
                 None if self.lease.borrow().valid_for().is_zero() => return Err(ReleaseError::NotHolder),
                 None if matches!(end, End::Release(Some((JobResult::Done, _)))) => {
                     return Err(CallError::wrong("another guard with this request id still runs the job").into());

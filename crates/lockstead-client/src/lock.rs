@@ -51,6 +51,18 @@ impl Client {
         let request = Acquire { name: name.into(), metadata: this_program(), ..Acquire::default() };
         Lock { client: self.clone(), request, terms: AcquireTerms::default(), keep: None }
     }
+
+    /// Any one lock of a pool of 1 to 64 different names: the first of them that has room, or else the one that has room
+    /// first. [`Guard::name`] says which. Nothing is sent yet.
+    ///
+    /// Not with [`Lock::also`], [`Lock::schedule`], [`Lock::will_keep`] or an owner.
+    #[must_use]
+    pub fn any_of(&self, names: impl IntoIterator<Item = impl Into<String>>) -> Lock {
+        let names: Vec<String> = names.into_iter().map(Into::into).collect();
+        let mut lock = self.lock(names.first().cloned().unwrap_or_default());
+        lock.terms.any_of = Some(names);
+        lock
+    }
 }
 
 /// What others see of a holder that says nothing else of itself.
@@ -176,7 +188,7 @@ impl Lock {
         self
     }
 
-    /// The locks that a grant covers, in the order given.
+    /// The locks that a grant covers, in the order given. Of a pool, it covers only one of them.
     #[must_use]
     pub fn names(&self) -> Vec<String> {
         self.terms.names(&self.request).cloned().collect()
@@ -197,6 +209,8 @@ impl Lock {
     /// Takes the lock, runs `work` with its fence, and releases it. If the lock is lost, `work` is dropped at its next
     /// `.await`. Code that blocks is not stopped: look at [`Guard::is_held`] there.
     ///
+    /// `work` is not told a name, so [`Client::any_of`] needs a guard.
+    ///
     /// This can't tell whether `work` has succeeded, so a [`Lock::schedule`] needs [`Lock::run_job`]. With
     /// [`Lock::will_keep`], the lock is kept once `work` has returned, even if its value is an `Err`. To let another host
     /// try again after an error, use a guard.
@@ -208,6 +222,8 @@ impl Lock {
             let wrong = CallError::wrong("run can't tell a success from a failure: with a schedule, use run_job");
             return Err(AcquireError::from(wrong).into());
         }
+        self.check_not_pool("run can't tell the work which lock of a pool it has: use acquire")
+            .map_err(AcquireError::from)?;
         let guard = self.acquire().await?;
         let done = tokio::select! {
             biased;
@@ -262,7 +278,7 @@ impl Lock {
         given_up: impl Future<Output = ()>,
     ) -> Result<Option<Guard>, NotAcquired> {
         let repeatable = Repeatable::of(&self.request, &self.terms);
-        let acquire = GuardRequest {
+        let mut acquire = GuardRequest {
             client: self.client.clone(),
             names: self.names(),
             share: self.terms.share(),
@@ -272,11 +288,13 @@ impl Lock {
         self.warn_if_it_waits_for_itself(&acquire);
         if let Some(directory) = &self.client.directory {
             let locked = files::acquire(directory, &self.request, &self.terms);
-            return tokio::select! {
+            let (name, file) = tokio::select! {
                 biased;
-                locked = locked => Ok(Some(Guard::of_file(acquire, locked?))),
-                () = given_up => Ok(None),
+                locked = locked => locked?,
+                () = given_up => return Ok(None),
             };
+            acquire.names = vec![name];
+            return Ok(Some(Guard::of_file(acquire, file)));
         }
         let mut given_up = pin!(given_up);
         let prepared = async {
@@ -308,6 +326,9 @@ impl Lock {
                 self.terms.schedule.warn_of(&request.name, done);
             }
         })?;
+        if terms.any_of.is_some() {
+            acquire.names = vec![granted.answer.name.clone()];
+        }
         let body = self.is_scheduled().then(|| serde_json::from_slice::<lockstead_api::Granted>(&reply.body).ok());
         let body = body.flatten().inspect(|body| pass_on(&request.name, &body.warnings));
         let period = body.and_then(|body| parse_time(body.period.as_deref()));
@@ -320,6 +341,7 @@ impl Lock {
         if self.request.wait.length() != Some(Duration::ZERO)
             && !has_warned.load(Ordering::Relaxed)
             && let Some(name) = acquire.names.iter().find(|name| is_in_its_own_way(acquire, name))
+            && (self.terms.any_of.is_none() || acquire.names.iter().all(|name| is_in_its_own_way(acquire, name)))
         {
             has_warned.store(true, Ordering::Relaxed);
             tracing::warn!(
@@ -332,7 +354,8 @@ impl Lock {
 /// # Bare tokens
 impl Lock {
     /// Takes the lock if it is free, without waiting, and does not renew it: call [`Lock::renew`] before
-    /// [`Granted::valid_for`] is over, and [`Lock::release`] at the end.
+    /// [`Granted::valid_for`] is over, and [`Lock::release`] at the end. For a pool, call them on the lock that the
+    /// grant names.
     ///
     /// # Errors
     /// [`AcquireError`].
@@ -354,6 +377,7 @@ impl Lock {
     /// # Errors
     /// [`RenewError`].
     pub async fn renew(&self, token: impl Into<Secret>) -> Result<Renewed, RenewError> {
+        self.check_not_pool("a pool can't be renewed: renew the lock that the grant names")?;
         let claim = Claim::Token(token.into());
         let request = Renew { name: self.request.name.clone(), claim, ttl: self.request.ttl, done: false };
         match self.client.renew(&request).await?.outcome {
@@ -367,6 +391,7 @@ impl Lock {
     /// # Errors
     /// [`ReleaseError`].
     pub async fn release(&self, token: impl Into<Secret>) -> Result<(), ReleaseError> {
+        self.check_not_pool("a pool can't be released: release the lock that the grant names")?;
         let (client, name, token) = (self.client.clone(), self.request.name.clone(), token.into());
         let release = tokio::spawn(async move { client.release(&name, token).await });
         match release.await.map_err(|_| CallError::shut_down())??.outcome {
@@ -377,6 +402,10 @@ impl Lock {
 
     pub(crate) fn is_scheduled(&self) -> bool {
         self.terms.schedule.is_given()
+    }
+
+    fn check_not_pool(&self, otherwise: &str) -> Result<(), CallError> {
+        if self.terms.any_of.is_some() { Err(CallError::wrong(otherwise)) } else { Ok(()) }
     }
 
     async fn take(&self, request: Acquire) -> Result<Granted, AcquireError> {

@@ -156,14 +156,14 @@ impl Registry {
         Counted { request: request.clone(), count }
     }
 
-    fn release(&mut self, request: &Repeatable, token: &Secret) -> Release {
+    fn release(&mut self, request: &Repeatable, name: &str, token: &Secret) -> Release {
         let calls = self.calls.get(request);
         let shares_it = |guard: &RegisteredGuard| {
             guard.acquire.repeatable.as_ref() == Some(request) && guard.token.as_ref() == Some(token)
         };
         let kept = calls.and_then(|calls| calls.kept.as_ref());
         if kept.is_some_and(|(kept, since, length)| kept == token && Moment::now().since(*since) < *length)
-            || self.holding(&request.names[0]).any(shares_it)
+            || self.holding(name).any(shares_it)
         {
             Release::NotAtAll
         } else if calls.is_some_and(|calls| calls.acquires > 0) {
@@ -218,23 +218,24 @@ impl Repeatable {
 }
 
 impl Counted {
-    /// Gives the caller the right to release a token of this request, until the result is dropped. Without that right the
-    /// token is another guard's, or is released in the background once the acquires in flight have not brought it.
-    pub(crate) fn claim_release(self, client: &Client, token: &Secret) -> Option<Counted> {
-        let release = registry().release(&self.request, token);
+    /// Gives the caller the right to release a token of this request for the lock `name`, until the result is dropped.
+    /// Without that right the token is another guard's, or is released in the background once the acquires in flight have
+    /// not brought it.
+    pub(crate) fn claim_release(self, client: &Client, name: &str, token: &Secret) -> Option<Counted> {
+        let release = registry().release(&self.request, name, token);
         match release {
             Release::Now(releasing) => return Some(releasing),
             Release::NotAtAll => {}
-            Release::Later => drop(tokio::spawn(self.release_later(client.clone(), token.clone()))),
+            Release::Later => drop(tokio::spawn(self.release_later(client.clone(), name.to_owned(), token.clone()))),
         }
         None
     }
 
-    async fn release_later(self, client: Client, token: Secret) {
+    async fn release_later(self, client: Client, name: String, token: Secret) {
         let is_decided = |release: &Release| !matches!(release, Release::Later);
-        let release = until(|registry| Some(registry.release(&self.request, &token)).filter(is_decided)).await;
+        let release = until(|registry| Some(registry.release(&self.request, &name, &token)).filter(is_decided)).await;
         if let Release::Now(_releasing) = release {
-            client.release_unused(&self.request.names[0], token).await;
+            client.release_unused(&name, token).await;
         }
     }
 

@@ -1,6 +1,4 @@
-//! The terms of an acquire: shared locks, semaphores, several locks at once, and schedules.
-
-use std::iter::once;
+//! The terms of an acquire: shared locks, semaphores, several locks at once, pools, and schedules.
 
 use lockstead_api::{AcquireRequest, ErrorCode, LockMode};
 use lockstead_core::Share;
@@ -23,6 +21,8 @@ pub struct AcquireTerms {
     pub permits: Option<u32>,
     /// See [`crate::Lock::also`].
     pub also: Vec<String>,
+    /// See [`crate::Client::any_of`]. With this, [`Acquire::name`] is not sent.
+    pub any_of: Option<Vec<String>>,
     /// Only for guards, which can report the result of the run.
     pub(crate) schedule: Schedule,
 }
@@ -30,7 +30,7 @@ pub struct AcquireTerms {
 impl AcquireTerms {
     /// All locks of a request, in the order given.
     pub(crate) fn names<'a>(&'a self, request: &'a Acquire) -> impl Iterator<Item = &'a String> {
-        once(&request.name).chain(&self.also)
+        self.any_of.as_deref().unwrap_or(std::slice::from_ref(&request.name)).iter().chain(&self.also)
     }
 
     /// What a request takes of each of its locks. Terms that the cluster will refuse count as exclusive.
@@ -48,14 +48,24 @@ impl AcquireTerms {
             return Err(CallError::wrong("permits needs a limit"));
         }
         self.schedule.check()?;
-        let others = [
+        if self.any_of.as_ref().is_some_and(Vec::is_empty) {
+            return Err(CallError::wrong("any_of needs at least one name"));
+        }
+        let not_for_a_pool = [
             ("keep or unless_done", request.unless_done),
             ("an owner", request.owner.is_some()),
-            ("shared", self.shared),
-            ("limit", self.limit.is_some()),
             ("also", !self.also.is_empty()),
         ];
-        if let Some((other, _)) = others.into_iter().find(|(_, is_given)| *is_given && self.schedule.is_given()) {
+        let is_pool = self.any_of.is_some();
+        if let Some((other, _)) = not_for_a_pool.into_iter().find(|(_, is_given)| *is_given && is_pool) {
+            return Err(CallError::wrong(&format!("any_of can't be combined with {other}")));
+        }
+        let mut others = not_for_a_pool.into_iter().chain([
+            ("shared", self.shared),
+            ("limit", self.limit.is_some()),
+            ("any_of", is_pool),
+        ]);
+        if let Some((other, _)) = others.find(|(_, is_given)| *is_given && self.schedule.is_given()) {
             return Err(CallError::wrong(&format!("schedule can't be combined with {other}")));
         }
         if request.unless_done { self.check_keep() } else { Ok(()) }
@@ -78,6 +88,9 @@ impl AcquireTerms {
         if !self.also.is_empty() {
             body.names = Some(body.name.take().into_iter().chain(self.also.iter().cloned()).collect());
         }
+        if self.any_of.is_some() {
+            (body.name, body.any_of) = (None, self.any_of.clone());
+        }
         self.schedule.add_to(&mut body);
         body
     }
@@ -89,6 +102,8 @@ impl AcquireTerms {
         if is_unknown && *self != Self::default() {
             let what = if self.schedule.is_given() {
                 "scheduled jobs"
+            } else if self.any_of.is_some() {
+                "pools"
             } else {
                 "shared locks, semaphores and several locks at once"
             };

@@ -75,7 +75,7 @@ impl Op {
         terms.into_iter().flat_map(Terms::locks).chain(steps.iter().map(|step| &step.lock))
     }
 
-    /// The lock under which a grant for it is given back; `None` unless it is an acquire.
+    /// Its first lock, which [`Outcome::give_back`] needs; `None` unless it is an acquire.
     #[must_use]
     pub fn acquired_lock(&self) -> Option<&LockKey> {
         if let Self::Acquire(acquire) = self { Some(&acquire.lock) } else { None }
@@ -86,6 +86,7 @@ impl Op {
     pub fn level(&self) -> Level {
         match self {
             Self::SetJob(..) | Self::Release(Release { result: Some(RunResult::FailedAs(_)), .. }) => Level::THREE,
+            Self::Acquire(acquire) if acquire.terms().is_pool => Level::THREE,
             Self::Acquire(acquire) if acquire.terms() != Terms::exclusive(&acquire.lock) => Level::TWO,
             Self::Acquire(Acquire { due: Some(_), .. })
             | Self::Release(Release { result: Some(_), .. })
@@ -105,7 +106,7 @@ impl Op {
 /// Take a lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Acquire {
-    /// The lock; of several, the first by name.
+    /// The lock; of several, the first by name; of a pool, the preferred one.
     pub lock: LockKey,
     /// How long the hold lasts without a renewal, counted from the grant.
     pub ttl: Ttl,
@@ -125,7 +126,7 @@ pub struct Acquire {
     pub unless_done: bool,
     /// How the hold shares its locks.
     pub mode: Mode,
-    /// Its further locks, and its share of a semaphore.
+    /// Its further locks, and its share of a semaphore. A pool goes without an owner, `unless_done` and `due`.
     pub extent: Extent,
     /// For a scheduled job: the run that it asks for. Only with one exclusive lock, and without an owner.
     pub due: Option<Box<Due>>,
@@ -283,6 +284,8 @@ pub enum Outcome {
     Seen(Vec<Found>),
     /// A hold that the swap would change was taken with another key. Nothing was changed.
     OtherKey,
+    /// This lock of a pool is the caller's.
+    GrantedFromPool(Grant, LockKey),
 }
 
 /// What there may only be so much of.
@@ -311,7 +314,10 @@ impl Outcome {
         let plain = TermsView::default();
         let are_plain = |holders: &[HolderView]| holders.iter().all(|holder| holder.terms == plain);
         let is_old = match self {
-            Self::LimitExceeded { what: Limited::JobsOfKey, .. } | Self::JobRefused(JobRefusal::Paused(_)) => {
+            Self::LimitExceeded { what: Limited::JobsOfKey, .. }
+            | Self::JobRefused(JobRefusal::Paused(_))
+            | Self::GrantedFromPool(..) => return Level::THREE,
+            Self::Got(view) | Self::GotPart(view, _) if view.waiters.iter().any(|waiter| waiter.terms.is_pool) => {
                 return Level::THREE;
             }
             Self::Held(HeldBy { holders, unshown, lock, running_period, .. }) => {
@@ -348,12 +354,15 @@ impl Outcome {
     /// told of can be given back.
     #[must_use]
     pub fn give_back(&self, lock: &LockKey) -> Option<GiveBack> {
-        match self {
-            Self::Granted(grant) if grant.fresh => {
-                Some(GiveBack { lock: lock.clone(), fence: grant.fence, term: grant.term })
-            }
-            _ => None,
-        }
+        let grant = self.grant().filter(|grant| grant.fresh)?;
+        let lock = if let Self::GrantedFromPool(_, granted) = self { granted } else { lock };
+        Some(GiveBack { lock: lock.clone(), fence: grant.fence, term: grant.term })
+    }
+
+    /// The grant, whether or not it is from a pool.
+    #[must_use]
+    pub fn grant(&self) -> Option<&Grant> {
+        if let Self::Granted(grant) | Self::GrantedFromPool(grant, _) = self { Some(grant) } else { None }
     }
 }
 

@@ -27,7 +27,7 @@ pub struct HeldBy {
     pub is_done: bool,
     /// The holders that `holders` leaves out.
     pub unshown: Unshown,
-    /// The lock that is in the way, if the request was for several.
+    /// The lock that is in the way, if the request was for several. For a pool, it is the first.
     pub lock: Option<LockKey>,
     /// The period that the holder runs, if it runs one and the request was for a run too.
     pub running_period: Option<WallTime>,
@@ -97,19 +97,57 @@ pub type MayRead<'a> = &'a dyn Fn(&LockKey) -> bool;
 
 /// The terms of a holder or a waiter. The default is one exclusive lock.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "SentTerms", into = "SentTerms")]
 pub struct TermsView {
     /// What it takes of each lock.
     pub share: Share,
-    /// If it has several locks, those that the reader may know of. Else empty.
+    /// If it has several locks or is for a pool, those that the reader may know of. Else empty.
     pub locks: Vec<LockKey>,
     /// Through which protocol it has come.
     pub via: Via,
+    /// Whether it is a waiter for any one of `locks`.
+    pub is_pool: bool,
+}
+
+/// A [`TermsView`] between nodes. The form of level 2 can't gain a field, so a pool is a further variant of its [`Via`].
+#[derive(Serialize, Deserialize)]
+struct SentTerms(Share, Vec<LockKey>, SentKind);
+
+#[derive(PartialEq, Serialize, Deserialize)]
+enum SentKind {
+    Native,
+    Redis,
+    Terraform,
+    Pool,
 }
 
 impl TermsView {
     pub(crate) fn of(terms: Terms<'_>, may_read: MayRead<'_>) -> Self {
-        let locks = terms.locks().filter(|lock| terms.has_several() && may_read(lock));
-        Self { share: terms.share, locks: locks.cloned().collect(), via: terms.via }
+        let locks = terms.locks().filter(|lock| (terms.has_several() || terms.is_pool) && may_read(lock));
+        Self { share: terms.share, locks: locks.cloned().collect(), via: terms.via, is_pool: terms.is_pool }
+    }
+}
+
+impl From<TermsView> for SentTerms {
+    fn from(TermsView { share, locks, via, is_pool }: TermsView) -> Self {
+        let kind = match via {
+            Via::Native if is_pool => SentKind::Pool,
+            Via::Native => SentKind::Native,
+            Via::Redis => SentKind::Redis,
+            Via::Terraform => SentKind::Terraform,
+        };
+        Self(share, locks, kind)
+    }
+}
+
+impl From<SentTerms> for TermsView {
+    fn from(SentTerms(share, locks, kind): SentTerms) -> Self {
+        let via = match kind {
+            SentKind::Native | SentKind::Pool => Via::Native,
+            SentKind::Redis => Via::Redis,
+            SentKind::Terraform => Via::Terraform,
+        };
+        Self { share, locks, via, is_pool: kind == SentKind::Pool }
     }
 }
 

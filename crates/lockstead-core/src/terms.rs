@@ -2,6 +2,8 @@
 //!
 //! A lock has no size of its own. Each hold takes some permits and names a limit, and for every hold of a lock the
 //! permits taken there stay within that hold's limit. Exclusive, shared and semaphore are three cases of this one rule.
+//!
+//! A request may also ask for any one lock of a *pool*. Its hold is then an ordinary hold of that lock.
 
 use std::sync::Arc;
 
@@ -12,7 +14,7 @@ use crate::record::Mode;
 
 /// The highest limit of a semaphore.
 pub const LIMIT_MAX: u32 = 1_000_000;
-/// The most locks of one hold.
+/// The most locks of one hold, and of a pool.
 pub const NAMES_MAX: usize = 64;
 /// The most bytes that the names of one hold take together, so that its record stays within
 /// [`REQUEST_BYTES_MAX`](crate::record::REQUEST_BYTES_MAX).
@@ -58,6 +60,10 @@ impl Share {
     /// The limit as a number that can be compared.
     pub(crate) fn bound(self) -> u32 {
         self.limit
+    }
+
+    fn as_semaphore(self) -> Option<Self> {
+        Some(self).filter(|share| ![Self::EXCLUSIVE, Self::SHARED].contains(share))
     }
 }
 
@@ -118,9 +124,10 @@ pub struct Extent(Option<Arc<Parts>>);
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Parts {
     semaphore: Option<Share>,
-    /// Sorted, each name once.
+    /// Each name once: sorted, or for a pool in the order of preference.
     further: Vec<LockKey>,
     via: Via,
+    is_pool: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -128,6 +135,8 @@ enum StoredExtent {
     Empty,
     Native { semaphore: Option<Share>, further: Vec<LockKey> },
     Foreign(Via),
+    // Level 3. Only requests have it, so it never reaches the log.
+    Pool { semaphore: Option<Share>, further: Vec<LockKey> },
 }
 
 impl Extent {
@@ -136,8 +145,14 @@ impl Extent {
     /// For equal sets of locks to be equal terms, the first lock of a hold has to be its lowest.
     #[must_use]
     pub fn new(share: Share, further: Vec<LockKey>) -> Self {
-        let semaphore = Some(share).filter(|share| ![Share::EXCLUSIVE, Share::SHARED].contains(share));
-        StoredExtent::Native { semaphore, further }.into()
+        StoredExtent::Native { semaphore: share.as_semaphore(), further }.into()
+    }
+
+    /// The extent of a request for any one lock: its first, or else one of `further`, in this order. The locks must all
+    /// be different.
+    #[must_use]
+    pub fn of_pool(share: Share, further: Vec<LockKey>) -> Self {
+        StoredExtent::Pool { semaphore: share.as_semaphore(), further }.into()
     }
 
     /// The extent of a hold of one lock that was taken through this protocol.
@@ -157,9 +172,10 @@ impl Extent {
             Mode::Exclusive => Share::EXCLUSIVE,
             Mode::Shared => Share::SHARED,
         };
-        let share = self.0.as_ref().and_then(|parts| parts.semaphore).unwrap_or(of_mode);
-        let via = self.0.as_ref().map_or(Via::Native, |parts| parts.via);
-        Terms { first, further: self.0.as_ref().map_or(&[], |parts| &parts.further), share, via }
+        let Some(Parts { semaphore, further, via, is_pool }) = self.0.as_deref() else {
+            return Terms { share: of_mode, ..Terms::exclusive(first) };
+        };
+        Terms { first, further, share: semaphore.unwrap_or(of_mode), via: *via, is_pool: *is_pool }
     }
 }
 
@@ -169,10 +185,13 @@ impl From<StoredExtent> for Extent {
             StoredExtent::Native { semaphore, mut further } if semaphore.is_some() || !further.is_empty() => {
                 further.sort();
                 further.dedup();
-                Self(Some(Arc::new(Parts { semaphore, further, via: Via::Native })))
+                Self(Some(Arc::new(Parts { semaphore, further, ..Parts::default() })))
             }
             StoredExtent::Empty | StoredExtent::Native { .. } => Self(None),
             StoredExtent::Foreign(via) => Self::via(via),
+            StoredExtent::Pool { semaphore, further } => {
+                Self(Some(Arc::new(Parts { semaphore, further, via: Via::Native, is_pool: true })))
+            }
         }
     }
 }
@@ -181,7 +200,8 @@ impl From<Extent> for StoredExtent {
     fn from(extent: Extent) -> Self {
         match extent.0.map(Arc::unwrap_or_clone) {
             None => Self::Empty,
-            Some(Parts { semaphore, further, via: Via::Native }) => Self::Native { semaphore, further },
+            Some(Parts { semaphore, further, is_pool: true, .. }) => Self::Pool { semaphore, further },
+            Some(Parts { semaphore, further, via: Via::Native, .. }) => Self::Native { semaphore, further },
             Some(Parts { via, .. }) => Self::Foreign(via),
         }
     }
@@ -196,15 +216,32 @@ pub struct Terms<'a> {
     pub share: Share,
     /// Through which protocol. A request id finds its hold only through the same.
     pub via: Via,
+    /// Whether it asks for any one of its locks, instead of all. Never true for a hold.
+    pub is_pool: bool,
 }
 
 impl<'a> Terms<'a> {
     /// One lock, alone.
     pub(crate) fn exclusive(lock: &'a LockKey) -> Self {
-        Self { first: lock, further: &[], share: Share::EXCLUSIVE, via: Via::Native }
+        Self { first: lock, further: &[], share: Share::EXCLUSIVE, via: Via::Native, is_pool: false }
     }
 
-    /// Its locks, in the order of their names.
+    /// The terms of the hold that a request gets if it is granted under `lock`.
+    pub(crate) fn granted_under(self, lock: &'a LockKey) -> Self {
+        if self.is_pool { Self { first: lock, further: &[], is_pool: false, ..self } } else { self }
+    }
+
+    /// The lock under which a request can be granted, if `has_room` tells on which locks it fits. For a pool, that is
+    /// the first with room. Any other request needs room on all, and is granted under its first lock.
+    pub(crate) fn lock_to_grant(self, mut has_room: impl FnMut(&LockKey) -> bool) -> Option<&'a LockKey> {
+        if self.is_pool {
+            self.locks().find(|lock| has_room(lock))
+        } else {
+            self.locks().all(has_room).then_some(self.first)
+        }
+    }
+
+    /// Its locks, in the order of their names. Those of a pool are in the order of preference.
     pub fn locks(self) -> impl Iterator<Item = &'a LockKey> + Clone {
         std::iter::once(self.first).chain(self.further())
     }

@@ -88,6 +88,8 @@ pub enum Outcome {
     Seen(Vec<Found>),
     #[serde(skip)]
     OtherKey,
+    #[serde(skip)]
+    GrantedFromPool(Grant, LockKey),
 }
 
 #[derive(Serialize, Deserialize)]

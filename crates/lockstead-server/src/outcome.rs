@@ -18,6 +18,7 @@ pub(crate) struct RequestEcho {
     name: String,
     /// All names of an acquire of several locks.
     names: Vec<String>,
+    is_pool: bool,
     /// The run of an acquire with a schedule.
     pub(crate) run: Option<Box<Run>>,
 }
@@ -33,24 +34,28 @@ pub(crate) struct Run {
 
 impl RequestEcho {
     pub(crate) fn about(name: &str) -> Self {
-        Self { name: name.to_owned(), names: Vec::new(), run: None }
+        Self { name: name.to_owned(), names: Vec::new(), is_pool: false, run: None }
     }
 
     pub(crate) fn of_acquire(body: &AcquireRequest) -> Self {
         let names = body.names.clone().unwrap_or_default();
-        Self { name: names.first().or(body.name.as_ref()).cloned().unwrap_or_default(), names, run: None }
+        let name = names.iter().chain(&body.name).chain(body.any_of.iter().flatten()).next();
+        Self { name: name.cloned().unwrap_or_default(), names, is_pool: body.any_of.is_some(), run: None }
     }
 }
 
 /// The JSON body for a successful outcome, or the error for a refusal.
-pub(crate) fn body_of(RequestEcho { name, names, run }: RequestEcho, reply: Reply) -> Result<Vec<u8>, Refused> {
+pub(crate) fn body_of(
+    RequestEcho { name, names, is_pool, run }: RequestEcho,
+    reply: Reply,
+) -> Result<Vec<u8>, Refused> {
     let Reply { outcome, waited_ms } = reply;
     let waited_ms = waited_ms + run.as_ref().map_or(0, |run| run.waited_before_ms);
     let warnings = run.as_ref().map(|run| run.warnings.clone()).unwrap_or_default();
     let (name, run) = (name.as_str(), run.as_ref().map(|run| (&run.due, run.period)));
     let refused = match outcome {
         // A hold with no time left may be over already, so the client must not be told that it has the lock.
-        Outcome::Granted(grant) if grant.left_ms == 0 => return Err(SubmitError::OutcomeUnknown.into()),
+        _ if outcome.grant().is_some_and(|grant| grant.left_ms == 0) => return Err(SubmitError::OutcomeUnknown.into()),
         Outcome::Renewed(renewal) if renewal.left_ms == 0 => return Err(SubmitError::OutcomeUnknown.into()),
         Outcome::Granted(grant) => {
             let mut granted = Granted::new(AcquireAnswer::new(name, &grant, waited_ms), names);
@@ -58,6 +63,9 @@ pub(crate) fn body_of(RequestEcho { name, names, run }: RequestEcho, reply: Repl
             granted.next_period = run.map(|(_, period)| rfc3339(period.ends));
             granted.warnings = warnings;
             return Ok(encoded(&granted));
+        }
+        Outcome::GrantedFromPool(grant, lock) => {
+            return Ok(encoded(&Granted::new(AcquireAnswer::new(lock.name(), &grant, waited_ms), names)));
         }
         Outcome::Renewed(renewal) => return Ok(encoded(&RenewAnswer::new(name, &renewal))),
         Outcome::Released => return Ok(encoded(&ReleaseAnswer { name: name.to_owned() })),
@@ -91,6 +99,7 @@ pub(crate) fn body_of(RequestEcho { name, names, run }: RequestEcho, reply: Repl
             refusal.more.warnings = warnings;
             return Err(refusal.into());
         }
+        Outcome::NeedsUpgrade if is_pool => return Err(pools_need_upgrade().into()),
         Outcome::NeedsUpgrade => return Err(Refusal::needs_upgrade().into()),
         Outcome::Swapped | Outcome::Seen(_) | Outcome::OtherKey => return Err(SubmitError::OutcomeUnknown.into()),
         Outcome::NotHeld => ErrorBody::new(ErrorCode::NotHeld, "nobody holds the lock"),
@@ -157,6 +166,11 @@ fn already_done(job: &Job, run: Option<(&Due, Period)>) -> Refusal {
         refusal.more.late_ms = Some(due.at.0.saturating_sub(period.begins.0));
     }
     refusal
+}
+
+fn pools_need_upgrade() -> Refusal {
+    let message = "pools need cluster level 3: upgrade all nodes, then run `lockstead upgrade finish`";
+    Refusal::new(NewerCode::NeedsUpgrade, message)
 }
 
 fn not_holder() -> ErrorBody {

@@ -92,7 +92,7 @@ export function waiterSection({ name, waiters }, { ageMs, isStale }) {
     cells: [
       String(index + 1),
       [who(waiter), labels(waiter)],
-      terms(waiter, name),
+      terms(waiter, name, waiter.any_of),
       duration(waiter.waiting_ms + ageMs),
     ],
   }));

@@ -101,9 +101,10 @@ export function modeName({ mode, limit }) {
  * The mode of a party, its permits, and the other locks that it takes in the same step.
  * @param {Party} party
  * @param {string} name The lock that is shown.
+ * @param {string[]} [pool] The locks of a waiter that needs only one of them.
  */
-export function terms(party, name) {
-  const others = party.names.filter((other) => other !== name);
+export function terms(party, name, pool) {
+  const others = (pool ?? party.names).filter((other) => other !== name);
   return [
     modeName(party),
     (party.limit ?? 0) > 1 &&
@@ -112,7 +113,7 @@ export function terms(party, name) {
       ),
     others.length > 0 &&
       detail(
-        "with ",
+        pool ? "or else " : "with ",
         others.flatMap((other) => [", ", lockLink(other)]).slice(1),
       ),
   ];

@@ -28,6 +28,7 @@ export interface Holder extends Party {
 
 export interface Waiter extends Party {
   waiting_ms: number;
+  any_of?: string[];
 }
 
 export interface PastHold extends Party {

@@ -63,7 +63,8 @@ pub enum Rule {
     Exclusion,
     /// A lock stays taken until its holder's time and its delay are over.
     NoEarlyEnd,
-    /// A hold has the terms that were asked for, and no answer promises more than its TTL.
+    /// A hold has the terms that were asked for, a request gets one lock of a pool, and no answer promises more than its
+    /// TTL.
     Terms,
     /// The limits on locks and jobs hold.
     Limits,

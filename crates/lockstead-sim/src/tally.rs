@@ -14,6 +14,7 @@ pub(crate) enum Rare {
     SnapshotBelowBuiltAt,
     LostWrites,
     RetryFoundGrant,
+    RetryFoundPoolGrant,
     OrderJudged,
     LimitReached,
     KeyDenied,
@@ -25,7 +26,7 @@ pub(crate) enum Rare {
     Upgrade,
 }
 
-const NAMED: [(Rare, &str); 18] = [
+const NAMED: [(Rare, &str); 19] = [
     (Rare::RefusedBatch, "a refused batch"),
     (Rare::UnknownOutcome, "an unknown outcome"),
     (Rare::VoidBatch, "a void batch"),
@@ -35,6 +36,7 @@ const NAMED: [(Rare, &str); 18] = [
     (Rare::SnapshotBelowBuiltAt, "a snapshot installed below built_at"),
     (Rare::LostWrites, "a crash that lost unsynced writes"),
     (Rare::RetryFoundGrant, "a retry that found its grant"),
+    (Rare::RetryFoundPoolGrant, "a retry that found its grant under a further name of a pool"),
     (Rare::OrderJudged, "a grant whose place in the queue was checked"),
     (Rare::LimitReached, "a limit reached"),
     (Rare::KeyDenied, "a revoked key refused"),

@@ -133,4 +133,5 @@ finds! {
     an_old_answer_that_passes_for_a_quorum_is_found: "old-answer-counts" from 5 breaks Linearizable,
     an_entry_that_commits_without_the_one_before_is_found: "decides-before-append" from 5 breaks Linearizable,
     a_round_that_misses_the_entries_in_flight_is_found: "flights-unseen" from 2 breaks RisingFences,
+    a_retry_that_takes_a_second_lock_of_a_pool_is_found: "retry-takes-second" from 2 breaks Terms,
 }

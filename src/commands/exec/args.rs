@@ -1,8 +1,10 @@
 //! The command line of exec.
 
+use std::env;
 use std::ffi::OsString;
 use std::time::Duration;
 
+use clap::builder::ArgPredicate;
 use clap::{Args, ValueHint};
 use lockstead_client::Wait;
 use nix::sys::signal::Signal;
@@ -10,6 +12,7 @@ use nix::sys::signal::Signal;
 use super::schedule::Turn;
 use crate::holders::labels;
 use crate::options::{BackendArgs, TermsArgs, duration};
+use crate::output::{Failure, quoted, say};
 
 pub(crate) const AFTER_HELP: &str = "\
 The command gets LOCKSTEAD_FENCE, a fencing token that rises with each grant. Send it with every write. The system \
@@ -43,15 +46,25 @@ Examples:
   lockstead exec alerts/disk --keep 1h --skip-ok --quiet -- ./notify.sh
   lockstead exec leader --wait forever --repeat -- ./scheduler   # election
   lockstead exec encoders --limit 4 --wait 1h -- ./encode.sh     # 4 at a time
-  lockstead exec accounts/7 --also accounts/9 -- ./transfer.sh";
+  lockstead exec accounts/7 --also accounts/9 -- ./transfer.sh
+  lockstead exec --any-of gpu/0,gpu/1 -- sh -c './train \"$LOCKSTEAD_NAME\"'";
 
 #[derive(Args, Clone, Debug)]
+#[command(
+    override_usage = "lockstead exec [OPTIONS] <NAME> <CMD>...\n       lockstead exec [OPTIONS] --any-of <NAMES> -- <CMD>..."
+)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
 pub(crate) struct ExecArgs {
-    /// The lock: 1 to 1024 bytes.
+    /// The lock: 1 to 1024 bytes. Leave it out with --any-of.
+    #[arg(
+        required = false,
+        required_unless_present = "any_of",
+        default_value_if("any_of", ArgPredicate::IsPresent, "")
+    )]
     pub(super) name: String,
     /// The command and its arguments. Its exit code becomes that of exec.
-    #[arg(trailing_var_arg = true, required = true, value_name = "CMD", value_hint = ValueHint::CommandWithArguments)]
+    #[arg(trailing_var_arg = true, required_unless_present = "any_of")]
+    #[arg(value_name = "CMD", value_hint = ValueHint::CommandWithArguments)]
     pub(super) command: Vec<OsString>,
     /// How long to wait if the lock is held. Give a duration such as 10s, or `forever`.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_wait, default_value = "0")]
@@ -84,7 +97,7 @@ pub(crate) struct ExecArgs {
     /// Succeed at most once per period of this schedule. It is a cron expression such as '0 3 * * *', and the command
     /// runs on whichever machine comes first. If it fails, another machine can run it. A sixth field in front is the
     /// second. Start exec from cron with the same expression, or add --repeat.
-    #[arg(long, value_name = "CRON", conflicts_with_all = ["keep", "shared", "limit", "permits", "also"])]
+    #[arg(long, value_name = "CRON", conflicts_with_all = ["keep", "shared", "limit", "permits", "also", "any_of"])]
     pub(super) schedule: Option<String>,
     /// The time zone of --schedule, such as Europe/Berlin [default: this machine's].
     #[arg(long, value_name = "ZONE", requires = "schedule")]
@@ -104,7 +117,7 @@ pub(crate) struct ExecArgs {
     /// the rest of --ttl at least. This ignores the calendar, so a run by hand or an outage shifts or drops later runs, and it
     /// lasts a day at most by default. For a cron job, use --schedule.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
-    #[arg(conflicts_with_all = ["repeat", "shared", "limit", "permits"])]
+    #[arg(conflicts_with_all = ["repeat", "shared", "limit", "permits", "any_of"])]
     pub(super) keep: Option<Duration>,
     /// Exit with 0 instead of 75 if the lock is held. This is for a cron job on several machines. With --schedule, it
     /// applies only if the period is done, the job is paused, or the holder runs this period or a later one.
@@ -125,6 +138,35 @@ pub(crate) struct ExecArgs {
     pub(super) terms: TermsArgs,
     #[command(flatten)]
     pub(super) backend: BackendArgs,
+}
+
+impl ExecArgs {
+    /// With `--any-of` the line has no name, so clap has taken the program for it. This gives the program back to the
+    /// command, and makes the pool's first lock the name.
+    pub(super) fn with_name_of_pool(mut self) -> Result<Self, Failure> {
+        let Some(first) = self.terms.pool().first() else { return Ok(self) };
+        if words_behind_dashes() != self.command.len() + 1 {
+            return Err(Failure::usage("with --any-of, give no NAME, and put the command after `--`"));
+        }
+        let program = std::mem::replace(&mut self.name, first.clone());
+        self.command.insert(0, program.into());
+        Ok(self)
+    }
+
+    /// Warns if the lock's name comes after `--`, which only a name with a leading dash needs. If `$LOCK` is empty, `exec
+    /// $LOCK -- sh job.sh` takes a lock named `sh`.
+    pub(super) fn warn_if_the_name_is_missing(&self) {
+        if words_behind_dashes() > self.command.len() && !self.name.starts_with('-') {
+            let (name, command) = (quoted(&self.name), quoted(&self.command[0].to_string_lossy()));
+            say(&format!(
+                "no lock name stands before `--`, so the lock is {name} and the command is {command}. Is a variable empty?"
+            ));
+        }
+    }
+}
+
+fn words_behind_dashes() -> usize {
+    env::args_os().skip_while(|word| word != "--").skip(1).count()
 }
 
 #[derive(Args, Clone, Debug)]

@@ -42,6 +42,7 @@ pub(crate) fn run(ExecHoldArgs { turn, exec: args }: &ExecHoldArgs) -> Result<Ex
     // In its own session, the holder gets no signals from the terminal, and is not stopped for writing to it.
     let _leads_already = setsid();
     let _only_a_name = std::fs::write("/proc/self/comm", mark::HOLDER_NAME);
+    let args = &args.clone().with_name_of_pool()?;
     let times = Times::of(args)?;
     let Some(exec) = getppid() else { return Err(Failure::usage("this is a part of `lockstead exec`")) };
     let backend = args.backend.resolve()?;
@@ -70,9 +71,10 @@ pub(crate) fn run(ExecHoldArgs { turn, exec: args }: &ExecHoldArgs) -> Result<Ex
             Err(Unacquired::Refused(error)) => return refusal::of_a_cluster(args, error),
         };
         messages.send(&held(&guard, guard.lease())).await;
+        let name = guard.name().to_owned();
         match hold(&mut messages, &guard, times, exec).await {
-            ExecMessage::GiveUp => Ok(give_up(&args.name, guard, &client).await),
-            ExecMessage::Unused => released(&args.name, guard.release().await),
+            ExecMessage::GiveUp => Ok(give_up(&name, guard, &client).await),
+            ExecMessage::Unused => released(&name, guard.release().await),
             order => end_hold(args, &order, guard, &client).await,
         }
     })
@@ -111,7 +113,7 @@ async fn acquire(
     client: &Client,
     messages: &mut Messages,
 ) -> Result<Guard, Unacquired> {
-    let lock = args.terms.apply_to(client.lock(&args.name).ttl(args.ttl).delay(args.delay));
+    let lock = args.terms.lock(client, &args.name).ttl(args.ttl).delay(args.delay);
     let lock = if let Some(keep) = args.keep { lock.will_keep(keep) } else { lock };
     let lock = if let Some(turn) = turn { turn.apply_to(args, lock) } else { lock };
     let labels = labels::of_the_command(&args.command, args.labels.clone());
@@ -135,7 +137,7 @@ async fn acquire(
 }
 
 fn held(guard: &Guard, lease: Lease) -> HolderMessage {
-    HolderMessage::Held { fence: guard.fence(), lease, period: guard.period() }
+    HolderMessage::Held { name: guard.name().to_owned(), fence: guard.fence(), lease, period: guard.period() }
 }
 
 /// Holds the lock until the command has ended. Returns the message that says how to end the hold.
@@ -193,7 +195,7 @@ async fn until_renewed(guard: &Guard, times: Times) {
 
 /// Ends the hold after the command has ended, as exec has ordered.
 async fn end_hold(args: &ExecArgs, order: &ExecMessage, guard: Guard, client: &Client) -> Result<Exit, Failure> {
-    let (name, shown) = (&args.name, quoted(&args.name));
+    let (name, shown) = (&guard.name().to_owned(), quoted(guard.name()));
     if !guard.is_held() {
         say(&format!("the lock {shown} was over before the command ended: another may have run at the same time"));
         return Ok(give_up(name, guard, client).await);

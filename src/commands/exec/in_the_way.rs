@@ -10,7 +10,7 @@ use lockstead_client::{Client, Freshness, InTheWay};
 use tokio::time::{sleep, timeout};
 
 use super::args::ExecArgs;
-use super::refusal::SAY_AFTER;
+use super::refusal::{SAY_AFTER, waiting_for_pool};
 use crate::holders::{labels, sharing};
 use crate::output::{Reader, quoted, say};
 use crate::system::mark;
@@ -30,6 +30,9 @@ pub(super) async fn announce<T>(args: &ExecArgs, client: &Client) -> T {
 }
 
 async fn waiting_line(args: &ExecArgs, client: &Client) -> Option<String> {
+    if let Some(line) = waiting_for_pool(args) {
+        return Some(line);
+    }
     let locks = states(&args.terms.names(&args.name), client).await;
     match locks.iter().find(|lock| !args.terms.has_room_beside(&lock.held)) {
         Some(full) => behind_holders(full),
@@ -59,17 +62,22 @@ fn behind_waiter(args: &ExecArgs, locks: &[LockState]) -> Option<String> {
     Some(format!(
         "waiting for {}, behind an earlier request by {who}{}",
         quoted(name),
-        sharing::terms(name, &waiter.terms)
+        sharing::waiter_terms(name, waiter)
     ))
 }
 
 /// The lock that this exec can't get because enclosing execs hold it, if there is one. A refusal shows only one lock,
-/// so the others are looked up.
+/// so the others are looked up. Of a pool, they must hold all.
 pub(super) async fn enclosing_lock(args: &ExecArgs, refusal: &InTheWay, client: &Client) -> Option<String> {
     let fences = mark::enclosing_fences();
     let encloses = |holder: &&Holder| !holder.body.done && fences.contains(&holder.body.fence.0);
     let has_no_room =
         |held: &Holders| !args.terms.fits_beside(held.holders.iter().filter(encloses).map(|holder| &holder.terms));
+    if args.terms.is_pool() {
+        let locks = states(&args.terms.names(&args.name), client).await;
+        let full = locks.iter().filter(|lock| has_no_room(&lock.held)).count();
+        return (full == args.terms.pool().len()).then(|| refusal.name.clone());
+    }
     if has_no_room(&refusal.held) {
         return Some(refusal.name.clone());
     }

@@ -25,6 +25,8 @@ const WITHDRAW_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// A lock that was granted. If this is dropped, the holder stops the job and releases the lock.
 pub(super) struct Lock {
+    /// Of a pool, this is the lock that was granted.
+    pub(super) name: String,
     pub(super) fence: u64,
     /// The start of the period of a scheduled job.
     pub(super) period: Option<SystemTime>,
@@ -73,8 +75,8 @@ impl Lock {
                 _ready_or_gone = messages.receive::<HolderMessage>() => {}
                 exit = interrupted => return Ok(ControlFlow::Break(exit)),
             }
-            let (fence, kind) = (file.fence(), Kind::File(file));
-            return Ok(ControlFlow::Continue(Self { fence, period: None, holder, messages, kind }));
+            let (name, fence, kind) = (file.name.clone(), file.fence(), Kind::File(file));
+            return Ok(ControlFlow::Continue(Self { name, fence, period: None, holder, messages, kind }));
         }
         let (holder, mut messages) = start_holder(children, turn, Stdio::inherit())?;
         let message = tokio::select! {
@@ -86,9 +88,9 @@ impl Lock {
             }
             message = messages.receive() => message,
         };
-        if let Some(HolderMessage::Held { fence, lease, period }) = message {
+        if let Some(HolderMessage::Held { name, fence, lease, period }) = message {
             let kind = Kind::Cluster(KnownLease { times, lease, asked: None });
-            return Ok(ControlFlow::Continue(Self { fence, period, holder, messages, kind }));
+            return Ok(ControlFlow::Continue(Self { name, fence, period, holder, messages, kind }));
         }
         match Exit::of(children.until_ended(&holder).await) {
             exit @ Exit::Signal(number) => {

@@ -14,7 +14,7 @@ use tokio::net::unix::pipe::{Receiver, Sender};
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum HolderMessage {
     /// The lock is held, and this is how long to count on it. A scheduled job has a period.
-    Held { fence: u64, lease: Lease, period: Option<SystemTime> },
+    Held { name: String, fence: u64, lease: Lease, period: Option<SystemTime> },
     /// The lock is lost.
     Lost,
     /// The holder of a file lock has started its own session and set its process name.

@@ -30,11 +30,10 @@ mod supervisor;
 mod terminal;
 mod times;
 
-use std::env;
 use std::time::Duration;
 
 use crate::options::{Backend, client};
-use crate::output::{Exit, Failure, format_duration, quoted, say};
+use crate::output::{Exit, Failure, format_duration};
 use crate::runtime::on_this_thread;
 use children::Children;
 use declare::Declaration;
@@ -52,7 +51,8 @@ const KEEP_MIN: Duration = Duration::from_millis(100);
 
 /// Runs a command while holding a lock.
 pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
-    warn_if_the_name_is_missing(args);
+    let args = &args.clone().with_name_of_pool()?;
+    args.warn_if_the_name_is_missing();
     let times = Times::of(args)?;
     args.terms.check(&args.name)?;
     if args.keep.is_some_and(|keep| keep < KEEP_MIN) {
@@ -71,16 +71,4 @@ pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
         },
     };
     on_this_thread(async { Supervisor::new(args, times, &Children::watch()?)?.run(scheduled).await })
-}
-
-/// Warns if the lock's name comes after `--`, which only a name with a leading dash needs. If `$LOCK` is empty, `exec
-/// $LOCK -- sh job.sh` takes a lock named `sh`.
-fn warn_if_the_name_is_missing(args: &ExecArgs) {
-    let behind_dashes = env::args_os().skip_while(|word| word != "--").skip(1).count();
-    if behind_dashes > args.command.len() && !args.name.starts_with('-') {
-        let (name, command) = (quoted(&args.name), quoted(&args.command[0].to_string_lossy()));
-        say(&format!(
-            "no lock name stands before `--`, so the lock is {name} and the command is {command}. Is a variable empty?"
-        ));
-    }
 }

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use super::args::ExecArgs;
 use super::refusal::{self, SAY_AFTER};
 use crate::holders::file_locks::held_line;
-use crate::holders::labels;
+use crate::holders::{labels, none_is_free};
 use crate::output::{Exit, Failure, quoted, say};
 use crate::system::mark;
 
@@ -21,6 +21,7 @@ use crate::system::mark;
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) struct HeldFile {
+    pub(super) name: String,
     lock: &'static FileLock,
     is_reported: bool,
 }
@@ -28,34 +29,51 @@ pub(super) struct HeldFile {
 impl HeldFile {
     /// Takes the lock, or breaks with the exit code for a lock that somebody else has.
     pub(super) async fn take(args: &ExecArgs, directory: &Path) -> Result<ControlFlow<Exit, Self>, Failure> {
-        let options = options(args)?;
+        let (options, names) = (options(args)?, args.terms.names(&args.name));
         let (started, name, mut is_announced) = (Instant::now(), quoted(&args.name), args.quiet);
         let mut enclosing = mark::enclosing_fences();
         loop {
             // The directory is opened for each try, which creates it again if a cleaner has removed it.
             let locks = LockDir::open(directory).map_err(Failure::usage)?;
-            let busy = match locks.acquire(&args.name, options.clone()) {
-                Ok(lock) => {
-                    let lock = lock.share_with_programs().map_err(|error| Failure::new(Exit::Internal, error))?;
-                    return Ok(ControlFlow::Continue(Self { lock, is_reported: false }));
-                }
-                Err(busy @ AcquireError::LockHeld { .. }) => busy,
-                Err(error) => return Err(Failure::usage(error)),
+            let busy = match Self::take_any(&locks, &names, &options)? {
+                Ok(file) => return Ok(ControlFlow::Continue(file)),
+                Err(busy) => busy,
             };
-            let hold = || locks.inspect(&args.name).ok().flatten();
-            if enclosing.drain(..).any(|fence| hold().is_some_and(|hold| hold.fence == fence)) {
+            let hold = |name: &str| locks.inspect(name).ok().flatten();
+            let fences = std::mem::take(&mut enclosing);
+            if !fences.is_empty()
+                && names.iter().all(|name| hold(name).is_some_and(|hold| fences.contains(&hold.fence)))
+            {
                 return Err(refusal::nested(&args.name));
             }
-            let who = || hold().map_or_else(|| busy.to_string(), |hold| held_line(&hold));
+            let who = || hold(&args.name).map_or_else(|| busy.clone(), |hold| held_line(&hold));
             if args.wait.length().is_some_and(|wait| started.elapsed() >= wait) {
-                return Ok(ControlFlow::Break(refusal::busy(args, &format!("{name} is not free: {}", who()))));
+                let line = format!("{}{name} is not free: {}", none_is_free(&args.terms), who());
+                return Ok(ControlFlow::Break(refusal::busy(args, &line)));
             }
             if !is_announced && started.elapsed() >= SAY_AFTER {
                 is_announced = true;
-                say(&format!("waiting for {name}, {}", who()));
+                say(&refusal::waiting_for_pool(args).unwrap_or_else(|| format!("waiting for {name}, {}", who())));
             }
             sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// Tries each name in turn. If all are held, this gives the refusal of the first.
+    fn take_any(locks: &LockDir, names: &[&str], options: &AcquireOptions) -> Result<Result<Self, String>, Failure> {
+        let mut first_refusal = None;
+        for name in names.iter().copied().map(str::to_owned) {
+            let owner = Owner { op_id: name.clone(), ..options.owner.clone() };
+            match locks.acquire(&name, AcquireOptions { owner, ..options.clone() }) {
+                Ok(lock) => {
+                    let lock = lock.share_with_programs().map_err(|error| Failure::new(Exit::Internal, error))?;
+                    return Ok(Ok(Self { name, lock, is_reported: false }));
+                }
+                Err(busy @ AcquireError::LockHeld { .. }) => first_refusal = first_refusal.or(Some(busy)),
+                Err(error) => return Err(Failure::usage(error)),
+            }
+        }
+        Ok(Err(first_refusal.map(|busy| busy.to_string()).unwrap_or_default()))
     }
 
     pub(super) fn fence(&self) -> u64 {
@@ -97,6 +115,6 @@ fn options(args: &ExecArgs) -> Result<AcquireOptions, Failure> {
     labels.remove(labels::PID);
     labels.extend(args.labels.iter().map(|(key, value)| (key.clone(), labels::cut(value.clone()))));
     let labels: Vec<_> = labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
-    let owner = Owner { id: labels.join(" "), op_id: args.name.clone(), ..Owner::default() };
+    let owner = Owner { id: labels.join(" "), ..Owner::default() };
     Ok(AcquireOptions { wait_timeout: Duration::ZERO, owner })
 }

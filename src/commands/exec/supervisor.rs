@@ -87,6 +87,7 @@ impl<'a> Supervisor<'a> {
                     return Ok(ControlFlow::Continue(lock));
                 },
             }
+            let (name, ttl) = (quoted(&lock.name), format_duration(self.times.ttl));
             let is_given_back = self.dismiss_holder(lock, ExecMessage::Unused).await == Some(Exit::Done.code());
             if let Some(interruption) = self.interruption {
                 return Ok(ControlFlow::Break(interruption.signal.into()));
@@ -94,7 +95,6 @@ impl<'a> Supervisor<'a> {
             if let Some(why) = turn.and_then(Turn::lateness) {
                 return Ok(too_late(why));
             }
-            let (name, ttl) = (quoted(&self.args.name), format_duration(self.times.ttl));
             let late = format!("the grant of {name} arrived too late for --ttl {ttl}");
             // A grant that is still in force would look like somebody else's to the next try.
             if self.args.wait != Wait::Forever && (is_retry || !is_given_back) {
@@ -108,7 +108,7 @@ impl<'a> Supervisor<'a> {
 
     async fn run_job(&mut self, lock: Lock) -> Result<Exit, Failure> {
         let mut run = self.start(lock).await?;
-        let (name, time_max) = (quoted(&self.args.name), self.args.max_time.unwrap_or(Duration::MAX));
+        let (name, time_max) = (quoted(&run.lock.name), self.args.max_time.unwrap_or(Duration::MAX));
         let Ok(end) = timeout(time_max, self.until_job_ends(&mut run)).await else {
             say(&format!("{name} has run for {}, its --max-time: stopping the command", format_duration(time_max)));
             run.relay.iter().for_each(|relay| relay.process.send(Signal::KILL));

@@ -4,10 +4,11 @@ use super::Undo;
 use super::decide::RoundBuilder;
 use super::queue::{QueuePosition, Waiter, WaitingRequest};
 use crate::lease_clock::drift_of_wait_ms;
-use crate::name::{KeyName, Metadata, OwnerName};
+use crate::name::{KeyName, LockKey, Metadata, OwnerName};
 use crate::record::{Hold, Record};
 use crate::request::{Acquire, Grant, Outcome, Request};
 use crate::table::Lookup;
+use crate::terms::Extent;
 use crate::units::{Fence, Ttl};
 
 /// Whether an owner's acquire is nested in the holder's own process: it has the hold's `pid` label, and only labels
@@ -21,14 +22,19 @@ fn is_nested(sent: &Metadata, held: &Metadata) -> bool {
     sent.iter().any(|(key, _)| *key == "pid") && sent.iter().all(|label| held.binary_search(label).is_ok())
 }
 
+/// The outcome of a request that was granted under `lock`.
+fn granted(acquire: &Acquire, lock: &LockKey, grant: Grant) -> Outcome {
+    if acquire.terms().is_pool { Outcome::GrantedFromPool(grant, lock.clone()) } else { Outcome::Granted(grant) }
+}
+
 impl RoundBuilder<'_> {
     /// Decides an acquire. The first case that applies wins:
     /// 1. A waiter has the same request id: the request joins that waiter.
     /// 2. A hold has the same request id: its grant is repeated.
     /// 3. The work or the job's period is done, or the job record forbids the run: the request is refused.
     /// 4. The owner has a hold on the same terms: that hold is renewed.
-    /// 5. The queue rule or a hold-off blocks the request: it waits, or is refused if its wait is over.
-    /// 6. The request is granted, unless a limit forbids that.
+    /// 5. Neither the queue rule nor a hold-off blocks the request: it is granted, unless a limit forbids that.
+    /// 6. The request waits, or is refused if its wait is over.
     ///
     /// Earlier waiters are served between cases 1 and 2. Returns false if their grants filled the entry, so that the
     /// request was not decided.
@@ -49,10 +55,14 @@ impl RoundBuilder<'_> {
             let delay_ms = hold.delay_ms.max(acquire.delay_ms);
             let asked = Hold { ttl: acquire.ttl, delay_ms, ..self.relabelled(&hold, &acquire.metadata) };
             self.extend_hold(request, &hold, asked, key, |grant| Outcome::Granted(Grant { renewed: true, ..grant }));
-        } else if self.is_held_off() || self.blocking_lock(acquire, position, key).is_some() {
+        } else if !self.is_held_off()
+            && let Some(lock) = acquire.terms().lock_to_grant(|lock| !self.is_blocked_on(lock, acquire, position, key))
+        {
+            if let Err(refusal) = self.grant(acquire, lock, &[WaitingRequest::of(request, acquire)], key) {
+                self.answer(request.number, self.waited_ms(request), refusal);
+            }
+        } else {
             self.wait_or_refuse(position, request, acquire, key);
-        } else if let Err(refusal) = self.grant(acquire, &[WaitingRequest::of(request, acquire)], key) {
-            self.answer(request.number, self.waited_ms(request), refusal);
         }
         true
     }
@@ -136,15 +146,15 @@ impl RoundBuilder<'_> {
     }
 
     fn repeat(&mut self, request: &Request, acquire: &Acquire, hold: &Hold, key: Option<&KeyName>) {
-        let is_same =
-            (&hold.owner, hold.terms(), self.period_of(hold)) == (&acquire.owner, acquire.terms(), acquire.period());
+        let terms = acquire.terms().granted_under(&hold.lock);
+        let is_same = (&hold.owner, hold.terms(), self.period_of(hold)) == (&acquire.owner, terms, acquire.period());
         if !is_same || !hold.is_of(key) {
             self.answer(request.number, self.waited_ms(request), Outcome::RequestIdReused);
             return;
         }
         self.claim(hold.fence);
         // The wait is reported as 0, because the grant was made for an earlier try.
-        self.answer(request.number, 0, Outcome::Granted(self.grant_of(hold)));
+        self.answer(request.number, 0, granted(acquire, &hold.lock, self.grant_of(hold)));
     }
 
     /// The hold of the same owner on the same terms. A hold on other terms is not renewed: it blocks the request.
@@ -167,14 +177,16 @@ impl RoundBuilder<'_> {
         }
     }
 
-    /// Grants an acquire that fits. All waiters with the same owner and terms share the grant, and are told that it was
-    /// renewed. So the hold gets the longest TTL, the longest delay and the latest labels among them.
+    /// Grants an acquire under `lock`, as [`crate::Terms::lock_to_grant`] has found it. All waiters with the same owner
+    /// and terms share the grant, and are told that it was renewed. So the hold gets the longest TTL, the longest delay
+    /// and the latest labels among them.
     ///
     /// # Errors
     /// The refusal, if a limit or the job record forbids the hold. No request has been answered then.
     pub(super) fn grant(
         &mut self,
         acquire: &Acquire,
+        lock: &LockKey,
         requests: &[WaitingRequest],
         key: Option<&KeyName>,
     ) -> Result<(), Outcome> {
@@ -191,7 +203,7 @@ impl RoundBuilder<'_> {
         let sharing = others.iter().filter_map(|position| self.arbiter.queues.at(*position));
         let answered = requests.iter().chain(sharing.flat_map(|waiter| &waiter.requests));
         let waited_ms = answered.map(|waiting| self.now.local.ms_since(waiting.arrived)).max().unwrap_or(0);
-        let hold = self.new_hold(acquire, ttl);
+        let hold = self.new_hold(acquire, lock, ttl);
         let deadline = hold.deadline.plus_ms(drift_of_wait_ms(waited_ms));
         let hold = Hold { deadline, delay_ms, metadata, key: key.cloned(), ..hold };
         self.check_limits(&hold)?;
@@ -203,10 +215,10 @@ impl RoundBuilder<'_> {
         }
         let grant = self.grant_of(&hold);
         self.put(hold);
-        self.answer_granted(requests, &Grant { fresh: true, ..grant.clone() });
+        self.answer_granted(requests, &granted(acquire, lock, Grant { fresh: true, ..grant.clone() }));
         for position in others {
             let Some(waiter) = self.arbiter.queues.remove(position) else { continue };
-            self.answer_granted(&waiter.requests, &Grant { renewed: true, ..grant.clone() });
+            self.answer_granted(&waiter.requests, &Outcome::Granted(Grant { renewed: true, ..grant.clone() }));
             // This waiter counted against those behind it, but gets no hold of its own. So its share is free now.
             self.mark_due(acquire.terms(), None);
             self.push_undo(Undo::Waiter { now_at: None, before: Some(waiter) });
@@ -222,23 +234,24 @@ impl RoundBuilder<'_> {
         self.arbiter.queues.of_owner(&acquire.lock, owner).filter(is_same).map(|waiter| waiter.position).collect()
     }
 
-    fn answer_granted(&mut self, requests: &[WaitingRequest], grant: &Grant) {
+    fn answer_granted(&mut self, requests: &[WaitingRequest], granted: &Outcome) {
         for waiting in requests {
             let waited_ms = self.now.local.ms_since(waiting.arrived);
-            self.answer_logged(waiting.number, waited_ms, Outcome::Granted(grant.clone()));
+            self.answer_logged(waiting.number, waited_ms, granted.clone());
         }
     }
 
-    fn new_hold(&mut self, acquire: &Acquire, ttl: Ttl) -> Hold {
+    fn new_hold(&mut self, acquire: &Acquire, lock: &LockKey, ttl: Ttl) -> Hold {
+        let terms = acquire.terms();
         Hold {
-            lock: acquire.lock.clone(),
+            lock: lock.clone(),
             fence: Fence(self.view.last_fence().0 + 1),
             token: (self.token)(),
             owner: acquire.owner.clone(),
             request_id: acquire.request_id.clone(),
             key: None,
             mode: acquire.mode,
-            extent: acquire.extent.clone(),
+            extent: if terms.is_pool { Extent::new(terms.share, Vec::new()) } else { acquire.extent.clone() },
             ttl,
             deadline: self.now.lease_latest.plus_ms(ttl.as_ms()),
             delay_ms: acquire.delay_ms,

@@ -43,7 +43,7 @@ const EXAMINED_MAX: u64 = 100_000;
 const FURTHER_LOCKS_MAX: usize = 2_048;
 
 /// A `Drop` is short, but every node has work for each lock of its hold, and for its labels. So each lock after the
-/// first fills the entry like this many bytes.
+/// first fills the entry like this many bytes. So does each further queue that a pool's waiter leaves.
 const DROPPED_LOCK_BYTES: usize = 16;
 /// This many bytes of a dropped hold's labels fill the entry like one byte.
 const DROPPED_LABEL_BYTES: usize = 16;
@@ -181,7 +181,7 @@ impl<'a> RoundBuilder<'a> {
     pub(super) fn finish(mut self, tick_due: bool) -> Round {
         assert!(self.entry.len_bytes() <= BATCH_BYTES_MAX, "invariant 5 of the arbiter: a batch is too large");
         for answer in &mut self.answers {
-            if let Outcome::Granted(grant) = &mut answer.outcome {
+            if let Outcome::Granted(grant) | Outcome::GrantedFromPool(grant, _) = &mut answer.outcome {
                 grant.fresh &= !self.arbiter.claims.contains(&grant.fence);
             }
         }
@@ -470,14 +470,19 @@ impl<'a> RoundBuilder<'a> {
     pub(super) fn end(&mut self, hold: &Hold, reason: DropReason) {
         self.note_end(None);
         self.entry.push(&Record::Drop { lock: hold.lock.clone(), fence: hold.fence, reason });
-        self.dropped_bytes += hold.terms().locks().skip(1).count() * DROPPED_LOCK_BYTES
-            + hold.metadata.len_bytes().unwrap_or(0) / DROPPED_LABEL_BYTES;
+        self.count_freed_locks(hold.terms());
+        self.dropped_bytes += hold.metadata.len_bytes().unwrap_or(0) / DROPPED_LABEL_BYTES;
         self.view.remove(hold);
         self.mark_due(hold.terms(), hold.owner.as_ref());
         self.restart_idle_timers(hold.terms());
         if self.arbiter.claims.remove(&hold.fence) {
             self.undo.push(Undo::Unclaimed(hold.fence));
         }
+    }
+
+    /// Counts the work for the further locks of a hold that has ended, or of a waiter that was granted from a pool.
+    pub(super) fn count_freed_locks(&mut self, terms: Terms<'_>) {
+        self.dropped_bytes += terms.further().count() * DROPPED_LOCK_BYTES;
     }
 
     /// Writes what the history needs to know of the end that follows: its time, and who has broken the hold.

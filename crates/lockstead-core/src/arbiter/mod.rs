@@ -26,8 +26,8 @@
 //! Invariants:
 //! 1. A request is in exactly one of these: the pending requests, one waiter, or a round.
 //! 2. A request is granted as soon as it fits, on each of its locks, beside every hold and every earlier waiter.
-//!    Waiters are ordered by the start of their wait, then by request number. So no request is delayed by a later one.
-//!    `serve.rs` explains the rule, and `pass.rs` has the one exception.
+//!    For a pool, one lock is enough. Waiters are ordered by the start of their wait, then by request number. So no
+//!    request is delayed by a later one. `serve.rs` explains the rule, and `pass.rs` has the one exception.
 //! 3. A round that was taken back leaves no trace: deciding again gives the same result as deciding once. Requests that
 //!    were cancelled meanwhile stay cancelled.
 //! 4. A fence is *claimed* once an answer other than its first grant has carried it. A claimed fence is never given

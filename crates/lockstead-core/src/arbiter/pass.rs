@@ -69,10 +69,10 @@ impl Passes {
 }
 
 impl RoundBuilder<'_> {
-    /// Starts the idle timers of a new waiter's locks, if it waits for several. A timer that is running already is not
-    /// reset.
+    /// Starts the idle timers of a new waiter's locks, if it needs several at once. A timer that is running already is
+    /// not reset.
     pub(super) fn start_idle_timers(&mut self, terms: Terms<'_>) {
-        for lock in terms.locks().filter(|_| terms.has_several()) {
+        for lock in terms.locks().filter(|_| terms.has_several() && !terms.is_pool) {
             if !self.arbiter.passes.locks.contains_key(lock) {
                 self.set_pass(lock, Some(Pass::opening_after(self.now.local, None)));
             }
@@ -150,8 +150,8 @@ impl RoundBuilder<'_> {
         self.arbiter.passes.locks.get(lock)?.upto.filter(|_| self.is_idle(lock))
     }
 
-    /// Grants to these waiters in queue order. On each of its locks, a waiter must either be allowed to pass and fit
-    /// beside the holds, or fit by the queue rule. Returns false if the entry became full.
+    /// Grants to these waiters in queue order. A waiter has room on a lock if it may pass and fits beside the holds,
+    /// or if it fits by the queue rule. Returns false if the entry became full.
     fn pass_in_order(&mut self, waiters: BTreeSet<QueuePosition>) -> bool {
         // `open_upto` is cached for each lock, so that the first grant does not close the lock and several shared
         // waiters can pass together. The lock closes at the first waiter that does not fit beside the holds, so that
@@ -162,21 +162,24 @@ impl RoundBuilder<'_> {
         let mut first_blocked: HashMap<LockKey, QueuePosition> = HashMap::new();
         for position in waiters {
             let Some(Waiter { acquire, kept_until, .. }) = self.arbiter.queues.at(position) else { continue };
-            let (terms, mut fits) = (acquire.terms(), true);
+            let (terms, mut blocked) = (acquire.terms(), BTreeSet::new());
             self.examined += terms.places();
             for lock in terms.locks() {
                 let upto = open.entry(lock.clone()).or_insert_with(|| self.open_upto(lock));
                 if *upto < Some(position) {
-                    fits &= position < *first_blocked.entry(lock.clone()).or_insert_with(|| self.first_blocked(lock));
+                    let first = first_blocked.entry(lock.clone()).or_insert_with(|| self.first_blocked(lock));
+                    blocked.extend((*first <= position).then_some(lock));
                 } else if !self.view.of(lock).load().with(terms.share).fits() {
-                    (*upto, fits) = (None, false);
+                    *upto = None;
+                    blocked.insert(lock);
                 }
             }
-            if fits && kept_until.is_some() {
+            let Some(lock) = terms.lock_to_grant(|lock| !blocked.contains(lock)).cloned() else { continue };
+            if kept_until.is_some() {
                 // This waiter is next, but its client is between two requests. Close its locks, so that nobody passes
                 // it meanwhile.
                 open.extend(terms.locks().map(|lock| (lock.clone(), None)));
-            } else if fits && !self.grant_to_waiter(position, QueuePosition::FIRST) {
+            } else if !self.grant_to_waiter(position, &lock, QueuePosition::FIRST) {
                 return false;
             }
         }

@@ -70,9 +70,11 @@ struct Queue {
     waiters: BTreeMap<QueuePosition, Share>,
     request_ids: HashMap<RequestId, QueuePosition>,
     owners: BTreeSet<(OwnerName, QueuePosition)>,
+    /// The waiters for a pool that prefer another lock. [`Waits`] counts them only there.
+    counted_elsewhere: BTreeSet<QueuePosition>,
 }
 
-/// A summary of the queues.
+/// A summary of the queues. A waiter for a pool counts only for the first lock of its list.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Waits {
     /// How many requests wait.
@@ -170,7 +172,10 @@ impl Waiter {
 }
 
 impl Queue {
-    fn insert(&mut self, Waiter { position, acquire, .. }: &Waiter) {
+    fn insert(&mut self, lock: &LockKey, Waiter { position, acquire, .. }: &Waiter) {
+        if acquire.terms().is_pool && *lock != acquire.lock {
+            self.counted_elsewhere.insert(*position);
+        }
         if let Some(request_id) = &acquire.request_id {
             self.request_ids.insert(request_id.clone(), *position);
         }
@@ -187,7 +192,14 @@ impl Queue {
         if let Some(owner) = &acquire.owner {
             self.owners.remove(&(owner.clone(), *position));
         }
+        self.counted_elsewhere.remove(position);
         self.waiters.remove(position);
+    }
+
+    /// The oldest of the waiters that [`Waits`] counts for this lock, and their number; `None` without any.
+    fn counted(&self) -> Option<(QueuePosition, usize)> {
+        let oldest = self.waiters.keys().find(|position| !self.counted_elsewhere.contains(position))?;
+        Some((*oldest, self.waiters.len() - self.counted_elsewhere.len()))
     }
 }
 
@@ -199,7 +211,7 @@ impl Queues {
         }
         self.kept.extend(waiter.kept_until.map(|until| (until, waiter.position)));
         for lock in waiter.acquire.terms().locks() {
-            self.locks.entry(lock.clone()).or_default().insert(&waiter);
+            self.locks.entry(lock.clone()).or_default().insert(lock, &waiter);
         }
         let before = self.waiters.insert(waiter.position, waiter);
         assert!(before.is_none(), "invariant 1 of the queues: two waiters at one place");
@@ -316,22 +328,22 @@ impl Queues {
     }
 
     pub(super) fn waits(&self, shown_max: usize, now: LocalTime) -> Waits {
-        let oldest = |queue: &Queue| queue.waiters.first_key_value().map(|(position, _)| *position);
-        let mut shown: Vec<_> = self.locks.iter().collect();
-        shown.sort_unstable_by_key(|(_, queue)| oldest(queue));
+        let mut shown: Vec<_> = self.locks.iter().filter_map(|(lock, queue)| Some((lock, queue.counted()?))).collect();
+        let locks = shown.len() as u64;
+        shown.sort_unstable_by_key(|(_, (oldest, _))| *oldest);
         if shown.len() > shown_max {
-            shown[shown_max / 2..].sort_unstable_by_key(|(_, queue)| (Reverse(queue.waiters.len()), oldest(queue)));
+            shown[shown_max / 2..].sort_unstable_by_key(|(_, (oldest, count))| (Reverse(*count), *oldest));
             shown.truncate(shown_max);
-            shown.sort_unstable_by_key(|(_, queue)| oldest(queue));
+            shown.sort_unstable_by_key(|(_, (oldest, _))| *oldest);
         }
-        let show = |(lock, queue): (&LockKey, &Queue)| WaitedFor {
+        let show = |(lock, (oldest, count)): (&LockKey, (QueuePosition, usize))| WaitedFor {
             lock: lock.clone(),
-            waiting: queue.waiters.len() as u64,
-            longest_wait_ms: oldest(queue).map_or(0, |position| position.waiting_ms(now)),
+            waiting: count as u64,
+            longest_wait_ms: oldest.waiting_ms(now),
         };
         Waits {
             requests: self.requests() as u64,
-            locks: self.locks.len() as u64,
+            locks,
             longest_wait_ms: self.longest_wait_ms(now).unwrap_or(0),
             shown: shown.into_iter().map(show).collect(),
         }

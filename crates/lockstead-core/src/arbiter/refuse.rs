@@ -74,8 +74,10 @@ impl RoundBuilder<'_> {
         position: QueuePosition,
         key: Option<&KeyName>,
     ) -> Outcome {
-        let of_several = acquire.terms().has_several().then(|| self.blocking_lock(acquire, position, key));
-        Outcome::Held(self.held_by(by, acquire, of_several.flatten().unwrap_or(&acquire.lock)))
+        let terms = acquire.terms();
+        let of_several =
+            terms.locks().find(|lock| terms.has_several() && self.is_blocked_on(lock, acquire, position, key));
+        Outcome::Held(self.held_by(by, acquire, of_several.unwrap_or(&acquire.lock)))
     }
 
     fn held_by(&self, by: &Caller, acquire: &Acquire, lock: &LockKey) -> HeldBy {

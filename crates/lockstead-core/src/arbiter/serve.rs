@@ -11,6 +11,9 @@
 //! locks waits in the queue of each, and holds none of them until it gets all. A later request is granted before an
 //! earlier one only if it leaves room for the earlier one. `pass.rs` has the one exception.
 //!
+//! A request for a pool waits in the queue of each of its locks too, but is granted as soon as it fits on one of them.
+//! It gets the first such lock of its list, and leaves the other queues.
+//!
 //! A request that fits still waits in three cases:
 //! - Its owner has a hold or an earlier waiter for the lock, on other terms. (On the same terms they share one hold.)
 //! - It is a waiter whose position is only kept for its client's next request: see [`Waiter::kept_until`].
@@ -45,18 +48,16 @@ use crate::table::Lookup;
 use crate::terms::{Load, Terms};
 
 impl RoundBuilder<'_> {
-    /// The first lock that blocks a request at `position`; `None` if the queue rule lets it have all its locks now.
-    pub(super) fn blocking_lock<'a>(
+    /// Whether the queue rule keeps a request at `position` from this one of its locks.
+    pub(super) fn is_blocked_on(
         &self,
-        acquire: &'a Acquire,
+        lock: &LockKey,
+        acquire: &Acquire,
         position: QueuePosition,
         key: Option<&KeyName>,
-    ) -> Option<&'a LockKey> {
-        let terms = acquire.terms();
-        terms.locks().find(|lock| {
-            !self.load_before(lock, position).with(terms.share).fits()
-                || self.is_blocked_by_owner(lock, acquire, position, key)
-        })
+    ) -> bool {
+        !self.load_before(lock, position).with(acquire.terms().share).fits()
+            || self.is_blocked_by_owner(lock, acquire, position, key)
     }
 
     /// The load of a lock's holds and of its waiters before `position`. Counting stops once the load is over the limit,
@@ -167,8 +168,8 @@ impl RoundBuilder<'_> {
     /// freed. Returns false if the entry became full.
     fn serve(&mut self, lock: &LockKey, freed: Load, until: QueuePosition) -> bool {
         // The first waiter that does not fit, cached for each of the waiters' other locks. A grant turns a waiter into
-        // a hold with the same load, so the cache stays right. A refusal frees load and can make the cache too strict,
-        // but it also marks the refused waiter's locks as due, so they are served again.
+        // a hold with the same load, so the cache stays right. A refusal or a grant from a pool frees load, and can make
+        // the cache and `load` too strict. But it also marks the waiter's locks as due, so they are served again.
         let mut first_blocked: HashMap<LockKey, QueuePosition> = HashMap::new();
         // `load` counts the holds and every waiter up to `cursor`, whether it was granted or not.
         let (mut load, mut cursor) = (self.view.of(lock).load(), None);
@@ -186,26 +187,29 @@ impl RoundBuilder<'_> {
             let terms = acquire.terms();
             cursor = Some(position);
             self.examined += terms.places();
-            let is_blocked_on = |other: &LockKey| {
-                other != lock
-                    && *first_blocked.entry(other.clone()).or_insert_with(|| self.first_blocked(other)) <= position
+            let has_room = |other: &LockKey| {
+                other == lock
+                    || position < *first_blocked.entry(other.clone()).or_insert_with(|| self.first_blocked(other))
             };
-            if terms.locks().any(is_blocked_on) {
-                continue;
-            }
-            if !self.grant_to_waiter(position, position) {
+            if let Some(granted) = terms.lock_to_grant(has_room).cloned()
+                && !self.grant_to_waiter(position, &granted, position)
+            {
                 return false;
             }
         }
     }
 
-    /// Grants to a waiter that fits on all its locks, as the caller has checked. Returns false only if the entry is
-    /// full.
+    /// Grants to a waiter under `lock`, where it fits as the caller has checked. Returns false only if the entry is full.
     ///
     /// The waiter stays in the queue if its position is only kept for its next request, or if its owner has a hold, or
     /// a waiter on other terms before `owner_until`. It is refused if its API key no longer allows the request, or if a
     /// limit or its job record forbids the grant.
-    pub(super) fn grant_to_waiter(&mut self, position: QueuePosition, owner_until: QueuePosition) -> bool {
+    pub(super) fn grant_to_waiter(
+        &mut self,
+        position: QueuePosition,
+        lock: &LockKey,
+        owner_until: QueuePosition,
+    ) -> bool {
         let Some(Waiter { by, acquire, kept_until: None, .. }) = self.arbiter.queues.at(position) else { return true };
         let terms = acquire.terms();
         let authorized = self.authorize_acquire(by, terms);
@@ -218,10 +222,19 @@ impl RoundBuilder<'_> {
             return false;
         }
         let Some(waiter) = self.arbiter.queues.remove(position) else { return true };
-        match authorized.and_then(|key| self.grant(&waiter.acquire, &waiter.requests, key.as_ref())) {
-            Ok(()) => self.push_undo(Undo::Waiter { now_at: None, before: Some(waiter) }),
-            Err(refusal) => self.refuse_waiter(waiter, &refusal),
+        if let Err(refusal) =
+            authorized.and_then(|key| self.grant(&waiter.acquire, lock, &waiter.requests, key.as_ref()))
+        {
+            self.refuse_waiter(waiter, &refusal);
+            return true;
         }
+        let terms = waiter.acquire.terms();
+        if terms.is_pool {
+            // The waiters behind it may fit now on the locks that it did not get.
+            self.mark_due(terms, None);
+            self.count_freed_locks(terms);
+        }
+        self.push_undo(Undo::Waiter { now_at: None, before: Some(waiter) });
         true
     }
 

@@ -49,9 +49,11 @@ pub(crate) enum Bug {
     DecidesBeforeAppend,
     /// A round does not see the entries in flight.
     FlightsUnseen,
+    /// The retry of a request for a pool looks for its grant only under the first name, so it may take a second lock.
+    RetryTakesSecond,
 }
 
-pub(crate) const NAMED: [(&str, Bug); 21] = [
+pub(crate) const NAMED: [(&str, Bug); 22] = [
     ("follower-expires", Bug::FollowerExpires),
     ("lease-restarts", Bug::LeaseRestarts),
     ("stale-denial", Bug::StaleDenial),
@@ -73,6 +75,7 @@ pub(crate) const NAMED: [(&str, Bug); 21] = [
     ("frequent-refusals", Bug::FrequentRefusals),
     ("decides-before-append", Bug::DecidesBeforeAppend),
     ("flights-unseen", Bug::FlightsUnseen),
+    ("retry-takes-second", Bug::RetryTakesSecond),
 ];
 
 impl Bug {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lockstead_core::jobs::RunResult;
-use lockstead_core::{Caller, Extent, Op, Share, Terms};
+use lockstead_core::{Acquire, Caller, Extent, Hold, Op, Share, Terms};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -62,14 +62,29 @@ impl Relay {
         let is_known = |by: &Caller| self.node.machine.with(|state| state.table.keys().of_caller(by).is_some());
         match (self.bug, &mut request.op) {
             (Bug::BreakFrees, Op::Break(breaking)) => breaking.holder_is_dead = true,
-            (Bug::PermitTooMany, Op::Acquire(acquire)) => acquire.extent = one_permit_more(acquire.terms()),
-            (Bug::HalfOfSet, Op::Acquire(acquire)) => acquire.extent = half_of_set(acquire.terms()),
+            (Bug::PermitTooMany, Op::Acquire(acquire)) if !acquire.terms().is_pool => {
+                acquire.extent = one_permit_more(acquire.terms());
+            }
+            (Bug::HalfOfSet, Op::Acquire(acquire)) if !acquire.terms().is_pool => {
+                acquire.extent = half_of_set(acquire.terms());
+            }
+            (Bug::RetryTakesSecond, Op::Acquire(acquire)) if acquire.terms().is_pool => self.overlook_grant(acquire),
             (Bug::DoubleSuccess, Op::Release(release)) => release.result = release.result.and(Some(RunResult::Failed)),
             (Bug::KeysOnArrival, _) if is_known(&request.by) => request.by = Caller::Trusted,
             (Bug::DeadWaiterGranted | Bug::WithdrawnProposed, _) => return self.detach(request, queue),
             _ => {}
         }
         request
+    }
+
+    /// Takes a further lock out of a pool if an earlier try of the request holds it.
+    fn overlook_grant(&self, acquire: &mut Acquire) {
+        let is_own = |hold: &Hold| hold.request_id.is_some() && hold.request_id == acquire.request_id;
+        let terms = acquire.terms();
+        let others = self.node.machine.with(|state| {
+            terms.further().filter(|lock| !state.table.holds(lock).iter().any(is_own)).cloned().collect()
+        });
+        acquire.extent = Extent::of_pool(terms.share, others);
     }
 
     /// Puts a caller that never leaves in the place of the real one, so that the leader task gives no grant back.

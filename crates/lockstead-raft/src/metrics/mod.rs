@@ -112,7 +112,7 @@ impl ReplicaMetrics {
     /// Counts an answer that this node decided as leader.
     pub(crate) fn count(&self, answer: &Answer) {
         let code = match &answer.outcome {
-            Outcome::Granted(_) => {
+            Outcome::Granted(_) | Outcome::GrantedFromPool(..) => {
                 self.grants.inc();
                 self.wait_seconds.observe(Duration::from_millis(answer.waited_ms).as_secs_f64());
                 return;

@@ -265,12 +265,33 @@ fn only_requests_and_outcomes_of_level_2_get_the_new_frames() {
         extent: Extent::new(Share::semaphore(2, 8).unwrap(), Vec::new()),
         due: None,
     };
+    let pool = Acquire { extent: Extent::of_pool(Share::SHARED, vec![lock()]), ..acquire.clone() };
+    let call = PeerCall::decide(Caller::Trusted, Op::Acquire(pool));
+    assert_eq!(call.level(), Level::THREE);
+    check_equal(&call, &format!("0a 00 00 {LOCK} fb3075 08 09 00 00 0a 00 00 01 03 00 01 {LOCK} 00"));
     let call = PeerCall::decide(Caller::Trusted, Op::Acquire(acquire));
     assert_eq!(call.level(), Level::TWO);
     check_equal(&call, &format!("0a 00 00 {LOCK} fb3075 08 09 00 00 0a 00 00 01 01 010208 00 00"));
     let held = HeldBy { unshown: Unshown { holders: 3, permits: 4 }, lock: Some(lock()), ..HeldBy::default() };
     check_equal(&PeerAnswer::decided(Outcome::Held(held), 5), &format!("0e 01 00 00 00 00 0304 01 {LOCK} 00 05"));
     check_equal(&PeerAnswer::decided(Outcome::NeedsUpgrade, 5), "0e 0e 05");
+}
+
+#[test]
+fn terms_and_grants_from_pools_lie_in_these_bytes() {
+    let terms = TermsView { locks: vec![lock()], ..TermsView::default() };
+    for (via, is_pool, kind) in [
+        (Via::Native, false, "00"),
+        (Via::Redis, false, "01"),
+        (Via::Terraform, false, "02"),
+        (Via::Native, true, "03"),
+    ] {
+        check_equal(&TermsView { via, is_pool, ..terms.clone() }, &format!("0101 01 {LOCK} {kind}"));
+    }
+    let (fence, token, ttl) = (Fence(9), Token([0xab; 16]), Ttl::DEFAULT);
+    let grant = Grant { fence, token, ttl, left_ms: 7, renewed: false, term: 3, fresh: true };
+    let answer = PeerAnswer::decided(Outcome::GrantedFromPool(grant, lock()), 5);
+    check_equal(&answer, &format!("0e 17 09 {TOKEN} fb3075 07 00 03 01 {LOCK} 05"));
 }
 
 #[test]

@@ -34,7 +34,7 @@ impl Reply {
     /// Other holds stay as they were at the decision. Only the leader knows how far lease time has advanced since.
     pub(super) fn aged(mut self, age: impl FnOnce(u64) -> u64) -> Result<Self, SubmitError> {
         let left_ms = match &mut self.outcome {
-            Outcome::Granted(grant) => &mut grant.left_ms,
+            Outcome::Granted(grant) | Outcome::GrantedFromPool(grant, _) => &mut grant.left_ms,
             Outcome::Renewed(renewal) => &mut renewal.left_ms,
             Outcome::Held(_)
             | Outcome::Got(_)

@@ -114,7 +114,7 @@ impl Requests {
         let Decision { outcome, waited_ms, decided_at } = decision.await?;
         let passed_ms = self.node.host.clock.elapsed().ms_since_at_most(decided_at);
         // If no time is left, the client won't learn of the grant, so it is given back.
-        if matches!(&outcome, Outcome::Granted(grant) if grant.left_ms <= passed_ms)
+        if outcome.grant().is_some_and(|grant| grant.left_ms <= passed_ms)
             && let Some(give_back) = request.op.acquired_lock().and_then(|lock| outcome.give_back(lock))
         {
             self.leader.give_back(give_back);

@@ -18,7 +18,10 @@ pub(crate) type Serial = usize;
 /// An acquire, over all its tries.
 #[derive(Default)]
 pub(crate) struct Request {
+    /// For a pool, this is its first lock, until the client is told which it has got.
     pub(crate) locks: Vec<LockKey>,
+    /// Empty unless it asks for any one of these.
+    pub(crate) pool: Vec<LockKey>,
     pub(crate) share: Share,
     pub(crate) key: Option<KeyName>,
     /// The period of a run that must not succeed twice.
@@ -73,6 +76,10 @@ impl Judge {
         self.requests[serial].facts.tries += 1;
     }
 
+    pub(crate) fn granted_from_pool(&mut self, serial: Serial, lock: &LockKey) {
+        self.requests[serial].locks = vec![lock.clone()];
+    }
+
     /// Notes that every try of a request has ended with an answer that says: nothing was changed.
     pub(crate) fn refused(&mut self, serial: Serial) {
         self.requests[serial].facts.is_refused = true;
@@ -97,8 +104,13 @@ impl Judge {
         let granted = Granted { fence: hold.fence, term: self.term(), shares: terms.locks().map(shares).collect() };
         self.requests[serial].facts.grants.push(granted);
         let request = &self.requests[serial];
-        if !terms.locks().eq(&request.locks) || terms.share != request.share {
+        let is_from_pool = !terms.has_several() && request.pool.contains(&hold.lock);
+        if !(is_from_pool || terms.locks().eq(&request.locks)) || terms.share != request.share || terms.is_pool {
             fail(Rule::Terms, Some(&hold.lock), format!("request {serial} gets other terms: {terms:?}"));
+        }
+        let has_same_id = |other: &&Hold| other.request_id.is_some() && other.request_id == hold.request_id;
+        if is_from_pool && self.holds.values().filter(has_same_id).count() > 1 {
+            fail(Rule::Terms, Some(&hold.lock), format!("request {serial} gets a second lock of its pool"));
         }
         if let Some(key) = &request.key
             && (revoked.contains(key) || self.table().keys().get(key).is_some_and(Key::is_revoked))
@@ -143,10 +155,10 @@ impl Judge {
     /// Checks that a later request has left room for a waiter that was granted just now, if it went first.
     fn check_order(&self, waiter: Serial, later: Serial) {
         count(Rare::OrderJudged);
-        let Request { locks, share, .. } = &self.requests[waiter];
+        let Request { locks, pool, share, .. } = &self.requests[waiter];
         let grants = self.requests[later].facts.grants.iter().filter(|granted| granted.term == self.term());
         for (lock, shares) in grants.flat_map(|granted| &granted.shares) {
-            if locks.contains(lock) && !fit(shares.iter().copied().chain([*share])) {
+            if (locks.contains(lock) || pool.contains(lock)) && !fit(shares.iter().copied().chain([*share])) {
                 fail(
                     Rule::Order,
                     Some(lock),

@@ -91,6 +91,8 @@ impl Client {
         if let Some(serial) = acquire {
             judge.lock().tries(serial);
         }
+        // A retry must find its grant under any name of a pool, so these responses are lost more often.
+        let lost_percent = if is_for_pool(&op) { 20 } else { 2 };
         let submit = |replica: Arc<Replica>| async move {
             let mut unanswered = Unanswered(acquire.map(|serial| (judge, serial, replica.id())));
             let reply = replica.submit(by, op, Duration::from_millis(time_left_ms)).await;
@@ -98,7 +100,7 @@ impl Client {
             reply
         };
         let result = self.world.call(number, patience_ms, submit).await;
-        let is_lost = self.dice.percent(2);
+        let is_lost = self.dice.percent(lost_percent);
         let (text, result) = match result {
             Ok(_) if is_lost => ("the response is lost".to_owned(), Err(Undecided::Unknown)),
             Ok(Ok(reply)) => (answered(&reply), Ok(reply)),
@@ -128,8 +130,12 @@ impl Drop for Unanswered {
     }
 }
 
+fn is_for_pool(op: &Op) -> bool {
+    matches!(op, Op::Acquire(acquire) if acquire.terms().is_pool)
+}
+
 fn asked(op: &Op) -> String {
-    let names = op.locks().map(LockKey::name).collect::<Vec<_>>().join(" and ");
+    let names = op.locks().map(LockKey::name).collect::<Vec<_>>().join(if is_for_pool(op) { " or " } else { " and " });
     match op {
         Op::Acquire(acquire) => {
             let (share, ttl_ms, wait_ms) = (acquire.terms().share, acquire.ttl.as_ms(), acquire.wait_ms);
@@ -154,7 +160,7 @@ fn asked(op: &Op) -> String {
 fn answered(Reply { outcome, waited_ms }: &Reply) -> String {
     let fences = |holders: &[HolderView]| holders.iter().map(|holder| short(holder.fence)).collect::<Vec<_>>();
     match outcome {
-        Outcome::Granted(grant) => {
+        Outcome::Granted(grant) | Outcome::GrantedFromPool(grant, _) => {
             format!("granted {}, waited {waited_ms} ms, left {} ms", short(grant.fence), grant.left_ms)
         }
         Outcome::Renewed(renewal) => format!("renewed {}, left {} ms", short(renewal.fence), renewal.left_ms),

@@ -69,14 +69,14 @@ pub(super) fn break_of(lock: LockKey, fence: Fence) -> Break {
 
 impl Client {
     pub(super) async fn hold(&self) {
-        let wish = self.wish().await;
-        let Some(mut grant) = self.acquire(&wish).await else { return };
+        let mut wish = self.wish().await;
+        let Some(mut grant) = self.acquire(&mut wish).await else { return };
         for _ in 0..self.dice.pick(&[0, 0, 1, 2, 6]) {
             if !self.pause(1..=grant.ttl.as_ms() / 2).await {
                 break;
             }
             if wish.acquire.owner.is_some() && self.dice.percent(40) {
-                grant = self.acquire(&wish).await.unwrap_or(grant);
+                grant = self.acquire(&mut wish).await.unwrap_or(grant);
             } else {
                 self.renew(&wish, &grant, Ending::No).await;
             }
@@ -106,7 +106,14 @@ impl Client {
         } else if self.sometimes(Kind::Semaphore, 40) {
             share = Share::semaphore(dice.pick(&[1, 1, 2]), dice.pick(&[2, 3, 3, 4])).expect("within the limit");
         }
-        if due.is_none() && self.sometimes(Kind::Set, 25) {
+        let mut pool = Vec::new();
+        if due.is_none() && self.sometimes(Kind::Pool, 30) {
+            for lock in [locks[0].clone(), self.any_lock(), self.any_lock()] {
+                if !pool.contains(&lock) {
+                    pool.push(lock);
+                }
+            }
+        } else if due.is_none() && self.sometimes(Kind::Set, 25) {
             locks.extend([self.any_lock(), self.any_lock()]);
             locks.sort();
             locks.dedup();
@@ -114,9 +121,10 @@ impl Client {
         let behind = if dice.percent(40) { self.waiters_of(&locks[0]).await } else { Vec::new() };
         let (by, key) = self.any_key();
         let period = due.as_ref().map(|due| due.period).filter(|_| locks[0].name() != RESET_JOB);
-        let request = Request { locks: locks.clone(), share, key, period, behind, ..Request::default() };
+        let request =
+            Request { locks: locks.clone(), pool: pool.clone(), share, key, period, behind, ..Request::default() };
         let serial = self.world.judge.lock().register(request);
-        let has_owner = due.is_none() && self.sometimes(Kind::Owner, 25);
+        let has_owner = due.is_none() && pool.is_empty() && self.sometimes(Kind::Owner, 25);
         let plain = plain_acquire(locks.remove(0), serial, ttl(dice.magnitude(100..=TTL_MS_MAX)));
         let acquire = Acquire {
             wait_ms: if dice.percent(25) { 0 } else { dice.magnitude(50..=WAIT_MS_MAX) },
@@ -124,7 +132,7 @@ impl Client {
             request_id: plain.request_id.clone().filter(|_| dice.percent(if has_owner { 30 } else { 90 })),
             delay_ms: if self.sometimes(Kind::Delay, 30) { dice.within(1..=DELAY_MS_MAX) } else { 0 },
             mode: share.mode(),
-            extent: Extent::new(share, locks),
+            extent: if pool.is_empty() { Extent::new(share, locks) } else { Extent::of_pool(share, pool.split_off(1)) },
             due: due.map(Box::new),
             ..plain
         };
@@ -139,7 +147,8 @@ impl Client {
         Due { schedule, at: WallTime(at), period: WallTime(at - at % PERIOD_MS), agreeing_zones: Vec::new() }
     }
 
-    async fn acquire(&self, wish: &Wish) -> Option<Grant> {
+    /// After a grant from a pool, the wish is for the lock that was granted.
+    async fn acquire(&self, wish: &mut Wish) -> Option<Grant> {
         let (first_sent, mut is_refused) = (now(), true);
         let (serial, may_repeat) = (wish.serial, wish.acquire.request_id.is_some() || wish.acquire.owner.is_some());
         for _ in 0..TRIES_MAX {
@@ -154,7 +163,15 @@ impl Client {
             }
             match self.send(call, &wish.by, Op::Acquire(Acquire { wait_ms, queued_ms, ..wish.acquire.clone() })).await {
                 Ok(reply) => {
-                    if let Outcome::Granted(grant) = reply.outcome {
+                    if let Outcome::GrantedFromPool(grant, lock) = &reply.outcome {
+                        if !grant.fresh && !is_refused && *lock != wish.acquire.lock {
+                            count(Rare::RetryFoundPoolGrant);
+                        }
+                        self.world.judge.lock().granted_from_pool(serial, lock);
+                        wish.acquire.extent = Extent::new(wish.acquire.terms().share, Vec::new());
+                        wish.acquire.lock = lock.clone();
+                    }
+                    if let Some(grant) = reply.outcome.grant().cloned() {
                         if !grant.fresh && !is_refused {
                             count(Rare::RetryFoundGrant);
                         }

@@ -43,10 +43,11 @@ pub(crate) enum Kind {
     Keys,
     List,
     Watch,
+    Pool,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 12] = [
+    pub(crate) const ALL: [Self; 13] = [
         Self::Shared,
         Self::Semaphore,
         Self::Set,
@@ -59,6 +60,7 @@ impl Kind {
         Self::Keys,
         Self::List,
         Self::Watch,
+        Self::Pool,
     ];
 }
 

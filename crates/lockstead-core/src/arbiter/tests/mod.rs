@@ -16,6 +16,7 @@ mod script_in_flight;
 mod script_jobs;
 mod script_keys;
 mod script_long_waits;
+mod script_pools;
 mod script_restate;
 mod script_swap;
 mod script_take_back;
@@ -48,7 +49,7 @@ const WALL_START_MS: u64 = 1_700_000_000_000;
 /// - `limits locks=N held_bytes=N bytes=N sweep=N jobs=N`, `hold-off MS`, `level N` before anything else
 /// - `time MS [late=MS]`: sets lease time and the node's clock, and how much later it may turn out to have been
 /// - `N acquire OWNER LOCK [ttl= wait= rid= queued= delay= ends= label= unless-done]`, owner `-` for none; `LOCK` may
-///   be several, as in `K+L`; with `shared`, or `of=LIMIT [permits=]`; with `period=SECOND [zone= agreeing=]`;
+///   be several, as in `K+L`, or a pool, as in `L|K`; with `shared`, or `of=LIMIT [permits=]`; with `period=SECOND [zone= agreeing=]`;
 ///   with `labels=KEY:VALUE,…`, whose values are printed in the order of their keys
 /// - `N release … result=done|failed|EXIT_CODE`, `N job LOCK #FENCE reset|forget`, `N pause LOCK`, `N resume LOCK`,
 ///   `N declare - LOCK period=SECOND [zone= agreeing= hourly overdue=]`
@@ -193,8 +194,11 @@ fn labels(words: &[&str]) -> Metadata {
 }
 
 fn acquire(words: &[&str]) -> Acquire {
-    let mut locks: Vec<_> = words[2].split('+').map(lock_key).collect();
-    locks.sort();
+    let is_pool = words[2].contains('|');
+    let mut locks: Vec<_> = words[2].split_terminator(['+', '|']).map(lock_key).collect();
+    if !is_pool {
+        locks.sort();
+    }
     let share = match option(words, "of") {
         Some(limit) => {
             Share::semaphore(number(words, "permits", 1).try_into().unwrap(), limit.parse().unwrap()).unwrap()
@@ -213,7 +217,7 @@ fn acquire(words: &[&str]) -> Acquire {
         metadata: labels(words),
         unless_done: words.contains(&"unless-done"),
         mode: share.mode(),
-        extent: Extent::new(share, locks),
+        extent: if is_pool { Extent::of_pool(share, locks) } else { Extent::new(share, locks) },
         due: option(words, "period").map(|second| {
             let zone = |name| ZoneName::parse(name).unwrap();
             let period = WallTime(WALL_START_MS + second.parse::<u64>().unwrap() * 1_000);
@@ -398,7 +402,7 @@ impl Script {
         let printed = show_round(&round);
         assert_eq!(round.restated, printed.iter().map(|line| line.matches("again ").count() as u64).sum::<u64>());
         for answer in &round.answers {
-            if let Outcome::Granted(grant) = &answer.outcome {
+            if let Some(grant) = answer.outcome.grant() {
                 self.tokens.insert(grant.fence.0, grant.token);
             }
         }
@@ -527,6 +531,9 @@ fn show_outcome(outcome: &Outcome) -> String {
             let fresh = if grant.fresh { " fresh" } else { "" };
             let renewed = if grant.renewed { " renewed" } else { "" };
             format!("granted #{} ttl={} left={}{fresh}{renewed}", grant.fence.0, grant.ttl.as_ms(), grant.left_ms)
+        }
+        Outcome::GrantedFromPool(grant, lock) => {
+            format!("{} {}", lock.name(), show_outcome(&Outcome::Granted(grant.clone())))
         }
         Outcome::Held(held) => {
             let why = if held.is_done { "done" } else { "held" };

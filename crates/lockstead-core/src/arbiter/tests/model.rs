@@ -1,4 +1,4 @@
-//! Random histories of shared locks, semaphores, sets, swaps and scheduled jobs, against an independent model.
+//! Random histories of shared locks, semaphores, sets, pools, swaps and scheduled jobs, against an independent model.
 //!
 //! The arbiter has to give the same answers, holds and job records through full batches, refused batches, batches in
 //! flight, restating, failovers and snapshots. `model_draw.rs` draws the histories. The model is in `model_locks.rs`,
@@ -7,7 +7,7 @@
 use proptest::prelude::*;
 use proptest::sample::Index;
 
-use super::model_draw::{Ask, Clients, Event, history, job_ask, lock_ask, swap_ask};
+use super::model_draw::{Ask, Clients, Event, history, job_ask, lock_ask, pool_ask, swap_ask};
 use super::model_locks::{Model, Said, respects_all_limits, takes};
 use super::seed::check_random;
 use super::*;
@@ -17,6 +17,11 @@ const LOCKS: [&str; 3] = ["K", "L", "M"];
 #[test]
 fn the_arbiter_answers_as_the_queue_rule_says() {
     check_random(400, &history(lock_ask()), check_history);
+}
+
+#[test]
+fn a_request_for_a_pool_gets_one_lock_as_soon_as_it_fits_on_any() {
+    check_random(400, &history(prop_oneof![12 => pool_ask(), 1 => swap_ask()]), check_history);
 }
 
 #[test]
@@ -45,6 +50,9 @@ fn is_predicted(outcome: &Outcome, said: &Said) -> bool {
     match (said, outcome) {
         (Said::Granted { fence, renewed }, Outcome::Granted(grant)) => {
             (grant.fence, grant.renewed) == (*fence, *renewed)
+        }
+        (Said::GrantedFromPool(fence, lock), Outcome::GrantedFromPool(grant, granted)) => {
+            (grant.fence, granted, grant.renewed) == (*fence, lock, false)
         }
         (Said::Held { running_period }, Outcome::Held(held)) => held.running_period == *running_period,
         (Said::Renewed, Outcome::Renewed(_)) | (Said::Broken, Outcome::Broken(_) | Outcome::BrokenSeveral(..)) => true,
@@ -122,6 +130,14 @@ impl World {
     }
 
     fn pass(&mut self, ms: u64) {
+        let unordered = self.model.unordered_wait_ends(self.model.now + ms);
+        for number in &unordered {
+            self.run(&format!("cancel {number}"));
+            self.model.leave(*number);
+        }
+        if !unordered.is_empty() {
+            self.round(&[], &[], false);
+        }
         // The model ends a hold at its deadline, but the sweep finds only holds that the table has.
         self.apply_all();
         self.run(&format!("time {}", self.script.now_ms + ms));

@@ -76,8 +76,21 @@ pub(super) fn history(ask: impl Strategy<Value = Ask>) -> impl Strategy<Value = 
 /// An acquire, release, renewal or break.
 pub(super) fn lock_ask() -> impl Strategy<Value = Ask> {
     prop_oneof![
-        8 => acquire_line().prop_map(Ask::Acquire),
+        8 => acquire_line(&["K", "K", "K", "L", "L", "M", "K+L", "L+K", "L+M", "M+K", "K+L+M"], &["-", "-", "-", "A", "B"]),
         4 => on_hold("release", &[""]),
+        1 => on_hold("renew", &["ttl=1000"]),
+        1 => on_hold("break", &["", "", "dead"]),
+    ]
+}
+
+/// As [`lock_ask`], with pools. Sets have no owner here: a grant from a pool frees several queues at once, and then no
+/// rule says which of an owner's waiters is the first to be told of their common hold.
+pub(super) fn pool_ask() -> impl Strategy<Value = Ask> {
+    prop_oneof![
+        6 => acquire_line(&["K|L", "K|L", "L|K", "M|L", "K|L|M", "K|L|M", "M|K|L", "K|"], &["-"]),
+        4 => acquire_line(&["K", "K", "L", "M"], &["-", "-", "A"]),
+        3 => acquire_line(&["K+L", "L+M", "M+K", "K+L+M"], &["-"]),
+        5 => on_hold("release", &[""]),
         1 => on_hold("renew", &["ttl=1000"]),
         1 => on_hold("break", &["", "", "dead"]),
     ]
@@ -126,12 +139,11 @@ fn on_hold(verb: &'static str, rests: &'static [&'static str]) -> impl Strategy<
     (any::<Index>(), select(rests)).prop_map(move |(index, rest)| Ask::OnHold(index, verb, rest))
 }
 
-fn acquire_line() -> impl Strategy<Value = String> {
-    let locks = select(&["K", "K", "K", "L", "L", "M", "K+L", "L+K", "L+M", "M+K", "K+L+M"][..]);
+fn acquire_line(locks: &'static [&str], owners: &'static [&str]) -> impl Strategy<Value = Ask> {
     let share =
         select(&["", "shared", "shared", "shared", "of=2", "of=4", "of=4", "of=4 permits=3", "of=8 permits=2"][..]);
-    (locks, share, select(&["-", "-", "-", "A", "B"][..]), id_and_times())
-        .prop_map(|(locks, share, owner, rest)| format!("acquire {owner} {locks} {share} {rest}"))
+    (select(locks), share, select(owners), id_and_times())
+        .prop_map(|(locks, share, owner, rest)| Ask::Acquire(format!("acquire {owner} {locks} {share} {rest}")))
 }
 
 /// A success for period 61 or 62 is too far ahead of the clock during the first seconds of a history.

@@ -12,6 +12,7 @@ pub(super) enum Said {
         fence: Fence,
         renewed: bool,
     },
+    GrantedFromPool(Fence, LockKey),
     Held {
         running_period: Option<WallTime>,
     },
@@ -41,12 +42,16 @@ pub(super) struct Queued {
 
 /// The new fences in the log. They are all that the model takes from the arbiter, because no rule orders the grants of
 /// one moment on different locks. If the arbiter made no such hold, the model gets fence 0, and the comparison fails.
+///
+/// Nor does a rule order the ends of one moment. So the model also takes the lock that a waiter got from its pool, and
+/// only checks that it fitted there.
 #[derive(Default)]
 pub(super) struct Fences {
     pub(super) last: Fence,
     /// The fences of acquires that the model has not used yet.
     granted: BTreeSet<Fence>,
     by_request: BTreeMap<u64, Fence>,
+    pool_locks: BTreeMap<u64, LockKey>,
     /// The fences of swaps that the model has not used yet, oldest first.
     taken: VecDeque<Fence>,
 }
@@ -70,6 +75,11 @@ fn overlap(one: &Acquire, other: &Acquire) -> bool {
 
 pub(super) fn takes(asked: &Acquire, lock: &LockKey) -> bool {
     asked.terms().locks().any(|taken| taken == lock)
+}
+
+/// What a request for a pool holds once it has got `lock`.
+fn narrowed(asked: &Acquire, lock: &LockKey) -> Acquire {
+    Acquire { lock: lock.clone(), extent: Extent::new(asked.terms().share, Vec::new()), ..asked.clone() }
 }
 
 fn has_same_owner(one: &Acquire, other: &Acquire) -> bool {
@@ -111,8 +121,11 @@ impl Fences {
             }
         }
         for answer in answers {
-            if let Outcome::Granted(grant) = &answer.outcome {
+            if let Some(grant) = answer.outcome.grant() {
                 self.by_request.insert(answer.number.0, grant.fence);
+            }
+            if let Outcome::GrantedFromPool(_, lock) = &answer.outcome {
+                self.pool_locks.insert(answer.number.0, lock.clone());
             }
         }
     }
@@ -151,29 +164,59 @@ impl Model {
         (i64::try_from(self.now).unwrap() - i64::try_from(asked.queued_ms).unwrap(), number)
     }
 
-    fn fits(&self, Queued { position, asked, .. }: &Queued) -> bool {
-        let earlier = || self.queue.iter().filter(|other| other.position < *position).map(|other| &other.asked);
-        let fits_on = |lock| {
-            let all = self.holds.iter().map(|hold| &hold.asked).chain(earlier()).chain([asked]);
-            respects_all_limits(
-                &all.filter(|other| takes(other, lock)).map(|other| other.terms().share).collect::<Vec<_>>(),
-            )
-        };
+    fn earlier(&self, position: (i64, u64)) -> impl Iterator<Item = &Acquire> {
+        self.queue.iter().filter(move |other| other.position < position).map(|other| &other.asked)
+    }
+
+    fn fits_on(&self, Queued { position, asked, .. }: &Queued, lock: &LockKey) -> bool {
+        let all = self.holds.iter().map(|hold| &hold.asked).chain(self.earlier(*position)).chain([asked]);
+        respects_all_limits(
+            &all.filter(|other| takes(other, lock)).map(|other| other.terms().share).collect::<Vec<_>>(),
+        )
+    }
+
+    fn fits(&self, waiter @ Queued { position, asked, .. }: &Queued) -> bool {
+        if asked.terms().is_pool {
+            let granted = self.fences.pool_locks.get(&waiter.requests[0].0);
+            return granted.is_some_and(|lock| takes(asked, lock) && self.fits_on(waiter, lock));
+        }
         let live = self.holds.iter().filter(|hold| !hold.is_cooldown).map(|hold| &hold.asked);
-        let mut rivals = live.chain(earlier().filter(|other| other.terms() != asked.terms()));
-        asked.terms().locks().all(fits_on) && !rivals.any(|other| has_same_owner(asked, other) && overlap(asked, other))
+        let mut rivals = live.chain(self.earlier(*position).filter(|other| other.terms() != asked.terms()));
+        asked.terms().locks().all(|lock| self.fits_on(waiter, lock))
+            && !rivals.any(|other| has_same_owner(asked, other) && overlap(asked, other))
+    }
+
+    /// The first lock of its pool on which a request fits.
+    fn first_fitting(&self, waiter: &Queued) -> Option<LockKey> {
+        let terms = waiter.asked.terms();
+        terms.locks().find(|lock| terms.is_pool && self.fits_on(waiter, lock)).cloned()
+    }
+
+    /// The next waiter to be granted. If the arbiter has left a waiter for a pool waiting although it fits, it is granted
+    /// here, and the comparison fails.
+    fn next_grant(&mut self) -> Option<usize> {
+        self.queue.iter().position(|waiter| self.fits(waiter)).or_else(|| {
+            let (at, lock) = (0..self.queue.len()).find_map(|at| Some((at, self.first_fitting(&self.queue[at])?)))?;
+            self.fences.pool_locks.insert(self.queue[at].requests[0].0, lock);
+            Some(at)
+        })
     }
 
     pub(super) fn serve(&mut self) {
         self.queue.sort_by_key(|waiter| waiter.position);
-        while let Some(at) = self.queue.iter().position(|waiter| self.fits(waiter)) {
-            let waiter = self.queue.remove(at);
+        while let Some(at) = self.next_grant() {
+            let mut waiter = self.queue.remove(at);
             if let Some(refusal) = self.run_refusal(&waiter.asked) {
                 self.tell(&waiter, &refusal);
                 continue;
             }
             let fence = self.fences.of_grant(waiter.requests[0].0);
-            self.tell(&waiter, &Said::Granted { fence, renewed: false });
+            if waiter.asked.terms().is_pool {
+                waiter.asked = narrowed(&waiter.asked, &self.fences.pool_locks[&waiter.requests[0].0]);
+                self.tell(&waiter, &Said::GrantedFromPool(fence, waiter.asked.lock.clone()));
+            } else {
+                self.tell(&waiter, &Said::Granted { fence, renewed: false });
+            }
             let (mut asked, mut answered) = (waiter.asked, waiter.requests);
             let is_twin =
                 |other: &mut Queued| has_same_owner(&asked, &other.asked) && other.asked.terms() == asked.terms();
@@ -202,6 +245,7 @@ impl Model {
         let is_same = |other: &Acquire| {
             asked.owner == other.owner && asked.terms() == other.terms() && asked.period() == other.period()
         };
+        let is_plain = |other: &Acquire| other.owner.is_none() && other.due.is_none();
         let (live, reused) = (|hold: &&mut Holder| !hold.is_cooldown, Said::Exactly(Outcome::RequestIdReused));
         if let Some(waiter) = self.queue.iter_mut().find(|waiter| is_retry_of(&waiter.asked)) {
             if !is_same(&waiter.asked) {
@@ -210,8 +254,17 @@ impl Model {
             (waiter.position, waiter.asked) = (waiter.position.min(position), asked);
             waiter.requests.push(request);
             None
-        } else if let Some(hold) = self.holds.iter_mut().filter(live).find(|hold| is_retry_of(&hold.asked)) {
-            Some(if is_same(&hold.asked) { Said::Granted { fence: hold.fence, renewed: false } } else { reused })
+        } else if let Some(hold) = asked.terms().locks().find_map(|lock| {
+            self.holds.iter().find(|hold| !hold.is_cooldown && takes(&hold.asked, lock) && is_retry_of(&hold.asked))
+        }) {
+            let Holder { fence, asked: held, .. } = hold;
+            Some(if asked.terms().is_pool && held.terms() == narrowed(&asked, &held.lock).terms() && is_plain(held) {
+                Said::GrantedFromPool(*fence, held.lock.clone())
+            } else if is_same(held) {
+                Said::Granted { fence: *fence, renewed: false }
+            } else {
+                reused
+            })
         } else if let Some(refusal) = self.run_refusal(&asked) {
             Some(refusal)
         } else if let Some(hold) =
@@ -221,7 +274,10 @@ impl Model {
             hold.asked.delay_ms = hold.asked.delay_ms.max(asked.delay_ms);
             Some(Said::Granted { fence: hold.fence, renewed: true })
         } else {
-            self.queue.push(Queued { position, asked, requests: vec![request] });
+            let waiter = Queued { position, asked, requests: vec![request] };
+            // A request that needs no wait has no choice.
+            self.fences.pool_locks.extend(self.first_fitting(&waiter).map(|lock| (number, lock)));
+            self.queue.push(waiter);
             None
         }
     }
@@ -273,6 +329,14 @@ impl Model {
 
     pub(super) fn waiting(&self) -> impl Iterator<Item = (u64, u64)> {
         self.queue.iter().flat_map(|waiter| waiter.requests.iter().copied())
+    }
+
+    /// The requests whose wait ends at `then`, if a hold does too and somebody waits for a pool. No rule says which ends
+    /// first, but the order decides which lock that waiter gets, and which queues it leaves.
+    pub(super) fn unordered_wait_ends(&self, then: u64) -> Vec<u64> {
+        let matters = self.holds.iter().any(|hold| hold.deadline <= then)
+            && self.queue.iter().any(|waiter| waiter.asked.terms().is_pool);
+        self.waiting().filter(|(_, ends)| matters && *ends <= then).map(|(number, _)| number).collect()
     }
 
     fn end_waits(&mut self) {

@@ -38,7 +38,7 @@ const SKIPPED_BYTES_MAX: usize = 1 << 20;
 const SKIP_OVERHEAD_BYTES: usize = 32;
 
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
-    let about = "Take a lock: alone, shared, as a semaphore, or several at once. It stays yours until you release it, or until its TTL runs out without a renewal.";
+    let about = "Take a lock: alone, shared, as a semaphore, several at once, or any one of a pool. It stays yours until you release it, or until its TTL runs out without a renewal.";
     routes
         .add(Need::Key, Method::POST, ACQUIRE_PATH, about, post(acquire::<N>))
         .takes::<AcquireRequest>(&json!({"name": "jobs/nightly", "ttl_ms": 30_000, "wait_ms": 10_000}))
