@@ -10,7 +10,11 @@ import (
 )
 
 func (a acquisition) request() request {
-	return request{path: "/v1/locks/acquire", body: &a, decode: decodeGrant}
+	r := request{path: "/v1/locks/acquire", body: &a, decode: decodeGrant}
+	if a.AnyOf != nil {
+		r.decode = decodeGrantFrom(a.AnyOf)
+	}
+	return r
 }
 
 // acquire takes a lock, and also returns until when to count on it.
@@ -59,6 +63,9 @@ func (c *Client) acquire(ctx context.Context, body acquisition, b budget) (grant
 				c.passOnWarnings(body.Name, held.warnings)
 				c.warnIfMisscheduled(body, held)
 			}
+		}
+		if body.AnyOf != nil {
+			describePool(err)
 		}
 		// The program may exit right after an error, so the call waits a little for the clean-up.
 		switch {
@@ -159,7 +166,9 @@ func (l *leftovers) receive(kept uint64) {
 
 func (l *leftovers) release(x *try, kept uint64) {
 	if granted, ok := x.answer.(grant); ok && granted.Fence != kept && !granted.Renewed {
-		l.spawn(func() { _ = l.tries.client.release(context.Background(), l.body.Name, granted.Token) })
+		l.spawn(func() {
+			_ = l.tries.client.release(context.Background(), l.body.narrowedTo(granted).Name, granted.Token)
+		})
 	}
 }
 

@@ -47,6 +47,7 @@ func (l lease) deadline(sent time.Duration) time.Duration {
 // grant is the answer to an acquire.
 type grant struct {
 	lease
+	Name    string `json:"name"`
 	Token   string `json:"token"`
 	Fence   uint64 `json:"fence"`
 	Renewed bool   `json:"renewed"`

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -45,8 +46,9 @@ func (b byToken) appendJSON(text []byte) []byte {
 
 // acquisition is the body of an acquire.
 type acquisition struct {
-	Name       string
+	Name       string // of a pool: the first
 	Also       []string
+	AnyOf      []string // nil unless it asks for a pool
 	Mode       string
 	Limit      int
 	Permits    int
@@ -63,17 +65,21 @@ type acquisition struct {
 }
 
 // names returns a new slice of all names.
-func (a *acquisition) names() []string { return append([]string{a.Name}, a.Also...) }
+func (a *acquisition) names() []string {
+	if a.AnyOf != nil {
+		return slices.Clone(a.AnyOf)
+	}
+	return append([]string{a.Name}, a.Also...)
+}
 
 func (a *acquisition) appendJSON(text []byte) []byte {
-	if len(a.Also) == 0 {
+	switch {
+	case a.AnyOf != nil:
+		text = appendList(append(text, `{"any_of":`...), a.Name, a.AnyOf[1:])
+	case len(a.Also) > 0:
+		text = appendList(append(text, `{"names":`...), a.Name, a.Also)
+	default:
 		text = appendString(append(text, `{"name":`...), a.Name)
-	} else {
-		text = appendString(append(text, `{"names":[`...), a.Name)
-		for _, name := range a.Also {
-			text = appendString(append(text, ','), name)
-		}
-		text = append(text, ']')
 	}
 	text = appendStringIfAny(text, `,"mode":`, a.Mode)
 	text = appendNumberIfAny(text, `,"limit":`, int64(a.Limit))
@@ -181,6 +187,14 @@ func appendString(text []byte, value string) []byte {
 		}
 	}
 	return append(append(append(text, '"'), value...), '"')
+}
+
+func appendList(text []byte, first string, rest []string) []byte {
+	text = appendString(append(text, '['), first)
+	for _, value := range rest {
+		text = appendString(append(text, ','), value)
+	}
+	return append(text, ']')
 }
 
 func appendStringIfAny(text []byte, prefix, value string) []byte {

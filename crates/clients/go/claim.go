@@ -14,10 +14,11 @@ type claim struct {
 	owner          string   // or empty
 	names          []string // sorted
 	permits, limit int      // An exclusive lock is 1 of 1, and a shared one is 1 of any number.
+	isPool         bool     // It asks for any one of the names.
 }
 
 func (a *acquisition) claim() claim {
-	c := claim{names: a.names(), permits: cmp.Or(a.Permits, 1), limit: cmp.Or(a.Limit, 1)}
+	c := claim{names: a.names(), permits: cmp.Or(a.Permits, 1), limit: cmp.Or(a.Limit, 1), isPool: a.AnyOf != nil}
 	slices.Sort(c.names)
 	if a.Mode == "shared" {
 		c.limit = math.MaxInt
@@ -65,6 +66,13 @@ func (c *Client) warnIfWaitingForItself(ctx context.Context, asked claim) {
 		if c.mayShareClusterWith(h.client) && h.isHeld() {
 			own = append(own, h)
 		}
+	}
+	if asked.isPool {
+		if !slices.ContainsFunc(asked.names, func(name string) bool { return asked.fitsBeside(own, name) }) {
+			c.loggerOrDefault().Warn(fmt.Sprintf("every lock of the pool with %q is already held by this context, "+
+				"which now waits for itself", asked.names[0]))
+		}
+		return
 	}
 	for _, name := range asked.names {
 		if asked.fitsBeside(own, name) {

@@ -92,3 +92,35 @@ func TestPausedJobSaysWhy(t *testing.T) {
 		t.Errorf("got %+v", err)
 	}
 }
+
+// Calls that are made at the same time share batches.
+func TestCallsAtTheSameTimeGetDifferentLocksOfAPool(t *testing.T) {
+	client, name, _ := realCluster(t)
+	var pool []string
+	for letter := 'a'; letter <= 'z'; letter++ {
+		pool = append(pool, name+"/"+string(letter))
+	}
+	locks := make(chan *Lock)
+	for range pool {
+		go func() {
+			lock, err := client.LockAnyOf(t.Context(), pool, Options{})
+			if err != nil {
+				t.Error(err)
+			}
+			locks <- lock
+		}()
+	}
+	taken := map[string]*Lock{}
+	for range pool {
+		if lock := <-locks; lock != nil {
+			taken[lock.Name] = lock
+		}
+	}
+	for _, name := range pool {
+		if lock := taken[name]; lock == nil {
+			t.Errorf("nobody got %s", name)
+		} else if err := lock.Release(); err != nil {
+			t.Error(err)
+		}
+	}
+}

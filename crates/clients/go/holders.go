@@ -91,6 +91,7 @@ type WaiterState struct {
 	Names   []string `json:"names"`
 	Permits int      `json:"permits"`
 	Limit   int      `json:"limit,omitempty"`
+	AnyOf   []string `json:"any_of,omitempty"` // the pool, if it waits for one; Names then has only this lock
 
 	_ extensible
 }

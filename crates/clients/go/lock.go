@@ -31,7 +31,7 @@ type Options struct {
 
 // Lock is a lock that is held, and renewed in the background until [Lock.Release].
 type Lock struct {
-	Name  string // the first one, if there are several: see [Lock.Names]
+	Name  string // the first one, if there are several: see [Lock.Names]. Of a pool, it is the one that you got.
 	Fence uint64 // It rises with every grant. Send it with every write.
 	Token string // a secret
 
@@ -99,12 +99,12 @@ func (c *Client) lock(ctx context.Context, body acquisition, b budget) (*Lock, e
 		if err != nil {
 			return nil, err
 		}
-		h := c.newHold(ctx, body, granted)
+		h := c.newHold(ctx, body.narrowedTo(granted), granted)
 		if !processRegistry.add(inFlight, h, deadline) {
 			h.end(nil)
 			continue
 		}
-		l := &Lock{Name: body.Name, Fence: granted.Fence, Token: granted.Token, hold: h}
+		l := &Lock{Name: h.name, Fence: granted.Fence, Token: granted.Token, hold: h}
 		l.Period, l.NextPeriod = granted.Period, granted.NextPeriod
 		runtime.AddCleanup(l, warnIfHeld, h)
 		return l, nil

@@ -4,7 +4,7 @@
 // [Client.Lock] is what most programs need: a lock that renews itself and says when it is lost. [Client.Run] and
 // [Client.RunOnce] run a function under such a lock. [Client.Acquire], [Client.Renew] and [Client.Release] are for
 // programs that keep the token and the time themselves. [Client.With] is for scheduled jobs, shared locks, semaphores, and
-// several locks at once. [Client.Watch] follows who has a lock.
+// several locks at once. [Client.LockAnyOf] takes any one lock of a pool. [Client.Watch] follows who has a lock.
 //
 // No lock can stop a program that was paused and goes on as if nothing had happened. So send [Lock.Fence] with every
 // write, and let the database refuse a lower fence than the highest it has seen.

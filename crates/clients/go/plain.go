@@ -29,7 +29,8 @@ type plainReader struct {
 
 func decodeGrant(text []byte) answer {
 	if b, isPlain := readPlainBody(text); isPlain {
-		if g := (grant{lease: b.lease(), Token: string(b.token), Fence: uint64(b.fence), Renewed: b.renewed}); g.isWhole() {
+		g := grant{lease: b.lease(), Name: string(b.name), Token: string(b.token), Fence: uint64(b.fence), Renewed: b.renewed}
+		if g.isWhole() {
 			return g
 		}
 	}

@@ -63,7 +63,14 @@ func (l Locker) RunOnce(
 	if err := l.client.checkKeep(ctx, name, keep, b); err != nil {
 		return err
 	}
-	lock, err := l.client.lock(ctx, body, b)
+	return l.client.run(ctx, body, b, keep, work)
+}
+
+// run takes a lock, and runs work under it.
+func (c *Client) run(
+	ctx context.Context, body acquisition, b budget, keep time.Duration, work func(context.Context, *Lock) error,
+) error {
+	lock, err := c.lock(ctx, body, b)
 	if err != nil {
 		return err
 	}

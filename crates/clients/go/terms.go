@@ -67,11 +67,16 @@ func (l Locker) Acquire(ctx context.Context, name string, options Options) (Gran
 	if err != nil {
 		return Grant{}, err
 	}
-	granted, _, err := l.client.acquire(ctx, body, l.client.budget(options.Wait))
+	return l.client.acquireGrant(ctx, body, l.client.budget(options.Wait))
+}
+
+func (c *Client) acquireGrant(ctx context.Context, body acquisition, b budget) (Grant, error) {
+	granted, _, err := c.acquire(ctx, body, b)
 	if err != nil {
 		return Grant{}, err
 	}
-	return Grant{Name: name, Names: body.names(), Fence: granted.Fence, Token: granted.Token}, nil
+	body = body.narrowedTo(granted)
+	return Grant{Name: body.Name, Names: body.names(), Fence: granted.Fence, Token: granted.Token}, nil
 }
 
 // acquisition checks the terms, and returns the request for them. The cluster checks the other ranges.

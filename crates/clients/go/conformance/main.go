@@ -38,6 +38,7 @@ type request struct {
 	Shared         bool
 	Limit, Permits int
 	Also           []string
+	AnyOf          []string `json:"any_of"`
 
 	Schedule, Zone, Result string
 	At                     time.Time
@@ -94,6 +95,10 @@ func (d *driver) do(ctx context.Context, r request) (answer, error) {
 		d.join = sync.OnceValues(func() (answer, error) { return d.do(ctx, r) })
 		go d.join()
 		return answer{}, nil
+	}
+	if r.Op == "acquire" && r.AnyOf != nil {
+		granted, err := d.locker(r).AcquireAnyOf(ctx, r.AnyOf, r.options())
+		return answer{"token": granted.Token, "names": granted.Names}, err
 	}
 	if (r.Op == "acquire" || r.Op == "acquire_as") && (r.hasTerms() || r.Labels != nil) {
 		granted, err := d.locker(r).Acquire(ctx, r.Name, r.options())
@@ -204,8 +209,22 @@ func (r request) prefix() string { return *cmp.Or(r.Prefix, new(string)) }
 
 func (r request) hasTerms() bool { return r.Shared || r.Limit != 0 || r.Permits != 0 || r.Also != nil }
 
+func (d *driver) take(ctx context.Context, r request) (*lockstead.Lock, error) {
+	if r.AnyOf != nil {
+		return d.locker(r).LockAnyOf(ctx, r.AnyOf, r.options())
+	}
+	return d.locker(r).Lock(ctx, r.Name, r.options())
+}
+
+func (d *driver) run(ctx context.Context, name string, r request, work func(context.Context, *lockstead.Lock) error) error {
+	if r.AnyOf != nil {
+		return d.locker(r).RunAnyOf(ctx, r.AnyOf, r.options(), work)
+	}
+	return d.locker(r).RunOnce(ctx, name, seconds(r.Keep), r.options(), work)
+}
+
 func (d *driver) lock(ctx context.Context, r request) (answer, error) {
-	lock, err := d.locker(r).Lock(ctx, r.Name, r.options())
+	lock, err := d.take(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -231,8 +250,8 @@ func (d *driver) unlock(r request) error {
 }
 
 func (d *driver) nest(ctx context.Context, r request) error {
-	return d.locker(*r.Outer).Run(ctx, r.Name, r.Outer.options(), func(ctx context.Context, _ *lockstead.Lock) error {
-		return d.locker(*r.Inner).Run(ctx, r.Name, r.Inner.options(), func(context.Context, *lockstead.Lock) error { return nil })
+	return d.run(ctx, r.Name, *r.Outer, func(ctx context.Context, _ *lockstead.Lock) error {
+		return d.run(ctx, r.Name, *r.Inner, func(context.Context, *lockstead.Lock) error { return nil })
 	})
 }
 
@@ -268,7 +287,7 @@ var errWorkFailed = errors.New("the work failed")
 
 func (d *driver) with(ctx context.Context, r request) (answer, error) {
 	var said answer
-	err := d.locker(r).RunOnce(ctx, r.Name, seconds(r.Keep), r.options(), func(ctx context.Context, lock *lockstead.Lock) error {
+	err := d.run(ctx, r.Name, r, func(ctx context.Context, lock *lockstead.Lock) error {
 		logWork(r.Name)
 		said = answer{"fence": lock.Fence, "names": lock.Names(), "period": instant(lock.Period)}
 		select {
