@@ -106,8 +106,11 @@ class Acquirer {
   #warnIfBlocked(claim, own) {
     const name = claim.blockedBy(own);
     if (name === undefined) return;
+    const held = `${JSON.stringify(name)} is already held by this task, which now waits for itself`;
     this.#cluster.log.alert(
-      `the lock ${JSON.stringify(name)} is already held by this task, which now waits for itself; give both calls the same owner and terms to nest them`,
+      claim.isPool
+        ? `every lock of the pool with ${held}`
+        : `the lock ${held}; give both calls the same owner and terms to nest them`,
     );
   }
 
@@ -136,8 +139,9 @@ class Acquirer {
     const { owner, due } = terms;
     const { names } = claim;
     const [name] = names;
+    const locks = names.length > 1 ? { names } : { name };
     const request = {
-      ...(names.length > 1 ? { names } : { name }),
+      ...(claim.isPool ? { any_of: names } : locks),
       mode: terms.shared ? "shared" : undefined,
       limit: terms.limit,
       permits: terms.permits,

@@ -90,13 +90,14 @@ const IS_COMPLETE = {
 };
 
 /**
- * The locks that a request is about. Answers name the first.
+ * The locks that a request is about. Answers name the first, or any one of a
+ * pool.
  *
  * @param {Json} body
  * @returns {string[]}
  */
-function namesOf({ name, names }) {
-  return names ?? [name];
+function namesOf({ name, names, any_of }) {
+  return any_of ?? names ?? [name];
 }
 
 /**
@@ -114,7 +115,8 @@ function deadlineOf({ answer, sent }) {
 /**
  * @param {Response | Failure} outcome
  * @param {string} path what was asked, without a query
- * @param {string} [name] the lock that the answer must be about
+ * @param {string | string[]} [name] the lock that the answer must be about, or
+ *   the pool that it must be from
  * @returns {Verdict}
  */
 function judge(outcome, path, name) {
@@ -151,13 +153,15 @@ function judgePart(part, path, name, cluster) {
 /**
  * @param {{ status: number, body?: Json, cluster?: string, leader?: string }} response
  * @param {string} path
- * @param {string} [name]
+ * @param {string | string[]} [name]
  * @returns {Verdict}
  */
 function judgeBody({ status, body, cluster, leader }, path, name) {
   // A node has no id until it has joined its cluster.
   if (status === 200 && body && (cluster || path === LIVEZ)) {
-    const fits = name === undefined || body.name === name;
+    const fits = Array.isArray(name)
+      ? name.includes(body.name)
+      : name === undefined || body.name === name;
     if (fits && IS_COMPLETE[path](body)) {
       return { answer: body, cluster, leader };
     }

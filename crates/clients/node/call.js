@@ -158,6 +158,11 @@ class Call {
     return body && namesOf(body)[0];
   }
 
+  /** @returns {string[] | undefined} */
+  get #pool() {
+    return this.#options.body?.any_of;
+  }
+
   get #elapsed() {
     return performance.now() - (this.#options.started ?? this.#created);
   }
@@ -363,7 +368,7 @@ class Call {
     const { address, exchange, isGreeting } = attempt;
     const found = isGreeting
       ? judge(outcome, LIVEZ)
-      : judge(outcome, this.#path, this.#name);
+      : judge(outcome, this.#path, this.#pool ?? this.#name);
     if (!this.#forget(attempt)) {
       const isOurs = !isGreeting && found.cluster === this.#cluster.id;
       if (found.answer && isOurs) this.#options.onStray?.(found.answer);
@@ -435,7 +440,7 @@ class Call {
     if (error.code === "not_holder" && this.#options.done) {
       return this.#takeNotHolder(attempt, error);
     }
-    this.cancel(refusal(error, this.#name));
+    this.cancel(refusal(error, this.#name, this.#pool));
   }
 
   /**

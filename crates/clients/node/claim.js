@@ -6,13 +6,19 @@ class Claim {
   /**
    * @param {import("./cluster.js").Cluster} cluster
    * @param {string} name
-   * @param {import("./options.js").Terms} terms
+   * @param {Partial<import("./options.js").Terms>} terms
    */
-  constructor(cluster, name, { owner, also, shared, limit, permits, ttl }) {
+  constructor(
+    cluster,
+    name,
+    { owner, also = [], anyOf, shared, limit, permits, ttl },
+  ) {
     this.cluster = cluster;
     this.owner = owner;
     this.ttl = ttl;
-    this.names = [name, ...also];
+    this.names = anyOf ?? [name, ...also];
+    /** It asks for any one of its names. */
+    this.isPool = anyOf !== undefined;
     // As in a node, an exclusive lock is one permit of one.
     this.permits = permits ?? 1;
     this.limit = shared ? Infinity : (limit ?? 1);
@@ -21,6 +27,18 @@ class Claim {
     if (owner === undefined) return;
     const names = [...this.names].sort();
     this.key = JSON.stringify([owner, names, this.permits, this.limit]);
+  }
+
+  /**
+   * What was granted: for a pool, the claim of that one lock.
+   *
+   * @param {string} name
+   * @returns {Claim}
+   */
+  narrowedTo(name) {
+    if (!this.isPool) return this;
+    const { cluster, limit, permits, ttl } = this;
+    return new Claim(cluster, name, { limit, permits, ttl });
   }
 
   /**
@@ -34,12 +52,13 @@ class Claim {
 
   /**
    * The first of its locks that it can't get while these claims are granted.
+   * A pool is blocked only if all its locks are.
    *
    * @param {Claim[]} granted one for each token
    */
   blockedBy(granted) {
     if (granted.some((other) => this.isLike(other))) return undefined;
-    return this.names.find((name) => {
+    const blocked = this.names.filter((name) => {
       const others = granted.filter(
         ({ names, cluster }) =>
           names.includes(name) && this.cluster.mayBe(cluster),
@@ -53,6 +72,8 @@ class Claim {
       const taken = all.reduce((sum, { permits }) => sum + permits, 0);
       return all.some(({ limit }) => taken > limit);
     });
+    const hasRoom = this.isPool && blocked.length < this.names.length;
+    return hasRoom ? undefined : blocked[0];
   }
 }
 

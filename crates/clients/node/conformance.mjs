@@ -40,11 +40,12 @@ const operations = {
   async release({ name, token }) {
     await client.release(name, token);
   },
-  async lock({ name, guard = name, second, ...rest }) {
-    const lock = await (second ? secondClient : client).lock(
-      name,
-      lockOptions(rest),
-    );
+  async lock({ name, any_of: pool, guard = name, second, ...rest }) {
+    const taker = second ? secondClient : client;
+    const options = lockOptions(rest);
+    const lock = await (pool
+      ? taker.lockAnyOf(pool, options)
+      : taker.lock(name, options));
     locks.set(guard, lock);
     const { token, fence, names, period, validFor } = lock;
     return { token, fence, names, period, valid_for: validFor / 1_000 };
@@ -68,9 +69,7 @@ const operations = {
   },
   join: () => started,
   async nest({ name, outer = {}, inner = {} }) {
-    await client.withLock(name, lockOptions(outer), () =>
-      client.withLock(name, lockOptions(inner), () => {}),
-    );
+    await withLock(name, outer, () => withLock(name, inner, () => {}));
   },
   async lock_many({ prefix, count, ttl, ...rest }) {
     const options = { ttl: ms(ttl), ...terms(rest) };
@@ -88,12 +87,10 @@ const operations = {
     crowds.delete(prefix);
     for (const lock of crowd) await lock.release();
   },
-  async with({ name, work, fails, ttl, wait, keep, ...rest }) {
+  async with({ name, work, fails, ...rest }) {
     const failure = new Error("the work has failed");
-    const times = { ttl: ms(ttl), wait: ms(wait), keep: ms(keep) };
-    const options = { ...times, ...terms(rest) };
     try {
-      return await client.withLock(name, options, async (lock, signal) => {
+      return await withLock(name, rest, async (lock, signal) => {
         if (workLog) appendFileSync(workLog, `${name}\n`);
         await sleep(ms(work), null, { signal }).catch(() => {});
         if (fails) throw failure;
@@ -107,7 +104,7 @@ const operations = {
   async cancel({ name, wait, after, ...rest }) {
     const signal = AbortSignal.timeout(ms(after));
     try {
-      return await operations.lock({ name, wait, signal, ...terms(rest) });
+      return await operations.lock({ name, wait, signal, ...rest });
     } catch (error) {
       if (error !== signal.reason) throw error;
       return { cancelled: true };
@@ -189,6 +186,13 @@ function kind(error) {
   if (error instanceof RefusedError) return "refused";
   if (error instanceof UnavailableError) return "unavailable";
   throw error;
+}
+
+function withLock(name, { any_of: pool, keep, ...rest }, work) {
+  const options = { ...lockOptions(rest), keep: ms(keep) };
+  return pool
+    ? client.withLockAnyOf(pool, options, work)
+    : client.withLock(name, options, work);
 }
 
 function lockOptions({ ttl, wait, delay, owner, labels, signal, ...rest }) {

@@ -31,18 +31,29 @@ class UnavailableError extends LocksteadError {
   name = "UnavailableError";
 }
 
-/** Makes an error of the one that a node answered about the lock `asked`. */
-function refusal(error, asked) {
+/**
+ * Makes an error of the one that a node answered about the lock `asked`, which
+ * may be the first of a `pool`.
+ */
+function refusal(error, asked, pool) {
   const { code, message, holders = [], hold_off_ms = 0, allowed } = error;
   if (code === "not_holder") return new NotHolderError(message, { code });
   if (code === "already_done") return alreadyDone({ ...error, name: asked });
   // After a restore nothing is granted for a while, and nobody holds the lock.
   if (code !== "done" && (code !== "held" || hold_off_ms > 0)) {
-    return new RefusedError(message, allowed ? { code, allowed } : { code });
+    const isTooOld = code === "invalid_field" && error.field === "any_of";
+    const hint = isTooOld
+      ? ": this node is too old for pools. Upgrade all nodes, then run `lockstead upgrade finish`"
+      : "";
+    return new RefusedError(
+      message + hint,
+      allowed ? { code, allowed } : { code },
+    );
   }
   const lock = completeLock({ ...error, name: error.name ?? asked, holders });
   const left = holders.map((holder) => holder.expires_in_ms);
-  return new HeldError(inWords(lock, message), {
+  const lead = pool ? "none of the pool is free; " : "";
+  return new HeldError(lead + inWords(lock, message), {
     code,
     lockName: lock.name,
     holders: lock.holders,

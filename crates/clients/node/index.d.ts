@@ -36,6 +36,23 @@ export class Client {
   lock(name: string, options?: LockOptions): Promise<Lock>;
 
   /**
+   * `lock` for any one lock of a pool. You get the first that is free, or else
+   * wait for whichever becomes free first. `lock.name` says which. A `limit`
+   * applies to each of them, and a `HeldError` describes the first.
+   *
+   * @param pool 1 to 64 different names, in order of preference
+   */
+  lockAnyOf(pool: readonly string[], options?: PoolOptions): Promise<Lock>;
+
+  /** `withLock` for any one lock of a pool: see `lockAnyOf`. */
+  withLockAnyOf<T>(pool: readonly string[], work: Work<T>): Promise<T>;
+  withLockAnyOf<T>(
+    pool: readonly string[],
+    options: PoolOptions,
+    work: Work<T>,
+  ): Promise<T>;
+
+  /**
    * Takes a lock that you renew and release yourself, and resolves to its
    * token, which is a secret. With `also`, renewing or releasing `name` acts on
    * all the locks.
@@ -260,6 +277,10 @@ export interface LockOptions extends AcquireOptions {
   labels?: Record<string, Label> | Map<string, Label>;
 }
 
+/** The options that go with a pool. */
+export interface PoolOptions
+  extends Omit<AcquireOptions, "also">, Pick<LockOptions, "delay" | "labels"> {}
+
 export type Label = string | number | bigint | boolean;
 
 export interface WorkOptions extends LockOptions {
@@ -423,6 +444,8 @@ export interface LockState extends HeldLock {
 
 export interface Waiter extends ShownTerms {
   mode?: Holder["mode"];
+  /** The pool, if it waits for one. `names` then has only this lock. */
+  any_of?: string[];
   owner: string | null;
   waiting_ms: number;
   metadata: Record<string, string>;

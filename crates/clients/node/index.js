@@ -27,6 +27,7 @@ const {
   checkDeclaration,
   checkFlag,
   checkInteger,
+  checkPool,
   checkString,
   checkTerms,
   checkTimeLimit,
@@ -65,6 +66,14 @@ class Client {
   }
 
   async withLock(name, options, work) {
+    return this.#run((terms) => this.#lock(name, terms), options, work);
+  }
+
+  async withLockAnyOf(pool, options, work) {
+    return this.#run((terms) => this.#lockAnyOf(pool, terms), options, work);
+  }
+
+  async #run(take, options, work) {
     if (typeof options === "function") {
       if (typeof work === "object" && work !== null) {
         this.#log.mistake("withLock ignores options that come after the work");
@@ -79,7 +88,7 @@ class Client {
     }
     const terms = this.#terms(options, WORK_OPTIONS);
     const { keep, due } = terms;
-    const { lock, lease } = await this.#lock(name, terms);
+    const { lock, lease } = await take(terms);
     let result;
     try {
       await runHolding(lease, async () => {
@@ -97,6 +106,12 @@ class Client {
 
   async lock(name, options) {
     const { lock } = await this.#lock(name, this.#terms(options, LOCK_OPTIONS));
+    return lock;
+  }
+
+  async lockAnyOf(pool, options) {
+    const terms = this.#terms(options, LOCK_OPTIONS);
+    const { lock } = await this.#lockAnyOf(pool, terms);
     return lock;
   }
 
@@ -188,9 +203,15 @@ class Client {
 
   async #lock(name, terms) {
     const claim = this.#claim(name, terms);
-    const guard = (granted) => new Lease(granted, claim, this.#renewer);
+    const guard = (granted) =>
+      new Lease(granted, claim.narrowedTo(granted.answer.name), this.#renewer);
     const { answer, lease } = await this.#acquirer.acquire(claim, terms, guard);
     return { lock: new Lock(this.#cluster, lease, answer, terms), lease };
+  }
+
+  #lockAnyOf(pool, terms) {
+    const pooled = checkPool(pool, terms);
+    return this.#lock(pooled.anyOf[0], pooled);
   }
 
   #watch(target, options) {

@@ -67,6 +67,12 @@ const names: readonly string[] | undefined = both.names;
 await client.acquire("a", { shared: true, also: names });
 await client.acquireAs("a", "web-3", { ttl: 10_000, limit: 4 });
 
+const gpus = ["gpu/0", "gpu/1"];
+const gpu: string = await client.withLockAnyOf(gpus, ({ name }) => name);
+await client.lockAnyOf(gpus, { limit: 2, labels: { after: gpu } });
+// @ts-expect-error A pool has no owner.
+await client.lockAnyOf(gpus, { owner: "web-3" });
+
 const state: LockState | undefined = await client.get("a");
 console.log(state?.waiters[0]?.waiting_ms, state?.holders[0]?.cooldown?.why);
 console.log(state?.waiters[0]?.metadata["host"], state?.holders[0]?.done);

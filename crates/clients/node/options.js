@@ -23,6 +23,7 @@ const { hostZone } = require("./zone.js");
  * @property {number | undefined} limit
  * @property {number | undefined} permits
  * @property {string[]} also
+ * @property {string[]} [anyOf] a pool, in place of a name
  * @property {Due | undefined} due
  */
 
@@ -101,11 +102,29 @@ function checkTerms(options) {
     labels: checkLabels(options.labels),
     signal: checkSignal(options.signal),
     ...checkShare(options),
-    also: checkAlso(options.also),
+    also: checkNames("also", options.also ?? []),
   };
   if (keep > 0) requireExclusive("keep", terms);
   if (terms.unlessDone) requireExclusive("unlessDone", terms);
   return { ...terms, due: checkDue(options, terms) };
+}
+
+/**
+ * Returns the terms with their pool. The cluster checks the names and their
+ * number.
+ *
+ * @param {unknown} pool
+ * @param {Terms} terms
+ * @returns {Terms}
+ */
+function checkPool(pool, terms) {
+  const anyOf = checkNames("pool", pool);
+  if (anyOf.length === 0) {
+    throw new RangeError("the pool is empty: it needs at least one name");
+  }
+  if (terms.due) throw new TypeError("a pool can't be used with schedule");
+  refuseConflicts("a pool", terms);
+  return { ...terms, anyOf };
 }
 
 /**
@@ -134,6 +153,22 @@ function checkDue({ schedule, zone, at }, terms) {
     throw new TypeError("zone and at can't be used without schedule");
   }
   requireExclusive("schedule", terms);
+  refuseConflicts("schedule", terms);
+  return {
+    schedule: checkString("schedule", schedule),
+    ...checkZone(zone),
+    at: checkDate("at", at ?? new Date()).toISOString(),
+    isAtGiven: at != null,
+  };
+}
+
+/**
+ * Refuses the options that go with neither a schedule nor a pool.
+ *
+ * @param {string} what
+ * @param {Omit<Terms, "due">} terms
+ */
+function refuseConflicts(what, terms) {
   const conflicts = {
     keep: terms.keep > 0,
     unlessDone: terms.unlessDone,
@@ -141,14 +176,8 @@ function checkDue({ schedule, zone, at }, terms) {
     also: terms.also.length > 0,
   };
   for (const [name, isSet] of Object.entries(conflicts)) {
-    if (isSet) throw new TypeError(`schedule can't be used with ${name}`);
+    if (isSet) throw new TypeError(`${what} can't be used with ${name}`);
   }
-  return {
-    schedule: checkString("schedule", schedule),
-    ...checkZone(zone),
-    at: checkDate("at", at ?? new Date()).toISOString(),
-    isAtGiven: at != null,
-  };
 }
 
 /**
@@ -227,13 +256,15 @@ function checkCount(name, value) {
   return value == null ? undefined : checkInteger(name, value);
 }
 
-/** @param {unknown} value */
-function checkAlso(value) {
-  if (value == null) return [];
+/**
+ * @param {string} option
+ * @param {unknown} value
+ */
+function checkNames(option, value) {
   if (!Array.isArray(value))
-    throw wrongType("also", "an array of names", value);
+    throw wrongType(option, "an array of names", value);
   return Array.from(value, (name, index) =>
-    checkString(`also[${index}]`, name),
+    checkString(`${option}[${index}]`, name),
   );
 }
 
@@ -401,6 +432,7 @@ exports.checkDeclaration = checkDeclaration;
 exports.checkFlag = checkFlag;
 exports.checkInteger = checkInteger;
 exports.checkKeep = checkKeep;
+exports.checkPool = checkPool;
 exports.checkString = checkString;
 exports.checkTerms = checkTerms;
 exports.checkTimeLimit = checkTimeLimit;
