@@ -67,6 +67,10 @@ $prepare = static function (Client $client, array $request): array {
     }
     $taker = $schedule === [] ? $taker : $taker->scheduled(...$schedule);
     $taker = isset($request['outages']) ? $taker->watching(outages: $request['outages']) : $taker;
+    // With a pool, the name is only the key of the guard.
+    if (isset($request['any_of'])) {
+        $request = ['pool' => $request['any_of']] + array_diff_key($request, ['name' => 0, 'any_of' => 0]);
+    }
     $others = array_flip(['op', 'work', 'fails', 'within', 'guard', 'second', 'outages']);
     return [$taker, array_diff_key($request, $sharing, $schedule, $others)];
 };
@@ -75,6 +79,9 @@ $answer = static function (array $request) use ($client, $second, &$locks, &$cro
     ['op' => $op, 'name' => $name] = $request + ['name' => ''];
     $guard = $request['guard'] ?? $name;
     [$taker, $options] = $prepare(($request['second'] ?? false) ? $second : $client, $request);
+    $with = static fn (Client $taker, array $options, callable $work): array => isset($options['pool'])
+        ? $taker->withAnyOf(...$options, work: $work)
+        : $taker->with(...$options, work: $work);
     switch ($op) {
         case 'acquire':
             return ['token' => $taker->acquire(...$options)];
@@ -87,7 +94,8 @@ $answer = static function (array $request) use ($client, $second, &$locks, &$cro
             $client->release(...$options);
             return [];
         case 'lock':
-            $lock = $locks[$guard] = $taker->lock(...$options);
+            $lock = isset($options['pool']) ? $taker->lockAnyOf(...$options) : $taker->lock(...$options);
+            $locks[$guard] = $lock;
             return [
                 'token' => $lock->token,
                 'fence' => $lock->fence,
@@ -115,9 +123,9 @@ $answer = static function (array $request) use ($client, $second, &$locks, &$cro
             };
             return [];
         case 'nest':
-            [$outer, $outerOptions] = $prepare($client, $request['outer']);
-            [$inner, $innerOptions] = $prepare($client, $request['inner']);
-            return $outer->with($name, fn () => $inner->with($name, fn () => [], ...$innerOptions), ...$outerOptions);
+            [$outer, $outerOptions] = $prepare($client, ['name' => $name] + $request['outer']);
+            [$inner, $innerOptions] = $prepare($client, ['name' => $name] + $request['inner']);
+            return $with($outer, $outerOptions, fn () => $with($inner, $innerOptions, fn () => []));
         case 'lock_many':
             for ($number = 0; $number < $request['count']; $number++) {
                 $crowds[$request['prefix']][] = $taker->lock($request['prefix'] . $number, $request['ttl']);
@@ -143,7 +151,7 @@ $answer = static function (array $request) use ($client, $second, &$locks, &$cro
                 return ($request['fails'] ?? false) ? throw $failure : $done;
             };
             try {
-                return $taker->with(...$options, work: $all);
+                return $with($taker, $options, $all);
             } catch (RuntimeException $caught) {
                 return $caught === $failure ? ['failed' => true] : throw $caught;
             }

@@ -106,14 +106,15 @@ final class Acquisition
 
     private function toLock(Answer $answer): Lock
     {
-        [$terms, $token] = [$this->terms, $answer->string('token')];
-        $grant = $this->registry->addGrant(new Grant($this->registry, $this->cluster, $terms->claim, $token));
+        [$terms, $name, $token] = [$this->terms, $this->terms->nameIn($answer), $answer->string('token')];
+        $claim = $terms->pool === [] ? $terms->claim : new Claim(null, $name, $terms->sharing);
+        $grant = $this->registry->addGrant(new Grant($this->registry, $this->cluster, $claim, $token));
         $hold = $this->hold = new Hold($this->cluster, $grant, $terms, $answer);
         $hold->register();
         if (array_key_exists($token, $this->revoked)) {
             $hold->revoke();
         }
-        return new Lock($hold, $terms->name, $token, $answer->int('fence'), $terms->sharing, $answer->time('period'));
+        return new Lock($hold, $name, $token, $answer->int('fence'), $terms->sharing, $answer->time('period'));
     }
 
     private function obtain(): Answer
@@ -135,7 +136,7 @@ final class Acquisition
             if ($answer->code === 'already_done') {
                 throw $this->alreadyDone($answer);
             }
-            $this->grant = $answer->orThrow();
+            $this->grant = $answer->orThrow(isOfPool: $this->terms->pool !== []);
             foreach ($call->otherAnswers as $other) {
                 if ($other->int('fence') !== $answer->int('fence')) {
                     $this->release($other);
@@ -226,7 +227,8 @@ final class Acquisition
     private function release(Answer $grant): void
     {
         if ($this->terms->owner === null && $grant->isNewGrant()) {
-            $this->cleanUp(Request::RELEASE, ['name' => $this->terms->name, 'token' => $grant->string('token')]);
+            $name = $this->terms->nameIn($grant);
+            $this->cleanUp(Request::RELEASE, ['name' => $name, 'token' => $grant->string('token')]);
         }
     }
 

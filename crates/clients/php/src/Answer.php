@@ -27,6 +27,7 @@ final class Answer
     private const FIELDS = [
         '/livez' => ['status' => 'string'],
         '/v1/locks/acquire' => [
+            'name' => 'string',
             'token' => 'string',
             'fence' => 'int',
             'ttl_ms' => 'int',
@@ -103,12 +104,15 @@ final class Answer
     }
 
     /** @throws LocksteadException if this is a refusal */
-    public function orThrow(): self
+    public function orThrow(bool $isOfPool = false): self
     {
         if ($this->code === null) {
             return $this;
         }
         $message = Text::printable($this->string('message'));
+        if ($this->code === 'invalid_field' && $this->string('field') === 'any_of') {
+            $message .= ': this node is too old for pools. Upgrade all nodes, then run `lockstead upgrade finish`';
+        }
         /** @var list<Holder> $holders */
         $holders = $this->fields['holders'] ?? [];
         throw match (true) {
@@ -123,6 +127,7 @@ final class Answer
                     $this->int('permits_taken'),
                     $this->time('period'),
                     $this->time('holder_period'),
+                    $isOfPool,
                 ),
             $this->code === 'not_holder' => new NotHolderException($message, $this->code),
             default => new RefusedException($message, $this->code ?? ''),

@@ -60,6 +60,7 @@ use Throwable;
  *     waiting_ms: int,
  *     metadata: array<string, string>,
  *     mode?: string,
+ *     any_of?: list<string>,
  *     names?: list<string>,
  *     permits?: int,
  *     limit?: int|null
@@ -232,9 +233,7 @@ class Client
         float $keep = 0,
     ): mixed {
         $terms = new Terms($name, $this->sharing, $ttl, $wait, $owner, $delay, $labels);
-        if ((new ReflectionFunction(Closure::fromCallable($work)))->isGenerator()) {
-            throw new InvalidArgumentException("work can't be a generator: it would run after the release");
-        }
+        self::refuseGenerator($work);
         if (Seconds::toKeep($keep) > 0) {
             $this->requireUnscheduled('keep');
             $this->sharing->requireExclusive('keep');
@@ -242,29 +241,30 @@ class Client
             $this->keepLimit->check($name, $keep, $terms->wait);
             $wait = max(0.0, $wait - (Cluster::now() - $start));
         }
-        $lock = $this->lock($name, $ttl, $wait, $owner, $delay, $labels, $keep > 0);
-        try {
-            $result = $work($lock);
-            if (($this->timetable !== null || $keep > 0) && $lock->isHeld()) {
-                Outcome::requireDone($result);
-            }
-        } catch (Throwable $failure) {
-            try {
-                $this->timetable === null ? $lock->release() : $lock->failed();
-            } catch (LocksteadException) {
-                // The failure says more.
-            }
-            throw $failure;
-        }
-        try {
-            $this->timetable === null ? $lock->keep($keep) : $lock->done();
-        } catch (UnavailableException $trouble) {
-            if ($keep > 0) {
-                throw $trouble;
-            }
-            // The work is done, and the TTL ends the lock.
-        }
-        return $result;
+        return $this->runUnder($this->lock($name, $ttl, $wait, $owner, $delay, $labels, $keep > 0), $work, $keep);
+    }
+
+    /**
+     * As with(), for any one lock of a pool: see lockAnyOf().
+     *
+     * @template T
+     *
+     * @param array<string|\Stringable> $pool
+     * @param callable(Lock): T         $work
+     * @param Labels                    $labels
+     *
+     * @return T
+     */
+    public function withAnyOf(
+        array $pool,
+        callable $work,
+        float $ttl = 30,
+        float $wait = 0,
+        float $delay = 0,
+        array $labels = [],
+    ): mixed {
+        self::refuseGenerator($work);
+        return $this->runUnder($this->lockAnyOf($pool, $ttl, $wait, $delay, $labels), $work, 0);
     }
 
     /**
@@ -291,6 +291,22 @@ class Client
         bool $unlessDone = false,
     ): Lock {
         $terms = new Terms($name, $this->sharing, $ttl, $wait, $owner, $delay, $labels, $unlessDone, $this->timetable);
+        return (new Acquisition($this->cluster, $terms))->lock();
+    }
+
+    /**
+     * As lock(), for any one lock of a pool. You get the first that is free, or else wait for whichever becomes free
+     * first. The lock's `name` says which. A `limit` of using() applies to each of them, and a HeldException describes
+     * the first. Not with `also` or a schedule.
+     *
+     * @param array<string|\Stringable> $pool 1 to 64 different names, in order of preference
+     * @param Labels                    $labels
+     */
+    public function lockAnyOf(array $pool, float $ttl = 30, float $wait = 0, float $delay = 0, array $labels = []): Lock
+    {
+        $this->requireUnscheduled('a pool');
+        $pool = $this->sharing->pool($pool);
+        $terms = new Terms($pool[0], $this->sharing, $ttl, $wait, delay: $delay, labels: $labels, pool: $pool);
         return (new Acquisition($this->cluster, $terms))->lock();
     }
 
@@ -454,6 +470,48 @@ class Client
         // If the answer was lost, and the lock is free when the cluster is asked again, there is no other.
         /** @var BrokenLock */
         return $answer + ['name' => $name, 'fence' => $fence, 'free_in_ms' => 0];
+    }
+
+    /**
+     * Runs $work, and ends the lock according to its outcome.
+     *
+     * @template T
+     *
+     * @param callable(Lock): T $work
+     *
+     * @return T
+     */
+    private function runUnder(Lock $lock, callable $work, float $keep): mixed
+    {
+        try {
+            $result = $work($lock);
+            if (($this->timetable !== null || $keep > 0) && $lock->isHeld()) {
+                Outcome::requireDone($result);
+            }
+        } catch (Throwable $failure) {
+            try {
+                $this->timetable === null ? $lock->release() : $lock->failed();
+            } catch (LocksteadException) {
+                // The failure says more.
+            }
+            throw $failure;
+        }
+        try {
+            $this->timetable === null ? $lock->keep($keep) : $lock->done();
+        } catch (UnavailableException $trouble) {
+            if ($keep > 0) {
+                throw $trouble;
+            }
+            // The work is done, and the TTL ends the lock.
+        }
+        return $result;
+    }
+
+    private static function refuseGenerator(callable $work): void
+    {
+        if ((new ReflectionFunction(Closure::fromCallable($work)))->isGenerator()) {
+            throw new InvalidArgumentException("work can't be a generator: it would run after the release");
+        }
     }
 
     private function requireUnscheduled(string $what): void

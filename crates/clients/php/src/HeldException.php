@@ -28,6 +28,7 @@ class HeldException extends LocksteadException
      * @param string|null  $name    the lock that is in the way; null if the node is too old to say it
      * @param DateTimeImmutable|null $period       with a schedule: when the period began that you asked for
      * @param DateTimeImmutable|null $holderPeriod with a schedule: the period that the holder runs, if it runs one
+     * @param bool $isOfPool whether the lock is the first of a pool, of which none is free
      */
     public function __construct(
         string $message,
@@ -38,6 +39,7 @@ class HeldException extends LocksteadException
         int $permitsTaken = 0,
         public readonly ?DateTimeImmutable $period = null,
         public readonly ?DateTimeImmutable $holderPeriod = null,
+        bool $isOfPool = false,
     ) {
         // An older node shows all holders, and doesn't count them.
         $this->holderCount = max($holderCount, count($holders));
@@ -48,7 +50,8 @@ class HeldException extends LocksteadException
         if ($period !== null && $holderPeriod !== null && $holderPeriod < $period) {
             $text .= '; it still runs the earlier period ' . Timestamp::format($holderPeriod);
         }
-        parent::__construct(Text::printable($name === null ? $text : "\"$name\": $text"), $errorCode);
+        $lead = $isOfPool ? 'none of the pool is free; ' : '';
+        parent::__construct($lead . Text::printable($name === null ? $text : "\"$name\": $text"), $errorCode);
     }
 
     /**

@@ -44,7 +44,7 @@ final class Hold
         $fiber = Fiber::getCurrent();
         $this->fiber = $fiber === null ? null : WeakReference::create($fiber);
         $this->process = getmypid();
-        $this->name = $terms->name;
+        $this->name = $terms->nameIn($answer);
         $this->token = $grant->token;
         $this->granted = Cluster::now();
         $isJob = $answer->time('period') !== null;

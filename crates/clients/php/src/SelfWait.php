@@ -29,16 +29,18 @@ final class SelfWait
         if (Registry::current()->isNested($this->cluster, $this->terms->claim)) {
             return;
         }
-        foreach ($this->terms->claim->names as $name) {
-            if ($this->isInOwnWay($name)) {
-                $who = Fiber::getCurrent() === null ? 'process' : 'fiber';
-                $this->cluster->log->alert(
-                    "the lock \"$name\" is already held by this $who, which now waits for itself; "
-                        . 'give both calls the same owner and terms to nest them',
-                );
-                return;
-            }
+        $pool = $this->terms->pool;
+        $filled = array_values(array_filter($pool ?: $this->terms->claim->names, $this->isInOwnWay(...)));
+        if ($filled === [] || count($filled) < count($pool)) {
+            return;
         }
+        $who = Fiber::getCurrent() === null ? 'process' : 'fiber';
+        $held = "\"$filled[0]\" is already held by this $who, which now waits for itself";
+        $this->cluster->log->alert(
+            $pool === []
+                ? "the lock $held; give both calls the same owner and terms to nest them"
+                : "every lock of the pool with $held",
+        );
     }
 
     private function isInOwnWay(string $name): bool

@@ -32,7 +32,26 @@ final class Sharing
         if ($permits !== null && $limit === null) {
             throw new InvalidArgumentException('permits needs a limit');
         }
-        $this->also = array_map(self::name(...), is_array($also) ? array_values($also) : [$also]);
+        $this->also = self::namesIn('also', is_array($also) ? $also : [$also]);
+    }
+
+    /**
+     * Checks a pool that is to be taken with these options.
+     *
+     * @param array<array-key, mixed> $pool
+     *
+     * @return non-empty-list<string>
+     */
+    public function pool(array $pool): array
+    {
+        if ($this->also !== []) {
+            throw new InvalidArgumentException("a pool can't be combined with also");
+        }
+        $names = self::namesIn('the pool', $pool);
+        if ($names === []) {
+            throw new InvalidArgumentException('the pool is empty: it needs at least one name');
+        }
+        return $names;
     }
 
     /** @return non-empty-list<string> */
@@ -66,10 +85,16 @@ final class Sharing
         }
     }
 
-    private static function name(mixed $name): string
+    /**
+     * @param array<array-key, mixed> $names
+     *
+     * @return list<string>
+     */
+    private static function namesIn(string $option, array $names): array
     {
-        return is_string($name) || $name instanceof Stringable
+        $check = static fn (mixed $name): string => is_string($name) || $name instanceof Stringable
             ? (string) $name
-            : throw new TypeError('a name in also must be a string, not ' . get_debug_type($name));
+            : throw new TypeError("a name in $option must be a string, not " . get_debug_type($name));
+        return array_map($check, array_values($names));
     }
 }

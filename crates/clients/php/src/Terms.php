@@ -28,7 +28,10 @@ final class Terms
     /** @var array<string, string> made once, so that a long wait stays in its period */
     private readonly array $scheduleFields;
 
-    /** @param array<array-key, mixed> $labels */
+    /**
+     * @param array<array-key, mixed> $labels
+     * @param list<string>            $pool   empty unless it asks for any one of these locks; `name` is the first
+     */
     public function __construct(
         public readonly string $name,
         public readonly Sharing $sharing,
@@ -39,6 +42,7 @@ final class Terms
         array $labels = [],
         private readonly bool $unlessDone = false,
         public readonly ?Timetable $timetable = null,
+        public readonly array $pool = [],
     ) {
         if ($unlessDone) {
             $sharing->requireExclusive('unlessDone');
@@ -63,13 +67,24 @@ final class Terms
     /** @return array<string, mixed> the fields of a request, without its id and its times */
     public function fields(): array
     {
-        return $this->sharing->fields($this->name) + $this->scheduleFields + [
+        $fields = $this->sharing->fields($this->name);
+        if ($this->pool !== []) {
+            unset($fields['name']);
+            $fields['any_of'] = $this->pool;
+        }
+        return $fields + $this->scheduleFields + [
             'ttl_ms' => $this->ttlMs,
             'owner' => $this->owner,
             'delay_ms' => $this->delayMs,
             'metadata' => $this->labels,
             'unless_done' => $this->unlessDone,
         ];
+    }
+
+    /** The lock by which a grant is renewed and released. */
+    public function nameIn(Answer $grant): string
+    {
+        return $this->pool === [] ? $this->name : $grant->string('name');
     }
 
     private static function label(int|string $key, mixed $value): string
