@@ -63,10 +63,10 @@ async def do(lock: Any, work: float, fails: bool) -> None:
         raise Failed
 
 
-async def lock_unless_cancelled(client: Any, name: str, wait: float, after: float) -> Any:
+async def lock_unless_cancelled(client: Any, after: float, **options: Any) -> Any:
     """Returns None if the wait was cancelled."""
     if isinstance(client, lockstead.AsyncClient):
-        taking = asyncio.ensure_future(client.lock(name, wait=wait))
+        taking = asyncio.ensure_future(client.lock(**options))
         await asyncio.wait({taking}, timeout=after)
         taking.cancel()
         return None if await asyncio.wait({taking}) and taking.cancelled() else taking.result()
@@ -74,18 +74,23 @@ async def lock_unless_cancelled(client: Any, name: str, wait: float, after: floa
     signal.signal(signal.SIGALRM, cancel)
     signal.setitimer(signal.ITIMER_REAL, after)
     try:
-        taken.append(client.lock(name, wait=wait))
+        taken.append(client.lock(**options))
         signal.setitimer(signal.ITIMER_REAL, 0)
     except Cancelled:
         pass
     return taken[0] if taken else None
 
 
+def named(name: str, options: dict[str, Any]) -> dict[str, Any]:
+    """The arguments of `lock`. With a pool, `name` is only the key of the guard."""
+    return options if "any_of" in options else {"name": name, **options}
+
+
 async def nest(client: Any, name: str, outer: dict[str, Any], inner: dict[str, Any]) -> dict[str, Any]:
     if isinstance(client, lockstead.AsyncClient):
-        async with client.lock(name, **outer), client.lock(name, **inner):
+        async with client.lock(**named(name, outer)), client.lock(**named(name, inner)):
             return {}
-    with client.lock(name, **outer), client.lock(name, **inner):
+    with client.lock(**named(name, outer)), client.lock(**named(name, inner)):
         return {}
 
 
@@ -130,7 +135,8 @@ async def perform(client: Any, locks: dict[str, Any], op: str, name: str = "", *
         await result(getattr(client, op)(name, **options))
         return {}
     if op in ("lock", "cancel"):
-        taking = lock_unless_cancelled(client, name, **options) if op == "cancel" else client.lock(name, **options)
+        options = named(name, options)
+        taking = lock_unless_cancelled(client, **options) if op == "cancel" else client.lock(**options)
         lock = await result(taking)
         if lock is None:
             return {"cancelled": True}
@@ -156,10 +162,10 @@ async def perform(client: Any, locks: dict[str, Any], op: str, name: str = "", *
         work, fails = options.pop("work"), options.pop("fails", False)
         try:
             if isinstance(client, lockstead.AsyncClient):
-                async with client.lock(name, **options) as lock:
+                async with client.lock(**named(name, options)) as lock:
                     await do(lock, work, fails)
             else:
-                with client.lock(name, **options) as lock:
+                with client.lock(**named(name, options)) as lock:
                     await do(lock, work, fails)
         except Failed:
             return {"failed": True}

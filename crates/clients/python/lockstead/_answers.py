@@ -106,6 +106,17 @@ def as_error(answer: Answer, name: str | None = None) -> Error:
     return Refused(message, answer.code)
 
 
+def as_pool_error(answer: Answer, first: str) -> Error:
+    """What a refusal means for a pool. `Held` describes its first lock."""
+    error = as_error(answer, first)
+    if isinstance(error, Held):
+        error.args = (f"none of the pool is free; {error}",)
+    elif answer.code == "invalid_field" and answer.body.get("field") == "any_of":
+        advice = "Upgrade all nodes, then run `lockstead upgrade finish`"
+        error.args = (f"{error}: this node is too old for pools. {advice}",)
+    return error
+
+
 def warnings_of(answer: Answer) -> list[str]:
     """The node's warnings about a schedule or zone, with control characters escaped."""
     found = answer.body.get("warnings")
@@ -209,9 +220,14 @@ FIELDS: dict[str, dict[str, Callable[[object], bool]]] = {
 
 
 def _is_answer_to(path: str, request: Json | None, body: Json) -> bool:
-    if request is not None and body.get("name") != (request["names"][0] if "names" in request else request["name"]):
+    if request is not None and body.get("name") not in _names_to_expect(request):
         return False
     return all(field in body and fits(body[field]) for field, fits in FIELDS[path.partition("?")[0]].items())
+
+
+def _names_to_expect(request: Json) -> list[str]:
+    """An answer names the first of several locks, or any one of a pool."""
+    return request.get("any_of") or [request["names"][0] if "names" in request else request["name"]]
 
 
 def _in_words(holders: list[Json], count: int, permits_taken: int) -> str:

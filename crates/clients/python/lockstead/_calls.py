@@ -30,6 +30,7 @@ from ._answers import (
     RENEW,
     Answer,
     as_error,
+    as_pool_error,
     time_of,
     warnings_of,
 )
@@ -130,7 +131,7 @@ class Calls:
             if reply.answer.status != 200:
                 claim.request = claim.request if ask.is_unsure else None
                 _warn_of_other_schedule(terms, reply.answer)
-                raise as_error(reply.answer, terms.names[0])
+                raise (as_pool_error if terms.is_pool else as_error)(reply.answer, terms.names[0])
             for other in ask.others:
                 if other.status == 200 and other.body["fence"] != reply.answer.body["fence"]:
                     yield from self._release_grant(terms, other)
@@ -381,14 +382,19 @@ def _wait_for_release(claim: Claim, budget: Budget) -> Steps[None]:
 
 def _warn_if_waiting_for_itself(claim: Claim) -> None:
     terms = claim.terms
-    for name in terms.names if terms.wait else ():
-        holds = [hold for hold in _registry.holds(name, claim.cluster) if claim.taker.holds_up(hold.taker)]
-        if not terms.fits_beside({hold.token: hold.terms for hold in holds}.values()):
-            _log.warn_aloud(
-                f'the lock "{name}" is already held by this {claim.taker.kind}, which now waits for itself; '
-                "give both calls the same owner and terms to nest them"
-            )
-            return
+    filled = [name for name in terms.names if terms.wait and _is_in_own_way(claim, name)]
+    if not filled:
+        return
+    held = f"is already held by this {claim.taker.kind}, which now waits for itself"
+    if not terms.is_pool:
+        _log.warn_aloud(f'the lock "{filled[0]}" {held}; give both calls the same owner and terms to nest them')
+    elif len(filled) == len(terms.names):
+        _log.warn_aloud(f'every lock of the pool with "{filled[0]}" {held}')
+
+
+def _is_in_own_way(claim: Claim, name: str) -> bool:
+    holds = [hold for hold in _registry.holds(name, claim.cluster) if claim.taker.holds_up(hold.taker)]
+    return not claim.terms.fits_beside({hold.token: hold.terms for hold in holds}.values())
 
 
 def _may_undo(terms: Terms) -> bool:

@@ -42,7 +42,7 @@ class Hold:
     def __init__(self, terms: Terms, cluster: Cluster, taker: Taker, reply: Reply) -> None:
         grant = reply.answer.body
         self.name: str = grant["name"]
-        self.terms, self.cluster, self.taker = terms, cluster, taker
+        self.terms, self.cluster, self.taker = terms.narrowed_to(self.name), cluster, taker
         self.token: str = grant["token"]
         self.fence: int = grant["fence"]
         self.ttl: float = grant["ttl_ms"] / 1000

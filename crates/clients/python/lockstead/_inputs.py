@@ -71,6 +71,12 @@ class Terms(NamedTuple):
     labels: dict[str, str]
     keep: float
     schedule: Schedule | None
+    # It asks for any one of the names.
+    is_pool: bool = False
+
+    def narrowed_to(self, granted: str) -> Terms:
+        """What was granted: for a pool, the terms of that one lock."""
+        return self._replace(names=(granted,), is_pool=False) if self.is_pool else self
 
     def nests_in(self, other: Terms) -> bool:
         """Whether both have one owner and ask for the same, so that the cluster gives them one token."""
@@ -92,14 +98,15 @@ class Terms(NamedTuple):
             key: label.encode(errors="replace")[:LABEL_BYTES_MAX].decode(errors="ignore")
             for key, label in labels.items()
         }
-        locks = {"names": list(self.names)} if len(self.names) > 1 else {"name": self.names[0]}
+        field = "any_of" if self.is_pool else "names"
+        locks = {field: list(self.names)} if self.is_pool or len(self.names) > 1 else {"name": self.names[0]}
         body = {**locks, **self.share.fields(), "ttl_ms": self.ttl_ms, "owner": self.owner, "delay_ms": self.delay_ms}
         schedule = self.schedule.fields() if self.schedule else {}
         return {**body, **schedule, "metadata": cut, "unless_done": self.keep > 0}
 
 
 def terms(
-    name: str,
+    name: str | None,
     ttl: Duration,
     wait: Duration = 0.0,
     owner: str | None = None,
@@ -111,12 +118,14 @@ def terms(
     limit: int | None,
     permits: int | None,
     also: Names | None,
+    any_of: Iterable[str] | None = None,
     schedule: str | None = None,
     zone: str | Zone | None = None,
     at: datetime | None = None,
 ) -> Terms:
+    further = _further_names(also)
     wanted = Terms(
-        names=(string("name", name), *_further_names(also)),
+        names=(string("name", name), *further) if any_of is None else _pool(any_of),
         share=_share(shared, limit, permits),
         ttl_ms=ttl_ms(ttl),
         wait=max(0.0, seconds("wait", wait)),
@@ -125,7 +134,18 @@ def terms(
         labels=_labels(labels or {}),
         keep=keep_seconds(keep),
         schedule=_schedule(schedule, zone, at),
+        is_pool=any_of is not None,
     )
+    if wanted.is_pool:
+        given = {
+            "a name": name,
+            "also": further or None,
+            "owner": owner,
+            "schedule": schedule,
+            "keep": wanted.keep or None,
+        }
+        if used := [option for option, value in given.items() if value is not None]:
+            raise ValueError(f"any_of can't be used with {' or '.join(used)}")
     if wanted.keep and wanted.share != Share():
         raise ValueError("keep needs an exclusive lock: it can't be used with shared or limit")
     others = {
@@ -234,6 +254,14 @@ def _further_names(also: object) -> list[str]:
     if isinstance(also, (bytes, bytearray)) or not isinstance(also, Iterable):
         raise wrong_type("also", "a list of names", also)
     return [string("each name in also", name) for name in also]
+
+
+def _pool(any_of: object) -> tuple[str, ...]:
+    if isinstance(any_of, (str, bytes, bytearray)) or not isinstance(any_of, Iterable):
+        raise wrong_type("any_of", "a list of names", any_of)
+    if names := tuple(string("each name in any_of", name) for name in any_of):
+        return names
+    raise ValueError("any_of is empty: it needs at least one name")
 
 
 def _share(shared: object, limit: object, permits: object) -> Share:

@@ -37,8 +37,9 @@ class AsyncClient:
 
     def lock(
         self,
-        name: str,
+        name: str | None = None,
         *,
+        any_of: Iterable[str] | None = None,
         ttl: Duration = 30.0,
         wait: Duration = 0.0,
         owner: str | None = None,
@@ -66,6 +67,7 @@ class AsyncClient:
             limit=limit,
             permits=permits,
             also=also,
+            any_of=any_of,
             schedule=schedule,
             zone=zone,
             at=at,

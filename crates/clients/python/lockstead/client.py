@@ -42,8 +42,9 @@ class Client:
 
     def lock(
         self,
-        name: str,
+        name: str | None = None,
         *,
+        any_of: Iterable[str] | None = None,
         ttl: Duration = 30.0,
         wait: Duration = 0.0,
         owner: str | None = None,
@@ -76,6 +77,10 @@ class Client:
         semaphore: you take `permits` (by default 1) of that many. Neither works with `keep`. `also` names further
         locks: you get all of them or none, on the same terms and with one fence.
 
+        `any_of` takes the place of `name`: a pool of 1 to 64 different locks, in order of preference. You get the first
+        that is free, or else wait for whichever becomes free first. `Lock.name` says which. A `limit` applies to each
+        of them, and `Held` describes the first. `any_of` doesn't work with `keep`, `owner`, `also` or `schedule`.
+
         `schedule` is a cron expression, for a job that is to succeed once in each of its periods. The period is the one
         that `at` (by default now) falls into, in the IANA time `zone` (by default this host's). If it has succeeded,
         also while you wait, this raises `AlreadyDone`. The `with` block ends with `Lock.done`, or with `Lock.failed` if
@@ -93,6 +98,7 @@ class Client:
             limit=limit,
             permits=permits,
             also=also,
+            any_of=any_of,
             schedule=schedule,
             zone=zone,
             at=at,
@@ -124,7 +130,8 @@ class Client:
     ) -> Callable[[F], F]:
         """A decorator: each call of the function runs in a `with` block of `lock`, and may raise its errors.
 
-        For an `async def`, the lock is taken as `AsyncClient` does.
+        For an `async def`, the lock is taken as `AsyncClient` does. There is no `any_of`, because the function could
+        not tell which lock it has.
         """
         wanted = terms(
             name,
@@ -157,7 +164,8 @@ class Client:
     ) -> str:
         """Takes a lock and returns its token. It expires after `ttl` seconds unless you renew it.
 
-        The other options are those of `lock`. Any one of the names renews or releases them all.
+        The other options are those of `lock`. Any one of the names renews or releases them all. There is no `any_of`,
+        because a token doesn't tell which lock it is for.
         """
         wanted = terms(name, ttl, wait, shared=shared, limit=limit, permits=permits, also=also)
         return take_token(self._calls, wanted)
