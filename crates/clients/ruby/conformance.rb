@@ -10,7 +10,7 @@ class Conformance
   # Ends the work without success.
   class Failed < StandardError; end
 
-  OPTIONS = %i[ttl wait owner delay labels keep shared limit permits also schedule zone at].freeze
+  OPTIONS = %i[ttl wait owner delay labels keep shared limit permits also any_of schedule zone at].freeze
 
   def initialize
     timeout = ENV.fetch('LOCKSTEAD_TIMEOUT', nil)
@@ -47,7 +47,7 @@ class Conformance
     when 'acquire_as' then { token: @client.acquire_as(name, options.delete(:owner), **options) }
     when 'renew' then @client.renew(name, request[:token], **options) || {}
     when 'release' then @client.release(name, request[:token]) || {}
-    when 'lock' then keep(guard, (request[:second] ? @second : @client).lock(name, **options))
+    when 'lock' then keep(guard, take(name, options, request[:second] ? @second : @client))
     when 'held' then @locks.fetch(guard).then { { held: _1.held?, valid_for: _1.valid_for, reason: _1.lost_reason } }
     when 'lost' then @locks.fetch(guard).then { { lost: _1.wait_until_lost(request[:within]), reason: _1.lost_reason } }
     when 'lock_many' then lock_many(request[:prefix], request[:count], options)
@@ -55,8 +55,8 @@ class Conformance
     when 'unlock_many' then @many.delete(request[:prefix]).each(&:release).then { {} }
     when 'unlock' then unlock(@locks.delete(guard), request) || {}
     when 'join' then @background.value
-    when 'nest' then @client.lock(name, **request[:outer]) { @client.lock(name, **request[:inner]) { {} } }
-    when 'with' then @client.lock(name, **options) { |lock| work(lock, request) }
+    when 'nest' then take(name, request[:outer]) { take(name, request[:inner]) { {} } }
+    when 'with' then take(name, options) { |lock| work(lock, request) }
     when 'cancel' then cancel(name, options, request[:after])
     when 'get' then who(@client.get(name))
     when 'job' then job(@client.job(name))
@@ -67,6 +67,11 @@ class Conformance
     when 'unwatch' then unwatch
     else raise ArgumentError, "unknown op in #{request}"
     end
+  end
+
+  # With a pool, +name+ is only the key of the guard.
+  def take(name, options, client = @client, &)
+    options.key?(:any_of) ? client.lock(**options, &) : client.lock(name, **options, &)
   end
 
   # The fiber waits in the block of the watch, until it is told to go on or to leave the block.
@@ -126,7 +131,7 @@ class Conformance
   end
 
   def cancel(name, options, seconds)
-    keep(name, Timeout.timeout(seconds) { @client.lock(name, **options) })
+    keep(name, Timeout.timeout(seconds) { take(name, options) })
   rescue Timeout::Error
     { cancelled: true }
   end

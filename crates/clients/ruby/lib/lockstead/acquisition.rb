@@ -124,6 +124,8 @@ module Lockstead
           @fields = @fields.except(:zone_rule)
         elsif answer.code == 'held' && Lockstead.now < queued.end
           @bell.wait_until(answer.sent + ASK_INTERVAL) until Lockstead.now >= answer.sent + ASK_INTERVAL
+        elsif answer.code && @terms.pool?
+          raise answer.pool_refused
         elsif answer.deadline > Lockstead.now
           return @grant = answer
         else

@@ -41,6 +41,18 @@ module Lockstead
                   'the nodes with a higher --ttl-max-ms', code:)
     end
 
+    # The error for a pool, if this is a refusal. Held describes its first lock.
+    def pool_refused
+      value
+    rescue Held => e
+      e.exception("none of the pool is free; #{e.message}")
+    rescue Refused => e
+      return e unless code == 'invalid_field' && body[:error][:field] == 'any_of'
+
+      e.exception("#{e.message}: this node is too old for pools. Upgrade all nodes, then run " \
+                  '`lockstead upgrade finish`')
+    end
+
     # The error for the job +name+, if this is +already_done+.
     def already_done(name)
       run, pause = body[:error].values_at(:last_success, :paused).map { _1 if _1.is_a?(Hash) }

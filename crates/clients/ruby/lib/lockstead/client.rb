@@ -47,17 +47,22 @@ module Lockstead
     # +limit+:: a semaphore: all holders together take at most so many permits. Not with +keep+
     # +permits+:: how many of these permits you take, 1 by default
     # +also+:: the names of further locks. You get all or none, with one token and one fence
+    # +any_of+:: in place of +name+, a pool of 1 to 64 different locks, in order of preference. You get the first that
+    #            is free, or else wait for whichever becomes free first. Lock#name says which. A +limit+ applies to each
+    #            of them, and Held describes the first. Not with +keep+, +owner+, +also+ or +schedule+
     # +schedule+:: a cron expression, for a job that is to succeed once in each of its periods. Raises AlreadyDone if
     #              this period has succeeded, or if the job is paused. Success means what it means for +keep+. Without a
     #              block, call Lock#done or Lock#failed. Not with +keep+, +owner+, +shared+, +limit+ or +also+
     # +zone+:: the IANA time zone of the schedule, by default this host's
     # +at+:: the Time that selects the period, by default now
-    def lock(name, ttl: 30, wait: 0, owner: nil, delay: 0, labels: {}, keep: 0,
+    def lock(name = nil, any_of: nil, ttl: 30, wait: 0, owner: nil, delay: 0, labels: {}, keep: 0,
              shared: false, limit: nil, permits: nil, also: [], schedule: nil, zone: nil, at: nil, &work)
-      terms = Terms.new(name, shared:, limit:, permits:, also:, owner:, schedule: Schedule.of(schedule, zone:, at:))
+      schedule = Schedule.of(schedule, zone:, at:)
+      terms = Terms.new(name, shared:, limit:, permits:, also:, any_of:, owner:, schedule:)
       keep = Input.keep(keep)
       terms.check_keep(keep)
       terms.check_unscheduled(:keep) if keep.positive?
+      terms.check_no_pool(:keep) if keep.positive?
       acquisition = prepare(terms, ttl:, wait:, labels:, keep:, delay_ms: Input.milliseconds(:delay, delay),
                                    unless_done: keep.positive?)
       return hand_over(acquisition) { Lock.watched(acquisition.lease) } unless work
@@ -66,7 +71,7 @@ module Lockstead
     end
 
     # Takes a lock that you renew and release yourself, and returns its token. Raises Held if somebody else has it.
-    # The options are those of #lock.
+    # The options are those of #lock. There is no +any_of+, because a token doesn't tell which lock it is for.
     def acquire(name, ttl: 30, wait: 0, shared: false, limit: nil, permits: nil, also: [])
       take_token(prepare(Terms.new(name, shared:, limit:, permits:, also:), ttl:, wait:))
     end

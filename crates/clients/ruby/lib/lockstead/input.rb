@@ -44,6 +44,14 @@ module Lockstead
         raise ArgumentError, "#{option} must be valid UTF-8"
       end
 
+      # The cluster checks the names and their number.
+      def pool(value)
+        raise ArgumentError, "any_of must be a list of names, not #{value.class}" unless value.is_a?(Enumerable)
+
+        names = value.to_a.map { string('a name in any_of', _1) }
+        names.empty? ? raise(ArgumentError, 'any_of is empty: it needs at least one name') : names
+      end
+
       def integer(option, value)
         value.is_a?(Integer) ? value : raise(ArgumentError, "#{option} must be an integer, not #{value.class}")
       end

@@ -26,7 +26,7 @@ module Lockstead
     def initialize(cluster, renewer, terms, grant, task)
       @cluster = cluster
       @renewer = renewer
-      @terms = terms
+      @terms = terms.narrowed_to(grant.value[:name])
       @task = task
       @name, @fence, @token = grant.value.values_at(:name, :fence, :token)
       @period = grant.time(:period)

@@ -17,11 +17,15 @@ module Lockstead
     def check(cluster, terms)
       return unless @unchecked.pop
 
-      name = terms.names.find { |one| !terms.fits_beside?(Registry.held_by(task, cluster, one).map(&:terms)) }
-      return unless name
+      filled = terms.names.reject { |one| terms.fits_beside?(Registry.held_by(task, cluster, one).map(&:terms)) }
+      return if filled.empty?
 
-      cluster.log.alert("the lock #{name.inspect} is already held by this #{@kind}, which now waits for itself; " \
-                        'give both calls the same owner and terms to nest them')
+      held = "#{filled.first.inspect} is already held by this #{@kind}, which now waits for itself"
+      if !terms.pool?
+        cluster.log.alert("the lock #{held}; give both calls the same owner and terms to nest them")
+      elsif filled == terms.names
+        cluster.log.alert("every lock of the pool with #{held}")
+      end
     end
   end
   private_constant :SelfWait

@@ -10,8 +10,11 @@ module Lockstead
     # A string, or nil.
     attr_reader :owner
 
-    def initialize(name, shared:, limit:, permits:, also:, owner: nil, schedule: nil)
-      @names = [Input.string(:name, name), *Array(also).map { Input.string('a name in also', _1) }].freeze
+    def initialize(name, shared:, limit:, permits:, also:, any_of: nil, owner: nil, schedule: nil)
+      further = Array(also).map { Input.string('a name in also', _1) }
+      @pool = !any_of.nil?
+      @names = (pool? ? Input.pool(any_of) : [Input.string(:name, name), *further]).freeze
+      { 'a name' => name, also: further.first, owner:, schedule: }.compact.each_key { check_no_pool(_1) } if pool?
       @shared = Input.boolean(:shared, shared)
       @limit = Input.integer(:limit, limit) unless limit.nil?
       @permits = Input.integer(:permits, permits) unless permits.nil?
@@ -26,6 +29,14 @@ module Lockstead
       check_unscheduled(:also) if names.size > 1
     end
 
+    # Whether it asks for any one of the names.
+    def pool? = @pool
+
+    # What was granted: for a pool, the terms of that one lock.
+    def narrowed_to(granted)
+      pool? ? Terms.new(granted, shared: @shared, limit: @limit, permits: @permits, also: []) : self
+    end
+
     # The lock by which the hold is renewed and released.
     def name = names.first
 
@@ -36,6 +47,7 @@ module Lockstead
     # The fields of the request. Unused ones are left out, because older nodes refuse them.
     def fields
       locks = names.size == 1 ? { name: } : { names: }
+      locks = { any_of: names } if pool?
       mode = 'shared' if @shared
       { **locks, mode:, limit: @limit, permits: @permits, owner:, **schedule&.fields.to_h }.compact
     end
@@ -62,6 +74,10 @@ module Lockstead
 
     def check_unscheduled(option)
       raise ArgumentError, "#{option} can't be combined with schedule" if schedule
+    end
+
+    def check_no_pool(option)
+      raise ArgumentError, "#{option} can't be combined with any_of" if pool?
     end
   end
   private_constant :Terms
