@@ -15,7 +15,8 @@ ERRORS = {2: "refused", 69: "unavailable", 75: "held", 76: "not_holder", 77: "re
 JOB_FAILED = 42
 # A value that the command does not print. It passes every check.
 NOT_SHOWN = Like("not shown", lambda _: True)
-SHOW_GRANT = 'echo "$LOCKSTEAD_FENCE" $LOCKSTEAD_PERIOD'
+# The name of a pool's lock comes last, behind a tab.
+SHOW_GRANT = 'printf "%s %s\\t%s\\n" "$LOCKSTEAD_FENCE" "$LOCKSTEAD_PERIOD" "${IS_POOL:+$LOCKSTEAD_NAME}"'
 # A guard ends with the exit code on its input, or with 0.
 GUARD = SHOW_GRANT + '; read -r code; exit "${code:-0}"'
 WORK = 'echo "$LOCKSTEAD_NAME" >>"${LOCKSTEAD_WORK_LOG:-/dev/null}"; sleep "$1"; ' + SHOW_GRANT + '; exit "$2"'
@@ -86,7 +87,7 @@ class CommandLine:
             return Answer(lost=self.guards[name].has_ended(self.request["within"]))
         if op == "lock" and (grant := command.first_line(within)):
             self.guards[name] = command
-            return Answer(grant_of(grant), valid_for=NOT_SHOWN, names=NOT_SHOWN)
+            return Answer(grant_of(grant), valid_for=NOT_SHOWN)
         if op == "unlock":
             code = str(JOB_FAILED).encode() if self.request.get("result") == "failed" else None
             return answer_of(op, *self.guards.pop(name).finish(within, code))
@@ -120,15 +121,17 @@ def words_of(op, request):
     options += ["--shared"] if request.get("shared") else []
     options += [f"--label={key}={value}" for key, value in request.get("labels", {}).items()]
     options += ["--holder-is-dead"] if request.get("holder_is_dead") else []
-    name = request.get("name", request.get("prefix"))
+    name, shell = request.get("name", request.get("prefix")), ["sh", "-c"]
+    if "any_of" in request:
+        name, shell = f"--any-of={','.join(request['any_of'])}", ["env", "IS_POOL=1", *shell]
     match op:
         case "acquire" | "acquire_as":
             return ["acquire", *options, "--print=json", name]
         case "lock" | "cancel":
-            return ["exec", *options, name, "--", "sh", "-c", GUARD]
+            return ["exec", *options, name, "--", *shell, GUARD]
         case "with":
             code = JOB_FAILED if request.get("fails") else 0
-            return ["exec", *options, name, "--", "sh", "-c", WORK, "sh", str(request["work"]), str(code)]
+            return ["exec", *options, name, "--", *shell, WORK, "sh", str(request["work"]), str(code)]
         case "job":
             return ["job show", "--json", name]
         case "renew" | "release" | "get" | "list" | "break":
@@ -151,7 +154,7 @@ def answer_of(op, code, output, message):
         case "renew" | "release" | "unlock", 0:
             return Answer()
         case "with", 0:
-            return Answer(grant_of(output), names=NOT_SHOWN)
+            return Answer(grant_of(output))
         case "with", _ if code == JOB_FAILED:
             return Answer(failed=True)
         case "unlock", _ if code == JOB_FAILED:
@@ -173,8 +176,9 @@ def answer_of(op, code, output, message):
 
 
 def grant_of(line):
-    fence, *period = line.decode().split()
-    return {"fence": int(fence), "period": period[0] if period else None}
+    grant, name = line.decode().removesuffix("\n").split("\t")
+    fence, *period = grant.split()
+    return {"fence": int(fence), "period": period[0] if period else None, "names": [name] if name else NOT_SHOWN}
 
 
 def fences_of(lock):
