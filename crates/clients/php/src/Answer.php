@@ -27,7 +27,6 @@ final class Answer
     private const FIELDS = [
         '/livez' => ['status' => 'string'],
         '/v1/locks/acquire' => [
-            'name' => 'string',
             'token' => 'string',
             'fence' => 'int',
             'ttl_ms' => 'int',
