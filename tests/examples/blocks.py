@@ -61,7 +61,7 @@ def examples_of(page: Path) -> Iterator[Example]:
         tag, code, line = block[2], textwrap.dedent(block[3]), text.count("\n", 0, block.start(3)) + 1
         if tag in EXTENSIONS:
             yield Example(page, line, tag, code)
-        elif tag == "sh" and "$(lockstead acquire " in code:
+        elif tag == "sh" and re.search(r"\$\((lockstead|post) acquire ", code):
             yield Example(page, line, "sh", code)
         elif tag in SHELL_TAGS:
             for command in EXEC.finditer(code):
