@@ -108,8 +108,8 @@ pub(crate) enum Command {
     Key(key::KeyCommand),
     /// Show your API key, what it allows, and the cluster's name if it has one.
     Whoami(whoami::WhoamiArgs),
-    /// Save or inspect a backup. It contains no locks, but the highest fence, the members, hashes of the keys, and
-    /// the records of scheduled jobs.
+    /// Save or inspect a backup. It contains no locks, but the highest fencing token, the members, hashes of the keys,
+    /// and the records of scheduled jobs.
     #[command(subcommand, after_help = backup::AFTER_HELP)]
     Backup(backup::BackupCommand),
     /// Turn the last surviving node into a new cluster. Nobody holds a lock in it.

@@ -17,9 +17,10 @@ pub(crate) const AFTER_HELP: &str = "\
 The holder can't renew the lock any more. Nobody else gets it until the holder's TTL has run out, because the holder \
 may still be working. Everyone who looks at the lock sees the reason, and so does the log.
 
-This ends the one hold that has the fence, on all its locks. Other holders of a shared lock or a semaphore keep theirs.
+This ends the one hold that has the fencing token, on all its locks. Other holders of a shared lock or a semaphore \
+keep theirs.
 
-Exit codes: 0 broken; 76 nobody holds the lock with this fence; 69 no answer.
+Exit codes: 0 broken; 76 nobody holds the lock with this fencing token; 69 no node answers.
 
 Examples:
   lockstead get jobs/nightly                     # shows the fence

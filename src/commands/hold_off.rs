@@ -17,7 +17,7 @@ pub(crate) enum HoldOffCommand {
 Exit codes:
   0   done, or nothing needed to change
   2   wrong options, or this is another cluster
-  69  no node answers, there is no majority, or the outcome is unknown: repeat it
+  69  no node answers, there is no quorum, or the outcome is unknown: repeat it
 
 Example:
   lockstead hold-off end --confirm 7b0d…32 digits…")]

@@ -30,8 +30,8 @@ pub(crate) struct RecoverArgs {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     hold_off: Option<Duration>,
     /// Begin the fencing tokens above N. Needed only if this machine's clock is slow
-    /// and can't be set, because fences normally begin at the current time in microseconds since 1970. Give the right time
-    /// in that unit, or the highest fence ever given out if that is larger.
+    /// and can't be set, because fencing tokens normally begin at the current time in microseconds since 1970. Give the
+    /// right time in that unit, or the highest fencing token ever given out if that is larger.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(..lineage::FENCE_FLOOR_MAX))]
     fence_floor: Option<u64>,
     /// The --ttl-max-ms of the lost cluster.

@@ -20,7 +20,7 @@ pub(crate) enum UpgradeCommand {
     #[command(after_help = "\
 Exit codes:
   0   done, or the cluster was at the newest level already
-  69  no node answers, there is no majority, or the outcome is unknown
+  69  no node answers, there is no quorum, or the outcome is unknown
   75  a member is down or too old, or the members are being changed")]
     Finish(ApiArgs),
 }

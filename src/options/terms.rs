@@ -24,8 +24,8 @@ pub(crate) struct TermsArgs {
     /// How many permits of --limit to take [default: 1].
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=i64::from(LIMIT_MAX)), allow_negative_numbers = true, requires = "limit")]
     permits: Option<u32>,
-    /// Take this lock too. You get all locks or none, with one token and one fence. Repeat the option for up to 64
-    /// locks in all.
+    /// Take this lock too. You get all locks or none, with one lock token and one fencing token. Repeat the option for
+    /// up to 64 locks in all.
     #[arg(long, value_name = "NAME")]
     also: Vec<String>,
     /// Take any one of these locks, in place of NAME. You get the first that has room, or else the one that has room

@@ -109,7 +109,7 @@ fn without_a_quorum_a_command_ends_in_what_the_node_says_and_not_in_doubt() {
     for ran in all(clients.into()) {
         let ran = ran.must_exit(69);
         let last = ran.stderr.lines().last().unwrap_or_default();
-        assert!(last.contains("no leader with a majority") && last.contains("nothing was changed"), "{ran:?}");
+        assert!(last.contains("no leader with a quorum") && last.contains("nothing was changed"), "{ran:?}");
         for doubt in ["may or may not", "no answer within", "still trying"] {
             assert!(!ran.stderr.contains(doubt), "{ran:?}");
         }

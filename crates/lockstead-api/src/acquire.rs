@@ -22,8 +22,8 @@ pub struct AcquireRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1_024))]
     pub name: Option<String>,
-    /// 2 to 64 different locks, in any order, at most 20 KiB together. You get all of them or none, with one token and
-    /// one fence. `wait_ms` is then at most 60,000.
+    /// 2 to 64 different locks, in any order, at most 20 KiB together. You get all of them or none, with one lock token
+    /// and one fencing token. `wait_ms` is then at most 60,000.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 2, max = NAMES_MAX), inner(length(min = 1, max = 1_024)))]
     pub names: Option<Vec<String>>,

@@ -29,7 +29,7 @@ pub struct ClusterAnswer {
     pub applied: u64,
     /// The clock of the locks, in milliseconds, as far as this node has applied it.
     pub lease_ms: u64,
-    /// How many more voters may fail before the majority is lost. Those that are not healthy count as failed.
+    /// How many more voters may fail before the quorum is lost. Those that are not healthy count as failed.
     pub failures_tolerated: u64,
     /// Its newest snapshot.
     pub snapshot: Option<SnapshotBody>,

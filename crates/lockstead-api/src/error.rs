@@ -107,7 +107,7 @@ error_codes! {
     NotHolder = "not_holder", 409;
     /// There is a key of this name, or one that has or had this secret.
     KeyExists = "key_exists", 409;
-    /// Too few voters would be left that answer now. Nothing was changed.
+    /// Too few healthy voters would be left. Nothing was changed.
     WouldLoseQuorum = "would_lose_quorum", 409;
     /// The node lacks entries of the log, or doesn't answer. Nothing was changed.
     NotCaughtUp = "not_caught_up", 409;
@@ -129,7 +129,7 @@ error_codes! {
     UnsupportedMediaType = "unsupported_media_type", 415;
     /// The cluster, or the key, holds as many locks as it may, or as many bytes or jobs. `what` says which.
     LimitExceeded = "limit_exceeded", 429;
-    /// No leader with a majority answered in time. Nothing was changed: try again, or try another node.
+    /// No leader with a quorum answered in time. Nothing was changed: try again, or try another node.
     NoLeader = "no_leader", 503;
     /// The request may or may not have taken effect: repeat it, an acquire with the same `request_id`.
     OutcomeUnknown = "outcome_unknown", 503;

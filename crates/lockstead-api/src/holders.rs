@@ -152,9 +152,9 @@ pub struct LockState {
     /// Who holds it.
     #[serde(flatten)]
     pub held: Holders,
-    /// Who waits, in the order of the queue: at most the first 100. Always empty in a stale answer.
+    /// Who waits, in the order of the queue: at most the first 100. Always empty in a stale response.
     pub waiters: Vec<Waiter>,
-    /// The answer comes from the answering node's own table and may be old.
+    /// The response comes from the node's own table and may be old.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stale: bool,
 }

@@ -271,7 +271,7 @@ pub struct ChangeJobBody {
     /// The job's lock.
     #[schemars(length(min = 1, max = 1_024))]
     pub name: String,
-    /// The fence of its last start. A job that has started since is not touched.
+    /// The fencing token of its last start. A job that has started since is not touched.
     #[schemars(range(min = 1, max = 9_007_199_254_740_991_u64))]
     pub fence: u64,
 }

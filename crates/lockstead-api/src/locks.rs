@@ -118,11 +118,11 @@ pub struct AcquireAnswer {
     pub fence: Fence,
     /// The TTL granted, in milliseconds.
     pub ttl_ms: u64,
-    /// What was left of it when the answer was written, in milliseconds.
+    /// What was left of it when the response was written, in milliseconds.
     pub expires_in_ms: u64,
     /// How long this request waited at the nodes before it was decided, in milliseconds.
     pub waited_ms: u64,
-    /// You held the lock already, as this `owner`: same token and fence, a new TTL.
+    /// You held the lock already, as this `owner`: the same two tokens, and a new TTL.
     pub renewed: bool,
 }
 
@@ -159,7 +159,7 @@ pub struct RenewAnswer {
     pub fence: Fence,
     /// The TTL that the lock has now, in milliseconds. It may be more than you asked for.
     pub ttl_ms: u64,
-    /// What was left of it when the answer was written, in milliseconds.
+    /// What was left of it when the response was written, in milliseconds.
     pub expires_in_ms: u64,
 }
 
@@ -211,7 +211,7 @@ pub struct HolderBody {
     pub mode: LockMode,
     /// When the lock was granted, by the cluster's wall clocks: RFC 3339, UTC. For people, not for programs.
     pub acquired_at: String,
-    /// What was left when the answer was written, in milliseconds.
+    /// What was left when the response was written, in milliseconds.
     pub expires_in_ms: u64,
     /// The holder's labels.
     pub metadata: BTreeMap<String, String>,

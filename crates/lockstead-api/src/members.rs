@@ -118,7 +118,7 @@ pub struct MemberRequest {
     pub if_match: Option<MembershipId>,
     /// How long to wait for the node to answer, or to catch up, in milliseconds.
     pub wait_ms: u64,
-    /// Do it although the majority would be lost, or old holders may still be running: the id of the cluster, so that
+    /// Do it although the quorum would be lost, or old holders may still be running: the id of the cluster, so that
     /// nobody forces the wrong one.
     pub force: Option<ClusterId>,
 }
@@ -138,8 +138,8 @@ pub struct ToGo {
 pub struct MemberAnswer {
     /// The membership now, as in the header `etag`.
     pub membership: MembershipId,
-    /// This request has changed something, or may have if an answer to it was lost on its way. False: nothing needed to
-    /// change.
+    /// This request has changed something, or may have if a response to it was lost on its way. False: nothing needed
+    /// to change.
     pub changed: bool,
     /// Who leads now.
     pub leader: NodeId,
@@ -153,7 +153,7 @@ pub struct MemberAnswer {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum MemberRefusal {
     /// Too few of the voters that would be left answer now.
-    #[error("the cluster would lose its majority: {0}")]
+    #[error("the cluster would lose its quorum: {0}")]
     WouldLoseQuorum(String),
     /// The node lacks entries of the log, or cannot be asked whether it does.
     #[error("the node has not caught up: {text}")]
@@ -256,8 +256,8 @@ pub enum MemberError {
     /// It was refused: nothing was changed.
     #[error("{0}")]
     Refused(#[from] MemberRefusal),
-    /// No leader with a majority answered in time. Nothing was changed.
-    #[error("no leader with a majority answered in time; nothing was changed")]
+    /// No leader with a quorum answered in time. Nothing was changed.
+    #[error("no leader with a quorum answered in time; nothing was changed")]
     NoLeader,
     /// It may or may not have taken effect. Repeat it: what has taken effect is answered with success.
     #[error("the change may or may not have taken effect")]
@@ -279,7 +279,7 @@ pub struct AddMemberBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = WAIT_MS_MAX))]
     pub wait_ms: Option<u64>,
-    /// The id of the cluster: make the change even if the cluster loses its majority.
+    /// The id of the cluster: make the change even if the cluster loses its quorum.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub force: Option<String>,
 }
@@ -292,11 +292,11 @@ pub struct AddressesBody {
     pub peer: String,
     /// Where clients reach it from now on, `host:port`.
     pub api: String,
-    /// The answer comes at most 5 s after this time, in milliseconds. Default 0.
+    /// The response comes at most 5 s after this time, in milliseconds. Default 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = WAIT_MS_MAX))]
     pub wait_ms: Option<u64>,
-    /// The id of the cluster: make the change even if the cluster loses its majority.
+    /// The id of the cluster: make the change even if the cluster loses its quorum.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub force: Option<String>,
 }
@@ -309,7 +309,7 @@ pub struct LeaderBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = NODE_ID_MAX))]
     pub to: Option<NodeId>,
-    /// The answer comes at most 5 s after this time, in milliseconds. Default 0.
+    /// The response comes at most 5 s after this time, in milliseconds. Default 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = WAIT_MS_MAX))]
     pub wait_ms: Option<u64>,
@@ -326,7 +326,7 @@ pub struct TermsBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = WAIT_MS_MAX))]
     pub wait_ms: Option<u64>,
-    /// The id of the cluster: make the change even if the cluster loses its majority.
+    /// The id of the cluster: make the change even if the cluster loses its quorum.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub force: Option<String>,
 }

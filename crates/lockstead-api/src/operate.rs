@@ -14,7 +14,7 @@ pub struct BreakBody {
     /// The lock.
     #[schemars(length(min = 1, max = 1_024))]
     pub name: String,
-    /// The fence of the grant that is to end. A later holder is not touched.
+    /// The fencing token of the grant that is to end. A later holder is not touched.
     #[schemars(range(min = 1, max = 9_007_199_254_740_991_u64))]
     pub fence: u64,
     /// Why, for people: 1 to 256 bytes. Everyone who looks at the lock sees it, and so does the log.
@@ -45,7 +45,7 @@ impl BreakBody {
 pub struct BreakAnswer {
     /// The lock.
     pub name: String,
-    /// The fence of the grant that ended.
+    /// The fencing token of the grant that ended.
     #[schemars(with = "u64")]
     pub fence: Fence,
     /// How long nobody else gets the lock, in milliseconds: its holder may still count on it.
@@ -63,7 +63,7 @@ impl BreakAnswer {
 /// Whether a fence is the one in force.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CheckAnswer {
-    /// The lock was held with this fence at some moment after the request.
+    /// The lock was held with this fencing token at some moment after the request.
     pub current: bool,
 }
 

@@ -68,7 +68,7 @@ newer_codes! {
     UnknownJob = "unknown_job", 404;
     /// The job is running. Wait for its end, or break its lock.
     JobRunning = "job_running", 409;
-    /// The job's last start has another fence. Nothing was changed.
+    /// The job's last start has another fencing token. Nothing was changed.
     JobStarted = "job_started", 409;
     /// A watch can begin with at most 10,000 holds, of 16 MiB in all. Watch a longer prefix, or use `list`.
     InvalidPrefix = "invalid_prefix", 400;

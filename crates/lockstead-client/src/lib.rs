@@ -125,7 +125,7 @@
 //! # Retries and logs
 //!
 //! A [`Client`] sends each call to the leader, once it has seen that the leader's address works from here. If a node has
-//! no majority, or is silent for a second, the client also tries the next one, until the call's time is over. It retries
+//! no quorum, or is silent for a second, the client also tries the next one, until the call's time is over. It retries
 //! after a proxy's error too.
 //!
 //! It logs through `tracing`: retries at the level debug, failing renewals and lost locks as warnings.

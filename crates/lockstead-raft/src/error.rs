@@ -18,7 +18,7 @@ pub enum OpenError {
     },
     /// What was acknowledged is damaged or missing (exit 10).
     #[error(
-        "{file} is damaged: {why}. The way out: stop this node, remove it from the cluster, empty its directory and join it again under a new id; with no majority left, restore a backup or recover a survivor"
+        "{file} is damaged: {why}. The way out: stop this node, remove it from the cluster, empty its directory and join it again under a new id; if the quorum is lost, restore a backup or recover a survivor"
     )]
     Damaged {
         /// The file.
@@ -106,7 +106,7 @@ pub enum JoinError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SubmitError {
     /// No leader with a quorum was found in time. Nothing was changed; send it again.
-    #[error("no leader with a majority answered in time; nothing was changed")]
+    #[error("no leader with a quorum answered in time; nothing was changed")]
     NoLeader,
     /// It may or may not have taken effect. Send it again with the same request id, or read.
     #[error("the request may or may not have taken effect")]

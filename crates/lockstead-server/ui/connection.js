@@ -90,7 +90,7 @@ function describe(error) {
         ...trouble,
         title: "No quorum",
         detail:
-          "This node reaches no leader with a majority, so it can't grant, renew or release locks.",
+          "This node reaches no leader with a quorum, so it can't grant, renew or release locks.",
       };
     case "slow":
       return {

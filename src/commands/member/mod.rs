@@ -20,9 +20,9 @@ Exit codes:
   0   done, or nothing needed to change
   2   wrong options, or a request that can't succeed: no such member, an id or
       address that is taken, or the members have changed (--if-membership)
-  69  no node answers, there is no majority, or the outcome is unknown
+  69  no node answers, there is no quorum, or the outcome is unknown
   75  try again later: the node doesn't answer or has not caught up, the
-      majority would be lost, or another change is being made";
+      quorum would be lost, or another change is being made";
 
 /// The wait of the changes that have no `--wait`.
 const NO_WAIT: Duration = Duration::ZERO;

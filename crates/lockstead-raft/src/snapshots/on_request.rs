@@ -22,7 +22,7 @@ const PURGE_TIME_MAX: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
     /// No leader with a quorum was found in time.
-    #[error("no leader with a majority was found in time; no snapshot was taken")]
+    #[error("no leader with a quorum was found in time; no snapshot was taken")]
     NoLeader,
     /// This node has not replayed enough of the log. Ask another node, or ask again later.
     #[error("this node is still reading the log")]

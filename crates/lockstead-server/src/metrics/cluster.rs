@@ -59,7 +59,7 @@ impl Gauges<'_> {
     }
 
     fn node(&mut self, view: &ClusterAnswer) -> fmt::Result {
-        let text = "1 if this node leads, and a majority has answered it lately.";
+        let text = "1 if this node leads, and a quorum has answered it lately.";
         self.gauge("leading", text, u64::from(view.leader == Some(view.node_id)))?;
         self.gauge("term", "The term of this node.", view.term)?;
         let text = "How many more voters may fail. Those that are not healthy count as failed.";

@@ -43,7 +43,7 @@ enum Checked {
 }
 
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
-    let about = "Acquire without a wait, renew or release up to 256 locks in one request. Each operation has its own answer. It is no transaction, and the operations are decided in any order.";
+    let about = "Acquire without a wait, renew or release up to 256 locks in one request. Each operation has its own response. It is not a transaction, and the operations are decided in any order.";
     routes
         .add(Need::Key, Method::POST, BATCH_PATH, about, post(batch::<N>))
         .takes::<BatchBody>(&json!({"operations": [

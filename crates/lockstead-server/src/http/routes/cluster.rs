@@ -60,7 +60,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
         .takes::<Nothing>(&json!({}))
         .responds::<SnapshotAnswer>(&json!({"index": 39, "built_at": 40, "purged_to": 39, "bytes": 122}))
         .fails_with(&[]);
-    let about = "Get a backup: the highest fence and similar data, but no locks. See `lockstead backup save`.";
+    let about = "Get a backup: the highest fencing token and similar data, but no locks. See `lockstead backup save`.";
     routes
         .add(Need::Backup, Method::GET, BACKUP_PATH, about, get(backup::<N>))
         .takes_parameter(

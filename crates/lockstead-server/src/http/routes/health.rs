@@ -24,7 +24,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
         .responds::<HealthAnswer>(&json!({"status": "live"}))
         .fails_with(&[]);
     let about = "Say whether this node is ready: it is a healthy voter, has caught up, and reaches a leader that has a \
-                 majority. If not, the answer is 503 with the reason.";
+                 quorum. If not, the response is 503 with the reason.";
     routes
         .add(Need::Nothing, Method::GET, "/readyz", about, get(readyz::<N>))
         .responds::<HealthAnswer>(&json!({"status": "ready"}))

@@ -60,7 +60,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
 
 /// Describes the header, the response and the errors that all these routes have in common.
 fn describe(operation: Operation<'_>) {
-    let about = "Make the change only if the membership is still this one: an `etag` of an earlier answer.";
+    let about = "Make the change only if the membership is still this one: an `etag` of an earlier response.";
     let example = json!({
         "membership": "3-17", "changed": true, "leader": 2, "to_go": null,
         "warning": "4 voters tolerate no more failures than 3",
