@@ -43,7 +43,7 @@ impl RoundBuilder<'_> {
             return true;
         }
         let position = QueuePosition::of(request);
-        if !(self.serve_before(acquire.terms(), position) && self.entry_has_space()) {
+        if !(self.serve_before(position) && self.entry_has_space()) {
             return false;
         }
         if let Some(hold) = self.repeated_hold(acquire) {

@@ -70,6 +70,8 @@ pub(super) struct RoundBuilder<'a> {
     pub(super) restated: u64,
     /// How many waiters this round has examined, each counted once per lock.
     pub(super) examined: u64,
+    /// How many waiters this round has granted from a pool.
+    pub(super) pool_grants: u64,
     /// About how many bytes the lists of holders in this round's refusals take.
     pub(super) refusal_bytes: Cell<usize>,
 }
@@ -101,6 +103,7 @@ impl<'a> RoundBuilder<'a> {
             expired: 0,
             restated: 0,
             examined: 0,
+            pool_grants: 0,
             refusal_bytes: Cell::new(0),
         }
     }

@@ -152,16 +152,23 @@ impl RoundBuilder<'_> {
         true
     }
 
-    /// Serves the waiters before `position` in the due queues of these locks. Returns false if the entry became full.
+    /// Serves the waiters before `position` in the due queues. Returns false if the entry became full.
     ///
     /// An acquire calls this before it is decided, because holds of its locks may just have expired. The waiters behind
     /// `position` are served after the acquire, so the queues stay due. There can be such waiters because a retry is
     /// queued by the time of its first try.
-    pub(super) fn serve_before(&mut self, terms: Terms<'_>, position: QueuePosition) -> bool {
-        self.is_held_off()
-            || terms.locks().all(|lock| {
-                self.arbiter.due_queues.get(lock).copied().is_none_or(|freed| self.serve(lock, freed, position))
-            })
+    pub(super) fn serve_before(&mut self, position: QueuePosition) -> bool {
+        while !self.is_held_off() {
+            let (due, pool_grants) = (self.arbiter.due_queues.clone(), self.pool_grants);
+            if !due.iter().all(|(lock, freed)| self.serve(lock, *freed, position)) {
+                return false;
+            }
+            // A waiter that was granted from a pool has left queues that may have been served already.
+            if self.pool_grants == pool_grants {
+                break;
+            }
+        }
+        true
     }
 
     /// Walks a lock's queue up to `until`, and grants to each waiter that fits now but did not fit before `freed` was
@@ -233,6 +240,7 @@ impl RoundBuilder<'_> {
             // The waiters behind it may fit now on the locks that it did not get.
             self.mark_due(terms, None);
             self.count_freed_locks(terms);
+            self.pool_grants += 1;
         }
         self.push_undo(Undo::Waiter { now_at: None, before: Some(waiter) });
         true

@@ -78,6 +78,28 @@ fn a_waiter_gets_its_preferred_lock_if_several_become_free_at_once() {
 }
 
 #[test]
+fn a_request_that_meets_an_expired_hold_is_not_refused_for_waiters_that_get_other_locks() {
+    check(
+        "level 3
+         1 acquire - A+B+C+D
+         2 acquire - D|C|B|A wait=9000
+         3 acquire - D|C|B|A wait=9000
+         4 acquire - D|C|B|A wait=9000
+         go
+         > log A+B+C+D#1 until 1000
+         > 1 granted #1 ttl=1000 left=1000 fresh *
+         time 1000
+         5 acquire - A
+         go
+         > log A#1 Expired, D#2 until 2009, C#3 until 2009, B#4 until 2009, A#5 until 2000
+         > 2 D granted #2 ttl=1000 left=1000 fresh waited=1000 *
+         > 3 C granted #3 ttl=1000 left=1000 fresh waited=1000 *
+         > 4 B granted #4 ttl=1000 left=1000 fresh waited=1000 *
+         > 5 granted #5 ttl=1000 left=1000 fresh *",
+    );
+}
+
+#[test]
 fn a_retry_finds_its_grant_although_a_preferred_lock_is_free_now() {
     check(
         "level 3
