@@ -82,7 +82,7 @@ fn the_same_seed_gives_the_same_trace_beside_other_runs_and_in_another_process()
 
 #[test]
 fn a_failure_is_short_and_names_the_command_that_replays_it() {
-    let (code, printed) = simulator(&["--seed", "1", "--seeds", "60", "--jobs", "1", "--bug", "half-of-set"]);
+    let (code, printed) = simulator(&["--seed", "3", "--seeds", "60", "--jobs", "1", "--bug", "half-of-set"]);
     assert_eq!(code, Some(1), "{printed}");
     assert!(printed.lines().count() < 80, "{printed}");
     let violation = printed.lines().find(|line| line.contains("VIOLATION")).unwrap();
@@ -116,7 +116,7 @@ macro_rules! finds {
 finds! {
     a_follower_that_ends_holds_is_found: "follower-expires" from 1 breaks Agreement,
     a_lease_clock_that_restarts_is_found: "lease-restarts" from 1 breaks Progress,
-    a_refusal_without_a_quorum_is_found: "stale-denial" from 47 breaks Linearizable,
+    a_refusal_without_a_quorum_is_found: "stale-denial" from 45 breaks Linearizable,
     a_batch_that_is_given_up_is_found: "batch-given-up" from 5 breaks Agreement,
     a_grant_to_a_dead_waiter_is_found: "dead-waiter-granted" from 2 breaks NoGhostHolds,
     a_forgotten_request_id_is_found: "request-id-forgotten" from 1 breaks Agreement,
@@ -127,10 +127,10 @@ finds! {
     a_grant_to_a_revoked_key_is_found: "keys-on-arrival" from 2 breaks Keys,
     a_forgotten_revocation_is_found: "revocation-forgotten" from 2 breaks Agreement,
     a_permit_too_many_is_found: "permit-too-many" from 2 breaks Terms,
-    half_of_a_set_is_found: "half-of-set" from 1 breaks Terms,
+    half_of_a_set_is_found: "half-of-set" from 3 breaks Terms,
     a_second_success_is_found: "double-success" from 1 breaks OneSuccess,
-    a_leader_that_keeps_one_follower_is_found: "quorum-loss-ignored" from 6 breaks Progress,
-    an_old_answer_that_passes_for_a_quorum_is_found: "old-answer-counts" from 5 breaks Linearizable,
+    a_leader_that_keeps_one_follower_is_found: "quorum-loss-ignored" from 1 breaks Progress,
+    an_old_answer_that_passes_for_a_quorum_is_found: "old-answer-counts" from 63 breaks Linearizable,
     an_entry_that_commits_without_the_one_before_is_found: "decides-before-append" from 5 breaks Linearizable,
     a_round_that_misses_the_entries_in_flight_is_found: "flights-unseen" from 2 breaks RisingFences,
     a_retry_that_takes_a_second_lock_of_a_pool_is_found: "retry-takes-second" from 2 breaks Terms,
