@@ -23,18 +23,15 @@ pub(crate) fn refused_line(name: &str, terms: &TermsArgs, refused: &NotAcquired)
                 lock.queue_len
             )
         }
-        NotAcquired::Held(lock @ InTheWay { hold_off_ms: 0, .. }) => none_is_free + &held_line(lock),
+        NotAcquired::Held(lock @ InTheWay { hold_off_ms: 0, .. }) => format!("{none_is_free}{}", held_line(lock)),
         NotAcquired::Held(lock) => held_line(lock),
         other => format!("{} is refused: {other}", quoted(name)),
     }
 }
 
 /// The start of a pool's refusal, whose rest describes only the first lock. It is empty for other requests.
-pub(crate) fn none_is_free(terms: &TermsArgs) -> String {
-    match terms.pool().len() {
-        0 | 1 => String::new(),
-        locks => format!("all {locks} locks of the pool are taken. "),
-    }
+pub(crate) fn none_is_free(terms: &TermsArgs) -> &'static str {
+    if terms.pool().len() > 1 { "none of the pool is free; " } else { "" }
 }
 
 /// Says who blocks the request, or that the cluster is in a hold-off.

@@ -8,7 +8,7 @@ use lockstead_client::{AcquireTerms, Client, Lock};
 use lockstead_core::name::NAME_BYTES_MAX;
 use lockstead_core::terms::{LIMIT_MAX, NAMES_BYTES_MAX, NAMES_MAX};
 
-use crate::output::{Failure, quoted};
+use crate::output::{Failure, quoted, say};
 
 /// How much of a name that is too long is shown.
 const START_BYTES: usize = 32;
@@ -51,6 +51,14 @@ impl TermsArgs {
         // `a, b` would take the lock " b", which does not exclude those who take "b".
         if let Some(name) = self.any_of.iter().find(|name| name.trim() != *name) {
             return Err(Failure::usage(format!("--any-of: the name {} begins or ends with a space", quoted(name))));
+        }
+        if self.any_of.iter().any(|name| name.contains('\n')) {
+            return Err(Failure::usage("--any-of: separate the names by commas, not by newlines"));
+        }
+        if let [only] = self.pool()
+            && only.contains(' ')
+        {
+            say(&format!("warning: --any-of has only the one lock {}: separate names by commas", quoted(only)));
         }
         names.sort_unstable();
         match names.windows(2).find(|pair| pair[0] == pair[1]) {

@@ -56,16 +56,14 @@ fn the_commands_name_the_lock_that_was_granted_and_show_a_waiter_once() {
     let apis = cluster.apis();
     words(&apis, "acquire b --ttl 1h").must_exit(0);
     assert_eq!(words(&apis, "exec --any-of b,c,a -- printenv LOCKSTEAD_NAME").must_exit(0).only_line(), "c");
+    must_contain(&run(&apis, &["exec", "--any-of=a b", "--", "true"]).must_exit(0).stderr, &["only the one lock"]);
     let stopped = words(&apis, "exec --any-of b --any-of c --max-time 100ms -- sleep 600").must_exit(124);
     must_contain(&stopped.stderr, &["\"c\" has run for"]);
     let granted = words(&apis, "acquire --any-of b,a --ttl 1h --print json").must_exit(0);
     must_contain(&granted.stderr, &["granted \"a\": fence"]);
     assert_eq!(serde_json::from_str::<Value>(&granted.stdout).unwrap()["name"], "a");
     for line in ["acquire --any-of b,a", "exec --any-of b,a -- true"] {
-        must_contain(
-            &words(&apis, line).must_exit(75).stderr,
-            &["all 2 locks of the pool are taken. \"b\" is not free"],
-        );
+        must_contain(&words(&apis, line).must_exit(75).stderr, &["none of the pool is free; \"b\" is not free"]);
     }
     let _waiting = apis[0].start_acquire(&json!({"any_of": ["b", "a"], "wait_ms": 300_000})).unwrap();
     cluster.wait_until_waiting(1);
@@ -100,6 +98,7 @@ fn a_wrong_pool_is_a_usage_error_before_any_node_is_asked() {
         ("a,,b", "--any-of number 2 is empty"),
         ("a,b,a", "\"a\" is given twice"),
         ("a, b", "\" b\" begins or ends with a space"),
+        ("a\nb", "by commas, not by newlines"),
         (&too_many, "at most 64"),
     ] {
         check(&["acquire", "--any-of", pool], expected);
@@ -108,7 +107,7 @@ fn a_wrong_pool_is_a_usage_error_before_any_node_is_asked() {
     for option in ["L", "--also=c", "--owner=me"] {
         check(&["acquire", "--any-of=a,b", option], "cannot be used with");
     }
-    for option in ["--also=c", "--keep=1h", "--schedule=@daily"] {
+    for option in ["--also=c", "--keep=1h", "--schedule=@daily", "--overdue-after=1h"] {
         check(&["exec", "--any-of=a,b", option, "--", "echo", "ran"], "cannot be used with");
     }
     for rest in [&["echo", "--", "echo", "ran"][..], &["echo", "ran"], &["--"], &[]] {

@@ -100,18 +100,18 @@ pub(crate) struct ExecArgs {
     #[arg(long, value_name = "CRON", conflicts_with_all = ["keep", "shared", "limit", "permits", "also", "any_of"])]
     pub(super) schedule: Option<String>,
     /// The time zone of --schedule, such as Europe/Berlin [default: this machine's].
-    #[arg(long, value_name = "ZONE", requires = "schedule")]
+    #[arg(long, value_name = "ZONE", requires = "schedule", conflicts_with = "any_of")]
     pub(super) zone: Option<String>,
     /// With --schedule and --repeat, start with the present period instead of the next one. Without --repeat, don't warn
     /// that exec was started late in a period that is done.
-    #[arg(long, requires = "schedule")]
+    #[arg(long, requires = "schedule", conflicts_with = "any_of")]
     pub(super) catch_up: bool,
     /// With --schedule, don't start the command, or a retry, if its period began longer ago than this.
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse_limit, requires = "schedule")]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse_limit, requires = "schedule", conflicts_with = "any_of")]
     pub(super) start_within: Option<Duration>,
     /// With --schedule: this job is overdue if a period began this long ago and has not succeeded. The job keeps this
     /// setting until it is given another.
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse_overdue_after, requires = "schedule")]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse_overdue_after, requires = "schedule", conflicts_with = "any_of")]
     pub(super) overdue_after: Option<Duration>,
     /// Run the command no more often than this: if it succeeds, keep the lock until this long after it was taken, and for
     /// the rest of --ttl at least. This ignores the calendar, so a run by hand or an outage shifts or drops later runs, and it
