@@ -1,16 +1,14 @@
 //! The panic hook, and the exit together with a parent process. Both end a node that must not go on.
 
 use std::future::Future;
-use std::os::unix::process::parent_id;
 use std::panic::Location;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use lockstead_raft::OpenError;
-use rustix::process::Signal;
 
 use crate::output::{Exit, say};
-use crate::system::end_with_parent;
+use crate::system::after_parent;
 
 /// The data directory while it is being opened. sled panics on damaged files, so a panic at that time means damage.
 static OPENING: Mutex<Option<PathBuf>> = Mutex::new(None);
@@ -57,12 +55,8 @@ fn path_from_crate(file: &str) -> &str {
 pub(super) fn end_with_parent_if_asked() {
     let parent = std::env::var("LOCKSTEAD_EXIT_WITH_PARENT").ok().and_then(|id| id.parse::<u32>().ok());
     let Some(parent) = parent else { return };
-    if let Err(error) = end_with_parent(Signal::TERM) {
+    if let Err(error) = after_parent(parent, || Exit::Done.now()) {
         tracing::warn!(%error, "this node may outlive its parent");
-    }
-    if parent_id() != parent {
-        // The parent ended before the parent-death signal was set.
-        Exit::Done.now()
     }
 }
 

@@ -7,9 +7,11 @@
 mod files;
 mod inbox;
 pub(crate) mod mark;
+mod parent;
 pub(crate) mod processes;
 mod signals;
 
 pub(crate) use files::{read_file, read_lossy};
 pub(crate) use inbox::{Inbox, Received, Sender, end_by_interrupt, let_through};
+pub(crate) use parent::after_parent;
 pub(crate) use signals::{Signals, catch_for_a_node, end_with_parent, is_ignored, listen};

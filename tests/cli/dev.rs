@@ -131,6 +131,13 @@ fn is_empty(dir: &Path) -> bool {
     fs::read_dir(dir).unwrap().next().is_none()
 }
 
+/// The number of processes with an argument that is a path below this directory.
+fn processes_below(dir: &Path) -> usize {
+    let lines =
+        fs::read_dir("/proc").unwrap().filter_map(|process| fs::read(process.ok()?.path().join("cmdline")).ok());
+    lines.filter(|line| String::from_utf8_lossy(line).split('\0').any(|word| Path::new(word).starts_with(dir))).count()
+}
+
 /// Runs lines as if they were pasted, until one fails.
 #[track_caller]
 fn shell(lines: &str) -> Ran {
@@ -259,6 +266,15 @@ fn a_closed_terminal_ends_dev_and_its_nodes_and_leaves_nothing() {
     assert_eq!(dev.close_terminal().code(), Some(0));
     assert!(is_empty(&dev.temporary()), "the temporary directory is left");
     assert!(dev.apis(1).iter().all(|api| api.cluster().is_err()), "a node outlives it");
+}
+
+#[test]
+fn no_node_outlives_a_killed_dev() {
+    let mut dev = Dev::start(3, &[]);
+    let data = dev.temporary();
+    assert_eq!(processes_below(&data), 3);
+    dev.end_by(Signal::KILL);
+    eventually("the nodes end", secs(20), || (processes_below(&data) == 0).then_some(()));
 }
 
 #[test]

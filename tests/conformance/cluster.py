@@ -53,7 +53,7 @@ class Certificates:
 
 
 class Node:
-    """A node, started by the same command each time. It ends with the thread that started it."""
+    """A node, started by the same command each time. It ends with the process that started it."""
 
     def __init__(self, number, binary, folder, certificates):
         self.address, self.peer_address = f"{LOOPBACK}:{free_port()}", f"{LOOPBACK}:{free_port()}"

@@ -17,7 +17,7 @@ use super::clock::eventually;
 /// The binary under test.
 pub(crate) const LOCKSTEAD: &str = env!("CARGO_BIN_EXE_lockstead");
 
-/// One node. It must be started from the thread that outlives it: the process ends with the thread that started it.
+/// One node. It ends with the process that started it.
 #[derive(Debug)]
 pub(crate) struct Node(node::Node);
 
