@@ -1,8 +1,8 @@
 //! `lockstead dev`.
 
 use std::fs::{self, File};
-use std::io::pipe;
-use std::net::Ipv4Addr;
+use std::io::{BufRead, BufReader, ErrorKind, Read, pipe};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::LazyLock;
@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 
 use lockstead_chaos::cluster::ports::is_free;
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::json;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::harness::api::Api;
@@ -111,6 +111,46 @@ impl Drop for Dev {
         // Its nodes end with it.
         let _gone = (self.child.kill(), self.child.wait(), self.reader.kill(), self.reader.wait());
     }
+}
+
+/// A user's test suite: a shell that starts a cluster, and ends with its stdin without stopping the cluster.
+struct Suite {
+    shell: Child,
+    /// The directory for its temporary files.
+    home: TempDir,
+}
+
+impl Suite {
+    fn start(more: &[&str]) -> Self {
+        let home = TempDir::new().unwrap();
+        let mut shell = Command::new("sh");
+        // The shell closes its own stdout, so that the pipe ends with dev.
+        let script = r#""$0" dev --port 0 --json --exit-with-parent "$@" & exec >&-; read -r _"#;
+        shell.args(["-c", script, LOCKSTEAD]).args(more);
+        shell.env("TMPDIR", home.path()).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
+        Self { shell: shell.spawn().unwrap(), home }
+    }
+
+    /// Waits for the line of JSON. It reads no byte more.
+    fn ready(&mut self) -> Value {
+        let mut line = String::new();
+        BufReader::with_capacity(1, self.shell.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
+        serde_json::from_str(&line).expect("a line of JSON")
+    }
+
+    /// Waits until dev has ended, which closes its stdout.
+    fn must_leave_nothing(&mut self) {
+        self.shell.wait().unwrap();
+        eventually("the data is deleted", secs(20), || is_empty(self.home.path()).then_some(()));
+        let mut rest = String::new();
+        self.shell.stdout.take().unwrap().read_to_string(&mut rest).unwrap();
+        assert_eq!((rest.as_str(), processes_below(self.home.path())), ("", 0));
+    }
+}
+
+/// The addresses in a list with commas.
+fn addresses(list: &str) -> Vec<SocketAddr> {
+    list.split(',').map(|address| address.trim().trim_start_matches("http://").parse().unwrap()).collect()
 }
 
 /// The first of so many ports in a row that are free, and free 100 above. They lie below all that `free_address` gives
@@ -294,10 +334,73 @@ fn the_nodes_serve_clients_at_the_address_that_is_given() {
 
     let mut dev = Dev::start(3, &["--listen", "0.0.0.0", "--secure"]);
     dev.says(&format!("LOCKSTEAD_ENDPOINTS=https://127.0.0.1:{}", dev.port), 1);
-    std::net::TcpStream::connect((Ipv4Addr::new(127, 0, 0, 2), dev.port)).unwrap();
-    std::net::TcpStream::connect((Ipv4Addr::new(127, 0, 0, 2), dev.port + 100)).unwrap_err();
+    TcpStream::connect((Ipv4Addr::new(127, 0, 0, 2), dev.port)).unwrap();
+    TcpStream::connect((Ipv4Addr::new(127, 0, 0, 2), dev.port + 100)).unwrap_err();
     assert!(dev.interrupt().success());
 
     let refused = crate::run::run(&[], &["dev", "--listen", "0.0.0.0:7401"]).must_exit(2);
     assert!(refused.stderr.contains("The port is --port"), "{refused:?}");
+}
+
+#[test]
+fn eight_test_suites_side_by_side_each_get_a_cluster_and_leave_nothing_even_if_they_are_killed() {
+    let sizes = [3, 3, 1, 1, 1, 1, 1, 1];
+    let mut suites = sizes.map(|nodes| Suite::start(&["--nodes", &nodes.to_string()]));
+    for (suite, nodes) in suites.iter_mut().zip(sizes) {
+        let ready = suite.ready();
+        assert_eq!(ready.as_object().unwrap().len(), 1, "{ready}");
+        let endpoints = addresses(ready["endpoints"].as_str().unwrap());
+        assert_eq!((endpoints.len(), processes_below(suite.home.path())), (nodes, nodes));
+        // All take the same lock, at the first try.
+        Api::at(endpoints[nodes - 1]).acquire(&json!({"name": "same", "ttl_ms": 300_000})).unwrap().must_be_ok();
+    }
+    for suite in suites.iter_mut().step_by(2) {
+        suite.shell.kill().unwrap();
+    }
+    suites.iter_mut().for_each(Suite::must_leave_nothing);
+}
+
+#[test]
+fn the_line_of_json_names_the_redis_ports_and_the_certificates() {
+    let mut suite = Suite::start(&["--nodes", "1", "--secure", "--verbose", "--redis-listen", "127.0.0.1:0"]);
+    let ready = suite.ready();
+    let [endpoints, redis, certs] = ["endpoints", "redis", "certs"].map(|field| ready[field].as_str().unwrap());
+    let (ca, admin) = (format!("{certs}/ca.pem"), format!("{certs}/admin.pem"));
+    crate::run::run(&[], &["acquire", "a", "--endpoints", endpoints, "--ca", &ca, "--cert", &admin]).must_exit(0);
+    TcpStream::connect(redis).unwrap();
+    suite.must_leave_nothing();
+}
+
+#[test]
+fn dev_ends_if_nobody_reads_its_line_of_json() {
+    let home = TempDir::new().unwrap();
+    let mut command = Command::new(LOCKSTEAD);
+    command.args(["dev", "--nodes", "1", "--port", "0", "--json"]).env("TMPDIR", home.path());
+    let mut dev = command.stdout(pipe().unwrap().1).stderr(Stdio::null()).spawn().unwrap();
+    assert_eq!(eventually("it ends", secs(60), || dev.try_wait().unwrap()).code(), Some(141));
+    assert!(is_empty(home.path()), "the temporary directory is left");
+}
+
+#[test]
+fn a_node_on_ports_that_the_system_chose_refuses_clients_while_it_is_down_and_comes_back_there() {
+    let dev = Dev::start_at(0, 1, &["--redis-listen", "127.0.0.1:0"]);
+    let [client, redis] = ["export LOCKSTEAD_ENDPOINTS=", "give a Redis client one of these addresses:"]
+        .map(|start| addresses(dev.says(start, 1).trim_start_matches(start))[0]);
+    dev.kill(1);
+    dev.says("node 1 was killed", 1);
+    for address in [client, redis] {
+        assert_eq!(TcpStream::connect(address).unwrap_err().kind(), ErrorKind::ConnectionRefused);
+    }
+    dev.says("node 1 runs again", 1);
+    eventually("it is ready at the same address", secs(40), || Api::at(client).is_ready().then_some(()));
+    TcpStream::connect(redis).unwrap();
+}
+
+#[test]
+fn a_cluster_that_was_kept_is_not_moved_to_other_ports() {
+    let home = TempDir::new().unwrap();
+    let data = home.path().to_str().unwrap();
+    assert!(Dev::start_at(0, 1, &["--data-dir", data]).interrupt().success());
+    let refused = crate::run::run(&[], &["dev", "--port", "0", "--data-dir", data]).must_exit(2);
+    assert!(refused.stderr.contains("can't move to other ports"), "{refused:?}");
 }

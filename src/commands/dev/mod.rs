@@ -2,33 +2,39 @@
 
 mod commands;
 mod node;
+mod ports;
 
 use std::fs;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::os::unix::process::parent_id;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use clap::Args;
 use futures::future::join_all;
 use lockstead_client::api::ClusterAnswer;
 use lockstead_client::{Client, ClientConfig, Credentials, Endpoint};
+use lockstead_raft::has_node;
+use serde::Serialize;
 use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
 
 use crate::commands::{cert, status};
 use crate::options::duration;
-use crate::output::{Exit, Failure, LineQueue, fitted, pastable, shell_word};
-use crate::runtime::on_this_thread;
-use crate::system::Signals;
+use crate::output::{Exit, Failure, LineQueue, fitted, pastable, say, shell_word, stdout};
+use crate::runtime::{on_this_thread, print_failure};
+use crate::system::{Signals, after_parent};
 use node::Node;
+use ports::Ports;
 
 pub(crate) const AFTER_HELP: &str = "Examples:
   lockstead dev
-  lockstead dev --nodes 5 --data-dir ./cluster --port 9000";
+  lockstead dev --nodes 5 --data-dir ./cluster --port 9000
+  lockstead dev --nodes 1 --port 0 --json --exit-with-parent   # for tests";
 
-/// A node's peer port is its client port plus this offset.
-const PEER_PORT_OFFSET: u16 = 100;
 /// The interval at which the nodes are polled.
 const POLL: Duration = Duration::from_millis(250);
 /// How long a node may take to answer.
@@ -44,8 +50,11 @@ const POLLS_WITHOUT_QUORUM: u32 = 4;
 
 /// Output is queued, so that nodes are restarted and signals are handled even if nobody reads stdout.
 static STDOUT: LazyLock<LineQueue> = LazyLock::new(|| LineQueue::to(io::stdout()));
+/// Set by `--json`, which leaves stdout to its one line.
+static PRINTS_TO_STDERR: AtomicBool = AtomicBool::new(false);
 
 #[derive(Args, Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an option")]
 pub(crate) struct DevArgs {
     /// The number of nodes. A cluster of 3 keeps working if one is lost, a cluster of 5 if two are.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=7))]
@@ -54,14 +63,15 @@ pub(crate) struct DevArgs {
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     /// The first node's port for clients. The other nodes use the next ports. To talk to each other, each node uses its
-    /// client port + 100.
-    #[arg(long, default_value_t = 7401, value_parser = clap::value_parser!(u16).range(1..=65_400))]
+    /// client port + 100. With 0, the system chooses free ports.
+    #[arg(long, default_value_t = 7401, value_parser = clap::value_parser!(u16).range(..=65_400))]
     port: u16,
     /// The IP address on which to serve clients. In a container, use 0.0.0.0. Without --secure, anyone who can reach it
     /// can take every lock.
     #[arg(long, value_name = "IP", default_value = "127.0.0.1", value_parser = parse_ip)]
     listen: IpAddr,
-    /// Serve Redis lock clients at this address. An example is 127.0.0.1:6379. The other nodes use the next ports.
+    /// Serve Redis lock clients at this address. An example is 127.0.0.1:6379. The other nodes use the next ports. With
+    /// port 0, the system chooses free ports.
     #[arg(long, value_name = "IP:PORT", value_parser = parse_redis_address)]
     redis_listen: Option<SocketAddr>,
     /// The TTL for Redis keys that have none. An example is 10m [default: such keys are refused].
@@ -76,16 +86,49 @@ pub(crate) struct DevArgs {
     /// Use TLS and API keys. New certificates are created in the data directory.
     #[arg(long)]
     secure: bool,
+    /// Print the addresses as one line of JSON. It is printed once the cluster grants locks, and all other output goes
+    /// to stderr. Its fields are `endpoints`, `redis` with --redis-listen, and the directory `certs` with --secure.
+    /// Commas separate the addresses.
+    #[arg(long)]
+    json: bool,
+    /// Stop when the parent process ends. This also works if the parent is killed.
+    #[arg(long)]
+    exit_with_parent: bool,
+}
+
+/// The line that `--json` prints.
+#[derive(Serialize)]
+struct Ready {
+    endpoints: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    redis: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    certs: Option<PathBuf>,
+}
+
+impl Ready {
+    /// Fails if nobody reads the line. That also ends a cluster whose parent died too early to be watched.
+    fn print(&self) -> Result<(), Failure> {
+        let line = serde_json::to_vec(self).map_err(io::Error::other);
+        line.and_then(|line| stdout::print_line(&line)).map_err(|error| print_failure(&error))
+    }
 }
 
 /// Runs a cluster until it is told to stop.
 pub(crate) fn run(args: &DevArgs) -> Result<Exit, Failure> {
-    let exit = on_this_thread(run_until_signal(args));
+    PRINTS_TO_STDERR.store(args.json, Ordering::Relaxed);
+    let orphaned = CancellationToken::new();
+    if args.exit_with_parent {
+        let orphaned = orphaned.clone();
+        let unwatched = |error| Failure::new(Exit::Internal, format!("the parent process can't be watched: {error}"));
+        after_parent(parent_id(), move || orphaned.cancel()).map_err(unwatched)?;
+    }
+    let exit = on_this_thread(run_until_stopped(args, &orphaned));
     STDOUT.flush();
     exit
 }
 
-async fn run_until_signal(args: &DevArgs) -> Result<Exit, Failure> {
+async fn run_until_stopped(args: &DevArgs, orphaned: &CancellationToken) -> Result<Exit, Failure> {
     // Signals are caught first, so that none can end this process before it has cleaned up.
     let mut signals = Signals::catch_with_hangup()?;
     let no_directory = |error| Failure::usage(format!("the data directory can't be made: {error}"));
@@ -96,55 +139,61 @@ async fn run_until_signal(args: &DevArgs) -> Result<Exit, Failure> {
         (dir.path().to_owned(), Some(dir))
     };
     // Dropping it kills the nodes, before the directory is deleted.
-    let mut cluster = Cluster::start(args, &data_dir)?;
+    let mut cluster = Cluster::start(args, &data_dir).await?;
     tokio::select! {
-        failed = cluster.watch() => failed,
-        _ = signals.next() => {
-            print("stopping all nodes");
-            Ok(Exit::Done)
-        }
+        failed = cluster.watch(args) => return failed,
+        _ = signals.next() => print("stopping all nodes"),
+        () = orphaned.cancelled() => print("stopping all nodes, because the parent process has ended"),
     }
+    Ok(Exit::Done)
 }
 
 /// The nodes, and a client that knows them in the same order.
 struct Cluster<'a> {
     nodes: Vec<Node<'a>>,
     client: Client,
-    /// Where the certificates are, with `--secure`.
-    certs: Option<PathBuf>,
+    ready: Ready,
 }
 
 impl<'a> Cluster<'a> {
-    fn start(args: &'a DevArgs, data_dir: &Path) -> Result<Self, Failure> {
-        let ports = args.port..args.port + args.nodes;
-        let addresses = |port| [(args.listen, port), (Ipv4Addr::LOCALHOST.into(), port + PEER_PORT_OFFSET)];
-        ports.clone().flat_map(addresses).map(SocketAddr::from).try_for_each(check_free)?;
-        let redis: Vec<_> = (1..=args.nodes).filter_map(|id| redis_address(args, id)).collect();
-        redis.iter().copied().try_for_each(check_free_for_redis)?;
+    async fn start(args: &'a DevArgs, data_dir: &Path) -> Result<Self, Failure> {
+        if args.port == 0 && has_node(&data_dir.join("node-1")) {
+            let why = "the cluster in --data-dir can't move to other ports";
+            return Err(Failure::usage(format!("--port 0: {why}. Use an empty directory")));
+        }
+        let mut ports = Vec::new();
+        for id in 1..=args.nodes {
+            ports.push(Ports::of(id, args).await?);
+        }
+        let redis: Vec<_> = ports.iter().filter_map(|ports| Some(ports.redis.as_ref()?.address.to_string())).collect();
         let host = reached_at(args.listen);
         let certs = args.secure.then(|| data_dir.join("certs"));
         let scheme = if certs.is_some() { "https" } else { "http" };
-        let endpoints: Vec<_> = ports.map(|port| format!("{scheme}://{}", SocketAddr::new(host, port))).collect();
-        let endpoints = endpoints.join(",");
+        let url = |ports: &Ports| format!("{scheme}://{}", SocketAddr::new(host, ports.client.address.port()));
+        let endpoints = ports.iter().map(url).collect::<Vec<_>>().join(",");
         let client = client(&endpoints, host, certs.as_deref())?;
         if let Some(ip) = unguarded_address(args) {
             print(&format!("anyone who can reach {ip} can take every lock: add --secure to prevent that"));
         }
         if !redis.is_empty() {
-            let addresses: Vec<_> = redis.iter().map(ToString::to_string).collect();
-            print(&format!("give a Redis client one of these addresses: {}", addresses.join(", ")));
+            print(&format!("give a Redis client one of these addresses: {}", redis.join(", ")));
         }
         print(&format!("the nodes write their logs to {}/node-*.log", shell_word(data_dir)));
-        let nodes = (1..=args.nodes).map(|id| Node::start(id, args, data_dir, &endpoints)).collect::<Result<_, _>>()?;
-        Ok(Self { nodes, client, certs })
+        let nodes = (1..).zip(ports).map(|(id, ports)| Node::start(id, ports, args, data_dir, &endpoints));
+        let nodes = nodes.collect::<Result<_, _>>()?;
+        Ok(Self { nodes, client, ready: Ready { endpoints, redis: redis.join(","), certs } })
     }
 
     /// Supervises the nodes, and reports each change of the leader. Returns only with a failure.
-    async fn watch(&mut self) -> Result<Exit, Failure> {
+    async fn watch(&mut self, args: &DevArgs) -> Result<Exit, Failure> {
         let (id, pid) = self.first_leader().await?;
-        let nodes: Vec<_> = self.running().map(|(node, endpoint)| (node.id, endpoint.to_string())).collect();
-        let script = commands::to_try(&nodes, id, pid, self.certs.as_deref());
-        STDOUT.put((script.split('\n').map(pastable).collect::<Vec<_>>().join("\n") + "\n").into_bytes());
+        if args.json {
+            self.ready.print()?;
+        } else {
+            let nodes: Vec<_> = self.running().map(|(node, endpoint)| (node.id, endpoint.to_string())).collect();
+            let script = commands::to_try(&nodes, id, pid, self.ready.certs.as_deref());
+            STDOUT.put((script.split('\n').map(pastable).collect::<Vec<_>>().join("\n") + "\n").into_bytes());
+        }
         let (mut announced, mut missed) = (Some((id, pid)), 0);
         loop {
             sleep(POLL).await;
@@ -230,29 +279,6 @@ fn client(endpoints: &str, host: IpAddr, certs: Option<&Path>) -> Result<Client,
     Ok(Client::new(endpoints, ClientConfig { credentials, ..ClientConfig::default() }))
 }
 
-/// Checks that a port is free, before any node starts. If a node of another cluster had one of the ports, the new nodes
-/// would join that cluster.
-fn check_free(address: SocketAddr) -> Result<(), Failure> {
-    let taken = |error: io::Error| {
-        if error.kind() == io::ErrorKind::AddrNotAvailable {
-            return Failure::usage(format!("--listen: this host does not have the address {}", address.ip()));
-        }
-        let advice = "Is another `lockstead dev` running? Choose other ports, as in --port 9000";
-        Failure::usage(format!("port {} can't be used: {error}. {advice}", address.port()))
-    };
-    TcpListener::bind(address).map(drop).map_err(taken)
-}
-
-fn check_free_for_redis(address: SocketAddr) -> Result<(), Failure> {
-    let unusable = |error| Failure::usage(format!("--redis-listen: {address} can't be used: {error}"));
-    TcpListener::bind(address).map(drop).map_err(unusable)
-}
-
-/// Where a node serves Redis clients.
-fn redis_address(args: &DevArgs, id: u16) -> Option<SocketAddr> {
-    args.redis_listen.map(|first| SocketAddr::new(first.ip(), first.port() + id - 1))
-}
-
 /// An address at which other hosts could take locks without a key.
 fn unguarded_address(args: &DevArgs) -> Option<IpAddr> {
     let mut addresses = [args.listen].into_iter().chain(args.redis_listen.map(|address| address.ip()));
@@ -261,8 +287,8 @@ fn unguarded_address(args: &DevArgs) -> Option<IpAddr> {
 
 /// Reads the value of `--redis-listen`.
 fn parse_redis_address(text: &str) -> Result<SocketAddr, &'static str> {
-    let address = text.parse().ok().filter(|address: &SocketAddr| (1..=65_400).contains(&address.port()));
-    address.ok_or("allowed: an IP address and a port from 1 to 65400, as in 127.0.0.1:6379")
+    let address = text.parse().ok().filter(|address: &SocketAddr| address.port() <= 65_400);
+    address.ok_or("allowed: an IP address and a port from 0 to 65400, as in 127.0.0.1:6379")
 }
 
 /// Reads the value of `--listen`.
@@ -280,7 +306,11 @@ fn reached_at(listen: IpAddr) -> IpAddr {
     }
 }
 
-/// Writes a line to stdout.
+/// Writes a line for people.
 fn print(line: &str) {
-    STDOUT.put(format!("{}\n", fitted(line)).into_bytes());
+    if PRINTS_TO_STDERR.load(Ordering::Relaxed) {
+        say(line);
+    } else {
+        STDOUT.put(format!("{}\n", fitted(line)).into_bytes());
+    }
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{DevArgs, PEER_PORT_OFFSET, print, reached_at, redis_address, unguarded_address};
+use super::{DevArgs, Ports, print, reached_at, unguarded_address};
 use crate::output::{Exit, Failure, escaped};
 
 const RESTART_AFTER: Duration = Duration::from_secs(3);
@@ -20,6 +20,8 @@ const RESTART_AFTER: Duration = Duration::from_secs(3);
 /// A node. Dropping it kills its process.
 pub(super) struct Node<'a> {
     pub(super) id: u16,
+    /// Kept, so that the ports stay reserved while the node is down.
+    _ports: Ports,
     args: &'a DevArgs,
     command: Command,
     process: Process,
@@ -39,31 +41,38 @@ enum Process {
 
 impl<'a> Node<'a> {
     /// Starts a node. All nodes found the cluster together, unless it is there already.
-    pub(super) fn start(id: u16, args: &'a DevArgs, data_dir: &Path, endpoints: &str) -> Result<Self, Failure> {
-        let started = Self::new(id, args, data_dir, endpoints).and_then(|mut node| node.run("runs").map(|()| node));
+    pub(super) fn start(
+        id: u16,
+        ports: Ports,
+        args: &'a DevArgs,
+        data_dir: &Path,
+        endpoints: &str,
+    ) -> Result<Self, Failure> {
+        let started =
+            Self::new(id, ports, args, data_dir, endpoints).and_then(|mut node| node.run("runs").map(|()| node));
         started.map_err(|error| not_started(id, &error))
     }
 
-    fn new(id: u16, args: &'a DevArgs, data_dir: &Path, endpoints: &str) -> io::Result<Self> {
+    fn new(id: u16, ports: Ports, args: &'a DevArgs, data_dir: &Path, endpoints: &str) -> io::Result<Self> {
         let log_path = data_dir.join(format!("node-{id}.log"));
         let log_end = OpenOptions::new().create(true).append(true).open(&log_path)?;
         let mut log = BufReader::new(File::open(&log_path)?);
         log.seek(SeekFrom::End(0))?;
-        let port = args.port + id - 1;
+        let listen = ports.client.address;
         let mut command = Command::new(env::current_exe()?);
         for (name, _) in env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("LOCKSTEAD_")) {
             command.env_remove(name);
         }
         command.env("LOCKSTEAD_EXIT_WITH_PARENT", std::process::id().to_string());
         command.args(["serve", "--bootstrap", "--node-id", &id.to_string()]);
-        command.args(["--listen", &SocketAddr::new(args.listen, port).to_string()]);
-        command.args(["--advertise", &SocketAddr::new(reached_at(args.listen), port).to_string()]);
-        command.args(["--peer-listen", &format!("127.0.0.1:{}", port + PEER_PORT_OFFSET)]);
+        command.args(["--listen", &listen.to_string()]);
+        command.args(["--advertise", &SocketAddr::new(reached_at(listen.ip()), listen.port()).to_string()]);
+        command.args(["--peer-listen", &ports.peer.address.to_string()]);
         if args.nodes > 1 {
             command.args(["--join", endpoints]);
         }
-        if let Some(address) = redis_address(args, id) {
-            command.args(["--redis-listen", &address.to_string()]);
+        if let Some(redis) = &ports.redis {
+            command.args(["--redis-listen", &redis.address.to_string()]);
         }
         if let Some(ttl) = args.redis_default_ttl {
             command.args(["--redis-default-ttl", &format!("{}ms", ttl.as_millis())]);
@@ -78,7 +87,7 @@ impl<'a> Node<'a> {
         // The node gets its own process group, so that Ctrl-C reaches only `lockstead dev`.
         command.process_group(0);
         let (last_line, next_line) = (String::new(), Vec::new());
-        Ok(Self { id, args, command, process: Process::Ended, log_path, log, last_line, next_line })
+        Ok(Self { id, _ports: ports, args, command, process: Process::Ended, log_path, log, last_line, next_line })
     }
 
     fn run(&mut self, news: &str) -> io::Result<()> {
