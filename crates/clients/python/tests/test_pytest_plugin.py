@@ -1,0 +1,95 @@
+"""The fixture, in runs of pytest that find it in the installed wheel. `lockstead` must be on the PATH."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+import time
+import zipfile
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+Start = Callable[..., "subprocess.Popen[str]"]
+USES_IT = "def test(lockstead_endpoints): pass"
+
+
+@pytest.fixture(scope="module")
+def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    folder = tmp_path_factory.mktemp("installed")
+    build = [sys.executable, "-m", "hatchling", "build", "--target", "wheel", "--directory", folder]
+    subprocess.run(build, cwd=Path(__file__).parents[1], check=True)
+    with zipfile.ZipFile(next(folder.glob("*.whl"))) as wheel:
+        wheel.extractall(folder)
+    return folder
+
+
+@pytest.fixture
+def start(installed: Path, tmp_path: Path) -> Start:
+    """Starts pytest on a user's tests. Its temporary files are in `tmp`."""
+    (tmp_path / "tmp").mkdir()
+
+    def start(tests: str, **variables: str) -> subprocess.Popen[str]:
+        (tmp_path / "test_user.py").write_text(tests)
+        return subprocess.Popen(
+            [sys.executable, "-m", "pytest", "-qq", "-s", "-W", "error"],
+            cwd=tmp_path,
+            env={**os.environ, "PYTHONPATH": str(installed), "TMPDIR": str(tmp_path / "tmp"), **variables},
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+            start_new_session=True,
+        )
+
+    return start
+
+
+def output_of(run: subprocess.Popen[str], code: int) -> str:
+    output = run.communicate(timeout=120)[0]
+    assert run.returncode == code, output
+    return output
+
+
+def test_each_test_has_a_new_cluster_that_a_client_finds_by_itself(start: Start) -> None:
+    tests = """
+import os, lockstead, pytest
+
+@pytest.mark.parametrize("_", [1, 2])
+def test_same_lock(lockstead_endpoints, _):
+    assert os.environ["LOCKSTEAD_ENDPOINTS"] == lockstead_endpoints
+    lockstead.Client().acquire("same", ttl=300)
+
+def test_afterwards():
+    assert os.environ["LOCKSTEAD_KEY"] == "of production"
+    assert not os.listdir(os.environ["TMPDIR"])
+"""
+    output_of(start(tests, LOCKSTEAD_KEY="of production"), 0)
+
+
+def test_a_run_that_is_killed_with_its_process_group_leaves_nothing(start: Start, tmp_path: Path) -> None:
+    with start("def test(lockstead_endpoints): input('ready\\n')") as run:
+        assert run.stdout.readline() == "ready\n"
+        assert os.listdir(tmp_path / "tmp")
+        os.killpg(run.pid, signal.SIGKILL)
+    # dev deletes the data when its nodes have ended.
+    give_up = time.monotonic() + 20
+    while os.listdir(tmp_path / "tmp"):
+        assert time.monotonic() < give_up
+        time.sleep(0.01)
+
+
+def test_a_run_without_the_fixture_needs_neither_the_program_nor_the_client(start: Start) -> None:
+    output_of(start("import sys\ndef test(): assert 'lockstead' not in sys.modules", PATH=""), 0)
+
+
+def test_a_missing_program_is_named(start: Start) -> None:
+    assert "the program `lockstead` is not on the PATH" in output_of(start(USES_IT, PATH=""), 1)
+
+
+def test_a_program_that_fails_is_quoted(start: Start, tmp_path: Path) -> None:
+    output = output_of(start(USES_IT, TMPDIR=str(tmp_path / "missing")), 1)
+    assert "exited with code 2 before it was ready" in output
+    assert "the data directory can't be made" in output
