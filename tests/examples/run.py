@@ -25,6 +25,7 @@ sys.path.append(str(Path(__file__).resolve().parents[1] / "conformance"))
 
 import hosts
 import sources
+import suites
 from blocks import ROOT, Example, all_examples
 from driver import CLIENTS, PROGRAM
 from expect import Unexpected
@@ -60,7 +61,8 @@ def passes(args: argparse.Namespace, example: Example) -> bool:
     began = time.monotonic()
     try:
         with tempfile.TemporaryDirectory(prefix="lockstead-app-") as temporary:
-            hosts.check(example, args.bin.resolve(), partial(prepare, args, Path(temporary)))
+            check = suites.check if suites.is_suite(example) else hosts.check
+            check(example, args.bin.resolve(), partial(prepare, args, Path(temporary)))
     except (Unexpected, OSError) as error:
         print(f"FAILED  {example}: {textwrap.indent(str(error), '        ').strip()}\n", end="", flush=True)
         return False
@@ -72,7 +74,7 @@ def passes(args: argparse.Namespace, example: Example) -> bool:
 def prepare(args: argparse.Namespace, parent: Path, example: Example) -> sources.Program:
     """Writes an application that has the client of the working tree, where its package manager would put it."""
     app = Path(tempfile.mkdtemp(dir=parent))
-    program = sources.write(example, app)
+    program = (suites.write if suites.is_suite(example) else sources.write)(example, app)
     match example.language:
         case "go":
             module = f"module app\ngo 1.24\nrequire lockstead v0.0.0\nreplace lockstead => {CLIENTS / 'go'}\n"
@@ -91,7 +93,9 @@ def prepare(args: argparse.Namespace, parent: Path, example: Example) -> sources
         case "ruby":
             program.environment["RUBYLIB"] = str(CLIENTS / "ruby/lib")
         case "rust":
-            program.build += options_for_rustc(args.cargo_messages)
+            program.build += options_for_rustc(args.cargo_messages, "lockstead_client")
+            if "serde_json" in example.code:
+                program.build += options_for_rustc(args.cargo_messages, "serde_json")
             # Outside the repository, rustup might choose another compiler than the one that built the client.
             (app / "rust-toolchain.toml").symlink_to(ROOT / "rust-toolchain.toml")
         case "sh":
@@ -99,15 +103,15 @@ def prepare(args: argparse.Namespace, parent: Path, example: Example) -> sources
     return program
 
 
-def options_for_rustc(cargo_messages: Path | None) -> list[str]:
-    """Those that link the client that cargo has built already."""
+def options_for_rustc(cargo_messages: Path | None, library: str) -> list[str]:
+    """Those that link a library that cargo has built already."""
     for line in cargo_messages.read_text().splitlines() if cargo_messages else []:
         for file in map(Path, json.loads(line).get("filenames", [])):
-            if file.match("liblockstead_client*.rlib"):
+            if file.match(f"lib{library}*.rlib"):
                 # Cargo names a copy above `deps` if the library itself was asked for.
                 dependencies = file.parent if file.parent.name == "deps" else file.parent / "deps"
-                return ["--extern", f"lockstead_client={file}", "-L", f"dependency={dependencies}"]
-    raise Unexpected("expected: --cargo-messages with the output of a build of lockstead-client")
+                return ["--extern", f"{library}={file}", "-L", f"dependency={dependencies}"]
+    raise Unexpected(f"expected: --cargo-messages with the output of a build of {library}")
 
 
 if __name__ == "__main__":
