@@ -8,7 +8,7 @@ use std::fs::File;
 #[non_exhaustive]
 pub enum Warning {
     /// The file is on a network file system: whether other machines see the lock, and whether it survives a lost
-    /// connection, depends on its server and its mount options.
+    /// connection, depends on its server and its mount options. This is found out only on Linux.
     NetworkFileSystem {
         /// Its kind, such as `nfs`.
         kind: &'static str,
@@ -23,6 +23,7 @@ impl fmt::Display for Warning {
 }
 
 /// `linux/magic.h` and the modules' own headers. FUSE is among them, since sshfs and its like can't be told apart.
+#[cfg(target_os = "linux")]
 const NETWORK_FILE_SYSTEMS: [(u32, &str); 17] = [
     (0x6969, "nfs"),
     (0x517B, "smb"),
@@ -57,12 +58,14 @@ pub(crate) fn warning(_file: &File) -> Option<Warning> {
     None
 }
 
+#[cfg(target_os = "linux")]
 fn warning_about(magic: u32) -> Option<Warning> {
     let (_, kind) = NETWORK_FILE_SYSTEMS.iter().find(|(known, _)| *known == magic)?;
     Some(Warning::NetworkFileSystem { kind })
 }
 
 #[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use super::*;
 

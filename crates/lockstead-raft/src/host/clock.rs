@@ -3,8 +3,9 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use lockstead_core::{LocalTime, WallTime};
-use rustix::time::{ClockId, Timespec, clock_gettime};
 use tokio::time::Instant;
+
+use super::platform::{time_awake, time_with_suspend};
 
 /// The clocks of a machine.
 pub trait Clock: Send + Sync {
@@ -19,10 +20,7 @@ pub(crate) struct SystemClock;
 
 impl Clock for SystemClock {
     fn elapsed(&self) -> ClockPair {
-        ClockPair {
-            boottime_us: micros(clock_gettime(ClockId::Boottime)),
-            monotonic_raw_us: micros(clock_gettime(ClockId::MonotonicRaw)),
-        }
+        ClockPair { boottime_us: micros(time_with_suspend()), monotonic_raw_us: micros(time_awake()) }
     }
 
     fn wall(&self) -> WallTime {
@@ -66,9 +64,8 @@ impl ClockPair {
     }
 }
 
-fn micros(time: Timespec) -> u64 {
-    let whole_us = u64::try_from(time.tv_sec).unwrap_or(0).saturating_mul(1_000_000);
-    whole_us + u64::try_from(time.tv_nsec).unwrap_or(0) / 1_000
+fn micros(time: Duration) -> u64 {
+    u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
 }
 
 /// Reads this machine's wall clock. It is used for display, as this node's input to cluster time, and to choose the

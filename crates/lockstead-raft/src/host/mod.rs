@@ -9,6 +9,7 @@ mod entropy;
 mod files;
 pub(crate) mod local_files;
 mod network;
+mod platform;
 
 use std::io;
 use std::sync::Arc;

@@ -6,6 +6,7 @@
 
 mod activity;
 mod connections;
+mod platform;
 mod socket;
 
 pub(crate) use activity::Activity;

@@ -9,9 +9,8 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use lockstead_raft::Role;
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::{Shutdown, shutdown as shut_down};
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, BufReader, Interest, ReadBuf};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, BufReader, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::ReadHalf;
 use tokio::time::{Instant, sleep, timeout};
@@ -20,6 +19,7 @@ use tracing::debug;
 
 use super::activity::Activity;
 use super::connections::ConnectionHandle;
+use super::platform::{has_left, until_left};
 use crate::config::ServerConfig;
 
 /// The limits of a lingering close. Those of time are nginx's.
@@ -52,8 +52,7 @@ impl Client<'_> {
     /// # Errors
     /// The client has closed or reset the connection, or shut down its sending half. The caller must drop `call`.
     pub(crate) async fn while_connected<T>(self, mut call: Pin<&mut impl Future<Output = T>>) -> io::Result<T> {
-        // Wait for priority readiness, which a close sets. Read readiness would also fire on unread input.
-        let mut leaving = pin!(self.socket.ready(Interest::PRIORITY));
+        let mut leaving = pin!(until_left(self.socket));
         let mut probe_at = Instant::now();
         poll_fn(|cx| {
             // After a stall, the runtime may wake `call` before it has seen the close. So ask the kernel directly.
@@ -62,17 +61,12 @@ impl Client<'_> {
             if is_probe_due {
                 probe_at = now + PROBE_INTERVAL;
             }
-            if leaving.as_mut().poll(cx).is_ready() || (is_probe_due && self.has_left()) {
+            if leaving.as_mut().poll(cx).is_ready() || (is_probe_due && has_left(self.socket)) {
                 return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
             }
             call.as_mut().poll(cx).map(Ok)
         })
         .await
-    }
-
-    fn has_left(self) -> bool {
-        let mut ends = [PollFd::new(self.socket, PollFlags::RDHUP)];
-        poll(&mut ends, Some(&Timespec::default())).is_ok_and(|ended| ended > 0)
     }
 }
 
