@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use rustix::time::{ClockId, Timespec, clock_gettime};
 use serde::{Deserialize, Serialize};
+
+use crate::platform::read_clocks;
 
 /// A moment on this machine, read on two clocks at once.
 ///
@@ -15,16 +16,12 @@ pub struct Moment {
     raw: Duration,
 }
 
-#[cfg(target_os = "linux")]
-const CLOCKS: (ClockId, ClockId) = (ClockId::Boottime, ClockId::MonotonicRaw);
-#[cfg(not(target_os = "linux"))]
-const CLOCKS: (ClockId, ClockId) = (ClockId::Monotonic, ClockId::Monotonic);
-
 impl Moment {
     /// Reads both clocks.
     #[must_use]
     pub fn now() -> Self {
-        Self { suspend_aware: read(CLOCKS.0), raw: read(CLOCKS.1) }
+        let [suspend_aware, raw] = read_clocks();
+        Self { suspend_aware, raw }
     }
 
     /// The time from `earlier` to this moment on the clock that says more; zero if it is not earlier.
@@ -38,11 +35,6 @@ impl Moment {
     pub(crate) fn from_ms(suspend_aware_ms: u64, raw_ms: u64) -> Self {
         Self { suspend_aware: Duration::from_millis(suspend_aware_ms), raw: Duration::from_millis(raw_ms) }
     }
-}
-
-fn read(clock: ClockId) -> Duration {
-    let Timespec { tv_sec, tv_nsec } = clock_gettime(clock);
-    Duration::new(u64::try_from(tv_sec).unwrap_or(0), u32::try_from(tv_nsec).unwrap_or(0))
 }
 
 #[cfg(test)]

@@ -17,8 +17,8 @@ use hyper_util::client::legacy::connect::{CaptureConnection, HttpConnector, capt
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use lockstead_api::{CLUSTER_HEADER, LEADER_HEADER};
 use lockstead_core::units::in_words;
-use rustix::net::sockopt::set_socket_linger;
 use rustls::{AlertDescription, CertificateError, RootCertStore};
+use socket2::SockRef;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -277,7 +277,7 @@ fn over_tls<C>(credentials: &Credentials, connector: C) -> HttpsConnector<C> {
 /// Makes the kernel discard unsent data when the connection is closed. Otherwise, after an outage, it would deliver a
 /// renewal whose caller gave up long ago.
 fn forget_at_close(stream: Stream) -> Stream {
-    let _as_the_kernel_likes = set_socket_linger(stream.inner(), Some(Duration::ZERO));
+    let _as_the_kernel_likes = SockRef::from(stream.inner()).set_linger(Some(Duration::ZERO));
     stream
 }
 

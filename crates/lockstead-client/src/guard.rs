@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use lockstead_api::JobResult;
+#[cfg(unix)]
 use lockstead_flock::FileLock;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
@@ -59,6 +60,7 @@ impl Guard {
     }
 
     /// Holds a lock in a file. The kernel does it, so there is nothing to renew.
+    #[cfg(unix)]
     pub(crate) fn of_file(acquire: GuardRequest, lock: FileLock) -> Self {
         let fence = lock.fence();
         let (never_lost, lease) = watch::channel(Lease::endless());

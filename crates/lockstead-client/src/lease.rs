@@ -17,7 +17,8 @@ const SLEEP_MAX: Duration = Duration::from_millis(250);
 /// an answer can lie anywhere for any time. A margin of 1 % of the TTL plus 0.1 % of the time waited, at least 10 ms,
 /// covers clocks that run at different rates.
 ///
-/// It means the same to every process of this machine, so it can be handed on. The default is one that is over.
+/// It means the same to every process of this machine, so it can be handed on. On Windows, that needs a wall clock that
+/// is not set back meanwhile. The default is one that is over.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lease {
     sent: Moment,
@@ -32,6 +33,7 @@ impl Lease {
     }
 
     /// One that lasts until it is ended.
+    #[cfg(unix)]
     pub(crate) fn endless() -> Self {
         Self { sent: Moment::now(), length: Duration::MAX }
     }

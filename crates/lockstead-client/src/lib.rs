@@ -157,6 +157,7 @@ mod endpoint;
 mod error;
 mod exchange;
 mod failures;
+#[cfg(unix)]
 mod files;
 mod guard;
 mod hold;
@@ -168,6 +169,7 @@ mod members;
 mod not_acquired;
 mod operate;
 mod outcome;
+mod platform;
 mod process;
 mod protocol;
 mod random;
@@ -191,6 +193,7 @@ pub use compat::{GetOutcome, MemberChange, MemberTerms};
 pub use credentials::{Credentials, Key};
 pub use endpoint::{Endpoint, EndpointError};
 pub use error::{AcquireError, CallError, Refusal, ReleaseError, RenewError, RunError};
+#[cfg(unix)]
 pub use files::directory_of;
 pub use guard::Guard;
 pub use hold::LostReason;
@@ -201,6 +204,8 @@ pub use lockstead_api as api;
 pub use lockstead_api::Secret;
 pub use not_acquired::{InTheWay, NotAcquired};
 pub use outcome::{AcquireOutcome, BreakOutcome, Granted, Held, ReleaseOutcome, RenewOutcome, Renewed, Reply};
+#[cfg(windows)]
+pub use platform::directory_of;
 pub use request::{Acquire, Claim, Freshness, Renew, Wait};
 pub use run_job::{JobError, JobRun, Unconfirmed};
 pub use schedule::{AlreadyDone, JobInTheWay};

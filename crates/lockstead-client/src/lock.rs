@@ -9,17 +9,18 @@ use std::{env, process};
 
 use futures::future::OptionFuture;
 use lockstead_api::Secret;
-use rustix::system::uname;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::acquire::Unseen;
 use crate::client::Client;
 use crate::error::{AcquireError, CallError, ReleaseError, RenewError, RunError};
+#[cfg(unix)]
 use crate::files;
 use crate::guard::Guard;
 use crate::not_acquired::NotAcquired;
 use crate::outcome::{Granted, ReleaseOutcome, RenewOutcome, Renewed};
+use crate::platform::host_name;
 use crate::process::{Caller, GuardRequest, Repeatable, is_in_its_own_way};
 use crate::request::{Acquire, Claim, Renew, Wait};
 use crate::schedule::{parse_time, pass_on};
@@ -69,7 +70,7 @@ impl Client {
 fn this_program() -> BTreeMap<String, String> {
     let program = env::current_exe().unwrap_or_default();
     let known = [
-        ("host", uname().nodename().to_string_lossy().into_owned()),
+        ("host", host_name()),
         ("pid", process::id().to_string()),
         ("program", program.file_name().unwrap_or_default().to_string_lossy().into_owned()),
     ];
@@ -286,6 +287,7 @@ impl Lock {
             repeatable,
         };
         self.warn_if_it_waits_for_itself(&acquire);
+        #[cfg(unix)]
         if let Some(directory) = &self.client.directory {
             let locked = files::acquire(directory, &self.request, &self.terms);
             let (name, file) = tokio::select! {
