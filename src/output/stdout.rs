@@ -1,10 +1,9 @@
 //! Writes to stdout, and checks that somebody can read them.
 
 use std::io::{self, Write};
-use std::os::unix::fs::MetadataExt;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::fs::{OFlags, fcntl_getfl, fstat};
+use rustix::fs::{OFlags, fcntl_getfl, fstat, stat};
 
 use super::exit::Failure;
 
@@ -47,7 +46,7 @@ fn check_writable() -> Result<(), String> {
 }
 
 fn is_dev_null() -> bool {
-    let null = std::fs::metadata("/dev/null").map(|null| null.rdev());
+    let null = stat("/dev/null").map(|null| null.st_rdev);
     fstat(io::stdout()).is_ok_and(|stdout| null.is_ok_and(|null| null == stdout.st_rdev))
 }
 

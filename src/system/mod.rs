@@ -1,17 +1,19 @@
 //! The signals, processes and files of this machine.
 //!
 //! Signals are received in two ways. [`Signals`] installs handlers, for `serve` and `dev`. [`Inbox`] blocks the signals
-//! and reads them from a signalfd, for subcommands that have to know the sender or that start the user's command.
-//! [`processes`] reads `/proc`, and [`mark`] tells which processes run under which `exec`.
+//! and takes them from a queue, for subcommands that have to know the sender or that start the user's command.
+//! [`processes`] reads `/proc`, and [`mark`] tells which processes run under which `exec`. [`platform`] has the calls
+//! that only Linux has, and their POSIX form.
 
 mod files;
 mod inbox;
 pub(crate) mod mark;
 mod parent;
+pub(crate) mod platform;
 pub(crate) mod processes;
 mod signals;
 
 pub(crate) use files::{read_file, read_lossy};
-pub(crate) use inbox::{Inbox, Received, Sender, end_by_interrupt, let_through};
+pub(crate) use inbox::{Inbox, Received, Sender, end_by_interrupt};
 pub(crate) use parent::after_parent;
-pub(crate) use signals::{Signals, catch_for_a_node, end_with_parent, is_ignored, listen};
+pub(crate) use signals::{Signals, catch_for_a_node, is_ignored, listen};

@@ -2,6 +2,7 @@
 //!
 //! `/proc` may be missing, hide processes (`hidepid`), or belong to another PID namespace, so an empty result proves
 //! nothing. Its files are bytes: the kernel cuts a process name after 15 of them, also inside a UTF-8 character.
+//! The POSIX form does without it.
 
 use std::fmt;
 use std::fs;
@@ -9,6 +10,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use rustix::process::{Pid, getpid};
+
+use super::files::read_lossy;
 
 /// A message names at most this many processes.
 const NAMED_MAX: usize = 10;
@@ -66,6 +69,7 @@ impl fmt::Display for Process {
 pub(crate) fn named(processes: &[Process]) -> String {
     let names = processes.iter().take(NAMED_MAX).map(ToString::to_string).collect::<Vec<_>>().join(", ");
     match processes.len() {
+        0 if cfg!(posix_form) => "processes in the command's group".to_owned(),
         0 => "processes that /proc does not show".to_owned(),
         1..=NAMED_MAX => names,
         all => format!("{names} and {} more", all - NAMED_MAX),
@@ -86,9 +90,14 @@ pub(crate) fn own_children() -> Option<Vec<Pid>> {
     Some(list.split_whitespace().filter_map(parse_id).collect())
 }
 
+/// The text of `/proc/self/status`; empty if that can't be read.
+pub(super) fn own_status() -> String {
+    if cfg!(posix_form) { String::new() } else { read_lossy("/proc/self/status") }
+}
+
 /// Whether `/proc` is that of this PID namespace. In that of another, the same ids name other processes.
 fn is_mounted() -> bool {
-    fs::read_link("/proc/self").is_ok_and(|own| own.to_str().and_then(parse_id) == Some(getpid()))
+    !cfg!(posix_form) && fs::read_link("/proc/self").is_ok_and(|own| own.to_str().and_then(parse_id) == Some(getpid()))
 }
 
 fn parse_id(text: &str) -> Option<Pid> {

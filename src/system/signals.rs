@@ -1,7 +1,6 @@
-//! Signal handlers, and the parent-death signal.
+//! Signal handlers.
 
 use std::future::poll_fn;
-use std::io;
 use std::task::Poll;
 
 use lockstead_raft::Tls;
@@ -9,7 +8,7 @@ use rustix::process::Signal as Number;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use super::files::read_lossy;
+use super::processes::own_status;
 use crate::output::{Exit, Failure};
 
 /// The target that released versions log, and that operators filter by.
@@ -57,11 +56,6 @@ impl Signals {
     }
 }
 
-/// Asks the kernel to send this process a signal when the thread that started it ends.
-pub(crate) fn end_with_parent(by: Number) -> io::Result<()> {
-    Ok(rustix::process::set_parent_process_death_signal(Some(by))?)
-}
-
 /// Catches the signals that must not end a node. SIGHUP reloads its certificates. SIGXFSZ is caught so that a write
 /// beyond the file size limit fails with an error.
 pub(crate) fn catch_for_a_node(tls: Option<Tls>) -> Result<(), Failure> {
@@ -87,7 +81,7 @@ pub(crate) fn listen(kind: SignalKind) -> Result<Signal, Failure> {
 
 /// Whether this process was started with the signal ignored; `false` if `/proc` doesn't say.
 pub(crate) fn is_ignored(signal: Number) -> bool {
-    let status = read_lossy("/proc/self/status");
+    let status = own_status();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     // The lowest bit is that of signal 1.
     let bit = 1 << (signal.as_raw() - 1);

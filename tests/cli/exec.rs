@@ -195,6 +195,16 @@ fn a_signal_to_exec_ends_the_command_with_all_that_it_started_before_the_lock_is
     }
 }
 
+#[test]
+fn the_group_of_a_killed_exec_is_gone_before_the_lock_is_free() {
+    let cluster = Cluster::start(1);
+    let script = "trap '' TERM; sleep 600 & echo $$; wait";
+    let running = Running::start_script(&cluster.apis(), &["L", "--ttl", "10m", "--grace", "1s"], script);
+    kill_process(running.pid(), Signal::KILL).unwrap();
+    next_grant(cluster.api(1), "L");
+    assert!(!running.is_alive());
+}
+
 /// As `timeout`, `su` and `setsid` do it.
 const LEAVES_ITS_GROUP: &str = "setsid sh -c \"trap '' TERM; echo \\$\\$; while :; do sleep 1; done\" & echo $$; wait";
 

@@ -78,6 +78,11 @@ impl Drop for Line {
     }
 }
 
+/// How a message names what is left of a job. The POSIX form knows no names.
+fn named(process: &str) -> &str {
+    if cfg!(posix_form) { "processes in the command's group" } else { process }
+}
+
 fn break_lock(api: Api, name: &str) {
     let fence = api.get(name).unwrap().must_be_ok().holder_fences()[0];
     api.break_lock(name, fence, false).unwrap().must_be_ok();
@@ -88,7 +93,7 @@ fn what_the_command_started_finishes_under_the_lock() {
     let cluster = Cluster::start(1);
     let api = cluster.api(1);
     let mut job = Line::at(api, "lockstead exec L --keep 1h --drain forever -- sh -c 'head -n 1 <&3 &'");
-    job.says("waiting for head (pid ");
+    job.says(&format!("waiting for {}", named("head (pid ")));
     assert!(run(&[api], &["get", "L"]).must_exit(0).stdout.contains("held by"));
     job.go_on();
     assert_eq!(job.end(), (Some(0), "\n".into()));
@@ -101,7 +106,7 @@ fn what_is_left_after_the_drain_is_stopped_and_named() {
     let line = "lockstead exec L --quiet --drain 100ms -- sh -c '(read a <&3; echo alive) & echo $!'";
     let mut job = Line::at(cluster.api(1), line);
     let left = job.prints();
-    job.says(&format!("stopping what the command left running: sh (pid {left})"));
+    job.says(&format!("stopping what the command left running: {}", named(&format!("sh (pid {left})"))));
     assert_eq!(job.end(), (Some(0), String::new()));
 }
 

@@ -123,6 +123,21 @@ fn a_job_that_catches_ctrl_c_is_not_done() {
     }
 }
 
+#[test]
+fn a_job_that_has_read_from_the_terminal_gets_one_ctrl_c_and_is_not_done() {
+    let cluster = Cluster::start(1);
+    let mut shell = Shell::open(cluster.api(1));
+    let job = r#"perl -le '$SIG{INT} = sub { print "got ", ++$n }; print uc <STDIN>; 1 until sysread STDIN, $_, 9; print "n=$n"'"#;
+    shell.types(&format!("{LOCKSTEAD} exec L --keep 1h -- {job}\nasked\n"));
+    shell.shows("ASKED");
+    shell.types("\u{3}");
+    shell.shows("got 1");
+    shell.types("\n");
+    shell.shows("n=1\r\n");
+    shell.shows(PROMPT);
+    cluster.api(1).get("L").unwrap().must_be(404, "not_held");
+}
+
 /// As `exec … | less` needs it.
 #[test]
 fn in_a_pipeline_the_others_have_the_terminal_until_the_command_asks_for_it() {

@@ -4,22 +4,20 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::io;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
 use std::process::{Child, Command};
 use std::rc::Rc;
 use std::time::Duration;
 
 use rustix::process::{
-    Pid, Signal, WaitId, WaitIdOptions, WaitOptions, WaitStatus, getpid, kill_process, set_child_subreaper, wait,
-    waitid,
+    Pid, Signal, WaitId, WaitIdOptions, WaitOptions, WaitStatus, getpid, kill_process, wait, waitid,
 };
 use tokio::signal::unix::SignalKind;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::output::Failure;
-use crate::system::listen;
 use crate::system::processes::{Process, own_children};
+use crate::system::{listen, platform};
 
 /// The kernel's default for the number of process ids.
 const PROBED_IDS: i32 = 32_768;
@@ -41,11 +39,10 @@ pub(super) struct Started {
     end: Rc<RefCell<Option<WaitStatus>>>,
 }
 
-/// A hidden subcommand of this program. `/proc` finds it even if it was replaced on disk, which matters because all parts
-/// of one exec must know the same messages.
+/// A hidden subcommand of this program. It should be this very version, because all parts of one exec must know the same
+/// messages.
 pub(super) fn this_program(subcommand: &str) -> Command {
-    let running = Path::new("/proc/self/exe");
-    let program = if running.exists() { running.into() } else { std::env::args_os().next().unwrap_or_default() };
+    let program = platform::own_program().unwrap_or_else(|| std::env::args_os().next().unwrap_or_default().into());
     let mut command = Command::new(program);
     command.arg0("lockstead").arg(subcommand);
     command
@@ -53,7 +50,7 @@ pub(super) fn this_program(subcommand: &str) -> Command {
 
 impl Children {
     pub(super) fn watch() -> Result<Self, Failure> {
-        let _left_to_init = set_child_subreaper(Some(getpid()));
+        platform::adopt_orphans();
         // The handler also replaces an inherited SIG_IGN, with which the kernel would discard exit codes.
         let mut signal = listen(SignalKind::child())?;
         let (changed, sigchld) = watch::channel(());
@@ -140,6 +137,10 @@ impl Started {
 /// Trying all 4 million ids would take a second, so this tries the lowest ones, those after `since`, and those in
 /// `/proc`.
 fn list(since: Pid) -> Vec<Pid> {
+    if cfg!(posix_form) {
+        // Exec adopts no orphans, so there is nothing to find.
+        return Vec::new();
+    }
     own_children().unwrap_or_else(|| {
         let since = since.as_raw_pid();
         let likely = (1..PROBED_IDS).chain(since.max(PROBED_IDS)..since + PROBED_IDS).filter_map(Pid::from_raw);

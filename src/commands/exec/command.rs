@@ -13,7 +13,7 @@ use super::children::{Children, Started, this_program};
 use super::lock::Lock;
 use super::schedule::period_text;
 use crate::output::{Exit, Failure};
-use crate::system::{end_with_parent, mark};
+use crate::system::{mark, platform};
 
 /// Starts the process that becomes the command at SIGCONT. Until then the holder can learn its group, and the group can get
 /// the terminal.
@@ -38,11 +38,12 @@ pub(super) async fn prepare(
     Ok(started)
 }
 
-/// The last step of the start: this process becomes the command. From now on the kernel kills it if exec dies.
+/// The last step of the start: this process becomes the command. From now on Linux kills it if exec dies.
 pub(crate) fn become_command(args: &ExecRunArgs) -> Failure {
-    let is_supervised = end_with_parent(Signal::KILL).is_ok()
-        && getppid().map(Pid::as_raw_pid) == Some(args.parent)
-        && kill_process(getpid(), Signal::STOP).is_ok();
+    let has_exec = || getppid().map(Pid::as_raw_pid) == Some(args.parent);
+    // In the POSIX form, the end of exec continues this process instead of killing it.
+    let is_supervised =
+        platform::die_with_parent() && has_exec() && kill_process(getpid(), Signal::STOP).is_ok() && has_exec();
     let is_valid = |lease: Option<Lease>| lease.is_none_or(|lease| !lease.valid_for().is_zero());
     if !is_supervised || !serde_json::from_str(&args.lease).is_ok_and(is_valid) {
         return Failure::new(Exit::Lost, "the command never started: the lock was lost first");

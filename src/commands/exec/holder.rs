@@ -20,7 +20,7 @@ use crate::holders::labels;
 use crate::options::{Backend, client};
 use crate::output::{Exit, Failure, Reader, escaped, logging, quoted, say};
 use crate::runtime::on_this_thread;
-use crate::system::{Signals, mark};
+use crate::system::{Signals, mark, platform};
 
 /// The interval at which the holder checks for a renewal while exec waits for one.
 const POLL: Duration = Duration::from_millis(20);
@@ -41,7 +41,7 @@ enum Unacquired {
 pub(crate) fn run(ExecHoldArgs { turn, exec: args }: &ExecHoldArgs) -> Result<Exit, Failure> {
     // In its own session, the holder gets no signals from the terminal, and is not stopped for writing to it.
     let _leads_already = setsid();
-    let _only_a_name = std::fs::write("/proc/self/comm", mark::HOLDER_NAME);
+    platform::set_own_name(mark::HOLDER_NAME);
     let args = &args.clone().with_name_of_pool()?;
     let times = Times::of(args)?;
     let Some(exec) = getppid() else { return Err(Failure::usage("this is a part of `lockstead exec`")) };
@@ -83,11 +83,12 @@ pub(crate) fn run(ExecHoldArgs { turn, exec: args }: &ExecHoldArgs) -> Result<Ex
 /// The holder of a file lock may outlive exec, and must not keep the caller's pipes and other locks open then. This runs
 /// before the process opens anything itself.
 fn close_descriptors_outside(directory: &Path) {
-    let (Ok(directory), Ok(open)) = (directory.canonicalize(), std::fs::read_dir("/proc/self/fd")) else { return };
+    let (Ok(directory), Ok(open)) = (directory.canonicalize(), std::fs::read_dir(platform::DESCRIPTORS)) else {
+        return;
+    };
     let open: Vec<RawFd> = open.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
     for descriptor in open.into_iter().filter(|descriptor| *descriptor > 2) {
-        let file = std::fs::read_link(format!("/proc/self/fd/{descriptor}"));
-        if file.is_ok_and(|file| file.parent() != Some(&directory)) {
+        if platform::is_outside(descriptor, &directory) {
             let _closed = nix::unistd::close(descriptor);
         }
     }

@@ -12,16 +12,14 @@ use std::time::Duration;
 
 use lockstead_client::Lease;
 use rustix::io::Errno;
-use rustix::process::{
-    Pid, PidfdFlags, Signal, getpid, kill_process, kill_process_group, pidfd_open, test_kill_process_group,
-};
-use tokio::io::unix::AsyncFd;
+use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group, test_kill_process_group};
 use tokio::time::{sleep, timeout};
 
 use super::children::{Children, Started};
 use super::times::Times;
 use crate::output::say;
 use crate::system::mark::{self, HOLDER_NAME};
+use crate::system::platform;
 use crate::system::processes::Process;
 
 const POLL_MIN: Duration = Duration::from_millis(2);
@@ -105,15 +103,13 @@ impl<'a> Job<'a> {
         self.running().is_empty() && self.group.is_none_or(is_seen) && self.running().is_empty()
     }
 
-    #[expect(deprecated, reason = "`AsyncFd::new` is sound for an owned descriptor, and its successor is unsafe")]
     pub(super) async fn until_gone(&mut self) {
         let mut pause = POLL_MIN;
         while !self.is_gone() {
             // The holder may wait for days, and each of its checks reads all of /proc. It sleeps on one process instead.
             let watched = if self.family.is_none() { self.running().pop() } else { None };
-            let end = watched.and_then(|process| AsyncFd::new(pidfd_open(process.id, PidfdFlags::empty()).ok()?).ok());
-            match end {
-                Some(end) => drop(end.readable().await),
+            match watched.and_then(|process| platform::end_of(process.id)) {
+                Some(end) => end.await,
                 None => sleep(pause).await,
             }
             pause = POLL_MAX.min(pause * 2);

@@ -9,6 +9,8 @@
 //!
 //! In a terminal, a fourth process ([`mod@relay`]) passes Ctrl-C on to the caller.
 //!
+//! In the [POSIX form](crate::system::platform), the job is only the command's group, and the kernel kills nothing.
+//!
 //! Invariants:
 //! 1. While the job runs, exec knows a lease that is not over, or is about to stop the job.
 //! 2. The lock is released only once the whole job is gone.

@@ -15,9 +15,10 @@ use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe::Receiver;
 
 use super::children::{Children, Started, this_program};
+use super::terminal::Terminal;
 use crate::output::{Exit, Failure};
 use crate::runtime::on_this_thread;
-use crate::system::{Inbox, Received, Sender};
+use crate::system::{Inbox, Sender};
 
 const END_TIME_MAX: Duration = Duration::from_secs(1);
 
@@ -74,9 +75,16 @@ pub(crate) fn run(group: i32) -> Result<Exit, Failure> {
                     let pending = iter::once(first).chain(iter::from_fn(|| inbox.take()));
                     let (markers, signals): (Vec<_>, Vec<_>) = pending.partition(|it| it.signal == Signal::URG);
                     nested = markers.last().map(|marker| marker.sender).or(nested);
-                    for Received { signal, sender } in signals {
-                        if sender == Sender::Terminal || Some(sender) == nested {
-                            pass_on(group, signal);
+                    for received in signals {
+                        let is_typed = match received.sender {
+                            Sender::Terminal => true,
+                            Sender::Process(_) => Some(received.sender) == nested,
+                            Sender::Unknown => {
+                                Terminal::of_this_process().is_some_and(|it| it.seems_typed(received, it.own_group))
+                            }
+                        };
+                        if is_typed {
+                            pass_on(group, received.signal);
                         }
                     }
                 }

@@ -200,13 +200,17 @@ impl<'a> Supervisor<'a> {
                 status = self.children.until_ended(&run.command) => break status,
             }
         };
-        self.take_terminal_back(run);
+        // The POSIX form recognises Ctrl-C only while the command's group has the terminal.
+        if !cfg!(posix_form) {
+            self.take_terminal_back(run);
+        }
         if let Some(relay) = &mut run.relay {
             relay.finish(self.children).await;
         }
         while let Some(received) = self.inbox.take() {
             self.pass_on(run, received);
         }
+        self.take_terminal_back(run);
         Ok(Exit::of(status))
     }
 
@@ -293,7 +297,8 @@ impl<'a> Supervisor<'a> {
         if is_interruption {
             self.interruption = Some(received);
         }
-        let is_relayed = run.relay.as_ref().is_some_and(|it| received.sender == Sender::Process(Some(it.process.id)));
+        let is_relayed = run.relay.as_ref().is_some_and(|it| received.sender == Sender::Process(Some(it.process.id)))
+            || self.terminal.as_ref().is_some_and(|terminal| terminal.seems_typed(received, run.command.id));
         match received.signal {
             // The relay is in the command's group, so that group has received the signal already.
             _ if is_relayed => {}

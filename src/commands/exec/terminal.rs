@@ -2,19 +2,19 @@
 //!
 //! The command has a process group of its own, so the shell can't give it the terminal: exec does. In a pipeline, or in
 //! the background of a script, others in the caller's group (`less`) may need it, and the command gets it only when it asks.
+//! The POSIX form always waits for that, because it can only guess who sent a signal while the command has the terminal.
 
 use std::cell::Cell;
 use std::fs::File;
 use std::io::{self, IsTerminal};
 use std::os::fd::AsFd;
 
-use nix::sys::signal::Signal as Maskable;
 use rustix::fs::{FileType, fstat};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_current_process_group, test_kill_process_group};
 use rustix::termios::{tcgetpgrp, tcsetpgrp};
 
-use crate::system::{is_ignored, let_through};
+use crate::system::{Received, Sender, is_ignored, platform};
 
 pub(super) struct Terminal {
     device: File,
@@ -40,7 +40,7 @@ impl Terminal {
 
     pub(super) fn lend_unless_shared(&self, group: Pid) {
         // A script starts its background steps with SIGINT ignored.
-        if io::stdin().is_terminal() && !is_pipe(io::stdout()) && !is_ignored(Signal::INT) {
+        if !cfg!(posix_form) && io::stdin().is_terminal() && !is_pipe(io::stdout()) && !is_ignored(Signal::INT) {
             self.lend(group);
         }
     }
@@ -55,6 +55,12 @@ impl Terminal {
 
     pub(super) fn is_with(&self, group: Pid) -> bool {
         tcgetpgrp(&self.device) == Ok(group)
+    }
+
+    /// Whether a signal of an unknown sender counts as Ctrl-C or `Ctrl-\` for this group. The relay passes on exactly these,
+    /// and exec all others, so no signal goes back and forth.
+    pub(super) fn seems_typed(&self, Received { signal, sender }: Received, group: Pid) -> bool {
+        sender == Sender::Unknown && matches!(signal, Signal::INT | Signal::QUIT) && self.is_with(group)
     }
 
     /// Gives the terminal back to exec's own group, in which a process was stopped for using it, and continues that
@@ -76,8 +82,7 @@ impl Terminal {
 /// Stops exec and its caller, as Ctrl-Z would have. This returns when the shell lets them go on, or at once if there is no
 /// shell that could.
 pub(super) fn suspend() {
-    let _stopped = kill_current_process_group(Signal::TSTP);
-    let_through(Maskable::SIGTSTP);
+    platform::stop_own_group();
 }
 
 fn is_pipe(stream: impl AsFd) -> bool {

@@ -1,0 +1,92 @@
+//! The Linux form: signalfd, pidfd, `prctl` and `/proc`.
+
+use std::future::pending;
+use std::os::fd::{AsRawFd, RawFd};
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use nix::libc::SI_KERNEL;
+use nix::sys::signal::{SigSet, Signal as Maskable};
+use nix::sys::signalfd::{SfdFlags, SignalFd};
+use rustix::process::{
+    Pid, PidfdFlags, Signal, getpid, kill_current_process_group, pidfd_open, set_child_subreaper,
+    set_parent_process_death_signal,
+};
+use tokio::io::unix::AsyncFd;
+
+use crate::system::inbox::{Received, Sender, let_through};
+
+/// The directory that lists the open descriptors of this process.
+pub(crate) const DESCRIPTORS: &str = "/proc/self/fd";
+
+/// The pending signals of a set that is blocked.
+pub(crate) struct SignalQueue(AsyncFd<SignalFd>);
+
+impl SignalQueue {
+    pub(crate) fn open(signals: SigSet) -> io::Result<Self> {
+        watch(SignalFd::with_flags(&signals, SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC)?).map(Self)
+    }
+
+    pub(crate) async fn next(&self) -> Received {
+        loop {
+            if let Some(received) = self.take() {
+                return received;
+            }
+            match self.0.readable().await {
+                Ok(mut readable) => readable.clear_ready(),
+                Err(_) => pending().await,
+            }
+        }
+    }
+
+    pub(crate) fn take(&self) -> Option<Received> {
+        let info = self.0.get_ref().read_signal().ok()??;
+        let sender = match info.ssi_code {
+            SI_KERNEL => Sender::Terminal,
+            _ => Sender::Process(Pid::from_raw(info.ssi_pid.cast_signed())),
+        };
+        Some(Received { signal: Signal::from_named_raw(info.ssi_signo.cast_signed())?, sender })
+    }
+}
+
+/// Stops the group of this process, although SIGTSTP is blocked here.
+pub(crate) fn stop_own_group() {
+    let _stopped = kill_current_process_group(Signal::TSTP);
+    let_through(Maskable::SIGTSTP);
+}
+
+/// Asks the kernel to kill this process when the thread that started it ends. Returns `false` if it refuses.
+pub(crate) fn die_with_parent() -> bool {
+    set_parent_process_death_signal(Some(Signal::KILL)).is_ok()
+}
+
+/// Makes this process the parent of the orphans among its descendants.
+pub(crate) fn adopt_orphans() {
+    let _left_to_init = set_child_subreaper(Some(getpid()));
+}
+
+/// Resolves when a process ends, which need not be a child. `None` if the caller has to poll.
+pub(crate) fn end_of(process: Pid) -> Option<impl Future<Output = ()>> {
+    let end = watch(pidfd_open(process, PidfdFlags::empty()).ok()?).ok()?;
+    Some(async move { drop(end.readable().await) })
+}
+
+/// The file of this program. `/proc` finds it even if it was replaced on disk.
+pub(crate) fn own_program() -> Option<PathBuf> {
+    Some(PathBuf::from("/proc/self/exe")).filter(|running| running.exists())
+}
+
+/// Sets the name that `ps` and `killall` see.
+pub(crate) fn set_own_name(name: &str) {
+    let _only_a_name = fs::write("/proc/self/comm", name);
+}
+
+/// Whether a descriptor is surely no file of this directory, whose path is canonical.
+pub(crate) fn is_outside(descriptor: RawFd, directory: &Path) -> bool {
+    fs::read_link(format!("{DESCRIPTORS}/{descriptor}")).is_ok_and(|file| file.parent() != Some(directory))
+}
+
+#[expect(deprecated, reason = "`AsyncFd::new` is sound for an owned descriptor, and its successor is unsafe")]
+fn watch<T: AsRawFd>(owned: T) -> io::Result<AsyncFd<T>> {
+    AsyncFd::new(owned)
+}
