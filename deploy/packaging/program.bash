@@ -76,7 +76,8 @@ make_deb() {
     install -D -m 644 LICENSE "$tree/usr/share/doc/lockstead/copyright"
     gzip --no-name -9 <CHANGELOG.md >"$tree/usr/share/doc/lockstead/changelog.gz"
     mkdir -p "$tree/usr/lib/systemd/system"
-    sed 's|/usr/local/bin/|/usr/bin/|' deploy/lockstead.service >"$tree/usr/lib/systemd/system/lockstead.service"
+    # With the full path, so that a program left over from an install by hand can't hide the package's.
+    sed 's|^ExecStart=|&/usr/bin/|' deploy/lockstead.service >"$tree/usr/lib/systemd/system/lockstead.service"
 
     size_kib=$(du --summarize --apparent-size --block-size=1K "$tree" | cut -f1)
     install -D -m 755 -t "$tree/DEBIAN" deploy/packaging/deb/{postinst,prerm,postrm}

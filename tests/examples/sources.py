@@ -47,7 +47,7 @@ def write(example: Example, folder: Path) -> Program:
 
 
 def write_command(example: Example, folder: Path) -> Program:
-    command = example.code.replace("/usr/local/bin/lockstead", "lockstead").replace("/usr/local/bin/", "./")
+    command = example.code.replace("/usr/local/bin/", "./")
     for name in *PROGRAMS, *re.findall(r"\./([\w.-]+)", command):
         (folder / name).write_text(f'#!/bin/sh\necho "did {name}"\n')
         (folder / name).chmod(0o755)
