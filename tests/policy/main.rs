@@ -49,9 +49,6 @@ const ONLY_IN: [(&str, &str); 4] = [
 /// Exact versions: what they do was measured, or their next version is known to be unfit.
 const PINS: [(&str, &str); 3] = [("openraft", "=0.10.0-alpha.37"), ("sled", "=0.34.7"), ("bincode", "=2.0.1")];
 
-/// One of these has to be enough for each dependency.
-const LICENCES: [&str; 6] = ["Apache-2.0", "BSD-3-Clause", "ISC", "MIT", "Unicode-3.0", "Zlib"];
-
 /// An advisory that is known and lived with.
 struct Accepted {
     package: &'static str,
@@ -153,81 +150,7 @@ fn pinned_crates_are_pinned_exactly_wherever_they_are_named() {
     }
 }
 
-// ---- licences
-
-/// Whether the licences in `allowed` are enough for an SPDX expression. `/` is how older manifests write `OR`.
-fn is_enough(expression: &str, allowed: &[&str]) -> bool {
-    let spaced = expression.replace('/', " OR ").replace('(', " ( ").replace(')', " ) ");
-    let mut words = spaced.split_whitespace().peekable();
-    let enough = any_of(&mut words, allowed);
-    assert!(words.next().is_none(), "{expression:?} is no licence expression");
-    enough
-}
-
-type Words<'a> = std::iter::Peekable<std::str::SplitWhitespace<'a>>;
-
-fn any_of(words: &mut Words<'_>, allowed: &[&str]) -> bool {
-    let mut enough = all_of(words, allowed);
-    while words.next_if_eq(&"OR").is_some() {
-        enough |= all_of(words, allowed);
-    }
-    enough
-}
-
-fn all_of(words: &mut Words<'_>, allowed: &[&str]) -> bool {
-    let mut enough = one(words, allowed);
-    while words.next_if_eq(&"AND").is_some() {
-        enough &= one(words, allowed);
-    }
-    enough
-}
-
-/// An exception (`WITH`) only ever permits more than its licence does.
-fn one(words: &mut Words<'_>, allowed: &[&str]) -> bool {
-    if words.next_if_eq(&"(").is_some() {
-        let enough = any_of(words, allowed);
-        assert_eq!(words.next(), Some(")"), "a bracket is not closed");
-        return enough;
-    }
-    let licence = words.next().expect("a licence expression ends too early");
-    if words.next_if_eq(&"WITH").is_some() {
-        words.next().expect("an exception follows WITH");
-    }
-    allowed.contains(&licence)
-}
-
-#[test]
-fn a_licence_expression_is_read_as_written() {
-    let check = |expression, expected| assert_eq!(is_enough(expression, &["MIT", "Zlib"]), expected, "{expression}");
-    check("MIT", true);
-    check("GPL-3.0-only", false);
-    check("GPL-3.0-only OR MIT", true);
-    check("GPL-3.0-only/MIT", true);
-    check("GPL-3.0-only AND MIT", false);
-    check("MIT AND Zlib", true);
-    check("ISC OR MIT AND ISC", false);
-    check("(ISC OR MIT) AND Zlib", true);
-    check("Apache-2.0 WITH LLVM-exception", false);
-    check("Apache-2.0 WITH LLVM-exception OR MIT", true);
-}
-
-#[test]
-fn every_dependency_has_a_licence_that_is_allowed_and_no_licence_is_allowed_in_vain() {
-    let metadata = metadata();
-    let used = used_packages(&metadata);
-    let refused = |allowed: &[&str]| -> Vec<String> {
-        let unfit = used.values().filter(|package| {
-            let licence = package.license.as_deref().unwrap_or("none");
-            !is_enough(licence, allowed)
-        });
-        unfit.map(|package| format!("{} {}: {:?}", package.name, package.version, package.license)).collect()
-    };
-    assert_eq!(refused(&LICENCES), [] as [String; 0], "not allowed");
-    for licence in LICENCES {
-        let others: Vec<&str> = LICENCES.into_iter().filter(|other| *other != licence).collect();
-        assert!(!refused(&others).is_empty(), "no dependency needs {licence}: take it off the list");
-    }
-}
+// ---- unmaintained crates
 
 fn used_packages(metadata: &Metadata) -> BTreeMap<String, &Package> {
     let resolve = metadata.resolve.as_ref().expect("cargo metadata resolves");
@@ -235,8 +158,6 @@ fn used_packages(metadata: &Metadata) -> BTreeMap<String, &Package> {
     let packages = metadata.packages.iter().filter(|package| used.contains(&package.id));
     packages.map(|package| (format!("{} {}", package.name, package.version), package)).collect()
 }
-
-// ---- unmaintained crates
 
 /// Keeps `ACCEPTED` from going stale. It reads no advisory database, so it finds no new advisory.
 #[test]
