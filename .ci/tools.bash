@@ -63,6 +63,13 @@ install_conda_packages() {
     echo "$*" >"$1/installed"
 }
 
+# Puts cargo-about on the PATH. Neither Debian nor conda-forge has it. Only its busiest crates are optimised.
+install_cargo_about() {
+    cargo install --quiet --locked --debug --features cli --root "$target/tools/cargo-about" cargo-about@0.9.3 \
+        --config=profile.dev.debug=false --config=profile.dev.package.{regex-automata,regex-syntax,spdx}.opt-level=2
+    export PATH=$target/tools/cargo-about/bin:$PATH
+}
+
 # Installs Chromium, and axe-core and playwright-core where Node.js's `require` finds them.
 install_browser() {
     local folder=$target/tools/browser wanted=(axe-core@4.14.1 playwright-core@1.64.1)

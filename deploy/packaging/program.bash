@@ -12,8 +12,7 @@ rust_target() { echo "${machine_of[$arch]}-unknown-linux-gnu"; }
 gnu() { if is_foreign; then echo "${machine_of[$arch]}-linux-gnu-$1"; else echo "$1"; fi; }
 
 tools_for_program() {
-    echo readelf "$(gnu strip)"
-    [[ -n $prebuilt ]] || echo cargo rustc "$(gnu gcc)"
+    echo readelf "$(gnu strip)" "$(gnu gcc)" cargo rustc cargo-about dpkg-query python3
     if is_foreign; then echo "qemu-${machine_of[$arch]}"; fi
 }
 
@@ -36,10 +35,10 @@ compile() {
         --bin lockstead -- -C target-feature=+crt-static -C link-arg=deploy/packaging/resolver.c
 }
 
-# Leaves the stripped program in `program`, and its manual pages and completions in `share`.
+# Leaves the stripped program in `program`, its manual pages and completions in `share`, and its licences in `notices`.
 prepare_program() {
     local source=${prebuilt:-$target/$(rust_target)/dist/lockstead} headers said
-    program=$work/$arch/lockstead share=$work/$arch/share
+    program=$work/$arch/lockstead share=$work/$arch/share notices=$work/$arch/THIRD-PARTY-NOTICES
     [[ -n $prebuilt ]] || compile
     headers=$(LC_ALL=C readelf --file-header --program-headers "$source" 2>/dev/null) || fail "$source is not a program"
     [[ $headers == *"${elf_machine_of[$arch]}"* ]] || fail "$source is not a program for $arch. Give its --arch"
@@ -54,13 +53,16 @@ prepare_program() {
     run_program completion bash >"$share/bash-completion/completions/lockstead"
     run_program completion zsh >"$share/zsh/site-functions/_lockstead"
     run_program completion fish >"$share/fish/vendor_completions.d/lockstead.fish"
+    # cargo-about runs offline, and also reads the crates of other platforms.
+    cargo fetch --quiet --locked
+    python3 deploy/packaging/notices.py "$(rust_target)" "$(gnu gcc)" >"$notices"
 }
 
 # Laid out as in "Install on a host with systemd" of docs/deploy.md.
 make_tarball() {
     local tree=$work/lockstead-$version-linux-$arch
     mkdir -p "$tree/deploy"
-    cp -r "$program" "$share" LICENSE "$tree"
+    cp -r "$program" "$share" LICENSE "$notices" "$tree"
     cp deploy/lockstead.service deploy/lockstead.toml "$tree/deploy"
     pack "$tree"
 }
@@ -74,6 +76,7 @@ make_deb() {
     mv "$tree"/usr/share/zsh/{site-functions,vendor-completions}
     gzip --no-name -9 "$tree"/usr/share/man/man1/*
     install -D -m 644 LICENSE "$tree/usr/share/doc/lockstead/copyright"
+    cp "$notices" "$tree/usr/share/doc/lockstead"
     gzip --no-name -9 <CHANGELOG.md >"$tree/usr/share/doc/lockstead/changelog.gz"
     mkdir -p "$tree/usr/lib/systemd/system"
     # With the full path, so that a program left over from an install by hand can't hide the package's.
@@ -93,7 +96,7 @@ make_deb() {
 make_wheel() {
     local tree=$work/$arch/wheel
     cp -r deploy/packaging/wheel "$tree"
-    cp "$program" LICENSE "$tree"
+    cp "$program" LICENSE "$notices" "$tree"
     (cd "$tree" && VERSION=$version MACHINE=${machine_of[$arch]} quietly hatchling build -t wheel --directory "$made")
 }
 
@@ -104,7 +107,7 @@ make_image() {
     local buildah=(buildah --root "$tree/store" --runroot "$tree/run" --storage-driver vfs)
     grep -qF "$name}" deploy/compose.yaml || wrong_version deploy/compose.yaml
     mkdir -p "$tree"/context/{data,root/tmp,root/usr/bin}
-    cp "$program" LICENSE "$tree/context/root"
+    cp "$program" LICENSE "$notices" "$tree/context/root"
     ln -s /lockstead "$tree/context/root/usr/bin/lockstead"
     chmod -R g-s "$tree"
     chmod 1777 "$tree/context/root/tmp"

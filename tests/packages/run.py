@@ -15,13 +15,14 @@ from pathlib import Path
 
 import clients
 import containers
+import notices
 import programs
 import script
 from cluster import Cluster
 from expect import Unexpected
 from support import ROOT, Release, commit_all, run
 
-CHECKS = script.CHECKS | clients.CHECKS | containers.CHECKS | programs.CHECKS
+CHECKS = script.CHECKS | notices.CHECKS | clients.CHECKS | containers.CHECKS | programs.CHECKS
 
 
 def copy_working_tree(copy):
