@@ -17,25 +17,17 @@ def each(names: str, definition: str) -> dict[str, str]:
 
 GO_BODY = 'error { fmt.Println("did NAME"); return nil }'
 FUNCTIONS = {
-    "go": each("makeReport deploy", f"func NAME(context.Context) {GO_BODY}")
-    | each("export read write transfer", f"func NAME(context.Context, *lockstead.Lock) {GO_BODY}")
+    "go": each("makeReport", f"func NAME(context.Context) {GO_BODY}")
     | each("save", f"func NAME(context.Context, int, uint64) {GO_BODY}"),
-    "js": each(
-        "makeReport writeReport deploy save bill runExport read write transfer",
-        'globalThis.NAME = async () => console.log("did NAME");',
-    )
-    | each("db", 'globalThis.db = { query: async () => (console.log("did db"), { rowCount: 1 }) };'),
+    "js": each("makeReport writeReport bill", 'globalThis.NAME = async () => console.log("did NAME");'),
     "php": each(
-        "makeReport deploy save bill sendNewsletter encode readCatalog writeCatalog transfer routeTo",
+        "makeReport deploy save bill sendNewsletter routeTo",
         'function NAME(mixed ...$arguments): bool { echo "did NAME\\n"; return true; }',
     ),
-    "python": each(
-        "make_report save_report deploy save export read_config write_config transfer bill",
-        'def NAME(*_, **__): print("did NAME")',
-    )
+    "python": each("make_report save_report deploy save bill", 'def NAME(*_, **__): print("did NAME")')
     | each("write_report", 'async def NAME(*_, **__): print("did NAME")'),
     "ruby": each(
-        "make_report deploy save send_newsletter lead encode read_catalog write_catalog transfer route_to",
+        "make_report deploy save send_newsletter lead route_to",
         "def NAME(*) = puts('did NAME') || true",
     ),
     "rust": each("make_report deploy", 'fn NAME() -> std::io::Result<()> { println!("did NAME"); Ok(()) }')
