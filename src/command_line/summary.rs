@@ -11,9 +11,10 @@ use crate::output::{Screen, Tone, table};
 const ROWS_MAX: usize = 23;
 
 /// The commands that have too many items for a screen, and the items that get a row. The others are only named.
-const FEATURED: [(&str, &str); 3] = [
+const FEATURED: [(&str, &str); 4] = [
     ("lockstead", "exec acquire renew release get list waiting watch history break job dev serve status"),
     ("lockstead exec", "NAME CMD --wait --ttl --max-time --schedule --skip-ok --repeat --shared --limit --endpoints"),
+    ("lockstead acquire", "NAME --ttl --wait --owner --label --print --shared --limit --any-of --endpoints"),
     ("lockstead serve", "--data-dir --listen --peer-listen --tls-dir --bootstrap --join --config"),
 ];
 
