@@ -6,6 +6,8 @@
         write_report(fence=lock.fence)
 
 `AsyncClient` is the same for asyncio. All times are in seconds.
+
+PYTEST_DONT_REWRITE: because of the pytest plugin, pytest would otherwise warn if this package was imported before it.
 """
 
 from ._events import WatchEvent
