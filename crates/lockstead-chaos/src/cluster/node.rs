@@ -48,7 +48,7 @@ impl Launch {
     }
 }
 
-/// One node. It must be started from the thread that outlives it: the process ends with the thread that started it.
+/// One node. It ends with the process that started it.
 #[derive(Debug)]
 pub struct Node {
     /// Its number in the cluster.
