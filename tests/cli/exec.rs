@@ -16,7 +16,7 @@ use crate::harness::gather::{all, client, done};
 use crate::harness::node::LOCKSTEAD;
 use crate::harness::proxy::Mode;
 use crate::harness::scale::scaled;
-use crate::run::{lockstead, run, run_with};
+use crate::run::{code_after, lockstead, run, run_with};
 
 /// A command that runs under a lock: it says its process id, which is that of its group, and goes on.
 struct Running {
@@ -189,7 +189,7 @@ fn a_signal_to_exec_ends_the_command_with_all_that_it_started_before_the_lock_is
     for (signal, running) in started {
         kill_process(running.pid(), signal).unwrap();
         let (group, number) = (running.group, signal.as_raw());
-        assert_eq!(running.end().0, Some(128 + number));
+        assert_eq!(running.end().0, code_after(signal));
         assert!(!group_runs(group), "something outlives signal {number}");
         apis[0].get(&number.to_string()).unwrap().must_be(404, "not_held");
     }
@@ -269,7 +269,7 @@ fn a_signal_while_it_waits_ends_exec_and_the_command_never_starts() {
         kill_process(Pid::from_child(&waits), signal).unwrap();
         let output = waits.wait_with_output().unwrap();
         assert!(asked.elapsed() <= secs(1) + NOISE, "{:?}", asked.elapsed());
-        assert_eq!((output.status.code(), output.stdout), (Some(128 + signal.as_raw()), Vec::new()));
+        assert_eq!((output.status.code(), output.stdout), (code_after(signal), Vec::new()));
         cluster.wait_until_waiting(0);
     }
 }

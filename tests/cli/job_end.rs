@@ -14,7 +14,7 @@ use crate::harness::clock::{eventually, ms, secs};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::node::LOCKSTEAD;
 use crate::jobs::has_namespaces;
-use crate::run::run;
+use crate::run::{code_after, run};
 
 /// A shell line, with `lockstead` on its path and its stdin also on descriptor 3, where background steps can read it.
 pub(crate) struct Line {
@@ -117,7 +117,7 @@ fn an_interrupted_drain_is_no_success() {
         let mut job = Line::at(cluster.api(1), "lockstead exec L --keep 1h -- sh -c 'cat <&3 &'");
         job.says("waiting up to 30s");
         job.send(signal);
-        assert_eq!(job.exit_code(), Some(128 + signal.as_raw()));
+        assert_eq!(job.exit_code(), code_after(signal));
         cluster.api(1).get("L").unwrap().must_be(404, "not_held");
     }
 }

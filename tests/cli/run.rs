@@ -3,6 +3,8 @@
 use std::io::Write;
 use std::process::{Command, Stdio};
 
+use rustix::process::Signal;
+
 use crate::harness::api::Api;
 use crate::harness::node::LOCKSTEAD;
 
@@ -28,6 +30,11 @@ impl Ran {
         assert!(!line.contains('\n'), "more than one line: {self:?}");
         line
     }
+}
+
+/// The exit code after this signal. The POSIX form dies of SIGINT instead, and so has none.
+pub(crate) fn code_after(signal: Signal) -> Option<i32> {
+    (!cfg!(posix_form) || signal != Signal::INT).then_some(128 + signal.as_raw())
 }
 
 /// A command with these arguments that asks these nodes.
