@@ -7,6 +7,7 @@ and `asyncio` before a conftest.py can patch them for gevent.
 from __future__ import annotations
 
 import json
+import os
 import shutil
 import subprocess
 import sysconfig
@@ -21,6 +22,9 @@ __all__ = ["lockstead_endpoints"]
 @pytest.fixture
 def lockstead_endpoints(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
     """Starts a new Lockstead cluster for this test, and gives its address. It also sets LOCKSTEAD_ENDPOINTS."""
+    # A virtual environment that is not activated may have the program, too.
+    if not shutil.which("lockstead"):
+        monkeypatch.setenv("PATH", sysconfig.get_path("scripts"), prepend=os.pathsep)
     with tempfile.TemporaryFile() as messages, _start(messages.fileno()) as dev:
         try:
             assert dev.stdout
@@ -33,7 +37,7 @@ def lockstead_endpoints(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
             endpoints: str = json.loads(line)["endpoints"]
             monkeypatch.setenv("LOCKSTEAD_ENDPOINTS", endpoints)
             # These belong to another cluster.
-            for name in "LOCKSTEAD_KEY", "LOCKSTEAD_KEY_FILE", "LOCKSTEAD_CA":
+            for name in "LOCKSTEAD_KEY", "LOCKSTEAD_KEY_FILE", "LOCKSTEAD_CA", "LOCKSTEAD_CERT":
                 monkeypatch.delenv(name, raising=False)
             yield endpoints
         finally:
@@ -41,8 +45,7 @@ def lockstead_endpoints(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
 
 
 def _start(stderr: int) -> subprocess.Popen[bytes]:
-    # A virtual environment that is not activated may have the program, too.
-    program = shutil.which("lockstead") or shutil.which("lockstead", path=sysconfig.get_path("scripts"))
+    program = shutil.which("lockstead")
     if not program:
         pytest.fail("the program `lockstead` is not on the PATH: the wheel lockstead-bin has it", pytrace=False)
     return subprocess.Popen(

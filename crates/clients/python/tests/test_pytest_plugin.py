@@ -60,13 +60,14 @@ import os, lockstead, pytest
 @pytest.mark.parametrize("_", [1, 2])
 def test_same_lock(lockstead_endpoints, _):
     assert os.environ["LOCKSTEAD_ENDPOINTS"] == lockstead_endpoints
+    assert "LOCKSTEAD_CERT" not in os.environ
     lockstead.Client().acquire("same", ttl=300)
 
 def test_afterwards():
     assert os.environ["LOCKSTEAD_KEY"] == "of production"
     assert not os.listdir(os.environ["TMPDIR"])
 """
-    output_of(start(tests, LOCKSTEAD_KEY="of production"), 0)
+    output_of(start(tests, LOCKSTEAD_KEY="of production", LOCKSTEAD_CERT="admin.pem"), 0)
 
 
 def test_a_run_that_is_killed_with_its_process_group_leaves_nothing(start: Start, tmp_path: Path) -> None:
