@@ -63,7 +63,7 @@ pub(crate) struct DevArgs {
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     /// The first node's port for clients. The other nodes use the next ports. To talk to each other, each node uses its
-    /// client port + 100. With 0, the system chooses free ports.
+    /// client port + 100. With 0, the system chooses free ports, and the cluster can't be started a second time.
     #[arg(long, default_value_t = 7401, value_parser = clap::value_parser!(u16).range(..=65_400))]
     port: u16,
     /// The IP address on which to serve clients. In a container, use 0.0.0.0. Without --secure, anyone who can reach it
@@ -87,11 +87,12 @@ pub(crate) struct DevArgs {
     #[arg(long)]
     secure: bool,
     /// Print the addresses as one line of JSON. It is printed once the cluster grants locks, and all other output goes
-    /// to stderr. Its fields are `endpoints`, `redis` with --redis-listen, and the directory `certs` with --secure.
-    /// Commas separate the addresses.
+    /// to stderr. Its fields are `endpoints`, `redis` with --redis-listen, and with --secure `certs`, the directory
+    /// of ca.pem and admin.pem. Commas separate the addresses.
     #[arg(long)]
     json: bool,
-    /// Stop when the parent process ends. This also works if the parent is killed.
+    /// Stop when the parent process ends. This also works if the parent is killed. If it ends before dev has started,
+    /// dev notices that only with --json on a pipe.
     #[arg(long)]
     exit_with_parent: bool,
 }
