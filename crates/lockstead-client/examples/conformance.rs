@@ -101,10 +101,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 async fn carry_out(client: &Client, guards: &mut Guards, request: Request) -> Result<Value, Failure> {
     let (lock, key) = (lock_of(client, &request), key_of(&request));
     Ok(match request.op.as_str() {
-        "acquire" if request.any_of.is_some() => {
-            let granted = acquire(client, &request).await?;
-            token_of(&granted, &client.lock(&granted.answer.name))
-        }
+        "acquire" if request.any_of.is_some() => token_from_pool(&acquire(client, &request).await?),
         "acquire" => token_of(&acquire(client, &request).await?, &lock),
         "acquire_as" => token_of(&lock.acquire_as(request.owner).await?, &lock),
         "renew" => lock.renew(request.token).await.map(|_| json!({}))?,
@@ -311,6 +308,10 @@ async fn acquire(client: &Client, request: &Request) -> Result<Granted, NotAcqui
 
 fn token_of(granted: &Granted, lock: &Lock) -> Value {
     json!({"token": granted.token().as_str(), "names": lock.names()})
+}
+
+fn token_from_pool(granted: &Granted) -> Value {
+    json!({"token": granted.token().as_str(), "names": [granted.answer.name]})
 }
 
 fn keep(guards: &mut Guards, name: String, guard: Guard) -> Value {
