@@ -15,7 +15,10 @@ def leave(code, *_): sys.exit(code)
 def once(signum, _): signal.signal(signum, signal.SIG_DFL); leave(0)
 def tidy(a, b): del a, b; sys.exit(0)
 def tidy_once(signum, frame): signal.signal(signum, signal.SIG_DFL); del signum, frame; sys.exit(0)
-def work(): print("begun"); time.sleep(600)
+def work():
+    print("begun")
+    # If a signal arrives just before `sleep` enters the kernel, Python runs its handler only after that sleep.
+    for _ in range(1200): time.sleep(0.1)
 def on_term(handler): signal.signal(signal.SIGTERM, handler); work()
 def after_ctrl_c():
     try: on_term(signal.default_int_handler)
