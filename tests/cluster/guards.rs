@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use serde_json::json;
 use tokio::task::JoinHandle;
 
-use crate::harness::api::Api;
+use crate::harness::api::{Api, fresh_request_id};
 use crate::harness::clock::{NOISE, eventually, ms, now, secs};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::gather::client;
@@ -159,4 +159,35 @@ async fn a_lost_answer_costs_a_guard_neither_its_lock_nor_its_fence() {
     let fence = guard.fence();
     guard.release().await.unwrap();
     assert_eq!(connect(&cluster.apis()).lock("L").acquire().await.unwrap().fence(), fence + 1, "it was granted once");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn guards_with_one_request_id_share_a_lock_of_a_pool_until_the_last_is_released() {
+    let cluster = Cluster::start(1);
+    let (api, client) = (cluster.api(1), connect(&cluster.apis()));
+    let _in_repair = client.lock("gpu/0").acquire().await.unwrap();
+    let pool = client.any_of(["gpu/0", "gpu/1", "gpu/2"]).request_id(fresh_request_id());
+    let (first, second) = (pool.acquire().await.unwrap(), pool.acquire().await.unwrap());
+    let fence = first.fence();
+    assert_eq!((first.name(), second.name(), second.fence()), ("gpu/1", "gpu/1", fence));
+    first.release().await.unwrap();
+    assert_eq!(api.get("gpu/1").unwrap().must_be_ok().holder_fences(), [fence]);
+    second.release().await.unwrap();
+    api.get("gpu/1").unwrap().must_be(404, "not_held");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn calls_that_need_the_name_of_one_lock_refuse_a_pool() {
+    let cluster = Cluster::start(1);
+    let client = connect(&cluster.apis());
+    let pool = client.any_of(["gpu/0", "gpu/1"]);
+    let granted = pool.try_acquire().await.unwrap();
+    for (error, advice) in [
+        (pool.run(|_| async {}).await.unwrap_err().to_string(), "use acquire"),
+        (pool.renew(granted.token()).await.unwrap_err().to_string(), "renew the lock that the grant names"),
+        (pool.release(granted.token()).await.unwrap_err().to_string(), "release the lock that the grant names"),
+    ] {
+        assert!(error.contains(advice), "{error}");
+    }
+    client.lock(&granted.answer.name).release(granted.token()).await.unwrap();
 }
