@@ -31,7 +31,7 @@ pub(crate) fn refused_line(name: &str, terms: &TermsArgs, refused: &NotAcquired)
 
 /// The start of a pool's refusal, whose rest describes only the first lock. It is empty for other requests.
 pub(crate) fn none_is_free(terms: &TermsArgs) -> &'static str {
-    if terms.pool().len() > 1 { "none of the pool is free; " } else { "" }
+    if terms.pool().len() > 1 { "no lock of the pool is free; " } else { "" }
 }
 
 /// Says who blocks the request, or that the cluster is in a hold-off.

@@ -63,7 +63,7 @@ fn the_commands_name_the_lock_that_was_granted_and_show_a_waiter_once() {
     must_contain(&granted.stderr, &["granted \"a\": fence"]);
     assert_eq!(serde_json::from_str::<Value>(&granted.stdout).unwrap()["name"], "a");
     for line in ["acquire --any-of b,a", "exec --any-of b,a -- true"] {
-        must_contain(&words(&apis, line).must_exit(75).stderr, &["none of the pool is free; \"b\" is not free"]);
+        must_contain(&words(&apis, line).must_exit(75).stderr, &["no lock of the pool is free; \"b\" is not free"]);
     }
     let _waiting = apis[0].start_acquire(&json!({"any_of": ["b", "a"], "wait_ms": 300_000})).unwrap();
     cluster.wait_until_waiting(1);

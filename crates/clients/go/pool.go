@@ -97,7 +97,7 @@ func describePool(err error) {
 	switch refused := new(Error); {
 	case !errors.As(err, &refused):
 	case refused.Kind == ErrHeld:
-		refused.Message = "none of the pool is free; " + refused.Message
+		refused.Message = "no lock of the pool is free; " + refused.Message
 	case refused.Code == "invalid_field" && refused.field == "any_of":
 		refused.Message += ": this node is too old for pools. Upgrade all nodes, then run `lockstead upgrade finish`"
 	}

@@ -52,7 +52,7 @@ function refusal(error, asked, pool) {
   }
   const lock = completeLock({ ...error, name: error.name ?? asked, holders });
   const left = holders.map((holder) => holder.expires_in_ms);
-  const lead = pool ? "none of the pool is free; " : "";
+  const lead = pool ? "no lock of the pool is free; " : "";
   return new HeldError(lead + inWords(lock, message), {
     code,
     lockName: lock.name,

@@ -28,7 +28,7 @@ class HeldException extends LocksteadException
      * @param string|null  $name    the lock that is in the way; null if the node is too old to say it
      * @param DateTimeImmutable|null $period       with a schedule: when the period began that you asked for
      * @param DateTimeImmutable|null $holderPeriod with a schedule: the period that the holder runs, if it runs one
-     * @param bool $isOfPool whether the lock is the first of a pool, of which none is free
+     * @param bool $isOfPool whether the lock is the first of a pool that has no free lock
      */
     public function __construct(
         string $message,
@@ -50,7 +50,7 @@ class HeldException extends LocksteadException
         if ($period !== null && $holderPeriod !== null && $holderPeriod < $period) {
             $text .= '; it still runs the earlier period ' . Timestamp::format($holderPeriod);
         }
-        $lead = $isOfPool ? 'none of the pool is free; ' : '';
+        $lead = $isOfPool ? 'no lock of the pool is free; ' : '';
         parent::__construct($lead . Text::printable($name === null ? $text : "\"$name\": $text"), $errorCode);
     }
 

@@ -110,7 +110,7 @@ def as_pool_error(answer: Answer, first: str) -> Error:
     """What a refusal means for a pool. `Held` describes its first lock."""
     error = as_error(answer, first)
     if isinstance(error, Held):
-        error.args = (f"none of the pool is free; {error}",)
+        error.args = (f"no lock of the pool is free; {error}",)
     elif answer.code == "invalid_field" and answer.body.get("field") == "any_of":
         advice = "Upgrade all nodes, then run `lockstead upgrade finish`"
         error.args = (f"{error}: this node is too old for pools. {advice}",)

@@ -45,7 +45,7 @@ module Lockstead
     def pool_refused
       value
     rescue Held => e
-      e.exception("none of the pool is free; #{e.message}")
+      e.exception("no lock of the pool is free; #{e.message}")
     rescue Refused => e
       return e unless code == 'invalid_field' && body[:error][:field] == 'any_of'
 
