@@ -161,6 +161,7 @@ final class Answer
     /** @return list<string> the cluster's remarks on the schedule or zone of a job */
     public function warnings(): array
     {
+        /** @var array<array-key, mixed>|scalar|null $warnings */
         $warnings = $this->fields['warnings'] ?? null;
         return is_array($warnings) ? array_values(array_filter($warnings, is_string(...))) : [];
     }
@@ -168,6 +169,7 @@ final class Answer
     /** Why the job of an `already_done` is paused. Null if it is not. */
     public function pauseReason(): ?string
     {
+        /** @var array<array-key, mixed>|scalar|null $pause */
         $pause = $this->fields['paused'] ?? null;
         return is_array($pause) ? (new self($pause))->string('reason') : null;
     }

@@ -17,7 +17,7 @@ use WeakReference;
 final class Hold
 {
     private readonly int|false $process;
-    /** @var WeakReference<object>|null the fiber that took the lock; null for the main program */
+    /** @var WeakReference<Fiber>|null the fiber that took the lock; null for the main program */
     private readonly ?WeakReference $fiber;
     private readonly string $name;
     private readonly string $token;

@@ -138,7 +138,8 @@ final class Registry
         foreach ($this->acquires as $acquire) {
             $acquire->revoked[$token] = true;
         }
-        foreach ($this->grantsOf($name)[$token]->guards ?? [] as $guard) {
+        $grant = $this->grantsOf($name)[$token] ?? null;
+        foreach ($grant === null ? [] : $grant->guards as $guard) {
             $guard->revoke();
         }
     }
