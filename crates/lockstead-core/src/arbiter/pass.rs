@@ -158,7 +158,7 @@ impl RoundBuilder<'_> {
         // nobody passes that waiter.
         let mut open: HashMap<LockKey, Option<QueuePosition>> = HashMap::new();
         // `first_blocked` is cached for each lock too. A grant turns a waiter into a hold with the same load, so the
-        // result stays right for the waiters behind it.
+        // result stays right for the waiters behind it. A grant from a pool frees load, and clears the cache as in `serve`.
         let mut first_blocked: HashMap<LockKey, QueuePosition> = HashMap::new();
         for position in waiters {
             let Some(Waiter { acquire, kept_until, .. }) = self.arbiter.queues.at(position) else { continue };
@@ -179,8 +179,14 @@ impl RoundBuilder<'_> {
                 // This waiter is next, but its client is between two requests. Close its locks, so that nobody passes
                 // it meanwhile.
                 open.extend(terms.locks().map(|lock| (lock.clone(), None)));
-            } else if !self.grant_to_waiter(position, &lock, QueuePosition::FIRST) {
+                continue;
+            }
+            let pool_grants = self.pool_grants;
+            if !self.grant_to_waiter(position, &lock, QueuePosition::FIRST) {
                 return false;
+            }
+            if self.pool_grants > pool_grants {
+                first_blocked.clear();
             }
         }
         true

@@ -176,7 +176,9 @@ impl RoundBuilder<'_> {
     fn serve(&mut self, lock: &LockKey, freed: Load, until: QueuePosition) -> bool {
         // The first waiter that does not fit, cached for each of the waiters' other locks. A grant turns a waiter into
         // a hold with the same load, so the cache stays right. A refusal or a grant from a pool frees load, and can make
-        // the cache and `load` too strict. But it also marks the waiter's locks as due, so they are served again.
+        // the cache and `load` too strict. But it also marks the waiter's locks as due, so they are served again. That
+        // is too late for the next waiter for a pool, which would settle for a later choice, so a grant from a pool
+        // clears the cache. A refusal doesn't, because nothing limits the number of refusals in a round.
         let mut first_blocked: HashMap<LockKey, QueuePosition> = HashMap::new();
         // `load` counts the holds and every waiter up to `cursor`, whether it was granted or not.
         let (mut load, mut cursor) = (self.view.of(lock).load(), None);
@@ -198,10 +200,13 @@ impl RoundBuilder<'_> {
                 other == lock
                     || position < *first_blocked.entry(other.clone()).or_insert_with(|| self.first_blocked(other))
             };
-            if let Some(granted) = terms.lock_to_grant(has_room).cloned()
-                && !self.grant_to_waiter(position, &granted, position)
-            {
+            let Some(granted) = terms.lock_to_grant(has_room).cloned() else { continue };
+            let pool_grants = self.pool_grants;
+            if !self.grant_to_waiter(position, &granted, position) {
                 return false;
+            }
+            if self.pool_grants > pool_grants {
+                first_blocked.clear();
             }
         }
     }

@@ -78,6 +78,48 @@ fn a_waiter_gets_its_preferred_lock_if_several_become_free_at_once() {
 }
 
 #[test]
+fn a_waiter_gets_its_preferred_lock_if_the_grant_before_it_makes_room_there() {
+    check(
+        "level 3
+         1 acquire - B of=4 permits=3
+         2 acquire - A
+         3 acquire - B|A of=4 permits=2 wait=900
+         4 acquire - B|A of=4 wait=900
+         go
+         > log B#1 until 1000, A#2 until 1000
+         > 1 granted #1 ttl=1000 left=1000 fresh *
+         > 2 granted #2 ttl=1000 left=1000 fresh *
+         5 release A #2
+         go
+         > log A#2 Released, A#3 until 1000, B#4 until 1000
+         > 5 Released *
+         > 3 A granted #3 ttl=1000 left=1000 fresh *
+         > 4 B granted #4 ttl=1000 left=1000 fresh *",
+    );
+}
+
+#[test]
+fn a_waiter_gets_its_preferred_lock_if_the_waiter_before_it_passes_on_another() {
+    check(
+        "level 3
+         1 acquire - B of=4 permits=3 ttl=900000
+         2 acquire - K ttl=900000
+         3 acquire - A+K wait=900000
+         4 acquire - B|A of=4 permits=2 wait=900000
+         5 acquire - B|A of=4 wait=900000
+         go
+         > log B#1 until 900000, K#2 until 900000
+         > 1 granted #1 ttl=900000 left=900000 fresh *
+         > 2 granted #2 ttl=900000 left=900000 fresh *
+         time 60000
+         go
+         > log A#3 until 61540, B#4 until 61540
+         > 4 A granted #3 ttl=1000 left=1000 fresh waited=60000 *
+         > 5 B granted #4 ttl=1000 left=1000 fresh waited=60000 *",
+    );
+}
+
+#[test]
 fn a_request_that_meets_an_expired_hold_is_not_refused_for_waiters_that_get_other_locks() {
     check(
         "level 3
