@@ -348,3 +348,38 @@ fn a_new_node_whose_vote_died_with_the_leader_asks_for_it_once_more() {
     cluster.wait_until_ready();
     cluster.must_work();
 }
+
+/// The leader dies as soon as the new node has the entry that adds it, which the other voters get late.
+fn check_a_new_node_outlives_the_leader(options: &[&str], role: &str) {
+    let mut cluster = Setup::of(3).with_proxied_peers().with_args(&PATIENT).start();
+    let (leader, others) = cluster.leader_and_others::<2>();
+    for other in others {
+        cluster.link(leader, other).delay(BEHIND);
+    }
+    let joiner = cluster.start_joiner_with(options);
+    eventually("it has the entry that adds it", secs(30), || cluster.api(joiner).role_of(joiner));
+    cluster.links_of(leader).for_each(|link| link.set(Mode::Cut));
+    // Else its first attempt to join might go on with the next leader.
+    cluster.node(joiner).kill();
+    cluster.node(leader).kill();
+    cluster.node(joiner).start();
+    let next = cluster.leader_among(&others);
+    for link in cluster.links_of(leader) {
+        link.set(Mode::Pass);
+        link.delay(Duration::ZERO);
+    }
+    cluster.node(leader).start();
+    let has_role = || cluster.api(next).role_of(joiner).filter(|shown| shown == role);
+    eventually("the next leader knows it", secs(60), has_role);
+    cluster.must_work();
+}
+
+#[test]
+fn a_new_voter_that_has_the_log_joins_although_the_leader_dies() {
+    check_a_new_node_outlives_the_leader(&[], "follower");
+}
+
+#[test]
+fn a_new_learner_that_has_the_log_joins_although_the_leader_dies() {
+    check_a_new_node_outlives_the_leader(&["--learner"], "learner");
+}

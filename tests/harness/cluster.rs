@@ -133,6 +133,11 @@ impl Cluster {
 
     /// A further node on an empty directory begins to join the others; returns its id.
     pub(crate) fn start_joiner(&mut self) -> u64 {
+        self.start_joiner_with(&[])
+    }
+
+    /// As [`Self::start_joiner`], with more options for that node.
+    pub(crate) fn start_joiner_with(&mut self, options: &[&str]) -> u64 {
         let id = self.ids().last().map_or(1, |last| last + 1);
         let (api, peer) = (free_address(), free_address());
         let members: Vec<String> = self.nodes.values().map(|node| node.api_address.to_string()).collect();
@@ -140,6 +145,7 @@ impl Cluster {
         args.extend(["--listen".into(), api.to_string(), "--peer-listen".into(), peer.to_string()]);
         args.extend(["--join".into(), members.join(",")]);
         args.extend(self.args.iter().cloned());
+        args.extend(options.iter().map(ToString::to_string));
         let mut node = Node::new(id, api, self.home.path(), args);
         node.start();
         self.nodes.insert(id, node);

@@ -56,6 +56,8 @@ const UNUSED_MAX: Duration = Duration::from_secs(5);
 
 /// What the membership in force says of a node.
 type LookUp = dyn Fn(NodeId) -> Option<Member> + Send + Sync;
+/// Waits until a node may get Raft calls.
+type Admission = dyn Fn(NodeId) -> BoxFuture<'static, ()> + Send + Sync;
 
 /// Makes the networks of one node. All clones look in one membership.
 #[derive(Clone)]
@@ -65,6 +67,7 @@ pub(crate) struct PeerNetworkFactory {
     /// Stands between openraft and each stream of appends.
     source: fn(Appends) -> Appends,
     look_up: Arc<OnceLock<Box<LookUp>>>,
+    admission: Arc<OnceLock<Box<Admission>>>,
     /// What the networks made before have left, and when.
     left: Arc<Mutex<BTreeMap<NodeId, (Instant, PeerConnection)>>>,
 }
@@ -72,7 +75,8 @@ pub(crate) struct PeerNetworkFactory {
 impl PeerNetworkFactory {
     /// Networks that dial in the name of this node, whose log reports to `appended`.
     pub(crate) fn new(dialer: Dialer, appended: Appended) -> Self {
-        Self { dialer, appended, source: |appends| appends, look_up: Arc::default(), left: Arc::default() }
+        let (look_up, admission, left) = Default::default();
+        Self { dialer, appended, source: |appends| appends, look_up, admission, left }
     }
 
     /// Networks that take their appends from openraft through `source`.
@@ -84,6 +88,11 @@ impl PeerNetworkFactory {
     /// or for a node that it does not know, they dial whom they were made for.
     pub(crate) fn look_members_up(&self, look_up: impl Fn(NodeId) -> Option<Member> + Send + Sync + 'static) {
         self.look_up.get_or_init(|| Box::new(look_up));
+    }
+
+    /// From now on a node is dialed only once `admission` has ended for it; only the first call counts.
+    pub(crate) fn dial_after(&self, admission: impl Fn(NodeId) -> BoxFuture<'static, ()> + Send + Sync + 'static) {
+        self.admission.get_or_init(|| Box::new(admission));
     }
 
     fn in_force(&self, target: NodeId) -> Option<Member> {
@@ -98,7 +107,13 @@ impl PeerNetworkFactory {
 
     fn dial(&self, target: NodeId, to: (String, Member)) -> Dialing {
         let (dialer, member) = (self.dialer.clone(), to.1.clone());
-        let opened = async move { dialer.dial(target, &member, Purpose::Raft, dialer.dial_time_max()).await };
+        let admitted = self.admission.get().map(|admission| admission(target));
+        let opened = async move {
+            if let Some(admitted) = admitted {
+                timeout(dialer.dial_time_max(), admitted).await.map_err(io::Error::from)?;
+            }
+            dialer.dial(target, &member, Purpose::Raft, dialer.dial_time_max()).await
+        };
         Dialing { to, opened: Mutex::new(Box::pin(opened)) }
     }
 }

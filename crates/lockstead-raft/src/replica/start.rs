@@ -179,6 +179,7 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
     // openraft has now replayed what this node had applied before its start, so later events are new.
     machine.lock().feed.begin_lock_log(lock_log);
     network.look_members_up(member_lookup(&raft));
+    network.dial_after(admission(&raft));
     Ok(Node {
         links: CallLinks::new(dialer.clone(), tasks.clone(), stopping.clone()),
         local_clock: LocalClock::start(),
@@ -262,6 +263,30 @@ fn start_consensus(node: &Node) -> RaftHandle {
 fn member_lookup(raft: &Raft) -> impl Fn(NodeId) -> Option<Member> + Send + Sync + 'static {
     let metrics = raft.server_metrics();
     move |node_id| metrics.borrow_watched().membership_config.membership().get_node(&node_id).cloned()
+}
+
+/// Waits until a node votes, or its addition is committed. openraft would send the log to a new node at once. If the
+/// addition were then lost, that node would take itself for a member, and never ask to be added again. Its calls would
+/// also stop a sole voter: see [`MayVote::stop_as_outgrown`].
+///
+/// The commit doesn't need the new node, because every node is added as a learner.
+fn admission(raft: &Raft) -> impl Fn(NodeId) -> BoxFuture<'static, ()> + Send + Sync + 'static {
+    let metrics = raft.server_metrics();
+    move |node_id| {
+        let mut metrics = metrics.clone();
+        Box::pin(async move {
+            loop {
+                let is_admitted = {
+                    let now = metrics.borrow_watched();
+                    now.committed_membership_config.get_node(&node_id).is_some()
+                        || now.membership_config.voter_ids().any(|id| id == node_id)
+                };
+                if is_admitted || metrics.changed().await.is_err() {
+                    return;
+                }
+            }
+        })
+    }
 }
 
 /// The identity of this process, and the state of its log at the start.
