@@ -65,6 +65,11 @@ fn a_leader_gives_back_a_grant_that_ran_out_while_it_was_suspended() {
 }
 
 #[test]
+fn a_deposed_leader_decides_nothing_on_the_table_of_its_successor() {
+    clean([109_092_270_841]);
+}
+
+#[test]
 fn the_same_seed_gives_the_same_trace_beside_other_runs_and_in_another_process() {
     let beside = std::thread::spawn(|| run(8, "").trace);
     let report = run(8, "");

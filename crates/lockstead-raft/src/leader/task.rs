@@ -34,7 +34,7 @@ use super::pace::Pace;
 use super::queue::{Decision, Delivery, Inbox};
 use super::quorum::{Confirmation, Proposal, Quorum, Verdict};
 use super::restating::RestatingRule;
-use crate::consensus::{Term, TermEnd};
+use crate::consensus::{Term, TermEnd, TermLost};
 use crate::host::{ClockPair, Tokens};
 use crate::node::Node;
 use crate::vitals::VitalsPoll;
@@ -154,7 +154,7 @@ impl<'a> LeaderTask<'a> {
     /// Decides one round, and sends it off.
     async fn step(&mut self) -> Result<(), TermEnd> {
         self.receive().await?;
-        let (mut round, decided_at) = (self.decide(), self.clocks);
+        let (mut round, decided_at) = (self.decide()?, self.clocks);
         (self.taken, self.was_full) = (0, self.arbiter.has_pending());
         for number in round.overdue.drain(..) {
             self.senders.remove(&number);
@@ -176,12 +176,12 @@ impl<'a> LeaderTask<'a> {
     // ---- deciding a round
 
     /// Decides a round whose entry has no record of a withdrawn request.
-    fn decide(&mut self) -> Round {
+    fn decide(&mut self) -> Result<Round, TermLost> {
         loop {
-            let round = self.decide_once();
+            let round = self.decide_once()?;
             let withdrawn = self.mark_logged(&round);
             if withdrawn.is_empty() {
-                return round;
+                return Ok(round);
             }
             // A withdrawn request must not take effect, and other decisions of the round may depend on it. Nothing was
             // proposed yet, so the task undoes the whole round and decides again without that request.
@@ -193,15 +193,22 @@ impl<'a> LeaderTask<'a> {
         }
     }
 
-    fn decide_once(&mut self) -> Round {
+    fn decide_once(&mut self) -> Result<Round, TermLost> {
         let lease = self.read_lease_time();
         let lease_latest = self.clock.latest(self.elapsed_us).max(lease);
         let now = Now { lease, lease_latest, local: self.node.local_clock.now(), wall: self.vitals.cluster_time() };
         let tick_due = self.flights.oldest_entry_age().is_none() && self.last_applied_at.elapsed() >= self.tick;
-        let Self { node, restating, arbiter, tokens, .. } = self;
+        let Self { node, restating, arbiter, tokens, term, .. } = self;
         node.machine.with(|state| {
+            // The table may have a successor's entries by now, whose lease time is ahead of this task's. They may even
+            // be applied before openraft reports the end of the term.
+            term.check()?;
+            if state.last_applied.is_some_and(|applied| *applied.committed_leader_id() > term.committed()) {
+                return Err(TermLost);
+            }
             arbiter.applied(state.applied_index());
-            arbiter.decide(&state.table, now, tick_due, restating.due(state), &mut || tokens.take(&*node.host.entropy))
+            let mut token = || tokens.take(&*node.host.entropy);
+            Ok(arbiter.decide(&state.table, now, tick_due, restating.due(state), &mut token))
         })
     }
 
