@@ -359,7 +359,7 @@ fn check_a_new_node_outlives_the_leader(options: &[&str], role: &str) {
     let joiner = cluster.start_joiner_with(options);
     eventually("it has the entry that adds it", secs(30), || cluster.api(joiner).role_of(joiner));
     cluster.links_of(leader).for_each(|link| link.set(Mode::Cut));
-    // Else its first attempt to join might go on with the next leader.
+    // Without a restart, its first attempt to join might succeed with the next leader.
     cluster.node(joiner).kill();
     cluster.node(leader).kill();
     cluster.node(joiner).start();

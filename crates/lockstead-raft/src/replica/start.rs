@@ -275,16 +275,12 @@ fn admission(raft: &Raft) -> impl Fn(NodeId) -> BoxFuture<'static, ()> + Send + 
     move |node_id| {
         let mut metrics = metrics.clone();
         Box::pin(async move {
-            loop {
-                let is_admitted = {
-                    let now = metrics.borrow_watched();
-                    now.committed_membership_config.get_node(&node_id).is_some()
-                        || now.membership_config.voter_ids().any(|id| id == node_id)
-                };
-                if is_admitted || metrics.changed().await.is_err() {
-                    return;
-                }
-            }
+            let admitted = metrics.wait_until(|now| {
+                now.committed_membership_config.get_node(&node_id).is_some()
+                    || now.membership_config.voter_ids().any(|id| id == node_id)
+            });
+            // It fails only if openraft has stopped, and then nothing is sent any more.
+            let _ = admitted.await;
         })
     }
 }
