@@ -100,6 +100,7 @@ class AsyncLock(Guard):
             raise
 
     async def __aenter__(self) -> AsyncLock:
+        self._hold.refuse_reuse()
         return self
 
     async def __aexit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:

@@ -152,6 +152,7 @@ class Lock(Guard):
             raise
 
     def __enter__(self) -> Lock:
+        self._hold.refuse_reuse()
         # A `with` statement has looked up `__exit__` just now, and keeps it until its end.
         if bound := self._bound_exit and self._bound_exit():
             self._hold.alarms.append(weakref.ref(bound, functools.partial(release_orphan, self._calls, self._hold)))

@@ -105,6 +105,11 @@ class Hold:
         self._is_given_up = True
         self._ended()
 
+    def refuse_reuse(self) -> None:
+        """A second `with` block on one guard would run without the lock, and record nothing."""
+        if self._is_given_up:
+            raise NotHolder(f"the lock {self.name!r} has ended: take it again with `lock()` for each `with` block")
+
     def error(self) -> NotHolder:
         again = ", and the job may run again" if self.is_scheduled else ""
         return NotHolder(f"{self._loss()}. What you did last may overlap with its next holder{again}")

@@ -6,6 +6,7 @@ import asyncio
 import concurrent.futures
 import inspect
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import Any
 
 
@@ -23,6 +24,8 @@ def finish(result: object, wait_for: Callable[[Awaitable[Any]], object]) -> obje
         finish(result.result(), wait_for)
     elif inspect.isawaitable(result):
         return wait_for(result)
+    elif parts := _parts_of(result):
+        _finish_all(parts, wait_for)
     else:
         _refuse_lazy(result)
     return result
@@ -36,6 +39,11 @@ async def finish_async(result: object) -> object:
         value = await result
         # Some objects, such as connection pools, are their own value.
         return value if value is result else await finish_async(value)
+    elif parts := _parts_of(result):
+        ends = [asyncio.ensure_future(finish_async(part)) for part in parts]
+        await asyncio.gather(*ends, return_exceptions=True)  # The lock must outlast them all, even if one fails.
+        for end in ends:
+            end.result()
     else:
         _refuse_lazy(result)
     return result
@@ -47,6 +55,32 @@ def discard(awaitable: Awaitable[Any]) -> None:
         awaitable.close()
     elif asyncio.isfuture(awaitable):
         awaitable.cancel()
+
+
+def _parts_of(result: object) -> list[Any]:
+    """The futures in a list, tuple or set, and the coroutines that have not begun. Other items may be plain data."""
+    return list(filter(_is_work, result)) if isinstance(result, (list, tuple, set)) else []
+
+
+def _is_work(item: object) -> bool:
+    if inspect.iscoroutine(item):
+        return inspect.getcoroutinestate(item) == inspect.CORO_CREATED
+    return isinstance(item, concurrent.futures.Future) or asyncio.isfuture(item)
+
+
+def _finish_all(parts: list[Any], wait_for: Callable[[Awaitable[Any]], object]) -> None:
+    """The lock must outlast all parts, even if one fails."""
+    try:
+        for part in parts:
+            if isinstance(part, concurrent.futures.Future):
+                # `concurrent.futures.wait` would hang on a future that its pool's shutdown has cancelled.
+                with suppress(concurrent.futures.CancelledError):
+                    part.exception()
+        for part in parts:
+            finish(part, wait_for)
+    finally:
+        for part in filter(_is_work, parts):
+            discard(part)
 
 
 def _refuse_lazy(result: object) -> None:

@@ -230,3 +230,58 @@ def test_a_task_that_a_blocking_job_returns_is_refused_only_if_it_would_count_as
         assert tasks[0].cancelled()
 
     asyncio.run(main())
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_a_job_ends_with_the_last_future_that_it_returns(client, result, name, is_async):
+    def slow():
+        with pytest.raises(lockstead.Held):
+            client.lock(name, wait=0.5)
+
+    with ThreadPoolExecutor() as pool:
+        futures = []
+
+        def job():
+            futures.extend([pool.submit(divmod, 1, 0), pool.submit(slow)])
+            return futures
+
+        async def job_async():
+            return job()
+
+        with pytest.raises(ZeroDivisionError):
+            result(client.locked(name, **NIGHTLY)(job_async if is_async else job)())
+        futures[1].result(timeout=0)
+    assert client.job(name)["last_success"] is None
+
+
+def test_a_list_of_coroutines_is_a_success_only_once_they_have_run(client, name):
+    @client.locked(name, **NIGHTLY)
+    async def job(*parts):
+        return parts
+
+    with pytest.raises(TypeError, match="awaitable"):
+        client.locked(name, **NIGHTLY)(lambda: [fail(), fail()])()
+    with pytest.raises(ZeroDivisionError):
+        asyncio.run(job(fail()))
+    ended = asyncio.sleep(0)
+    asyncio.run(ended)
+    assert asyncio.run(job(7, ended)) == (7, ended)
+
+
+def test_the_lock_of_one_run_does_not_start_another(client, name):
+    lock = client.lock(name, **NIGHTLY)
+    with pytest.raises(ZeroDivisionError), lock:
+        divmod(1, 0)
+    with pytest.raises(lockstead.NotHolder, match="take it again"), lock:
+        pytest.fail("it ran without the lock")
+
+
+def test_the_async_lock_of_one_run_does_not_start_another(name):
+    async def main():
+        async with lockstead.AsyncClient().lock(name, **NIGHTLY) as lock:
+            pass
+        async with lock:
+            pytest.fail("it ran without the lock")
+
+    with pytest.raises(lockstead.NotHolder, match="take it again"):
+        asyncio.run(main())
