@@ -42,6 +42,8 @@ final class HostZone
         if (PHP_OS_FAMILY === 'Windows') {
             return new self(self::ofWindows() ?? throw self::unknown());
         }
+        // PHP remembers where a link has led, and would give the old zone's rule with the new name.
+        clearstatcache(true, self::LOCALTIME);
         $name = $warnings->during(static fn (): ?string => self::ofSystem($warnings)) ?? throw self::unknown();
         $rule = $warnings->during(self::rule(...));
         return new self($name, $rule === 'UTC0' && in_array($name, ['UTC', 'Etc/UTC'], true) ? null : $rule);

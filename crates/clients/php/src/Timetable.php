@@ -18,9 +18,8 @@ final class Timetable
     /** A start so long after the beginning of its period suggests that crontab has another schedule. */
     private const LATE_MS = 5 * 60 * 1000;
 
-    private readonly string $zone;
-    /** Only beside a zone that was guessed. */
-    private readonly ?string $zoneRule;
+    /** Null for the host's zone. That is read for each call, because a worker may outlive the host's zone data. */
+    private readonly ?string $zone;
     private readonly ?DateTimeImmutable $at;
 
     public function __construct(
@@ -29,11 +28,9 @@ final class Timetable
         ?DateTimeInterface $at,
     ) {
         if ($zone === null) {
-            $host = HostZone::find();
-            [$this->zone, $this->zoneRule] = [$host->name, $host->rule];
-        } else {
-            [$this->zone, $this->zoneRule] = [$zone instanceof DateTimeZone ? $zone->getName() : $zone, null];
+            HostZone::find(); // It throws if the zone is unknown.
         }
+        $this->zone = $zone instanceof DateTimeZone ? $zone->getName() : $zone;
         $this->at = $at === null ? null : DateTimeImmutable::createFromInterface($at);
     }
 
@@ -46,8 +43,12 @@ final class Timetable
     /** @return array<string, string> the fields that say when the job is due */
     public function declaration(): array
     {
-        $rule = $this->zoneRule === null ? [] : ['zone_rule' => $this->zoneRule];
-        return ['schedule' => $this->expression, 'zone' => $this->zone] + $rule;
+        if ($this->zone !== null) {
+            return ['schedule' => $this->expression, 'zone' => $this->zone];
+        }
+        $host = HostZone::find();
+        $rule = $host->rule === null ? [] : ['zone_rule' => $host->rule];
+        return ['schedule' => $this->expression, 'zone' => $host->name] + $rule;
     }
 
     /** @return list<string> signs in an `already_done` error that the run was skipped by mistake */
@@ -62,7 +63,7 @@ final class Timetable
         if ($this->at === null && $done->int('late_ms') > self::LATE_MS) {
             $minutes = intdiv($done->int('late_ms'), 60_000);
             // The cluster may have replaced a guess.
-            $zone = $this->zoneRule === null ? $this->zone : "this host's time zone";
+            $zone = $this->zone ?? "this host's time zone";
             $warnings[] = "it was started $minutes min into a period that is already done. "
                 . "Check that \"{$this->expression}\" in $zone matches the times at which it is started";
         }

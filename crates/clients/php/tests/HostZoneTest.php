@@ -64,6 +64,14 @@ final class HostZoneTest extends TestCase
         self::assertSame([$zone, $zone], $this->zonesSent($setup, self::BOTH_CALLS));
     }
 
+    public function testAScheduledClientFollowsAChangeOfTheZone(): void
+    {
+        $code = '$job = $client->scheduled("@daily");
+            exec("ln -sf /usr/share/zoneinfo/Asia/Shanghai /etc/localtime");
+            $job->with($name, fn () => null);';
+        self::assertSame(['Asia/Shanghai CST-8'], $this->zonesSent('ln -s $Z/Asia/Tokyo $L', $code));
+    }
+
     public function testTheZoneOfTheCallerIsNoGuess(): void
     {
         $code = str_replace('"@daily"', '"@daily", new DateTimeZone("UTC")', self::BOTH_CALLS);

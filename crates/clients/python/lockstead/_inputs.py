@@ -51,12 +51,13 @@ class Schedule(NamedTuple):
     """The schedule of a job, and the caller's time if it gave one."""
 
     expression: str
-    zone: Zone
+    # None for the host's zone. That is read for each acquire, because a decorator may outlive the host's zone data.
+    zone: Zone | None
     at: datetime | None
 
     def fields(self) -> Json:
         at = (self.at or datetime.now(timezone.utc)).isoformat(timespec="milliseconds")
-        return {"schedule": self.expression, **self.zone.fields(), "at": at}
+        return {"schedule": self.expression, **_zone(self.zone).fields(), "at": at}
 
 
 class Terms(NamedTuple):
@@ -279,7 +280,8 @@ def _schedule(expression: object, zone: object, at: object) -> Schedule | None:
             raise ValueError(f"{'at' if zone is None else 'zone'} needs a schedule")
         return None
     time = None if at is None else _in_utc("at", at)
-    return Schedule(string("schedule", expression), _zone(zone), time)
+    checked = Schedule(string("schedule", expression), _zone(zone), time)
+    return checked._replace(zone=None) if zone is None else checked
 
 
 def _zone(zone: object) -> Zone:

@@ -103,3 +103,10 @@ def test_the_rule_is_dropped_only_once(localtime, proxy, name):
     with pytest.raises(lockstead.Refused):
         lockstead.Client(proxy.url).lock(name, schedule="@daily")
     assert len(proxy.bodies("acquire")) == 2
+
+
+def test_a_decorated_job_follows_an_update_of_the_zone_data(localtime, proxy, name):
+    job = lockstead.Client(proxy.url).locked(name, schedule="@daily")(lambda: None)
+    localtime.write_bytes(b"TZif2\nCST-8\n")
+    job()
+    assert proxy.bodies("acquire")[0]["zone_rule"] == "CST-8"
