@@ -8,8 +8,10 @@ import logging
 import pickle
 import queue
 import secrets
+import sys
 import threading
 import zoneinfo
+from contextlib import suppress
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
@@ -494,3 +496,59 @@ def test_the_periods_are_the_trigger_s_times_on_a_host_whose_zone_has_a_wrong_na
         assert run_at_three(zoneinfo.ZoneInfo.no_cache("Etc/UTC"), f"{name}/mounted") == "2024-06-30T18:00:00.000Z"
     finally:
         zoneinfo.reset_tzpath()
+
+
+def test_the_periods_stay_the_trigger_s_times_after_an_update_of_the_zone_data(new_host, client, localtime, name):
+    host = new_host(is_started=False)
+    zoneinfo.reset_tzpath([localtime.with_name("zoneinfo")])
+    try:
+        at = datetime(2024, 7, 1, 3, tzinfo=zoneinfo.ZoneInfo.no_cache("Etc/UTC"))
+        host.add(lambda: "ran", CronTrigger(hour=3, timezone=at.tzinfo, end_date=at), lock_name=name, next_run_time=at)
+        localtime.write_bytes(b"TZif2\nCST-8\n")
+        host.scheduler.start()
+        assert host.outcome() == "ran"
+    finally:
+        zoneinfo.reset_tzpath()
+    assert client.job(name)["done_period"] == "2024-06-30T18:00:00.000Z"
+
+
+def test_a_run_that_is_skipped_because_the_zone_data_differs_gets_a_warning(host, client, localtime, name, caplog):
+    with localtime.open("rb") as tokyo:
+        an_hour_ahead = zoneinfo.ZoneInfo.from_file(tokyo, key="Asia/Shanghai")
+    at = datetime(2024, 7, 2, 3, tzinfo=an_hour_ahead)
+    client.lock(name, schedule="0 3 * * *", zone="Asia/Shanghai", at=FIRST).done()
+    # The first run is one by hand, at a time that the trigger doesn't have.
+    for zone in "Asia/Shanghai", an_hour_ahead:
+        assert "zone data" not in caplog.text
+        host.add(lambda: "ran", CronTrigger(hour=3, timezone=zone, end_date=at), lock_name=name, next_run_time=at)
+        assert host.outcome() is None
+    assert "zone data" in caplog.text
+
+
+def test_a_coroutine_that_returns_when_a_shutdown_cancels_it_has_failed(client, name) -> None:
+    async def main():
+        host, started = Host(AsyncIOScheduler()), asyncio.Event()
+
+        async def job():
+            with suppress(asyncio.CancelledError):
+                started.set()
+                await asyncio.Event().wait()
+
+        host.add(job, **only(FIRST), lock_name=name)
+        host.scheduler.start()
+        await asyncio.wait_for(started.wait(), PATIENCE)
+        host.scheduler.shutdown()
+        return await asyncio.to_thread(host.outcome)
+
+    outcome = asyncio.run(main())
+    assert client.job(name)["last_success"] is None
+    assert "cancelled" in str(outcome)
+
+
+def test_an_argument_that_one_run_uses_up_gets_a_warning(new_host, name, caplog) -> None:
+    host = new_host(is_started=False)
+    host.add(print, YEARLY, lock_name=name, args=iter([[1], range(2)]), kwargs={"file": sys.stderr})
+    assert "iterator" not in caplog.text
+    host.add(print, YEARLY, lock_name=f"{name}/1", args=[steps()])
+    host.add(print, YEARLY, lock_name=f"{name}/2", kwargs={"end": map(str, "ab")})
+    assert caplog.text.count("gets an iterator") == 2

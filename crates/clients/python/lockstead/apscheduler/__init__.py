@@ -6,7 +6,7 @@ add_job_on_one_host(scheduler, make_report, CronTrigger(hour=3))
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 from apscheduler.job import Job
@@ -14,7 +14,7 @@ from apscheduler.schedulers.base import BaseScheduler
 from apscheduler.triggers.cron import CronTrigger
 from apscheduler.util import check_callable_args
 
-from .. import _inputs, _work
+from .. import _inputs, _log, _work
 from .._inputs import Duration
 from ..aio import AsyncClient
 from ..client import Client
@@ -57,6 +57,7 @@ def add_job_on_one_host(
         raise _inputs.wrong_type("args", "a list", args)
     args, kwargs = tuple(() if args is None else args), dict(kwargs or {})
     check_callable_args(job, args, kwargs)
+    _warn_of_iterators(work.lock_name, [*args, *kwargs.values()])
     if fixed := [option for option in ("executor", "coalesce", "max_instances") if option in options]:
         raise TypeError(f"add_job_on_one_host sets {' and '.join(fixed)} itself: leave that out")
     options = {"misfire_grace_time": None, **options}
@@ -97,6 +98,15 @@ def _lock_name(job: Callable[..., object], given: str | None) -> str:
     if not hasattr(job, "__name__"):
         raise ValueError(f"a {type(job).__name__} object has no name: pass lock_name, as in lock_name='jobs/nightly'")
     return f"jobs/{job.__name__}"
+
+
+def _warn_of_iterators(lock_name: str, arguments: Iterable[object]) -> None:
+    """Only of Python's basic ones, such as generators. A log file or a database cursor may well serve every run."""
+    if any(isinstance(argument, Iterator) and type(argument).__module__ == "builtins" for argument in arguments):
+        _log.warn_once(
+            f"the job {lock_name!r} gets an iterator as an argument. Once a run has used it up, "
+            "later runs find it empty and still count as done: pass a list"
+        )
 
 
 def _client(given: object) -> Client | AsyncClient:

@@ -186,7 +186,7 @@ class Executor(BaseExecutor):  # type: ignore[misc]
             raise RuntimeError("this job has no lock, or its func or args were modified: use add_job_on_one_host")
         wait_for = functools.partial(await_in_loop, self._loop, stopping) if self._loop else await_in_new_loop
         terms = work.terms(trigger, at)
-        lock = take_period(self._calls_for(work), terms, lambda: is_replaced.is_set() or stopping.is_set())
+        lock = take_period(self._calls_for(work), terms, trigger, lambda: is_replaced.is_set() or stopping.is_set())
         if lock is None:
             return None
         with lock:

@@ -7,6 +7,8 @@ import threading
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+from apscheduler.triggers.cron import CronTrigger
+
 from .. import _blocking, _log, _work
 from .._blocking import Lock
 from .._calls import Calls
@@ -32,7 +34,7 @@ def take(calls: Calls, terms: Terms, check: Callable[[], None] | None = None) ->
     return _blocking.take(calls, claim, is_for_block=True, check=check)
 
 
-def take_period(calls: Calls, terms: Terms, is_wait_over: Callable[[], bool]) -> Lock | None:
+def take_period(calls: Calls, terms: Terms, trigger: CronTrigger, is_wait_over: Callable[[], bool]) -> Lock | None:
     """The lock, or None if this host need not run the period. Raises if nobody runs it."""
     try:
         return _wait_for_lock(calls, terms, is_wait_over)
@@ -41,7 +43,21 @@ def take_period(calls: Calls, terms: Terms, is_wait_over: Callable[[], bool]) ->
         if not is_running and not isinstance(held, AlreadyDone):
             raise  # An earlier run may hang.
         _log.info("this host skips the job %s", held)
+        if isinstance(held, AlreadyDone) and held.paused is None:
+            _warn_if_early(held, terms, trigger)
         return None
+
+
+def _warn_if_early(done: AlreadyDone, terms: Terms, trigger: CronTrigger) -> None:
+    """A time of the trigger lies near the end of a period only if the nodes have other rules for its zone."""
+    at = terms.schedule.at if terms.schedule else None
+    if not (at and done.period and done.next_period):
+        return
+    if done.next_period - at < at - done.period and trigger.get_next_fire_time(None, at) == at:
+        _log.warn_aloud(
+            f"the job {terms.names[0]!r} is skipped at {at.isoformat()}, because the nodes expect it at "
+            f"{done.next_period.isoformat()}: their zone data differs from Python's, so update the older one"
+        )
 
 
 def _wait_for_lock(calls: Calls, terms: Terms, is_wait_over: Callable[[], bool]) -> Lock:
@@ -70,11 +86,15 @@ def await_in_loop(loop: asyncio.AbstractEventLoop, stopping: threading.Event, aw
     the task still cleans up.
     """
     tasks: list[asyncio.Task[object]] = []
-    ended = threading.Event()
+    ended, was_cut_short = threading.Event(), threading.Event()
 
     def start() -> None:
         tasks.append(loop.create_task(_work.finish_async(awaitable)))
         tasks[0].add_done_callback(lambda _: ended.set())
+
+    def cancel() -> None:
+        if tasks[0].cancel():
+            was_cut_short.set()
 
     call_soon(loop, start)
     is_cancelled = False
@@ -82,10 +102,13 @@ def await_in_loop(loop: asyncio.AbstractEventLoop, stopping: threading.Event, aw
         if loop.is_closed() or (_is_exiting() and not loop.is_running()):
             break
         if stopping.is_set() and not is_cancelled:
-            call_soon(loop, lambda: tasks[0].cancel())
+            call_soon(loop, cancel)
             is_cancelled = True
     if tasks and tasks[0].done():
-        return tasks[0].result()
+        result = tasks[0].result()
+        if was_cut_short.is_set():
+            raise RuntimeError("the scheduler's shutdown has cancelled the job, so it doesn't count as done")
+        return result
     if not tasks:
         _work.discard(awaitable)
     raise RuntimeError("the scheduler's event loop ended before the job did")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import weakref
 import zoneinfo
 from contextlib import suppress
 from datetime import date, timezone
@@ -13,6 +14,9 @@ from .. import _zone
 from .._zone import Zone
 
 WEEK = [date.fromisocalendar(2024, 1, day) for day in range(1, 8)]
+
+# A `ZoneInfo` reads its file once. So its triggers keep their times when the host's zone data is updated.
+_as_first_seen: weakref.WeakKeyDictionary[zoneinfo.ZoneInfo, Zone] = weakref.WeakKeyDictionary()
 
 
 def schedule_of(trigger: CronTrigger) -> str:
@@ -46,8 +50,10 @@ def zone_of(trigger: CronTrigger) -> Zone:
     name = "UTC" if zone == timezone.utc else getattr(zone, "key", None) or getattr(zone, "zone", None)
     if name is None or name == "local":
         raise ValueError(f"the trigger's time zone {zone} has no IANA name: pass one, as in timezone='Europe/Berlin'")
+    if not isinstance(zone, zoneinfo.ZoneInfo):
+        return Zone(name)
     # The periods must be the trigger's times. So the host's rule counts only if the trigger has read the host's file.
-    return _zone.guess(name) if isinstance(zone, zoneinfo.ZoneInfo) and _is_localtime(name) else Zone(name)
+    return _as_first_seen.setdefault(zone, _zone.guess(name) if _is_localtime(name) else Zone(name))
 
 
 def _is_localtime(name: str) -> bool:
