@@ -44,8 +44,18 @@ async function requireFinished(result) {
   }
   if (!Array.isArray(result)) return;
   // The lock must outlast them all, even if one fails.
-  const ends = await Promise.allSettled(result.filter(util.types.isPromise));
+  const ends = await Promise.allSettled(result.filter(isThenable));
   for (const end of ends) if (end.status === "rejected") throw end.reason;
+}
+
+/**
+ * Libraries have promises of their own. Some queries don't even start until
+ * they are awaited.
+ *
+ * @param {any} value
+ */
+function isThenable(value) {
+  return typeof value?.then === "function";
 }
 
 /** @param {any} value */

@@ -195,3 +195,11 @@ test("a job ends with the last promise that it returns", limit, async () => {
   assert.equal(seen.holders.length, 1);
   assert.equal((await direct.getJob(name)).last_success, null);
 });
+
+test("a library's own promises are awaited too", limit, async () => {
+  const name = newName();
+  const query = { then: (_, reject) => reject(new Error("one query")) };
+  const work = () => [null, query];
+  await assert.rejects(direct.withLock(name, yearly, work), /one query/);
+  assert.equal((await direct.getJob(name)).last_success, null);
+});

@@ -23,6 +23,20 @@ final class Outcome
     /** @throws InvalidArgumentException if what the work has returned is still to run, or has failed */
     public static function requireDone(mixed $result): void
     {
+        if (!is_array($result)) {
+            self::check($result);
+            return;
+        }
+        foreach ($result as $part) {
+            // A closure in an array is more likely a callback among data than work.
+            if (!$part instanceof Closure) {
+                self::check($part);
+            }
+        }
+    }
+
+    private static function check(mixed $result): void
+    {
         $advice = match (true) {
             !is_object($result) => null,
             $result instanceof Closure => 'Call it',

@@ -86,6 +86,7 @@ final class JobTest extends TestCase
             'fiber' => [fn () => new Fiber(self::fail(...))],
             'pending promise' => [fn () => new Promise('pending')],
             'rejected promise' => [fn () => new Promise('rejected')],
+            'array of promises' => [fn () => [new Promise('fulfilled'), new Promise('pending')]],
         ];
     }
 
@@ -103,7 +104,7 @@ final class JobTest extends TestCase
         }
         $job = $this->client->getJob($this->name);
         self::assertSame([null, $job['last_start']['fence']], [$job['last_success'], $job['last_failure']['fence']]);
-        self::assertIsObject($this->client->with($this->name, $work));
+        self::assertNotNull($this->client->with($this->name, $work));
     }
 
     public function testWorkThatHasEndedMayBeReturned(): void
@@ -111,7 +112,8 @@ final class JobTest extends TestCase
         [$generator, $fiber] = [(fn () => yield 1)(), new Fiber(fn () => null)];
         iterator_to_array($generator);
         $fiber->start();
-        foreach ([$generator, $fiber, new Promise('fulfilled')] as $number => $result) {
+        $array = [new Promise('fulfilled'), 'callback' => strlen(...)];
+        foreach ([$generator, $fiber, new Promise('fulfilled'), $array] as $number => $result) {
             self::assertSame($result, $this->yearly->with("$this->name/$number", fn () => $result));
         }
     }

@@ -32,18 +32,31 @@ class OutcomeTest < TestCase
     assert_equal %w[failed failed done], results
   end
 
+  def test_the_lock_outlasts_all_threads_even_if_one_fails
+    failing = Thread.new do
+      Thread.current.report_on_exception = false
+      raise IOError
+    end
+    slow = nil
+    assert_raises(IOError) do
+      run_job { |lock| [failing, slow = Thread.new { lock.wait_until_lost(0.5) || lock.held? }] }
+    end
+    assert slow.value
+  end
+
   def test_the_promises_and_tasks_of_gems_count_too
     said = program(<<~RUBY)
       module Concurrent; module Concern; module Obligation; end; end; end
       module Async; class Task; def wait = raise(IOError); end; end
       promise = Struct.new(:fulfilled?).include(Concurrent::Concern::Obligation)
-      [promise.new(false), promise.new(true), Async::Task.new].each do |work|
+      works = [promise.new(false), promise.new(true), Async::Task.new]
+      (works + works.map { |work| [BasicObject.new, -> {}, work] }).each do |work|
         client.lock('x', schedule: '@daily') { work }
       rescue StandardError => e
         puts e.class
       end
     RUBY
-    assert_equal [%w[ArgumentError IOError], %w[failed done failed]], [said.split, results]
+    assert_equal [%w[ArgumentError IOError] * 2, %w[failed done failed] * 2], [said.split, results]
   end
 
   def test_other_values_are_a_success_and_an_enumerator_gets_a_warning
