@@ -6,12 +6,14 @@ import { randomUUID } from "node:crypto";
 import { after, test } from "node:test";
 import cron from "node-cron";
 import { scheduleOnce, toCrontab } from "./examples/node-cron.mjs";
+import { Client } from "./index.js";
 import {
   direct,
   newName,
   pause,
   program,
   proxy,
+  recorder,
   refusal,
 } from "./tests/support.mjs";
 
@@ -142,6 +144,31 @@ test("a paused job is skipped with a warning", { timeout }, async () => {
   const options = { name, timezone: "UTC", logger };
   await scheduleOnce("@yearly", assert.fail, options).execute();
   assert.match(await next, /paused.*a migration/);
+});
+
+test("a skip for other zone data gets a warning", { timeout }, async (t) => {
+  // To the nodes, the task's zone is an hour behind.
+  const zone = "Asia/Shanghai";
+  const { withLock } = Client.prototype;
+  t.mock.method(Client.prototype, "declareJob", async () => new Date());
+  t.mock.method(Client.prototype, "withLock", (name, terms, work) =>
+    withLock.call(direct, name, { ...terms, zone }, work),
+  );
+  const logger = { ...listener("error").logger, ...recorder() };
+  const options = { name: newName(), timezone: "Asia/Tokyo", logger };
+  const task = scheduleOnce("0 3 * * *", () => "ran", options);
+  // The tasks of other tests must not see the clock jump.
+  cron.getTasks().forEach((each) => each.stop());
+  t.mock.timers.enable({ apis: ["Date"] });
+  const runAt = (time) => {
+    t.mock.timers.setTime(Date.parse(time));
+    return task.execute();
+  };
+  assert.equal(await runAt("2024-07-01T03:00+08:00"), "ran");
+  assert.equal(await runAt("2024-07-02T02:50+09:00"), undefined);
+  assert.deepEqual(logger.warnings, []);
+  assert.equal(await runAt("2024-07-02T03:00+09:00"), undefined);
+  assert.match(logger.warnings.join(), /zone data/);
 });
 
 test("a generator is no success", { timeout }, async () => {

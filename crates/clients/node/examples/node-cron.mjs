@@ -64,8 +64,13 @@ export function scheduleOnce(
       });
     } catch (error) {
       if (hasStarted || !isTakenCareOf(error)) throw error;
-      if (error instanceof AlreadyDoneError && error.paused) {
+      if (!(error instanceof AlreadyDoneError)) return;
+      if (error.paused) {
         logger.warn(error.message);
+      } else if (task.match(context.date) && isEarly(context.date, error)) {
+        logger.warn(
+          `the job ${JSON.stringify(name)} is skipped at ${context.date.toISOString()}, because the nodes expect it at ${error.nextPeriod.toISOString()}: their zone data differs from that of Node.js, so update the older one`,
+        );
       }
     }
   };
@@ -159,6 +164,18 @@ function isTakenCareOf(error) {
   if (!(error instanceof HeldError)) return false;
   const { period, holderPeriod } = error;
   return Boolean(period && holderPeriod && holderPeriod >= period);
+}
+
+/**
+ * Whether a time of the task lies near the end of its period, as it does if the
+ * nodes have other rules for the zone. A period of one second can't tell.
+ *
+ * @param {Date} at
+ * @param {AlreadyDoneError} done
+ */
+function isEarly(at, { period, nextPeriod }) {
+  const late = Number(at) - Number(period);
+  return late >= 1_000 && late > Number(nextPeriod) - Number(at);
 }
 
 /**
