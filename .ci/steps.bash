@@ -3,8 +3,9 @@
 exec </dev/null
 export CI=true CARGO_TERM_COLOR=never CARGO_INCREMENTAL=0
 
-step_names=()
-declare -A step_commands step_needs_root
+step_names=() step_plan=() step_times=() steps_failed=() steps_skipped=()
+step_prerequisite=
+declare -A step_commands step_needs_root step_needs
 
 # step [--root] NAME COMMAND...: declares a step.
 step() {
@@ -14,6 +15,16 @@ step() {
     fi
     step_names+=("$1")
     step_commands[$1]=$(printf '%q ' "${@:2}")
+    step_needs[$1]=$step_prerequisite
+}
+
+# The steps that are declared from here on need this step. It runs before them, and they are skipped if it fails.
+later_steps_need() { step_prerequisite=$1; }
+
+# Until the output of the build is on the disk, it slows down the syncs of the nodes in the tests.
+build_tests() {
+    cargo test --workspace --locked --no-run
+    sync --file-system "${CARGO_TARGET_DIR:-target}"
 }
 
 # The comment at the top of the script, and its steps.
@@ -24,10 +35,9 @@ usage() {
     for name in "${step_names[@]}"; do echo "  $name${step_needs_root[$name]:+ (needs root)}"; done
 }
 
-# Runs the steps with these names, or all of them, and stops at the first that fails.
-run_steps() {
-    local name start times=() for_root=()
-    (($#)) || set -- "${step_names[@]}"
+# Checks the names, and puts them into step_plan with the steps that they need.
+plan_steps() {
+    local name needed for_root=()
     for name in "$@"; do
         if [[ $name == -h || $name == --help ]]; then
             usage
@@ -37,19 +47,61 @@ run_steps() {
             exit 2
         fi
         [[ -z ${step_needs_root[$name]-} ]] || for_root+=("$name")
+        needed=${step_needs[$name]}
+        [[ -z $needed || " ${step_plan[*]} " == *" $needed "* ]] || step_plan+=("$needed")
+        [[ " ${step_plan[*]} " == *" $name "* ]] || step_plan+=("$name")
     done
     if ((EUID != 0 && ${#for_root[@]})); then
         echo "$0: nothing was checked, because these steps need root: ${for_root[*]}" >&2
         echo "Run it as root, or name other steps: see $0 --help" >&2
         exit 1
     fi
-    for name in "$@"; do
-        start=$SECONDS
-        echo "=== $name: ${step_commands[$name]}"
+}
+
+run_step() {
+    local name=$1 start=$SECONDS status
+    echo "=== $name: ${step_commands[$name]}"
+    # Bash ignores `set -e` in all that runs under `if`, `&&` or `||`. So neither this subshell nor a caller may use them.
+    set +e
+    (
+        set -e
+        trap 'exit 130' INT
         eval "${step_commands[$name]}"
-        times+=("$(printf '%5d s  %s' $((SECONDS - start)) "$name")")
-        echo "--- ${times[-1]}"
+    )
+    status=$?
+    set -e
+    step_times+=("$(printf '%5d s  %s' $((SECONDS - start)) "$name")")
+    if ((status != 0)); then
+        steps_failed+=("$name")
+        step_times[-1]+=": FAILED with exit code $status"
+    fi
+    echo "--- ${step_times[-1]}"
+}
+
+report_failures() {
+    local name
+    ((${#steps_failed[@]})) || return 0
+    ((${#steps_skipped[@]} == 0)) || echo "=== skipped, because a step that they need failed: ${steps_skipped[*]}"
+    echo "=== ${#steps_failed[@]} of ${#step_times[@]} steps FAILED after $SECONDS s. To repeat each:"
+    for name in "${steps_failed[@]}"; do echo "    .ci/${0##*/} $name"; done
+}
+
+# Runs the steps with these names, or all of them. It goes on after a failure, and then exits with 1 at the end.
+run_steps() {
+    local name
+    (($#)) || set -- "${step_names[@]}"
+    plan_steps "$@"
+    # Without this, a step that handles Ctrl-C would only count as failed, and the run would go on.
+    trap 'echo "=== interrupted"; report_failures; trap - INT; kill -INT $$' INT
+    for name in "${step_plan[@]}"; do
+        if [[ -n ${step_needs[$name]} && " ${steps_failed[*]} " == *" ${step_needs[$name]} "* ]]; then
+            steps_skipped+=("$name")
+        else
+            run_step "$name"
+        fi
     done
-    printf '%s\n' "${times[@]}"
-    echo "=== $# of ${#step_names[@]} steps run, all green after $SECONDS s"
+    printf '%s\n' "${step_times[@]}"
+    report_failures
+    ((${#steps_failed[@]} == 0)) || exit 1
+    echo "=== ${#step_plan[@]} of ${#step_names[@]} steps run, all green after $SECONDS s"
 }
