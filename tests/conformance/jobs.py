@@ -15,6 +15,7 @@ without a result.
 """
 
 import threading
+import time
 from datetime import datetime
 
 from answers import ACQUIRE, RELEASE
@@ -84,6 +85,23 @@ def jobs_a_waiter_takes_over_after_a_failure_and_is_refused_after_a_success(t):
     expect(other("unlock", name=lock, result="done"))
     expect(one.answer(within=30), error="held", already_done=True, success_fence=done["fence"])
     expect(one("job", name=lock), running=False, success_fence=done["fence"], failure_fence=failed["fence"])
+
+
+@case
+def jobs_starts_that_have_queued_behind_a_slow_run_give_one_run(t):
+    slow, starts, lock = t.client(), [t.client() for _ in range(3)], t.lock()
+    each_second = {"name": lock, "schedule": "* * * * * *", "zone": "UTC"}
+    first = slow("lock", **each_second)
+    for count, start in enumerate(starts, 1):
+        time.sleep(1)  # Into a later period. The command line has no `at`.
+        start.begin("with", work=0, wait=400, **each_second)
+        t.cluster.until_waiting(lock, count)
+    expect(slow("unlock", name=lock, result="done"))
+    *older, newest = (start.answer() for start in starts)
+    expect(newest, fence=above(first["fence"]), period=instant(t.cluster.job(lock)["done_period"]))
+    # A new leader has no queue, and serves whoever asks it first.
+    for refused in [] if t.kills else older:
+        expect(refused, error="held", already_done=True, success_fence=newest["fence"])
 
 
 @case
