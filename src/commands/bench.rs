@@ -1,22 +1,16 @@
 //! `lockstead bench`: a cluster's throughput and latency, as its clients see them.
 
-use std::convert::Infallible;
 use std::fmt::Write as _;
-use std::future::pending;
-use std::io::IsTerminal as _;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use hdrhistogram::Histogram;
+use lockstead_bench::{Measured, Operation};
 use lockstead_client::api::Secret;
-use lockstead_client::{
-    Acquire, AcquireOutcome, AcquireTerms, CallError, Claim, Client, Freshness, Granted, Renew, RenewOutcome, Wait,
-};
+use lockstead_client::{Acquire, AcquireTerms, Claim, Client, Freshness, Granted, Renew, Wait};
 use serde_json::json;
-use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::task::spawn_blocking;
 
 use crate::holders::{labels, refused_line};
 use crate::options::{Nodes, TermsArgs, client};
@@ -32,8 +26,6 @@ Examples:
 
 /// The TTL of the locks that are held during the whole run. For locks that nobody renews, the run's length is added.
 const HOLD_TTL: Duration = Duration::from_mins(1);
-/// How long a client pauses after a failure.
-const PAUSE: Duration = Duration::from_millis(100);
 /// The number of shared holds that the `share` workload keeps during the whole run.
 const READERS: usize = 10_000;
 /// The number of concurrent requests that take the holds before the run, and release them after it.
@@ -87,39 +79,11 @@ pub(crate) fn run(args: &BenchArgs) -> Result<Exit, Failure> {
         if let Some(why) = &measured.why {
             say(&format!("{} failed. The last error: {why}", measured.failed));
         }
-        let text = if args.json { measured.as_json(args) } else { fitted(&measured.description(args)) };
+        let report = Report(measured);
+        let text = if args.json { report.as_json(args) } else { fitted(&report.description(args)) };
         print(text.as_bytes()).await?;
         Ok(Exit::Done)
     })
-}
-
-/// The operation that one client repeats.
-enum Operation {
-    /// Take a lock and release it.
-    Cycle(Acquire, AcquireTerms),
-    Renew(Renew),
-    /// Be refused a lock.
-    Refusal(Acquire),
-}
-
-impl Operation {
-    async fn once(&self, client: &Client) -> Result<(), String> {
-        let text = |error: CallError| error.to_string();
-        match self {
-            Self::Cycle(acquire, terms) => {
-                let token = take(client, acquire, terms).await?;
-                client.release(&acquire.name, token).await.map(drop).map_err(text)
-            }
-            Self::Renew(renew) => match client.renew(renew).await.map_err(text)?.outcome {
-                RenewOutcome::Renewed(_) => Ok(()),
-                RenewOutcome::NotHolder => Err("a lock was lost".to_owned()),
-            },
-            Self::Refusal(acquire) => match client.acquire(acquire).await.map_err(text)?.outcome {
-                AcquireOutcome::Held(_) => Ok(()),
-                _ => Err("a lock that was held was given away".to_owned()),
-            },
-        }
-    }
 }
 
 async fn take(client: &Client, acquire: &Acquire, terms: &AcquireTerms) -> Result<Secret, String> {
@@ -162,84 +126,35 @@ async fn measure(args: &BenchArgs) -> Result<Measured, Failure> {
         }
         Workload::Refuse => Operation::Refusal(common()),
     });
-    let caller = |_| if args.combined { Ok(holder.clone()) } else { client(&args.nodes) };
-    let callers = (0..args.clients).map(caller).collect::<Result<Vec<_>, _>>()?;
-    let (begun, measured) = (Instant::now(), Arc::new(Mutex::default()));
-    let repeating = |(client, operation)| repeat(client, operation, begun + length, Arc::clone(&measured));
-    let tasks: JoinSet<_> = callers.into_iter().zip(operations).map(repeating).collect();
-    tokio::select! {
-        _ended = tasks.join_all() => {}
-        never = show_progress(&measured) => match never {},
-    }
-    let measured = Measured { elapsed: begun.elapsed(), ..std::mem::take(&mut lock(&measured)) };
+    // The connections of `holder` belong to this thread, so the callers must not share them.
+    let combined = client(&args.nodes)?;
+    let caller = |operation| Ok((if args.combined { combined.clone() } else { client(&args.nodes)? }, operation));
+    let callers = operations.map(caller).collect::<Result<_, Failure>>()?;
+    let measured = spawn_blocking(move || lockstead_bench::measure(callers, length, show_rate)).await;
+    let measured = measured.map_err(io::Error::other).flatten().map_err(|error| Failure::new(Exit::Internal, error))?;
     // A hold that can't be released expires with its TTL.
     let releases = stream::iter(holds.iter().zip(tokens)).map(|(hold, token)| holder.release(&hold.name, token));
     releases.buffer_unordered(AT_ONCE).count().await;
     Ok(measured)
 }
 
-/// The results of all clients.
-struct Measured {
-    /// The latencies of the operations in microseconds, to three significant digits.
-    latencies: Histogram<u64>,
-    failed: u64,
-    /// The error of the last operation that failed.
-    why: Option<String>,
-    elapsed: Duration,
-}
-
-/// Prints the rate once per second, if stderr is a terminal.
-async fn show_progress(measured: &Mutex<Measured>) -> Infallible {
-    let mut before = 0;
-    while std::io::stderr().is_terminal() {
-        sleep(Duration::from_secs(1)).await;
-        let done = lock(measured).latencies.len();
-        say(&format!("{} per second", done - std::mem::replace(&mut before, done)));
-    }
-    pending().await
-}
-
-async fn repeat(client: Client, operation: Operation, ends: Instant, measured: Arc<Mutex<Measured>>) {
-    let mut begun = Instant::now();
-    while begun < ends {
-        if let Err(why) = operation.once(&client).await {
-            lock(&measured).fail(why);
-            sleep(PAUSE).await;
-        } else {
-            lock(&measured).record(begun.elapsed());
-        }
-        begun = Instant::now();
+fn show_rate(per_second: u64) {
+    if io::stderr().is_terminal() {
+        say(&format!("{per_second} per second"));
     }
 }
 
-fn lock(measured: &Mutex<Measured>) -> MutexGuard<'_, Measured> {
-    measured.lock().unwrap_or_else(PoisonError::into_inner)
-}
+/// The results, as they are printed.
+struct Report(Measured);
 
-impl Default for Measured {
-    fn default() -> Self {
-        let latencies = Histogram::new(3).expect("up to five digits are allowed");
-        Self { latencies, failed: 0, why: None, elapsed: Duration::ZERO }
-    }
-}
-
-impl Measured {
-    fn record(&mut self, latency: Duration) {
-        let _beyond_any_run = self.latencies.record(u64::try_from(latency.as_micros()).unwrap_or(u64::MAX));
-    }
-
-    fn fail(&mut self, why: String) {
-        self.failed += 1;
-        self.why = Some(why);
-    }
-
+impl Report {
     fn per_second(&self) -> f64 {
-        f64::from(u32::try_from(self.latencies.len()).unwrap_or(u32::MAX)) / self.elapsed.as_secs_f64()
+        f64::from(u32::try_from(self.0.latencies.len()).unwrap_or(u32::MAX)) / self.0.elapsed.as_secs_f64()
     }
 
     /// A percentile of the latency, in milliseconds.
     fn percentile_ms(&self, percent: u8) -> f64 {
-        Duration::from_micros(self.latencies.value_at_percentile(percent.into())).as_secs_f64() * 1_000.0
+        Duration::from_micros(self.0.latencies.value_at_percentile(percent.into())).as_secs_f64() * 1_000.0
     }
 
     fn as_json(&self, args: &BenchArgs) -> String {
@@ -247,9 +162,9 @@ impl Measured {
             "workload": args.workload.to_possible_value().map(|workload| workload.get_name().to_owned()),
             "clients": args.clients,
             "combined": args.combined,
-            "seconds": self.elapsed.as_secs_f64(),
-            "operations": self.latencies.len(),
-            "failed": self.failed,
+            "seconds": self.0.elapsed.as_secs_f64(),
+            "operations": self.0.latencies.len(),
+            "failed": self.0.failed,
             "per_second": self.per_second(),
             "ms": {"median": self.percentile_ms(50), "p99": self.percentile_ms(99), "longest": self.percentile_ms(100)},
         })
@@ -281,7 +196,7 @@ impl Measured {
 
     /// The number of operations in each latency bucket. The buckets end at 1, 2, 4, … milliseconds.
     fn histogram(&self) -> Vec<(u64, u64)> {
-        let rows = self.latencies.iter_log(1_000, 2.0);
+        let rows = self.0.latencies.iter_log(1_000, 2.0);
         let rows = rows.map(|row| (row.value_iterated_to().div_ceil(1_000), row.count_since_last_iteration()));
         rows.skip_while(|(_, count)| *count == 0).collect()
     }
@@ -295,8 +210,9 @@ mod tests {
     fn what_was_measured_is_summed_up() {
         let mut measured = Measured { elapsed: Duration::from_secs(2), ..Measured::default() };
         for us in [3_000, 5_000, 3_000, 40_000, 3_990] {
-            measured.record(Duration::from_micros(us));
+            measured.latencies.record(us).unwrap();
         }
+        let measured = Report(measured);
         assert!((measured.per_second() - 2.5).abs() < 1e-9);
         assert_eq!(
             [50, 99, 100].map(|percent| format!("{:.1}", measured.percentile_ms(percent))),

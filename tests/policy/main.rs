@@ -12,19 +12,21 @@ use std::path::{Path, PathBuf};
 use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package};
 
 /// Each crate of the workspace, and the crates of the workspace that it may name: dependencies point inwards.
-const DIRECTIONS: [(&str, &[&str]); 9] = [
+const DIRECTIONS: [(&str, &[&str]); 10] = [
     ("lockstead-core", &[]),
     ("lockstead-api", &["lockstead-core"]),
     ("lockstead-flock", &[]),
     ("lockstead-chaos", &[]),
     ("lockstead-raft", &["lockstead-api", "lockstead-core", "lockstead-flock"]),
     ("lockstead-client", &["lockstead-api", "lockstead-core", "lockstead-flock"]),
+    ("lockstead-bench", &["lockstead-client"]),
     ("lockstead-sim", &["lockstead-api", "lockstead-core", "lockstead-raft"]),
     ("lockstead-server", &["lockstead-api", "lockstead-core", "lockstead-raft"]),
     (
         "lockstead",
         &[
             "lockstead-api",
+            "lockstead-bench",
             "lockstead-chaos",
             "lockstead-client",
             "lockstead-core",
