@@ -72,7 +72,7 @@ pub struct RunArgs {
     /// Which kinds of faults are done, separated by commas; `none` for none [default: all]
     #[arg(long, value_name = "KINDS", value_delimiter = ',', value_parser = parse_kind)]
     pub faults: Option<Vec<Option<Kind>>>,
-    /// The binary of the nodes [default: the lockstead beside this program, built if it is missing]
+    /// The binary of the nodes [default: the lockstead beside this program, built if it is missing or old]
     #[arg(long, value_name = "PATH", conflicts_with = "endpoints")]
     pub bin: Option<PathBuf>,
     /// More options for each node, separated by spaces
@@ -109,7 +109,7 @@ pub struct TimingArgs {
     /// Nodes and clients speak TLS
     #[arg(long)]
     pub secure: bool,
-    /// The binary of the nodes [default: the lockstead beside this program, built if it is missing]
+    /// The binary of the nodes [default: the lockstead beside this program, built if it is missing or old]
     #[arg(long, value_name = "PATH")]
     pub bin: Option<PathBuf>,
     /// Where data and output of the nodes go [default: a new directory for temporary files]

@@ -5,13 +5,19 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The `lockstead` in the directory that this program was built into. It is built if it is not there.
+/// The `lockstead` in the directory that this program was built into. Cargo brings it up to date first, unless the two
+/// programs were copied out of its build directory, or their source is gone.
 ///
 /// # Errors
 /// When it can neither be found nor built.
 pub fn beside_us() -> io::Result<PathBuf> {
     let binary = place()?;
-    if binary.is_file() { Ok(binary) } else { build(&["--package", "lockstead", "--bin", "lockstead"]) }
+    let is_in_a_build = binary.with_file_name("deps").is_dir() && manifest().is_file();
+    if binary.is_file() && !is_in_a_build {
+        Ok(binary)
+    } else {
+        build(&["--package", "lockstead", "--bin", "lockstead"])
+    }
 }
 
 /// The `lockstead` for a test, built beside it if what is there is missing or old.
@@ -22,14 +28,13 @@ pub fn beside_us() -> io::Result<PathBuf> {
 /// # Errors
 /// When there is no `cargo`, or when it fails.
 pub fn for_tests() -> io::Result<PathBuf> {
-    build(&["--workspace", "--test", "policy"])
+    build(&["--quiet", "--workspace", "--test", "policy"])
 }
 
 /// Builds it beside this program, in its profile.
 fn build(what: &[&str]) -> io::Result<PathBuf> {
     let binary = place()?;
     let target = binary.parent().and_then(Path::parent).ok_or_else(|| io::Error::other("no place for a build"))?;
-    let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../Cargo.toml");
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     // The cargo that started us has set these. `ring` watches them, so all that needs it would be compiled again.
     for (name, _) in std::env::vars_os() {
@@ -37,13 +42,18 @@ fn build(what: &[&str]) -> io::Result<PathBuf> {
             cargo.env_remove(name);
         }
     }
-    cargo.args(["build", "--quiet"]).args(what);
-    cargo.arg("--manifest-path").arg(manifest).arg("--target-dir").arg(target);
-    if !cfg!(debug_assertions) {
-        cargo.arg("--release");
+    cargo.args(["build"]).args(what);
+    cargo.arg("--manifest-path").arg(manifest()).arg("--target-dir").arg(target);
+    // Each profile but the default one has a directory of its own name.
+    if let Some(profile) = binary.parent().and_then(Path::file_name).filter(|directory| *directory != "debug") {
+        cargo.arg("--profile").arg(profile);
     }
-    let status = cargo.status()?;
+    let status = cargo.status().map_err(|error| io::Error::other(format!("can't run cargo: {error}. Give --bin")))?;
     if status.success() && binary.is_file() { Ok(binary) } else { Err(io::Error::other("lockstead cannot be built")) }
+}
+
+fn manifest() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../Cargo.toml")
 }
 
 /// Where it is: beside this program, or one above for a test, which lies in `deps`.

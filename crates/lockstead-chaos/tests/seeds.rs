@@ -88,10 +88,14 @@ fn brief_faults() -> String {
 fn chaos(args: &[&str]) -> (Option<i32>, String) {
     static RUNNING: Mutex<usize> = Mutex::new(0);
     static ENDED: Condvar = Condvar::new();
-    LazyLock::force(&LOCKSTEAD);
+    let mut command = Command::new(CHAOS);
+    // Otherwise it would build the program again with other features, while other tests run it.
+    if !["check", "--endpoints"].contains(&args[0]) {
+        command.arg("--bin").arg(&*LOCKSTEAD);
+    }
     let running = RUNNING.lock().expect("nothing panics under it");
     *ENDED.wait_while(running, |running| *running == RUNS_MAX).expect("nothing panics under it") += 1;
-    let output = Command::new(CHAOS).args(args).output();
+    let output = command.args(args).output();
     *RUNNING.lock().expect("nothing panics under it") -= 1;
     ENDED.notify_one();
     let output = output.expect("the program runs");
