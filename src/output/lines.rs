@@ -11,6 +11,7 @@ use std::thread;
 use std::time::Duration;
 
 use lockstead_server::LogLines;
+use nix::sys::signal::{SigSet, SigmaskHow};
 
 /// At most this many bytes wait to be written. Further lines are dropped.
 const WAITING_BYTES_MAX: i64 = 4 * 1024 * 1024;
@@ -41,7 +42,11 @@ impl LineQueue {
         let out: Arc<Mutex<dyn Write + Send>> = Arc::new(Mutex::new(out));
         let shared = Arc::clone(&out);
         let write = move || write_all(&mut *shared.lock().unwrap_or_else(PoisonError::into_inner), &items, &seen);
+        // The thread inherits this mask. If it could get signals, one that the program blocks later in order to handle it
+        // would go to this thread, and end the process.
+        let mask = SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK);
         let direct = thread::Builder::new().name("lines".to_owned()).spawn(write).is_err().then_some(out);
+        let _valid_set = mask.and_then(|mask| mask.thread_set_mask());
         Self { queue, counts, direct }
     }
 

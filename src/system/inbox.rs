@@ -34,8 +34,8 @@ pub(crate) enum Sender {
 }
 
 impl Inbox {
-    /// Blocks the signals and opens their queue. Call this before any thread is started, because an earlier thread
-    /// would not have the signals blocked.
+    /// Blocks the signals and opens their queue. A thread that was started earlier must have blocked them itself, as
+    /// the one that writes to stderr has.
     pub(crate) fn open(signals: impl IntoIterator<Item = Maskable>) -> Result<Self, Failure> {
         let signals = SigSet::from_iter(signals);
         let open = || {
