@@ -40,8 +40,8 @@ fn a_declared_job_is_overdue_if_its_first_run_never_comes() {
 }
 
 #[test]
-fn only_a_new_schedule_or_a_resumption_clears_an_overdue_job() {
-    let cluster = Cluster::start(1);
+fn neither_a_new_schedule_nor_a_pause_clears_an_overdue_job() {
+    let mut cluster = Cluster::start(1);
     let api = cluster.api(1);
     succeed(&api, &json!({"name": "J", "schedule": "@daily", "at": LONG_AGO}));
     let before = job(&api, "J");
@@ -54,7 +54,9 @@ fn only_a_new_schedule_or_a_resumption_clears_an_overdue_job() {
     assert_eq!(job(&api, "J")["overdue"], true);
     declare(&api, &json!({"name": "J", "schedule": "@weekly"})).must_be_ok();
     let after = job(&api, "J");
-    assert_eq!((&after["overdue"], &after["last_success"]), (&json!(false), &before["last_success"]));
+    assert_eq!((&after["overdue_at"], &after["last_success"]), (&before["overdue_at"], &before["last_success"]));
+    succeed(&api, &json!({"name": "J", "schedule": "@yearly"}));
+    assert_eq!(job(&api, "J")["overdue"], false);
 
     succeed(&api, &json!({"name": "P", "schedule": "@daily", "at": LONG_AGO}));
     api.post("/v1/admin/jobs/pause", &json!({"name": "P", "reason": "moving"})).unwrap().must_be_ok();
@@ -65,8 +67,85 @@ fn only_a_new_schedule_or_a_resumption_clears_an_overdue_job() {
         (&json!("moving"), &json!(false))
     );
     api.post("/v1/admin/jobs/resume", &json!({"name": "P"})).unwrap().must_be_ok();
-    assert_eq!(job(&api, "P")["overdue"], false);
+    api.snapshot().unwrap().must_be_ok();
+    cluster.kill_all();
+    cluster.start_all();
+    cluster.wait_until_ready();
+    assert_eq!(job(&api, "P")["overdue_at"], before["overdue_at"]);
     succeed(&api, &json!({"name": "P", "schedule": "@daily"}));
+    assert_eq!(job(&api, "P")["overdue"], false);
+}
+
+#[test]
+fn a_resumption_names_the_periods_that_the_pause_excuses() {
+    let cluster = Cluster::start(1);
+    let api = cluster.api(1);
+    declare(&api, &json!({"name": "J", "schedule": "@yearly", "overdue_after_ms": 0})).must_be_ok();
+    let pause = || api.post("/v1/admin/jobs/pause", &json!({"name": "J", "reason": "moving"})).unwrap().must_be_ok();
+    let resume = || api.post("/v1/admin/jobs/resume", &json!({"name": "J"})).unwrap().must_be_ok();
+    pause();
+    assert_eq!(resume().body, json!({"name": "J"}));
+    pause();
+    let declared = declare(&api, &json!({"name": "J", "schedule": "* * * * * *"})).must_be_ok();
+    let during = declared.string("next_period");
+    eventually("a period begins", secs(10), || (job(&api, "J")["next_period"] != during).then_some(()));
+    let resumed = resume();
+    assert!((resumed.string("first_excused")..=resumed.string("last_excused")).contains(&during), "{resumed:?}");
+    assert!(job(&api, "J")["overdue_at"].as_str() > Some(resumed.string("last_excused")));
+}
+
+#[test]
+fn a_job_has_failed_until_a_run_succeeds() {
+    let cluster = Cluster::start(1);
+    let api = cluster.api(1);
+    for (result, failed) in [(Some("failed"), 1), (None, 1), (Some("done"), 0)] {
+        let granted = api.acquire(&json!({"name": "J", "schedule": "@yearly"})).unwrap().must_be_ok();
+        let release = json!({"name": "J", "token": granted.body["token"], "result": result});
+        api.post("/v1/locks/release", &release).unwrap().must_be_ok();
+        assert_eq!(api.read("/v1/jobs?state=failed").unwrap().body["counts"]["failed"], failed, "{result:?}");
+    }
+}
+
+#[test]
+fn a_job_may_change_its_zone_until_it_has_run() {
+    let cluster = Cluster::start(1);
+    let api = cluster.api(1);
+    let in_zone = |zone| json!({"name": "J", "schedule": "@yearly", "zone": zone});
+    for zone in ["UTC", "Asia/Tokyo"] {
+        declare(&api, &in_zone(zone)).must_be_ok();
+        assert_eq!(job(&api, "J")["zone"], zone);
+    }
+    succeed(&api, &in_zone("Europe/Berlin"));
+    declare(&api, &in_zone("UTC")).must_be(409, "other_zone");
+}
+
+#[test]
+fn hosts_with_old_and_new_zone_data_run_a_job_once_a_night() {
+    let cluster = Cluster::start(1);
+    let api = cluster.api(1);
+    // Each host's rule, and the offset at which its cron starts the job.
+    for (zone, early, late) in [
+        ("Asia/Almaty", ("<+06>-6", "+06"), ("<+05>-5", "+05")),
+        ("America/Vancouver", ("MST7", "-07"), ("PST8PDT,M3.2.0,M11.1.0", "-08")),
+        ("Europe/Paris", ("CEST-2", "+02"), ("CET-1CEST,M3.5.0,M10.5.0/3", "+01")),
+    ] {
+        let nights = [&[early][..], &[late, early], &[early, late], &[early, late, early], &[late, late], &[early]];
+        for (day, hosts) in (10..).zip(nights) {
+            let run = |(rule, offset)| {
+                let at = format!("2026-12-{day}T03:00:00{offset}:00");
+                json!({"name": zone, "schedule": "0 3 * * *", "zone": zone, "zone_rule": rule, "at": at})
+            };
+            succeed(&api, &run(hosts[0]));
+            for host in &hosts[1..] {
+                api.acquire(&run(*host)).unwrap().must_be(409, "already_done");
+            }
+        }
+    }
+    // The record is in the zone that stood in for the old rule.
+    let named =
+        json!({"name": "Asia/Almaty", "schedule": "0 3 * * *", "zone": "Asia/Almaty", "at": "2026-12-20T00:00:00Z"});
+    succeed(&api, &named);
+    assert_eq!(job(&api, "Asia/Almaty")["zone"], "Asia/Almaty");
 }
 
 #[test]

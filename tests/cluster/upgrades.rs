@@ -49,14 +49,14 @@ fn finish_names_a_member_that_is_down_and_succeeds_once_it_is_back() {
     cluster.node(down).start();
     cluster.wait_until_ready();
     check(&cluster, asked, &["upgrade", "status"], 0, "Run `lockstead upgrade finish`");
-    check(&cluster, asked, &["upgrade", "finish"], 0, "at level 3");
-    check(&cluster, leader, &["upgrade", "status", "--json"], 0, r#""level":3"#);
+    check(&cluster, asked, &["upgrade", "finish"], 0, "at level 4");
+    check(&cluster, leader, &["upgrade", "status", "--json"], 0, r#""level":4"#);
     assert_eq!(marks(&cluster), [3, 3, 3]);
     cluster.node(down).kill();
-    check(&cluster, leader, &["upgrade", "finish"], 0, "already at level 3");
+    check(&cluster, leader, &["upgrade", "finish"], 0, "already at level 4");
     let file = home.path().join("second.backup");
     check(&cluster, leader, &["backup", "save", file.to_str().unwrap()], 0, "");
-    assert_eq!(Backup::decode(&std::fs::read(file).unwrap()).unwrap().residue.level.0, 3);
+    assert_eq!(Backup::decode(&std::fs::read(file).unwrap()).unwrap().residue.level.0, 4);
 }
 
 #[test]
@@ -71,11 +71,11 @@ fn a_leader_killed_while_it_finishes_loses_no_lock() {
     cluster.kill_and_restart(leader);
     let _any_outcome = done(finishing);
     cluster.wait_until_ready();
-    check(&cluster, asked, &["upgrade", "finish"], 0, "at level 3");
+    check(&cluster, asked, &["upgrade", "finish"], 0, "at level 4");
     cluster.kill_all();
     cluster.start_all();
     cluster.wait_until_ready();
-    check(&cluster, leader, &["upgrade", "status"], 0, "is at level 3");
+    check(&cluster, leader, &["upgrade", "status"], 0, "is at level 4");
     insist(&cluster.apis(), secs(15), |api| api.renew("L", &held.token, 1_000)).must_be_ok();
 }
 

@@ -219,7 +219,7 @@ pub enum JobState {
     Overdue,
     /// Its last start still holds the lock.
     Running,
-    /// Its last start failed, expired or was broken.
+    /// A run has failed, expired or was broken, and none has succeeded since.
     Failed,
     /// None of the above.
     Ok,
@@ -235,7 +235,7 @@ pub struct JobCounts {
     pub overdue: u64,
     /// Jobs whose last start still holds the lock.
     pub running: u64,
-    /// Jobs whose last start failed, expired or was broken.
+    /// Jobs with a run that failed, expired or was broken, and no success since.
     pub failed: u64,
     /// All other jobs.
     pub ok: u64,
@@ -299,12 +299,18 @@ impl ChangeJobBody {
 pub struct ChangeJobAnswer {
     /// The job's lock.
     pub name: String,
+    /// After a resume: the start of the first period that the pause has excused. Absent if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_excused: Option<String>,
+    /// The start of the last such period.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_excused: Option<String>,
 }
 
 impl ChangeJobAnswer {
     /// The answer for the job `name`.
     #[must_use]
     pub fn new(name: &str) -> Self {
-        Self { name: name.to_owned() }
+        Self { name: name.to_owned(), first_excused: None, last_excused: None }
     }
 }

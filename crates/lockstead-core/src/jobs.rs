@@ -7,6 +7,7 @@
 //! 2. A record reserves the most bytes that it can come to take, so the end of a run is never refused.
 
 mod records;
+pub(crate) mod spans;
 
 use std::borrow::Borrow;
 
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::records::Jobs;
 pub(crate) use self::records::key_bytes;
+pub use self::spans::Span;
 use crate::name::{BreakReason, CronExpression, HOST_BYTES_MAX, HostLabel, KeyName, LockKey, ZoneName};
 use crate::record::Hold;
 use crate::units::{Fence, WallTime};
@@ -29,7 +31,7 @@ const RECORD_BYTES_FIXED: usize = 40 + 3 * (40 + HOST_BYTES_MAX);
 /// The most that a number takes.
 const NUMBER_BYTES_MAX: usize = 9;
 /// The most bytes of one record.
-pub(crate) const RECORD_BYTES_MAX: u64 = 2_112;
+pub(crate) const RECORD_BYTES_MAX: u64 = 5_220;
 
 /// When a job's periods begin.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -141,17 +143,27 @@ pub struct Job {
     pub notes: JobNotes,
 }
 
-/// The parts of a job record that need level 3.
+/// The parts of a job record that need level 3 or 4.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobNotes {
     /// Set while no run may begin.
     pub pause: Option<Box<Pause>>,
     /// The job's own time after which a period is overdue, in milliseconds.
     pub overdue_after_ms: Option<u64>,
-    /// Only periods that begin after this can be overdue: the job was declared, resumed or given a new schedule then.
+    /// The start of the present [`Span`]: the job was declared, resumed or given a new schedule then.
     pub counts_after: Option<WallTime>,
     /// The cause of the last failure, if it is known.
     pub failure: Option<Failure>,
+    /// Level 4: the spans before `counts_after` in which a run may still be owed, oldest first. Each is a [`JobExtra`].
+    #[serde(skip)]
+    pub earlier: Vec<Span>,
+}
+
+/// A stored part of a job record that needs level 4. New kinds are added at the end.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JobExtra {
+    /// One of [`JobNotes::earlier`].
+    Span(Span),
 }
 
 /// An operator's pause of a job.
@@ -166,14 +178,27 @@ pub struct Pause {
 }
 
 impl Job {
-    /// The record after a host has said that it will run the job. No run is changed, and neither is the zone, in
-    /// which the last success was counted.
+    /// The record that was stored in these parts.
+    pub(crate) fn from_parts(job: Self, mut notes: JobNotes, extras: Vec<JobExtra>) -> Self {
+        notes.earlier.extend(extras.into_iter().map(|JobExtra::Span(span)| span));
+        Self { notes, ..job }
+    }
+
+    pub(crate) fn extras(&self) -> Vec<JobExtra> {
+        self.notes.earlier.iter().cloned().map(JobExtra::Span).collect()
+    }
+
+    /// The record after a host has said that it will run the job. No run is changed, and neither is the zone in which
+    /// runs were counted.
     pub(crate) fn declared(before: Option<&Self>, lock: &LockKey, due: &Due, overdue_after_ms: Option<u64>) -> Self {
         let mut job = before.cloned().unwrap_or_else(|| Self::unstarted(lock, due));
-        if before.is_none_or(|before| before.schedule.expression != due.schedule.expression) {
+        let zone = if job.has_started() { &job.schedule.zone } else { &due.schedule.zone };
+        let schedule = Schedule { expression: due.schedule.expression.clone(), zone: zone.clone() };
+        if before.is_none() {
             job.notes.counts_after = Some(due.at);
+        } else if schedule != job.schedule {
+            job.begin_span(schedule, due.at, Some(due.at));
         }
-        job.schedule.expression = due.schedule.expression.clone();
         job.notes.overdue_after_ms = overdue_after_ms.or(job.notes.overdue_after_ms);
         job
     }
@@ -191,6 +216,10 @@ impl Job {
         }
     }
 
+    fn has_started(&self) -> bool {
+        self.last_start.fence != Fence(0)
+    }
+
     /// The record after `hold` was granted for a run.
     pub(crate) fn started(before: Option<&Self>, due: &Due, hold: &Hold) -> Self {
         let labels = hold.metadata.labels();
@@ -203,24 +232,29 @@ impl Job {
             host: host.and_then(|host| HostLabel::parse(&host[..host.floor_char_boundary(HOST_BYTES_MAX)]).ok()),
         };
         let mut job = before.cloned().unwrap_or_else(|| Self::unstarted(&hold.lock, due));
-        // The first run counts even if it is for the period of the declaration.
-        let is_first = job.last_start.fence == Fence(0);
-        if let Some(declared) = job.notes.counts_after.take_if(|declared| is_first && *declared >= due.period) {
-            job.due_since = declared;
+        if !job.has_started() {
+            job.count_first_run(due.period);
         }
-        Self { schedule: due.schedule.clone(), last_start, ..job }
+        if due.schedule != job.schedule {
+            job.begin_span(due.schedule.clone(), hold.acquired_at, None);
+        }
+        Self { last_start, ..job }
     }
 
     /// The record after its last start has ended.
     pub(crate) fn ended(&self, result: RunResult, now: WallTime) -> Self {
         let run =
             Run { duration_ms: Some(now.0.saturating_sub(self.last_start.started_at.0)), ..self.last_start.clone() };
-        let ended = Self { last_start: run.clone(), ..self.clone() };
+        let mut ended = Self { last_start: run.clone(), ..self.clone() };
         let failure = match result {
-            RunResult::Done => return Self { done_period: Some(run.period), last_success: Some(run), ..ended },
+            RunResult::Done => {
+                ended.settle_spans(run.period);
+                return Self { done_period: Some(run.period), last_success: Some(run), ..ended };
+            }
             RunResult::Failed => None,
             RunResult::FailedAs(failure) => Some(failure),
         };
+        ended.count_failure(run.period);
         Self { last_failure: Some(run), notes: JobNotes { failure, ..ended.notes }, ..ended }
     }
 
@@ -235,13 +269,17 @@ impl Job {
     /// The record with this pause. A job that is paused already keeps the time and only gets the new reason.
     pub(crate) fn paused(&self, pause: Pause) -> Self {
         let at = self.notes.pause.as_ref().map_or(pause.at, |before| before.at);
-        Self { notes: JobNotes { pause: Some(Box::new(Pause { at, ..pause })), ..self.notes }, ..self.clone() }
+        Self { notes: JobNotes { pause: Some(Box::new(Pause { at, ..pause })), ..self.notes.clone() }, ..self.clone() }
     }
 
     /// The record without its pause. The periods that began during the pause are not owed.
     pub(crate) fn resumed(&self, now: WallTime) -> Self {
-        let counts_after = self.notes.pause.as_ref().map_or(self.notes.counts_after, |_| Some(now));
-        Self { notes: JobNotes { pause: None, counts_after, ..self.notes }, ..self.clone() }
+        let mut job = self.clone();
+        if job.notes.pause.is_some() {
+            job.begin_span(self.schedule.clone(), now, Some(now));
+            job.notes.pause = None;
+        }
+        job
     }
 
     pub(crate) fn has_notes(&self) -> bool {
@@ -268,10 +306,11 @@ impl Job {
         }
     }
 
-    /// The refusal of a caller whose time zone is not known to agree with the record's.
+    /// The refusal of a caller whose time zone is not known to agree with that of the job's runs.
     pub(crate) fn zone_refusal(&self, due: &Due) -> Option<JobRefusal> {
         let zone = &self.schedule.zone;
-        (*zone != due.schedule.zone && !due.agreeing_zones.contains(zone)).then(|| JobRefusal::OtherZone(zone.clone()))
+        let agrees = *zone == due.schedule.zone || due.agreeing_zones.contains(zone);
+        (self.has_started() && !agrees).then(|| JobRefusal::OtherZone(zone.clone()))
     }
 
     /// Whether `hold` is its last start, and has not ended.
@@ -285,10 +324,10 @@ impl Job {
     pub fn reserved_bytes(&self) -> u64 {
         let Schedule { expression, zone } = &self.schedule;
         let lock: &str = self.lock.borrow();
-        let JobNotes { pause, overdue_after_ms, counts_after, failure: _ } = &self.notes;
+        let JobNotes { pause, overdue_after_ms, counts_after, failure: _, earlier: _ } = &self.notes;
         let pause = pause.as_ref().map_or(0, crate::encoding::encoded_bytes);
         let numbers = usize::from(overdue_after_ms.is_some()) + usize::from(counts_after.is_some());
-        let notes = pause + numbers * NUMBER_BYTES_MAX;
+        let notes = pause + numbers * NUMBER_BYTES_MAX + self.span_bytes();
         (lock.len() + expression.as_str().len() + zone.as_str().len() + notes + RECORD_BYTES_FIXED) as u64
     }
 }

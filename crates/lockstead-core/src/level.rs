@@ -9,7 +9,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 /// The version that a node announces to its peers. Older nodes accept any string there, but no new field.
-pub const ANNOUNCED_VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "+level.3");
+pub const ANNOUNCED_VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "+level.4");
 
 /// A set of formats. Another node may name a level that this build does not know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -22,8 +22,10 @@ impl Level {
     pub const TWO: Self = Self(2);
     /// The formats of version 0.3.0.
     pub const THREE: Self = Self(3);
+    /// The formats of version 0.4.0.
+    pub const FOUR: Self = Self(4);
     /// The highest level that this build reads and writes.
-    pub const NEWEST: Self = Self::THREE;
+    pub const NEWEST: Self = Self::FOUR;
 
     /// The highest level of a node that announces this version. Without a suffix it is 1.
     #[must_use]

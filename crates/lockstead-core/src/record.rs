@@ -10,7 +10,7 @@ use serde::ser::SerializeStruct as _;
 use serde::{Deserialize, Serialize, Serializer};
 
 pub use crate::compat::SessionId;
-use crate::jobs::{Job, JobNotes};
+use crate::jobs::{Job, JobExtra, JobNotes};
 use crate::keys::Key;
 use crate::level::Level;
 use crate::name::{BreakReason, KeyName, LockKey, Metadata, OwnerName, RequestId};
@@ -277,6 +277,8 @@ pub enum Record {
     /// The next `Drop` belongs to the swap with this request id. It lets a node find out that a swap was applied, and
     /// changes nothing.
     EndedBy(RequestId),
+    /// As `NotedJob`, for a record with extras.
+    ExtendedJob(Box<(Job, JobNotes, Vec<JobExtra>)>),
 }
 
 impl Record {
@@ -285,8 +287,13 @@ impl Record {
         if !job.has_notes() {
             return Self::Job(Box::new(job));
         }
-        let notes = std::mem::take(&mut job.notes);
-        Self::NotedJob(Box::new((job, notes)))
+        let extras = job.extras();
+        let notes = JobNotes { earlier: Vec::new(), ..std::mem::take(&mut job.notes) };
+        if extras.is_empty() {
+            Self::NotedJob(Box::new((job, notes)))
+        } else {
+            Self::ExtendedJob(Box::new((job, notes, extras)))
+        }
     }
 
     /// The lowest level whose batches can carry it.
@@ -298,6 +305,7 @@ impl Record {
             Self::JobKey(..) | Self::NotedJob(_) | Self::EndTime(_) | Self::BrokenBy(_) | Self::EndedBy(_) => {
                 Level::THREE
             }
+            Self::ExtendedJob(_) => Level::FOUR,
             Self::Hold(_) | Self::Restate(_) | Self::Drop { .. } | Self::Key(_) => Level::ONE,
         }
     }
@@ -362,7 +370,7 @@ impl Batch {
         };
         let decode_record = match Level::of_encoded(header) {
             Level::ONE => v0::decode_record,
-            Level::TWO | Level::THREE => encoding::decode_first,
+            Level::TWO | Level::THREE | Level::FOUR => encoding::decode_first,
             Level(unknown) => return Err(BatchError::Version(unknown)),
         };
         let mut records = Vec::new();

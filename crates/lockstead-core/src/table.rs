@@ -125,6 +125,7 @@ impl Table {
                 Record::ForgetJob(lock) => self.residue.jobs.forget(&lock),
                 Record::JobKey(lock, key) => self.residue.jobs.set_key(&lock, Some(key)),
                 Record::NotedJob(noted) => self.residue.jobs.put(Job { notes: noted.1, ..noted.0 }),
+                Record::ExtendedJob(parts) => self.residue.jobs.put(Job::from_parts(parts.0, parts.1, parts.2)),
                 Record::EndTime(time) => end_time = Some(time),
                 Record::BrokenBy(key) => broken_by = Some(key),
                 Record::EndedBy(swap) => ended_by = Some(swap),

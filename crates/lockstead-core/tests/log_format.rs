@@ -1,6 +1,6 @@
 //! The bytes of a batch are what another version of this program finds in its log.
 
-use lockstead_core::jobs::{Failure, Job, JobNotes, Jobs, Pause, Run, Schedule};
+use lockstead_core::jobs::{Failure, Job, JobExtra, JobNotes, Jobs, Pause, Run, Schedule, Span};
 use lockstead_core::name::{CronExpression, ZoneName};
 use lockstead_core::record::{BATCH_HEADER_BYTES, BatchError};
 use lockstead_core::{
@@ -116,6 +116,7 @@ fn a_batch_encodes_to_the_bytes_it_always_did() {
 fn a_job_with_its_key_and_notes_lies_in_these_bytes() {
     const JOB: &str = "056e7300c3a9 06406461696c79 03555443 01 0102 03 04 05 0106 00 00 00";
     const NOTES: &str = "01 0172 07 01026162 0108 0109 01000a";
+    const EXTRAS: &str = "01 00 06406461696c79 03555443 010c 0d";
     let job = Job {
         lock: lock(),
         schedule: Schedule {
@@ -137,7 +138,9 @@ fn a_job_with_its_key_and_notes_lies_in_these_bytes() {
     };
     let pause = Pause { reason: BreakReason::parse("r").unwrap(), at: WallTime(7), by: Some(key().name) };
     let (pause, failure) = (Some(Box::new(pause)), Some(Failure::Exit(10)));
-    let notes = JobNotes { pause, overdue_after_ms: Some(8), counts_after: Some(WallTime(9)), failure };
+    let notes =
+        JobNotes { pause, overdue_after_ms: Some(8), counts_after: Some(WallTime(9)), failure, earlier: Vec::new() };
+    let span = Span { schedule: job.schedule.clone(), after: Some(WallTime(12)), until: WallTime(13) };
     let mut table = Table::default();
     for (index, record, in_log, in_snapshot) in [
         (1, Record::Job(Box::new(job.clone())), format!("04 {JOB}"), format!("01 {JOB}")),
@@ -153,15 +156,22 @@ fn a_job_with_its_key_and_notes_lies_in_these_bytes() {
         ),
         (
             7,
-            Record::NotedJob(Box::new((job, notes))),
+            Record::NotedJob(Box::new((job.clone(), notes.clone()))),
             format!("07 {JOB} {NOTES}"),
             format!("01 {JOB} 01 00 01 {NOTES}"),
         ),
+        (
+            8,
+            Record::ExtendedJob(Box::new((job, notes, vec![JobExtra::Span(span)]))),
+            format!("0b {JOB} {NOTES} {EXTRAS}"),
+            format!("01 {JOB} 01 00 01 {NOTES} 01 {EXTRAS}"),
+        ),
     ] {
-        let mut encoder = BatchEncoder::at_level(Level::THREE, 3, LeaseTime(0x0102));
+        let level = if index < 8 { Level::THREE } else { Level::FOUR };
+        let mut encoder = BatchEncoder::at_level(level, 3, LeaseTime(0x0102));
         encoder.push(&record);
         let bytes = encoder.into_bytes();
-        assert_eq!(bytes, unhex(&format!("03 {} {in_log}", &HEADER[2..])));
+        assert_eq!(bytes, unhex(&format!("0{level} {} {in_log}", &HEADER[2..])));
         assert_eq!(Batch::decode(&bytes).unwrap().records, [record]);
 
         table.apply_encoded(index, 3, &bytes).unwrap();

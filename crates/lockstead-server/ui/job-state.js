@@ -22,7 +22,17 @@ export function stateOf(job) {
   if (job.paused) return "paused";
   if (job.overdue) return "overdue";
   if (job.running) return "running";
-  return isLastRun(job, job.last_failure) ? "failed" : "ok";
+  return openFailure(job) ? "failed" : "ok";
+}
+
+/**
+ * The last failure, unless a run has succeeded since.
+ * @param {Job} job
+ */
+function openFailure({ last_failure, last_success }) {
+  return last_failure && last_failure.fence > (last_success?.fence ?? 0)
+    ? last_failure
+    : null;
 }
 
 /** @param {Job} job */
@@ -86,7 +96,8 @@ export function overdueBy({ overdue_at }, now) {
  * @returns {Child}
  */
 export function cause(job, now) {
-  const { last_start: start, last_failure } = job;
+  const failed = job.running ? null : openFailure(job);
+  const start = failed ?? job.last_start;
   const time = Date.parse(start.started_at);
   const ago = now - time < 1000 ? "just now" : relative(time, now);
   if (job.running)
@@ -98,11 +109,11 @@ export function cause(job, now) {
   if (start.result === "declared") return "No host has ever started it.";
   if (isLastRun(job, job.last_success))
     return `No host has started it since its last success, ${ago}.`;
-  const outcome =
-    last_failure && isLastRun(job, last_failure)
-      ? (FAILURES[last_failure.result ?? ""] ?? failedWith(last_failure))
-      : "ended without a result";
-  return [`Its last run began ${ago}`, onHost(start), ` and ${outcome}.`];
+  const outcome = failed
+    ? (FAILURES[failed.result ?? ""] ?? failedWith(failed))
+    : "ended without a result";
+  const run = isLastRun(job, start) ? "run" : "run with a result";
+  return [`Its last ${run} began ${ago}`, onHost(start), ` and ${outcome}.`];
 }
 
 /**

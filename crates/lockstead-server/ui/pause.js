@@ -17,7 +17,7 @@ const ACTIONS = {
   resume: {
     label: "Resume",
     effect:
-      "Hosts may run the job again, also for the present period. Only later periods can make it overdue.",
+      "Hosts may run the job again, also for the present period. Periods that began during the pause don't make it overdue.",
   },
 };
 

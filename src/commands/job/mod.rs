@@ -44,7 +44,7 @@ pub(crate) enum JobCommand {
     Next(NextArgs),
     /// Pause a job on all hosts. It doesn't become overdue meanwhile. A run that has begun goes on.
     Pause(PauseArgs),
-    /// Resume a paused job. The periods that began during the pause don't make it overdue.
+    /// Resume a paused job. The periods that began during the pause don't make it overdue. Earlier ones do.
     Resume(ResumeArgs),
     /// Clear a job's last successful period, so that it can run again.
     #[command(after_help = CHANGE_EXIT_CODES)]
@@ -195,6 +195,12 @@ async fn set(
         }
     })?;
     say(&format!("the job {} {outcome}", quoted(&reply.outcome.name)));
+    if let ChangeJobAnswer { first_excused: Some(first), last_excused: Some(last), .. } = &reply.outcome {
+        let (first, last) = (in_seconds(first), in_seconds(last));
+        let periods =
+            if first == last { format!("period of {first}") } else { format!("periods from {first} to {last}") };
+        say(&format!("the pause excuses the {periods}"));
+    }
     if api.json {
         print(&reply.body).await?;
     }
@@ -239,7 +245,7 @@ fn overview(jobs: &[JobBody]) -> String {
 }
 
 fn state(job: &JobBody) -> &'static str {
-    let has_failed = job.last_failure.as_ref().is_some_and(|run| run.fence == job.last_start.fence);
+    let has_failed = job.last_failure.as_ref().map(|run| run.fence) > job.last_success.as_ref().map(|run| run.fence);
     match (job.overdue, job.running) {
         (true, true) => "overdue, running",
         (true, false) => "overdue",

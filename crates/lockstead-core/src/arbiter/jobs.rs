@@ -2,6 +2,7 @@
 //! causes it.
 
 use super::decide::RoundBuilder;
+use super::queue::{QueuePosition, Waiter};
 use crate::jobs::{
     Due, JOBS_BYTES_MAX, Job, JobAction, JobChange, JobRefusal, JobSetting, Pause, RunResult, key_bytes,
 };
@@ -11,7 +12,26 @@ use crate::record::{Hold, Record};
 use crate::request::{Acquire, Limited, Outcome, Request};
 use crate::units::{Fence, WallTime};
 
+/// How many waiters are searched for a later period. This bounds the work if one after the other is refused.
+const RUNS_SEARCHED_MAX: usize = 1_024;
+
 impl RoundBuilder<'_> {
+    /// The waiter that takes the turn of `first`. Of the runs that wait in a row, that is the first with the latest period.
+    /// Its success ends the waits of the others, so missed periods are not run one by one. No other request is passed.
+    pub(super) fn taker_of_turn(&self, first: &Waiter) -> QueuePosition {
+        let queues = &self.arbiter.queues;
+        let mut latest = first;
+        if first.acquire.due.is_some() {
+            let behind = queues.shares(&first.acquire.lock, Some(first.position)).filter_map(|(at, _)| queues.at(at));
+            for run in behind.take_while(|waiter| waiter.acquire.due.is_some()).take(RUNS_SEARCHED_MAX) {
+                if run.kept_until.is_none() && run.acquire.period() > latest.acquire.period() {
+                    latest = run;
+                }
+            }
+        }
+        latest.position
+    }
+
     /// The refusal of an acquire for a run that may not begin.
     pub(super) fn job_refusal(&self, acquire: &Acquire) -> Option<Outcome> {
         let due = acquire.due.as_ref()?;
@@ -31,6 +51,7 @@ impl RoundBuilder<'_> {
     /// # Errors
     /// The refusal, if there is no room for it. Nothing was written then.
     fn put_job_if_room(&mut self, job: Job, key: Option<&KeyName>) -> Result<(), Outcome> {
+        let job = if self.view.table().level() >= Level::FOUR { job } else { job.with_one_span() };
         let (before, lock) = (self.view.job(&job.lock), job.lock.clone());
         let counts_for_key = before.is_none() && self.view.table().level() >= Level::THREE;
         let key = key.filter(|_| counts_for_key);
@@ -47,7 +68,8 @@ impl RoundBuilder<'_> {
             return Err(Outcome::LimitExceeded { what: Limited::Jobs, limit: jobs_max, current: count });
         }
         let needed = job.reserved_bytes() + limited.map_or(0, |(key, _)| key_bytes(key));
-        if bytes - before.map_or(0, Job::reserved_bytes) + needed > JOBS_BYTES_MAX {
+        let more = needed.saturating_sub(before.map_or(0, Job::reserved_bytes));
+        if more > 0 && bytes + more > JOBS_BYTES_MAX {
             return Err(Outcome::LimitExceeded { what: Limited::JobBytes, limit: JOBS_BYTES_MAX, current: bytes });
         }
         self.put_job(job);

@@ -9,7 +9,8 @@
 //!
 //! So a reader does not pass a waiting writer, and small requests do not starve a large one. A request for several
 //! locks waits in the queue of each, and holds none of them until it gets all. A later request is granted before an
-//! earlier one only if it leaves room for the earlier one. `pass.rs` has the one exception.
+//! earlier one only if it leaves room for the earlier one. There are two exceptions: `pass.rs`, and the runs of a
+//! scheduled job, of which the latest period goes first.
 //!
 //! A request for a pool waits in the queue of each of its locks too, but is granted as soon as it fits on one of them.
 //! It gets the first such lock of its list, and leaves the other queues.
@@ -192,7 +193,7 @@ impl RoundBuilder<'_> {
             let Some((position, _)) = next.filter(|(position, _)| *position < until && load.fits()) else {
                 return true;
             };
-            let Some(Waiter { acquire, .. }) = self.arbiter.queues.at(position) else { return true };
+            let Some(waiter @ Waiter { acquire, .. }) = self.arbiter.queues.at(position) else { return true };
             let terms = acquire.terms();
             cursor = Some(position);
             self.examined += terms.places();
@@ -201,8 +202,8 @@ impl RoundBuilder<'_> {
                     || position < *first_blocked.entry(other.clone()).or_insert_with(|| self.first_blocked(other))
             };
             let Some(granted) = terms.lock_to_grant(has_room).cloned() else { continue };
-            let pool_grants = self.pool_grants;
-            if !self.grant_to_waiter(position, &granted, position) {
+            let (taker, pool_grants) = (self.taker_of_turn(waiter), self.pool_grants);
+            if !self.grant_to_waiter(taker, &granted, position) {
                 return false;
             }
             if self.pool_grants > pool_grants {

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
 
-use super::{Job, JobNotes};
+use super::{Job, JobExtra, JobNotes};
 use crate::encoding;
+use crate::level::Level;
 use crate::name::{KeyName, LockKey, listed};
 
 /// The bytes that a record reserves for the name of its API key.
@@ -86,9 +87,20 @@ impl Jobs {
         self.reserved_bytes -= self.by_lock.remove(lock).map_or(0, |job| job.reserved_bytes());
     }
 
-    /// Writes the records behind the rest of a snapshot or a backup, then their API keys, and then their notes, all in
-    /// the same order. Empty lists at the end are left out. So such a file has the layout of level 2 without keys and
-    /// notes, and that of level 1 without records.
+    /// Leaves out what a level can't store.
+    pub fn lower_to(&mut self, level: Level) {
+        for mut job in self.by_lock.values().map(|job| Job::clone(job)).collect::<Vec<_>>() {
+            if level < Level::THREE {
+                self.set_key(&job.lock, None);
+                job.notes = JobNotes::default();
+            }
+            self.put(if level < Level::FOUR { job.with_one_span() } else { job });
+        }
+    }
+
+    /// Writes the records behind the rest of a snapshot or a backup, then their API keys, their notes and their extras,
+    /// all in the same order. Empty lists at the end are left out. So such a file has the layout of level 3 without
+    /// extras, that of level 2 without keys and notes, and that of level 1 without records.
     pub fn encode_onto(&self, bytes: &mut Vec<u8>) {
         let records: Vec<_> = self.by_lock.values().map(Arc::as_ref).collect();
         let keys: Vec<_> = self.by_lock.keys().map(|lock| self.keys.get(lock)).collect();
@@ -101,6 +113,10 @@ impl Jobs {
         }
         if has_notes {
             encoding::encode_onto(bytes, &records.iter().map(|job| &job.notes).collect::<Vec<_>>());
+        }
+        let extras: Vec<_> = records.iter().map(|job| job.extras()).collect();
+        if extras.iter().any(|extras| !extras.is_empty()) {
+            encoding::encode_onto(bytes, &extras);
         }
     }
 
@@ -117,13 +133,14 @@ impl Jobs {
         let mut rest = &bytes[used + records_used..];
         let keys = one_for_each::<Option<KeyName>>(records.len(), "keys", &mut rest)?;
         let notes = one_for_each::<JobNotes>(records.len(), "notes", &mut rest)?;
+        let extras = one_for_each::<Vec<JobExtra>>(records.len(), "lists of extras", &mut rest)?;
         if !rest.is_empty() {
             return Err(format!("{} bytes too many", rest.len()));
         }
         let mut jobs = Self::default();
-        for ((job, key), notes) in records.into_iter().zip(keys).zip(notes) {
+        for (((job, key), notes), extras) in records.into_iter().zip(keys).zip(notes).zip(extras) {
             jobs.set_key(&job.lock, key);
-            jobs.put(Job { notes, ..job });
+            jobs.put(Job::from_parts(job, notes, extras));
         }
         Ok((value, jobs))
     }

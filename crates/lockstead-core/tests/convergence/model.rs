@@ -84,6 +84,7 @@ impl State {
                 | Record::ForgetJob(_)
                 | Record::JobKey(..)
                 | Record::NotedJob(_)
+                | Record::ExtendedJob(_)
                 | Record::EndTime(_)
                 | Record::BrokenBy(_)
                 | Record::EndedBy(_) => {

@@ -8,7 +8,6 @@
 //! Invariant: a backup contains only the residue of the table, so it has no hold, and no hold's token or owner.
 
 use bytes::Buf;
-use lockstead_core::jobs::{Job, JobNotes};
 use lockstead_core::v0::OldResidue;
 use lockstead_core::{ClusterId, Jobs, Level, NodeId, Residue, WallTime, encoding};
 use serde::{Deserialize, Serialize};
@@ -127,20 +126,13 @@ impl Backup {
     }
 
     /// Lowers the backup's level for a reader that knows levels up to `level_max`. A backup with job records is not
-    /// lowered to level 1, which would lose them. Below level 3 the records lose their API keys and their notes,
-    /// which no record of a cluster at that level has. To refuse would end the scheduled backups of version 0.2.0.
+    /// lowered to level 1, which would lose them. At other levels the records lose what no record of a cluster at that
+    /// level has. To refuse would end the scheduled backups of older versions.
     #[must_use]
     pub fn readable_at(mut self, level_max: Level) -> Self {
         let needed = if self.residue.jobs.count() == 0 { Level::ONE } else { Level::TWO };
         self.residue.level = self.residue.level.min(level_max.max(needed));
-        if self.residue.level < Level::THREE {
-            self.residue.jobs = self
-                .residue
-                .jobs
-                .list("", "")
-                .map(|job| Job { notes: JobNotes::default(), ..Job::clone(job) })
-                .collect();
-        }
+        self.residue.jobs.lower_to(self.residue.level);
         self
     }
 
@@ -290,6 +282,10 @@ mod tests {
         };
         let whole = at(Level::THREE, b"\x01\x01\x02ci");
         assert_eq!(Backup::decode(&whole.clone().readable_at(Level::THREE).encode()).as_ref(), Ok(&whole));
+        let noted = b"\x01\x01\x02ci\x01\0\0\x01\x09\0";
+        let with_span = at(Level::FOUR, &[&noted[..], b"\x01\x01\0\x06@daily\x03UTC\x01\x05\x06"].concat());
+        assert_eq!(Backup::decode(&with_span.clone().readable_at(Level::FOUR).encode()).as_ref(), Ok(&with_span));
+        assert_eq!(with_span.readable_at(Level::THREE).encode(), at(Level::THREE, noted).encode());
         for level in [Level::ONE, Level::TWO] {
             let bytes = whole.clone().readable_at(level).encode();
             assert!(bytes.ends_with(job) && bytes == at(Level::TWO, b"").encode(), "{level:?}");

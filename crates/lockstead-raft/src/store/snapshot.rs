@@ -83,6 +83,11 @@ impl Contents {
                 vacated = addresses;
                 (built_at, Residue { jobs, ..residue })
             }
+            Level::FOUR => {
+                let ((built_at, residue, addresses), jobs) = Jobs::decode_behind(rest)?;
+                vacated = addresses;
+                (built_at, Residue { jobs, ..residue })
+            }
             Level(0) => return Err("its data is of version 0".into()),
             _ => return Err(Why::Newer(newer(version.into(), Level::NEWEST.0.into()))),
         };

@@ -10,12 +10,12 @@ use lockstead_core::jobs::{AHEAD_MS_MAX, Due, Job, JobRefusal, JobSetting};
 use lockstead_core::lease_clock::drift_of_wait_ms;
 use lockstead_core::name::ZoneName;
 use lockstead_core::units::in_words;
-use lockstead_core::{Acquire, Caller, LockKey, Op, Outcome, Target, Verb, WallTime};
+use lockstead_core::{Acquire, Caller, LockKey, Op, Outcome, Table, Target, Verb, WallTime};
 use lockstead_raft::{Reply, Undelivered};
 
 use super::state::Shared;
-use crate::jobs::timetable::{ScheduleError, Timetable, parse_time};
-use crate::node::Locks;
+use crate::jobs::timetable::{Period, ScheduleError, Timetable, parse_time};
+use crate::node::{Locks, READ_TIME_MAX};
 use crate::outcome::Run;
 use crate::refused::Refused;
 
@@ -54,7 +54,7 @@ impl Scheduled {
             let queued_ms = acquire.queued_ms.saturating_add(waited_ms);
             (Op::Acquire(Acquire { wait_ms, queued_ms, due: Some(due), ..acquire.clone() }), wait_ms)
         };
-        submit(shared, &by, &timetable, run, request).await
+        submit(shared, &by, Some(&acquire.lock), &timetable, run, request).await
     }
 
     /// Declares a job. An expression that is only spelt differently is sent as the record has it, so that it does not
@@ -78,7 +78,7 @@ impl Scheduled {
             }
         }
         let request = |due, _| (Op::SetJob(lock.clone(), JobSetting::Declare(due, body.overdue_after_ms)), 0);
-        let (reply, run) = submit(shared, &by, &timetable, run, request).await?;
+        let (reply, run) = submit(shared, &by, None, &timetable, run, request).await?;
         Ok((reply.deliver()?, run))
     }
 
@@ -110,46 +110,75 @@ impl Scheduled {
     }
 }
 
-/// Sends a request to the leader. `request` makes it and its wait from the time that it has waited so far.
+/// Sends a request to the leader. `request` makes it and its wait from the time that it has waited so far. `to_run`
+/// is the job, unless the request only declares it.
 ///
 /// The leader can't read schedules. If the job's record has another time zone, the leader refuses and names that zone.
 /// If the zone is no obstacle, this function says so in a second request.
 async fn submit<'a>(
     shared: &'a Shared<impl Locks>,
     by: &Caller,
+    to_run: Option<&LockKey>,
     timetable: &Timetable,
     mut run: Box<Run>,
     request: impl Fn(Box<Due>, u64) -> (Op, u64),
 ) -> Result<(Undelivered<'a>, Box<Run>), Refused> {
-    let mut waited_ms = 0;
+    let (own_period, mut waited_ms, mut other_zones) = (run.period, 0, 0);
     loop {
         let (op, wait_ms) = request(Box::new(run.due.clone()), waited_ms);
         let time_left = Duration::from_millis(wait_ms + REQUEST_GRACE_MS);
         let reply = shared.node.submit_undelivered(by.clone(), op, time_left).await?;
-        let other_zone = match &reply.peek().outcome {
-            Outcome::JobRefused(JobRefusal::OtherZone(zone)) => Some(zone.clone()),
+        let agreed = match &reply.peek().outcome {
+            Outcome::JobRefused(JobRefusal::OtherZone(zone)) if other_zones < OTHER_ZONES_MAX => {
+                let compare = || agreement(zone, timetable, own_period, run.due.at);
+                Some(zone.clone()).zip(shared.searches.run(by, compare).await?)
+            }
             _ => None,
         };
-        if let Some(zone) = other_zone.filter(|_| run.due.agreeing_zones.len() < OTHER_ZONES_MAX)
-            && shared.searches.run(by, || is_no_obstacle(&zone, timetable, &run.due)).await?
-        {
-            waited_ms += reply.peek().waited_ms;
-            run.due.agreeing_zones.push(zone);
-        } else {
+        let Some((zone, agreement)) = agreed else {
             // The leader has not lengthened the hold for the earlier waits, so they are reported shorter.
             run.waited_before_ms = waited_ms - drift_of_wait_ms(waited_ms);
             return Ok((reply, run));
+        };
+        (waited_ms, other_zones) = (waited_ms + reply.peek().waited_ms, other_zones + 1);
+        if let (Agreement::BeginsEarlier(period), Some(lock)) = (agreement, to_run)
+            && shared.node.read(|table| has_started(table, lock, period), READ_TIME_MAX).await?
+        {
+            (run.due.schedule.zone, run.due.period, run.period) = (zone, period.begins, period);
+        } else {
+            run.due.agreeing_zones.push(zone);
         }
     }
 }
 
-/// Whether the period is the same in the record's zone. Or else, whether the record has the zone that this host names
-/// wrongly: an older client of such a host has made it.
-fn is_no_obstacle(of_record: &ZoneName, timetable: &Timetable, due: &Due) -> bool {
-    let period_in = |zone| Timetable::new(due.schedule.expression.as_str(), zone)?.period_at(due.at);
-    period_in(of_record.as_str()).is_ok_and(|period| {
-        period.begins == due.period || timetable.wrong_guess().is_some_and(|guess| period_in(guess) == Ok(period))
-    })
+/// How a request can go on although the job's record has another zone.
+enum Agreement {
+    /// As it is. A run moves the record to the request's zone.
+    AsAsked,
+    /// The two zones differ only by the age of their data, and in the record's the same local time comes earlier. If a
+    /// host has started that period, the request has to ask for it too, or the job would run twice.
+    BeginsEarlier(Period),
+}
+
+/// `None` if the record's zone is an obstacle to a request for `period`.
+fn agreement(of_record: &ZoneName, timetable: &Timetable, period: Period, at: WallTime) -> Option<Agreement> {
+    let in_zone = |zone| Timetable::new(timetable.schedule().expression.as_str(), zone).ok();
+    let of_record = in_zone(of_record.as_str())?;
+    let its_period = of_record.period_at(at).ok()?;
+    if its_period.begins == period.begins {
+        return Some(Agreement::AsAsked);
+    }
+    if timetable.differs_by_age_from(&of_record, at) {
+        let same = of_record.period_at_local_time_of(timetable, period.begins)?;
+        return Some(if same.begins < period.begins { Agreement::BeginsEarlier(same) } else { Agreement::AsAsked });
+    }
+    // The record may have the zone that this host names wrongly: an older client of such a host has made it.
+    (in_zone(timetable.wrong_guess()?)?.period_at(at) == Ok(its_period)).then_some(Agreement::AsAsked)
+}
+
+/// Whether a job's last start or success is for this period or a later one.
+fn has_started(table: &Table, lock: &LockKey, period: Period) -> bool {
+    table.jobs().get(lock).is_some_and(|job| job.done_period.max(Some(job.last_start.period)) >= Some(period.begins))
 }
 
 /// The job, if an older client has run it in this period, but has counted the run for a period of the wrong zone.
@@ -164,7 +193,10 @@ fn done_under_the_wrong_guess(
     let success = job.last_success.as_ref().filter(|success| job.done_period == Some(success.period))?;
     let is_in_period = (run.period.begins..run.period.ends).contains(&success.started_at);
     let is_miscounted = || timetable.period_at(success.period).is_ok_and(|period| period.begins != success.period);
-    (is_in_period && job.schedule.zone.as_str() == guess && job.notes.pause.is_none() && is_miscounted()).then_some(job)
+    let is_of_other_age =
+        || Timetable::of(&job.schedule).is_some_and(|it| timetable.differs_by_age_from(&it, run.due.at));
+    let is_under_the_guess = job.schedule.zone.as_str() == guess && job.notes.pause.is_none();
+    (is_in_period && is_under_the_guess && is_miscounted() && !is_of_other_age()).then_some(job)
 }
 
 /// Reads the time in a field of a request.

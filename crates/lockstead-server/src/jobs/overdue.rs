@@ -6,13 +6,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use lockstead_core::WallTime;
-use lockstead_core::jobs::{Job, Schedule};
+use lockstead_core::jobs::{Job, Span};
 
 use super::timetable::Timetable;
 
-/// All that decides when a job becomes overdue: its schedule, its `done_period` or else its `due_since`, its
-/// `counts_after`, and the time that a period is given.
-type Basis = (Schedule, Result<WallTime, WallTime>, Option<WallTime>, Option<Duration>);
+/// All that decides when a job becomes overdue: its spans, its `done_period` or else its `due_since`, and the time that
+/// a period is given.
+type Basis = (Vec<Span>, Result<WallTime, WallTime>, Option<Duration>);
 
 /// A generation of the cache has room for this many results beside one for each job.
 const SPARE_RESULTS: u64 = 256;
@@ -44,7 +44,7 @@ impl Overdue {
             return None;
         }
         let after = after.or(job.notes.overdue_after_ms.map(Duration::from_millis)).or(self.default_after);
-        let basis = (job.schedule.clone(), job.done_period.ok_or(job.due_since), job.notes.counts_after, after);
+        let basis = (job.spans(), job.done_period.ok_or(job.due_since), after);
         let older = {
             let mut cache = self.cache();
             if let Some(at) = cache.newer.get(&basis) {
@@ -53,7 +53,8 @@ impl Overdue {
             cache.older.remove(&basis)
         };
         // The cache is not locked during the search, so that a scrape doesn't hold up a request.
-        let at = older.unwrap_or_else(|| Timetable::of(&job.schedule)?.overdue_at(job, after));
+        let in_span = |span: &Span| Timetable::of(&span.schedule)?.overdue_at(job, span, after);
+        let at = older.unwrap_or_else(|| basis.0.iter().filter_map(in_span).min());
         let mut cache = self.cache();
         if cache.newer.len() as u64 >= job_count + SPARE_RESULTS {
             cache.older = std::mem::take(&mut cache.newer);

@@ -11,11 +11,11 @@ use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 use lockstead_core::WallTime;
-use lockstead_core::jobs::{Job, Schedule};
+use lockstead_core::jobs::{Job, Schedule, Span};
 use lockstead_core::name::{CronExpression, ZoneName};
 
 use super::doubts::doubts;
-use super::zones::Rule;
+use super::zones::{self, Rule};
 
 const SECOND: SignedDuration = SignedDuration::from_secs(1);
 /// Timers fire a little early, so a time this close before a period counts as within it, in milliseconds.
@@ -64,6 +64,8 @@ pub struct Timetable {
     zone: TimeZone,
     /// The zone that the host named, if its clock shows another.
     wrong_guess: Option<String>,
+    /// The zone comes from a host's files, and not from a user.
+    is_of_host: bool,
 }
 
 impl Timetable {
@@ -115,6 +117,7 @@ impl Timetable {
             parser,
             zone,
             wrong_guess: None,
+            is_of_host: false,
         })
     }
 
@@ -127,12 +130,31 @@ impl Timetable {
         let Some(rule) = rule else { return Self::new(expression, zone) };
         let rule = Rule::parse(rule).ok_or(ScheduleError::MalformedRule)?;
         let now = timestamp(now).unwrap_or_default();
-        if TimeZone::get(zone).is_ok_and(|guess| rule.allows(&guess, now)) {
-            return Self::new(expression, zone);
-        }
-        let guess: String = zone.chars().take(64).collect();
-        let Some(found) = rule.find_zone(now) else { return Err(ScheduleError::NoZoneFits(guess)) };
-        Ok(Self { wrong_guess: Some(guess), ..Self::new(expression, found.iana_name().unwrap_or_default())? })
+        let (named, guess) = (TimeZone::get(zone).ok(), zone.chars().take(64).collect());
+        let Some(found) = rule.zone(named.as_ref(), now) else { return Err(ScheduleError::NoZoneFits(guess)) };
+        let wrong_guess = named.is_none_or(|named| named.iana_name() != found.iana_name()).then_some(guess);
+        Ok(Self { wrong_guess, is_of_host: true, ..Self::new(expression, found.iana_name().unwrap_or_default())? })
+    }
+
+    /// Whether the zone of `other` may be this one, as zone data of another age has it.
+    pub(crate) fn differs_by_age_from(&self, other: &Self, now: WallTime) -> bool {
+        let now = timestamp(now).unwrap_or_default();
+        let named = self.wrong_guess.as_ref().and_then(|guess| TimeZone::get(guess).ok());
+        let named = named.as_ref().unwrap_or(&self.zone);
+        zones::had_offsets_of(named, &other.zone, now)
+            || named.iana_name() == other.zone.iana_name() && zones::had_offsets_of(named, &self.zone, now)
+            || self.is_of_host && zones::are_one_change_apart(&self.zone, &other.zone, now)
+    }
+
+    /// The period that has begun when this zone's clocks show what those of `other` show at `time`.
+    pub(crate) fn period_at_local_time_of(&self, other: &Self, time: WallTime) -> Option<Period> {
+        let here = self.zone.to_timestamp(other.zone.to_datetime(timestamp(time)?)).ok()?;
+        self.period_at(WallTime(here.as_millisecond().try_into().ok()?)).ok()
+    }
+
+    /// The starts of the first and the last period that began after `after`, and at or before `until`.
+    pub(crate) fn periods_between(&self, after: WallTime, until: WallTime) -> Option<(WallTime, WallTime)> {
+        self.next_after(after).filter(|first| *first <= until).zip(self.search(until, Search::AtOrBefore))
     }
 
     /// The zone that the host named, if its clock shows another.
@@ -147,7 +169,8 @@ impl Timetable {
             let zone = self.schedule.zone.as_str();
             format!(
                 "this host's files name the time zone {guess:?}, but its clock shows the time of {zone}. The schedule \
-                 follows the clock. Give a zone to end this warning"
+                 follows the clock. If the name is right, update the zone data of this host or upgrade Lockstead. Otherwise give a \
+                 zone"
             )
         });
         of_zone.chain(doubts(&self.fields.split(' ').collect::<Vec<_>>())).collect()
@@ -195,14 +218,9 @@ impl Timetable {
     }
 
     /// The time at which a job becomes overdue unless it succeeds: `after` past the start of the first period that it
-    /// owes. A paused job owes none.
-    pub(crate) fn overdue_at(&self, job: &Job, after: Option<Duration>) -> Option<WallTime> {
-        if job.notes.pause.is_some() {
-            return None;
-        }
-        let settled = job.done_period.max(job.notes.counts_after);
-        let owed = settled.map_or(Some(job.due_since), |settled| self.next_after(settled))?;
-        let owed = if job.done_period.is_none() { owed.max(job.due_since) } else { owed };
+    /// owes in `span`, whose schedule this is.
+    pub(crate) fn overdue_at(&self, job: &Job, span: &Span, after: Option<Duration>) -> Option<WallTime> {
+        let owed = span.owed_from(job, |time| self.next_after(time))?;
         let Period { begins, ends } = self.period_at(owed).ok()?;
         let usual_ms = (ends.0 - begins.0).min(OVERDUE_AFTER_MS_MAX);
         let after_ms = after.map_or(usual_ms, |after| u64::try_from(after.as_millis()).unwrap_or(u64::MAX));

@@ -92,6 +92,7 @@ impl Judge {
                 | Record::ForgetJob(_)
                 | Record::JobKey(..)
                 | Record::NotedJob(_)
+                | Record::ExtendedJob(_)
                 | Record::EndTime(_)
                 | Record::BrokenBy(_)
                 | Record::EndedBy(_) => {}

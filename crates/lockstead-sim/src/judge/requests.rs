@@ -24,8 +24,10 @@ pub(crate) struct Request {
     pub(crate) pool: Vec<LockKey>,
     pub(crate) share: Share,
     pub(crate) key: Option<KeyName>,
-    /// The period of a run that must not succeed twice.
+    /// The period of a run.
     pub(crate) period: Option<WallTime>,
+    /// Its job is reset now and then, so a period may succeed twice.
+    pub(crate) is_of_reset_job: bool,
     /// The requests that were seen waiting before this one was sent, and the term in which they were.
     pub(crate) behind: Vec<(Serial, u64)>,
     pub(crate) facts: Facts,
@@ -146,16 +148,24 @@ impl Judge {
         let (Some(fence), Some(done), Some(period)) = (success.facts.success, success.period, run.period) else {
             return;
         };
-        if run.locks == success.locks && period <= done && run.facts.grants.iter().any(|run| run.fence > fence) {
+        if !run.is_of_reset_job
+            && run.locks == success.locks
+            && period <= done
+            && run.facts.grants.iter().any(|run| run.fence > fence)
+        {
             let text = format!("request {other} runs a period that the success of request {succeeded} has closed");
             fail(Rule::OneSuccess, run.locks.first(), text);
         }
     }
 
-    /// Checks that a later request has left room for a waiter that was granted just now, if it went first.
+    /// Checks that a later request has left room for a waiter that was granted just now, if it went first. Only a run
+    /// for a later period need not.
     fn check_order(&self, waiter: Serial, later: Serial) {
         count(Rare::OrderJudged);
-        let Request { locks, pool, share, .. } = &self.requests[waiter];
+        let Request { locks, pool, share, period, .. } = &self.requests[waiter];
+        if period.is_some() && self.requests[later].period > *period {
+            return;
+        }
         let grants = self.requests[later].facts.grants.iter().filter(|granted| granted.term == self.term());
         for (lock, shares) in grants.flat_map(|granted| &granted.shares) {
             if (locks.contains(lock) || pool.contains(lock)) && !fit(shares.iter().copied().chain([*share])) {

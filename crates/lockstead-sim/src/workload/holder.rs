@@ -120,9 +120,17 @@ impl Client {
         }
         let behind = if dice.percent(40) { self.waiters_of(&locks[0]).await } else { Vec::new() };
         let (by, key) = self.any_key();
-        let period = due.as_ref().map(|due| due.period).filter(|_| locks[0].name() != RESET_JOB);
-        let request =
-            Request { locks: locks.clone(), pool: pool.clone(), share, key, period, behind, ..Request::default() };
+        let (period, is_of_reset_job) = (due.as_ref().map(|due| due.period), locks[0].name() == RESET_JOB);
+        let request = Request {
+            locks: locks.clone(),
+            pool: pool.clone(),
+            share,
+            key,
+            period,
+            is_of_reset_job,
+            behind,
+            ..Request::default()
+        };
         let serial = self.world.judge.lock().register(request);
         let has_owner = due.is_none() && pool.is_empty() && self.sometimes(Kind::Owner, 25);
         let plain = plain_acquire(locks.remove(0), serial, ttl(dice.magnitude(100..=TTL_MS_MAX)));

@@ -1,6 +1,7 @@
 //! Scripts: input lines, each followed by the lines (`> `) that it must print.
 
 mod model;
+mod model_alarms;
 mod model_draw;
 mod model_jobs;
 mod model_locks;
@@ -49,7 +50,7 @@ const WALL_START_MS: u64 = 1_700_000_000_000;
 /// - `limits locks=N held_bytes=N bytes=N sweep=N jobs=N`, `hold-off MS`, `level N` before anything else
 /// - `time MS [late=MS]`: sets lease time and the node's clock, and how much later it may turn out to have been
 /// - `N acquire OWNER LOCK [ttl= wait= rid= queued= delay= ends= label= unless-done]`, owner `-` for none; `LOCK` may
-///   be several, as in `K+L`, or a pool, as in `L|K`; with `shared`, or `of=LIMIT [permits=]`; with `period=SECOND [zone= agreeing=]`;
+///   be several, as in `K+L`, or a pool, as in `L|K`; with `shared`, or `of=LIMIT [permits=]`; with `period=SECOND [zone= agreeing= cron= at=MS]`;
 ///   with `labels=KEY:VALUE,…`, whose values are printed in the order of their keys
 /// - `N release … result=done|failed|EXIT_CODE`, `N job LOCK #FENCE reset|forget`, `N pause LOCK`, `N resume LOCK`,
 ///   `N declare - LOCK period=SECOND [zone= agreeing= hourly overdue=]`
@@ -221,12 +222,12 @@ fn acquire(words: &[&str]) -> Acquire {
         due: option(words, "period").map(|second| {
             let zone = |name| ZoneName::parse(name).unwrap();
             let period = WallTime(WALL_START_MS + second.parse::<u64>().unwrap() * 1_000);
-            let expression =
-                CronExpression::parse(if words.contains(&"hourly") { "@hourly" } else { "* * * * * *" }).unwrap();
+            let usual = if words.contains(&"hourly") { "@hourly" } else { "* * * * * *" };
+            let expression = CronExpression::parse(option(words, "cron").unwrap_or(usual)).unwrap();
             let schedule = Schedule { expression, zone: zone(option(words, "zone").unwrap_or("UTC")) };
             Box::new(Due {
                 schedule,
-                at: period,
+                at: option(words, "at").map_or(period, |ms| WallTime(WALL_START_MS + ms.parse::<u64>().unwrap())),
                 period,
                 agreeing_zones: option(words, "agreeing").map(zone).into_iter().collect(),
             })
@@ -481,6 +482,7 @@ fn show_record(record: &Record) -> String {
         Record::JobKey(lock, key) => format!("{} of {}", lock.name(), key.as_str()),
         Record::ForgetJob(lock) => format!("forget {}", lock.name()),
         Record::NotedJob(noted) => show_job(&noted.0) + &show_notes(&noted.1),
+        Record::ExtendedJob(job) => format!("{}{} spans={}", show_job(&job.0), show_notes(&job.1), job.2.len()),
         Record::EndTime(time) => format!("at {}", time.0),
         Record::BrokenBy(key) => format!("by {}", key.as_str()),
         Record::EndedBy(_) => "by a swap".to_owned(),
@@ -494,7 +496,7 @@ fn show_job(job: &Job) -> String {
     format!("job {} {} done={}", job.lock.name(), runs.join("/"), job.done_period.map_or("-".to_owned(), show_period))
 }
 
-fn show_notes(JobNotes { pause, overdue_after_ms, counts_after, failure }: &JobNotes) -> String {
+fn show_notes(JobNotes { pause, overdue_after_ms, counts_after, failure, .. }: &JobNotes) -> String {
     let notes = [
         pause.as_ref().map(|_| " paused".to_owned()),
         overdue_after_ms.map(|ms| format!(" overdue={ms}")),
@@ -505,7 +507,7 @@ fn show_notes(JobNotes { pause, overdue_after_ms, counts_after, failure }: &JobN
 }
 
 fn show_period(period: WallTime) -> String {
-    ((period.0 - WALL_START_MS) / 1_000).to_string()
+    (period.0.saturating_sub(WALL_START_MS) / 1_000).to_string()
 }
 
 fn show_hold(hold: &Hold) -> String {

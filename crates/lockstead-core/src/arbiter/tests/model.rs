@@ -8,6 +8,7 @@ use proptest::prelude::*;
 use proptest::sample::Index;
 
 use super::model_draw::{Ask, Clients, Event, history, job_ask, lock_ask, pool_ask, swap_ask};
+use super::model_jobs::without_spans;
 use super::model_locks::{Model, Said, respects_all_limits, takes};
 use super::seed::check_random;
 use super::*;
@@ -59,6 +60,9 @@ fn is_predicted(outcome: &Outcome, said: &Said) -> bool {
         (Said::Seen(right), Outcome::Seen(found)) => {
             right.len() == found.len() && right.iter().zip(found).all(|(right, found)| right.contains(found))
         }
+        (Said::Exactly(expected), Outcome::JobRefused(JobRefusal::AlreadyDone(job))) => {
+            *expected == Outcome::JobRefused(JobRefusal::AlreadyDone(Box::new(without_spans(job))))
+        }
         (Said::Exactly(expected), _) => expected == outcome,
         _ => false,
     }
@@ -79,7 +83,7 @@ struct World {
 impl World {
     fn new(limits: Limits) -> Self {
         Self {
-            script: Script::new(7, limits, &Residue { level: Level::THREE, ..Residue::default() }),
+            script: Script::new(7, limits, &Residue { level: Level::NEWEST, ..Residue::default() }),
             model: Model::default(),
             clients: Clients::default(),
             requests: 0,
@@ -195,7 +199,8 @@ impl World {
         assert!(model.fences.are_all_used(), "the log has a hold that the model lacks, after\n{transcript}");
         for lock in LOCKS.map(lock_key) {
             self.compare_holds(&lock);
-            assert_eq!(table.jobs().get(&lock), model.jobs.get(&lock), "job {lock:?} after\n{transcript}");
+            let job = table.jobs().get(&lock).map(without_spans);
+            assert_eq!(job.as_ref(), model.jobs.get(&lock), "job {lock:?} after\n{transcript}");
         }
     }
 

@@ -1,4 +1,5 @@
 //! The model's rules for scheduled jobs. It builds each job record field by field, without the methods of [`Job`].
+//! The periods that a job owes have their own model, in `model_alarms.rs`.
 
 use super::model_locks::{Holder, Model, Said, takes};
 use super::*;
@@ -13,7 +14,7 @@ impl Model {
             JobRefusal::Paused(pause.clone())
         } else if let Some(done) = job.done_period.filter(|done| done.0 > self.wall().0 + AHEAD_MS_MAX) {
             JobRefusal::Ahead(done)
-        } else if !zones.any(|zone| *zone == job.schedule.zone) {
+        } else if job.last_start.fence.0 > 0 && !zones.any(|zone| *zone == job.schedule.zone) {
             JobRefusal::OtherZone(job.schedule.zone.clone())
         } else if Some(due.period) <= job.done_period {
             JobRefusal::AlreadyDone(Box::new(job.clone()))
@@ -32,9 +33,6 @@ impl Model {
         let Some(due) = &asked.due else { return };
         let run = Run { fence, period: due.period, started_at: self.wall(), duration_ms: None, host: None };
         let job = self.jobs.entry(asked.lock.clone()).or_insert_with(|| new_job(&asked.lock, due));
-        if job.last_start.fence.0 == 0 && job.notes.counts_after >= Some(due.period) {
-            job.due_since = job.notes.counts_after.take().unwrap();
-        }
         (job.schedule, job.last_start) = (due.schedule.clone(), run);
     }
 
@@ -42,18 +40,17 @@ impl Model {
         let now = self.wall();
         match (setting, self.jobs.get_mut(lock)) {
             (JobSetting::Declare(due, overdue_after_ms), None) => {
-                let notes =
-                    JobNotes { overdue_after_ms: *overdue_after_ms, counts_after: Some(due.at), ..JobNotes::default() };
+                let notes = JobNotes { overdue_after_ms: *overdue_after_ms, ..JobNotes::default() };
                 self.jobs.insert(lock.clone(), Job { notes, ..new_job(lock, due) });
             }
             (JobSetting::Declare(due, overdue_after_ms), Some(job)) => {
-                if !due.agreeing_zones.iter().chain([&due.schedule.zone]).any(|zone| *zone == job.schedule.zone) {
+                if job.last_start.fence.0 == 0 {
+                    job.schedule.zone = due.schedule.zone.clone();
+                } else if !due.agreeing_zones.iter().chain([&due.schedule.zone]).any(|zone| *zone == job.schedule.zone)
+                {
                     return Outcome::JobRefused(JobRefusal::OtherZone(job.schedule.zone.clone()));
                 }
-                let expression = &due.schedule.expression;
-                if std::mem::replace(&mut job.schedule.expression, expression.clone()) != *expression {
-                    job.notes.counts_after = Some(due.at);
-                }
+                job.schedule.expression = due.schedule.expression.clone();
                 if overdue_after_ms.is_some() {
                     job.notes.overdue_after_ms = *overdue_after_ms;
                 }
@@ -63,11 +60,7 @@ impl Model {
                 job.notes.pause.get_or_insert(Box::new(Pause { reason: reason.clone(), at: now, by: None }));
                 self.refuse_runs(lock);
             }
-            (JobSetting::Resume, Some(job)) => {
-                if job.notes.pause.take().is_some() {
-                    job.notes.counts_after = Some(now);
-                }
-            }
+            (JobSetting::Resume, Some(job)) => job.notes.pause = None,
         }
         Outcome::JobChanged
     }
@@ -98,7 +91,7 @@ impl Model {
     }
 
     pub(super) fn change_job(&mut self, JobChange { lock, fence, action }: &JobChange) -> Outcome {
-        let (now, is_running) = (self.wall(), self.running_period(lock).is_some());
+        let is_running = self.running_period(lock).is_some();
         let Some(job) = self.jobs.get_mut(lock) else { return Outcome::JobRefused(JobRefusal::Unknown) };
         if job.last_start.fence.0.max(1) != fence.0.max(1) {
             return Outcome::JobRefused(JobRefusal::OtherStart(Fence(job.last_start.fence.0.max(1))));
@@ -108,8 +101,8 @@ impl Model {
         }
         if *action == JobAction::Forget {
             self.jobs.remove(lock);
-        } else if let Some(cleared) = job.done_period.take() {
-            job.due_since = now.min(cleared.max(job.due_since));
+        } else {
+            job.done_period = None;
         }
         Outcome::JobChanged
     }
@@ -119,11 +112,17 @@ impl Model {
     }
 }
 
+/// A record without the fields that say which periods it owes.
+pub(super) fn without_spans(job: &Job) -> Job {
+    let notes = JobNotes { counts_after: None, earlier: Vec::new(), ..job.notes.clone() };
+    Job { due_since: WallTime(0), notes, ..job.clone() }
+}
+
 fn new_job(lock: &LockKey, due: &Due) -> Job {
     Job {
         lock: lock.clone(),
         schedule: due.schedule.clone(),
-        due_since: due.at,
+        due_since: WallTime(0),
         done_period: None,
         last_start: Run { fence: Fence(0), period: due.period, started_at: due.at, duration_ms: None, host: None },
         last_success: None,

@@ -202,10 +202,18 @@ impl Model {
         })
     }
 
+    /// Of the runs that wait in a row from `first` on, the first with the latest period. `first` itself if it is no run.
+    fn latest_run_from(&self, first: usize) -> usize {
+        let asked = |at: &usize| &self.queue[*at].asked;
+        let of_lock = (first..self.queue.len()).filter(|at| takes(asked(at), &asked(&first).lock));
+        let runs = of_lock.take_while(|at| asked(at).due.is_some());
+        runs.min_by_key(|at| std::cmp::Reverse(asked(at).period())).unwrap_or(first)
+    }
+
     pub(super) fn serve(&mut self) {
         self.queue.sort_by_key(|waiter| waiter.position);
         while let Some(at) = self.next_grant() {
-            let mut waiter = self.queue.remove(at);
+            let mut waiter = self.queue.remove(self.latest_run_from(at));
             if let Some(refusal) = self.run_refusal(&waiter.asked) {
                 self.tell(&waiter, &refusal);
                 continue;

@@ -139,7 +139,11 @@ impl Model {
                 assert!(reason == DropReason::Expired || is_asked_for, "nobody ended #{fence:?}");
             }
             Record::Job(_) | Record::ForgetJob(_) | Record::JobKey(..) => {}
-            Record::NotedJob(_) | Record::EndTime(_) | Record::BrokenBy(_) | Record::EndedBy(_) => {
+            Record::NotedJob(_)
+            | Record::ExtendedJob(_)
+            | Record::EndTime(_)
+            | Record::BrokenBy(_)
+            | Record::EndedBy(_) => {
                 unreachable!("it needs level 3")
             }
             Record::Key(_) => unreachable!("nobody makes keys here"),

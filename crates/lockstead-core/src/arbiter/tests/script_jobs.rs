@@ -6,7 +6,8 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
 use super::*;
-use crate::jobs::{JOBS_BYTES_MAX, Jobs, RECORD_BYTES_MAX};
+use crate::jobs::spans::EARLIER_MAX;
+use crate::jobs::{JOBS_BYTES_MAX, Jobs, RECORD_BYTES_MAX, Span};
 
 #[test]
 fn a_success_ends_the_waits_for_its_period_and_a_later_period_is_served() {
@@ -28,6 +29,58 @@ fn a_success_ends_the_waits_for_its_period_and_a_later_period_is_served() {
          > 5 Released *
          > 2 granted #2 ttl=1000 left=1000 fresh *
          > 6 already job J #2/#1/- done=1",
+    );
+}
+
+#[test]
+fn of_the_runs_that_wait_in_a_row_the_latest_period_goes_first() {
+    check(
+        "level 2
+         1 acquire - J period=1
+         2 acquire - J period=2 wait=5000
+         3 acquire - J period=3 wait=5000
+         4 acquire - J period=3 wait=5000
+         5 acquire - J wait=5000
+         6 acquire - J period=4 wait=5000
+         go
+         > log job J #1/-/- done=-, J#1 until 1000
+         > 1 granted #1 ttl=1000 left=1000 fresh *
+         7 release J #1
+         go
+         > log J#1 Released, job J #2/-/- done=-, J#2 until 1000
+         > 7 Released *
+         > 3 granted #2 ttl=1000 left=1000 fresh *
+         8 release J #2 result=done
+         go
+         > log job J #2/#2/- done=3, J#2 Released, J#3 until 1000
+         > 2 already job J #2/#2/- done=3
+         > 4 already job J #2/#2/- done=3
+         > 8 Released *
+         > 5 granted #3 ttl=1000 left=1000 fresh *",
+    );
+}
+
+#[test]
+fn at_level_3_a_pause_excuses_nothing_after_a_run_that_has_not_succeeded() {
+    check(
+        "level 3
+         1 acquire - J period=0 ttl=9000
+         2 declare - K period=0
+         3 pause J
+         4 pause K
+         go
+         > log job J #1/-/- done=-, J#1 until 9000, job K #0/-/- done=- after=0, job J #1/-/- done=- paused, job K #0/-/- done=- paused after=0
+         > 1 granted #1 ttl=9000 left=9000 fresh *
+         > 2 JobChanged *
+         > 3 JobChanged *
+         > 4 JobChanged *
+         time 5000
+         5 resume J
+         6 resume K
+         go
+         > log job J #1/-/- done=-, job K #0/-/- done=- after=5
+         > 5 JobChanged *
+         > 6 JobChanged *",
     );
 }
 
@@ -230,7 +283,7 @@ fn a_pause_ends_the_waits_but_not_the_run_and_needs_an_admin() {
          10 acquire - J period=2
          11 break J #2 by=admin
          go
-         > log job J #1/-/- done=- paused, job J #1/-/#1 done=- paused Exit(3), J#1 Released, job J #1/-/#1 done=- after=0 Exit(3), job J #2/-/#1 done=- after=0 Exit(3), J#2 until 1000, job J #2/-/#2 done=- after=0 Broken, by admin.lockstead, J#2 broken until 1000
+         > log job J #1/-/- done=- paused, job J #1/-/#1 done=- paused Exit(3), J#1 Released, job J #1/-/#1 done=- Exit(3), job J #2/-/#1 done=- Exit(3), J#2 until 1000, job J #2/-/#2 done=- Broken, by admin.lockstead, J#2 broken until 1000
          > 6 JobChanged *
          > 3 paused by Some(\"admin.lockstead\")
          > 7 Released *
@@ -316,6 +369,7 @@ fn a_full_table_takes_every_result_and_stays_within_its_bytes() {
         overdue_after_ms: Some(u64::MAX),
         counts_after: Some(most),
         failure: Some(Failure::Exit(255)),
+        earlier: vec![Span { schedule: largest.schedule.clone(), after: Some(most), until: most }; EARLIER_MAX],
     };
     assert!(crate::encoding::encoded_bytes(&Record::of_job(largest.clone())) as u64 <= largest.reserved_bytes());
     assert!(largest.reserved_bytes() <= RECORD_BYTES_MAX);

@@ -151,14 +151,14 @@ impl CopiedJob {
     }
 
     fn state(&self, overdue_at: Option<WallTime>, now: WallTime) -> JobState {
-        let Job { notes, last_start, last_failure, .. } = &*self.record;
+        let Job { notes, last_success, last_failure, .. } = &*self.record;
         if notes.pause.is_some() {
             JobState::Paused
         } else if overdue_at.is_some_and(|at| now > at) {
             JobState::Overdue
         } else if self.is_running {
             JobState::Running
-        } else if last_failure.as_ref().is_some_and(|run| run.fence == last_start.fence) {
+        } else if last_failure.as_ref().map(|run| run.fence) > last_success.as_ref().map(|run| run.fence) {
             JobState::Failed
         } else {
             JobState::Ok

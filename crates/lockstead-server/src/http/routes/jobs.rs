@@ -8,10 +8,10 @@ use axum::http::Method;
 use axum::routing::post;
 use lockstead_api::{
     ChangeJobAnswer, ChangeJobBody, DECLARE_JOB_PATH, DeclareJobAnswer, DeclareJobBody, ErrorCode, FORGET_JOB_PATH,
-    NewerCode, PAUSE_JOB_PATH, PauseJobBody, RESET_JOB_PATH, RESUME_JOB_PATH, Refusal, ResumeJobBody,
+    NewerCode, PAUSE_JOB_PATH, PauseJobBody, RESET_JOB_PATH, RESUME_JOB_PATH, Refusal, ResumeJobBody, rfc3339,
 };
-use lockstead_core::jobs::{JobAction, JobSetting};
-use lockstead_core::{Caller, LockKey, Op, Outcome};
+use lockstead_core::jobs::{Job, JobAction, JobSetting};
+use lockstead_core::{Caller, LockKey, Op, Outcome, WallTime};
 use lockstead_raft::Reply;
 use serde_json::json;
 
@@ -22,6 +22,7 @@ use crate::http::response::{self, HttpResult};
 use crate::http::router::Routes;
 use crate::http::scheduled::Scheduled;
 use crate::http::state::Shared;
+use crate::jobs::timetable::Timetable;
 use crate::node::{Locks, Node, READ_TIME_MAX};
 use crate::outcome::RequestEcho;
 
@@ -48,7 +49,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
 
 fn add_settings<N: Node>(routes: &mut Routes<N>) {
     let about = "Make a job known before it runs, so that it becomes overdue if it never does. A new schedule counts from \
-                 now on. It is safe to repeat.";
+                 now on, and periods that were missed before still count. It is safe to repeat.";
     routes
         .add(Need::Key, Method::POST, DECLARE_JOB_PATH, about, post(declare::<N>))
         .takes::<DeclareJobBody>(&json!({"name": "jobs/nightly", "schedule": "0 3 * * *", "zone": "Europe/Berlin"}))
@@ -64,7 +65,8 @@ fn add_settings<N: Node>(routes: &mut Routes<N>) {
         .responds::<ChangeJobAnswer>(&json!({"name": "jobs/nightly"}))
         .also_fails_with(&[NewerCode::UnknownJob, NewerCode::NeedsUpgrade])
         .fails_with(&[ErrorCode::InvalidName, ErrorCode::LimitExceeded]);
-    let about = "End the pause of a job. The periods that began during the pause don't make it overdue.";
+    let about =
+        "End the pause of a job. The periods that began during the pause don't make it overdue. Earlier ones do.";
     routes
         .add(Need::Key, Method::POST, RESUME_JOB_PATH, about, post(resume::<N>))
         .takes::<ResumeJobBody>(&json!({"name": "jobs/nightly"}))
@@ -120,7 +122,26 @@ async fn resume<N: Locks>(
 ) -> HttpResult {
     let (lock, setting) = read(&shared.config, request, ResumeJobBody::check).await?;
     object.set(format!("job {:?}", lock.name()));
-    setting_decided(&lock, shared.node.submit(by.0, Op::SetJob(lock.clone(), setting), READ_TIME_MAX).await?)
+    let record = || shared.node.read(|table| table.jobs().get(&lock).cloned(), READ_TIME_MAX);
+    let pause = record().await?.and_then(|job| job.notes.pause);
+    let reply = shared.node.submit(by.0.clone(), Op::SetJob(lock.clone(), setting), READ_TIME_MAX).await?;
+    if reply.outcome != Outcome::JobChanged {
+        return setting_decided(&lock, reply);
+    }
+    // The job is resumed, so a failure from here on only costs the names of the periods.
+    let mut answer = ChangeJobAnswer::new(lock.name());
+    if let Some(pause) = pause
+        && let Ok(Some(job)) = record().await
+        && let Ok(Some((first, last))) = shared.searches.run(&by, || excused_periods(&job, pause.at)).await
+    {
+        (answer.first_excused, answer.last_excused) = (Some(rfc3339(first)), Some(rfc3339(last)));
+    }
+    Ok(response::ok(&answer))
+}
+
+/// The first and the last period that the pause of a job has excused, which has just ended.
+fn excused_periods(job: &Job, paused_at: WallTime) -> Option<(WallTime, WallTime)> {
+    Timetable::of(&job.schedule)?.periods_between(paused_at, job.notes.counts_after?)
 }
 
 /// The usual message about the cluster's level names what needs level 2.

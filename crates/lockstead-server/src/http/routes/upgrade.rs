@@ -20,10 +20,10 @@ use crate::node::Node;
 
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let about = "Show the level of the cluster, and the version that each member runs now. It needs no leader.";
-    let member = json!({"id": 1, "version": "0.3.0+level.3", "level_max": 3});
+    let member = json!({"id": 1, "version": "0.4.0+level.4", "level_max": 4});
     routes
         .add(Need::ReadCluster, Method::GET, UPGRADE_PATH, about, get(status::<N>))
-        .responds::<UpgradeAnswer>(&json!({"level": 2, "level_max": 3, "members": [member]}))
+        .responds::<UpgradeAnswer>(&json!({"level": 3, "level_max": 4, "members": [member]}))
         .fails_with(&[]);
     let about = "Raise the cluster to the newest level. This can't be undone; repeating it is harmless. If a member is \
                  down or too old, the error is `node_unreachable` and its message names the member.";
