@@ -10,6 +10,15 @@ use crate::output::{Failure, say};
 
 /// Reads a schedule in the given zone, or else in the one that this host's clock shows. Prints its warnings.
 pub(crate) fn timetable(expression: &str, zone: Option<&str>) -> Result<Timetable, Failure> {
+    let timetable = quiet_timetable(expression, zone)?;
+    for warning in timetable.warnings() {
+        say(&format!("warning: {warning}"));
+    }
+    Ok(timetable)
+}
+
+/// As [`timetable`], without the warnings.
+pub(crate) fn quiet_timetable(expression: &str, zone: Option<&str>) -> Result<Timetable, Failure> {
     let timetable = if let Some(zone) = zone {
         Timetable::new(expression, zone)
     } else {
@@ -20,11 +29,7 @@ pub(crate) fn timetable(expression: &str, zone: Option<&str>) -> Result<Timetabl
             timetable => timetable,
         }
     };
-    let timetable = timetable.map_err(Failure::usage)?;
-    for warning in timetable.warnings() {
-        say(&format!("warning: {warning}"));
-    }
-    Ok(timetable)
+    timetable.map_err(Failure::usage)
 }
 
 /// This host's wall clock.

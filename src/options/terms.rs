@@ -78,6 +78,11 @@ impl TermsArgs {
         &self.any_of
     }
 
+    /// Moves these locks to the end of the pool, in this order.
+    pub(crate) fn try_last(&mut self, names: &[String]) {
+        self.any_of.sort_by_key(|name| names.iter().position(|last| last == name));
+    }
+
     pub(crate) fn is_pool(&self) -> bool {
         !self.any_of.is_empty()
     }

@@ -1,8 +1,11 @@
-//! Helpers that read small files.
+//! Helpers that read small files, and list the open ones.
 
 use std::fs::File;
 use std::io::{self, Read};
+use std::os::fd::RawFd;
 use std::path::Path;
+
+use super::platform::DESCRIPTORS;
 
 /// Reads a file of at most `bytes_max`. The limit matters if a wrong path names a huge file or a device.
 pub(crate) fn read_file(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
@@ -17,4 +20,10 @@ pub(crate) fn read_file(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
 /// Reads a system file that may not be valid UTF-8. Returns an empty string if it can't be read.
 pub(crate) fn read_lossy(path: &str) -> String {
     String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned()
+}
+
+/// The open descriptors above stderr. One of them was that of the list itself, and is closed again.
+pub(crate) fn further_descriptors() -> Vec<RawFd> {
+    let entries = std::fs::read_dir(DESCRIPTORS).into_iter().flatten().flatten();
+    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).filter(|descriptor| *descriptor > 2).collect()
 }

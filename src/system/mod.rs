@@ -13,7 +13,7 @@ pub(crate) mod platform;
 pub(crate) mod processes;
 mod signals;
 
-pub(crate) use files::{read_file, read_lossy};
+pub(crate) use files::{further_descriptors, read_file, read_lossy};
 pub(crate) use inbox::{Inbox, Received, Sender, end_by_interrupt};
 pub(crate) use parent::after_parent;
 pub(crate) use signals::{Signals, catch_for_a_node, is_ignored, listen};

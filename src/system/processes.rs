@@ -4,6 +4,7 @@
 //! nothing. Its files are bytes: the kernel cuts a process name after 15 of them, also inside a UTF-8 character.
 //! The POSIX form does without it.
 
+use std::collections::HashSet;
 use std::fmt;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -15,6 +16,7 @@ use super::files::read_lossy;
 
 /// A message names at most this many processes.
 const NAMED_MAX: usize = 10;
+const NAME_BYTES_MAX: usize = 15;
 
 /// One process, at the moment when it was read.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +49,11 @@ impl Process {
         Some(Self { id, name: name.to_owned(), parent, group, is_zombie })
     }
 
+    /// Whether it runs the program of this name, as far as the kernel's 15 bytes tell.
+    pub(crate) fn is_named(&self, name: &str) -> bool {
+        self.name == String::from_utf8_lossy(&name.as_bytes()[..name.len().min(NAME_BYTES_MAX)])
+    }
+
     /// Whether it has a descriptor with a lock on this file.
     pub(crate) fn has_locked(&self, path: &Path) -> bool {
         let identity = |path: &Path| fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));
@@ -63,6 +70,16 @@ impl fmt::Display for Process {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{} (pid {})", self.name, self.id.as_raw_pid())
     }
+}
+
+/// The children of `roots` among `all`, their children, and so on.
+pub(crate) fn descendants(all: &[Process], roots: &HashSet<Pid>) -> HashSet<Pid> {
+    let (mut found, mut generation) = (HashSet::new(), roots.clone());
+    while !generation.is_empty() {
+        let children = all.iter().filter(|process| process.parent.is_some_and(|parent| generation.contains(&parent)));
+        generation = children.map(|child| child.id).filter(|child| found.insert(*child)).collect();
+    }
+    found
 }
 
 /// As in `gzip (pid 311), sleep (pid 312)`.

@@ -59,6 +59,10 @@ impl Line {
         writeln!(self.child.stdin.as_ref().unwrap()).unwrap();
     }
 
+    pub(crate) fn close_stdin(&mut self) {
+        self.child.stdin = None;
+    }
+
     pub(crate) fn exit_code(&mut self) -> Option<i32> {
         eventually("exec ends", secs(30), || self.child.try_wait().unwrap()).code()
     }
@@ -66,7 +70,7 @@ impl Line {
     /// The exit code, and the rest of stdout once no process has it open.
     pub(crate) fn end(&mut self) -> (Option<i32>, String) {
         let (code, mut rest) = (self.exit_code(), String::new());
-        self.child.stdin = None;
+        self.close_stdin();
         self.stdout.read_to_string(&mut rest).unwrap();
         (code, rest)
     }
@@ -168,6 +172,20 @@ fn a_job_that_loses_its_lock_is_stopped_whatever_proc_shows() {
     }
     for (mut job, line) in jobs {
         assert_eq!(job.end(), (Some(76), String::new()), "{line}");
+    }
+}
+
+#[test]
+fn a_signal_reaches_the_job_after_an_early_warning() {
+    let cluster = Cluster::start(1);
+    for (options, warning) in [("--schedule '*/45 * * * *'", "warning: "), ("--shared", "--zone has no effect")] {
+        let script = r#"trap "echo cleaned; exit 3" TERM; cat <&3 & echo; wait"#;
+        let mut job =
+            Line::at(cluster.api(1), &format!("lockstead exec L --zone UTC --drain 0 {options} -- sh -c '{script}'"));
+        job.says(warning);
+        job.prints();
+        job.send(Signal::TERM);
+        assert_eq!(job.end(), (Some(3), "cleaned\n".into()));
     }
 }
 

@@ -120,8 +120,9 @@ fn of_many_processes_one_runs_at_a_time_though_some_are_killed() {
     );
     let (path, until) = (home.path().to_owned(), now() + secs(scaled(6, 60)));
     let done = divided(50, move |number| {
-        let mut done = 0;
-        while now() < until {
+        let (mut done, mut is_first) = (0, true);
+        // Each runs at least once, so that the count does not depend on the speed of the machine.
+        while std::mem::take(&mut is_first) || now() < until {
             let mut job = exec(&path, &["L", "--wait", "1m", "--quiet", "--", "sh", "-c", &script])
                 .stdin(Stdio::null())
                 .spawn()

@@ -1,6 +1,7 @@
 //! Runs commands of the binary.
 
 use std::io::Write;
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use rustix::process::Signal;
@@ -61,4 +62,12 @@ pub(crate) fn run_with(mut command: Command, stdin: &str) -> Ran {
 /// Runs `lockstead` with these arguments and an empty stdin.
 pub(crate) fn run(apis: &[Api], args: &[&str]) -> Ran {
     run_with(lockstead(apis, args), "")
+}
+
+/// Runs a bash script in `home`, with `lockstead` on its path and its locks at `place`.
+pub(crate) fn script(home: &Path, place: &str, script: &str) -> Ran {
+    let mut bash = Command::new("timeout");
+    bash.args(["100", "bash", "-c", &format!("PATH=$0:$PATH; {script}")]).arg(Path::new(LOCKSTEAD).with_file_name(""));
+    bash.current_dir(home).env("LOCKSTEAD_ENDPOINTS", place).env("TZ", "UTC");
+    run_with(bash, "")
 }

@@ -1,6 +1,7 @@
 //! A lock that is held.
 
 use std::io::Write;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::path::Path;
 
 use crate::attempt::{Taken, is_intact};
@@ -90,10 +91,15 @@ impl FileLock {
     /// # Errors
     /// The system refuses; the lock is released then.
     pub fn share_with_programs(self) -> std::io::Result<&'static Self> {
-        for locked in [&self.taken.file, &self.taken.guard] {
-            rustix::io::fcntl_setfd(locked.file(), rustix::io::FdFlags::empty())?;
+        for file in self.descriptors() {
+            rustix::io::fcntl_setfd(file, rustix::io::FdFlags::empty())?;
         }
         Ok(Box::leak(Box::new(self)))
+    }
+
+    /// The open files that have the kernel's lock. A program that inherits them keeps the lock until it is released.
+    pub fn descriptors(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
+        [&self.taken.file, &self.taken.guard].into_iter().map(|locked| locked.file().as_fd())
     }
 
     fn end(&mut self) -> Result<(), ReleaseError> {

@@ -9,6 +9,7 @@ use clap::{Args, ValueHint};
 use lockstead_client::Wait;
 use nix::sys::signal::Signal;
 
+use super::daemons;
 use super::schedule::Turn;
 use crate::holders::labels;
 use crate::options::{BackendArgs, TermsArgs, duration};
@@ -26,7 +27,7 @@ SIGTERM goes to each process of the job, once. SIGINT and SIGQUIT go to the comm
 SIGUSR1 and SIGUSR2 to the command alone.
 
 Exit codes, in addition to the command's own:
-  2    wrong options
+  2    wrong options, or a scheduled --repeat has used up a pipe
   69   the cluster is unreachable, has no quorum, or is too slow for --ttl
   75   somebody else has the lock, too few permits are left, the period
        is done, the job is paused, or it is too late for --start-within
@@ -82,7 +83,8 @@ pub(crate) struct ExecArgs {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_limit)]
     pub(super) max_time: Option<Duration>,
     /// If the command fails, release the lock, take it again and run the command again, up to this many times. The pause
-    /// before the first retry is 1s, and doubles up to 5m. With --schedule, each retry is for the same period.
+    /// before the first retry is 1s, and doubles up to 5m. With --schedule, each retry is for the same period. A file on
+    /// stdin is rewound for each run. A command that has read from a pipe is not retried.
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u16).range(..=1_000))]
     pub(super) retries: u16,
     /// When the command has ended, wait this long for the processes that it started, or `forever`. The lock stays held.
@@ -90,6 +92,10 @@ pub(crate) struct ExecArgs {
     /// command under a file lock].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_wait)]
     pub(super) drain: Option<Wait>,
+    /// Let a daemon of this name live on, such as adb's server, if the command starts one. It is neither awaited nor
+    /// stopped, and doesn't keep the lock. Repeat the option for further names.
+    #[arg(long, value_name = "NAME", value_parser = daemons::parse_name)]
+    pub(super) leave: Vec<String>,
     /// If the lock expires or is broken, keep it taken for this much longer, up to 1m. When the command ends, the lock is
     /// free at once.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_delay, default_value = "0")]
@@ -153,6 +159,29 @@ impl ExecArgs {
         Ok(self)
     }
 
+    /// Moves the locks on which the command has failed to the end of the pool, in that order.
+    pub(super) fn preferring_others(mut self, failed_on: &[String]) -> Self {
+        self.terms.try_last(failed_on);
+        if let Some(first) = self.terms.pool().first() {
+            self.name = first.clone();
+        }
+        self
+    }
+
+    /// Clap doesn't ask for `--schedule` beside an option that conflicts with it, and released versions accept such lines.
+    pub(super) fn warn_if_the_schedule_is_missing(&self) {
+        for (option, is_given) in [
+            ("--zone", self.zone.is_some()),
+            ("--catch-up", self.catch_up),
+            ("--start-within", self.start_within.is_some()),
+            ("--overdue-after", self.overdue_after.is_some()),
+        ] {
+            if is_given && self.schedule.is_none() {
+                say(&format!("warning: {option} has no effect without --schedule"));
+            }
+        }
+    }
+
     /// Warns if the lock's name comes after `--`, which only a name with a leading dash needs. If `$LOCK` is empty, `exec
     /// $LOCK -- sh job.sh` takes a lock named `sh`.
     pub(super) fn warn_if_the_name_is_missing(&self) {
@@ -174,6 +203,9 @@ pub(crate) struct ExecHoldArgs {
     /// With --schedule: the period to ask for, in JSON.
     #[arg(long, value_parser = Turn::parse)]
     pub(super) turn: Option<Turn>,
+    /// The locks on which the command has failed, in that order.
+    #[arg(long)]
+    pub(super) failed_on: Vec<String>,
     #[command(flatten)]
     pub(super) exec: ExecArgs,
 }

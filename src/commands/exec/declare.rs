@@ -1,7 +1,9 @@
 //! The declaration of a scheduled job, by which the cluster knows of the job before it runs.
 //!
-//! A declaration that fails never keeps the job from running: the acquire has the last word.
+//! A refusal that the first run would get too is an error, so that a service fails as it starts and not at night. Any other
+//! failure leaves the last word to the acquire.
 
+use std::future::pending;
 use std::time::Duration;
 
 use lockstead_client::api::{ErrorCode, NewerCode};
@@ -27,20 +29,24 @@ impl<'a> Declaration<'a> {
         Self { args, client: Some(client), has_failed: false }
     }
 
-    /// Sends it until the cluster answers. The first failure is reported. Nothing is lost if this is cancelled.
-    pub(super) async fn until_answered(&mut self) {
+    /// Sends it until the cluster answers, and returns only if that is a refusal. The first failure is reported. Nothing is
+    /// lost if this is cancelled.
+    pub(super) async fn until_refused(&mut self) -> Failure {
         while self.client.is_some() {
             if self.has_failed {
                 sleep(PAUSE).await;
             }
-            self.send().await;
+            if let Err(refusal) = self.send().await {
+                return refusal;
+            }
         }
+        pending().await
     }
 
     /// Sends it once, within `--timeout`.
-    pub(super) async fn send(&mut self) {
+    pub(super) async fn send(&mut self) -> Result<(), Failure> {
         let ExecArgs { name, schedule, zone, overdue_after, .. } = self.args;
-        let (Some(client), Some(schedule)) = (&self.client, schedule) else { return };
+        let (Some(client), Some(schedule)) = (&self.client, schedule) else { return Ok(()) };
         let declared = client.declare_job(name, schedule, zone.as_deref(), *overdue_after).await;
         let name = quoted(name);
         match declared {
@@ -53,16 +59,23 @@ impl<'a> Declaration<'a> {
                     say("warning: --overdue-after has no effect until the cluster is at level 3");
                 }
             }
-            Err(error @ CallError::BadRequest(_)) => {
-                say(&format!("warning: the cluster refuses the job {name}: {}", Failure::from(error).message));
+            Err(error @ (CallError::BadRequest(_) | CallError::OtherCluster { .. })) => {
+                let is_full = matches!(&error, CallError::BadRequest(it) if it.code() == ErrorCode::LimitExceeded);
+                let Failure { exit, message } = error.into();
+                let message = format!("the cluster refuses the job {name}: {message}");
+                if !is_full {
+                    return Err(Failure { exit, message });
+                }
+                say(&format!("warning: {message}"));
             }
             Err(error) => {
                 if !std::mem::replace(&mut self.has_failed, true) {
                     say(&format!("warning: the job {name} can't be declared yet: {error}"));
                 }
-                return;
+                return Ok(());
             }
         }
         self.client = None;
+        Ok(())
     }
 }

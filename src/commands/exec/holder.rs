@@ -1,6 +1,5 @@
 //! The process that holds the lock for exec, and stops the command if exec can't.
 
-use std::os::fd::RawFd;
 use std::path::Path;
 use std::time::Duration;
 
@@ -13,14 +12,14 @@ use super::args::{ExecArgs, ExecHoldArgs};
 use super::in_the_way;
 use super::job::Job;
 use super::messages::{ExecMessage, HolderMessage, Messages};
-use super::refusal;
 use super::schedule::Turn;
 use super::times::Times;
+use super::{on_file, refusal};
 use crate::holders::labels;
 use crate::options::{Backend, client};
 use crate::output::{Exit, Failure, Reader, escaped, logging, quoted, say};
 use crate::runtime::on_this_thread;
-use crate::system::{Signals, mark, platform};
+use crate::system::{Signals, further_descriptors, mark, platform};
 
 /// The interval at which the holder checks for a renewal while exec waits for one.
 const POLL: Duration = Duration::from_millis(20);
@@ -38,11 +37,11 @@ enum Unacquired {
 }
 
 /// Holds the lock until exec says that the job has ended. The signals that are meant for exec stay blocked here.
-pub(crate) fn run(ExecHoldArgs { turn, exec: args }: &ExecHoldArgs) -> Result<Exit, Failure> {
+pub(crate) fn run(ExecHoldArgs { turn, failed_on, exec: args }: &ExecHoldArgs) -> Result<Exit, Failure> {
     // In its own session, the holder gets no signals from the terminal, and is not stopped for writing to it.
     let _leads_already = setsid();
     platform::set_own_name(mark::HOLDER_NAME);
-    let args = &args.clone().with_name_of_pool()?;
+    let args = &args.clone().with_name_of_pool()?.preferring_others(failed_on);
     let times = Times::of(args)?;
     let Some(exec) = getppid() else { return Err(Failure::usage("this is a part of `lockstead exec`")) };
     let backend = args.backend.resolve()?;
@@ -55,7 +54,7 @@ pub(crate) fn run(ExecHoldArgs { turn, exec: args }: &ExecHoldArgs) -> Result<Ex
         let mut messages = Messages::of_standard_streams()
             .map_err(|error| Failure::usage(format!("this is a part of `lockstead exec`: {error}")))?;
         let Backend::Cluster(nodes) = backend else {
-            hold_file(&mut messages, times, exec).await;
+            hold_file(&mut messages, times, exec, &args.leave).await;
             return Ok(Exit::Done);
         };
         let client = client(&nodes)?;
@@ -72,7 +71,7 @@ pub(crate) fn run(ExecHoldArgs { turn, exec: args }: &ExecHoldArgs) -> Result<Ex
         };
         messages.send(&held(&guard, guard.lease())).await;
         let name = guard.name().to_owned();
-        match hold(&mut messages, &guard, times, exec).await {
+        match hold(&mut messages, &guard, times, exec, &args.leave).await {
             ExecMessage::GiveUp => Ok(give_up(&name, guard, &client).await),
             ExecMessage::Unused => released(&name, guard.release().await),
             order => end_hold(args, &order, guard, &client).await,
@@ -83,11 +82,8 @@ pub(crate) fn run(ExecHoldArgs { turn, exec: args }: &ExecHoldArgs) -> Result<Ex
 /// The holder of a file lock may outlive exec, and must not keep the caller's pipes and other locks open then. This runs
 /// before the process opens anything itself.
 fn close_descriptors_outside(directory: &Path) {
-    let (Ok(directory), Ok(open)) = (directory.canonicalize(), std::fs::read_dir(platform::DESCRIPTORS)) else {
-        return;
-    };
-    let open: Vec<RawFd> = open.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
-    for descriptor in open.into_iter().filter(|descriptor| *descriptor > 2) {
+    let Ok(directory) = directory.canonicalize() else { return };
+    for descriptor in further_descriptors() {
         if platform::is_outside(descriptor, &directory) {
             let _closed = nix::unistd::close(descriptor);
         }
@@ -96,16 +92,17 @@ fn close_descriptors_outside(directory: &Path) {
 
 /// This process has inherited the locked files, so it holds the lock for as long as it runs, also for processes of the
 /// job that have closed them.
-async fn hold_file(messages: &mut Messages, times: Times, exec: Pid) {
+async fn hold_file(messages: &mut Messages, times: Times, exec: Pid, leave: &[String]) {
     messages.send(&HolderMessage::Ready).await;
-    let Some(ExecMessage::Started { group, fence }) = messages.receive().await else { return };
-    let mut job = Job::of_other_exec(exec, Pid::from_raw(group), fence);
+    let Some(ExecMessage::Started { group, fence, locked_files }) = messages.receive().await else { return };
+    let mut job = Job::of_other_exec(exec, Pid::from_raw(group), fence, leave);
     match messages.receive().await {
         Some(ExecMessage::Linger) => {}
         Some(_) => return,
         None => job.stop(times, None).await,
     }
     job.until_gone().await;
+    on_file::unlock_for_daemons(&locked_files, &job.processes(), exec);
 }
 
 async fn acquire(
@@ -142,7 +139,7 @@ fn held(guard: &Guard, lease: Lease) -> HolderMessage {
 }
 
 /// Holds the lock until the command has ended. Returns the message that says how to end the hold.
-async fn hold(messages: &mut Messages, guard: &Guard, times: Times, exec: Pid) -> ExecMessage {
+async fn hold(messages: &mut Messages, guard: &Guard, times: Times, exec: Pid, leave: &[String]) -> ExecMessage {
     let mut job = None;
     let mut lease = guard.lease();
     let (mut is_started, mut is_asked, mut is_lost, mut is_stopped) = (false, false, false, false);
@@ -153,8 +150,8 @@ async fn hold(messages: &mut Messages, guard: &Guard, times: Times, exec: Pid) -
             biased;
             message = messages.receive() => match message {
                 Some(ExecMessage::GetLease) => (is_asked, is_started) = (true, true),
-                Some(ExecMessage::Started { group, fence }) => {
-                    job = Some(Job::of_other_exec(exec, Pid::from_raw(group), fence));
+                Some(ExecMessage::Started { group, fence, .. }) => {
+                    job = Some(Job::of_other_exec(exec, Pid::from_raw(group), fence, leave));
                 }
                 Some(message) => return message,
                 None => {

@@ -1,9 +1,10 @@
 //! The job: the command and all processes that it has started. This is a job in the shell's sense, not a scheduled job.
 //!
 //! Invariants:
-//! 1. The command's process group is signalled whatever `/proc` shows. `/proc` only adds the processes that have left
-//!    the group, as `timeout`, `su` and `setsid` do.
-//! 2. For exec, the job is gone once the group is empty and every orphan is reaped.
+//! 1. The command's process group is signalled whatever `/proc` shows, as long as the job has work. `/proc` only adds
+//!    the processes that have left the group, as `timeout`, `su` and `setsid` do.
+//! 2. For exec, the job is gone once the group is empty and every orphan is reaped, or only
+//!    [daemons](super::daemons) are left.
 //! 3. When exec stops the job, it sends no second SIGTERM to any process: many tools abort their clean-up at that.
 
 use std::collections::HashSet;
@@ -16,14 +17,17 @@ use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group, tes
 use tokio::time::{sleep, timeout};
 
 use super::children::{Children, Started};
+use super::daemons::Sorted;
 use super::times::Times;
 use crate::output::say;
 use crate::system::mark::{self, HOLDER_NAME};
 use crate::system::platform;
-use crate::system::processes::Process;
+use crate::system::processes::{Process, descendants};
 
 const POLL_MIN: Duration = Duration::from_millis(2);
 const POLL_MAX: Duration = Duration::from_millis(100);
+/// The longest sleep on one process, which may turn into a daemon instead of ending.
+const WATCH_TIME_MAX: Duration = Duration::from_mins(1);
 /// How long killed processes may take to be gone. One that waits for a broken disk may never be.
 const KILL_TIME_MAX: Duration = Duration::from_secs(1);
 
@@ -36,15 +40,24 @@ pub(super) struct Job<'a> {
     family: Option<(&'a Children, Started)>,
     /// The processes that have had a SIGTERM, once the group has had one.
     terminated: Option<HashSet<Pid>>,
+    /// The names in `--leave`.
+    leave: &'a [String],
 }
 
 impl<'a> Job<'a> {
-    pub(super) fn of_this_exec(children: &'a Children, command: Started, fence: u64) -> Self {
-        Self { exec: getpid(), fence, group: Some(command.id), family: Some((children, command)), terminated: None }
+    pub(super) fn of_this_exec(children: &'a Children, command: Started, fence: u64, leave: &'a [String]) -> Self {
+        Self {
+            exec: getpid(),
+            fence,
+            group: Some(command.id),
+            family: Some((children, command)),
+            terminated: None,
+            leave,
+        }
     }
 
-    pub(super) fn of_other_exec(exec: Pid, group: Option<Pid>, fence: u64) -> Self {
-        Self { exec, fence, group, family: None, terminated: None }
+    pub(super) fn of_other_exec(exec: Pid, group: Option<Pid>, fence: u64, leave: &'a [String]) -> Self {
+        Self { exec, fence, group, family: None, terminated: None, leave }
     }
 
     pub(super) fn signal_group(&self, signal: Signal) {
@@ -72,17 +85,19 @@ impl<'a> Job<'a> {
             biased;
             () = lease_ends => {}
             () = sleep(times.grace) => {}
-            () = self.until_gone() => return,
+            () = self.until(Self::is_stopped) => return,
         }
         self.kill().await;
     }
 
     /// Sends SIGKILL. Processes of other users survive it.
     pub(super) async fn kill(&mut self) {
-        self.signal_group(Signal::KILL);
+        if self.has_work_in_group() {
+            self.signal_group(Signal::KILL);
+        }
         let all_killed = async {
-            while !self.is_gone() {
-                for process in self.running() {
+            while !self.is_stopped() {
+                for process in self.processes().into_stoppable() {
                     let _gone = kill_process(process.id, Signal::KILL);
                 }
                 sleep(POLL_MIN).await;
@@ -91,34 +106,56 @@ impl<'a> Job<'a> {
         let _some_survive = timeout(KILL_TIME_MAX, all_killed).await;
     }
 
+    /// Whether the job's work has ended.
     pub(super) fn is_gone(&mut self) -> bool {
         let children = self.children();
         self.group = self.group.filter(|group| test_kill_process_group(*group) != Err(Errno::SRCH));
         if self.family.is_some() {
-            return self.group.is_none() && children.is_empty();
+            return self.group.is_none() && children.is_empty() || self.has_only_daemons();
         }
         // Without exec, init reaps the job. In a container it may never do so, and zombies keep their group alive.
         let is_seen = |group| Process::all().iter().any(|process| process.group == Some(group));
         // A process that forks and ends during one reading of /proc hides its child from that reading.
-        self.running().is_empty() && self.group.is_none_or(is_seen) && self.running().is_empty()
+        self.work().is_empty() && self.group.is_none_or(is_seen) && self.work().is_empty()
+    }
+
+    fn has_only_daemons(&self) -> bool {
+        let found = self.processes();
+        found.has_daemons() && found.work.is_empty() && self.children().into_iter().all(|child| found.is_daemon(child))
+    }
+
+    /// Whether the work and the agents have ended.
+    pub(super) fn is_stopped(&mut self) -> bool {
+        self.is_gone() && self.processes().agents.is_empty()
     }
 
     pub(super) async fn until_gone(&mut self) {
+        self.until(Self::is_gone).await;
+    }
+
+    async fn until(&mut self, is_reached: fn(&mut Self) -> bool) {
         let mut pause = POLL_MIN;
-        while !self.is_gone() {
+        while !is_reached(self) {
             // The holder may wait for days, and each of its checks reads all of /proc. It sleeps on one process instead.
-            let watched = if self.family.is_none() { self.running().pop() } else { None };
+            let watched = if self.family.is_none() { self.work().pop() } else { None };
             match watched.and_then(|process| platform::end_of(process.id)) {
-                Some(end) => end.await,
-                None => sleep(pause).await,
+                Some(end) => drop(timeout(pause, end).await),
+                None => sleep(pause.min(POLL_MAX)).await,
             }
-            pause = POLL_MAX.min(pause * 2);
+            pause = WATCH_TIME_MAX.min(pause * 2);
         }
     }
 
+    /// The processes that can be found, without the daemons.
+    pub(super) fn work(&self) -> Vec<Process> {
+        self.processes().work
+    }
+
     /// The processes that can be found.
-    pub(super) fn running(&self) -> Vec<Process> {
-        let (children, mut all) = (self.children(), Process::all());
+    pub(super) fn processes(&self) -> Sorted {
+        let children = self.children();
+        let is_surely_empty = self.family.is_some() && self.group.is_none() && children.is_empty();
+        let mut all = if is_surely_empty { Vec::new() } else { Process::all() };
         for id in &children {
             if all.iter().all(|process| process.id != *id) {
                 all.push(hidden_child(*id));
@@ -132,13 +169,13 @@ impl<'a> Job<'a> {
         let roots: HashSet<Pid> = roots.map(|process| process.id).collect();
         let below = descendants(&all, &roots);
         all.retain(|process| !process.is_zombie && (roots.contains(&process.id) || below.contains(&process.id)));
-        all
+        Sorted::new(all, self.group, self.leave, self.terminated.as_ref().unwrap_or(&HashSet::new()))
     }
 
     fn terminate_the_rest(&mut self) {
         // List the processes before sending the signal, so that those that a trap starts for its clean-up don't get it.
-        let running = self.running();
-        let is_first = self.terminated.is_none();
+        let running = self.processes().into_stoppable();
+        let is_first = self.terminated.is_none() && self.has_work_in_group();
         let mut terminated = self.terminated.take().unwrap_or_default();
         if is_first {
             self.signal_group(Signal::TERM);
@@ -157,6 +194,11 @@ impl<'a> Job<'a> {
         }
         let _gone = self.group.map(|group| kill_process_group(group, Signal::CONT));
         self.terminated = Some(terminated);
+    }
+
+    /// Whether the group has to be signalled. That is spared only to a daemon of `--leave` that has it to itself.
+    fn has_work_in_group(&self) -> bool {
+        self.leave.is_empty() || self.family.is_none() || !self.has_only_daemons()
     }
 
     fn is_in_group(&self, process: &Process) -> bool {
@@ -180,13 +222,4 @@ fn hidden_child(id: Pid) -> Process {
     let group = nix::unistd::getpgid(Some(nix::unistd::Pid::from_raw(id.as_raw_pid()))).ok();
     let group = group.and_then(|group| Pid::from_raw(group.as_raw()));
     Process { id, name: "a process".to_owned(), parent: Some(getpid()), group, is_zombie: false }
-}
-
-fn descendants(all: &[Process], roots: &HashSet<Pid>) -> HashSet<Pid> {
-    let (mut found, mut generation) = (HashSet::new(), roots.clone());
-    while !generation.is_empty() {
-        let children = all.iter().filter(|process| process.parent.is_some_and(|parent| generation.contains(&parent)));
-        generation = children.map(|child| child.id).filter(|child| found.insert(*child)).collect();
-    }
-    found
 }

@@ -7,6 +7,7 @@ use std::process::Stdio;
 use std::time::{Duration, SystemTime};
 
 use lockstead_client::Lease;
+use rustix::process::Pid;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::args::ExecArgs;
@@ -49,16 +50,19 @@ struct KnownLease {
 }
 
 impl Lock {
-    /// Takes the lock. Breaks with an exit code if it is refused, or if `interrupted` ends first.
+    /// Takes the lock. Breaks with an exit code if it is refused, or if `interrupted` ends first. Of a pool, the
+    /// locks in `failed_on` are the last choice.
     pub(super) async fn take(
         args: &ExecArgs,
         turn: Option<&Turn>,
+        failed_on: &[String],
         times: Times,
         children: &Children,
         interrupted: impl Future<Output = Exit>,
     ) -> Result<ControlFlow<Exit, Self>, Failure> {
         let mut interrupted = pin!(interrupted);
         if let Backend::Directory(directory) = args.backend.resolve()? {
+            let args = &args.clone().preferring_others(failed_on);
             let file = tokio::select! {
                 taken = HeldFile::take(args, &directory) => taken?,
                 exit = &mut interrupted => ControlFlow::Break(exit),
@@ -68,7 +72,7 @@ impl Lock {
                 ControlFlow::Break(exit) => return Ok(ControlFlow::Break(exit)),
             };
             // This holder may outlive exec, and must not keep the caller's pipe open then.
-            let (holder, mut messages) = start_holder(children, None, Stdio::null())?;
+            let (holder, mut messages) = start_holder(children, None, &[], Stdio::null())?;
             // Wait until the holder has set its process name. An enclosing exec recognises this exec by that name, and
             // would otherwise signal the command itself.
             tokio::select! {
@@ -78,7 +82,7 @@ impl Lock {
             let (name, fence, kind) = (file.name.clone(), file.fence(), Kind::File(file));
             return Ok(ControlFlow::Continue(Self { name, fence, period: None, holder, messages, kind }));
         }
-        let (holder, mut messages) = start_holder(children, turn, Stdio::inherit())?;
+        let (holder, mut messages) = start_holder(children, turn, failed_on, Stdio::inherit())?;
         let message = tokio::select! {
             biased;
             exit = interrupted => {
@@ -111,6 +115,19 @@ impl Lock {
 
     pub(super) fn is_file(&self) -> bool {
         matches!(self.kind, Kind::File(_))
+    }
+
+    /// Tells the holder which process group the command will have.
+    pub(super) async fn announce_start(&mut self, group: Pid) {
+        let locked_files = if let Kind::File(file) = &self.kind { file.descriptors() } else { Vec::new() };
+        self.tell_holder(&ExecMessage::Started { group: group.as_raw_pid(), fence: self.fence, locked_files }).await;
+    }
+
+    /// Frees a file lock before exec and the job's daemons have ended.
+    pub(super) fn unlock_file(self) {
+        if let Kind::File(file) = self.kind {
+            file.unlock();
+        }
     }
 
     pub(super) async fn tell_holder(&mut self, message: &ExecMessage) {
@@ -171,9 +188,15 @@ impl KnownLease {
     }
 }
 
-fn start_holder(children: &Children, turn: Option<&Turn>, stderr: Stdio) -> Result<(Started, Messages), Failure> {
+fn start_holder(
+    children: &Children,
+    turn: Option<&Turn>,
+    failed_on: &[String],
+    stderr: Stdio,
+) -> Result<(Started, Messages), Failure> {
     let mut command = this_program("exec-hold");
     command.args(turn.map(|turn| format!("--turn={}", serde_json::json!(turn))));
+    command.args(failed_on.iter().map(|name| format!("--failed-on={name}")));
     let mut words = std::env::args_os().collect();
     move_behind_command(&mut words, 1);
     command.args(words.iter().skip(2)).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(stderr);

@@ -13,14 +13,17 @@
 //!
 //! Invariants:
 //! 1. While the job runs, exec knows a lease that is not over, or is about to stop the job.
-//! 2. The lock is released only once the whole job is gone.
+//! 2. The lock is released only once the whole job is gone, except for its [`daemons`].
+//! 3. A further run meets no lock and no work of the one before it, and a retry gets the same [`inputs`].
 
 mod args;
 mod children;
 mod command;
+mod daemons;
 mod declare;
 mod holder;
 mod in_the_way;
+mod inputs;
 mod job;
 mod lock;
 mod messages;
@@ -39,6 +42,7 @@ use crate::output::{Exit, Failure, format_duration};
 use crate::runtime::on_this_thread;
 use children::Children;
 use declare::Declaration;
+use inputs::Inputs;
 use schedule::Schedule;
 use supervisor::Supervisor;
 use times::Times;
@@ -55,6 +59,7 @@ const KEEP_MIN: Duration = Duration::from_millis(100);
 pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
     let args = &args.clone().with_name_of_pool()?;
     args.warn_if_the_name_is_missing();
+    args.warn_if_the_schedule_is_missing();
     let times = Times::of(args)?;
     args.terms.check(&args.name)?;
     if args.keep.is_some_and(|keep| keep < KEEP_MIN) {
@@ -63,6 +68,7 @@ pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
     if args.keep.is_some_and(|keep| args.wait.length().is_none_or(|wait| wait >= keep)) {
         return Err(Failure::usage("--wait must be shorter than --keep, or the command runs twice in one period"));
     }
+    let inputs = if args.repeat || args.retries > 0 { Inputs::inherited() } else { Inputs::default() };
     let scheduled = match Schedule::of(args)? {
         None => None,
         Some(schedule) => match args.backend.resolve()? {
@@ -72,5 +78,5 @@ pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
             }
         },
     };
-    on_this_thread(async { Supervisor::new(args, times, &Children::watch()?)?.run(scheduled).await })
+    on_this_thread(async { Supervisor::new(args, times, inputs, &Children::watch()?)?.run(scheduled).await })
 }

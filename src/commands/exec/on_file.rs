@@ -1,28 +1,35 @@
 //! A file lock for `lockstead exec`.
 //!
-//! Exec, the holder and the job all have the locked files open, and nobody unlocks them. So the kernel frees the lock when
-//! the last of them has ended.
+//! Exec, the holder and the job all have the locked files open, so the kernel frees the lock when the last of them has
+//! ended. The files are unlocked only if a process that has them outlives the job: exec before a retry, or a daemon.
 
+use std::mem::ManuallyDrop;
 use std::ops::ControlFlow;
+use std::os::fd::{AsRawFd, RawFd};
 use std::path::Path;
 use std::time::Duration;
 
 use lockstead_flock::{AcquireError, AcquireOptions, FileLock, LockDir, Owner, POLL_INTERVAL};
+use rustix::io::{FdFlags, fcntl_setfd};
+use rustix::process::{Pid, getpid};
 use tokio::time::{Instant, sleep};
 
 use super::args::ExecArgs;
+use super::daemons::Sorted;
 use super::refusal::{self, SAY_AFTER};
 use crate::holders::file_locks::held_line;
 use crate::holders::{labels, none_is_free};
 use crate::output::{Exit, Failure, quoted, say};
-use crate::system::mark;
+use crate::system::processes::Process;
+use crate::system::{mark, platform};
 
 /// How often exec checks that the locked files are in place.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) struct HeldFile {
     pub(super) name: String,
-    lock: &'static FileLock,
+    /// A drop would unlock the files for the job too.
+    lock: ManuallyDrop<FileLock>,
     is_reported: bool,
 }
 
@@ -66,8 +73,9 @@ impl HeldFile {
             let owner = Owner { op_id: name.clone(), ..options.owner.clone() };
             match locks.acquire(&name, AcquireOptions { owner, ..options.clone() }) {
                 Ok(lock) => {
-                    let lock = lock.share_with_programs().map_err(|error| Failure::new(Exit::Internal, error))?;
-                    return Ok(Ok(Self { name, lock, is_reported: false }));
+                    let inherit = |file| fcntl_setfd(file, FdFlags::empty());
+                    lock.descriptors().try_for_each(inherit).map_err(|error| Failure::new(Exit::Internal, error))?;
+                    return Ok(Ok(Self { name, lock: ManuallyDrop::new(lock), is_reported: false }));
                 }
                 Err(busy @ AcquireError::LockHeld { .. }) => first_refusal = first_refusal.or(Some(busy)),
                 Err(error) => return Err(Failure::usage(error)),
@@ -78,6 +86,17 @@ impl HeldFile {
 
     pub(super) fn fence(&self) -> u64 {
         self.lock.fence()
+    }
+
+    pub(super) fn descriptors(&self) -> Vec<RawFd> {
+        self.lock.descriptors().map(|file| file.as_raw_fd()).collect()
+    }
+
+    /// Frees the lock, whoever else has the files open.
+    pub(super) fn unlock(self) {
+        if let Err(error) = ManuallyDrop::into_inner(self.lock).release() {
+            say(&error.to_string());
+        }
     }
 
     /// Whether others are still kept out. A removed file is reported once.
@@ -93,6 +112,21 @@ impl HeldFile {
     pub(super) async fn until_lost(&mut self) {
         while self.check() {
             sleep(CHECK_INTERVAL).await;
+        }
+    }
+}
+
+/// In the holder, once the job's work has ended: frees the lock if only the job's daemons would keep it.
+#[expect(deprecated, reason = "the successor of `flock` needs an owned descriptor, and these are inherited")]
+pub(super) fn unlock_for_daemons(locked_files: &[RawFd], job: &Sorted, exec: Pid) {
+    let has_lock = |process: &Process| {
+        locked_files.iter().any(|file| process.has_locked(format!("{}/{file}", platform::DESCRIPTORS).as_ref()))
+    };
+    // The holder doesn't know a process of the job that has left both its group and its mark behind.
+    let is_unknown = |process: &&Process| ![getpid(), exec].contains(&process.id) && !job.is_daemon(process.id);
+    if job.has_daemons() && !Process::all().iter().filter(is_unknown).any(has_lock) {
+        for file in locked_files {
+            let _kept_by_the_daemons = nix::fcntl::flock(*file, nix::fcntl::FlockArg::Unlock);
         }
     }
 }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
 use super::args::ExecArgs;
-use crate::options::schedule::{now, timetable};
+use crate::options::schedule::{now, quiet_timetable, timetable};
 use crate::output::{Failure, format_duration};
 
 /// The longest sleep. Timers stand still while the machine is suspended, and don't follow a clock that is set.
@@ -20,6 +20,8 @@ const SLEEP_MAX: Duration = Duration::from_secs(1);
 /// The schedule of an exec, checked.
 pub(super) struct Schedule {
     timetable: Timetable,
+    /// `--zone`.
+    zone: Option<String>,
     /// The start of the first period that has not been tried yet.
     due: WallTime,
     /// The last reading of the clock.
@@ -49,7 +51,7 @@ impl Schedule {
         let late = Duration::from_millis(seen.0.saturating_sub(present.begins.0));
         let may_catch_up = args.catch_up && args.start_within.is_none_or(|limit| late <= limit);
         let due = if may_catch_up || present.begins > seen { present.begins } else { present.ends };
-        Ok(Some(Self { timetable, due, seen, present, start_within: args.start_within }))
+        Ok(Some(Self { timetable, zone: args.zone.clone(), due, seen, present, start_within: args.start_within }))
     }
 
     /// The only turn of an exec without `--repeat`.
@@ -75,6 +77,8 @@ impl Schedule {
                 self.due = self.due.min(self.period_at(now)?.ends);
             }
             if now >= self.due {
+                // The holder reads the host's zone anew for each request, and the zone's data may have been updated.
+                self.timetable = quiet_timetable(self.timetable.schedule().expression.as_str(), self.zone.as_deref())?;
                 let Period { begins, ends } = self.period_at(now)?;
                 self.due = ends;
                 return Ok(Turn { at: begins, begins, ends: Some(ends), start_within: self.start_within });

@@ -17,6 +17,7 @@ use super::args::ExecArgs;
 use super::children::{Children, Started};
 use super::command;
 use super::holder::GIVE_UP_TIME_MAX;
+use super::inputs::Inputs;
 use super::job::Job;
 use super::lock::Lock;
 use super::messages::ExecMessage;
@@ -44,8 +45,7 @@ pub(super) struct Supervisor<'a> {
     terminal: Option<Terminal>,
     /// The last signal that asked for the end.
     interruption: Option<Received>,
-    /// The last run found at its end that it had its lock no more.
-    was_lock_gone: bool,
+    inputs: Inputs,
 }
 
 /// One run of the command.
@@ -54,29 +54,60 @@ struct Run<'a> {
     command: Started,
     job: Job<'a>,
     relay: Option<Relay>,
+    /// Whether `--retries` has another run left.
+    has_retry_left: bool,
+    /// The command's own exit, if it has ended by itself.
+    command_exit: Option<Exit>,
+}
+
+/// The end of a run.
+struct Ran {
+    exit: Exit,
+    /// Whether it has failed so that a retry makes sense, and one is left.
+    wants_retry: bool,
+    /// The lock that it had.
+    name: String,
+}
+
+impl Run<'_> {
+    /// A command that exited with 0 has done its work, whatever became of the processes that it left.
+    fn wants_retry(&self) -> bool {
+        self.has_retry_left && self.command_exit.is_none_or(|exit| !matches!(exit.code(), 0 | 126 | 127 | 130 | 131))
+    }
 }
 
 /// The job has to be stopped.
 struct LockLost;
 
 impl<'a> Supervisor<'a> {
-    pub(super) fn new(args: &'a ExecArgs, times: Times, children: &'a Children) -> Result<Self, Failure> {
+    pub(super) fn new(
+        args: &'a ExecArgs,
+        times: Times,
+        inputs: Inputs,
+        children: &'a Children,
+    ) -> Result<Self, Failure> {
         let terminal = Terminal::of_this_process();
         let passed_on = [SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGURG, SIGUSR1, SIGUSR2, SIGWINCH];
         let job_control = terminal.iter().flat_map(|_| [SIGTSTP, SIGTTIN, SIGTTOU]);
         let inbox = Inbox::open(passed_on.into_iter().chain(job_control))?;
-        Ok(Self { args, times, children, inbox, terminal, interruption: None, was_lock_gone: false })
+        Ok(Self { args, times, children, inbox, terminal, interruption: None, inputs })
     }
 
     /// Takes the lock. A grant that has too little time left, and can't be renewed, is given back and asked for again.
-    async fn take_lock(&mut self, turn: Option<&Turn>) -> Result<ControlFlow<Exit, Lock>, Failure> {
+    async fn take_lock(
+        &mut self,
+        turn: Option<&Turn>,
+        failed_on: &[String],
+    ) -> Result<ControlFlow<Exit, Lock>, Failure> {
         let mut is_retry = false;
         let too_late =
             |why| ControlFlow::Break(Failure::new(Exit::Busy, format!("the command is not started: {why}")).report());
         loop {
             // A late start asks too: the period may be done, and otherwise the job must get a record to become overdue.
             let mut lock =
-                match Lock::take(self.args, turn, self.times, self.children, self.until_interrupted()).await? {
+                match Lock::take(self.args, turn, failed_on, self.times, self.children, self.until_interrupted())
+                    .await?
+                {
                     ControlFlow::Continue(lock) => lock,
                     refused @ ControlFlow::Break(_) => return Ok(refused),
                 };
@@ -88,7 +119,7 @@ impl<'a> Supervisor<'a> {
                 },
             }
             let (name, ttl) = (quoted(&lock.name), format_duration(self.times.ttl));
-            let is_given_back = self.dismiss_holder(lock, ExecMessage::Unused).await == Some(Exit::Done.code());
+            let is_given_back = self.dismiss_holder(&mut lock, ExecMessage::Unused).await == Some(Exit::Done.code());
             if let Some(interruption) = self.interruption {
                 return Ok(ControlFlow::Break(interruption.signal.into()));
             }
@@ -106,38 +137,66 @@ impl<'a> Supervisor<'a> {
         }
     }
 
-    async fn run_job(&mut self, lock: Lock) -> Result<Exit, Failure> {
-        let mut run = self.start(lock).await?;
-        let (name, time_max) = (quoted(&run.lock.name), self.args.max_time.unwrap_or(Duration::MAX));
-        let Ok(end) = timeout(time_max, self.until_job_ends(&mut run)).await else {
-            say(&format!("{name} has run for {}, its --max-time: stopping the command", format_duration(time_max)));
-            run.relay.iter().for_each(|relay| relay.process.send(Signal::KILL));
-            self.stop(&mut run, &format!("The lock {name} stays held until they end")).await;
-            self.take_terminal_back(&run);
-            return Ok(self.end_hold(run.lock, Exit::TimedOut).await);
-        };
+    async fn run_job(&mut self, lock: Lock, retries_left: u16) -> Result<Ran, Failure> {
+        self.inputs.begin_run()?;
+        let mut run = self.start(lock, retries_left).await?;
+        let (end, name) = (self.supervise(&mut run).await, run.lock.name.clone());
+        self.inputs.end_run();
         let Ok(mut exit) = end else {
-            run.relay.iter().for_each(|relay| relay.process.send(Signal::KILL));
-            self.stop(&mut run, &format!("The lock {name} was lost, so another job may run at the same time")).await;
-            self.take_terminal_back(&run);
-            say(&format!("the lock {name} was lost, so the command was stopped"));
-            self.dismiss_holder(run.lock, ExecMessage::GiveUp).await;
-            return Ok(Exit::Lost);
+            say(&format!("the lock {} was lost, so the command was stopped", quoted(&name)));
+            self.dismiss_holder(&mut run.lock, ExecMessage::GiveUp).await;
+            // An operator may have broken the lock, and then wants the job to stop.
+            return Ok(Ran { exit: Exit::Lost, wants_retry: false, name });
         };
-        if !run.job.is_gone() {
-            if self.leaves_processes_running(&run) {
-                run.lock.tell_holder(&ExecMessage::Linger).await;
-                return Ok(exit);
+        if run.lock.is_file() && !run.job.is_gone() {
+            run.lock.tell_holder(&ExecMessage::Linger).await;
+            return Ok(Ran { exit, wants_retry: false, name });
+        }
+        if exit.code() == 0 && run.lock.period.is_some() && self.inputs.was_last_run_empty() {
+            say("the run has failed, because earlier runs had used up its input");
+            exit = Exit::Usage;
+        }
+        let (exit, was_held) = self.end_hold(&mut run.lock, exit).await;
+        let wants_retry = run.wants_retry() && was_held && self.interruption.is_none();
+        if wants_retry || run.job.processes().has_daemons() {
+            run.lock.unlock_file();
+        }
+        Ok(Ran { exit, wants_retry, name })
+    }
+
+    /// Waits until the job is gone or may be left running, and stops it if necessary.
+    async fn supervise(&mut self, run: &mut Run<'_>) -> Result<Exit, LockLost> {
+        let (name, time_max) = (quoted(&run.lock.name), self.args.max_time.unwrap_or(Duration::MAX));
+        let stays_held = format!("The lock {name} stays held until they end");
+        match timeout(time_max, self.until_job_ends(run)).await {
+            Err(_) => {
+                say(&format!("{name} has run for {}, its --max-time: stopping the command", format_duration(time_max)));
+                self.stop(run, &stays_held).await;
+                Ok(Exit::TimedOut)
             }
-            let left = named(&run.job.running());
-            say(&format!("stopping what the command left running: {left}. --drain sets how long exec waits for it"));
-            self.stop(&mut run, &format!("The lock {name} stays held until they end")).await;
-            if run.lock.period.is_some() && exit.code() == 0 {
-                say("the run has failed, because a part of it had to be stopped");
-                exit = Signal::TERM.into();
+            Ok(Err(LockLost)) => {
+                self.stop(run, &format!("The lock {name} was lost, so another job may run at the same time")).await;
+                Err(LockLost)
+            }
+            Ok(Ok(exit)) if self.leaves_processes_running(run) || run.job.is_stopped() => Ok(exit),
+            Ok(Ok(exit)) => {
+                let is_cut_short = !run.job.is_gone();
+                if is_cut_short {
+                    let left = named(&run.job.work());
+                    say(&format!(
+                        "stopping what the command left running: {left}. --drain sets how long exec waits for it"
+                    ));
+                }
+                self.stop(run, &stays_held).await;
+                if is_cut_short && run.lock.period.is_some() && exit.code() == 0 {
+                    say(
+                        "the run has failed, because a part of it had to be stopped. If that was a daemon, see --leave",
+                    );
+                    return Ok(Signal::TERM.into());
+                }
+                Ok(exit)
             }
         }
-        Ok(self.end_hold(run.lock, exit).await)
     }
 
     /// Waits for the command, and then for its remaining processes as long as `--drain` allows.
@@ -146,21 +205,21 @@ impl<'a> Supervisor<'a> {
         Ok(self.drain(run).await?.filter(|_| exit.code() == 0).unwrap_or(exit))
     }
 
-    /// Ends the hold after a job that has ended with `exit`, and returns the exit of exec.
-    async fn end_hold(&mut self, lock: Lock, exit: Exit) -> Exit {
+    /// Ends the hold after a job that has ended with `exit`. Returns the exit of exec, and whether the lock was still held.
+    async fn end_hold(&mut self, lock: &mut Lock, exit: Exit) -> (Exit, bool) {
         // A command that was interrupted may end with 0, too.
         let has_succeeded = exit.code() == 0 && self.interruption.is_none();
         if has_succeeded && lock.period.is_some() {
             return match self.dismiss_holder(lock, ExecMessage::Done).await {
-                Some(0) => exit,
+                Some(0) => (exit, true),
                 // The holder has said why.
-                Some(code) if code == Exit::Lost.code() => Exit::Lost,
+                Some(code) if code == Exit::Lost.code() => (Exit::Lost, false),
                 _ => {
                     say(&format!(
                         "{}: the success is not confirmed, so the job may run again",
                         quoted(&self.args.name)
                     ));
-                    Exit::Lost
+                    (Exit::Lost, false)
                 }
             };
         }
@@ -173,20 +232,20 @@ impl<'a> Supervisor<'a> {
             _ => ExecMessage::Release(Some(exit.code())),
         };
         let code = self.dismiss_holder(lock, order).await;
-        self.was_lock_gone = code == Some(Exit::Busy.code());
-        if code == Some(Exit::Lost.code()) { Exit::Lost } else { exit }
+        if code == Some(Exit::Lost.code()) { (Exit::Lost, false) } else { (exit, code != Some(Exit::Busy.code())) }
     }
 
-    async fn start(&self, mut lock: Lock) -> Result<Run<'a>, Failure> {
+    async fn start(&self, mut lock: Lock, retries_left: u16) -> Result<Run<'a>, Failure> {
         let command = command::prepare(self.args, &lock, self.inbox.inherited_mask, self.children).await?;
-        lock.tell_holder(&ExecMessage::Started { group: command.id.as_raw_pid(), fence: lock.fence }).await;
+        lock.announce_start(command.id).await;
         let mut relay = None;
         if let Some(terminal) = &self.terminal {
             relay = Some(Relay::start(self.children, command.id, terminal.own_group)?);
             terminal.lend_unless_shared(command.id);
         }
         command.send(Signal::CONT);
-        Ok(Run { job: Job::of_this_exec(self.children, command.clone(), lock.fence), lock, command, relay })
+        let job = Job::of_this_exec(self.children, command.clone(), lock.fence, &self.args.leave);
+        Ok(Run { lock, command, job, relay, has_retry_left: retries_left > 0, command_exit: None })
     }
 
     async fn until_command_ends(&mut self, run: &mut Run<'_>) -> Result<Exit, LockLost> {
@@ -200,6 +259,7 @@ impl<'a> Supervisor<'a> {
                 status = self.children.until_ended(&run.command) => break status,
             }
         };
+        run.command_exit = Some(Exit::of(status));
         // The POSIX form recognises Ctrl-C only while the command's group has the terminal.
         if !cfg!(posix_form) {
             self.take_terminal_back(run);
@@ -230,7 +290,7 @@ impl<'a> Supervisor<'a> {
                 () = &mut slow, if !is_announced && !self.args.quiet => {
                     is_announced = true;
                     let limit = limit.map_or_else(String::new, |limit| format!(" up to {}", format_duration(limit)));
-                    let left = named(&run.job.running());
+                    let left = named(&run.job.work());
                     if !run.job.is_gone() {
                         say(&format!("the command has ended; waiting{limit} for {left}"));
                     }
@@ -251,28 +311,27 @@ impl<'a> Supervisor<'a> {
     }
 
     /// Whether the processes that outlive the command may go on and keep the file lock. They can't if exec is PID 1,
-    /// because the kernel kills them when it exits.
+    /// because the kernel kills them when it exits. Nor can they before a retry, which needs the lock.
     fn leaves_processes_running(&self, run: &Run<'_>) -> bool {
-        run.lock.is_file() && self.interruption.is_none() && !getpid().is_init()
+        run.lock.is_file() && self.interruption.is_none() && !getpid().is_init() && !run.wants_retry()
     }
 
     /// Stops the job, and waits for any processes that can't be stopped.
     async fn stop(&mut self, run: &mut Run<'_>, consequence: &str) {
+        run.relay.iter().for_each(|relay| relay.process.send(Signal::KILL));
         run.job.stop(self.times, run.lock.lease()).await;
         if !run.job.is_gone() {
-            say(&format!(
-                "{} can't be stopped (do they run as another user?). {consequence}",
-                named(&run.job.running())
-            ));
+            say(&format!("{} can't be stopped (do they run as another user?). {consequence}", named(&run.job.work())));
             run.job.until_gone().await;
         }
         while let Some(received) = self.inbox.take() {
             self.pass_on(run, received);
         }
+        self.take_terminal_back(run);
     }
 
     /// Gives the holder its last order, and returns its exit code. A signal ends the wait, and the holder goes on alone.
-    async fn dismiss_holder(&mut self, mut lock: Lock, order: ExecMessage) -> Option<u8> {
+    async fn dismiss_holder(&mut self, lock: &mut Lock, order: ExecMessage) -> Option<u8> {
         lock.tell_holder(&order).await;
         let time_max = match order {
             ExecMessage::GiveUp => GIVE_UP_TIME_MAX,

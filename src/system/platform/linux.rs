@@ -1,16 +1,18 @@
-//! The Linux form: signalfd, pidfd, `prctl` and `/proc`.
+//! The Linux form: signalfd, pidfd, inotify, `prctl` and `/proc`.
 
 use std::future::pending;
-use std::os::fd::{AsRawFd, RawFd};
+use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use nix::libc::SI_KERNEL;
 use nix::sys::signal::{SigSet, Signal as Maskable};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
+use rustix::fs::{FileType, inotify};
 use rustix::process::{
-    Pid, PidfdFlags, Signal, getpid, kill_current_process_group, pidfd_open, set_child_subreaper,
-    set_parent_process_death_signal,
+    Pid, PidfdFlags, PidfdGetfdFlags, Signal, getpid, kill_current_process_group, pidfd_getfd, pidfd_open,
+    set_child_subreaper, set_parent_process_death_signal,
 };
 use tokio::io::unix::AsyncFd;
 
@@ -84,6 +86,40 @@ pub(crate) fn set_own_name(name: &str) {
 /// Whether a descriptor is surely no file of this directory, whose path is canonical.
 pub(crate) fn is_outside(descriptor: RawFd, directory: &Path) -> bool {
     fs::read_link(format!("{DESCRIPTORS}/{descriptor}")).is_ok_and(|file| file.parent() != Some(directory))
+}
+
+/// A copy of an inherited descriptor that shares its offset. `None` if the kernel refuses, as it does in many containers.
+pub(crate) fn duplicate(descriptor: RawFd) -> Option<OwnedFd> {
+    pidfd_getfd(pidfd_open(getpid(), PidfdFlags::empty()).ok()?, descriptor, PidfdGetfdFlags::empty()).ok()
+}
+
+/// A watch for reads from a pipe, a socket or a file, by any process.
+pub(crate) struct ReadWatch(OwnedFd);
+
+impl ReadWatch {
+    /// `None` if the kernel would not report them: the file is another user's, or this kernel has no events for its type.
+    pub(crate) fn of(file: impl AsFd, kind: FileType) -> Option<Self> {
+        let events = Self(inotify::init(inotify::CreateFlags::CLOEXEC | inotify::CreateFlags::NONBLOCK).ok()?);
+        let add =
+            |file: RawFd| inotify::add_watch(&events.0, format!("{DESCRIPTORS}/{file}"), inotify::WatchFlags::ACCESS);
+        let (reader, writer): (OwnedFd, OwnedFd) = if kind == FileType::Socket {
+            UnixStream::pair().map(|(reader, writer)| (reader.into(), writer.into())).ok()?
+        } else {
+            io::pipe().map(|(reader, writer)| (reader.into(), writer.into())).ok()?
+        };
+        let trial = add(reader.as_raw_fd()).ok()?;
+        rustix::io::write(&writer, &[0]).and_then(|_| rustix::io::read(&reader, &mut [0])).ok()?;
+        let works = events.take();
+        inotify::remove_watch(&events.0, trial).and_then(|()| add(file.as_fd().as_raw_fd())).ok()?;
+        // The removal is an event too.
+        events.take();
+        works.then_some(events)
+    }
+
+    /// Whether there was a read since the last call. The kernel merges equal events, so one call takes all.
+    pub(crate) fn take(&self) -> bool {
+        rustix::io::read(&self.0, &mut [0; 1_024]).is_ok()
+    }
 }
 
 #[expect(deprecated, reason = "`AsyncFd::new` is sound for an owned descriptor, and its successor is unsafe")]

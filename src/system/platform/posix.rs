@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::future::{Pending, poll_fn};
-use std::os::fd::RawFd;
+use std::os::fd::{AsFd, OwnedFd, RawFd};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::task::Poll;
@@ -12,6 +12,7 @@ use std::{env, fs, io, iter, thread};
 use futures::task::AtomicWaker;
 use nix::errno::Errno;
 use nix::sys::signal::{SigSet, Signal as Maskable};
+use rustix::fs::FileType;
 use rustix::process::{Pid, Signal, getpid, kill_current_process_group, kill_process};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -103,4 +104,22 @@ pub(crate) fn set_own_name(_name: &str) {}
 /// A descriptor doesn't tell its path, so any regular file may be one of the directory.
 pub(crate) fn is_outside(descriptor: RawFd, _directory: &Path) -> bool {
     fs::metadata(format!("{DESCRIPTORS}/{descriptor}")).is_ok_and(|file| !file.is_file())
+}
+
+/// On macOS, opening a descriptor's file makes such a copy.
+pub(crate) fn duplicate(descriptor: RawFd) -> Option<OwnedFd> {
+    cfg!(target_os = "macos").then(|| fs::File::open(format!("{DESCRIPTORS}/{descriptor}")).ok().map(OwnedFd::from))?
+}
+
+/// There is no such watch.
+pub(crate) enum ReadWatch {}
+
+impl ReadWatch {
+    pub(crate) fn of(_file: impl AsFd, _kind: FileType) -> Option<Self> {
+        None
+    }
+
+    pub(crate) fn take(&self) -> bool {
+        match *self {}
+    }
 }

@@ -1,6 +1,5 @@
 //! The loops of exec: `--retries`, `--repeat`, and the periods of a schedule.
 
-use std::future::pending;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
@@ -74,7 +73,10 @@ impl Supervisor<'_> {
     ) -> Result<Exit, Failure> {
         if self.args.overdue_after.is_some() {
             tokio::select! {
-                () = declaration.send() => {}
+                sent = declaration.send() => if let Err(refusal) = sent {
+                    // The acquire has the last word.
+                    say(&format!("warning: {}", refusal.message));
+                },
                 exit = self.until_interrupted() => return Ok(exit),
             }
         }
@@ -92,22 +94,20 @@ impl Supervisor<'_> {
         // With `--catch-up` the first run begins at once, and would change the schedule before the declaration does.
         if self.args.catch_up {
             tokio::select! {
-                () = declaration.send() => {}
+                sent = declaration.send() => if let Err(refusal) = sent {
+                    return refusal.report();
+                },
                 exit = self.until_interrupted() => return stopped(exit),
             }
         }
         loop {
-            let declaring = async {
-                declaration.until_answered().await;
-                pending().await
-            };
             let turn = tokio::select! {
                 biased;
                 exit = self.until_interrupted() => return stopped(exit),
                 turn = schedule.next_turn() => turn,
-                never = declaring => never,
+                refusal = declaration.until_refused() => Err(refusal),
             };
-            let turn = match turn {
+            let turn = match self.check_inputs().and(turn) {
                 Ok(turn) => turn,
                 Err(failure) => return failure.report(),
             };
@@ -122,6 +122,9 @@ impl Supervisor<'_> {
             if self.interruption.is_some() {
                 return exit;
             }
+            if let Err(used_up) = self.check_inputs().map_err(Failure::report) {
+                return if exit.code() == 0 { used_up } else { exit };
+            }
             if exit.code() != 0 {
                 let (period, code) = (rfc3339(turn.at), exit.code());
                 say(&format!(
@@ -131,21 +134,32 @@ impl Supervisor<'_> {
         }
     }
 
+    /// Fails if further periods would be recorded for runs without their input.
+    fn check_inputs(&self) -> Result<(), Failure> {
+        let Some(name) = self.inputs.used_up() else { return Ok(()) };
+        Err(Failure::usage(format!(
+            "the command has read the pipe on {name} to its end, so further runs would get nothing. With --repeat, give the \
+             input as a file on stdin"
+        )))
+    }
+
     /// Takes the lock and runs the command. After a failure it does both again, as often as `--retries` allows. The lock is
     /// free during each pause, so the failure is on record, and a host that waits may run the job meanwhile.
     async fn try_with_retries(&mut self, turn: Option<&Turn>) -> Result<Tried, Failure> {
-        let mut exit = match self.take_lock(turn).await? {
-            ControlFlow::Continue(lock) => self.run_job(lock).await?,
+        let (mut pause, retries, mut failed_on) = (RETRY_PAUSE_MIN, self.args.retries, Vec::new());
+        let mut ran = match self.take_lock(turn, &failed_on).await? {
+            ControlFlow::Continue(lock) => self.run_job(lock, retries).await?,
             ControlFlow::Break(exit) => return Ok(Tried::Refused(exit)),
         };
-        let (mut pause, retries) = (RETRY_PAUSE_MIN, self.args.retries);
         for retry in 1..=retries {
-            // An operator may have broken a lock that is lost, and then wants the job to stop.
-            let is_lost = exit == Exit::Lost || self.was_lock_gone;
-            if self.interruption.is_some() || is_lost || matches!(exit.code(), 0 | 126 | 127 | 130 | 131) {
+            if !ran.wants_retry {
                 break;
             }
-            let failed = format!("the command failed with exit code {}", exit.code());
+            let failed = format!("the command failed with exit code {}", ran.exit.code());
+            if let Some(why) = self.inputs.obstacle_to_retry() {
+                say(&format!("{failed}, and is not retried: {why}"));
+                break;
+            }
             if turn.is_some_and(|turn| !turn.allows_retry_after(pause)) {
                 say(&format!("{failed}, and it is too late in its period for a retry"));
                 break;
@@ -155,14 +169,17 @@ impl Supervisor<'_> {
                 () = sleep(pause) => pause = RETRY_PAUSE_MAX.min(pause * 2),
                 signal = self.until_interrupted() => return Ok(Tried::Refused(signal)),
             }
-            match self.take_lock(turn).await.unwrap_or_else(|failure| ControlFlow::Break(failure.report())) {
-                ControlFlow::Continue(lock) => exit = self.run_job(lock).await?,
+            failed_on.retain(|name| *name != ran.name);
+            failed_on.push(ran.name.clone());
+            match self.take_lock(turn, &failed_on).await.unwrap_or_else(|failure| ControlFlow::Break(failure.report()))
+            {
+                ControlFlow::Continue(lock) => ran = self.run_job(lock, retries - retry).await?,
                 ControlFlow::Break(signal) if self.interruption.is_some() => return Ok(Tried::Refused(signal)),
                 // The cluster may be back for the next retry.
                 ControlFlow::Break(refusal) if refusal.code() == Exit::Unavailable.code() => {}
                 ControlFlow::Break(_) => break,
             }
         }
-        Ok(Tried::Ran(exit))
+        Ok(Tried::Ran(ran.exit))
     }
 }

@@ -1,0 +1,67 @@
+//! The daemons among a job's processes. They are not its work, so exec doesn't wait for them.
+//!
+//! A process is a daemon if it has such a name and has detached: it leads a session, or its parent has ended. So with
+//! `--leave adb`, adb's server is one, and an `adb install` that a script waits for is not.
+
+use std::collections::HashSet;
+
+use nix::unistd::getsid;
+use rustix::process::Pid;
+
+use crate::system::processes::{Process, descendants};
+
+/// Programs that GnuPG and SSH leave running to keep keys and connections.
+const AGENTS: [&str; 6] = ["gpg-agent", "dirmngr", "keyboxd", "scdaemon", "tpm2daemon", "ssh-agent"];
+
+/// The processes of a job. A daemon's descendants go with it.
+pub(super) struct Sorted {
+    pub(super) work: Vec<Process>,
+    /// They are stopped whenever the work would be.
+    pub(super) agents: Vec<Process>,
+    /// Those of `--leave`, which live on.
+    pub(super) left: Vec<Process>,
+}
+
+impl Sorted {
+    /// `command` is never a daemon. Nor is a process left that exec has begun to stop, although that may have made it an
+    /// orphan.
+    pub(super) fn new(mut work: Vec<Process>, command: Option<Pid>, leave: &[String], stopping: &HashSet<Pid>) -> Self {
+        let left = take_daemons(&mut work, command, |process| {
+            leave.iter().any(|name| process.is_named(name)) && !stopping.contains(&process.id)
+        });
+        let agents = take_daemons(&mut work, command, |process| AGENTS.iter().any(|name| process.is_named(name)));
+        Self { work, agents, left }
+    }
+
+    pub(super) fn has_daemons(&self) -> bool {
+        !self.agents.is_empty() || !self.left.is_empty()
+    }
+
+    pub(super) fn is_daemon(&self, id: Pid) -> bool {
+        self.agents.iter().chain(&self.left).any(|daemon| daemon.id == id)
+    }
+
+    pub(super) fn into_stoppable(self) -> Vec<Process> {
+        [self.work, self.agents].concat()
+    }
+}
+
+fn take_daemons(all: &mut Vec<Process>, command: Option<Pid>, is_named: impl Fn(&Process) -> bool) -> Vec<Process> {
+    let has_detached = |process: &Process| {
+        let id = nix::unistd::Pid::from_raw(process.id.as_raw_pid());
+        getsid(Some(id)) == Ok(id) || all.iter().all(|other| Some(other.id) != process.parent)
+    };
+    let daemons =
+        all.iter().filter(|process| Some(process.id) != command && is_named(process) && has_detached(process));
+    let daemons: HashSet<Pid> = daemons.map(|process| process.id).collect();
+    let below = descendants(all, &daemons);
+    all.extract_if(.., |process| daemons.contains(&process.id) || below.contains(&process.id)).collect()
+}
+
+/// Reads a value of `--leave`.
+pub(super) fn parse_name(name: &str) -> Result<String, &'static str> {
+    if name.is_empty() || name.contains(['/', ',']) || name.trim() != name {
+        return Err("give one program's name without its directory, as `ps -e` shows it. Repeat --leave for others");
+    }
+    Ok(name.to_owned())
+}
