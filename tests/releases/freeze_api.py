@@ -23,7 +23,7 @@ FOREIGN = [
     *("serde::Serialize", "serde::de::DeserializeOwned", "rustls::pki_types::ServerName"),
     *("std::time::SystemTime", "serde_json::value::RawValue", "lockstead_client::api", "lockstead_core::history"),
     *(f"lockstead_core::events::{name}" for name in ("Change", "Position", "Watched")),
-    *(f"lockstead_core::jobs::{name}" for name in ("Job", "JobAction", "JobChange", "Run")),
+    *(f"lockstead_core::jobs::{name}" for name in ("Job", "JobAction", "JobChange", "JobSetting", "Pause", "Run")),
 ]
 DERIVED = {"Deserialize": "DeserializeOwned", "thiserror::Error": "std::error::Error", "JsonSchema": "Sized"}
 # Traits that name a private type, or a crate that users don't get from us.
@@ -110,6 +110,9 @@ def call(owner, is_async, name, generics, parameters, result):
     called = f"{'Self::' if owner else ''}{name}({arguments})"
     if is_async:
         called += ".await"
+    # Only a method may leave out that its result borrows from the first of several references.
+    if not generics and "&" in result and "it: &Self" in parameters and "&" in "".join(parameters[1:]):
+        generics, parameters[0], result = "<'a>", "it: &'a Self", re.sub(r"&(?!')", "&'a ", result)
     signature = f"{is_async}fn call{generics}({', '.join(parameters)}) -> {result or '()'}"
     return re.sub(r"\bSelf\b", owner, f"{{ {signature} {{ {called} }} }}")
 
@@ -137,6 +140,9 @@ def statements(text, public):
             yield implements(name, [trait.replace("&", "&'static ")])
         elif name in public:
             yield from (call(name, *found) for found in re.findall(FUNCTION, body, re.DOTALL))
+    for name, argument, body in re.findall(r"^impl (\w+)(<\w+>) \{(.*?)^\}", text, re.MULTILINE | re.DOTALL):
+        if name in public:
+            yield from (call(f"{name}::{argument}", *found) for found in re.findall(FUNCTION, body, re.DOTALL))
 
 
 def freeze(source, module):

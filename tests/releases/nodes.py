@@ -13,8 +13,20 @@ sys.path.append(str(Path(__file__).parent.parent / "conformance"))
 
 from cluster import LOOPBACK, Certificates, free_port
 from expect import Unexpected, eventually
+from redisson_clients import LOCK, UNLOCK
 
-__all__ = ["LOOPBACK", "PATIENCE", "Certificates", "Node", "Unexpected", "eventually", "free_port", "require"]
+__all__ = [
+    "LOCK",
+    "LOOPBACK",
+    "PATIENCE",
+    "UNLOCK",
+    "Certificates",
+    "Node",
+    "Unexpected",
+    "eventually",
+    "free_port",
+    "require",
+]
 
 # In seconds. Only a failure takes this long.
 PATIENCE = 60
@@ -105,14 +117,17 @@ class Node:
         return answer
 
     def redis(self, key, *command):
-        """The reply to one command over TLS, as it came."""
+        """The reply to one command, as it came. The API key is needed only with TLS."""
         port = re.findall(r"Redis clients on \S+:(\d+)", self.log.read_text())[-1]
-        plain = socket.create_connection((LOOPBACK, port), timeout=PATIENCE)
-        with self.certificates.context.wrap_socket(plain, server_hostname=LOOPBACK) as connection:
-            for words in ("AUTH", key), command, ("QUIT",):
+        connection, login = socket.create_connection((LOOPBACK, port), timeout=PATIENCE), []
+        if self.certificates:
+            connection = self.certificates.context.wrap_socket(connection, server_hostname=LOOPBACK)
+            login = [("AUTH", key)]
+        with connection:
+            for words in *login, command, ("QUIT",):
                 bulks = "".join(f"${len(word)}\r\n{word}\r\n" for word in words)
                 connection.sendall(f"*{len(words)}\r\n{bulks}".encode())
-            return connection.makefile(newline="").read().removeprefix("+OK\r\n").removesuffix("+OK\r\n")
+            return connection.makefile(newline="").read().removeprefix("+OK\r\n" * len(login)).removesuffix("+OK\r\n")
 
     def lead(self):
         def leads():

@@ -7,12 +7,20 @@ import re
 import subprocess
 import tarfile
 import tempfile
+import time
 from pathlib import Path
+from typing import Any
 
-from nodes import Certificates, Node, require
+from nodes import LOCK, PATIENCE, UNLOCK, Certificates, Node, eventually, require
 
 DAY_MS = 86_400_000
 ACQUIRE, RENEW, RELEASE = (f"/v1/locks/{call}" for call in ("acquire", "renew", "release"))
+DECLARE, PAUSE, RESUME = "/v1/jobs/declare", "/v1/admin/jobs/pause", "/v1/admin/jobs/resume"
+NIGHTLY = {"schedule": "0 3 * * *", "zone": "UTC"}
+
+Json = dict[str, Any]
+Requests = list[tuple[str, Json | None]]
+Commands = list[tuple[str, ...]]
 
 
 def options(binary, command=()):
@@ -115,7 +123,7 @@ def store_jobs(node):
         node.ok(RELEASE, {"name": f"nightly/{result}", "token": runs[result]["token"], "result": result})
     return [
         *((f"/v1/jobs/get?name=nightly/{result}", None) for result in runs),
-        ("/v1/jobs", None),
+        ("/v1/jobs?prefix=nightly/", None),
         *((ACQUIRE, due | {"name": f"nightly/{result}"}) for result in ("done", "running")),
         (ACQUIRE, due | {"name": "nightly/done", "zone": "Asia/Tokyo"}),
         (RELEASE, {"name": "nightly/running", "token": runs["running"]["token"], "result": "done"}),
@@ -134,13 +142,103 @@ def store_redis_lock(node, key):
     return [("GET", "redis/lock"), ("SET", "redis/lock", "another", "NX", "PX", "1000"), ("DEL", "redis/lock")]
 
 
+def run_job(node: Node, name: str, due: Json, **end: object) -> None:
+    run = node.ok(ACQUIRE, due | {"name": name, "metadata": {"host": "web-3"}})
+    node.ok(RELEASE, {"name": name, "token": run["token"], **end})
+
+
+def store_failures(node: Node, prefix: str) -> None:
+    """A failed job for each cause."""
+    run_job(node, f"{prefix}exit-code", NIGHTLY, result="failed", exit_code=3)
+    run_job(node, f"{prefix}timed-out", NIGHTLY, result="timed_out")
+    run = node.ok(ACQUIRE, NIGHTLY | {"name": f"{prefix}broken"})
+    breaking = {"name": run["name"], "fence": run["fence"], "reason": "it hangs", "holder_is_dead": True}
+    node.ok("/v1/admin/locks/break", breaking)
+    node.ok(ACQUIRE, NIGHTLY | {"name": f"{prefix}expired", "ttl_ms": 1_000})
+    eventually("the run expires", lambda: node.ok(f"/v1/jobs/get?name={prefix}expired")["last_failure"], PATIENCE)
+
+
+def store_job_settings(node: Node, prefix: str) -> Requests:
+    """Declared, paused and resumed jobs. The resumed one has missed only a period that began during its pause."""
+    node.ok(DECLARE, NIGHTLY | {"name": f"{prefix}declared"})
+    node.ok(DECLARE, NIGHTLY | {"name": f"{prefix}own-limit", "overdue_after_ms": 90_000})
+    begins = int(time.time()) + 4
+    soon = {"schedule": time.strftime("%S %M %H * * *", time.gmtime(begins))}
+    for name, due in (f"{prefix}paused", NIGHTLY), (f"{prefix}resumed", soon):
+        run_job(node, name, due, result="done")
+        node.ok(PAUSE, {"name": name, "reason": "the database is being moved"})
+    require(time.time() < begins - 1, "the pause came too late: try again on an idle machine")
+    time.sleep(begins + 1 - time.time())
+    node.ok(RESUME, {"name": f"{prefix}resumed"})
+    return [
+        (ACQUIRE, NIGHTLY | {"name": f"{prefix}paused", "at": "2026-01-15T03:00:01Z"}),
+        (DECLARE, NIGHTLY | {"name": f"{prefix}declared"}),
+        (RESUME, {"name": f"{prefix}paused"}),
+    ]
+
+
+def store_misjudged_jobs(node: Node) -> None:
+    """Records that 0.3.0 gets wrong. Later versions must open them, but not repeat its responses."""
+    old_rule = {"zone": "Asia/Almaty", "zone_rule": "<+06>-6", "at": "2026-01-15T03:00:01Z"}
+    run_job(node, "misjudged/moved-zone", NIGHTLY | old_rule, result="done")
+    run_job(node, "misjudged/hidden-failure", NIGHTLY, result="failed", exit_code=3)
+    run_job(node, "misjudged/hidden-failure", NIGHTLY)
+
+
+def store_pool(node: Node, prefix: str) -> Requests:
+    """A full pool, one of whose locks has had an earlier holder."""
+    pool = {"any_of": [f"{prefix}pool/b", f"{prefix}pool/a"], "ttl_ms": DAY_MS}
+    earlier = node.ok(ACQUIRE, pool)
+    repeatable = pool | {"request_id": f"a-request-id-of-{prefix}"}
+    grant = node.ok(ACQUIRE, repeatable)
+    node.ok(RELEASE, {"name": earlier["name"], "token": earlier["token"]})
+    node.ok(ACQUIRE, pool)
+    held = {"name": grant["name"], "token": grant["token"]}
+    return [(ACQUIRE, pool), (ACQUIRE, repeatable), (RENEW, held), (RELEASE, held)]
+
+
+def store_redisson_hold(node: Node, key: str, prefix: str) -> Commands:
+    """A lock that was entered three times and left once, and the latch key of that unlock."""
+    name, field, ttl = f"{prefix}redisson", "a-client:1", str(DAY_MS)
+
+    def unlock(latch: int, holder: str = field) -> tuple[str, ...]:
+        keys = name, f"redisson_lock__channel:{{{name}}}", f"redisson_unlock_latch:{{{name}}}:{latch:032x}"
+        return "EVAL", UNLOCK, "3", *keys, "0", ttl, holder, "PUBLISH", ttl
+
+    lock, count = ("EVAL", LOCK, "1", name, ttl, field), ("HGET", name, field)
+    replies = [node.redis(key, *command) for command in (lock, lock, lock, unlock(1))]
+    require(replies == ["$-1\r\n"] * 3 + [":0\r\n"], f"Redisson's scripts got {replies}")
+    without_effect = [unlock(1), unlock(2, "another:1")]
+    fence = "LOCKSTEAD.FENCE", name, field
+    return [count, *without_effect, lock, count, fence, unlock(3), unlock(4), unlock(5), ("EXISTS", name)]
+
+
+def store_level_3(node: Node, key: str, prefix: str) -> tuple[Requests, Commands]:
+    """Jobs, a pool, Redisson's hold, and their history. The reads come first, because a new end has a new time."""
+    store_failures(node, prefix)
+    changes = store_job_settings(node, prefix) + store_pool(node, prefix)
+    ended = [("SET", f"{prefix}deleted", "a value", "NX", "PX", str(DAY_MS)), ("DEL", f"{prefix}deleted")]
+    require([node.redis(key, *command) for command in ended] == ["+OK\r\n", ":1\r\n"], "SET or DEL failed")
+    reads: Requests = [(f"/v1/{what}?prefix={prefix}", None) for what in ("jobs", "locks/history")]
+    return reads + changes, store_redisson_hold(node, key, prefix)
+
+
+def store_full_key(node: Node, binary: Path) -> str:
+    """Returns an API key that has made as many job records as it may."""
+    key = node.output(binary, "key", "new", "full", "--allow", "acquire:full/*", "--locks-max=1").strip()
+    variables = node.environment() | {"LOCKSTEAD_KEY": key}
+    del variables["LOCKSTEAD_CERT"]
+    subprocess.check_call([binary, "exec", "full/1", "--schedule=@daily", "--zone=UTC", "--", "true"], env=variables)
+    return key
+
+
 def record(binary, out, home):
     lines = list(dict.fromkeys(options(binary)))
     (out / "options.txt").write_text("".join(f"{line}\n" for line in lines))
     # The first release has no TLS, keys, cooldowns or `exec`.
     is_first = "cert --help" not in lines
     *nodes, removed = plan(home, None if is_first else Certificates(binary, home / "certs"), is_first)
-    first, has_level_2 = nodes[0], "job --help" in lines
+    first, has_level_2, has_level_3 = nodes[0], "job --help" in lines, "job pause --help" in lines
     first.options += ["--redis-listen=127.0.0.1:0"] * has_level_2
     start(nodes, binary)
     start([removed], binary)
@@ -150,7 +248,20 @@ def record(binary, out, home):
     # Before the snapshot, so that it has the records of the jobs.
     commands = store_redis_lock(first, key) if has_level_2 else []
     of_level_2 = store_terms(first) + store_jobs(first) + store_state_lock(first) if has_level_2 else []
+    facts = {"key": key}
+    if has_level_3:
+        facts["full_key"] = store_full_key(first, binary)
+        store_misjudged_jobs(first)
+        in_snapshot = store_level_3(first, key, "snapshot/")
     requests = store_locks(nodes)
+    if has_level_3:
+        # A node saves its history when it stops. What comes afterwards is only in the log.
+        for node in nodes:
+            node.stop()
+        start(nodes, binary)
+        for more_requests, more_commands in in_snapshot, store_level_3(first, key, "log/"):
+            requests += more_requests
+            commands += more_commands
     if not is_first:
         requests += store_cooldown_and_done(first)
         (home / "locks").mkdir()
@@ -166,7 +277,7 @@ def record(binary, out, home):
         for path in sorted(home.iterdir()):
             if path.suffix != ".log" and path.name != "d4":
                 archive.add(path, path.name)
-    facts = {"key": key, "backup": backup, "killed_pid": first.process.pid}
+    facts |= {"backup": backup, "killed_pid": first.process.pid}
     facts["nodes"] = [{name: vars(it)[name] for name in ("id", "api", "peer", "options", "variables")} for it in nodes]
 
     # The release itself shows what a restart from these files has to answer.

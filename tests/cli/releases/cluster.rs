@@ -14,7 +14,7 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::{RELEASES, Release, difference};
+use super::{RELEASES, Release, assert_same_jobs, difference, job_lists};
 use crate::harness::clock::{eventually, now, secs};
 use crate::harness::node::{LOCKSTEAD, Node};
 use crate::harness::ports::free_address;
@@ -35,23 +35,37 @@ fn a_killed_cluster_of_each_release_keeps_its_locks_responses_keys_and_metrics()
             assert!(node.output().contains("elections after 1500 ms"), "{}", node.output());
         }
         cluster.replay(&json!({"path": "/v1/admin/leader", "body": {"to": 1}, "status": 200, "answer": {"leader": 1}}));
+        let first = &cluster.nodes[0];
+        for (path, jobs) in job_lists(&recorded) {
+            assert_same_jobs(jobs, &cluster.ask(first, "GET", path, &Value::Null).body);
+        }
         recorded["calls"].as_array().unwrap().iter().for_each(|call| cluster.replay(call));
+
+        let grant = cluster.ask(first, "POST", "/v1/locks/acquire", &json!({"name": "new", "owner": "test"}));
+        assert_eq!(grant.body["fence"], recorded["backup"]["last_fence"].as_u64().unwrap() + 1, "{grant:?}");
+        // After that grant, because the latch keys of Redisson's unlocks take fencing tokens too.
         for call in recorded["redis"].as_array().into_iter().flatten() {
             let reply = cluster.redis(recorded["key"].as_str().unwrap(), &call["command"]);
             assert_eq!(reply, format!("+OK\r\n{}+OK\r\n", call["reply"].as_str().unwrap()), "{call}");
         }
-
-        let first = &cluster.nodes[0];
-        let grant = cluster.ask(first, "POST", "/v1/locks/acquire", &json!({"name": "new", "owner": "test"}));
-        assert_eq!(grant.body["fence"], recorded["backup"]["last_fence"].as_u64().unwrap() + 1, "{grant:?}");
         let metrics = cluster.ask(first, "GET", "/metrics", &Value::Null).text;
         let old = release.read("metrics.txt");
         let missing: Vec<_> = old.lines().filter(|line| !metrics.contains(&format!("# TYPE {line}\n"))).collect();
         assert!(missing.is_empty(), "{release:?} had the metrics {missing:?}");
+
+        let run_with_key = |key: &str, args: &[&str]| {
+            let mut command = lockstead(&[], args);
+            command.env("LOCKSTEAD_ENDPOINTS", format!("https://{}", first.api_address));
+            command.env("LOCKSTEAD_KEY", key).env("LOCKSTEAD_CA", cluster.home.path().join("certs/ca.pem"));
+            run_with(command, "")
+        };
         if let Some(key) = recorded["key"].as_str() {
-            let mut get = lockstead(&[], &["get", "done", "--endpoints", &format!("https://{}", first.api_address)]);
-            get.env("LOCKSTEAD_KEY", key).env("LOCKSTEAD_CA", cluster.home.path().join("certs/ca.pem"));
-            run_with(get, "").must_exit(0);
+            run_with_key(key, &["get", "done"]).must_exit(0);
+        }
+        // This key may take a lock, but it has made as many job records as it may.
+        if let Some(key) = recorded["full_key"].as_str() {
+            run_with_key(key, &["exec", "full/2", "--", "true"]).must_exit(0);
+            run_with_key(key, &["exec", "full/2", "--schedule=@daily", "--zone=UTC", "--", "true"]).must_exit(77);
         }
     }
 }

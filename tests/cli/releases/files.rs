@@ -4,7 +4,7 @@ use std::time::UNIX_EPOCH;
 
 use lockstead_flock::{AcquireOptions, LockDir};
 
-use super::{RELEASES, difference};
+use super::{RELEASES, assert_same_jobs, difference, job_lists};
 use crate::harness::clock::secs;
 use crate::harness::cluster::Setup;
 use crate::harness::locker::take;
@@ -22,6 +22,9 @@ fn a_backup_of_each_release_is_read_and_restored() {
         let restore = ["--restore", &file, "--holders-are-dead", "--keys=drop", &format!("--fence-floor={floor}")];
         let cluster = Setup::of(1).with_founder_args(&restore).start();
         assert!(take(&cluster.api(1), "plain", secs(60)).fence > floor);
+        for (path, jobs) in job_lists(&release.recorded()) {
+            assert_same_jobs(jobs, &cluster.api(1).read(path).unwrap().must_be_ok().body);
+        }
     }
 }
 

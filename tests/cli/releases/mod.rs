@@ -12,7 +12,7 @@ use std::time::SystemTime;
 use serde_json::Value;
 use tempfile::TempDir;
 
-const RELEASES: [Release; 3] = [Release("3dbcc9b"), Release("4c4eb8b"), Release("df7ef9a")];
+const RELEASES: [Release; 4] = [Release("3dbcc9b"), Release("4c4eb8b"), Release("df7ef9a"), Release("7a86b8b")];
 
 /// Fields whose values depend on timing, or are meant for people. Only their types have to stay.
 const VARYING: &str = "allowed applied built_at bytes clock_skew_ms committed disk_bytes entries index lag \
@@ -48,6 +48,22 @@ impl Release {
         tar.args(["--no-same-owner", "-xzf"]).arg(self.path("files.tar.gz")).current_dir(home.path());
         assert!(tar.status().unwrap().success());
         home
+    }
+}
+
+/// The recorded lists of declared, paused, resumed and failed jobs. Releases before level 3 have none.
+fn job_lists(recorded: &Value) -> impl Iterator<Item = (&str, &Value)> {
+    let calls = recorded["calls"].as_array().unwrap().iter();
+    let answers = calls.map(|call| (call["path"].as_str().unwrap(), &call["answer"]));
+    answers.filter(|(path, _)| ["/v1/jobs?prefix=snapshot/", "/v1/jobs?prefix=log/"].contains(path))
+}
+
+/// Compares `overdue_at` too, because no other field shows when a job was resumed. These jobs are in UTC, so new zone
+/// data can't move it.
+fn assert_same_jobs(old: &Value, new: &Value) {
+    assert_eq!(difference("the list", old, new), None, "{new}");
+    for (old, new) in old["jobs"].as_array().unwrap().iter().zip(new["jobs"].as_array().unwrap()) {
+        assert_eq!(old["overdue_at"], new["overdue_at"], "{new}");
     }
 }
 

@@ -4,11 +4,16 @@
 mod program_3dbcc9b;
 #[path = "../../releases/4c4eb8b/program.rs"]
 mod program_4c4eb8b;
+#[path = "../../releases/7a86b8b/program.rs"]
+mod program_7a86b8b;
 #[path = "../../releases/df7ef9a/program.rs"]
 mod program_df7ef9a;
 #[expect(dead_code, clippy::pedantic, clippy::single_match, reason = "generated, and only compiled")]
 #[path = "../../releases/4c4eb8b/signatures/mod.rs"]
 mod signatures_4c4eb8b;
+#[expect(dead_code, unused_imports, clippy::pedantic, clippy::single_match, reason = "generated, and only compiled")]
+#[path = "../../releases/7a86b8b/signatures/mod.rs"]
+mod signatures_7a86b8b;
 #[expect(dead_code, unused_imports, clippy::pedantic, clippy::single_match, reason = "generated, and only compiled")]
 #[path = "../../releases/df7ef9a/signatures/mod.rs"]
 mod signatures_df7ef9a;
@@ -23,4 +28,5 @@ fn the_rust_program_of_each_release_still_works() {
     runtime.block_on(program_3dbcc9b::run(&endpoint));
     runtime.block_on(program_4c4eb8b::run(&endpoint));
     runtime.block_on(program_df7ef9a::run(&endpoint));
+    runtime.block_on(program_7a86b8b::run(&endpoint));
 }
