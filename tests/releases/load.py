@@ -8,32 +8,34 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 from nodes import PATIENCE, eventually, require
+from stored import TTL_MS, Stored
 
-# Longer than any run, so a lock that is gone was lost and has not expired.
-TTL_MS = 3_600_000
-CONTENDERS = 3
+# All compete for one lock, because the job holds the other lock of the pool.
+CONTENDERS = [{"name": "contended"}, {"name": "contended"}, {"any_of": ["job", "contended"]}]
 
 
 class Load:
-    """Contenders for one lock, locks that stay held, and a job under the `exec` of `binary`."""
+    """Contenders for one lock, locks that stay held, the state of `Stored`, and a job under the `exec` of `binary`."""
 
     def __init__(self, nodes, binary):
         self.nodes, self.kept, self.fences = nodes, [], [0]
         self.ending, self.exclusive = threading.Event(), threading.Lock()
+        new_key = binary, "key", "new", "redisson", "--allow", "acquire:*"
+        self.stored = Stored(nodes, nodes[0].output(*new_key).strip() if nodes[0].certificates else None)
         command = [binary, "exec", "job", "--ttl=15s", "--endpoints", ",".join(node.url for node in nodes), "--", "cat"]
         pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
         self.job = subprocess.Popen(command, env=nodes[0].environment(), text=True, start_new_session=True, **pipes)
         self.job_fence = self.check_job()
-        self.pool = ThreadPoolExecutor(CONTENDERS)
-        self.contenders = [self.pool.submit(self.contend) for _ in range(CONTENDERS)]
+        self.pool = ThreadPoolExecutor(len(CONTENDERS))
+        self.contenders = [self.pool.submit(self.contend, wanted) for wanted in CONTENDERS]
 
     def __enter__(self):
         return self
 
     def __exit__(self, failure, *_):
         self.ending.set()
-        _, said = self.job.communicate(timeout=PATIENCE)
         self.pool.shutdown()
+        _, said = self.job.communicate(timeout=PATIENCE)
         if not failure:
             # A starting node accepts connections before it has read its log, which can take a debug build a second.
             said = re.sub(r".*; still trying\n", "", said)
@@ -44,13 +46,13 @@ class Load:
     def call(self, verb, **body):
         return eventually(verb, lambda: random.choice(self.nodes).ask(f"/v1/locks/{verb}", body), PATIENCE)
 
-    def contend(self):
+    def contend(self, wanted: dict[str, object]) -> None:
         request_id = secrets.token_hex(16)
         while not self.ending.is_set():
-            status, grant = self.call("acquire", name="contended", ttl_ms=TTL_MS, wait_ms=1_000, request_id=request_id)
+            status, grant = self.call("acquire", **wanted, ttl_ms=TTL_MS, wait_ms=1_000, request_id=request_id)
             if status == 409:
                 continue
-            require(status == 200, grant)
+            require(status == 200 and grant["name"] == "contended", grant)
             require(self.exclusive.acquire(blocking=False), f"the lock is held twice: {grant}")
             require(grant["fence"] > self.fences[-1], f"the fencing token is not above {self.fences[-1]}: {grant}")
             self.fences.append(grant["fence"])
@@ -92,11 +94,15 @@ class Load:
         eventually("the contenders take turns", reached, PATIENCE)
 
     def check(self):
-        """Requires that the leader knows every lock that earlier leaders granted, and takes one more."""
-        self.until_granted(CONTENDERS)
+        """Requires that the leader knows all that earlier leaders stored, and stores more."""
+        self.until_granted(len(CONTENDERS))
+        self.stored.add(random.choice(self.nodes))
+        self.stored.check()
         require(self.check_job() == self.job_fence, "the job's lock has changed hands")
         listed = self.nodes[0].ok("/v1/locks/list?prefix=kept/")["locks"]
         found = {lock["name"]: [holder["fence"] for holder in lock["holders"]] for lock in listed}
         require(found == {grant["name"]: [grant["fence"]] for grant in self.kept}, f"locks were lost: {found}")
-        body = {"name": f"kept/{len(self.kept)}", "ttl_ms": TTL_MS, "request_id": secrets.token_hex(16)}
-        self.kept.append(self.nodes[0].ok("/v1/locks/acquire", body | {"owner": "keeper", "metadata": {"a": "b"}}))
+        name = f"kept/{len(self.kept)}"
+        wanted = {"any_of": ["kept/0", name]} if len(self.kept) % 2 else {"name": name, "owner": "keeper"}
+        body = {"metadata": {"a": "b"}, "ttl_ms": TTL_MS, "request_id": secrets.token_hex(16)}
+        self.kept.append(self.nodes[0].ok("/v1/locks/acquire", wanted | body))

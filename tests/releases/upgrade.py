@@ -1,5 +1,8 @@
 #!/usr/bin/env python3
-"""Takes three nodes under load from the last release to this version, back, and forth again, and then finishes."""
+"""Takes three nodes under load from the last release to this version, back, and forth again, and then finishes.
+
+If this version has a higher level, finishing must shut the old version out. Otherwise it must change nothing.
+"""
 
 import argparse
 import json
@@ -9,8 +12,9 @@ import tempfile
 import time
 from pathlib import Path
 
-from load import TTL_MS, Load
-from nodes import PATIENCE, Certificates, Node, eventually, free_port, require
+from load import Load
+from nodes import LOOPBACK, PATIENCE, Certificates, Node, eventually, free_port, require
+from stored import TTL_MS
 
 # Slow elections for slow debug builds, and a log so short that snapshots are taken all the time.
 OPTIONS = ["--election-ms=1500", "--snapshot-entries=50", "--snapshot-bytes=4096", "--tail-bytes-max=4096"]
@@ -31,6 +35,7 @@ class Upgrade:
         *self.nodes, self.newcomer = nodes
         for node in nodes:
             node.options += [*OPTIONS, "--bootstrap", "--join", ",".join(founder.api for founder in self.nodes)]
+            node.options.append(f"--redis-listen={LOOPBACK}:0")
 
     def run(self):
         first, second, third = self.nodes
@@ -41,28 +46,35 @@ class Upgrade:
         with Load(self.nodes, self.old) as load:
             load.check()
             fences = self.take_on_terms()
-            self.restart(load, [first, second], self.new)
             level = self.level()
-            self.finish_is_refused(third, level)
+            self.restart(load, [first, second], self.new)
+            newest = first.ok("/v1/admin/upgrade")["level_max"]
+            if newest > level:
+                self.finish_is_refused(third, level)
             for node in first, third:
-                self.failure_is_recorded_without_its_cause(node)
+                self.failure_is_recorded(node)
             self.restart(load, [third], self.new)
             self.restart(load, self.nodes, self.old)
             self.restart(load, self.nodes, self.new)
             require(self.level() == level, "the level rose without `upgrade finish`")
             first.output(self.new, "upgrade", "finish", f"--timeout={PATIENCE}s")
-            eventually("the level rises", lambda: self.level() > level, PATIENCE)
-            self.old_binary_is_refused()
-            self.each_leads(load)
+            eventually(f"the level is {newest}", lambda: self.level() == newest, PATIENCE)
+            if newest > level:
+                self.old_binary_is_refused()
+                self.each_leads(load)
+            else:
+                self.restart(load, [third], self.old)
+                self.restart(load, [third], self.new)
             self.old_command_line_shows(fences)
             first.output(self.old, "status")
             backup = json.loads(first.output(self.old, "backup", "save", first.folder / "backup", "--json"))
-            require(backup["jobs"] == 3, f"the backup lacks a job's record: {backup}")
+            # One job is in `TERMS`, and two have failed under `exec`.
+            require(backup["jobs"] == len(load.stored.jobs) + 3, f"the backup lacks a job's record: {backup}")
             self.old_command_line_takes_a_pause()
             load.until_job_renews()
             for grant in load.kept:
                 load.renew(grant)
-        return f"{len(load.fences) - 1} contended grants, {len(load.kept)} locks kept"
+        return f"level {level} to {newest}, {len(load.fences) - 1} contended grants, {len(load.kept)} locks kept"
 
     def restart(self, load, nodes, binary):
         for node in nodes:
@@ -125,10 +137,11 @@ class Upgrade:
         codes = [node.run(self.old, "exec", *job, *more, "--", "false").returncode for more in ([], ["--skip-ok"])]
         require(codes == [75, 0], f"the old `exec` ended with {codes} for a paused job")
 
-    def failure_is_recorded_without_its_cause(self, node):
+    def failure_is_recorded(self, node):
         ran = node.run(self.new, "exec", f"failing/{node.id}", "--schedule", "@daily", "--zone", "UTC", "--", "false")
         record = json.loads(node.output(self.new, "job", "show", f"failing/{node.id}", "--json"))
-        require(ran.returncode == 1 and record["last_failure"], f"a failure before the upgrade's end: {ran}, {record}")
+        codes = ran.returncode, record["last_start"].get("exit_code")
+        require(codes == (1, 1), f"a failure before the upgrade's end: {ran}, {record}")
 
     def old_binary_is_refused(self):
         member = self.nodes[2]
