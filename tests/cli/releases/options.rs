@@ -1,5 +1,7 @@
 //! Commands, options and environment variables of each release.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use super::RELEASES;
@@ -19,7 +21,8 @@ fn every_option_and_variable_of_each_release_is_still_known() {
         let variable = rest.get(1).filter(|_| command != ["serve"]);
         is_unknown || variable.is_some_and(|name| !run(&[], &[command, &["--help"]].concat()).stdout.contains(name))
     };
-    assert_eq!(all.lines().filter(is_gone).collect::<Vec<_>>(), [""; 0]);
+    let distinct: BTreeSet<_> = all.lines().collect();
+    assert_eq!(distinct.into_iter().filter(is_gone).collect::<Vec<_>>(), [""; 0]);
 }
 
 #[test]
