@@ -48,6 +48,16 @@ fn data_that_came_and_went_during_the_run_counts_as_read() {
 }
 
 #[test]
+fn a_pipe_that_exec_may_not_watch_gives_no_false_success_either() {
+    // The first run takes the data unseen, and the second one finds the end. Root could watch the pipe whatever its mode.
+    let line = "mkfifo in data end; cat data end >in & exec <in; chmod 0 in
+        test $UID = 0 && unprivileged='setpriv --bounding-set=-dac_override,-dac_read_search'
+        $unprivileged lockstead exec L --retries 1 -- \
+            sh -c 'if mkdir once; then echo ran >data; head -n 1; exit 9; fi; : >end; cat'";
+    check(line, 2, "ran\n", "may have read a part of stdin");
+}
+
+#[test]
 fn a_pipe_that_is_idle_empty_or_left_alone_is_no_obstacle() {
     check("mkfifo in; lockstead exec L --retries 1 -- sh -c 'echo ran; exit 9' <>in", 9, "ran\nran\n", "");
     check("cat; lockstead exec L --retries 1 -- sh -c 'cat; echo ran; exit 9'", 9, "ran\nran\n", "");

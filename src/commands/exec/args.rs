@@ -27,7 +27,7 @@ SIGTERM goes to each process of the job, once. SIGINT and SIGQUIT go to the comm
 SIGUSR1 and SIGUSR2 to the command alone.
 
 Exit codes, in addition to the command's own:
-  2    wrong options, or a scheduled --repeat has used up a pipe
+  2    wrong options, or an earlier run has used up a pipe
   69   the cluster is unreachable, has no quorum, or is too slow for --ttl
   75   somebody else has the lock, too few permits are left, the period
        is done, the job is paused, or it is too late for --start-within

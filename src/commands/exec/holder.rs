@@ -139,7 +139,7 @@ fn held(guard: &Guard, lease: Lease) -> HolderMessage {
 }
 
 /// Holds the lock until the command has ended. Returns the message that says how to end the hold.
-async fn hold(messages: &mut Messages, guard: &Guard, times: Times, exec: Pid, leave: &[String]) -> ExecMessage {
+async fn hold(messages: &mut Messages, guard: &Guard, times: Times, exec: Pid, daemons: &[String]) -> ExecMessage {
     let mut job = None;
     let mut lease = guard.lease();
     let (mut is_started, mut is_asked, mut is_lost, mut is_stopped) = (false, false, false, false);
@@ -151,7 +151,7 @@ async fn hold(messages: &mut Messages, guard: &Guard, times: Times, exec: Pid, l
             message = messages.receive() => match message {
                 Some(ExecMessage::GetLease) => (is_asked, is_started) = (true, true),
                 Some(ExecMessage::Started { group, fence, .. }) => {
-                    job = Some(Job::of_other_exec(exec, Pid::from_raw(group), fence, leave));
+                    job = Some(Job::of_other_exec(exec, Pid::from_raw(group), fence, daemons));
                 }
                 Some(message) => return message,
                 None => {

@@ -7,6 +7,7 @@ use std::fs;
 use std::io;
 use std::os::fd::{AsFd, OwnedFd, RawFd};
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
+use std::time::SystemTime;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, Mode, OFlags, SeekFrom, fstat, open, seek, tell};
@@ -21,12 +22,14 @@ const FURTHER_MAX: usize = 16;
 
 #[derive(Default)]
 pub(super) struct Inputs {
-    files: Vec<File>,
+    files: Vec<Seekable>,
     streams: Vec<Stream>,
     has_run: bool,
+    /// The present run follows one that has failed.
+    is_retry: bool,
 }
 
-struct File {
+struct Seekable {
     name: String,
     file: OwnedFd,
     /// Where exec found it.
@@ -72,23 +75,27 @@ impl Inputs {
 
     fn add(&mut self, name: String, file: OwnedFd) {
         match (kind_of(&file), tell(&file)) {
-            (FileType::RegularFile | FileType::BlockDevice, Ok(offset)) => self.files.push(File { name, file, offset }),
+            (FileType::RegularFile | FileType::BlockDevice, Ok(offset)) => {
+                self.files.push(Seekable { name, file, offset })
+            }
             (FileType::RegularFile | FileType::Fifo | FileType::Socket, _) => {
-                self.streams.push(Stream::new(name, file))
+                self.streams.push(Stream::new(name, file));
             }
             // A terminal or /dev/null is as good for one run as for the next.
             _ => {}
         }
     }
 
-    pub(super) fn begin_run(&mut self) -> Result<(), Failure> {
-        for File { name, file, offset } in self.files.iter().filter(|_| self.has_run) {
+    /// `retry` is 0 for a run that is no retry.
+    pub(super) fn begin_run(&mut self, retry: u16) -> Result<(), Failure> {
+        for Seekable { name, file, offset } in self.files.iter().filter(|_| self.has_run) {
             seek(file, SeekFrom::Start(*offset)).map_err(|error| {
                 Failure::new(Exit::Internal, format!("{name} can't be rewound for another run: {error}"))
             })?;
         }
-        self.has_run = true;
-        for stream in &mut self.streams {
+        (self.has_run, self.is_retry) = (true, retry > 0);
+        // Without a watch, a run and its retries are judged as one.
+        for stream in self.streams.iter_mut().filter(|stream| stream.watch.is_some() || retry == 0) {
             let _not_by_this_run = stream.watch.as_ref().map(ReadWatch::take);
             stream.before_run = Fill::of(&stream.file);
         }
@@ -104,19 +111,27 @@ impl Inputs {
 
     /// The reason why a retry would not get the input of the last run.
     pub(super) fn obstacle_to_retry(&self) -> Option<String> {
-        let Stream { name, watch, .. } = self.streams.iter().find(|stream| stream.is_read_by_last_run)?;
+        let Stream { name, watch, .. } = self.streams.iter().find(|it| it.is_read_by_last_run)?;
         let has = if watch.is_some() { "has" } else { "may have" };
         Some(format!("it {has} read from {name}, and a pipe can't be read again. Give the input as a file on stdin"))
+    }
+
+    /// The reason why the last run may have lacked its input, and so is no success. Only a scheduled run has a period.
+    pub(super) fn flaw_of_run(&self, period: Option<SystemTime>) -> Option<String> {
+        self.streams.iter().find_map(|stream @ Stream { name, .. }| {
+            if stream.is_read_by_last_run {
+                // It seemed idle during the failed run, but data can come and go unseen without a watch.
+                (self.is_retry && stream.watch.is_none())
+                    .then(|| format!("an earlier run may have read a part of {name}"))
+            } else {
+                (period.is_some() && stream.is_used_up()).then(|| format!("earlier runs had used up {name}"))
+            }
+        })
     }
 
     /// The name of a stream that runs have read to its end.
     pub(super) fn used_up(&self) -> Option<&str> {
         self.streams.iter().find(|stream| stream.is_used_up()).map(|stream| &*stream.name)
-    }
-
-    /// Whether the last run found only the end of a stream from which earlier ones got data.
-    pub(super) fn was_last_run_empty(&self) -> bool {
-        self.streams.iter().any(|stream| stream.is_used_up() && !stream.is_read_by_last_run)
     }
 }
 

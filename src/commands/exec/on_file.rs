@@ -29,7 +29,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) struct HeldFile {
     pub(super) name: String,
     /// A drop would unlock the files for the job too.
-    lock: ManuallyDrop<FileLock>,
+    lock: ManuallyDrop<Box<FileLock>>,
     is_reported: bool,
 }
 
@@ -75,7 +75,7 @@ impl HeldFile {
                 Ok(lock) => {
                     let inherit = |file| fcntl_setfd(file, FdFlags::empty());
                     lock.descriptors().try_for_each(inherit).map_err(|error| Failure::new(Exit::Internal, error))?;
-                    return Ok(Ok(Self { name, lock: ManuallyDrop::new(lock), is_reported: false }));
+                    return Ok(Ok(Self { name, lock: ManuallyDrop::new(Box::new(lock)), is_reported: false }));
                 }
                 Err(busy @ AcquireError::LockHeld { .. }) => first_refusal = first_refusal.or(Some(busy)),
                 Err(error) => return Err(Failure::usage(error)),

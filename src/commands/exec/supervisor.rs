@@ -137,9 +137,10 @@ impl<'a> Supervisor<'a> {
         }
     }
 
-    async fn run_job(&mut self, lock: Lock, retries_left: u16) -> Result<Ran, Failure> {
-        self.inputs.begin_run()?;
-        let mut run = self.start(lock, retries_left).await?;
+    /// Runs the command once. `retry` is 0 for a run that is no retry.
+    async fn run_job(&mut self, lock: Lock, retry: u16) -> Result<Ran, Failure> {
+        self.inputs.begin_run(retry)?;
+        let mut run = self.start(lock, retry).await?;
         let (end, name) = (self.supervise(&mut run).await, run.lock.name.clone());
         self.inputs.end_run();
         let Ok(mut exit) = end else {
@@ -148,13 +149,12 @@ impl<'a> Supervisor<'a> {
             // An operator may have broken the lock, and then wants the job to stop.
             return Ok(Ran { exit: Exit::Lost, wants_retry: false, name });
         };
+        if let Some(why) = self.inputs.flaw_of_run(run.lock.period).filter(|_| exit.code() == 0) {
+            exit = Failure::usage(format!("the run counts as failed: {why}")).report();
+        }
         if run.lock.is_file() && !run.job.is_gone() {
             run.lock.tell_holder(&ExecMessage::Linger).await;
             return Ok(Ran { exit, wants_retry: false, name });
-        }
-        if exit.code() == 0 && run.lock.period.is_some() && self.inputs.was_last_run_empty() {
-            say("the run has failed, because earlier runs had used up its input");
-            exit = Exit::Usage;
         }
         let (exit, was_held) = self.end_hold(&mut run.lock, exit).await;
         let wants_retry = run.wants_retry() && was_held && self.interruption.is_none();
@@ -235,7 +235,7 @@ impl<'a> Supervisor<'a> {
         if code == Some(Exit::Lost.code()) { (Exit::Lost, false) } else { (exit, code != Some(Exit::Busy.code())) }
     }
 
-    async fn start(&self, mut lock: Lock, retries_left: u16) -> Result<Run<'a>, Failure> {
+    async fn start(&self, mut lock: Lock, retry: u16) -> Result<Run<'a>, Failure> {
         let command = command::prepare(self.args, &lock, self.inbox.inherited_mask, self.children).await?;
         lock.announce_start(command.id).await;
         let mut relay = None;
@@ -245,7 +245,7 @@ impl<'a> Supervisor<'a> {
         }
         command.send(Signal::CONT);
         let job = Job::of_this_exec(self.children, command.clone(), lock.fence, &self.args.leave);
-        Ok(Run { lock, command, job, relay, has_retry_left: retries_left > 0, command_exit: None })
+        Ok(Run { lock, command, job, relay, has_retry_left: retry < self.args.retries, command_exit: None })
     }
 
     async fn until_command_ends(&mut self, run: &mut Run<'_>) -> Result<Exit, LockLost> {

@@ -4,7 +4,7 @@ use std::time::UNIX_EPOCH;
 
 use lockstead_flock::{AcquireOptions, LockDir};
 
-use super::{RELEASES, assert_same_jobs, difference, job_lists};
+use super::{RELEASES, Release, assert_same_jobs, difference, job_lists};
 use crate::harness::clock::secs;
 use crate::harness::cluster::Setup;
 use crate::harness::locker::take;
@@ -49,4 +49,17 @@ fn a_named_lock_is_in_the_file_that_each_release_used() {
         assert!(locks.lock_path("jobs/né").unwrap().exists());
         locks.acquire("jobs/né", AcquireOptions::default()).unwrap().release().unwrap();
     }
+}
+
+#[test]
+fn the_jobs_that_0_3_0_has_misjudged_recover() {
+    let home = Release("7a86b8b").unpack();
+    let file = home.path().join("backup").display().to_string();
+    let floor = format!("--fence-floor={}", 1_u64 << 52);
+    let restore = ["--restore", &file, "--holders-are-dead", "--keys=drop", &floor];
+    let cluster = Setup::of(1).with_founder_args(&restore).start();
+    let call = |args: &[&str]| run(&cluster.apis(), args).must_exit(0).stdout;
+    call(&["exec", "misjudged/moved-zone", "--schedule=0 3 * * *", "--zone=Asia/Almaty", "true"]);
+    assert!(call(&["job", "show", "misjudged/moved-zone"]).contains("Asia/Almaty"));
+    assert!(call(&["job", "list", "--prefix=misjudged/hidden", "--overdue-after=3650d"]).contains(" failed "));
 }

@@ -12,6 +12,7 @@ mod program_df7ef9a;
 #[path = "../../releases/4c4eb8b/signatures/mod.rs"]
 mod signatures_4c4eb8b;
 #[expect(dead_code, unused_imports, clippy::pedantic, clippy::single_match, reason = "generated, and only compiled")]
+#[expect(clippy::needless_lifetimes, reason = "generated")]
 #[path = "../../releases/7a86b8b/signatures/mod.rs"]
 mod signatures_7a86b8b;
 #[expect(dead_code, unused_imports, clippy::pedantic, clippy::single_match, reason = "generated, and only compiled")]

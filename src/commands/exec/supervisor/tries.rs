@@ -148,7 +148,7 @@ impl Supervisor<'_> {
     async fn try_with_retries(&mut self, turn: Option<&Turn>) -> Result<Tried, Failure> {
         let (mut pause, retries, mut failed_on) = (RETRY_PAUSE_MIN, self.args.retries, Vec::new());
         let mut ran = match self.take_lock(turn, &failed_on).await? {
-            ControlFlow::Continue(lock) => self.run_job(lock, retries).await?,
+            ControlFlow::Continue(lock) => self.run_job(lock, 0).await?,
             ControlFlow::Break(exit) => return Ok(Tried::Refused(exit)),
         };
         for retry in 1..=retries {
@@ -173,7 +173,7 @@ impl Supervisor<'_> {
             failed_on.push(ran.name.clone());
             match self.take_lock(turn, &failed_on).await.unwrap_or_else(|failure| ControlFlow::Break(failure.report()))
             {
-                ControlFlow::Continue(lock) => ran = self.run_job(lock, retries - retry).await?,
+                ControlFlow::Continue(lock) => ran = self.run_job(lock, retry).await?,
                 ControlFlow::Break(signal) if self.interruption.is_some() => return Ok(Tried::Refused(signal)),
                 // The cluster may be back for the next retry.
                 ControlFlow::Break(refusal) if refusal.code() == Exit::Unavailable.code() => {}
