@@ -149,6 +149,18 @@ fn hosts_with_old_and_new_zone_data_run_a_job_once_a_night() {
 }
 
 #[test]
+fn hosts_whose_zones_have_drifted_apart_run_adjacent_hours_once_each() {
+    let cluster = Cluster::start(1);
+    let api = cluster.api(1);
+    let run = |city, at| json!({"name": "J", "schedule": "0 3,4 * * *", "zone": format!("America/{city}"), "at": format!("2026-12-{at}:00:00Z")});
+    for (ahead, behind) in [("10T10", "10T11"), ("10T11", "10T12")] {
+        succeed(&api, &run("Vancouver", ahead));
+        api.acquire(&run("Los_Angeles", behind)).unwrap().must_be(409, "already_done");
+    }
+    succeed(&api, &run("Los_Angeles", "11T11"));
+}
+
+#[test]
 fn a_host_with_a_wrong_guess_takes_its_own_record_over_and_no_other() {
     let cluster = Cluster::start(1);
     let api = cluster.api(1);

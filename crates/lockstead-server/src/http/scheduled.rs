@@ -165,15 +165,14 @@ fn agreement(of_record: &ZoneName, timetable: &Timetable, period: Period, at: Wa
     let in_zone = |zone| Timetable::new(timetable.schedule().expression.as_str(), zone).ok();
     let of_record = in_zone(of_record.as_str())?;
     let its_period = of_record.period_at(at).ok()?;
-    if its_period.begins == period.begins {
-        return Some(Agreement::AsAsked);
-    }
-    if timetable.differs_by_age_from(&of_record, at) {
+    let is_same = its_period.begins == period.begins;
+    // With `0 3,4 * * *`, one host's 3:00 may be another's 4:00. Those are two runs, although they begin together.
+    if !(is_same && timetable.is_for_every_hour()) && timetable.differs_by_age_from(&of_record, at) {
         let same = of_record.period_at_local_time_of(timetable, period.begins)?;
         return Some(if same.begins < period.begins { Agreement::BeginsEarlier(same) } else { Agreement::AsAsked });
     }
     // The record may have the zone that this host names wrongly: an older client of such a host has made it.
-    (in_zone(timetable.wrong_guess()?)?.period_at(at) == Ok(its_period)).then_some(Agreement::AsAsked)
+    (is_same || in_zone(timetable.wrong_guess()?)?.period_at(at) == Ok(its_period)).then_some(Agreement::AsAsked)
 }
 
 /// Whether a job's last start or success is for this period or a later one.

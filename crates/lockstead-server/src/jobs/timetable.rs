@@ -142,8 +142,13 @@ impl Timetable {
         let named = self.wrong_guess.as_ref().and_then(|guess| TimeZone::get(guess).ok());
         let named = named.as_ref().unwrap_or(&self.zone);
         zones::had_offsets_of(named, &other.zone, now)
-            || named.iana_name() == other.zone.iana_name() && zones::had_offsets_of(named, &self.zone, now)
+            || zones::had_offsets_of(&other.zone, &self.zone, now)
             || self.is_of_host && zones::are_one_change_apart(&self.zone, &other.zone, now)
+    }
+
+    /// Whether it has the same times in each hour of the day.
+    pub(crate) fn is_for_every_hour(&self) -> bool {
+        matches!(self.fields.split(' ').nth(2), Some("*" | "*/1" | "0-23"))
     }
 
     /// The period that has begun when this zone's clocks show what those of `other` show at `time`.
