@@ -54,6 +54,9 @@ fn a_daemon_that_is_left_lives_on_without_the_lock() {
 
 #[test]
 fn a_file_lock_is_free_once_only_a_daemon_lingers() {
+    // Unless it is root, the holder can't read the environment of the real agent either.
+    let unmarked = "setsid -f env -i $D; until test -e ended; do sleep 0.01; done &";
+    assert_eq!(outcome(None, "ssh-agent", "", unmarked), (0, true));
     let job = "setsid -f $D; until test -e ended; do sleep 0.01; done &";
     assert_eq!(outcome(None, DAEMON, &format!("--leave {DAEMON}"), job), (0, true));
 }
@@ -62,4 +65,7 @@ fn a_file_lock_is_free_once_only_a_daemon_lingers() {
 fn a_step_that_only_has_the_name_of_a_daemon_is_stopped() {
     let options = format!("--leave {DAEMON} --max-time 3s --grace 100ms");
     assert_eq!(outcome(None, DAEMON, &options, "timeout 600 env --ignore-signal=TERM $D"), (124, false));
+    let (options, job) =
+        (format!("--leave {DAEMON} --drain 100ms"), "$D & until test -s pid; do sleep 0.01; done; kill $$");
+    assert_eq!(outcome(Some(&Cluster::start(1)), DAEMON, &options, job), (143, false));
 }

@@ -35,16 +35,38 @@ fn a_file_on_stdin_returns_to_where_exec_found_it() {
 }
 
 #[test]
+fn an_inherited_file_is_rewound_for_the_command_and_not_for_the_caller() {
+    let once = "seq 3 >in; { lockstead exec L --retries 1 -- sh -c 'mkdir once && read first && exit 9'; cat; } <in";
+    check(once, 0, "2\n3\n", "");
+    check("echo a >in; lockstead exec L --retries 1 -- sh -c 'cat <&7; exit 9' 7<in", 9, "a\na\n", "");
+}
+
+#[test]
 fn a_run_that_has_read_from_a_pipe_is_not_retried() {
-    check("echo 'echo ran; exit 9' | lockstead exec L --retries 1 -- sh -s", 9, "ran\n", "read from stdin");
-    check("yes | lockstead exec L --retries 1 -- sh -c 'head -n 1; exit 9'", 9, "y\n", "read from stdin");
-    check("lockstead exec L --retries 1 -- sh <(echo 'echo ran; exit 9')", 9, "ran\n", "read from descriptor");
+    check(
+        "echo 'echo ran; exit 9' | lockstead exec L --retries 1 -- sh -s",
+        9,
+        "ran\n",
+        "not retried: the pipe on stdin",
+    );
+    check(
+        "yes | lockstead exec L --retries 1 -- sh -c 'head -n 1; exit 9'",
+        9,
+        "y\n",
+        "not retried: the pipe on stdin",
+    );
+    check(
+        "lockstead exec L --retries 1 -- sh <(echo 'echo ran; exit 9')",
+        9,
+        "ran\n",
+        "not retried: the pipe on descriptor",
+    );
 }
 
 #[test]
 fn data_that_came_and_went_during_the_run_counts_as_read() {
     let line = "mkfifo in; lockstead exec L --retries 1 -- sh -c 'echo ran >in; head -n 1; exit 9' <>in";
-    check(line, 9, "ran\n", "read from stdin");
+    check(line, 9, "ran\n", "not retried: the pipe on stdin");
 }
 
 #[test]
@@ -69,6 +91,8 @@ fn a_pipe_that_is_idle_empty_or_left_alone_is_no_obstacle() {
 fn a_schedule_ends_when_its_pipe_is_used_up() {
     let ran = on_a_cluster(&format!("seq 2 | {EACH_SECOND} -- sh -c 'read line; echo got $line'")).must_exit(2);
     assert!(ran.stdout == "got 1\ngot 2\n" && ran.stderr.contains("to its end"), "{ran:?}");
+    let failed = on_a_cluster(&format!("seq 2 | {EACH_SECOND} -- sh -c 'read line; echo $line; test $line = 2'"));
+    assert_eq!(failed.must_exit(1).stdout, "1\n");
 }
 
 #[test]

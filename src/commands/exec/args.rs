@@ -10,6 +10,7 @@ use lockstead_client::Wait;
 use nix::sys::signal::Signal;
 
 use super::daemons;
+use super::rewind::Bookmark;
 use super::schedule::Turn;
 use crate::holders::labels;
 use crate::options::{BackendArgs, TermsArgs, duration};
@@ -219,6 +220,9 @@ pub(crate) struct ExecRunArgs {
     /// The signals that were blocked when exec started.
     #[arg(long)]
     pub(super) blocked: Vec<Signal>,
+    /// The files that an earlier run may have read.
+    #[arg(long, value_parser = Bookmark::parse)]
+    pub(super) rewind: Vec<Bookmark>,
     /// The command.
     #[arg(last = true, required = true)]
     pub(super) command: Vec<OsString>,

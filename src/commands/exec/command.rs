@@ -11,6 +11,7 @@ use rustix::process::{Pid, Signal, getpid, getppid, kill_process};
 use super::args::{ExecArgs, ExecRunArgs};
 use super::children::{Children, Started, this_program};
 use super::lock::Lock;
+use super::rewind::Bookmark;
 use super::schedule::period_text;
 use crate::output::{Exit, Failure};
 use crate::system::{mark, platform};
@@ -21,10 +22,12 @@ pub(super) async fn prepare(
     args: &ExecArgs,
     lock: &Lock,
     mask: SigSet,
+    rewind: &[Bookmark],
     children: &Children,
 ) -> Result<Started, Failure> {
     let mut command = this_program("exec-run");
     command.args([getpid().as_raw_pid().to_string(), serde_json::to_string(&lock.lease()).unwrap_or_default()]);
+    command.args(rewind.iter().copied().map(Bookmark::as_option));
     command.args(mask.iter().map(|signal| format!("--blocked={signal}"))).arg("--").args(&args.command);
     // The command does not get the lock token. CI jobs print their environment, and a command that takes another lock
     // would use the wrong token.
@@ -44,6 +47,13 @@ pub(crate) fn become_command(args: &ExecRunArgs) -> Failure {
     // In the POSIX form, the end of exec continues this process instead of killing it.
     let is_supervised =
         platform::die_with_parent() && has_exec() && kill_process(getpid(), Signal::STOP).is_ok() && has_exec();
+    for file in &args.rewind {
+        if let Err(error) = file.rewind() {
+            let message =
+                format!("the file on descriptor {} can't be rewound for another run: {error}", file.descriptor);
+            return Failure::new(Exit::Command(126), message);
+        }
+    }
     let is_valid = |lease: Option<Lease>| lease.is_none_or(|lease| !lease.valid_for().is_zero());
     if !is_supervised || !serde_json::from_str(&args.lease).is_ok_and(is_valid) {
         return Failure::new(Exit::Lost, "the command never started: the lock was lost first");

@@ -7,6 +7,7 @@ use std::collections::HashSet;
 
 use nix::unistd::getsid;
 use rustix::process::Pid;
+use serde::{Deserialize, Serialize};
 
 use crate::system::processes::{Process, descendants};
 
@@ -22,13 +23,18 @@ pub(super) struct Sorted {
     pub(super) left: Vec<Process>,
 }
 
+/// The ids of a job's processes, as exec hands them to the holder of a file lock. The holder finds processes by their
+/// environment, and can't read that of `ssh-agent` or of another user.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Leftovers {
+    pub(super) work: Vec<i32>,
+    pub(super) daemons: Vec<i32>,
+}
+
 impl Sorted {
-    /// `command` is never a daemon. Nor is a process left that exec has begun to stop, although that may have made it an
-    /// orphan.
-    pub(super) fn new(mut work: Vec<Process>, command: Option<Pid>, leave: &[String], stopping: &HashSet<Pid>) -> Self {
-        let left = take_daemons(&mut work, command, |process| {
-            leave.iter().any(|name| process.is_named(name)) && !stopping.contains(&process.id)
-        });
+    /// `command` is never a daemon.
+    pub(super) fn new(mut work: Vec<Process>, command: Option<Pid>, may_be_left: impl Fn(&Process) -> bool) -> Self {
+        let left = take_daemons(&mut work, command, may_be_left);
         let agents = take_daemons(&mut work, command, |process| AGENTS.iter().any(|name| process.is_named(name)));
         Self { work, agents, left }
     }
@@ -39,6 +45,14 @@ impl Sorted {
 
     pub(super) fn is_daemon(&self, id: Pid) -> bool {
         self.agents.iter().chain(&self.left).any(|daemon| daemon.id == id)
+    }
+
+    pub(super) fn ids(&self) -> Leftovers {
+        let id = |process: &Process| process.id.as_raw_pid();
+        Leftovers {
+            work: self.work.iter().map(id).collect(),
+            daemons: self.agents.iter().chain(&self.left).map(id).collect(),
+        }
     }
 
     pub(super) fn into_stoppable(self) -> Vec<Process> {

@@ -9,6 +9,7 @@ use rustix::process::{Pid, getppid, setsid};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::args::{ExecArgs, ExecHoldArgs};
+use super::daemons::Leftovers;
 use super::in_the_way;
 use super::job::Job;
 use super::messages::{ExecMessage, HolderMessage, Messages};
@@ -96,13 +97,20 @@ async fn hold_file(messages: &mut Messages, times: Times, exec: Pid, leave: &[St
     messages.send(&HolderMessage::Ready).await;
     let Some(ExecMessage::Started { group, fence, locked_files }) = messages.receive().await else { return };
     let mut job = Job::of_other_exec(exec, Pid::from_raw(group), fence, leave);
-    match messages.receive().await {
-        Some(ExecMessage::Linger) => {}
+    let mut leftovers = match messages.receive().await {
+        Some(ExecMessage::Linger(leftovers)) => {
+            job.command_has_finished();
+            leftovers
+        }
         Some(_) => return,
-        None => job.stop(times, None).await,
-    }
+        None => {
+            job.stop(times, None).await;
+            Leftovers::default()
+        }
+    };
     job.until_gone().await;
-    on_file::unlock_for_daemons(&locked_files, &job.processes(), exec);
+    leftovers.daemons.extend(job.processes().ids().daemons);
+    on_file::unlock_for_daemons(&locked_files, &leftovers, exec);
 }
 
 async fn acquire(

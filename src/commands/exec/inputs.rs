@@ -10,30 +10,24 @@ use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::time::SystemTime;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::fs::{FileType, Mode, OFlags, SeekFrom, fstat, open, seek, tell};
+use rustix::fs::{FileType, Mode, OFlags, fstat, open};
 use rustix::io::ioctl_fionread;
 
-use crate::output::{Exit, Failure};
+use super::rewind::Bookmark;
 use crate::system::further_descriptors;
-use crate::system::platform::{self, DESCRIPTORS, ReadWatch};
+use crate::system::platform::{DESCRIPTORS, PEER_CLOSED, ReadWatch};
 
 /// The most descriptors beside stdin that are looked after. Each takes up to two more.
 const FURTHER_MAX: usize = 16;
+const ADVICE: &str = "Give the input as a file, or add </dev/null if the command needs none";
 
 #[derive(Default)]
 pub(super) struct Inputs {
-    files: Vec<Seekable>,
+    files: Vec<Bookmark>,
     streams: Vec<Stream>,
     has_run: bool,
     /// The present run follows one that has failed.
     is_retry: bool,
-}
-
-struct Seekable {
-    name: String,
-    file: OwnedFd,
-    /// Where exec found it.
-    offset: u64,
 }
 
 /// An input that can't be rewound.
@@ -59,50 +53,40 @@ impl Inputs {
     pub(super) fn inherited() -> Self {
         let (mut inputs, further) = (Self::default(), further_inputs());
         if let Ok(stdin) = io::stdin().as_fd().try_clone_to_owned() {
-            inputs.add("stdin".to_owned(), stdin);
+            match kind_of(&stdin) {
+                FileType::RegularFile | FileType::BlockDevice => inputs.files.extend(Bookmark::of(0)),
+                FileType::Fifo | FileType::Socket => inputs.streams.push(Stream::new("stdin".to_owned(), stdin)),
+                // A terminal or /dev/null is as good for one run as for the next.
+                _ => {}
+            }
         }
         for descriptor in further {
-            let (name, path) = (format!("descriptor {descriptor}"), format!("{DESCRIPTORS}/{descriptor}"));
-            if let Some(copy) = platform::duplicate(descriptor) {
-                inputs.add(name, copy);
-            } else if let Ok(again) = open(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty()) {
-                // A file that is opened again has its own offset, so it can only be watched.
-                inputs.streams.push(Stream::new(name, again));
+            let path = format!("{DESCRIPTORS}/{descriptor}");
+            if fs::metadata(&path).is_ok_and(|file| file.is_file()) {
+                inputs.files.extend(Bookmark::of(descriptor));
+            } else if let Ok(pipe) = open(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty()) {
+                inputs.streams.push(Stream::new(format!("descriptor {descriptor}"), pipe));
             }
         }
         inputs
     }
 
-    fn add(&mut self, name: String, file: OwnedFd) {
-        match (kind_of(&file), tell(&file)) {
-            (FileType::RegularFile | FileType::BlockDevice, Ok(offset)) => {
-                self.files.push(Seekable { name, file, offset })
-            }
-            (FileType::RegularFile | FileType::Fifo | FileType::Socket, _) => {
-                self.streams.push(Stream::new(name, file));
-            }
-            // A terminal or /dev/null is as good for one run as for the next.
-            _ => {}
-        }
+    pub(super) fn files_to_rewind(&self) -> &[Bookmark] {
+        if self.has_run { &self.files } else { &[] }
     }
 
     /// `retry` is 0 for a run that is no retry.
-    pub(super) fn begin_run(&mut self, retry: u16) -> Result<(), Failure> {
-        for Seekable { name, file, offset } in self.files.iter().filter(|_| self.has_run) {
-            seek(file, SeekFrom::Start(*offset)).map_err(|error| {
-                Failure::new(Exit::Internal, format!("{name} can't be rewound for another run: {error}"))
-            })?;
-        }
-        (self.has_run, self.is_retry) = (true, retry > 0);
+    pub(super) fn begin_run(&mut self, retry: u16) {
+        self.is_retry = retry > 0;
         // Without a watch, a run and its retries are judged as one.
         for stream in self.streams.iter_mut().filter(|stream| stream.watch.is_some() || retry == 0) {
             let _not_by_this_run = stream.watch.as_ref().map(ReadWatch::take);
             stream.before_run = Fill::of(&stream.file);
         }
-        Ok(())
     }
 
     pub(super) fn end_run(&mut self) {
+        self.has_run = true;
         for stream in &mut self.streams {
             stream.is_read_by_last_run = stream.was_read();
             stream.is_read_by_any_run |= stream.is_read_by_last_run;
@@ -111,9 +95,8 @@ impl Inputs {
 
     /// The reason why a retry would not get the input of the last run.
     pub(super) fn obstacle_to_retry(&self) -> Option<String> {
-        let Stream { name, watch, .. } = self.streams.iter().find(|it| it.is_read_by_last_run)?;
-        let has = if watch.is_some() { "has" } else { "may have" };
-        Some(format!("it {has} read from {name}, and a pipe can't be read again. Give the input as a file on stdin"))
+        let stream = self.streams.iter().find(|it| it.is_read_by_last_run)?;
+        Some(format!("{} during the run, and can't be read again. {ADVICE}", stream.was_read_text()))
     }
 
     /// The reason why the last run may have lacked its input, and so is no success. Only a scheduled run has a period.
@@ -129,16 +112,18 @@ impl Inputs {
         })
     }
 
-    /// The name of a stream that runs have read to its end.
-    pub(super) fn used_up(&self) -> Option<&str> {
-        self.streams.iter().find(|stream| stream.is_used_up()).map(|stream| &*stream.name)
+    /// The reason why further runs would get nothing.
+    pub(super) fn used_up(&self) -> Option<String> {
+        let stream = self.streams.iter().find(|stream| stream.is_used_up())?;
+        Some(format!("{} to its end, so further runs would get nothing. {ADVICE}", stream.was_read_text()))
     }
 }
 
 impl Stream {
     fn new(name: String, file: OwnedFd) -> Self {
-        let (watch, before_run) = (ReadWatch::of(&file, kind_of(&file)), Fill::default());
-        Self { name, file, watch, before_run, is_read_by_last_run: false, is_read_by_any_run: false }
+        // A watch on a socket would miss `recv`.
+        let watch = Some(&file).filter(|file| kind_of(file) == FileType::Fifo).and_then(ReadWatch::of);
+        Self { name, file, watch, before_run: Fill::default(), is_read_by_last_run: false, is_read_by_any_run: false }
     }
 
     fn was_read(&self) -> bool {
@@ -152,6 +137,10 @@ impl Stream {
         }
     }
 
+    fn was_read_text(&self) -> String {
+        format!("the pipe on {} {} read", self.name, if self.watch.is_some() { "was" } else { "may have been" })
+    }
+
     fn is_used_up(&self) -> bool {
         self.is_read_by_any_run && Fill::of(&self.file) == Fill { unread_bytes: 0, is_closed: true }
     }
@@ -159,12 +148,10 @@ impl Stream {
 
 impl Fill {
     fn of(file: &OwnedFd) -> Self {
-        let mut asked = [PollFd::new(file, PollFlags::IN)];
+        let mut asked = [PollFd::new(file, PollFlags::IN | PEER_CLOSED)];
         let _no_events = poll(&mut asked, Some(&Timespec::default()));
-        let (events, unread_bytes) = (asked[0].revents(), ioctl_fionread(file).unwrap_or(0));
-        // A socket whose peer has stopped writing is readable without data.
-        let is_closed = events.contains(PollFlags::HUP) || events.contains(PollFlags::IN) && unread_bytes == 0;
-        Self { unread_bytes, is_closed }
+        let is_closed = asked[0].revents().intersects(PollFlags::HUP | PEER_CLOSED);
+        Self { unread_bytes: ioctl_fionread(file).unwrap_or(0), is_closed }
     }
 }
 

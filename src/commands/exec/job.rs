@@ -42,6 +42,7 @@ pub(super) struct Job<'a> {
     terminated: Option<HashSet<Pid>>,
     /// The names in `--leave`.
     leave: &'a [String],
+    is_command_finished: bool,
 }
 
 impl<'a> Job<'a> {
@@ -53,11 +54,12 @@ impl<'a> Job<'a> {
             family: Some((children, command)),
             terminated: None,
             leave,
+            is_command_finished: false,
         }
     }
 
     pub(super) fn of_other_exec(exec: Pid, group: Option<Pid>, fence: u64, leave: &'a [String]) -> Self {
-        Self { exec, fence, group, family: None, terminated: None, leave }
+        Self { exec, fence, group, family: None, terminated: None, leave, is_command_finished: false }
     }
 
     pub(super) fn signal_group(&self, signal: Signal) {
@@ -169,7 +171,19 @@ impl<'a> Job<'a> {
         let roots: HashSet<Pid> = roots.map(|process| process.id).collect();
         let below = descendants(&all, &roots);
         all.retain(|process| !process.is_zombie && (roots.contains(&process.id) || below.contains(&process.id)));
-        Sorted::new(all, self.group, self.leave, self.terminated.as_ref().unwrap_or(&HashSet::new()))
+        Sorted::new(all, self.group, |process| self.may_leave(process))
+    }
+
+    /// Notes that the command has exited by itself, so that it has left its background steps on purpose.
+    pub(super) fn command_has_finished(&mut self) {
+        self.is_command_finished = true;
+    }
+
+    /// A step whose parent was ended by a signal is an orphan too, but it is still work.
+    fn may_leave(&self, process: &Process) -> bool {
+        self.leave.iter().any(|name| process.is_named(name))
+            && (self.is_command_finished || !self.is_in_group(process))
+            && !self.terminated.as_ref().is_some_and(|terminated| terminated.contains(&process.id))
     }
 
     fn terminate_the_rest(&mut self) {

@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::unix::pipe::{Receiver, Sender};
 
+use super::daemons::Leftovers;
+
 /// From the holder to exec.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum HolderMessage {
@@ -31,7 +33,7 @@ pub(super) enum ExecMessage {
     /// The grant came too late for the command to start: release the lock.
     Unused,
     /// The command has left processes behind: hold the file lock until they have ended.
-    Linger,
+    Linger(Leftovers),
     /// The command has ended, with this exit code if that is known: release the lock. For a scheduled job, this is a
     /// failure.
     Release(Option<u8>),

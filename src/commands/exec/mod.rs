@@ -30,6 +30,7 @@ mod messages;
 mod on_file;
 mod refusal;
 mod relay;
+mod rewind;
 mod schedule;
 mod supervisor;
 mod terminal;

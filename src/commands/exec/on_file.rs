@@ -15,7 +15,7 @@ use rustix::process::{Pid, getpid};
 use tokio::time::{Instant, sleep};
 
 use super::args::ExecArgs;
-use super::daemons::Sorted;
+use super::daemons::Leftovers;
 use super::refusal::{self, SAY_AFTER};
 use crate::holders::file_locks::held_line;
 use crate::holders::{labels, none_is_free};
@@ -118,13 +118,17 @@ impl HeldFile {
 
 /// In the holder, once the job's work has ended: frees the lock if only the job's daemons would keep it.
 #[expect(deprecated, reason = "the successor of `flock` needs an owned descriptor, and these are inherited")]
-pub(super) fn unlock_for_daemons(locked_files: &[RawFd], job: &Sorted, exec: Pid) {
+pub(super) fn unlock_for_daemons(locked_files: &[RawFd], job: &Leftovers, exec: Pid) {
     let has_lock = |process: &Process| {
         locked_files.iter().any(|file| process.has_locked(format!("{}/{file}", platform::DESCRIPTORS).as_ref()))
     };
     // The holder doesn't know a process of the job that has left both its group and its mark behind.
-    let is_unknown = |process: &&Process| ![getpid(), exec].contains(&process.id) && !job.is_daemon(process.id);
-    if job.has_daemons() && !Process::all().iter().filter(is_unknown).any(has_lock) {
+    let is_work = |process: &Process| {
+        let id = process.id.as_raw_pid();
+        let is_other = ![getpid(), exec].contains(&process.id) && !job.daemons.contains(&id);
+        is_other && !process.is_zombie && (job.work.contains(&id) || has_lock(process))
+    };
+    if !job.daemons.is_empty() && !Process::all().iter().any(is_work) {
         for file in locked_files {
             let _kept_by_the_daemons = nix::fcntl::flock(*file, nix::fcntl::FlockArg::Unlock);
         }

@@ -139,7 +139,7 @@ impl<'a> Supervisor<'a> {
 
     /// Runs the command once. `retry` is 0 for a run that is no retry.
     async fn run_job(&mut self, lock: Lock, retry: u16) -> Result<Ran, Failure> {
-        self.inputs.begin_run(retry)?;
+        self.inputs.begin_run(retry);
         let mut run = self.start(lock, retry).await?;
         let (end, name) = (self.supervise(&mut run).await, run.lock.name.clone());
         self.inputs.end_run();
@@ -153,7 +153,7 @@ impl<'a> Supervisor<'a> {
             exit = Failure::usage(format!("the run counts as failed: {why}")).report();
         }
         if run.lock.is_file() && !run.job.is_gone() {
-            run.lock.tell_holder(&ExecMessage::Linger).await;
+            run.lock.tell_holder(&ExecMessage::Linger(run.job.processes().ids())).await;
             return Ok(Ran { exit, wants_retry: false, name });
         }
         let (exit, was_held) = self.end_hold(&mut run.lock, exit).await;
@@ -202,6 +202,9 @@ impl<'a> Supervisor<'a> {
     /// Waits for the command, and then for its remaining processes as long as `--drain` allows.
     async fn until_job_ends(&mut self, run: &mut Run<'_>) -> Result<Exit, LockLost> {
         let exit = self.until_command_ends(run).await?;
+        if matches!(exit, Exit::Command(_)) && self.interruption.is_none() {
+            run.job.command_has_finished();
+        }
         Ok(self.drain(run).await?.filter(|_| exit.code() == 0).unwrap_or(exit))
     }
 
@@ -236,7 +239,9 @@ impl<'a> Supervisor<'a> {
     }
 
     async fn start(&self, mut lock: Lock, retry: u16) -> Result<Run<'a>, Failure> {
-        let command = command::prepare(self.args, &lock, self.inbox.inherited_mask, self.children).await?;
+        let command =
+            command::prepare(self.args, &lock, self.inbox.inherited_mask, self.inputs.files_to_rewind(), self.children)
+                .await?;
         lock.announce_start(command.id).await;
         let mut relay = None;
         if let Some(terminal) = &self.terminal {

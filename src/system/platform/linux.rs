@@ -2,17 +2,17 @@
 
 use std::future::pending;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
-use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use nix::libc::SI_KERNEL;
 use nix::sys::signal::{SigSet, Signal as Maskable};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
-use rustix::fs::{FileType, inotify};
+use rustix::event::PollFlags;
+use rustix::fs::inotify;
 use rustix::process::{
-    Pid, PidfdFlags, PidfdGetfdFlags, Signal, getpid, kill_current_process_group, pidfd_getfd, pidfd_open,
-    set_child_subreaper, set_parent_process_death_signal,
+    Pid, PidfdFlags, Signal, getpid, kill_current_process_group, pidfd_open, set_child_subreaper,
+    set_parent_process_death_signal,
 };
 use tokio::io::unix::AsyncFd;
 
@@ -88,25 +88,25 @@ pub(crate) fn is_outside(descriptor: RawFd, directory: &Path) -> bool {
     fs::read_link(format!("{DESCRIPTORS}/{descriptor}")).is_ok_and(|file| file.parent() != Some(directory))
 }
 
-/// A copy of an inherited descriptor that shares its offset. `None` if the kernel refuses, as it does in many containers.
-pub(crate) fn duplicate(descriptor: RawFd) -> Option<OwnedFd> {
-    pidfd_getfd(pidfd_open(getpid(), PidfdFlags::empty()).ok()?, descriptor, PidfdGetfdFlags::empty()).ok()
+/// The offset of an inherited descriptor.
+pub(crate) fn offset_of(descriptor: RawFd) -> Option<u64> {
+    let info = fs::read_to_string(format!("/proc/self/fdinfo/{descriptor}")).ok()?;
+    info.lines().find_map(|line| line.strip_prefix("pos:"))?.trim().parse().ok()
 }
 
-/// A watch for reads from a pipe, a socket or a file, by any process.
+/// The event of `poll` for a socket whose peer has stopped writing.
+pub(crate) const PEER_CLOSED: PollFlags = PollFlags::RDHUP;
+
+/// A watch for reads from a pipe, by any process.
 pub(crate) struct ReadWatch(OwnedFd);
 
 impl ReadWatch {
-    /// `None` if the kernel would not report them: the file is another user's, or this kernel has no events for its type.
-    pub(crate) fn of(file: impl AsFd, kind: FileType) -> Option<Self> {
+    /// `None` if the kernel would not report them: the pipe is another user's, or this kernel has no events for pipes.
+    pub(crate) fn of(file: impl AsFd) -> Option<Self> {
         let events = Self(inotify::init(inotify::CreateFlags::CLOEXEC | inotify::CreateFlags::NONBLOCK).ok()?);
         let add =
             |file: RawFd| inotify::add_watch(&events.0, format!("{DESCRIPTORS}/{file}"), inotify::WatchFlags::ACCESS);
-        let (reader, writer): (OwnedFd, OwnedFd) = if kind == FileType::Socket {
-            UnixStream::pair().map(|(reader, writer)| (reader.into(), writer.into())).ok()?
-        } else {
-            io::pipe().map(|(reader, writer)| (reader.into(), writer.into())).ok()?
-        };
+        let (reader, writer) = io::pipe().ok()?;
         let trial = add(reader.as_raw_fd()).ok()?;
         rustix::io::write(&writer, &[0]).and_then(|_| rustix::io::read(&reader, &mut [0])).ok()?;
         let works = events.take();

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::future::{Pending, poll_fn};
-use std::os::fd::{AsFd, OwnedFd, RawFd};
+use std::os::fd::{AsFd, RawFd};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::task::Poll;
@@ -12,7 +12,7 @@ use std::{env, fs, io, iter, thread};
 use futures::task::AtomicWaker;
 use nix::errno::Errno;
 use nix::sys::signal::{SigSet, Signal as Maskable};
-use rustix::fs::FileType;
+use rustix::event::PollFlags;
 use rustix::process::{Pid, Signal, getpid, kill_current_process_group, kill_process};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -106,16 +106,18 @@ pub(crate) fn is_outside(descriptor: RawFd, _directory: &Path) -> bool {
     fs::metadata(format!("{DESCRIPTORS}/{descriptor}")).is_ok_and(|file| !file.is_file())
 }
 
-/// On macOS, opening a descriptor's file makes such a copy.
-pub(crate) fn duplicate(descriptor: RawFd) -> Option<OwnedFd> {
-    cfg!(target_os = "macos").then(|| fs::File::open(format!("{DESCRIPTORS}/{descriptor}")).ok().map(OwnedFd::from))?
+/// On macOS, a descriptor's file that is opened again shares its offset.
+pub(crate) fn offset_of(descriptor: RawFd) -> Option<u64> {
+    rustix::fs::tell(fs::File::open(format!("{DESCRIPTORS}/{descriptor}")).ok()?).ok()
 }
+
+pub(crate) const PEER_CLOSED: PollFlags = PollFlags::HUP;
 
 /// There is no such watch.
 pub(crate) enum ReadWatch {}
 
 impl ReadWatch {
-    pub(crate) fn of(_file: impl AsFd, _kind: FileType) -> Option<Self> {
+    pub(crate) fn of(_file: impl AsFd) -> Option<Self> {
         None
     }
 

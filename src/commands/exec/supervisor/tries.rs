@@ -117,13 +117,21 @@ impl Supervisor<'_> {
                     return exit;
                 }
                 Tried::Refused(exit) if exit.code() == Exit::Busy.code() => continue,
+                Tried::Ran(exit) if exit.code() != 0 && self.interruption.is_none() => {
+                    match self.inputs.obstacle_to_retry() {
+                        Some(why) => {
+                            return Failure::new(exit, format!("the run has failed, and --repeat ends: {why}")).report();
+                        }
+                        None => exit,
+                    }
+                }
                 Tried::Ran(exit) | Tried::Refused(exit) => exit,
             };
             if self.interruption.is_some() {
                 return exit;
             }
-            if let Err(used_up) = self.check_inputs().map_err(Failure::report) {
-                return if exit.code() == 0 { used_up } else { exit };
+            if let Err(used_up) = self.check_inputs() {
+                return used_up.report();
             }
             if exit.code() != 0 {
                 let (period, code) = (rfc3339(turn.at), exit.code());
@@ -136,11 +144,7 @@ impl Supervisor<'_> {
 
     /// Fails if further periods would be recorded for runs without their input.
     fn check_inputs(&self) -> Result<(), Failure> {
-        let Some(name) = self.inputs.used_up() else { return Ok(()) };
-        Err(Failure::usage(format!(
-            "the command has read the pipe on {name} to its end, so further runs would get nothing. With --repeat, give the \
-             input as a file on stdin"
-        )))
+        self.inputs.used_up().map_or(Ok(()), |why| Err(Failure::usage(why)))
     }
 
     /// Takes the lock and runs the command. After a failure it does both again, as often as `--retries` allows. The lock is
