@@ -1,0 +1,164 @@
+"""The factors that the test combines, the pairs that can't run, and the conditions under which a factor has an effect.
+
+A row is a dict with one value for each factor. A factor's first value is its plainest, and None leaves it out.
+"""
+
+# A new option of exec goes here. "on" is a flag, unless launch.py has a value for it.
+OPTIONS = {
+    "endpoints": ("cluster", "tls", "file"),
+    "wait": (None, "10m", "forever"),
+    "ttl": (None, "24s"),
+    "grace": (None, "200ms"),
+    "max-time": (None, "on"),
+    "retries": (None, "2"),
+    "drain": (None, "100ms", "forever"),
+    "leave": (None, "on"),
+    "delay": (None, "1m"),
+    "schedule": (None, "on"),
+    "zone": (None, "Asia/Tokyo"),
+    "catch-up": (None, "on"),
+    "start-within": (None, "400days"),
+    "overdue-after": (None, "1h"),
+    "keep": (None, "1h"),
+    "skip-ok": (None, "on"),
+    "quiet": (None, "on"),
+    "repeat": (None, "on"),
+    "label": (None, "why=test"),
+    "shared": (None, "on"),
+    "limit": (None, "3"),
+    "permits": (None, "2"),
+    "also": (None, "on"),
+    "any-of": (None, "on"),
+    "ca": (None, "on"),
+    "key-file": (None, "on"),
+    "cert": (None, "on"),
+    "timeout": (None, "30s"),
+}
+# Release 0.3.0 lacks these. The test also runs on it, to show that it finds that release's faults.
+NEWER_OPTIONS = {"leave"}
+SCHEDULE_OPTIONS = ("zone", "catch-up", "start-within", "overdue-after")
+
+# The data of these can be read only once. That of a late pipe arrives after the command has started.
+STREAMS = ("pipe", "late-pipe", "socket")
+FAILURES = ("fails", "fails-once", "killed")
+STOPPED = ("hangs", "loses-lock")
+UNSTARTABLE = ("not-found", "not-executable")
+INTERRUPTIONS = ("SIGTERM", "SIGINT", "SIGQUIT", "ctrl-c", "SIGKILL")
+
+FACTORS = OPTIONS | {
+    "stdin": (
+        "null",
+        "closed",
+        "file",
+        "file-at-offset",
+        *STREAMS,
+        "unread-pipe",
+        "idle-pipe",
+        "idle-socket",
+        "terminal",
+    ),
+    "ending": ("succeeds", *FAILURES, *STOPPED, *UNSTARTABLE),
+    "leftover": (None, "child", "daemon", "agent"),
+    "signal": (None, "SIGHUP", "SIGUSR1", "SIGUSR2", "SIGWINCH", *INTERRUPTIONS),
+    "warning": (None, "misspelt-variable", "name-after-dashes", "uneven-step"),
+    # Somebody else has the lock. A rival that yields releases it once exec waits.
+    "rival": (None, "yields", "stays"),
+}
+PLAIN = {factor: values[0] for factor, values in FACTORS.items()}
+
+
+def among(factor, *values):
+    """A condition: a factor, and the values that it may have."""
+    assert set(values) <= set(FACTORS[factor]), (factor, values)
+    return factor, frozenset(values)
+
+
+def other_than(factor, *values):
+    return factor, frozenset(FACTORS[factor]) - among(factor, *values)[1]
+
+
+def on(factor):
+    return other_than(factor, None)
+
+
+def off(factor):
+    return among(factor, None)
+
+
+def meets(row, conditions):
+    return all(row[factor] in values for factor, values in conditions)
+
+
+def excludes(condition, *options):
+    return [(condition, on(option)) for option in options]
+
+
+# exec must refuse these at once. The one exception is `plan.ignored_options`.
+REFUSED = [
+    *excludes(among("endpoints", "file"), "schedule", "keep", "delay", "repeat", "shared", "limit", "also"),
+    *excludes(among("endpoints", "cluster"), "key-file", "cert"),
+    *excludes(off("schedule"), *SCHEDULE_OPTIONS),
+    *excludes(on("schedule"), "keep", "shared", "limit", "also", "any-of"),
+    *excludes(on("keep"), "repeat", "shared", "limit", "any-of"),
+    (on("keep"), among("wait", "forever")),
+    (on("shared"), on("limit")),
+    (on("permits"), off("limit")),
+    (on("also"), on("any-of")),
+]
+# These can't be set up, or would rightly never end.
+IMPOSSIBLE = [
+    (among("ending", "hangs"), off("max-time")),
+    (among("signal", "ctrl-c"), other_than("stdin", "terminal")),
+    (among("warning", "uneven-step"), off("schedule")),
+    (among("warning", "name-after-dashes"), on("any-of")),
+    (among("rival", "yields"), off("wait")),
+]
+
+# One factor can mask another: --retries does nothing if a signal ends the first run. So a pair counts only in a row
+# that has what both factors need, as far as the pair itself allows.
+ALL_NEED = [other_than("rival", "stays"), other_than("ending", *UNSTARTABLE), other_than("signal", "SIGKILL")]
+UNINTERRUPTED = other_than("signal", *INTERRUPTIONS)
+SUCCESS = [among("ending", "succeeds"), UNINTERRUPTED]
+NEEDS = {
+    "retries": [
+        among("ending", *FAILURES),
+        UNINTERRUPTED,
+        other_than("stdin", *STREAMS),
+        off("repeat"),
+        off("leftover"),
+    ],
+    "repeat": [UNINTERRUPTED, other_than("stdin", *STREAMS), off("retries"), other_than("ending", "loses-lock")],
+    "wait": [among("rival", "yields")],
+    "max-time": [among("ending", "hangs"), UNINTERRUPTED],
+    "grace": [among("ending", *STOPPED)],
+    "drain": [among("leftover", "child", "daemon"), off("leave"), other_than("ending", *STOPPED)],
+    "leave": [among("leftover", "daemon")],
+    "keep": SUCCESS,
+    "schedule": SUCCESS,
+    "ca": [among("endpoints", "tls")],
+    "key-file": [among("endpoints", "tls")],
+    "cert": [among("endpoints", "tls")],
+    "ending": [UNINTERRUPTED],
+    "leftover": [other_than("ending", *STOPPED), UNINTERRUPTED],
+}
+
+# These decide together whether the command runs, and how often. So all their combinations are drawn, not only pairs.
+GROUPS = [
+    ("retries", "endpoints", "stdin"),
+    ("retries", "endpoints", "leftover", "wait"),
+    ("retries", "schedule", "leftover", "drain"),
+    ("retries", "schedule", "repeat", "catch-up"),
+    ("repeat", "schedule", "stdin"),
+    ("rival", "skip-ok", "wait", "endpoints"),
+]
+
+
+def format_row(row):
+    return " ".join(f"{factor}={value}" for factor, value in row.items() if value != PLAIN[factor])
+
+
+def parse_row(text):
+    given = dict(word.split("=", 1) for word in text.split())
+    if not all(value in FACTORS.get(factor, ()) for factor, value in given.items()):
+        raise ValueError(text)
+    return PLAIN | given

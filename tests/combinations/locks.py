@@ -1,0 +1,88 @@
+"""The test's own view of a row's locks, in a cluster or in files. It does not go through the command line."""
+
+import fcntl
+import shutil
+
+
+class ClusterLocks:
+    def __init__(self, cluster, names):
+        self.cluster, self.names, self.endpoints = cluster, names, cluster.endpoints
+        self.taken = []
+
+    def take(self):
+        self.taken = [self.cluster.hold(name) for name in self.names]
+
+    def release(self):
+        while self.taken:
+            self.cluster.release(self.taken.pop())
+
+    def has_waiter(self):
+        return self.cluster.get(self.names[0])["waiters"] > 0
+
+    def is_held(self, name, fence):
+        return any(holder["fence"] == fence and not holder["done"] for holder in self.holders(name))
+
+    def take_away(self, name, fence):
+        self.cluster.break_lock(name, fence, holder_is_dead=True)
+
+    def left(self):
+        """The locks that are neither free, nor kept after a success, nor in the cooldown after a loss."""
+        return [name for name in self.names if any(not holder["done"] for holder in self.holders(name))]
+
+    def successes(self):
+        """The fencing tokens of the runs that count as done, for --schedule or --keep."""
+        kept = {holder["fence"] for holder in self.holders(self.names[0]) if holder["done"]}
+        return kept | {hold["fence"] for hold in self.history() if hold["result"] == "done"}
+
+    def holders(self, name):
+        return [holder for holder in self.cluster.get(name)["holders"] if not holder["cooldown"]]
+
+    def history(self):
+        return [hold for name in self.names for hold in self.cluster.ask(f"/v1/locks/history?name={name}")["holds"]]
+
+
+class FileLocks:
+    def __init__(self, folder, names):
+        folder.mkdir(mode=0o700)
+        self.folder, self.names, self.endpoints = folder, names, f"file://{folder}"
+        self.taken = []
+
+    def take(self):
+        for name in self.names:
+            path = self.folder / f"{name}.lock"
+            path.touch(mode=0o600)
+            self.taken.append(path.open())
+            fcntl.flock(self.taken[-1], fcntl.LOCK_EX)
+
+    def release(self):
+        while self.taken:
+            with self.taken.pop() as file:
+                # A process that another thread is starting has the file open too, so closing it is not enough.
+                fcntl.flock(file, fcntl.LOCK_UN)
+
+    def has_waiter(self):
+        """There is no queue, but the first try creates the guard file."""
+        return (self.folder / f".{self.names[0]}.lock.guard").exists()
+
+    def is_held(self, name, _fence=None):
+        try:
+            with (self.folder / f"{name}.lock").open() as file:
+                fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+                fcntl.flock(file, fcntl.LOCK_UN)
+        except BlockingIOError:
+            return not self.taken
+        except FileNotFoundError:
+            pass
+        return False
+
+    def take_away(self, _name, _fence):
+        shutil.rmtree(self.folder, ignore_errors=True)
+
+    def left(self):
+        return [name for name in self.names if self.is_held(name)]
+
+    def successes(self):
+        return set()
+
+    def history(self):
+        return []
