@@ -118,12 +118,10 @@ impl Supervisor<'_> {
                 }
                 Tried::Refused(exit) if exit.code() == Exit::Busy.code() => continue,
                 Tried::Ran(exit) if exit.code() != 0 && self.interruption.is_none() => {
-                    match self.inputs.obstacle_to_retry() {
-                        Some(why) => {
-                            return Failure::new(exit, format!("the run has failed, and --repeat ends: {why}")).report();
-                        }
-                        None => exit,
+                    if let Some(why) = self.inputs.obstacle_to_retry() {
+                        return Failure::new(exit, format!("the run has failed, and --repeat ends: {why}")).report();
                     }
+                    exit
                 }
                 Tried::Ran(exit) | Tried::Refused(exit) => exit,
             };
