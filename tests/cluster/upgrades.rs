@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use lockstead_core::{ClusterId, Residue, WallTime};
+use lockstead_core::{ClusterId, Level, Residue, WallTime};
 use lockstead_raft::Backup;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -13,6 +13,8 @@ use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::gather::{client, done};
 use crate::harness::locker::{insist, take};
 use crate::harness::node::LOCKSTEAD;
+
+const NEWEST: u8 = Level::NEWEST.0;
 
 fn at_level_one(home: &TempDir, nodes: u64) -> Cluster {
     let (cluster_id, taken_at, residue) = (ClusterId(1), WallTime(0), Residue::default());
@@ -49,14 +51,14 @@ fn finish_names_a_member_that_is_down_and_succeeds_once_it_is_back() {
     cluster.node(down).start();
     cluster.wait_until_ready();
     check(&cluster, asked, &["upgrade", "status"], 0, "Run `lockstead upgrade finish`");
-    check(&cluster, asked, &["upgrade", "finish"], 0, "at level 4");
-    check(&cluster, leader, &["upgrade", "status", "--json"], 0, r#""level":4"#);
-    assert_eq!(marks(&cluster), [3, 3, 3]);
+    check(&cluster, asked, &["upgrade", "finish"], 0, &format!("at level {NEWEST}"));
+    check(&cluster, leader, &["upgrade", "status", "--json"], 0, &format!(r#""level":{NEWEST}"#));
+    assert_eq!(marks(&cluster), [NEWEST; 3]);
     cluster.node(down).kill();
-    check(&cluster, leader, &["upgrade", "finish"], 0, "already at level 4");
+    check(&cluster, leader, &["upgrade", "finish"], 0, &format!("already at level {NEWEST}"));
     let file = home.path().join("second.backup");
     check(&cluster, leader, &["backup", "save", file.to_str().unwrap()], 0, "");
-    assert_eq!(Backup::decode(&std::fs::read(file).unwrap()).unwrap().residue.level.0, 4);
+    assert_eq!(Backup::decode(&std::fs::read(file).unwrap()).unwrap().residue.level.0, NEWEST);
 }
 
 #[test]
@@ -67,15 +69,15 @@ fn a_leader_killed_while_it_finishes_loses_no_lock() {
     let api = cluster.api(asked);
     let held = take(&api, "L", secs(600));
     let finishing = client(move || api.call("POST", "/v1/admin/upgrade/finish", Some(b"{}"), Duration::ZERO));
-    eventually("a directory is marked", secs(20), || marks(&cluster).contains(&3.into()).then_some(()));
+    eventually("a directory is marked", secs(20), || marks(&cluster).contains(&NEWEST.into()).then_some(()));
     cluster.kill_and_restart(leader);
     let _any_outcome = done(finishing);
     cluster.wait_until_ready();
-    check(&cluster, asked, &["upgrade", "finish"], 0, "at level 4");
+    check(&cluster, asked, &["upgrade", "finish"], 0, &format!("at level {NEWEST}"));
     cluster.kill_all();
     cluster.start_all();
     cluster.wait_until_ready();
-    check(&cluster, leader, &["upgrade", "status"], 0, "is at level 4");
+    check(&cluster, leader, &["upgrade", "status"], 0, &format!("is at level {NEWEST}"));
     insist(&cluster.apis(), secs(15), |api| api.renew("L", &held.token, 1_000)).must_be_ok();
 }
 
@@ -87,7 +89,8 @@ fn a_directory_of_a_newer_level_is_refused_and_stays_whole() {
     node.kill();
     let file = node.dir.join("node/identity.json");
     let ours = std::fs::read_to_string(&file).unwrap();
-    let newer = ours.replace(r#""version": 3"#, r#""version": 4"#);
+    let [mark, newer_mark] = [NEWEST, NEWEST + 1].map(|level| format!(r#""version": {level}"#));
+    let newer = ours.replace(&mark, &newer_mark);
     std::fs::write(&file, &newer).unwrap();
     node.start();
     assert_eq!(node.wait_for_exit(secs(20)).code(), Some(2));
