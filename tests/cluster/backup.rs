@@ -191,7 +191,7 @@ fn a_backup_that_does_not_do_is_refused_before_anything_is_written() {
     };
     restore(&bytes[..bytes.len() - 1], &["--bootstrap"], "damaged");
     restore(&altered(bytes.len() - 3, bytes[bytes.len() - 3] ^ 1), &["--bootstrap"], "damaged");
-    restore(&altered(8, 4), &["--bootstrap"], "newer version");
+    restore(&altered(8, lockstead_core::Level::NEWEST.0 + 1), &["--bootstrap"], "newer version");
     restore(b"{}", &["--bootstrap"], "no backup");
     restore(&bytes, &["--join", &api], "only with --bootstrap");
     restore(&bytes, &[], "only with --bootstrap");
