@@ -5,6 +5,8 @@ export CI=true CARGO_TERM_COLOR=never CARGO_INCREMENTAL=0
 
 step_names=() step_plan=() step_times=() steps_failed=() steps_skipped=()
 step_prerequisite=
+# A script may set this. A step that takes longer is killed, so that the run still gets to its report.
+step_seconds_max=86400
 declare -A step_commands step_needs_root step_needs
 
 # step [--root] NAME COMMAND...: declares a step.
@@ -58,9 +60,29 @@ plan_steps() {
     fi
 }
 
+# Names and kills a process and all below it. Each is stopped first, so that it starts no other.
+kill_tree() {
+    local child
+    ps -o pid=,etime=,args= -p "$1" || return 0
+    kill -STOP "$1" || return 0
+    for child in $(pgrep --parent "$1"); do kill_tree "$child"; done
+    kill -KILL "$1" || true
+}
+
+# Kills the step that runs beside it, once its time is over. It starts no `sleep`, which would outlive it.
+limit_step() {
+    local child self=$BASHPID
+    read -rt "$step_seconds_max" <> <(:) || true
+    kill -0 $$ 2>/dev/null || return 0
+    echo "=== $1 has not ended after $step_seconds_max s. Killing:"
+    for child in $(pgrep --parent $$); do ((child == self)) || kill_tree "$child"; done
+}
+
 run_step() {
-    local name=$1 start=$SECONDS status
+    local name=$1 start=$SECONDS status limiter
     echo "=== $name: ${step_commands[$name]}"
+    limit_step "$name" &
+    limiter=$!
     # Bash ignores `set -e` in all that runs under `if`, `&&` or `||`. So neither this subshell nor a caller may use them.
     set +e
     (
@@ -69,6 +91,7 @@ run_step() {
         eval "${step_commands[$name]}"
     )
     status=$?
+    kill "$limiter" 2>/dev/null
     set -e
     step_times+=("$(printf '%5d s  %s' $((SECONDS - start)) "$name")")
     if ((status != 0)); then
@@ -92,7 +115,7 @@ run_steps() {
     (($#)) || set -- "${step_names[@]}"
     plan_steps "$@"
     # Without this, a step that handles Ctrl-C would only count as failed, and the run would go on.
-    trap 'echo "=== interrupted"; report_failures; trap - INT; kill -INT $$' INT
+    trap 'echo "=== interrupted"; jobs -p | xargs -r kill 2>/dev/null || true; report_failures; trap - INT; kill -INT $$' INT
     for name in "${step_plan[@]}"; do
         if [[ -n ${step_needs[$name]} && " ${steps_failed[*]} " == *" ${step_needs[$name]} "* ]]; then
             steps_skipped+=("$name")
