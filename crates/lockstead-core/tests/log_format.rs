@@ -207,7 +207,7 @@ fn bytes_that_are_no_whole_batch_are_refused() {
     assert_eq!(Batch::decode(&[]), Err(BatchError::Short(0)));
     assert_eq!(Batch::decode(&bytes[..16]), Err(BatchError::Short(16)));
     let newer = [&[Level::NEWEST.0 + 1], &bytes[1..]].concat();
-    assert_eq!(Batch::decode(&newer), Err(BatchError::Version(4)));
+    assert_eq!(Batch::decode(&newer), Err(BatchError::Version(newer[0])));
     let boundaries = {
         let mut encoder = BatchEncoder::new(3, LeaseTime(0));
         batch().records.iter().fold(vec![BATCH_HEADER_BYTES], |mut ends, record| {

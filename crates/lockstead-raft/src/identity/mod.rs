@@ -499,13 +499,17 @@ mod tests {
     #[test]
     fn an_identity_of_a_newer_version_is_named_so_and_stays_as_it_is() {
         let dir = tempfile::tempdir().unwrap();
-        let newer = "{\"version\":4,\"node\":\"other fields\"}";
-        std::fs::write(own(&dir).join(FILE), newer).unwrap();
+        let known = Level::NEWEST.0;
+        let newer = format!("{{\"version\":{},\"node\":\"other fields\"}}", known + 1);
+        std::fs::write(own(&dir).join(FILE), &newer).unwrap();
         for refused in [open(dir.path(), 1).err(), Identity::reopen(dir.path()).err()] {
             let refused = refused.unwrap();
             assert!(matches!(&refused, OpenError::Newer { file, .. } if file.ends_with(FILE)), "{refused}");
             let said = refused.to_string();
-            assert!(said.contains("of version 4, and this build knows version 3"), "{said}");
+            assert!(
+                said.contains(&format!("of version {}, and this build knows version {known}", known + 1)),
+                "{said}"
+            );
         }
         assert_eq!(std::fs::read_to_string(own(&dir).join(FILE)).unwrap(), newer);
     }

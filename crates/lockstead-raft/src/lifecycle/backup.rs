@@ -258,12 +258,14 @@ mod tests {
     #[test]
     fn a_backup_of_a_newer_version_says_so_whatever_else_it_holds() {
         let mut bytes = backup().encode();
-        bytes[8] = 4;
+        let newer = VERSION + 1;
+        bytes[8] = newer;
         for length in [9, 20, bytes.len()] {
-            assert_eq!(Backup::decode(&bytes[..length]), Err(BackupError::Version(4)), "{length} bytes");
+            assert_eq!(Backup::decode(&bytes[..length]), Err(BackupError::Version(newer)), "{length} bytes");
         }
-        let said = BackupError::Version(4).to_string();
-        assert!(said.contains("version 4") && said.contains("knows version 3 at most: a newer version"), "{said}");
+        let said = BackupError::Version(newer).to_string();
+        assert!(said.contains(&format!("version {newer}")), "{said}");
+        assert!(said.contains(&format!("knows version {VERSION} at most: a newer version")), "{said}");
     }
 
     #[test]

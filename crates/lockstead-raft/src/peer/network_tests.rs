@@ -140,8 +140,8 @@ async fn what_could_not_be_applied_is_refused_before_it_is_appended() {
         let entries = vec![Entry { log_id: log_id(index), payload }];
         AppendEntriesRequest { entries, ..append_of(&[]) }
     };
-    let newer = EntryPayload::Normal(BatchBytes(Arc::from([4; 20])));
-    check_refused(network.append_entries(append(1, newer), option()).await, "batch version 4 is unknown");
+    let newer = EntryPayload::Normal(BatchBytes(Arc::from([200; 20])));
+    check_refused(network.append_entries(append(1, newer), option()).await, "batch version 200 is unknown");
     let nobody = EntryPayload::Membership(Membership::default());
     check_refused(network.append_entries(append(1, nobody), option()).await, "has no voters");
     check_refused(network.append_entries(append(2, EntryPayload::Blank), option()).await, "entry 1 is missing");

@@ -425,7 +425,7 @@ fn a_snapshot_travels_in_these_bytes() {
         first_release,
         Contents { residue: Residue { founders: 0, ..contents.residue.clone() }, ..contents.clone() }
     );
-    let newer = Contents::decode(&[&[4], &golden[1..]].concat()).unwrap_err();
+    let newer = Contents::decode(&[&[lockstead_core::Level::NEWEST.0 + 1], &golden[1..]].concat()).unwrap_err();
     assert!(newer.to_string().contains("a newer version"), "{newer}");
     let residue = Residue { level: lockstead_core::Level::THREE, ..contents.residue.clone() };
     let third = Contents { built_at: 9, residue, vacated: ["a:1".to_owned()].into() };
