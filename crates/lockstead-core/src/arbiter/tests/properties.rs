@@ -188,7 +188,12 @@ impl Model {
         assert!(grant.fresh || arbiter.is_claimed(grant.fence), "a second answer without a claim: {grant:?}");
         let Some((lock, arrived_ms)) = self.plain_acquires.get(&answer.number.0) else { return };
         if !grant.renewed {
+            // Of the runs of a job, the latest period goes first.
+            let run = self.jobs.record(lock).filter(|job| job.is_run_by(hold)).map(|job| job.last_start.period);
             let passed = arbiter.queues.in_order(lock).find(|waiter| {
+                if waiter.acquire.period().is_some_and(|period| Some(period) < run) {
+                    return false;
+                }
                 let waits_since = waiter.position.waiting_ms(LocalTime(u64::MAX >> 1));
                 let earlier = waits_since > (u64::MAX >> 1) - arrived_ms;
                 earlier && waiter.requests.iter().all(|request| self.queued.contains(&request.number.0))
