@@ -96,6 +96,12 @@ fn a_schedule_ends_when_its_pipe_is_used_up() {
 }
 
 #[test]
+fn a_schedule_ends_when_a_fifo_is_used_up_whose_writer_had_left_before() {
+    let line = format!("mkfifo in; echo a >in & exec 3<in; wait; {EACH_SECOND} -- sh -c 'echo got $(cat <&3)'");
+    assert_eq!(on_a_cluster(&line).must_exit(2).stdout, "got a\n");
+}
+
+#[test]
 fn a_run_that_waited_for_more_data_and_got_the_end_is_no_success() {
     let cluster = Cluster::start(1);
     let line = format!("{EACH_SECOND} -- sh -c 'echo $LOCKSTEAD_FENCE; read line; true'");

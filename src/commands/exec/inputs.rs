@@ -15,7 +15,7 @@ use rustix::io::ioctl_fionread;
 
 use super::rewind::Bookmark;
 use crate::system::further_descriptors;
-use crate::system::platform::{DESCRIPTORS, PEER_CLOSED, ReadWatch};
+use crate::system::platform::{DESCRIPTORS, PEER_CLOSED, ReadWatch, has_no_writer};
 
 /// The most descriptors beside stdin that are looked after. Each takes up to two more.
 const FURTHER_MAX: usize = 16;
@@ -151,7 +151,8 @@ impl Fill {
         let mut asked = [PollFd::new(file, PollFlags::IN | PEER_CLOSED)];
         let _no_events = poll(&mut asked, Some(&Timespec::default()));
         let is_closed = asked[0].revents().intersects(PollFlags::HUP | PEER_CLOSED);
-        Self { unread_bytes: ioctl_fionread(file).unwrap_or(0), is_closed }
+        let unread_bytes = ioctl_fionread(file).unwrap_or(0);
+        Self { unread_bytes, is_closed: is_closed || unread_bytes == 0 && has_no_writer(file) }
     }
 }
 

@@ -10,6 +10,7 @@ use nix::sys::signal::{SigSet, Signal as Maskable};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use rustix::event::PollFlags;
 use rustix::fs::inotify;
+use rustix::pipe::{SpliceFlags, tee};
 use rustix::process::{
     Pid, PidfdFlags, Signal, getpid, kill_current_process_group, pidfd_open, set_child_subreaper,
     set_parent_process_death_signal,
@@ -96,6 +97,11 @@ pub(crate) fn offset_of(descriptor: RawFd) -> Option<u64> {
 
 /// The event of `poll` for a socket whose peer has stopped writing.
 pub(crate) const PEER_CLOSED: PollFlags = PollFlags::RDHUP;
+
+/// Whether an empty pipe has no writer. `poll` doesn't tell a reader that has opened a FIFO after its last writer left.
+pub(crate) fn has_no_writer(pipe: impl AsFd) -> bool {
+    io::pipe().is_ok_and(|(_reader, writer)| tee(pipe, writer, 1, SpliceFlags::NONBLOCK) == Ok(0))
+}
 
 /// A watch for reads from a pipe, by any process.
 pub(crate) struct ReadWatch(OwnedFd);

@@ -113,6 +113,11 @@ pub(crate) fn offset_of(descriptor: RawFd) -> Option<u64> {
 
 pub(crate) const PEER_CLOSED: PollFlags = PollFlags::HUP;
 
+/// On macOS, a descriptor that is opened again is the same reader, which `poll` tells.
+pub(crate) fn has_no_writer(_pipe: impl AsFd) -> bool {
+    false
+}
+
 /// There is no such watch.
 pub(crate) enum ReadWatch {}
 
