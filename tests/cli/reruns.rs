@@ -39,6 +39,7 @@ fn an_inherited_file_is_rewound_for_the_command_and_not_for_the_caller() {
     let once = "seq 3 >in; { lockstead exec L --retries 1 -- sh -c 'mkdir once && read first && exit 9'; cat; } <in";
     check(once, 0, "2\n3\n", "");
     check("echo a >in; lockstead exec L --retries 1 -- sh -c 'cat <&7; exit 9' 7<in", 9, "a\na\n", "");
+    check("echo a >in; lockstead exec L --retries 1 -- sh -c 'cat; echo b >&0 && exit 9' <>in", 9, "a\na\nb\n", "");
 }
 
 #[test]

@@ -3,11 +3,10 @@
 //! The run gets the file opened anew, because the caller shares the offset of the inherited one. A loop that reads a list,
 //! and starts an exec in the background for each line, would otherwise read lines twice.
 
-use std::fs::File;
 use std::io;
 use std::os::fd::{IntoRawFd, RawFd};
 
-use rustix::fs::{SeekFrom, seek, tell};
+use rustix::fs::{Mode, OFlags, SeekFrom, fcntl_getfl, open, seek, tell};
 use rustix::io::{FdFlags, fcntl_dupfd_cloexec, fcntl_setfd};
 
 use crate::system::platform::{self, DESCRIPTORS};
@@ -40,7 +39,10 @@ impl Bookmark {
         if Self::of(self.descriptor).is_some_and(|now| now.offset == self.offset) {
             return Ok(());
         }
-        let again = match File::open(format!("{DESCRIPTORS}/{}", self.descriptor)) {
+        // Further descriptors are inputs only if they are read-only.
+        let mode = if self.descriptor == 0 { fcntl_getfl(io::stdin())? } else { OFlags::RDONLY };
+        let mode = mode & (OFlags::RWMODE | OFlags::APPEND) | OFlags::CLOEXEC;
+        let again = match open(format!("{DESCRIPTORS}/{}", self.descriptor), mode, Mode::empty()) {
             // Only the caller may open it, as under sudo.
             Err(_) if self.descriptor == 0 => return Ok(seek(io::stdin(), SeekFrom::Start(self.offset)).map(drop)?),
             opened => opened?,
