@@ -42,6 +42,12 @@ fn an_agent_is_not_awaited_and_is_no_failure() {
 }
 
 #[test]
+fn a_step_that_still_has_the_name_of_an_agent_is_work() {
+    let options = "--schedule @yearly --drain 100ms";
+    assert_eq!(outcome(Some(&Cluster::start(1)), "ssh-agent", options, "$D &"), (143, false));
+}
+
+#[test]
 fn a_daemon_that_is_left_lives_on_without_the_lock() {
     let (cluster, leave) = (Cluster::start(1), format!("--leave other --leave {DAEMON} --drain forever"));
     for place in [Some(&cluster), None] {

@@ -1,7 +1,8 @@
 //! The daemons among a job's processes. They are not its work, so exec doesn't wait for them.
 //!
-//! A process is a daemon if it has such a name and has detached: it leads a session, or its parent has ended. So with
-//! `--leave adb`, adb's server is one, and an `adb install` that a script waits for is not.
+//! A process is a daemon if it has such a name and leads a session. So with `--leave adb`, adb's server is one, and an
+//! `adb install` is not. For `--leave` it is also enough that its parent has ended. For an agent it is not, because
+//! `ssh-agent COMMAND &` has the agent's name until it becomes the command.
 
 use std::collections::HashSet;
 
@@ -34,8 +35,11 @@ pub(super) struct Leftovers {
 impl Sorted {
     /// `command` is never a daemon.
     pub(super) fn new(mut work: Vec<Process>, command: Option<Pid>, may_be_left: impl Fn(&Process) -> bool) -> Self {
-        let left = take_daemons(&mut work, command, may_be_left);
-        let agents = take_daemons(&mut work, command, |process| AGENTS.iter().any(|name| process.is_named(name)));
+        let ids: HashSet<Pid> = work.iter().map(|process| process.id).collect();
+        let is_orphan = |process: &Process| process.parent.is_none_or(|parent| !ids.contains(&parent));
+        let left = take_daemons(&mut work, command, |it| may_be_left(it) && (leads_session(it) || is_orphan(it)));
+        let agents =
+            take_daemons(&mut work, command, |it| AGENTS.iter().any(|name| it.is_named(name)) && leads_session(it));
         Self { work, agents, left }
     }
 
@@ -60,13 +64,13 @@ impl Sorted {
     }
 }
 
-fn take_daemons(all: &mut Vec<Process>, command: Option<Pid>, is_named: impl Fn(&Process) -> bool) -> Vec<Process> {
-    let has_detached = |process: &Process| {
-        let id = nix::unistd::Pid::from_raw(process.id.as_raw_pid());
-        getsid(Some(id)) == Ok(id) || all.iter().all(|other| Some(other.id) != process.parent)
-    };
-    let daemons =
-        all.iter().filter(|process| Some(process.id) != command && is_named(process) && has_detached(process));
+fn leads_session(process: &Process) -> bool {
+    let id = nix::unistd::Pid::from_raw(process.id.as_raw_pid());
+    getsid(Some(id)) == Ok(id)
+}
+
+fn take_daemons(all: &mut Vec<Process>, command: Option<Pid>, is_daemon: impl Fn(&Process) -> bool) -> Vec<Process> {
+    let daemons = all.iter().filter(|process| Some(process.id) != command && is_daemon(process));
     let daemons: HashSet<Pid> = daemons.map(|process| process.id).collect();
     let below = descendants(all, &daemons);
     all.extract_if(.., |process| daemons.contains(&process.id) || below.contains(&process.id)).collect()
