@@ -115,6 +115,10 @@ fn a_job_may_change_its_zone_until_it_has_run() {
         declare(&api, &in_zone(zone)).must_be_ok();
         assert_eq!(job(&api, "J")["zone"], zone);
     }
+    // A start that is too late for `--start-within` ends without a result.
+    let started = api.acquire(&in_zone("America/Denver")).unwrap().must_be_ok();
+    declare(&api, &in_zone("UTC")).must_be(409, "other_zone");
+    api.release("J", started.string("token")).unwrap().must_be_ok();
     succeed(&api, &in_zone("Europe/Berlin"));
     declare(&api, &in_zone("UTC")).must_be(409, "other_zone");
 }

@@ -79,6 +79,14 @@ pub enum Failure {
     Broken,
 }
 
+impl Due {
+    /// The refusal of a caller whose time zone is not known to agree with that of the job's runs.
+    pub(crate) fn zone_refusal(&self, zone_of_runs: Option<&ZoneName>) -> Option<JobRefusal> {
+        let other = zone_of_runs.filter(|zone| **zone != self.schedule.zone && !self.agreeing_zones.contains(zone));
+        other.cloned().map(JobRefusal::OtherZone)
+    }
+}
+
 impl RunResult {
     /// Its name in JSON and in the log.
     #[must_use]
@@ -188,11 +196,16 @@ impl Job {
         self.notes.earlier.iter().cloned().map(JobExtra::Span).collect()
     }
 
-    /// The record after a host has said that it will run the job. No run is changed, and neither is the zone in which
-    /// runs were counted.
-    pub(crate) fn declared(before: Option<&Self>, lock: &LockKey, due: &Due, overdue_after_ms: Option<u64>) -> Self {
+    /// The record after a host has said that it will run the job. No run is changed, and neither is `zone_of_runs`.
+    pub(crate) fn declared(
+        before: Option<&Self>,
+        lock: &LockKey,
+        due: &Due,
+        zone_of_runs: Option<&ZoneName>,
+        overdue_after_ms: Option<u64>,
+    ) -> Self {
         let mut job = before.cloned().unwrap_or_else(|| Self::unstarted(lock, due));
-        let zone = if job.has_started() { &job.schedule.zone } else { &due.schedule.zone };
+        let zone = zone_of_runs.unwrap_or(&due.schedule.zone);
         let schedule = Schedule { expression: due.schedule.expression.clone(), zone: zone.clone() };
         if before.is_none() {
             job.notes.counts_after = Some(due.at);
@@ -293,24 +306,17 @@ impl Job {
     }
 
     /// Why this run may not begin.
-    pub(crate) fn refusal(&self, due: &Due, now: WallTime) -> Option<JobRefusal> {
+    pub(crate) fn refusal(&self, due: &Due, zone_of_runs: Option<&ZoneName>, now: WallTime) -> Option<JobRefusal> {
         if let Some(pause) = &self.notes.pause {
             return Some(JobRefusal::Paused(pause.clone()));
         }
         match self.done_period {
             Some(done) if done.0 > now.0.saturating_add(AHEAD_MS_MAX) => Some(JobRefusal::Ahead(done)),
             Some(done) if due.period <= done => {
-                self.zone_refusal(due).or_else(|| Some(JobRefusal::AlreadyDone(Box::new(self.clone()))))
+                due.zone_refusal(zone_of_runs).or_else(|| Some(JobRefusal::AlreadyDone(Box::new(self.clone()))))
             }
-            _ => self.zone_refusal(due),
+            _ => due.zone_refusal(zone_of_runs),
         }
-    }
-
-    /// The refusal of a caller whose time zone is not known to agree with that of the job's runs.
-    pub(crate) fn zone_refusal(&self, due: &Due) -> Option<JobRefusal> {
-        let zone = &self.schedule.zone;
-        let agrees = *zone == due.schedule.zone || due.agreeing_zones.contains(zone);
-        (self.has_started() && !agrees).then(|| JobRefusal::OtherZone(zone.clone()))
     }
 
     /// Whether `hold` is its last start, and has not ended.

@@ -7,7 +7,7 @@ use crate::jobs::{
     Due, JOBS_BYTES_MAX, Job, JobAction, JobChange, JobRefusal, JobSetting, Pause, RunResult, key_bytes,
 };
 use crate::level::Level;
-use crate::name::{KeyName, LockKey};
+use crate::name::{KeyName, LockKey, ZoneName};
 use crate::record::{Hold, Record};
 use crate::request::{Acquire, Limited, Outcome, Request};
 use crate::units::{Fence, WallTime};
@@ -35,7 +35,18 @@ impl RoundBuilder<'_> {
     /// The refusal of an acquire for a run that may not begin.
     pub(super) fn job_refusal(&self, acquire: &Acquire) -> Option<Outcome> {
         let due = acquire.due.as_ref()?;
-        self.view.job(&acquire.lock)?.refusal(due, self.now.wall).map(Outcome::JobRefused)
+        self.view
+            .job(&acquire.lock)?
+            .refusal(due, self.zone_of_runs(&acquire.lock), self.now.wall)
+            .map(Outcome::JobRefused)
+    }
+
+    /// The time zone in which a job's periods are counted. There is none until a run has a result or is under way: a host
+    /// with the wrong zone may have taken the lock, found itself too late, and given it back.
+    fn zone_of_runs(&self, lock: &LockKey) -> Option<&ZoneName> {
+        let job = self.view.job(lock)?;
+        let has_run = job.last_success.is_some() || job.last_failure.is_some() || self.running_period(lock).is_some();
+        has_run.then_some(&job.schedule.zone)
     }
 
     /// Writes the record for the grant of `hold`.
@@ -140,9 +151,9 @@ impl RoundBuilder<'_> {
     pub(super) fn set_job(&mut self, request: &Request, lock: &LockKey, setting: &JobSetting, key: Option<&KeyName>) {
         let (before, now, waited_ms) = (self.view.job(lock), self.now.wall, self.waited_ms(request));
         let job = match (setting, before) {
-            (JobSetting::Declare(due, overdue_after_ms), _) => match before.and_then(|job| job.zone_refusal(due)) {
+            (JobSetting::Declare(due, overdue_after_ms), _) => match due.zone_refusal(self.zone_of_runs(lock)) {
                 Some(refusal) => Err(refusal),
-                None => Ok(Job::declared(before, lock, due, *overdue_after_ms)),
+                None => Ok(Job::declared(before, lock, due, self.zone_of_runs(lock), *overdue_after_ms)),
             },
             (JobSetting::Pause(reason), Some(job)) => {
                 Ok(job.paused(Pause { reason: reason.clone(), at: now, by: key.cloned() }))

@@ -14,7 +14,7 @@ impl Model {
             JobRefusal::Paused(pause.clone())
         } else if let Some(done) = job.done_period.filter(|done| done.0 > self.wall().0 + AHEAD_MS_MAX) {
             JobRefusal::Ahead(done)
-        } else if job.last_start.fence.0 > 0 && !zones.any(|zone| *zone == job.schedule.zone) {
+        } else if self.has_run(&asked.lock) && !zones.any(|zone| *zone == job.schedule.zone) {
             JobRefusal::OtherZone(job.schedule.zone.clone())
         } else if Some(due.period) <= job.done_period {
             JobRefusal::AlreadyDone(Box::new(job.clone()))
@@ -22,6 +22,11 @@ impl Model {
             return None;
         };
         Some(Said::Exactly(Outcome::JobRefused(refusal)))
+    }
+
+    fn has_run(&self, lock: &LockKey) -> bool {
+        let has_result = |job: &Job| job.last_success.is_some() || job.last_failure.is_some();
+        self.jobs.get(lock).is_some_and(has_result) || self.running_period(lock).is_some()
     }
 
     pub(super) fn running_period(&self, lock: &LockKey) -> Option<WallTime> {
@@ -37,14 +42,14 @@ impl Model {
     }
 
     pub(super) fn set_job(&mut self, lock: &LockKey, setting: &JobSetting) -> Outcome {
-        let now = self.wall();
+        let (now, has_run) = (self.wall(), self.has_run(lock));
         match (setting, self.jobs.get_mut(lock)) {
             (JobSetting::Declare(due, overdue_after_ms), None) => {
                 let notes = JobNotes { overdue_after_ms: *overdue_after_ms, ..JobNotes::default() };
                 self.jobs.insert(lock.clone(), Job { notes, ..new_job(lock, due) });
             }
             (JobSetting::Declare(due, overdue_after_ms), Some(job)) => {
-                if job.last_start.fence.0 == 0 {
+                if !has_run {
                     job.schedule.zone = due.schedule.zone.clone();
                 } else if !due.agreeing_zones.iter().chain([&due.schedule.zone]).any(|zone| *zone == job.schedule.zone)
                 {
