@@ -92,6 +92,17 @@ fn a_resumption_names_the_periods_that_the_pause_excuses() {
     let resumed = resume();
     assert!((resumed.string("first_excused")..=resumed.string("last_excused")).contains(&during), "{resumed:?}");
     assert!(job(&api, "J")["overdue_at"].as_str() > Some(resumed.string("last_excused")));
+
+    // No period of a schedule is excused that lies before its declaration.
+    pause();
+    for _ in 0..2 {
+        let during = job(&api, "J")["next_period"].clone();
+        eventually("a period begins", secs(10), || (job(&api, "J")["next_period"] != during).then_some(()));
+    }
+    let declared = declare(&api, &json!({"name": "J", "schedule": "*/2 * * * * *"})).must_be_ok();
+    let resumed = resume();
+    let first = resumed.body["first_excused"].as_str();
+    assert!(first.is_none_or(|first| first == declared.string("next_period")), "{resumed:?} after {declared:?}");
 }
 
 #[test]

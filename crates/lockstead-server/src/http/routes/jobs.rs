@@ -123,16 +123,18 @@ async fn resume<N: Locks>(
     let (lock, setting) = read(&shared.config, request, ResumeJobBody::check).await?;
     object.set(format!("job {:?}", lock.name()));
     let record = || shared.node.read(|table| table.jobs().get(&lock).cloned(), READ_TIME_MAX);
-    let pause = record().await?.and_then(|job| job.notes.pause);
+    // The record's schedule may have been declared during the pause.
+    let paused_at = |job: &Job| Some(job.notes.pause.as_ref()?.at.max(job.notes.counts_after.unwrap_or_default()));
+    let paused_at = record().await?.and_then(|job| paused_at(&job));
     let reply = shared.node.submit(by.0.clone(), Op::SetJob(lock.clone(), setting), READ_TIME_MAX).await?;
     if reply.outcome != Outcome::JobChanged {
         return setting_decided(&lock, reply);
     }
     // The job is resumed, so a failure from here on only costs the names of the periods.
     let mut answer = ChangeJobAnswer::new(lock.name());
-    if let Some(pause) = pause
+    if let Some(paused_at) = paused_at
         && let Ok(Some(job)) = record().await
-        && let Ok(Some((first, last))) = shared.searches.run(&by, || excused_periods(&job, pause.at)).await
+        && let Ok(Some((first, last))) = shared.searches.run(&by, || excused_periods(&job, paused_at)).await
     {
         (answer.first_excused, answer.last_excused) = (Some(rfc3339(first)), Some(rfc3339(last)));
     }
