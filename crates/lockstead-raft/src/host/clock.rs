@@ -1,5 +1,6 @@
 //! Clocks: the elapsed time that leases are measured by, the wall clock, and a local clock for waits.
 
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use lockstead_core::{LocalTime, WallTime};
@@ -77,36 +78,45 @@ pub fn wall_time() -> WallTime {
 }
 
 /// A node's local clock for the waits and deadlines of requests. It counts milliseconds since the node started.
-#[derive(Clone, Copy, Debug)]
+///
+/// It runs on while the machine is suspended, as the clocks of clients do. A waiter that asks again says for how long it has
+/// waited, and would otherwise seem older than those that were queued before it.
 pub(crate) struct LocalClock {
-    origin: Instant,
+    clock: Arc<dyn Clock>,
+    origin_us: u64,
 }
 
 impl LocalClock {
-    pub(crate) fn start() -> Self {
-        Self { origin: Instant::now() }
+    pub(crate) fn start(clock: Arc<dyn Clock>) -> Self {
+        Self { origin_us: clock.elapsed().boottime_us, clock }
     }
 
     /// The current moment, rounded down.
-    pub(crate) fn now(self) -> LocalTime {
-        LocalTime(millis(self.origin.elapsed()))
+    pub(crate) fn now(&self) -> LocalTime {
+        LocalTime(millis(self.elapsed()))
     }
 
-    /// The current moment, rounded up. This is the arrival time of a request, so that no wait counts as longer than it
-    /// was.
-    pub(crate) fn arrival(self) -> LocalTime {
-        self.now().plus_ms(1)
+    /// The moment of a reading, rounded up. This is the arrival time of a request, so that no wait counts as longer than
+    /// it was.
+    pub(crate) fn arrival(&self, reading: ClockPair) -> LocalTime {
+        LocalTime(reading.boottime_us.saturating_sub(self.origin_us) / 1_000 + 1)
     }
 
-    /// Converts a moment of this clock to tokio's clock.
-    pub(crate) fn instant(self, time: LocalTime) -> Instant {
+    /// Converts a moment of this clock to tokio's clock. One in the past becomes the present.
+    pub(crate) fn instant(&self, time: LocalTime) -> Instant {
         // The time is capped, because an `Instant` in the far future would overflow.
-        self.origin + Duration::from_millis(time.0.min(1 << 40))
+        let left = Duration::from_millis(time.0.min(1 << 40)).saturating_sub(self.elapsed());
+        Instant::now() + left
     }
 
-    /// Converts a moment of tokio's clock to this clock, rounded down.
-    pub(crate) fn local(self, instant: Instant) -> LocalTime {
-        LocalTime(millis(instant.saturating_duration_since(self.origin)))
+    /// Converts a moment of tokio's clock to this clock, rounded down. One in the past becomes the present.
+    pub(crate) fn local(&self, instant: Instant) -> LocalTime {
+        let left = instant.saturating_duration_since(Instant::now());
+        LocalTime(millis(self.elapsed() + left))
+    }
+
+    fn elapsed(&self) -> Duration {
+        Duration::from_micros(self.clock.elapsed().boottime_us.saturating_sub(self.origin_us))
     }
 }
 

@@ -182,7 +182,7 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
     network.dial_after(admission(&raft));
     Ok(Node {
         links: CallLinks::new(dialer.clone(), tasks.clone(), stopping.clone()),
-        local_clock: LocalClock::start(),
+        local_clock: LocalClock::start(host.clock.clone()),
         contacts: Contacts::default(),
         start_point: StartPoint::default(),
         stand_back: StandBack::default(),

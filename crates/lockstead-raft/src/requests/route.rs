@@ -105,8 +105,15 @@ impl Requests {
     }
 
     fn lock_request(&self, by: Caller, op: Op, time_left: Duration) -> LockRequest {
-        let (arrived, ends) = (self.node.local_clock.arrival(), Instant::now() + time_left);
-        LockRequest { by, op, arrived, arrived_clocks: self.node.host.clock.elapsed(), ends, own_id: None }
+        let (arrived_clocks, ends) = (self.node.host.clock.elapsed(), Instant::now() + time_left);
+        LockRequest {
+            by,
+            op,
+            arrived: self.node.local_clock.arrival(arrived_clocks),
+            arrived_clocks,
+            ends,
+            own_id: None,
+        }
     }
 
     async fn decide_here(&self, request: &LockRequest) -> Result<Reply, Undecided> {
