@@ -138,8 +138,11 @@ impl Elections {
 
     /// Returns this node's position in the order of campaigns, from 0, and the number of voters. Voters campaign in the
     /// order of their ids, except that the previous leader goes last.
+    ///
+    /// A node campaigns until the loss of its vote is committed. It comes after all voters, since they leave it no turn.
     fn campaign_position(&self, vote: &Vote) -> (u32, u32) {
-        let order = |id: NodeId| (vote.committed && id == vote.leader_id.voted_for, id);
+        let is_voter = |id: NodeId| self.raft.voter_ids().any(|voter| voter == id);
+        let order = |id: NodeId| (!is_voter(id), vote.committed && id == vote.leader_id.voted_for, id);
         let own = order(*self.raft.node_id());
         self.raft.voter_ids().fold((0, 0), |(position, all), id| (position + u32::from(order(id) < own), all + 1))
     }
