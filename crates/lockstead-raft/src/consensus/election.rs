@@ -78,7 +78,7 @@ impl Elections {
     /// Runs until the future is dropped or openraft has stopped.
     pub(crate) async fn run(self) -> Result<(), Fatal<TypeConfig>> {
         loop {
-            self.leader_contact.allow_silence(self.timing.silence(self.round_trip()));
+            self.leader_contact.allow_silence(self.timing.silence(self.round_trip_to_leader()));
             if self.leads() {
                 self.start_point.note_leading();
                 self.raft.trigger().heartbeat().await?;
@@ -96,13 +96,16 @@ impl Elections {
 
     /// Campaigns in turn with the other voters, until this node leads or hears a leader.
     async fn find_leader(&self) -> Result<(), Fatal<TypeConfig>> {
-        let (mut known, mut campaign_at, mut explain_at) = (None, Instant::now(), Instant::now() + EXPLAIN_AFTER);
+        let (mut known, mut explain_at) = (None, Instant::now() + EXPLAIN_AFTER);
+        // The next campaign is this many turns after this moment. The length of a turn follows the latest measurements.
+        let (mut turns_from, mut turns) = (Instant::now(), 0);
         let mut needed_at = Instant::now() + self.timing.stand_back();
         while !self.leads() && self.leader_contact.time_left().is_zero() {
             // The vote is read from openraft's state, because the metrics show a vote only once it is synced.
             let (vote, cast) =
                 self.raft.with_raft_state(|state| (*state.vote_ref(), state.vote_last_modified())).await?;
-            let turn = self.timing.turn(self.round_trip(), self.sync_time.usual());
+            let round_trip = self.round_trip_to_quorum();
+            let turn = self.timing.turn(round_trip, self.sync_time.usual());
             let (position, voters) = self.campaign_position(&vote);
             if known.replace(vote) != Some(vote) {
                 // A transfer to another node has only one effect here: it ends the lease of the current vote. If the
@@ -112,15 +115,15 @@ impl Elections {
                 // An uncommitted vote means that an election is under way. This node gives it time to finish.
                 let is_under_way = !vote.committed && vote.leader_id.voted_for != NOBODY;
                 let age = cast.filter(|_| is_under_way).map_or(Duration::MAX, |cast| cast.elapsed());
-                let first = self.timing.vote().saturating_sub(age) + self.timing.first_turn(self.round_trip());
-                campaign_at = Instant::now() + first + turn * position;
-            } else if Instant::now() >= campaign_at
+                let first = self.timing.vote().saturating_sub(age) + self.timing.first_turn(round_trip);
+                (turns_from, turns) = (Instant::now() + first, position);
+            } else if Instant::now() >= turns_from + turn * turns
                 && (!self.stand_back.get() || Instant::now() >= needed_at)
                 && self.may_vote.votes()
                 && self.leader_contact.time_left().is_zero()
             {
                 self.raft.trigger().elect(true).await?;
-                campaign_at = Instant::now() + turn * voters.max(2);
+                (turns_from, turns) = (Instant::now(), voters.max(2));
                 needed_at = Instant::now() + self.timing.stand_back();
             }
             if Instant::now() >= explain_at && voters > 0 {
@@ -147,17 +150,35 @@ impl Elections {
         self.raft.voter_ids().fold((0, 0), |(position, all), id| (position + u32::from(order(id) < own), all + 1))
     }
 
-    /// The usual round trip to the slowest voter that answers. Lost voters are left out, because their last round trips
-    /// were often slow.
-    fn round_trip(&self) -> Duration {
-        let answering = self.raft.voter_ids().filter(|id| !self.contacts.is_lost(*id));
-        answering.map(|id| self.dialer.round_trip(id).usual()).max().unwrap_or_default()
+    /// The usual round trip to a voter, unless it is lost. The last round trips of a lost voter were often slow.
+    fn round_trip(&self, id: NodeId) -> Option<Duration> {
+        (!self.contacts.is_lost(id)).then(|| self.dialer.round_trip(id).usual())
+    }
+
+    /// The node that has led last, unless an election has begun since.
+    fn last_leader(&self) -> Option<NodeId> {
+        let vote = self.raft.server_metrics().borrow_watched().vote;
+        vote.committed.then_some(vote.leader_id.voted_for).filter(|id| id != self.raft.node_id())
+    }
+
+    fn round_trip_to_leader(&self) -> Duration {
+        self.last_leader().and_then(|id| self.round_trip(id)).unwrap_or_else(|| self.round_trip_to_quorum())
+    }
+
+    /// The round trip to the nearest quorum without the last leader, since an election needs no other voters. If too few
+    /// answer, it is that to the farthest of them.
+    fn round_trip_to_quorum(&self) -> Duration {
+        let (voters, last_leader) = (self.raft.voter_ids().collect::<Vec<_>>(), self.last_leader());
+        let others = voters.iter().filter(|id| Some(**id) != last_leader);
+        let mut round_trips: Vec<_> = others.filter_map(|id| self.round_trip(*id)).collect();
+        round_trips.sort_unstable();
+        round_trips.get(voters.len() / 2).or(round_trips.last()).copied().unwrap_or_default()
     }
 
     fn reason(&self) -> String {
         let voters = self.raft.voter_ids().count();
         let lost: Vec<_> = self.raft.voter_ids().filter(|id| self.contacts.is_lost(*id)).collect();
-        let (round_trip, sync) = (self.round_trip(), self.sync_time.usual());
+        let (round_trip, sync) = (self.round_trip_to_quorum(), self.sync_time.usual());
         let measured = format!("round trip {} ms, sync {} ms", round_trip.as_millis(), sync.as_millis());
         if 2 * lost.len() >= voters {
             let addresses: Vec<_> = lost.iter().filter_map(|id| Some(member(&self.raft, *id)?.peer)).collect();

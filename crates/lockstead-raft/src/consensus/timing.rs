@@ -85,7 +85,10 @@ impl Timing {
     }
 
     /// The time between the campaigns of two followers. It lets the first one's vote request reach the second.
+    ///
+    /// Nothing is synced while there is no leader, so `sync` may be from a stall that is long over. It counts only up to
+    /// the slowest that the timeouts cover.
     pub(crate) fn turn(self, round_trip: Duration, sync: Duration) -> Duration {
-        self.election / 6 + round_trip * 2 + sync
+        self.election / 6 + round_trip * 2 + sync.min(SLOW_SYNC.max(self.vote() / 4))
     }
 }
