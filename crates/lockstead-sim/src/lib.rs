@@ -46,12 +46,22 @@ pub fn check_setup() -> Result<(), String> {
 #[must_use]
 pub fn run(seed: u64, bug: &'static str) -> Report {
     let dice = Dice::new(seed);
-    let plan = Plan::draw(&dice);
+    play(seed, bug, Plan::draw(&dice), dice, script::play)
+}
+
+/// Runs a script until its end or the first violation.
+fn play<F: Future<Output = ()> + 'static>(
+    seed: u64,
+    bug: &'static str,
+    plan: Plan,
+    dice: Dice,
+    script: impl FnOnce(Rc<World>) -> F,
+) -> Report {
     let shown_plan = plan.to_string();
     let (outside, tasks) = (runtime(&dice), LocalSet::new());
     trace::begin();
     let world = Rc::new(World::new(plan, dice, bug));
-    let script = tasks.spawn_local(script::play(world.clone()));
+    let script = tasks.spawn_local(script(world.clone()));
     // The panic hook has recorded a panic as a violation.
     let _ = catch_unwind(AssertUnwindSafe(|| {
         while !script.is_finished() && !trace::has_failed() {

@@ -1,4 +1,4 @@
-//! The operator, who founds the cluster, changes its members, takes snapshots and finishes upgrades, faults or not.
+//! The operator, who founds the cluster, changes and moves its members, takes snapshots and finishes upgrades, faults or not.
 //!
 //! The operator makes one change of the membership at a time, and repeats it until it is committed. A node is wiped only
 //! while the others are a majority without it. So every run can end with a working cluster.
@@ -67,8 +67,8 @@ impl Shift {
     }
 }
 
-fn install(world: &World, id: NodeId, start: Start) {
-    world.machine(machine_of(id)).node = Some(Node { id, start, is_leaving: false });
+pub(crate) fn install(world: &World, id: NodeId, start: Start) {
+    world.machine(machine_of(id)).node = Some(Node::new(id, start));
     world.start(machine_of(id));
 }
 
@@ -106,7 +106,10 @@ impl Operator {
                         world.call(number, PATIENCE_MS, |replica| async move { replica.snapshot(time_max).await });
                     say(&format!("snapshot at m{number}: {:?}", done.await.map(|taken| taken.map(drop))));
                 }
-                4 => self.ask(MemberChange::Lead { to: world.dice.pick_any(&self.members().voters[0]) }).await,
+                4 => {
+                    let to = world.dice.pick_any(&self.members().voters[0]);
+                    ask(world, number, MemberChange::Lead { to }).await;
+                }
                 _ => {}
             }
         }
@@ -120,13 +123,14 @@ impl Operator {
             let (id, voters) = (dice.pick(&all), &voters[0]);
             let (is_voter, has_room) = (voters.contains(&id), voters.len() < VOTERS_MAX);
             let spare = self.world.numbers().find(|number| self.world.machine(*number).node.is_none());
-            match (dice.within(1..=6), spare) {
+            match (dice.within(1..=7), spare) {
                 (1 | 2, Some(number)) => self.add(number, has_room && dice.percent(75)).await,
                 (3, _) if !is_voter || voters.len() > 1 => self.remove(id).await,
                 (4, _) if is_voter && voters.len() > 1 => {
                     self.insist(MemberChange::Demote { id }, |members| !members.voters[0].contains(&id)).await;
                 }
                 (5, _) if !is_voter || voters.len() > 2 => self.replace(id, is_voter).await,
+                (6, _) if !is_voter || voters.len() > 2 => self.relocate(id).await,
                 _ if !is_voter && has_room => self.promote(id).await,
                 _ => {}
             }
@@ -171,6 +175,22 @@ impl Operator {
         count(Rare::Replacement);
     }
 
+    /// Tells the cluster of a node's new ports, and then restarts it there.
+    async fn relocate(&self, id: NodeId) {
+        let number = machine_of(id);
+        let Some(node) = self.world.machine(number).node else { return };
+        let moved = Node { port: node.port + 2, ..node };
+        self.let_leave(id);
+        let change = MemberChange::Move { id, peer: moved.peer_address(), api: moved.api_address() };
+        self.insist(change, |members| members.peers.contains(&moved.peer_address())).await;
+        until(|| !self.world.machine(number).is_taken).await;
+        say(&format!("restarts node {id} at {}", moved.peer_address()));
+        self.world.stop(number, Death::Kill);
+        self.world.machine(number).node = Some(moved);
+        self.world.start(number);
+        count(Rare::Move);
+    }
+
     fn let_leave(&self, id: NodeId) {
         if let Some(node) = &mut self.world.machine(machine_of(id)).node {
             node.is_leaving = true;
@@ -189,21 +209,23 @@ impl Operator {
     async fn insist(&self, change: MemberChange, is_done: impl Fn(&Members) -> bool) {
         let is_settled = |members: Members| members.voters.len() == 1 && is_done(&members);
         while !is_settled(self.members()) {
-            self.ask(change.clone()).await;
+            ask(&self.world, self.any_member(), change.clone()).await;
             sleep_ms(AGAIN_MS).await;
         }
     }
+}
 
-    async fn ask(&self, change: MemberChange) {
-        let (number, what) = (self.any_member(), format!("{change:?}"));
-        // With `if_match`, a request that lay in a stopped node can't undo a later change.
-        let request = MemberRequest { change, if_match: self.members().id, wait_ms: WAIT_MS, force: None };
-        let done = self.world.call(number, PATIENCE_MS, |replica| async move { replica.change_members(request).await });
-        let result = match done.await {
-            Ok(Ok(_)) => "done".to_owned(),
-            Ok(Err(why)) => why.to_string(),
-            Err(why) => format!("{why:?}"),
-        };
-        say(&format!("{what} at m{number}: {result}"));
-    }
+/// Asks a machine once for a change. Returns whether it says that the change is made.
+pub(crate) async fn ask(world: &World, number: usize, change: MemberChange) -> bool {
+    let what = format!("{change:?}");
+    // With `if_match`, a request that lay in a stopped node can't undo a later change.
+    let request = MemberRequest { change, if_match: world.judge.lock().members().id, wait_ms: WAIT_MS, force: None };
+    let done = world.call(number, PATIENCE_MS, |replica| async move { replica.change_members(request).await }).await;
+    let result = match &done {
+        Ok(Ok(_)) => "done".to_owned(),
+        Ok(Err(why)) => why.to_string(),
+        Err(why) => format!("{why:?}"),
+    };
+    say(&format!("{what} at m{number}: {result}"));
+    matches!(done, Ok(Ok(_)))
 }

@@ -1,25 +1,26 @@
 //! The configuration of a run, which its seed picks.
 //!
-//! Each run leaves some faults and some kinds of request out. A fault that is always on can hide what only shows
-//! without it (Groce et al., "Swarm Testing", 2012).
+//! Each run leaves some faults and some kinds of request out, and has much of one kind. A fault that is always on can hide
+//! what only shows without it (Groce et al., "Swarm Testing", 2012).
 
 use std::collections::BTreeMap;
 use std::fmt;
 
-use lockstead_core::NodeId;
 use lockstead_raft::ReplicaConfig;
+use lockstead_raft::sim::Bounds;
 
 use crate::dice::Dice;
 use crate::faults::Fault;
 use crate::workload::Kind;
-use crate::world::{api_address, peer_address};
+use crate::world::Node;
 
 /// A machine's number is the last digit of its nodes' ids, so there are at most nine.
 const SPARE_MACHINES: usize = 2;
 /// The most by which a clock runs fast or slow, in parts per million. Any two clocks are less than 1 % apart.
 pub(crate) const DRIFT_PPM_MAX: u64 = 4_950;
+pub(crate) const STALL_MS_MAX: u64 = 32;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Plan {
     pub(crate) nodes: usize,
     pub(crate) starts_at_level_one: bool,
@@ -27,56 +28,132 @@ pub(crate) struct Plan {
     pub(crate) drifts: bool,
     /// The operator changes the membership, and wipes nodes.
     pub(crate) changes_members: bool,
-    /// The usual time of a packet from one node to another.
+    /// The least time of a packet from one node to another. It may take a quarter more.
     pub(crate) latency_ms: u64,
+    /// The least time of a sync. It may take twice as long.
     pub(crate) sync_ms: u64,
+    /// The chance that a task stalls when it is woken.
+    pub(crate) stall_percent: u64,
+    /// The chance that a client's call is slow on its way. Responses are lost a little more often.
+    pub(crate) mishap_percent: u64,
+    /// The length of the first phase, which has no faults.
+    pub(crate) calm_ms: u64,
     /// The length of the phase with random faults.
     pub(crate) storm_ms: u64,
     /// The longest pause between the beginnings of two faults.
     pub(crate) fault_gap_ms: u64,
     pub(crate) faults: Vec<Fault>,
+    /// The first is the favourite.
     pub(crate) kinds: Vec<Kind>,
     pub(crate) clients: u64,
     pub(crate) locks: u64,
     /// The share of holds that are left to expire. A large one makes waits long.
     pub(crate) abandoned_percent: u64,
+    pub(crate) bounds: Bounds,
     pub(crate) election_ms: u64,
     pub(crate) locks_max: u64,
+    pub(crate) bytes_max: u64,
     pub(crate) jobs_max: u64,
-    tick_ms: u64,
-    snapshot_entries: u64,
-    snapshot_bytes: u64,
-    tail_bytes_max: u64,
+    pub(crate) tick_ms: u64,
+    pub(crate) snapshot_entries: u64,
+    pub(crate) snapshot_bytes: u64,
+    pub(crate) tail_bytes_max: u64,
 }
 
 impl Plan {
-    pub(crate) fn draw(dice: &Dice) -> Self {
+    /// Nodes with their default settings on a fast network, to which nothing happens by itself.
+    pub(crate) fn plain(nodes: usize) -> Self {
         Self {
-            nodes: dice.pick(&[1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7]),
+            nodes,
+            starts_at_level_one: false,
+            drifts: false,
+            changes_members: false,
+            latency_ms: 1,
+            sync_ms: 1,
+            stall_percent: 0,
+            mishap_percent: 0,
+            calm_ms: 0,
+            storm_ms: 0,
+            fault_gap_ms: 0,
+            faults: Vec::new(),
+            kinds: Vec::new(),
+            clients: 0,
+            locks: 0,
+            abandoned_percent: 0,
+            bounds: Bounds::default(),
+            election_ms: 300,
+            locks_max: 1_000_000,
+            bytes_max: 1 << 30,
+            jobs_max: 10_000,
+            tick_ms: 250,
+            snapshot_entries: 100_000,
+            snapshot_bytes: 4 << 20,
+            tail_bytes_max: 64 << 20,
+        }
+    }
+
+    pub(crate) fn draw(dice: &Dice) -> Self {
+        let plain = Self::plain(dice.pick(&[1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7]));
+        let sparse = Self {
             starts_at_level_one: dice.percent(20),
             drifts: dice.percent(60),
             changes_members: dice.percent(50),
             latency_ms: dice.pick(&[1, 1, 1, 2, 5, 15, 40]),
             sync_ms: dice.pick(&[1, 1, 3, 10]),
-            storm_ms: dice.within(15_000..=45_000),
+            stall_percent: dice.pick(&[0, 0, 0, 2, 8]),
+            mishap_percent: 1,
+            calm_ms: dice.within(2_000..=7_000),
+            storm_ms: dice.within(15_000..=40_000),
             fault_gap_ms: dice.pick(&[1_000, 2_500, 6_000]),
             faults: dice.some_of(&Fault::ALL, 50),
-            kinds: dice.some_of(&Kind::ALL, 60),
+            kinds: dice.shuffled(dice.some_of(&Kind::ALL, 60)),
             clients: dice.within(3..=8),
             locks: dice.within(1..=5),
             abandoned_percent: dice.pick(&[5, 15, 60]),
+            bounds: if dice.percent(35) { tiny_bounds(dice) } else { plain.bounds },
             election_ms: dice.pick(&[150, 300, 300, 300, 1_000]),
-            locks_max: dice.pick(&[5, 1_000_000, 1_000_000, 1_000_000]),
-            jobs_max: dice.pick(&[1, 10_000, 10_000]),
+            locks_max: if dice.percent(25) { 5 } else { plain.locks_max },
+            bytes_max: if dice.percent(10) { 1_000 } else { plain.bytes_max },
+            jobs_max: if dice.percent(25) { 1 } else { plain.jobs_max },
             tick_ms: dice.pick(&[100, 250, 250]),
-            snapshot_entries: dice.pick(&[8, 64, 100_000]),
-            snapshot_bytes: dice.pick(&[1 << 10, 16 << 10, 4 << 20]),
-            tail_bytes_max: dice.pick(&[1 << 10, 8 << 10, 64 << 20]),
+            snapshot_entries: dice.pick(&[8, 64, plain.snapshot_entries]),
+            snapshot_bytes: dice.pick(&[1 << 10, 16 << 10, plain.snapshot_bytes]),
+            tail_bytes_max: dice.pick(&[1 << 10, 8 << 10, plain.tail_bytes_max]),
+            ..plain
+        };
+        if dice.percent(50) { sparse.crowded(dice) } else { sparse }
+    }
+
+    /// Many clients on long links, so that several entries are in flight most of the time. The storm is shorter, because
+    /// each second costs more.
+    fn crowded(self, dice: &Dice) -> Self {
+        Self {
+            nodes: dice.pick(&[2, 3, 3, 3, 3, 5]),
+            starts_at_level_one: dice.percent(5),
+            latency_ms: dice.pick(&[5, 15, 15, 40, 80]),
+            sync_ms: dice.pick(&[1, 1, 1, 3]),
+            storm_ms: self.storm_ms / 4,
+            clients: dice.within(15..=40),
+            locks: dice.within(3..=20),
+            ..self
         }
     }
 
     pub(crate) fn machines(&self) -> usize {
         self.nodes + SPARE_MACHINES
+    }
+
+    /// Whether nothing but links and disks holds the leader's work up.
+    pub(crate) fn is_unhindered(&self) -> bool {
+        self.stall_percent == 0 && self.bounds == Bounds::default()
+    }
+
+    /// The time in which a cluster without faults does what is due: a few commits, or one for each client if tiny bounds
+    /// let only a few requests share one.
+    pub(crate) fn prompt_ms(&self) -> u64 {
+        let stalls_ms = if self.stall_percent > 0 { 3 * STALL_MS_MAX } else { 0 };
+        let commit_ms = 3 * self.latency_ms + 6 * self.sync_ms + stalls_ms;
+        50 + commit_ms * (4 + if self.bounds == Bounds::default() { 0 } else { self.clients / 2 })
     }
 
     /// The rate of a new clock: its microseconds in one true second.
@@ -86,17 +163,17 @@ impl Plan {
         1_000_000 - DRIFT_PPM_MAX + above_slowest
     }
 
-    pub(crate) fn config(&self, id: NodeId) -> ReplicaConfig {
+    pub(crate) fn config(&self, node: Node) -> ReplicaConfig {
         ReplicaConfig {
-            node_id: Some(id),
+            node_id: Some(node.id),
             data_dir: "data".into(),
-            advertise_peer: peer_address(id),
-            advertise_api: api_address(id),
+            advertise_peer: node.peer_address(),
+            advertise_api: node.api_address(),
             peer_routes: BTreeMap::new(),
             election_ms: self.election_ms,
             tick_ms: self.tick_ms,
             locks_max: self.locks_max,
-            bytes_max: 1 << 30,
+            bytes_max: self.bytes_max,
             jobs_max: self.jobs_max,
             snapshot_entries: self.snapshot_entries,
             snapshot_bytes: self.snapshot_bytes,
@@ -110,11 +187,36 @@ impl Plan {
     }
 }
 
+/// Tiny entries come with room for many in flight. Otherwise the cluster would be overloaded all the time.
+fn tiny_bounds(dice: &Dice) -> Bounds {
+    let usual = Bounds::default();
+    let rounds = Bounds {
+        queued_requests: dice.pick(&[1, 4, usual.queued_requests]),
+        round_requests: dice.pick(&[2, 8, usual.round_requests]),
+        swept_locks: dice.pick(&[1, 2]),
+        first_append_bytes: dice.pick(&[300, usual.first_append_bytes]),
+        ..usual
+    };
+    if dice.percent(70) {
+        return Bounds { entry_bytes: dice.pick(&[100, 150, 400]), ..rounds };
+    }
+    Bounds {
+        flights: dice.pick(&[1, 2, 4]),
+        append_bytes: dice.pick(&[2_000, usual.append_bytes]),
+        unanswered_appends: dice.pick(&[1, 2, usual.unanswered_appends]),
+        ..rounds
+    }
+}
+
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { nodes, latency_ms, sync_ms, election_ms, snapshot_entries, faults, kinds, .. } = self;
-        write!(f, "{nodes} nodes, latency {latency_ms} ms, syncs {sync_ms} ms, --election-ms {election_ms}")?;
-        write!(f, ", --snapshot-entries {snapshot_entries}{}", if self.drifts { ", drifting clocks" } else { "" })?;
-        write!(f, "\nfaults: {faults:?}\nrequests: {kinds:?}")
+        let Self { nodes, clients, latency_ms, sync_ms, stall_percent, election_ms, snapshot_entries, .. } = self;
+        write!(f, "{nodes} nodes, {clients} clients, latency {latency_ms} ms, syncs {sync_ms} ms")?;
+        write!(f, ", {stall_percent} % stalls, --election-ms {election_ms}, --snapshot-entries {snapshot_entries}")?;
+        write!(f, "{}", if self.drifts { ", drifting clocks" } else { "" })?;
+        if self.bounds != Bounds::default() {
+            write!(f, "\n{:?}", self.bounds)?;
+        }
+        write!(f, "\nfaults: {:?}\nrequests: {:?}", self.faults, self.kinds)
     }
 }

@@ -61,7 +61,7 @@ pub struct Violation {
 pub enum Rule {
     /// Holders never overlap, unless they agreed to share and stay within their limits.
     Exclusion,
-    /// A lock stays taken until its holder's time and its delay are over.
+    /// A lock stays taken until its holder's time and its delay are over, and lease time needs a quorum.
     NoEarlyEnd,
     /// A hold has the terms that were asked for, a request gets one lock of a pool, and no answer promises more than its
     /// TTL.
@@ -72,7 +72,7 @@ pub enum Rule {
     RisingFences,
     /// No waiter is served later because of one that came later.
     Order,
-    /// Reads and refusals show the state at some moment of their call.
+    /// Reads and refusals show the state at some moment of their call, and each refusal has a true reason.
     Linearizable,
     /// A watcher gets each event once, in order.
     Watch,
@@ -80,10 +80,14 @@ pub enum Rule {
     NoGhostHolds,
     /// Nothing is granted to a revoked key.
     Keys,
-    /// A period that has succeeded is not run again.
+    /// A period that has succeeded is not run again, and a job's record has the results that clients have reported.
     OneSuccess,
     /// Replicas have the same log and the same table, and a term has one leader.
     Agreement,
+    /// A quorum has each leader's votes, and each committed entry, on disk.
+    Durable,
+    /// Without faults, what is due happens at once: a grant to a waiter that fits, and the end of a wait or a hold.
+    Prompt,
     /// No snapshot holds a lock.
     BareSnapshots,
     /// A majority whose nodes reach each other grants locks, and ends expired ones, within a bound. No node
@@ -126,8 +130,7 @@ fn requests_in(text: &str) -> impl Iterator<Item = &str> {
 #[must_use]
 pub fn replay_command(seed: u64, bug: &str) -> String {
     let bug = if bug.is_empty() { String::new() } else { format!(" --bug {bug}") };
-    let profile = if cfg!(debug_assertions) { "" } else { " --release" };
-    format!("cargo run{profile} -p lockstead-sim -- --seed {seed}{bug} --trace")
+    format!("cargo run --profile sim -p lockstead-sim -- --seed {seed}{bug} --trace")
 }
 
 impl fmt::Display for Line {

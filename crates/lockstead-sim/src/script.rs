@@ -1,4 +1,4 @@
-//! The phases of a run: the cluster is founded, goes through a storm of faults, limps with a lasting one, and heals.
+//! The phases of a run: the cluster is founded, works in a calm, goes through a storm of faults, limps with a lasting one, and heals.
 //!
 //! The judge checks safety all the time. This file checks progress, where a majority is left in peace, and that
 //! the leader's view of the cluster is honest.
@@ -9,11 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join;
+use lockstead_api::MemberChange;
 use lockstead_raft::{Replica, sim};
 use tokio::time::timeout;
 
 use crate::report::{Rule, Topic};
-use crate::trace::{fail, note};
+use crate::tally::Rare;
+use crate::trace::{count, fail, note};
 use crate::workload::{HOLD_MS_MAX, Workload};
 use crate::world::{World, machine_of, sleep_ms};
 use crate::{faults, operator};
@@ -26,25 +28,34 @@ const CHANGE_MS: u64 = 60_000;
 const LATE_MS: u64 = 2_000;
 /// The time from the beginning of a lasting fault to the first probe, so that no entry under way passes for progress.
 const SETTLE_MS: u64 = 500;
+/// The time after a fault in which packets are still sent again, and dead connections are found.
+const AFTERMATH_MS: u64 = 7_000;
 /// Twice the time after which a sign of bad health counts.
 const NOTICE_MS: u64 = 6_000;
 
 pub(crate) async fn play(world: Rc<World>) {
     within(CHANGE_MS, "the cluster is founded", operator::found(&world)).await;
+    let all: Vec<_> = world.numbers().collect();
     let workload = Workload::start(&world);
+    within(GRANT_MS, "the first lock is granted", workload.probe(&all)).await;
+    calm(&world).await;
 
     let operator = operator::start(&world);
     faults::storm(&world).await;
     note(Topic::Cluster, "the storm is over".to_owned());
-    let all: Vec<_> = world.numbers().collect();
     let grant = within(GRANT_MS, "a lock is granted after the storm", workload.probe(&all));
     join(grant, within(CHANGE_MS, "the operator's last change is done", operator.finish())).await;
+    if world.dice.percent(20) {
+        sleep_ms(AFTERMATH_MS).await;
+        calm(&world).await;
+    }
 
     let (majority, lasting) = faults::lasting(&world);
     workload.send_large(world.leader()).await;
     sleep_ms(SETTLE_MS).await;
     let what = format!("a lock is granted by the machines {majority:?}, which reach each other");
     within(GRANT_MS, &what, workload.probe(&majority)).await;
+    check_unsafe_change(&world, &workload, &majority).await;
     if world.dice.percent(20) {
         check_spare(&world, &workload).await;
     }
@@ -64,6 +75,24 @@ pub(crate) async fn play(world: Rc<World>) {
     let last = Some(world.judge.lock().committed());
     for number in members {
         within(GRANT_MS, &format!("m{number} catches up and is ready"), until_ready(&world, number, last)).await;
+    }
+}
+
+async fn calm(world: &World) {
+    world.judge.lock().begin_calm();
+    sleep_ms(world.plan.calm_ms).await;
+    world.judge.lock().end_calm();
+}
+
+/// If only a bare majority runs, the cluster must refuse to take the vote of one of them, and go on.
+async fn check_unsafe_change(world: &World, workload: &Workload, majority: &[usize]) {
+    let voters = world.judge.lock().members().voters[0].clone();
+    let running: Vec<_> = voters.iter().copied().filter(|id| world.replica(machine_of(*id)).is_some()).collect();
+    if voters.len() > 1 && 2 * (running.len() - 1) < voters.len() {
+        let change = MemberChange::Demote { id: world.dice.pick(&running) };
+        operator::ask(world, world.dice.pick(majority), change).await;
+        within(GRANT_MS, "a lock is granted after a change that had to be refused", workload.probe(majority)).await;
+        count(Rare::UnsafeChange);
     }
 }
 
@@ -113,7 +142,7 @@ async fn until_ready(world: &World, number: usize, index: Option<u64>) {
     while world.call(number, GRANT_MS, is_ready).await != Ok(true) {}
 }
 
-async fn within(bound_ms: u64, what: &str, work: impl Future<Output = ()>) {
+pub(crate) async fn within(bound_ms: u64, what: &str, work: impl Future<Output = ()>) {
     if timeout(Duration::from_millis(bound_ms), work).await.is_err() {
         fail(Rule::Progress, None, format!("this did not happen within {bound_ms} ms: {what}"));
     }

@@ -24,9 +24,20 @@ pub(crate) enum Rare {
     JointConsensus,
     Replacement,
     Upgrade,
+    FullEntry,
+    GiveBackJudged,
+    SharedByOwner,
+    KeptAsDone,
+    JobPaused,
+    JobSpans,
+    SwapOfSeveral,
+    CutAfterVote,
+    CutAfterSnapshot,
+    Move,
+    UnsafeChange,
 }
 
-const NAMED: [(Rare, &str); 19] = [
+const NAMED: [(Rare, &str); 30] = [
     (Rare::RefusedBatch, "a refused batch"),
     (Rare::UnknownOutcome, "an unknown outcome"),
     (Rare::VoidBatch, "a void batch"),
@@ -46,6 +57,17 @@ const NAMED: [(Rare, &str); 19] = [
     (Rare::JointConsensus, "a joint consensus"),
     (Rare::Replacement, "a wiped node replaced"),
     (Rare::Upgrade, "an upgrade finished"),
+    (Rare::FullEntry, "a full entry"),
+    (Rare::GiveBackJudged, "a give-back whose time was checked"),
+    (Rare::SharedByOwner, "a hold that two callers of one owner share"),
+    (Rare::KeptAsDone, "a lock refused as done"),
+    (Rare::JobPaused, "a run refused as paused"),
+    (Rare::JobSpans, "a job record with earlier spans"),
+    (Rare::SwapOfSeveral, "a swap of several locks"),
+    (Rare::CutAfterVote, "a power cut right after a vote"),
+    (Rare::CutAfterSnapshot, "a power cut right after a snapshot"),
+    (Rare::Move, "a node moved"),
+    (Rare::UnsafeChange, "a change refused that would lose the quorum"),
 ];
 
 /// How often each rare path was reached.

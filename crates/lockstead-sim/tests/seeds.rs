@@ -1,7 +1,7 @@
 //! Fixed seeds: they are clean, they replay, and they find each planted bug.
 //!
-//! Any change to a replica or to the simulator alters what these seeds do. So a fault that a seed has found also
-//! gets a test of its own, next to its fix.
+//! Any change to a replica or to the simulator alters what these seeds do. So a fault that a seed has found gets
+//! a scenario in `src/scenarios`.
 
 use std::process::{Command, Output};
 
@@ -45,31 +45,6 @@ fn entries_that_are_refused_behind_others_in_flight_do_no_harm() {
 }
 
 #[test]
-fn a_lock_does_not_end_early_after_a_wait_on_a_faster_clock() {
-    clean([70, 83]);
-}
-
-#[test]
-fn a_leader_does_not_wait_for_a_successor_that_was_just_removed() {
-    clean([490_841_667_039]);
-}
-
-#[test]
-fn a_follower_with_a_slow_clock_promises_no_more_than_the_ttl() {
-    clean([21]);
-}
-
-#[test]
-fn a_leader_gives_back_a_grant_that_ran_out_while_it_was_suspended() {
-    clean([498_898_170_612]);
-}
-
-#[test]
-fn a_deposed_leader_decides_nothing_on_the_table_of_its_successor() {
-    clean([109_092_270_841]);
-}
-
-#[test]
 fn the_same_seed_gives_the_same_trace_beside_other_runs_and_in_another_process() {
     let beside = std::thread::spawn(|| run(8, "").trace);
     let report = run(8, "");
@@ -87,7 +62,7 @@ fn the_same_seed_gives_the_same_trace_beside_other_runs_and_in_another_process()
 
 #[test]
 fn a_failure_is_short_and_names_the_command_that_replays_it() {
-    let (code, printed) = simulator(&["--seed", "3", "--seeds", "60", "--jobs", "1", "--bug", "half-of-set"]);
+    let (code, printed) = simulator(&["--seed", "1", "--seeds", "60", "--jobs", "1", "--bug", "half-of-set"]);
     assert_eq!(code, Some(1), "{printed}");
     assert!(printed.lines().count() < 80, "{printed}");
     let violation = printed.lines().find(|line| line.contains("VIOLATION")).unwrap();
@@ -107,36 +82,35 @@ fn a_bug_that_is_unknown_or_not_simulated_is_refused() {
     }
 }
 
-/// Each test begins at a seed that has found its bug, to save time.
 macro_rules! finds {
-    ($($test:ident: $bug:literal from $seed:literal breaks $rule:ident,)*) => {$(
+    ($($test:ident: $bug:literal breaks $rule:ident,)*) => {$(
         #[test]
         fn $test() {
-            let mut violations = ($seed..$seed + SEEDS_PER_BUG).filter_map(|seed| run(seed, $bug).violation);
+            let mut violations = (1..=SEEDS_PER_BUG).filter_map(|seed| run(seed, $bug).violation);
             assert!(violations.any(|violation| violation.rule == Rule::$rule), "{} is not found", $bug);
         }
     )*};
 }
 
 finds! {
-    a_follower_that_ends_holds_is_found: "follower-expires" from 1 breaks Agreement,
-    a_lease_clock_that_restarts_is_found: "lease-restarts" from 1 breaks Progress,
-    a_refusal_without_a_quorum_is_found: "stale-denial" from 45 breaks Linearizable,
-    a_batch_that_is_given_up_is_found: "batch-given-up" from 5 breaks Agreement,
-    a_grant_to_a_dead_waiter_is_found: "dead-waiter-granted" from 2 breaks NoGhostHolds,
-    a_forgotten_request_id_is_found: "request-id-forgotten" from 1 breaks Agreement,
-    an_acknowledgement_before_the_sync_is_found: "ack-before-sync" from 3 breaks Agreement,
-    a_leader_that_decides_too_early_is_found: "leads-too-early" from 5 breaks Agreement,
-    a_withdrawn_request_that_takes_effect_is_found: "withdrawn-proposed" from 3 breaks NoGhostHolds,
-    a_break_that_frees_at_once_is_found: "break-frees" from 1 breaks NoEarlyEnd,
-    a_grant_to_a_revoked_key_is_found: "keys-on-arrival" from 2 breaks Keys,
-    a_forgotten_revocation_is_found: "revocation-forgotten" from 2 breaks Agreement,
-    a_permit_too_many_is_found: "permit-too-many" from 2 breaks Terms,
-    half_of_a_set_is_found: "half-of-set" from 3 breaks Terms,
-    a_second_success_is_found: "double-success" from 1 breaks OneSuccess,
-    a_leader_that_keeps_one_follower_is_found: "quorum-loss-ignored" from 1 breaks Progress,
-    an_old_answer_that_passes_for_a_quorum_is_found: "old-answer-counts" from 63 breaks Linearizable,
-    an_entry_that_commits_without_the_one_before_is_found: "decides-before-append" from 5 breaks Linearizable,
-    a_round_that_misses_the_entries_in_flight_is_found: "flights-unseen" from 2 breaks RisingFences,
-    a_retry_that_takes_a_second_lock_of_a_pool_is_found: "retry-takes-second" from 2 breaks Terms,
+    a_follower_that_ends_holds_is_found: "follower-expires" breaks Agreement,
+    a_lease_clock_that_restarts_is_found: "lease-restarts" breaks Progress,
+    a_refusal_without_a_quorum_is_found: "stale-denial" breaks Linearizable,
+    a_batch_that_is_given_up_is_found: "batch-given-up" breaks NoGhostHolds,
+    a_grant_to_a_dead_waiter_is_found: "dead-waiter-granted" breaks NoGhostHolds,
+    a_forgotten_request_id_is_found: "request-id-forgotten" breaks Agreement,
+    an_acknowledgement_before_the_sync_is_found: "ack-before-sync" breaks Durable,
+    a_leader_that_decides_too_early_is_found: "leads-too-early" breaks NoEarlyEnd,
+    a_withdrawn_request_that_takes_effect_is_found: "withdrawn-proposed" breaks NoGhostHolds,
+    a_break_that_frees_at_once_is_found: "break-frees" breaks NoEarlyEnd,
+    a_grant_to_a_revoked_key_is_found: "keys-on-arrival" breaks Terms,
+    a_forgotten_revocation_is_found: "revocation-forgotten" breaks Agreement,
+    a_permit_too_many_is_found: "permit-too-many" breaks Terms,
+    half_of_a_set_is_found: "half-of-set" breaks Terms,
+    a_second_success_is_found: "double-success" breaks OneSuccess,
+    a_leader_that_keeps_one_follower_is_found: "quorum-loss-ignored" breaks Progress,
+    an_old_answer_that_passes_for_a_quorum_is_found: "old-answer-counts" breaks Linearizable,
+    an_entry_that_commits_without_the_one_before_is_found: "decides-before-append" breaks Prompt,
+    a_round_that_misses_the_entries_in_flight_is_found: "flights-unseen" breaks Agreement,
+    a_retry_that_takes_a_second_lock_of_a_pool_is_found: "retry-takes-second" breaks Terms,
 }

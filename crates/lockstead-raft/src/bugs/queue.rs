@@ -29,7 +29,7 @@ impl Relay {
     ) {
         while real.changed().await.is_ok() {
             let Some(queue) = real.borrow_and_update().clone() else { continue };
-            let (own_queue, inbox) = LeaderQueue::new(queue.term);
+            let (own_queue, inbox) = LeaderQueue::new(queue.term, &self.node.host.bounds);
             shown.send_replace(Some(own_queue));
             self.pass_on(inbox, &queue).await;
             shown.send_replace(None);

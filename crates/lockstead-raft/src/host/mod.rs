@@ -4,24 +4,28 @@
 //! simulator can run several replicas in one thread. Timers and tasks are tokio's, which it controls too.
 //! `tests/policy` keeps direct calls out of the other rooms.
 
+mod bounds;
 mod clock;
 mod entropy;
 mod files;
 pub(crate) mod local_files;
 mod network;
 mod platform;
+mod stalls;
 
 use std::io;
 use std::sync::Arc;
 
 use tokio::sync::{Semaphore, oneshot};
 
+pub use self::bounds::Bounds;
 pub use self::clock::{Clock, ClockPair, wall_time};
 pub(crate) use self::clock::{LocalClock, SystemClock, millis};
 pub use self::entropy::Entropy;
 pub(crate) use self::entropy::Tokens;
 pub(crate) use self::files::{DirLock, Files};
 pub use self::network::{Listener, Network, Socket};
+pub use self::stalls::{StallPoint, Stalls};
 use crate::store::{DiskLog, LogStorage};
 
 /// See [`Host::frame_budget`].
@@ -37,6 +41,8 @@ pub(crate) struct Host {
     pub(crate) log: Arc<dyn LogStorage>,
     /// The memory that large frames of all peer connections may take together, with one permit per byte.
     pub(crate) frame_budget: Arc<Semaphore>,
+    pub(crate) bounds: Bounds,
+    pub(crate) stalls: Stalls,
 }
 
 impl Host {
@@ -49,6 +55,8 @@ impl Host {
             files: Arc::new(local_files::LocalFiles),
             log: Arc::new(DiskLog),
             frame_budget: Arc::new(Semaphore::new(FRAME_BUDGET_BYTES)),
+            bounds: Bounds::default(),
+            stalls: Stalls::default(),
         }
     }
 

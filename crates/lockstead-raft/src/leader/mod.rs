@@ -85,7 +85,7 @@ impl Leading {
     }
 
     async fn decide(&self, term: Term, queue: &watch::Sender<Option<LeaderQueue>>) -> TermEnd {
-        let (open_queue, inbox) = LeaderQueue::new(term.number());
+        let (open_queue, inbox) = LeaderQueue::new(term.number(), &self.node.host.bounds);
         let mut task = match LeaderTask::open(self, term, inbox).await {
             Ok(task) => task,
             Err(end) => return end,

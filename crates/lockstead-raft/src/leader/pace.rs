@@ -5,10 +5,8 @@
 
 use std::time::Duration;
 
-/// The most rounds in flight.
-pub(super) const FLIGHTS_MAX: usize = 32;
-/// About the number of requests that fill an entry.
-pub(super) const FULL_ROUND_REQUESTS: usize = 256;
+/// The most small rounds that are spread over one commit. It leaves a quarter of the flights free for full rounds.
+const SMALL_ROUNDS_MAX: u32 = 24;
 /// Small rounds overlap only if a commit takes as long as this many gaps between two of them.
 const OVERLAP_MIN: u32 = 3;
 /// The shortest gap between two small rounds. Timers are no finer.
@@ -31,9 +29,7 @@ impl Pace {
     /// usual time of a sync.
     pub(super) fn gap(&self, sync: Duration) -> Option<Duration> {
         let (commit, gap_min) = (self.commit?, sync.max(GAP_MIN));
-        // A quarter of the flights stays free for full rounds.
-        let spread = commit / u32::try_from(FLIGHTS_MAX * 3 / 4).unwrap_or(u32::MAX);
-        (commit >= OVERLAP_MIN * gap_min).then(|| gap_min.max(spread))
+        (commit >= OVERLAP_MIN * gap_min).then(|| gap_min.max(commit / SMALL_ROUNDS_MAX))
     }
 
     /// Whether an entry of this age is so late that the quorum may be lost. Further entries would only give more callers

@@ -14,10 +14,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use lockstead_core::{Caller, GiveBack, LocalTime, LockKey, Op, Outcome, RequestNumber, Waits};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::host::ClockPair;
-
-/// The most requests in the queue. Further callers wait for a slot.
-const QUEUE_MAX: usize = 16_384;
+use crate::host::{Bounds, ClockPair};
 
 const QUEUED: u8 = 0;
 const LOGGED: u8 = 1;
@@ -33,8 +30,9 @@ pub(crate) struct LeaderQueue {
 
 impl LeaderQueue {
     /// Makes both ends of the queue for one term.
-    pub(crate) fn new(term: u64) -> (Self, Inbox) {
-        let ((requests_in, requests), (notes_in, notes)) = (mpsc::channel(QUEUE_MAX), mpsc::unbounded_channel());
+    pub(crate) fn new(term: u64, bounds: &Bounds) -> (Self, Inbox) {
+        let (requests_in, requests) = mpsc::channel(bounds.queued_requests);
+        let (notes_in, notes) = mpsc::unbounded_channel();
         (Self { term, requests: requests_in, notes: notes_in }, Inbox { requests, notes })
     }
 

@@ -35,7 +35,7 @@ use super::queue::{Decision, Delivery, Inbox};
 use super::quorum::{Confirmation, Proposal, Quorum, Verdict};
 use super::restating::RestatingRule;
 use crate::consensus::{Term, TermEnd, TermLost};
-use crate::host::{ClockPair, Tokens};
+use crate::host::{ClockPair, StallPoint, Tokens};
 use crate::node::Node;
 use crate::vitals::VitalsPoll;
 
@@ -111,7 +111,8 @@ impl<'a> LeaderTask<'a> {
             locks_max: config.locks_max,
             bytes_max: config.bytes_max,
             jobs_max: config.jobs_max,
-            ..Limits::default()
+            batch_full_bytes: node.host.bounds.entry_bytes,
+            sweep_max: node.host.bounds.swept_locks,
         };
         let (gap_max, tick) = (config.election().max(LEASE_GAP_MIN), Duration::from_millis(config.tick_ms));
         let gap_max_us = u64::try_from(gap_max.as_micros()).unwrap_or(u64::MAX);
@@ -154,6 +155,7 @@ impl<'a> LeaderTask<'a> {
     /// Decides one round, and sends it off.
     async fn step(&mut self) -> Result<(), TermEnd> {
         self.receive().await?;
+        self.node.host.stalls.before(StallPoint::Decision).await;
         let (mut round, decided_at) = (self.decide()?, self.clocks);
         (self.taken, self.was_full) = (0, self.arbiter.has_pending());
         for number in round.overdue.drain(..) {
@@ -164,6 +166,7 @@ impl<'a> LeaderTask<'a> {
         if let Some(entry) = round.batch.take() {
             let records = u32::try_from(entry.records()).unwrap_or(u32::MAX);
             self.node.metrics.batch_records.observe(f64::from(records));
+            self.node.host.stalls.before(StallPoint::Proposal).await;
             return self.propose(entry.into_bytes(), round, decided_at).await;
         }
         if !round.answers.is_empty() {

@@ -146,8 +146,7 @@ impl Node {
 
     /// Runs a task until this node stops.
     pub(crate) fn spawn(&self, task: impl Future<Output: Send> + Send + 'static) {
-        let stopping = self.stopping.clone();
-        self.tasks.spawn(async move { stopping.run_until_cancelled(task).await });
+        self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(self.host.stalls.clone().around(task)));
     }
 
     /// Tells the process that this node has to stop. The first reason counts.

@@ -15,7 +15,7 @@ use super::hello::{
     Advertised, Hello, HelloAnswer, NodeCard, PROTOCOL, Purpose, RefusedWhy, VERSION, Welcome, check_level,
 };
 use super::starts::{PeerProcess, SeenStarts, lock};
-use crate::host::Host;
+use crate::host::{Bounds, Host};
 use crate::metrics::Recent;
 use crate::tls::Tls;
 use crate::types::Member;
@@ -160,6 +160,10 @@ impl Dialer {
     /// The starts of other nodes that this dialer has met, to be shared with the acceptor.
     pub(crate) fn seen_starts(&self) -> SeenStarts {
         self.0.seen.clone()
+    }
+
+    pub(super) fn bounds(&self) -> &Bounds {
+        &self.0.host.bounds
     }
 
     /// The last round trips to a member, measured by probes.

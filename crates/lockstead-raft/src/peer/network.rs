@@ -37,8 +37,8 @@ use openraft::raft::{
 };
 use tokio::time::{Instant, timeout};
 
+use self::appends::AppendStream;
 pub(crate) use self::appends::Appends;
-use self::appends::{APPEND_BYTES_MIN, AppendStream};
 use super::dial::{DialError, Dialer};
 use super::frame::{Connection, malformed};
 use super::hello::Purpose;
@@ -128,7 +128,7 @@ impl RaftNetworkFactory<TypeConfig> for PeerNetworkFactory {
             made_for: node.clone(),
             connection: PeerConnection::default(),
             calls: 0,
-            append_bytes: APPEND_BYTES_MIN,
+            append_bytes: self.dialer.bounds().first_append_bytes,
         }
     }
 }

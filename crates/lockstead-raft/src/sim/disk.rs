@@ -33,6 +33,14 @@ pub(super) struct Contents {
     pub(super) unsynced: Vec<Write>,
 }
 
+/// What a power cut can't take from a disk.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Durable {
+    pub vote_term: u64,
+    /// The term and the index of the last entry.
+    pub last_entry: (u64, u64),
+}
+
 /// The smallest change of the log, which a crash keeps or loses whole.
 #[derive(Debug)]
 pub(super) enum Write {
@@ -58,6 +66,22 @@ impl MemoryDisk {
         let lost = written - contents.unsynced.len();
         contents.make_durable();
         lost
+    }
+
+    /// The vote and the end of the log, as of the last sync.
+    #[must_use]
+    pub fn durable(&self) -> Durable {
+        let contents = self.contents();
+        Durable {
+            vote_term: contents.vote.map_or(0, |vote| vote.leader_id.term),
+            last_entry: contents.last().map_or((0, 0), |last| (last.committed_leader_id().term, last.index())),
+        }
+    }
+
+    /// Whether a vote is being synced.
+    #[must_use]
+    pub fn is_syncing_vote(&self) -> bool {
+        self.contents().unsynced.iter().any(|write| matches!(write, Write::Vote(_)))
     }
 
     /// The bytes of each snapshot file.

@@ -17,12 +17,12 @@ use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-pub use self::disk::{MemoryDisk, Syncs};
+pub use self::disk::{Durable, MemoryDisk, Syncs};
 use crate::bugs::{Bug, NAMED, parse};
 use crate::config::ReplicaConfig;
-use crate::consensus::{Term, last_quorum_ack};
+use crate::consensus::{Term, last_quorum_ack, voters_in_force};
 use crate::error::OpenError;
-pub use crate::host::{Clock, ClockPair, Entropy, Listener, Network, Socket};
+pub use crate::host::{Bounds, Clock, ClockPair, Entropy, Listener, Network, Socket, StallPoint, Stalls};
 use crate::host::{FRAME_BUDGET_BYTES, Host};
 use crate::lifecycle::{Backup, Begun, NewLineage, RestoreError};
 use crate::replica::Replica;
@@ -35,6 +35,8 @@ pub struct Parts {
     pub network: Arc<dyn Network>,
     pub listener: Box<dyn Listener>,
     pub disk: MemoryDisk,
+    pub bounds: Bounds,
+    pub stalls: Stalls,
 }
 
 /// A log entry, without openraft's types.
@@ -60,6 +62,8 @@ pub struct Members {
     pub voters: Vec<Vec<NodeId>>,
     /// The voters and the learners.
     pub all: Vec<NodeId>,
+    /// Their peer addresses, in the same order.
+    pub peers: Vec<String>,
 }
 
 /// A replica's state machine.
@@ -80,9 +84,9 @@ pub fn open(
     bug: &'static str,
     config: ReplicaConfig,
 ) -> BoxFuture<'static, Result<Arc<Replica>, OpenError>> {
-    let Parts { clock, entropy, network, listener, disk } = parts;
+    let Parts { clock, entropy, network, listener, disk, bounds, stalls } = parts;
     let (disk, frame_budget) = (Arc::new(disk), Arc::new(Semaphore::new(FRAME_BUDGET_BYTES)));
-    let host = Host { clock, entropy, network, files: disk.clone(), log: disk, frame_budget };
+    let host = Host { clock, entropy, network, files: disk.clone(), log: disk, frame_budget, bounds, stalls };
     Box::pin(async move { Replica::open_on(host, parse(bug)?, config, listener).await })
 }
 
@@ -114,6 +118,12 @@ pub fn inside<T>(replica: &Replica, show: impl FnOnce(Inside<'_>) -> T) -> T {
 #[must_use]
 pub fn leads(replica: &Replica) -> Option<u64> {
     Term::current(&replica.node.raft).map(|term| term.number())
+}
+
+/// The sets of voters in the replica's newest membership, which may not be committed. Needs no runtime.
+#[must_use]
+pub fn voters(replica: &Replica) -> Vec<Vec<NodeId>> {
+    voters_in_force(&replica.node.raft).into_iter().map(Vec::from_iter).collect()
 }
 
 /// When the last call that a quorum has acknowledged was sent, by this leader's clock. Needs its runtime.
@@ -149,6 +159,7 @@ fn plain(entry: Entry) -> LogEntry {
             id: Some(MembershipId { term, index }),
             voters: membership.get_joint_config().iter().map(|set| set.iter().copied().collect()).collect(),
             all: membership.nodes().map(|(id, _)| *id).collect(),
+            peers: membership.nodes().map(|(_, member)| member.peer.clone()).collect(),
         }),
     };
     LogEntry { index, term, payload }

@@ -22,7 +22,7 @@ use super::LogStore;
 use super::snapshot::{Contents, SnapshotFiles, StoredSnapshot};
 use crate::error::OpenError;
 use crate::feed::Feed;
-use crate::host::Host;
+use crate::host::{Host, StallPoint};
 use crate::identity::ClusterCell;
 use crate::types::{
     BatchBytes, Entry, EntryApplied, LogId, Membership, Snapshot, SnapshotData, SnapshotMeta, StoredMembership,
@@ -302,6 +302,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
         while let Some((entry, responder)) = entries.try_next().await? {
+            self.host.stalls.before(StallPoint::Apply).await;
             let applied = self.lock().apply(entry)?;
             if let Some(responder) = responder {
                 responder.send(applied);

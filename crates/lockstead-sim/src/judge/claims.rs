@@ -18,7 +18,8 @@ pub(crate) struct Claim {
 }
 
 impl Judge {
-    /// Notes that a client counts on the locks of its request, in place of what it counted on before.
+    /// Notes that a client counts on the locks of its request. What it was promised for the same hold before stays valid,
+    /// because no renewal shortens a lock.
     pub(crate) fn claim(&mut self, serial: Serial, claim: Claim) {
         let (now, locks) = (now(), &self.requests[serial].locks);
         note(
@@ -26,7 +27,13 @@ impl Judge {
             format!("request {serial} counts on its lock until {}", Seconds(claim.works_until)),
         );
         self.claims.retain(|_, claim| claim.kept_until > now);
-        self.claims.insert(serial, claim);
+        let known = self.claims.entry(serial).or_insert(claim);
+        if known.fence == claim.fence {
+            known.works_until = known.works_until.max(claim.works_until);
+            known.kept_until = known.kept_until.max(claim.kept_until);
+        } else if known.fence < claim.fence {
+            *known = claim;
+        }
         for lock in locks {
             let working = self.claims.iter().filter(|(_, claim)| claim.works_until > now).map(|(serial, _)| *serial);
             let holders: Vec<_> = working.filter(|serial| self.requests[*serial].locks.contains(lock)).collect();
@@ -35,7 +42,7 @@ impl Judge {
                 fail(Rule::Exclusion, Some(lock), format!("{} count on {}", named.join(" and "), lock.name()));
             }
         }
-        if claim.kept_until > now && !self.holds.values().any(|hold| is_claimed(hold, serial, claim)) {
+        if claim.kept_until > now && !self.log.holds.values().any(|hold| is_claimed(hold, serial, claim)) {
             let until = Seconds(claim.kept_until);
             fail(
                 Rule::NoEarlyEnd,

@@ -1,41 +1,47 @@
 //! The checks of the committed log, record by record.
 
-use lockstead_core::{Applied, Batch, DropReason, Fence, Hold, Live, Record};
-use lockstead_raft::sim::{LogEntry, Payload};
+use lockstead_core::jobs::RunResult;
+use lockstead_core::{Applied, Batch, Cooldown, DropReason, Fence, Hold, KeyName, Live, Record, Residue, Table};
+use lockstead_raft::sim::{LogEntry, Members, Payload};
 
 use super::reads::WatchEvent;
 use super::{Judge, fit, serial_of, short};
 use crate::report::{Rule, Topic};
 use crate::tally::Rare;
-use crate::trace::{count, fail, note};
+use crate::trace::{count, fail, note, now};
 
 impl Judge {
+    /// Takes in the table with which the cluster was founded.
+    pub(super) fn found(&mut self, table: Table) {
+        self.log.entries.push(LogEntry { index: 0, term: 0, payload: Payload::Blank });
+        self.log.times.push(0);
+        self.log.residue = table.residue();
+        self.log.tables.push(table);
+    }
+
     /// Takes in the next committed entry.
     pub(super) fn commit(&mut self, entry: LogEntry) {
+        self.check_durable(&entry);
         let LogEntry { index, term, payload } = entry.clone();
         let mut table = self.table().clone();
-        self.entries.push(entry);
+        self.log.entries.push(entry);
+        self.log.times.push(now());
         match payload {
-            Payload::Blank => note(Topic::Cluster, format!("entry {index} begins term {term}")),
-            Payload::Members(members) => {
-                if (&members.voters, &members.all) != (&self.members.voters, &self.members.all) {
-                    note(
-                        Topic::Cluster,
-                        format!("entry {index}: voters {:?}, members {:?}", members.voters, members.all),
-                    );
-                }
-                if members.voters.len() > 1 {
-                    count(Rare::JointConsensus);
-                }
-                self.members = members;
+            Payload::Blank => {
+                note(Topic::Cluster, format!("entry {index} begins term {term}"));
+                self.quorums.begin_term(self.log.residue.time);
             }
+            Payload::Members(members) => self.commit_members(index, members, &mut table),
             Payload::Batch(bytes) => {
-                let (events, level) = (&mut self.events, table.level());
+                let (events, level) = (&mut self.log.events, table.level());
                 let applied =
                     table.apply_with_events(index, term, &bytes, &mut |_, event| events.extend(WatchEvent::of(&event)));
                 let batch = Batch::decode(&bytes).expect("a replica has applied it");
                 if table.level() > level {
                     count(Rare::Upgrade);
+                }
+                if bytes.len() >= self.plan.bounds.entry_bytes {
+                    count(Rare::FullEntry);
                 }
                 if (batch.term == term) != (applied == Ok(Applied::Done)) {
                     fail(Rule::Agreement, None, format!("entry {index} of term {term} is applied as {applied:?}"));
@@ -43,15 +49,45 @@ impl Judge {
                 self.commit_batch(index, term, batch);
             }
         }
-        if table.jobs().count() > self.jobs_max {
-            fail(Rule::Limits, None, format!("there are {} jobs after entry {index}", table.jobs().count()));
+        self.check_table(index, &table);
+        self.log.tables.push(table);
+    }
+
+    fn commit_members(&mut self, index: u64, members: Members, table: &mut Table) {
+        let before = std::mem::replace(&mut self.log.members, members);
+        let Members { voters, all, .. } = &self.log.members;
+        if (voters, all) != (&before.voters, &before.all) {
+            note(Topic::Cluster, format!("entry {index}: voters {voters:?}, members {all:?}"));
         }
-        if table.live_records() != self.holds.len()
-            || table.all_holds().any(|hold| self.holds.get(&hold.fence) != Some(hold))
-        {
-            fail(Rule::Agreement, None, format!("the table has other holds than the records up to entry {index}"));
+        if voters.len() > 1 {
+            count(Rare::JointConsensus);
         }
-        self.tables.push(table);
+        for gone in before.all.into_iter().filter(|id| !all.contains(id)) {
+            table.retire(gone);
+            self.log.residue.retired.insert(gone);
+        }
+        let voters = voters.iter().map(Vec::len).min().unwrap_or(0) as u64;
+        table.note_voters(voters);
+        if 2 * voters > self.log.residue.founders {
+            self.log.residue.founders = 0;
+        }
+    }
+
+    /// Compares the product's table with what the judge has read in the same records.
+    fn check_table(&self, index: u64, table: &Table) {
+        let (holds, found) = (&self.log.holds, table.residue());
+        let (keys, jobs) = (found.keys.clone(), found.jobs.clone());
+        let part =
+            if table.live_records() != holds.len() || table.all_holds().any(|it| holds.get(&it.fence) != Some(it)) {
+                "holds"
+            } else if !self.jobs.are(table.jobs()) {
+                "jobs"
+            } else if found != (Residue { keys, jobs, level: found.level, ..self.log.residue.clone() }) {
+                "residue"
+            } else {
+                return;
+            };
+        fail(Rule::Agreement, None, format!("the table differs from the records up to entry {index} in its {part}"));
     }
 
     fn commit_batch(&mut self, index: u64, term: u64, batch: Batch) {
@@ -60,27 +96,17 @@ impl Judge {
             return count(Rare::VoidBatch);
         }
         note(Topic::Other, format!("entry {index}: lease time {}", batch.time.0));
+        self.check_lease_time(index, batch.time);
+        self.log.residue.time = self.log.residue.time.max(batch.time);
         let mut revoked = Vec::new();
         for record in batch.records {
             match record {
-                Record::Hold(hold) if self.goes_on(&hold) => {
-                    let what =
-                        hold.cooldown.as_ref().map_or("is renewed".to_owned(), |why| format!("cools down: {why:?}"));
-                    describe(index, &hold, &what);
-                    self.holds.insert(hold.fence, hold);
-                }
-                Record::Hold(hold) => {
-                    self.grant(index, &hold);
-                    self.check_grant(&hold, &revoked);
-                }
+                Record::Hold(hold) => self.state(index, &hold, &revoked),
                 Record::Restate(Live::Hold(hold)) => {
                     count(Rare::Restate);
-                    if self.holds.get(&hold.fence) != Some(&hold) {
-                        fail(
-                            Rule::Agreement,
-                            Some(&hold.lock),
-                            format!("entry {index} restates a hold that does not match the log"),
-                        );
+                    if self.log.holds.get(&hold.fence) != Some(&hold) {
+                        let text = format!("entry {index} restates a hold that does not match the log");
+                        fail(Rule::Agreement, Some(&hold.lock), text);
                     }
                 }
                 Record::Drop { fence, reason, .. } => self.end(index, fence, reason),
@@ -88,64 +114,120 @@ impl Judge {
                     note(Topic::Other, format!("entry {index}: key {:?} has the scopes {:?}", key.name, key.scopes));
                     revoked.extend(key.is_revoked().then_some(key.name));
                 }
-                Record::Job(_)
-                | Record::ForgetJob(_)
-                | Record::JobKey(..)
-                | Record::NotedJob(_)
-                | Record::ExtendedJob(_)
-                | Record::EndTime(_)
-                | Record::BrokenBy(_)
-                | Record::EndedBy(_) => {}
+                Record::Job(job) => self.commit_job(index, &job, &job.notes),
+                Record::NotedJob(parts) => self.commit_job(index, &parts.0, &parts.1),
+                Record::ExtendedJob(parts) => {
+                    count(Rare::JobSpans);
+                    self.commit_job(index, &parts.0, &parts.1);
+                }
+                Record::ForgetJob(lock) => self.forget_job(index, &lock),
+                Record::JobKey(..) | Record::EndTime(_) | Record::BrokenBy(_) | Record::EndedBy(_) => {}
             }
         }
         self.check_give_backs();
     }
 
-    /// Whether a record is about a hold that is in force already. A cooldown has no token.
-    fn goes_on(&self, hold: &Hold) -> bool {
-        self.holds.get(&hold.fence).is_some_and(|known| known.token == hold.token || hold.cooldown.is_some())
+    /// Takes in a grant, a renewal or a cooldown. A cooldown has another token than its hold.
+    fn state(&mut self, index: u64, hold: &Hold, revoked: &[KeyName]) {
+        let before = self.log.holds.insert(hold.fence, hold.clone());
+        let residue = &mut self.log.residue;
+        residue.ttl_max_ms = residue.ttl_max_ms.max(hold.ttl.as_ms());
+        residue.delay_max_ms = residue.delay_max_ms.max(hold.delay_ms);
+        self.log.done.extend(hold.done.then_some(hold.fence));
+        self.note_totals(index, hold);
+        self.note_due_end(hold, before.as_ref());
+        match (before, hold.cooldown.as_deref()) {
+            (Some(before), Some(why)) => {
+                describe(index, hold, &format!("cools down: {why:?}"));
+                let was_broken = matches!(why, Cooldown::Broken(_));
+                self.check_reason(hold, if was_broken { self.asked.to_break(hold.fence) } else { before.delay_ms > 0 });
+                self.check_result(&before, Some(RunResult::Failed));
+            }
+            (Some(before), None) if before.token == hold.token => {
+                describe(index, hold, "is renewed");
+                self.check_terms(hold);
+            }
+            _ => {
+                self.grant(index, hold);
+                self.check_grant(hold, revoked);
+            }
+        }
     }
 
     fn grant(&mut self, index: u64, hold: &Hold) {
         describe(index, hold, "is granted");
-        if let Some(last) = self.last_fence.replace(hold.fence).filter(|last| *last >= hold.fence) {
+        let last = std::mem::replace(&mut self.log.residue.last_fence, hold.fence);
+        if last >= hold.fence {
             let text = format!("entry {index} grants {} after {}", short(hold.fence), short(last));
             return fail(Rule::RisingFences, Some(&hold.lock), text);
         }
-        self.holds.insert(hold.fence, hold.clone());
-        self.note_states(index, hold);
+        self.log.shares.insert(hold.fence, hold.terms().share);
+        self.note_holders(index, hold);
+        let log = &self.log;
         for lock in hold.terms().locks() {
-            if !fit(self.holds_of(lock).map(|hold| hold.terms().share)) {
-                let fences: Vec<_> = self.holds_of(lock).map(|hold| short(hold.fence)).collect();
+            if !fit(log.holds_of(lock).map(|hold| hold.terms().share)) {
+                let fences: Vec<_> = log.holds_of(lock).map(|hold| short(hold.fence)).collect();
                 fail(Rule::Exclusion, Some(lock), format!("{} is held by {}", lock.name(), fences.join(" and ")));
             }
         }
-        let places = |holds: &mut dyn Iterator<Item = &Hold>| holds.map(|hold| hold.terms().places()).sum::<u64>();
-        let key_max = hold.key.as_ref().and_then(|name| self.table().keys().get(name)?.locks_max);
-        if places(&mut self.holds.values()) > self.locks_max
-            || key_max.is_some_and(|max| places(&mut self.holds.values().filter(|other| other.key == hold.key)) > max)
-        {
-            fail(Rule::Limits, Some(&hold.lock), format!("entry {index} grants more locks than there may be"));
+        let is_over_key = hold.key.as_ref().is_some_and(|name| {
+            let key_max = self.table().keys().get(name).and_then(|key| key.locks_max);
+            key_max.is_some_and(|max| *log.places_of_keys[name].last() > max)
+        });
+        if *log.places.last() > self.plan.locks_max || *log.bytes.last() > self.plan.bytes_max || is_over_key {
+            fail(Rule::Limits, Some(&hold.lock), format!("entry {index} grants more than there may be"));
         }
     }
 
     fn end(&mut self, index: u64, fence: Fence, reason: DropReason) {
-        let Some(hold) = self.holds.remove(&fence) else {
+        let Some(hold) = self.log.holds.remove(&fence) else {
             return fail(Rule::Agreement, None, format!("entry {index} ends {}, which nobody holds", short(fence)));
         };
         describe(index, &hold, &format!("ends: {reason:?}"));
-        if reason == DropReason::GivenBack {
-            count(Rare::GiveBack);
-        }
-        self.note_states(index, &hold);
+        self.note_totals(index, &hold);
+        self.note_holders(index, &hold);
         self.check_end(&hold);
+        let result = match reason {
+            DropReason::Released => {
+                let asked = self.asked.to_release(&hold);
+                self.check_reason(&hold, asked.is_ok());
+                asked.unwrap_or(None)
+            }
+            DropReason::GivenBack => {
+                count(Rare::GiveBack);
+                None
+            }
+            DropReason::Broken => {
+                self.check_reason(&hold, self.asked.to_break(fence));
+                Some(RunResult::Failed)
+            }
+            DropReason::Expired => Some(RunResult::Failed),
+        };
+        self.check_result(&hold, result);
     }
 
-    fn note_states(&mut self, index: u64, hold: &Hold) {
-        self.places.push((index, self.holds.values().map(|hold| hold.terms().places()).sum()));
-        for lock in hold.terms().locks() {
-            let fences = self.holds_of(lock).map(|hold| hold.fence).collect();
-            self.states.entry(lock.clone()).or_default().push((index, fences));
+    fn check_reason(&self, hold: &Hold, has_reason: bool) {
+        if !has_reason {
+            let text =
+                format!("{} ends in entry {} in a way that nobody asked for", short(hold.fence), self.committed());
+            fail(Rule::NoEarlyEnd, Some(&hold.lock), text);
+        }
+    }
+
+    fn note_totals(&mut self, index: u64, changed: &Hold) {
+        let (log, places) = (&mut self.log, |hold: &Hold| hold.terms().places());
+        log.places.set(index, log.holds.values().map(places).sum());
+        log.bytes.set(index, log.holds.values().map(Record::restated_bytes).sum());
+        if let Some(key) = &changed.key {
+            let of_key = log.holds.values().filter(|hold| hold.key == changed.key).map(places).sum();
+            log.places_of_keys.entry(key.clone()).or_default().set(index, of_key);
+        }
+    }
+
+    fn note_holders(&mut self, index: u64, changed: &Hold) {
+        for lock in changed.terms().locks() {
+            let fences = self.log.holds_of(lock).map(|hold| hold.fence).collect();
+            self.log.holders.entry(lock.clone()).or_default().set(index, fences);
         }
     }
 }

@@ -1,76 +1,106 @@
-//! The judge, who knows true time and the committed log, and checks everything against them.
+//! The judge, who knows true time, the disks, the committed log and what each client has sent, and checks everything
+//! against them. No record of the product counts as its own reason: a success needs a client that has reported one.
 //!
 //! | file | what it compares |
 //! |---|---|
 //! | `replicas.rs` | each replica with the committed log, which it learns from whichever replica applies an entry first |
-//! | `log.rs` | each committed record with the records before it |
+//! | `quorums.rs` | elections, commits and lease time with what a quorum really has |
+//! | `log.rs` | each committed record with the records before it, and with what clients have asked for |
+//! | `jobs.rs` | the records of jobs with the results that clients have reported |
 //! | `requests.rs` | each grant with the request that it is for, and with the other requests |
 //! | `claims.rs` | the times in which clients count on their locks, with each other and with the log |
-//! | `reads.rs` | what readers and watchers were shown, with the states that the log went through |
+//! | `replies.rs`, `reads.rs` | what callers and watchers were told, with the states that the log went through |
+//! | `calm.rs` | the time that due work takes while there is no fault |
 
+mod calm;
 mod claims;
+mod history;
+mod jobs;
 mod log;
+mod quorums;
 mod reads;
 mod replicas;
+mod replies;
 mod requests;
+mod tries;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use lockstead_core::record::BATCH_HEADER_BYTES;
-use lockstead_core::{Fence, Hold, LockKey, NodeId, Share, Table};
+use lockstead_core::{Fence, Hold, KeyName, LockKey, NodeId, Residue, Share, Table};
 use lockstead_raft::sim::{LogEntry, Members, Payload};
 
+use self::calm::Calm;
 pub(crate) use self::claims::Claim;
+use self::history::History;
+use self::jobs::Jobs;
+use self::quorums::Quorums;
 use self::reads::WatchEvent;
 pub(crate) use self::reads::Watching;
 use self::replicas::Progress;
-use self::requests::Abandoned;
+pub(crate) use self::replies::Visit;
+use self::requests::{Abandoned, Asked};
 pub(crate) use self::requests::{Request, Serial, label_of, serial_of};
+use self::tries::Tries;
+pub(crate) use self::tries::{TryEnd, TryNumber};
 use crate::plan::Plan;
+use crate::world::{Node, Start};
 
 /// The judge, for tasks of any runtime. The guard must not be kept over an await.
 #[derive(Clone)]
 pub(crate) struct SharedJudge(Arc<Mutex<Judge>>);
 
-#[derive(Default)]
 pub(crate) struct Judge {
-    locks_max: u64,
-    jobs_max: u64,
-    /// The committed entries, by index. The first stands for the snapshot with which the cluster was founded.
-    entries: Vec<LogEntry>,
-    /// The table after each committed entry.
-    tables: Vec<Table>,
-    members: Members,
-    /// The holds and cooldowns after the last committed record. They are kept without the product's table.
-    holds: BTreeMap<Fence, Hold>,
-    last_fence: Option<Fence>,
-    /// For each lock, the fences on it after each change, with the index of that change.
-    states: BTreeMap<LockKey, Vec<(u64, Vec<Fence>)>>,
-    /// The number of locks that are taken after each change, with the index of that change.
-    places: Vec<(u64, u64)>,
-    events: Vec<WatchEvent>,
-    leaders: BTreeMap<u64, NodeId>,
-    /// For a term whose leader has outlasted it, the time on that leader's clock when a later one was first seen.
-    deposed: BTreeMap<u64, tokio::time::Instant>,
-    /// The index of the last entry in each leader's log, a millisecond ago at most.
-    log_ends: BTreeMap<NodeId, u64>,
+    plan: Plan,
+    log: Log,
+    quorums: Quorums,
+    jobs: Jobs,
     processes: BTreeMap<NodeId, Progress>,
     requests: Vec<Request>,
+    tries: Tries,
+    asked: Asked,
     /// The requests whose callers have left, and whose grants are due to be given back.
     abandoned: Vec<Abandoned>,
     claims: BTreeMap<Serial, Claim>,
+    calm: Option<Calm>,
+}
+
+/// The committed log, and what follows from it. Only `tables` and `events` are computed by the product's code.
+#[derive(Default)]
+struct Log {
+    /// The entries, by index. The first stands for the snapshot with which the cluster was founded.
+    entries: Vec<LogEntry>,
+    /// The true time at which each was committed.
+    times: Vec<u64>,
+    /// The table after each.
+    tables: Vec<Table>,
+    events: Vec<WatchEvent>,
+    members: Members,
+    /// The residue after the last record, without its keys, jobs and level.
+    residue: Residue,
+    /// The holds and cooldowns after the last record.
+    holds: BTreeMap<Fence, Hold>,
+    /// The share of each hold that ever was.
+    shares: BTreeMap<Fence, Share>,
+    /// The holds that were ever marked as done.
+    done: BTreeSet<Fence>,
+    /// The fences on each lock.
+    holders: BTreeMap<LockKey, History<Vec<Fence>>>,
+    /// The places and the bytes that all holds take, and the places of each key.
+    places: History<u64>,
+    bytes: History<u64>,
+    places_of_keys: BTreeMap<KeyName, History<u64>>,
 }
 
 impl SharedJudge {
     pub(crate) fn new(plan: &Plan) -> Self {
-        let members = Members { id: None, voters: vec![vec![1]], all: vec![1] };
-        Self(Arc::new(Mutex::new(Judge {
-            locks_max: plan.locks_max,
-            jobs_max: plan.jobs_max,
-            members,
-            ..Judge::default()
-        })))
+        let peers = vec![Node::new(1, Start::FoundAtLevelOne).peer_address()];
+        let members = Members { id: None, voters: vec![vec![1]], all: vec![1], peers };
+        let (quorums, jobs, processes, requests, tries, asked, abandoned, claims) = Default::default();
+        let (plan, log, calm) = (plan.clone(), Log { members, ..Log::default() }, None);
+        let judge = Judge { plan, log, quorums, jobs, processes, requests, tries, asked, abandoned, claims, calm };
+        Self(Arc::new(Mutex::new(judge)))
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, Judge> {
@@ -81,12 +111,12 @@ impl SharedJudge {
 impl Judge {
     /// The index of the last committed entry.
     pub(crate) fn committed(&self) -> u64 {
-        self.entries.last().map_or(0, |entry| entry.index)
+        self.log.entries.last().map_or(0, |entry| entry.index)
     }
 
     /// The term of the last committed entry.
     pub(crate) fn term(&self) -> u64 {
-        self.entries.last().map_or(0, |entry| entry.term)
+        self.log.entries.last().map_or(0, |entry| entry.term)
     }
 
     /// The committed table.
@@ -94,24 +124,37 @@ impl Judge {
     /// # Panics
     /// Before the cluster is founded.
     pub(crate) fn table(&self) -> &Table {
-        self.tables.last().expect("the cluster is founded")
+        self.log.tables.last().expect("the cluster is founded")
     }
 
     /// The committed membership.
     pub(crate) fn members(&self) -> &Members {
-        &self.members
+        &self.log.members
     }
 
     /// The last batch with records that was committed before the present term.
     pub(crate) fn batch_of_earlier_term(&self) -> Option<Arc<[u8]>> {
-        self.entries.iter().rev().filter(|entry| entry.term < self.term()).find_map(|entry| match &entry.payload {
+        let earlier = self.log.entries.iter().rev().filter(|entry| entry.term < self.term());
+        earlier.into_iter().find_map(|entry| match &entry.payload {
             Payload::Batch(bytes) if bytes.len() > BATCH_HEADER_BYTES => Some(bytes.clone()),
             _ => None,
         })
     }
+}
+
+impl Log {
+    /// The index of the last entry that was committed before this moment.
+    fn index_before(&self, time_ms: u64) -> u64 {
+        self.times.partition_point(|committed| *committed < time_ms).saturating_sub(1) as u64
+    }
 
     fn holds_of<'a>(&'a self, lock: &'a LockKey) -> impl Iterator<Item = &'a Hold> {
         self.holds.values().filter(move |hold| hold.terms().locks().any(|held| held == lock))
+    }
+
+    /// Whether the holders of a lock were like this at some moment since an entry.
+    fn had_holders(&self, lock: &LockKey, since: u64, is_so: impl Fn(&[Fence]) -> bool) -> bool {
+        self.holders.get(lock).map_or_else(|| is_so(&[]), |holders| holders.was(since, |fences| is_so(fences)))
     }
 }
 

@@ -2,9 +2,8 @@
 
 use lockstead_core::{NodeId, Table};
 use lockstead_raft::Replica;
-use lockstead_raft::sim::{self, Inside, LogEntry, MemoryDisk, Payload};
+use lockstead_raft::sim::{self, Inside, LogEntry, MemoryDisk};
 use tokio::runtime::Runtime;
-use tokio::time::Instant;
 
 use super::{Judge, position};
 use crate::report::{Rule, Topic};
@@ -28,28 +27,10 @@ impl Judge {
     }
 
     pub(crate) fn look_at(&mut self, replica: &Replica, disk: &MemoryDisk, runtime: &Runtime) {
+        self.quorums.look_at_disk(replica.id(), disk.durable());
         self.look_at_table(replica, disk);
         if let Some(term) = sim::leads(replica) {
             self.look_at_leader(replica, term, runtime);
-        }
-    }
-
-    fn look_at_leader(&mut self, replica: &Replica, term: u64, runtime: &Runtime) {
-        let (id, last_index) = (replica.id(), sim::last_index(replica));
-        if let Some(other) = self.leaders.insert(term, id).filter(|other| *other != id) {
-            fail(Rule::Agreement, None, format!("the nodes {other} and {id} both lead in term {term}"));
-        }
-        if self.log_ends.insert(id, last_index) != Some(last_index) && last_index > self.committed() + 2 {
-            count(Rare::SeveralInFlight);
-        }
-        // Reads and lease time rely on this moment. Once a later leader is elected, no quorum accepts a new call.
-        if self.leaders.last_key_value().is_some_and(|(latest, _)| *latest > term) {
-            let _own_clock = runtime.enter();
-            let deposed_at = *self.deposed.entry(term).or_insert_with(Instant::now);
-            if sim::acknowledged_at(replica) > Some(deposed_at) {
-                let text = format!("node {id} takes an old answer for a fresh quorum, after term {term} has ended");
-                fail(Rule::Linearizable, None, text);
-            }
         }
     }
 
@@ -61,20 +42,19 @@ impl Judge {
             });
         let before = self.processes.insert(id, progress).unwrap_or_default();
         let Some(applied) = progress.applied.filter(|_| progress != before) else { return };
-        if self.entries.is_empty() {
-            self.entries.push(LogEntry { index: 0, term: 0, payload: Payload::Blank });
-            self.tables.push(sim::inside(replica, |inside| inside.table.clone()));
+        if self.log.entries.is_empty() {
+            self.found(sim::inside(replica, |inside| inside.table.clone()));
         }
         for entry in sim::entries(replica, before.applied.unwrap_or(0) + 1, applied) {
             self.learn(id, entry);
         }
-        let Some(committed) = self.tables.get(position(applied)) else {
+        let Some(committed) = self.log.tables.get(position(applied)) else {
             return fail(Rule::Agreement, None, format!("node {id} has applied entry {applied}, which no log has"));
         };
         if applied >= progress.built_at
             && let Some(part) = sim::inside(replica, |inside| difference(inside.table, committed))
         {
-            fail(Rule::Agreement, None, format!("after entry {applied}, node {id} has other {part} than the log says"));
+            fail(Rule::Agreement, None, format!("after entry {applied}, node {id} differs from the log in its {part}"));
         }
         if progress.snapshots_installed > before.snapshots_installed && applied > 0 {
             let built_at = progress.built_at;
@@ -91,7 +71,7 @@ impl Judge {
     /// Takes in an entry that a node has applied.
     fn learn(&mut self, id: NodeId, entry: LogEntry) {
         let LogEntry { index, term, .. } = entry;
-        match self.entries.get(position(index)) {
+        match self.log.entries.get(position(index)) {
             None if index == self.committed() + 1 => self.commit(entry),
             Some(known) if known.term != term => {
                 let text =
@@ -106,7 +86,7 @@ impl Judge {
     }
 
     fn check_snapshots(&self, id: NodeId, disk: &MemoryDisk) {
-        let tokens = self.holds.values().map(|hold| &hold.token.0[..]);
+        let tokens = self.log.holds.values().map(|hold| &hold.token.0[..]);
         let secrets: Vec<&[u8]> = HOLD_MARKS.iter().map(|mark| mark.as_bytes()).chain(tokens).collect();
         for file in disk.snapshots() {
             if let Some(secret) = secrets.iter().find(|secret| file.windows(secret.len()).any(|part| part == **secret))
@@ -117,16 +97,12 @@ impl Judge {
     }
 }
 
-/// The part in which two tables differ. What follows from the membership is left out, which the judge does not apply.
+/// The part in which two tables differ.
 fn difference(table: &Table, other: &Table) -> Option<&'static str> {
     let same = [
         (table.all_holds().eq(other.all_holds()) && table.by_statement().eq(other.by_statement()), "holds"),
         (table.places() == other.places() && table.live_bytes() == other.live_bytes(), "totals"),
-        (table.keys() == other.keys(), "keys"),
-        (table.jobs() == other.jobs(), "jobs"),
-        (table.time() == other.time(), "lease time"),
-        (table.last_fence() == other.last_fence(), "fencing tokens"),
-        (table.level() == other.level(), "formats"),
+        (table.residue() == other.residue(), "residue"),
     ];
     same.into_iter().find(|(is_same, _)| !is_same).map(|(_, part)| part)
 }

@@ -1,11 +1,15 @@
-//! The acquires of clients, and the checks of each grant against them.
+//! The requests of clients, and the checks of each grant against them.
 
-use lockstead_core::{Fence, Hold, Key, KeyName, LockKey, Metadata, NodeId, Share, WallTime};
+use std::collections::{BTreeMap, BTreeSet};
+
+use lockstead_core::jobs::RunResult;
+use lockstead_core::swap::{Change, Standing};
+use lockstead_core::{Fence, Hold, Key, KeyName, LockKey, Metadata, NodeId, Op, Share, Ttl, WallTime};
 
 use super::{Judge, fit, short};
 use crate::report::Rule;
 use crate::tally::Rare;
-use crate::trace::{count, fail};
+use crate::trace::{count, fail, now};
 
 /// The waves that may follow a caller's leaving, until its grant is given back: the one in flight, one that was decided
 /// before the leader task heard of it, and the one with the give-back. A wave is a batch and those in flight behind it.
@@ -15,7 +19,7 @@ const LABEL: &str = "request";
 /// The number of a request. It stands in a label of its hold, and of its waiter.
 pub(crate) type Serial = usize;
 
-/// An acquire, over all its tries.
+/// An acquire, over all its tries. The callers that share an owner share one.
 #[derive(Default)]
 pub(crate) struct Request {
     /// For a pool, this is its first lock, until the client is told which it has got.
@@ -24,11 +28,10 @@ pub(crate) struct Request {
     pub(crate) pool: Vec<LockKey>,
     pub(crate) share: Share,
     pub(crate) key: Option<KeyName>,
+    pub(crate) delay_ms: u64,
     /// The period of a run.
     pub(crate) period: Option<WallTime>,
-    /// Its job is reset now and then, so a period may succeed twice.
-    pub(crate) is_of_reset_job: bool,
-    /// The requests that were seen waiting before this one was sent, and the term in which they were.
+    /// The requests that were waiting before this one was sent, and the term in which they were.
     pub(crate) behind: Vec<(Serial, u64)>,
     pub(crate) facts: Facts,
 }
@@ -36,24 +39,41 @@ pub(crate) struct Request {
 /// What has become of a request.
 #[derive(Default)]
 pub(crate) struct Facts {
+    pub(super) made_at: u64,
     tries: u64,
+    ttls: Vec<Ttl>,
+    has_reported_done: bool,
     /// Every try was answered so that it surely had no effect.
     is_refused: bool,
-    /// The fence of a run whose success was acknowledged.
-    success: Option<Fence>,
     grants: Vec<Granted>,
 }
 
 struct Granted {
     fence: Fence,
     term: u64,
+    index: u64,
     /// The shares on each lock of the request, just after the grant.
     shares: Vec<(LockKey, Vec<Share>)>,
 }
 
+/// The ends of holds that clients have asked for.
+#[derive(Default)]
+pub(super) struct Asked {
+    /// By token.
+    releases: BTreeMap<[u8; 16], Option<RunResult>>,
+    swaps: BTreeSet<Fence>,
+    breaks: BTreeSet<Fence>,
+}
+
+#[derive(PartialEq, Eq)]
+pub(super) struct Unasked;
+
 pub(super) struct Abandoned {
-    serial: Serial,
+    pub(super) serial: Serial,
     node: NodeId,
+    pub(super) at: u64,
+    /// The whole try lay in a calm.
+    pub(super) was_calm: bool,
     waves: u64,
     /// The index of the last entry of the present wave.
     wave_end: u64,
@@ -68,14 +88,58 @@ pub(crate) fn serial_of(metadata: &Metadata) -> Serial {
     labels.iter().find(|(key, _)| *key == LABEL).and_then(|(_, serial)| serial.parse().ok()).expect("a client's label")
 }
 
+impl Asked {
+    /// The result with which a client has released a hold.
+    pub(super) fn to_release(&self, hold: &Hold) -> Result<Option<RunResult>, Unasked> {
+        self.releases.get(&hold.token.0).copied().or(self.swaps.contains(&hold.fence).then_some(None)).ok_or(Unasked)
+    }
+
+    pub(super) fn to_break(&self, fence: Fence) -> bool {
+        self.breaks.contains(&fence)
+    }
+}
+
+impl Abandoned {
+    pub(super) fn new(serial: Serial, node: NodeId, was_calm: bool) -> Self {
+        Self { serial, node, at: now(), was_calm, waves: 0, wave_end: 0 }
+    }
+}
+
 impl Judge {
-    pub(crate) fn register(&mut self, request: Request) -> Serial {
+    pub(crate) fn register(&mut self, mut request: Request) -> Serial {
+        request.facts.made_at = now();
+        request.behind.extend(self.surely_queued().map(|earlier| (earlier, self.term())));
         self.requests.push(request);
         self.requests.len() - 1
     }
 
-    pub(crate) fn tries(&mut self, serial: Serial) {
-        self.requests[serial].facts.tries += 1;
+    /// Notes what a client is about to send, for this request if it has one.
+    pub(crate) fn note_sent(&mut self, serial: Option<Serial>, op: &Op) {
+        self.jobs.note_sent(op);
+        match (op, serial.map(|serial| &mut self.requests[serial].facts)) {
+            (Op::Acquire(acquire), Some(facts)) => {
+                facts.tries += 1;
+                facts.ttls.push(acquire.ttl);
+            }
+            (Op::Renew(renew), Some(facts)) => {
+                facts.ttls.extend(renew.ttl);
+                facts.has_reported_done |= renew.done;
+            }
+            (Op::Release(release), _) => self.asked.releases.extend(release.token.map(|it| (it.0, release.result))),
+            (Op::Break(breaking), _) => drop(self.asked.breaks.insert(breaking.fence)),
+            (Op::Swap(swap), _) => {
+                for step in &swap.steps {
+                    match (&step.change, &step.expected) {
+                        (Some(Change::Take(ttl, label) | Change::Retime(ttl, label)), _) => {
+                            self.requests[serial_of(label)].facts.ttls.push(*ttl);
+                        }
+                        (Some(Change::End), Standing::Open { fence, .. }) => drop(self.asked.swaps.insert(*fence)),
+                        _ => {}
+                    }
+                }
+            }
+            _ => {}
+        }
     }
 
     pub(crate) fn granted_from_pool(&mut self, serial: Serial, lock: &LockKey) {
@@ -88,50 +152,57 @@ impl Judge {
         self.check_no_effect(serial);
     }
 
-    /// Notes that a node has dropped a try without passing a decision on.
-    pub(crate) fn abandoned(&mut self, serial: Serial, node: NodeId) {
-        self.abandoned.push(Abandoned { serial, node, waves: 0, wave_end: 0 });
+    /// Checks that the locks of one swap were taken in the same entries.
+    pub(crate) fn check_together(&self, serials: &[Serial]) {
+        let entries = |serial: &Serial| self.requests[*serial].facts.grants.iter().map(|granted| granted.index);
+        if let Some(other) = serials.iter().find(|other| !entries(other).eq(entries(&serials[0]))) {
+            let text = format!("request {} and request {other} are one swap, but not granted together", serials[0]);
+            fail(Rule::Terms, self.requests[*other].locks.first(), text);
+        }
     }
 
-    /// Notes that the success of a run was acknowledged.
-    pub(crate) fn succeeded(&mut self, serial: Serial, fence: Fence) {
-        self.requests[serial].facts.success = Some(fence);
-        (0..self.requests.len()).for_each(|later| self.check_period(serial, later));
+    /// Checks that a hold that was granted or renewed is what its client has asked for.
+    pub(super) fn check_terms(&self, hold: &Hold) {
+        let (serial, terms) = (serial_of(&hold.metadata), hold.terms());
+        let Request { locks, pool, share, key, delay_ms, facts, .. } = &self.requests[serial];
+        let has_locks = terms.locks().eq(locks) || !terms.has_several() && pool.contains(&hold.lock);
+        let has_terms = (terms.share, &hold.key, hold.delay_ms) == (*share, key, *delay_ms) && !terms.is_pool;
+        if !(has_locks && has_terms && facts.ttls.contains(&hold.ttl)) || hold.done && !facts.has_reported_done {
+            fail(Rule::Terms, Some(&hold.lock), format!("request {serial} gets other terms: {hold:?}"));
+        }
     }
 
     /// Checks a grant that was just committed. `revoked` are the keys that its own entry has revoked before it.
     pub(super) fn check_grant(&mut self, hold: &Hold, revoked: &[KeyName]) {
-        let (serial, terms) = (serial_of(&hold.metadata), hold.terms());
-        let shares = |lock: &LockKey| (lock.clone(), self.holds_of(lock).map(|hold| hold.terms().share).collect());
-        let granted = Granted { fence: hold.fence, term: self.term(), shares: terms.locks().map(shares).collect() };
+        self.check_terms(hold);
+        let (serial, term, index) = (serial_of(&hold.metadata), self.term(), self.committed());
+        let shares = |lock: &LockKey| (lock.clone(), self.log.holds_of(lock).map(|hold| hold.terms().share).collect());
+        let granted = Granted { fence: hold.fence, term, index, shares: hold.terms().locks().map(shares).collect() };
         self.requests[serial].facts.grants.push(granted);
         let request = &self.requests[serial];
-        let is_from_pool = !terms.has_several() && request.pool.contains(&hold.lock);
-        if !(is_from_pool || terms.locks().eq(&request.locks)) || terms.share != request.share || terms.is_pool {
-            fail(Rule::Terms, Some(&hold.lock), format!("request {serial} gets other terms: {terms:?}"));
-        }
-        let has_same_id = |other: &&Hold| other.request_id.is_some() && other.request_id == hold.request_id;
-        if is_from_pool && self.holds.values().filter(has_same_id).count() > 1 {
-            fail(Rule::Terms, Some(&hold.lock), format!("request {serial} gets a second lock of its pool"));
+        let broken = |rule, what: &str| fail(rule, Some(&hold.lock), format!("request {serial} {what}"));
+        let is_twin = |other: &&Hold| {
+            let has_same = |of: fn(&Hold) -> Option<&str>| of(hold).is_some() && of(other) == of(hold);
+            other.cooldown.is_none()
+                && (has_same(|it| Some(it.owner.as_ref()?.as_str()))
+                    || !hold.is_redis() && has_same(|it| Some(it.request_id.as_ref()?.as_str())))
+        };
+        if self.log.holds.values().filter(is_twin).count() > 1 {
+            broken(Rule::Terms, "gets a second hold");
         }
         if let Some(key) = &request.key
             && (revoked.contains(key) || self.table().keys().get(key).is_some_and(Key::is_revoked))
         {
-            fail(
-                Rule::Keys,
-                Some(&hold.lock),
-                format!("request {serial} is granted after its key {key:?} was revoked"),
-            );
+            broken(Rule::Keys, &format!("is granted after its key {key:?} was revoked"));
+        }
+        if self.is_job_closed(&hold.lock, request.period) {
+            broken(Rule::OneSuccess, "runs a job that is paused, or a period that is done");
         }
         self.check_no_effect(serial);
-        if request.period.is_some() {
-            (0..self.requests.len()).for_each(|earlier| self.check_period(earlier, serial));
-        }
         // A retry may have lost its place, and then the first try says nothing about it.
         if request.facts.tries == 1 {
-            let place = (serial, self.term());
-            let later = (serial..self.requests.len()).filter(|later| self.requests[*later].behind.contains(&place));
-            later.for_each(|later| self.check_order(serial, later));
+            let is_behind = |later: &Serial| self.requests[*later].behind.contains(&(serial, term));
+            (serial..self.requests.len()).filter(is_behind).for_each(|later| self.check_order(serial, later));
         }
     }
 
@@ -140,21 +211,6 @@ impl Judge {
         if let Some(granted) = facts.grants.first().filter(|_| facts.is_refused) {
             let text = format!("request {serial} was told that it had no effect, and got {}", short(granted.fence));
             fail(Rule::NoGhostHolds, locks.first(), text);
-        }
-    }
-
-    fn check_period(&self, succeeded: Serial, other: Serial) {
-        let (success, run) = (&self.requests[succeeded], &self.requests[other]);
-        let (Some(fence), Some(done), Some(period)) = (success.facts.success, success.period, run.period) else {
-            return;
-        };
-        if !run.is_of_reset_job
-            && run.locks == success.locks
-            && period <= done
-            && run.facts.grants.iter().any(|run| run.fence > fence)
-        {
-            let text = format!("request {other} runs a period that the success of request {succeeded} has closed");
-            fail(Rule::OneSuccess, run.locks.first(), text);
         }
     }
 
@@ -169,32 +225,34 @@ impl Judge {
         let grants = self.requests[later].facts.grants.iter().filter(|granted| granted.term == self.term());
         for (lock, shares) in grants.flat_map(|granted| &granted.shares) {
             if (locks.contains(lock) || pool.contains(lock)) && !fit(shares.iter().copied().chain([*share])) {
-                fail(
-                    Rule::Order,
-                    Some(lock),
-                    format!("request {later} has passed request {waiter}, which waited first"),
-                );
+                let text = format!("request {later} has passed request {waiter}, which waited first");
+                fail(Rule::Order, Some(lock), text);
             }
         }
     }
 
-    /// Checks, after a batch, that the leader gives back the grants of its own callers that have left.
+    /// The hold of a request whose only try was abandoned, and the time of its grant. Another try could have claimed it.
+    pub(super) fn unread_grant(&self, serial: Serial) -> Option<(&Hold, u64)> {
+        let facts = &self.requests[serial].facts;
+        let granted = facts.grants.first().filter(|granted| facts.tries == 1 && granted.term == self.term())?;
+        let hold = self.log.holds.get(&granted.fence).filter(|hold| hold.cooldown.is_none())?;
+        Some((hold, self.log.times[super::position(granted.index)]))
+    }
+
+    /// Checks, after a batch, that the leader gives back the grants of its own callers that have left, faults or not.
     pub(super) fn check_give_backs(&mut self) {
-        let term = self.term();
+        let leader = self.quorums.leaders.get(&self.term()).copied().filter(|_| self.plan.is_unhindered());
         let mut abandoned = std::mem::take(&mut self.abandoned);
-        abandoned.retain_mut(|Abandoned { serial, node, waves, wave_end }| {
+        abandoned.retain_mut(|Abandoned { serial, node, waves, wave_end, .. }| {
             let facts = &self.requests[*serial].facts;
-            let Some(granted) = facts.grants.first() else { return facts.tries == 1 };
-            let is_due = facts.tries == 1 && granted.term == term && self.leaders.get(&term) == Some(node);
-            let Some(hold) = self.holds.get(&granted.fence).filter(|hold| is_due && hold.cooldown.is_none()) else {
-                return false;
+            let Some((hold, _)) = self.unread_grant(*serial) else {
+                return facts.tries == 1 && facts.grants.is_empty();
             };
-            if self.committed() > *wave_end {
-                (*waves, *wave_end) = (*waves + 1, self.log_ends.get(node).copied().unwrap_or(0));
+            if leader == Some(*node) && self.committed() > *wave_end {
+                (*waves, *wave_end) = (*waves + 1, self.quorums.log_ends.get(node).copied().unwrap_or(0));
             }
             if *waves > GIVE_BACK_WAVES {
-                let text =
-                    format!("the caller of request {serial} has left, and {} is not given back", short(hold.fence));
+                let text = format!("request {serial} has left, and {} is not given back", short(hold.fence));
                 fail(Rule::NoGhostHolds, Some(&hold.lock), text);
             }
             true

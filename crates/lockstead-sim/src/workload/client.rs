@@ -6,49 +6,59 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lockstead_core::{Caller, HolderView, LockKey, NodeId, Op, Outcome};
+use lockstead_core::{Caller, HolderView, LockKey, Op, Outcome};
 use lockstead_raft::{Replica, Reply, SubmitError};
 
 use super::{Kind, LOCK_PREFIX, lock};
 use crate::dice::Dice;
-use crate::judge::{Serial, SharedJudge, short};
+use crate::judge::{Serial, SharedJudge, TryEnd, TryNumber, Visit, short};
 use crate::report::Topic;
 use crate::tally::Rare;
-use crate::trace::{count, note};
+use crate::trace::{count, note, now};
 use crate::world::{NoResponse, World, sleep_ms};
 
-pub(super) struct Client {
+/// The least chance of the run's favourite kind of request, in percent.
+const FAVOURITE_PERCENT: u64 = 60;
+
+pub(crate) struct Client {
     pub(super) world: Rc<World>,
     pub(super) dice: Dice,
     /// The microseconds of its clock in one true second.
-    rate: u64,
+    pub(crate) rate: u64,
     is_over: Rc<Cell<bool>>,
 }
 
 /// One try of a request.
 #[derive(Clone, Copy)]
-pub(super) struct Call {
-    pub(super) number: usize,
+pub(crate) struct Call {
+    pub(crate) number: usize,
     /// The time that the node has for it.
-    pub(super) time_left_ms: u64,
+    pub(crate) time_left_ms: u64,
     /// The time after which the client closes the connection.
-    pub(super) patience_ms: u64,
-    /// The request that it belongs to.
-    pub(super) serial: Option<Serial>,
+    pub(crate) patience_ms: u64,
+    /// The time for which the node holds the reply back, as it does until the rest of an HTTP batch is decided.
+    pub(crate) held_back_ms: Option<u64>,
 }
 
 /// The end of a call without a decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Undecided {
+pub(crate) enum Undecided {
     NoEffect,
     Unknown,
 }
 
 /// Tells the judge when a node drops an acquire without having passed a decision on.
-struct Unanswered(Option<(SharedJudge, Serial, NodeId)>);
+struct Unanswered(SharedJudge, Option<TryNumber>);
+
+impl Call {
+    /// A call whose client outwaits the node.
+    pub(crate) fn to(number: usize, time_left_ms: u64) -> Self {
+        Self { number, time_left_ms, patience_ms: time_left_ms + 500, held_back_ms: None }
+    }
+}
 
 impl Client {
-    pub(super) fn new(world: Rc<World>, is_over: Rc<Cell<bool>>) -> Self {
+    pub(crate) fn new(world: Rc<World>, is_over: Rc<Cell<bool>>) -> Self {
         let dice = world.dice.fork();
         Self { rate: world.plan.clock_rate(&dice), dice, world, is_over }
     }
@@ -61,7 +71,11 @@ impl Client {
 
     /// True with this chance in percent, if the run has this kind of request.
     pub(super) fn sometimes(&self, kind: Kind, chance: u64) -> bool {
-        self.world.plan.kinds.contains(&kind) && self.dice.percent(chance)
+        match self.world.plan.kinds.iter().position(|planned| *planned == kind) {
+            None => false,
+            Some(0) => self.dice.percent(chance.max(FAVOURITE_PERCENT)),
+            Some(_) => self.dice.percent(chance),
+        }
     }
 
     /// The true time that passes while the client's clock counts this much.
@@ -73,37 +87,44 @@ impl Client {
         lock(&format!("{LOCK_PREFIX}{}", self.dice.within(1..=self.world.plan.locks)))
     }
 
-    /// A call to any node. Half of them go to the leader, as those of clients that follow its hints do.
-    pub(super) fn any_call(&self, wait_ms: u64, serial: Option<Serial>) -> Call {
-        let leader = self.world.leader().filter(|_| self.dice.percent(50));
-        let number = leader.unwrap_or_else(|| self.dice.pick(&self.world.in_use()));
-        let time_left_ms = wait_ms + self.dice.pick(&[300, 1_000, 5_000]);
-        Call { number, time_left_ms, patience_ms: time_left_ms + 500, serial }
+    /// Up to this many different locks, and at least one.
+    pub(super) fn some_locks(&self, most: usize) -> Vec<LockKey> {
+        let mut locks = Vec::new();
+        for lock in std::iter::repeat_with(|| self.any_lock()).take(most) {
+            if !locks.contains(&lock) {
+                locks.push(lock);
+            }
+        }
+        locks
     }
 
-    pub(super) async fn send(&self, call: Call, by: &Caller, op: Op) -> Result<Reply, Undecided> {
-        let Call { number, time_left_ms, patience_ms, serial } = call;
+    /// A call to any node. Half of them go to the leader, as those of clients that follow its hints do.
+    pub(super) fn any_call(&self, wait_ms: u64) -> Call {
+        let leader = self.world.leader().filter(|_| self.dice.percent(50));
+        let number = leader.unwrap_or_else(|| self.dice.pick(&self.world.in_use()));
+        let held_back_ms = self.sometimes(Kind::Batch, 15).then(|| self.dice.magnitude(1..=400));
+        Call { held_back_ms, ..Call::to(number, wait_ms + self.dice.pick(&[300, 1_000, 5_000])) }
+    }
+
+    /// Sends one try of a request, and has the judge check its reply.
+    pub(crate) async fn send(
+        &self,
+        call: Call,
+        serial: Option<Serial>,
+        by: &Caller,
+        op: Op,
+    ) -> Result<Reply, Undecided> {
+        let (Call { number, patience_ms, .. }, judge) = (call, &self.world.judge);
         let topic = Topic::Locks(op.locks().cloned().collect());
         let who = serial.map_or("somebody".to_owned(), |serial| format!("request {serial}"));
         note(topic.clone(), format!("{who} to m{number}: {}", asked(&op)));
-        let (by, judge, acquire) =
-            (by.clone(), self.world.judge.clone(), serial.filter(|_| op.acquired_lock().is_some()));
-        if let Some(serial) = acquire {
-            judge.lock().tries(serial);
-        }
-        // A retry must find its grant under any name of a pool, so these responses are lost more often.
-        let lost_percent = if is_for_pool(&op) { 20 } else { 2 };
-        let submit = |replica: Arc<Replica>| async move {
-            let mut unanswered = Unanswered(acquire.map(|serial| (judge, serial, replica.id())));
-            let reply = replica.submit(by, op, Duration::from_millis(time_left_ms)).await;
-            unanswered.0.take_if(|_| reply.is_ok());
-            reply
-        };
-        let result = self.world.call(number, patience_ms, submit).await;
-        let is_lost = self.dice.percent(lost_percent);
-        let (text, result) = match result {
-            Ok(_) if is_lost => ("the response is lost".to_owned(), Err(Undecided::Unknown)),
-            Ok(Ok(reply)) => (answered(&reply), Ok(reply)),
+        judge.lock().note_sent(serial, &op);
+        let work = |replica| serve(replica, judge.clone(), call, serial, by.clone(), op.clone());
+        let (text, result) = match self.world.call(number, patience_ms, work).await {
+            Ok(Ok((reply, visit))) => {
+                judge.lock().check_reply(&op, visit, &reply.outcome);
+                (answered(&reply), Ok(reply))
+            }
             Ok(Err(why @ SubmitError::OutcomeUnknown)) => {
                 count(Rare::UnknownOutcome);
                 (format!("{why:?}"), Err(Undecided::Unknown))
@@ -112,20 +133,58 @@ impl Client {
             Err(why @ NoResponse::ConnectionLost) => (format!("{why:?}"), Err(Undecided::Unknown)),
             Err(why) => (format!("{why:?}"), Err(Undecided::NoEffect)),
         };
-        note(topic, format!("m{number} to {who}: {text}"));
-        result
+        if result != Err(Undecided::Unknown) {
+            judge.lock().note_settled(&op);
+        }
+        // A retry must find its grant under any name of a pool, so these responses are lost more often.
+        let is_lost = self.dice.percent(self.world.plan.mishap_percent * if is_for_pool(&op) { 20 } else { 2 });
+        note(topic, format!("m{number} to {who}: {text}{}", if is_lost { ", which is lost" } else { "" }));
+        if is_lost { Err(Undecided::Unknown) } else { result }
     }
 
     /// Sends a request to any node, and returns the outcome if there is one.
     pub(super) async fn ask(&self, serial: Option<Serial>, by: &Caller, op: Op) -> Option<Outcome> {
-        self.send(self.any_call(0, serial), by, op).await.ok().map(|reply| reply.outcome)
+        self.send(self.any_call(0), serial, by, op).await.ok().map(|reply| reply.outcome)
     }
+}
+
+/// Does with a request what the HTTP server would. It runs in the node's process.
+async fn serve(
+    replica: Arc<Replica>,
+    judge: SharedJudge,
+    call: Call,
+    serial: Option<Serial>,
+    by: Caller,
+    op: Op,
+) -> Result<(Reply, Visit), SubmitError> {
+    let number = match (&op, serial) {
+        (Op::Acquire(acquire), Some(serial)) => Some(judge.lock().try_arrives(serial, replica.id(), acquire.clone())),
+        _ => None,
+    };
+    let (mut unanswered, arrived) = (Unanswered(judge.clone(), number), now());
+    let decided = |error: Option<&SubmitError>| {
+        let end = if error == Some(&SubmitError::OutcomeUnknown) { TryEnd::Unknown } else { TryEnd::Settled };
+        number.inspect(|number| judge.lock().try_ends(*number, end));
+        Visit { serial, number, arrived, decided: now() }
+    };
+    let time_left = Duration::from_millis(call.time_left_ms);
+    let (visit, reply) = if let Some(held_back_ms) = call.held_back_ms {
+        let reply = replica.submit_undelivered(by, op, time_left).await;
+        let (visit, reply) = (decided(reply.as_ref().err()), reply?);
+        sleep_ms(held_back_ms).await;
+        (visit, reply.deliver()?)
+    } else {
+        let reply = replica.submit(by, op, time_left).await;
+        (decided(reply.as_ref().err()), reply?)
+    };
+    unanswered.1 = None;
+    Ok((reply, visit))
 }
 
 impl Drop for Unanswered {
     fn drop(&mut self) {
-        if let Some((judge, serial, node)) = &self.0 {
-            judge.lock().abandoned(*serial, *node);
+        if let Some(number) = self.1 {
+            self.0.lock().try_is_abandoned(number);
         }
     }
 }

@@ -1,35 +1,23 @@
 //! The life of one hold: an acquire with its retries, some renewals, and one of its ends.
 
-use lockstead_core::jobs::{Due, RunResult, Schedule};
-use lockstead_core::name::{CronExpression, ZoneName};
+use futures::future::join;
+use lockstead_core::jobs::RunResult;
 use lockstead_core::{
-    Acquire, Break, BreakReason, Caller, Extent, Fence, Grant, LockKey, Mode, Op, Outcome, OwnerName, Proof, Release,
-    Renew, Share, Ttl, WallTime,
+    Acquire, Break, BreakReason, Caller, Extent, Fence, Grant, LockKey, Op, Outcome, Proof, Release, Renew, Share, Ttl,
 };
+use lockstead_raft::Reply;
 
-use super::client::{Client, Undecided};
-use super::{Kind, OWNER_PREFIX, lock, request_id, ttl};
-use crate::judge::{Claim, Request, Serial, label_of};
+use super::client::{Call, Client, Undecided};
+use super::wish::{TTL_MS_MAX, Wish};
+use super::{Kind, ttl};
+use crate::judge::Claim;
 use crate::plan::DRIFT_PPM_MAX;
 use crate::report::Rule;
 use crate::tally::Rare;
 use crate::trace::{count, fail, now};
-use crate::world::EPOCH_MS;
+use crate::world::sleep_ms;
 
-pub(super) const TTL_MS_MAX: u64 = 4_000;
-pub(super) const DELAY_MS_MAX: u64 = 800;
-const WAIT_MS_MAX: u64 = 12_000;
 const TRIES_MAX: u64 = 4;
-const PERIOD_MS: u64 = 1_500;
-/// The job whose record is reset and forgotten, so that its periods may succeed again.
-pub(super) const RESET_JOB: &str = "job/reset";
-
-/// A request, and the key that it is sent with.
-struct Wish {
-    serial: Serial,
-    acquire: Acquire,
-    by: Caller,
-}
 
 /// The parts of an answer from which a client computes its deadline.
 struct Promise {
@@ -39,23 +27,6 @@ struct Promise {
     ttl: Ttl,
     /// The moment until which the hold surely lasts, by the TTL that was asked for.
     lasts_until: u64,
-}
-
-pub(super) fn plain_acquire(lock: LockKey, serial: Serial, ttl: Ttl) -> Acquire {
-    Acquire {
-        lock,
-        ttl,
-        wait_ms: 0,
-        queued_ms: 0,
-        owner: None,
-        request_id: Some(request_id(serial, 0)),
-        delay_ms: 0,
-        metadata: label_of(serial),
-        unless_done: false,
-        mode: Mode::Exclusive,
-        extent: Extent::default(),
-        due: None,
-    }
 }
 
 /// The least true time in which the fastest clock counts this much, less its rounding.
@@ -70,130 +41,102 @@ pub(super) fn break_of(lock: LockKey, fence: Fence) -> Break {
 impl Client {
     pub(super) async fn hold(&self) {
         let mut wish = self.wish().await;
-        let Some(mut grant) = self.acquire(&mut wish).await else { return };
+        let Some(mut grant) = self.acquire_beside_twin(&mut wish).await else { return };
         for _ in 0..self.dice.pick(&[0, 0, 1, 2, 6]) {
-            if !self.pause(1..=grant.ttl.as_ms() / 2).await {
+            if self.dice.percent(10) {
+                // A renewal at the last moment races with the expiry.
+                sleep_ms(grant.left_ms.saturating_sub(self.dice.within(0..=4 * self.world.plan.latency_ms + 8))).await;
+            } else if !self.pause(1..=grant.ttl.as_ms() / 2).await {
                 break;
             }
             if wish.acquire.owner.is_some() && self.dice.percent(40) {
                 grant = self.acquire(&mut wish).await.unwrap_or(grant);
             } else {
-                self.renew(&wish, &grant, Ending::No).await;
+                let asked = self.dice.percent(50).then(|| ttl(self.dice.magnitude(100..=TTL_MS_MAX)));
+                let renew = Renew { ttl: asked, ..self.any_renewal(&wish, &grant) };
+                if let Ok(Outcome::Renewed(renewal)) = self.renew(self.any_call(0), &wish, grant.fence, renew).await {
+                    grant.left_ms = renewal.left_ms;
+                }
             }
         }
         self.pause(1..=500).await;
-        match self.dice.within(1..=16) {
-            _ if self.dice.percent(self.world.plan.abandoned_percent) => {}
-            1 if wish.acquire.delay_ms == 0 && wish.acquire.terms().share == Share::EXCLUSIVE => {
-                self.renew(&wish, &grant, Ending::Done).await;
-            }
-            2 if self.sometimes(Kind::Break, 100) => {
-                self.world.judge.lock().give_up(wish.serial);
-                let op = Op::Break(Break { holder_is_dead: true, ..break_of(wish.acquire.lock, grant.fence) });
-                self.ask(None, &Caller::Trusted, op).await;
-            }
-            _ => self.release(&wish, &grant).await,
-        }
+        self.end(&wish, &grant).await;
     }
 
-    async fn wish(&self) -> Wish {
-        let (dice, due) = (&self.dice, self.sometimes(Kind::Job, 20).then(|| self.due()));
-        let (mut locks, mut share) = (vec![self.any_lock()], Share::EXCLUSIVE);
-        if due.is_some() {
-            locks = vec![lock(dice.pick(&["job/once", "job/once", RESET_JOB]))];
-        } else if self.sometimes(Kind::Shared, 30) {
-            share = Share::SHARED;
-        } else if self.sometimes(Kind::Semaphore, 40) {
-            share = Share::semaphore(dice.pick(&[1, 1, 2]), dice.pick(&[2, 3, 3, 4])).expect("within the limit");
+    async fn end(&self, wish: &Wish, grant: &Grant) {
+        let Acquire { delay_ms, due, lock, .. } = &wish.acquire;
+        if self.dice.percent(self.world.plan.abandoned_percent) {
+            return;
         }
-        let mut pool = Vec::new();
-        if due.is_none() && self.sometimes(Kind::Pool, 30) {
-            for lock in [locks[0].clone(), self.any_lock(), self.any_lock()] {
-                if !pool.contains(&lock) {
-                    pool.push(lock);
+        if *delay_ms == 0
+            && due.is_none()
+            && wish.acquire.terms().share == Share::EXCLUSIVE
+            && self.sometimes(Kind::Done, 15)
+        {
+            let renew = Renew { done: true, ..self.any_renewal(wish, grant) };
+            let _whatever_comes = self.renew(self.any_call(0), wish, grant.fence, renew).await;
+        } else if self.sometimes(Kind::Break, 6) {
+            self.world.judge.lock().give_up(wish.serial);
+            let op = Op::Break(Break { holder_is_dead: true, ..break_of(lock.clone(), grant.fence) });
+            self.ask(None, &Caller::Trusted, op).await;
+        } else {
+            let results = [Some(RunResult::Done), Some(RunResult::Done), Some(RunResult::Failed), None];
+            let result = self.dice.pick(&results).filter(|_| due.is_some());
+            for _ in 0..TRIES_MAX {
+                if self.release(self.any_call(0), wish, grant, result).await.is_ok() {
+                    return;
                 }
             }
-        } else if due.is_none() && self.sometimes(Kind::Set, 25) {
-            locks.extend([self.any_lock(), self.any_lock()]);
-            locks.sort();
-            locks.dedup();
         }
-        let behind = if dice.percent(40) { self.waiters_of(&locks[0]).await } else { Vec::new() };
-        let (by, key) = self.any_key();
-        let (period, is_of_reset_job) = (due.as_ref().map(|due| due.period), locks[0].name() == RESET_JOB);
-        let request = Request {
-            locks: locks.clone(),
-            pool: pool.clone(),
-            share,
-            key,
-            period,
-            is_of_reset_job,
-            behind,
-            ..Request::default()
-        };
-        let serial = self.world.judge.lock().register(request);
-        let has_owner = due.is_none() && pool.is_empty() && self.sometimes(Kind::Owner, 25);
-        let plain = plain_acquire(locks.remove(0), serial, ttl(dice.magnitude(100..=TTL_MS_MAX)));
-        let acquire = Acquire {
-            wait_ms: if dice.percent(25) { 0 } else { dice.magnitude(50..=WAIT_MS_MAX) },
-            owner: has_owner.then(|| OwnerName::parse(&format!("{OWNER_PREFIX}{serial}")).expect("a short name")),
-            request_id: plain.request_id.clone().filter(|_| dice.percent(if has_owner { 30 } else { 90 })),
-            delay_ms: if self.sometimes(Kind::Delay, 30) { dice.within(1..=DELAY_MS_MAX) } else { 0 },
-            mode: share.mode(),
-            extent: if pool.is_empty() { Extent::new(share, locks) } else { Extent::of_pool(share, pool.split_off(1)) },
-            due: due.map(Box::new),
-            ..plain
-        };
-        Wish { serial, acquire, by }
     }
 
-    /// A run of a job, by a wall clock that is up to two periods behind.
-    fn due(&self) -> Due {
-        let expression = CronExpression::parse("* * * * *").expect("a short text");
-        let schedule = Schedule { expression, zone: ZoneName::parse("UTC").expect("a short text") };
-        let at = EPOCH_MS + now() - self.dice.magnitude(1..=2 * PERIOD_MS);
-        Due { schedule, at: WallTime(at), period: WallTime(at - at % PERIOD_MS), agreeing_zones: Vec::new() }
+    /// A second caller with the same owner may ask at about the same time. It counts on its grant too.
+    async fn acquire_beside_twin(&self, wish: &mut Wish) -> Option<Grant> {
+        if wish.acquire.owner.is_none() || self.dice.percent(50) {
+            return self.acquire(wish).await;
+        }
+        let mut twin = self.twin_of(wish);
+        let of_twin = async {
+            self.pause(1..=200).await;
+            self.acquire(&mut twin).await
+        };
+        let (own, of_twin) = join(self.acquire(wish), of_twin).await;
+        if own.as_ref().zip(of_twin.as_ref()).is_some_and(|(own, of_twin)| own.fence == of_twin.fence) {
+            count(Rare::SharedByOwner);
+        }
+        own.or(of_twin)
     }
 
-    /// After a grant from a pool, the wish is for the lock that was granted.
     async fn acquire(&self, wish: &mut Wish) -> Option<Grant> {
-        let (first_sent, mut is_refused) = (now(), true);
-        let (serial, may_repeat) = (wish.serial, wish.acquire.request_id.is_some() || wish.acquire.owner.is_some());
+        let (first_sent, first_choice, mut is_refused) = (now(), wish.acquire.lock.clone(), true);
+        let may_repeat = wish.acquire.request_id.is_some() || wish.acquire.owner.is_some();
         for _ in 0..TRIES_MAX {
-            let (sent, since) = (now(), self.world.judge.lock().committed());
-            // No clock runs so slow that this would be more than the client has waited.
-            let queued_ms = (sent - first_sent) * 98 / 100;
-            let wait_ms = wish.acquire.wait_ms.saturating_sub(queued_ms);
-            let (mut call, leaves) = (self.any_call(wait_ms, Some(serial)), self.sometimes(Kind::Cancel, 20));
+            let wait_ms = wish.acquire.wait_ms.saturating_sub(queued_ms(first_sent));
+            let (mut call, leaves) = (self.any_call(wait_ms), self.sometimes(Kind::Cancel, 20));
             if leaves {
                 let limit = if self.dice.percent(50) { &mut call.patience_ms } else { &mut call.time_left_ms };
-                *limit = self.dice.magnitude(1..=500);
+                // Half of the callers leave while a grant without a wait would be on its way.
+                let way_ms = 5 * self.world.plan.latency_ms + 3 * self.world.plan.sync_ms;
+                *limit = self.dice.pick(&[self.dice.magnitude(1..=500), self.dice.within(1..=way_ms)]);
             }
-            match self.send(call, &wish.by, Op::Acquire(Acquire { wait_ms, queued_ms, ..wish.acquire.clone() })).await {
-                Ok(reply) => {
-                    if let Outcome::GrantedFromPool(grant, lock) = &reply.outcome {
-                        if !grant.fresh && !is_refused && *lock != wish.acquire.lock {
-                            count(Rare::RetryFoundPoolGrant);
-                        }
-                        self.world.judge.lock().granted_from_pool(serial, lock);
-                        wish.acquire.extent = Extent::new(wish.acquire.terms().share, Vec::new());
-                        wish.acquire.lock = lock.clone();
-                    }
-                    if let Some(grant) = reply.outcome.grant().cloned() {
-                        if !grant.fresh && !is_refused {
-                            count(Rare::RetryFoundGrant);
-                        }
-                        // An owner's hold may be older than this acquire, and a request id finds it without renewing it.
-                        let asked_ms =
-                            if wish.acquire.owner.is_some() && !grant.fresh { 0 } else { wish.acquire.ttl.as_ms() };
-                        let lasts_until = first_sent + at_least_ms(asked_ms);
-                        let (waited_ms, left_ms) = (reply.waited_ms, grant.left_ms);
-                        self.count_on(wish, &grant, &Promise { sent, waited_ms, left_ms, ttl: grant.ttl, lasts_until });
-                        return Some(grant);
-                    }
-                    self.world.judge.lock().check_refusal(serial, since, &reply.outcome);
-                    break;
+            // A second copy goes to any node, and its caller soon closes it, as a client does that asks two nodes at once.
+            let (copy, has_copy) = (wish.clone(), may_repeat && self.sometimes(Kind::Copy, 25));
+            is_refused &= !has_copy;
+            let of_copy = async {
+                if has_copy {
+                    let call = Call { patience_ms: self.dice.magnitude(1..=300), ..self.any_call(wait_ms) };
+                    let _unread = self.send_acquire(call, &copy, first_sent).await;
                 }
+            };
+            match join(self.try_acquire(call, wish, first_sent), of_copy).await.0 {
+                Ok(Outcome::Granted(grant) | Outcome::GrantedFromPool(grant, _)) => {
+                    if !grant.fresh && !is_refused {
+                        let is_further = wish.acquire.lock != first_choice;
+                        count(if is_further { Rare::RetryFoundPoolGrant } else { Rare::RetryFoundGrant });
+                    }
+                    return Some(grant);
+                }
+                Ok(_) => break,
                 Err(why) => is_refused &= why == Undecided::NoEffect,
             }
             if !(is_refused || may_repeat) || (leaves && self.dice.percent(70)) || !self.pause(1..=200).await {
@@ -202,12 +145,37 @@ impl Client {
         }
         // An owner acquires more than once, and an earlier time may have been granted.
         if is_refused && wish.acquire.owner.is_none() {
-            self.world.judge.lock().refused(serial);
+            self.world.judge.lock().refused(wish.serial);
         }
         None
     }
 
-    fn count_on(&self, wish: &Wish, grant: &Grant, promise: &Promise) {
+    async fn send_acquire(&self, call: Call, wish: &Wish, first_sent: u64) -> Result<Reply, Undecided> {
+        let queued_ms = queued_ms(first_sent);
+        let acquire =
+            Acquire { wait_ms: wish.acquire.wait_ms.saturating_sub(queued_ms), queued_ms, ..wish.acquire.clone() };
+        self.send(call, Some(wish.serial), &wish.by, Op::Acquire(acquire)).await
+    }
+
+    /// Sends one try, and counts on its grant. After a grant from a pool, the wish is for the lock that was granted.
+    pub(crate) async fn try_acquire(&self, call: Call, wish: &mut Wish, first_sent: u64) -> Result<Outcome, Undecided> {
+        let sent = now();
+        let Reply { outcome, waited_ms } = self.send_acquire(call, wish, first_sent).await?;
+        if let Outcome::GrantedFromPool(_, lock) = &outcome {
+            self.world.judge.lock().granted_from_pool(wish.serial, lock);
+            wish.acquire.extent = Extent::new(wish.acquire.terms().share, Vec::new());
+            wish.acquire.lock = lock.clone();
+        }
+        if let Some(&Grant { fence, ttl, left_ms, fresh, renewed, .. }) = outcome.grant() {
+            // An owner's hold may be older than this acquire, and a request id finds it without renewing it.
+            let asked_ms = if wish.acquire.owner.is_none() || fresh || renewed { wish.acquire.ttl.as_ms() } else { 0 };
+            let lasts_until = first_sent + at_least_ms(asked_ms);
+            self.count_on(wish, fence, &Promise { sent, waited_ms, left_ms, ttl, lasts_until });
+        }
+        Ok(outcome)
+    }
+
+    fn count_on(&self, wish: &Wish, fence: Fence, promise: &Promise) {
         let Promise { sent, waited_ms, left_ms, ttl, lasts_until } = *promise;
         if left_ms > ttl.as_ms() {
             let text = format!("request {} is told that {left_ms} ms are left of {} ms", wish.serial, ttl.as_ms());
@@ -216,49 +184,55 @@ impl Client {
         let margin_ms = (ttl.as_ms() / 100 + waited_ms / 1_000).max(10);
         let works_until = sent + self.true_ms((waited_ms + left_ms).saturating_sub(margin_ms));
         let kept_until = works_until.max(lasts_until) + at_least_ms(wish.acquire.delay_ms);
-        self.world.judge.lock().claim(wish.serial, Claim { fence: Some(grant.fence), works_until, kept_until });
+        self.world.judge.lock().claim(wish.serial, Claim { fence: Some(fence), works_until, kept_until });
     }
 
-    async fn renew(&self, wish: &Wish, grant: &Grant, ending: Ending) {
-        let asked = self.dice.percent(50).then(|| ttl(self.dice.magnitude(100..=TTL_MS_MAX)));
+    /// A renewal through any of the hold's locks, by its token or its owner.
+    pub(crate) fn any_renewal(&self, wish: &Wish, grant: &Grant) -> Renew {
         let owner = wish.acquire.owner.clone().filter(|_| self.dice.percent(50));
-        let proof = owner.map_or(Proof::Token(Some(grant.token)), Proof::Owner);
         let lock = self.dice.pick(&wish.acquire.terms().locks().collect::<Vec<_>>()).clone();
-        let (op, sent) = (Op::Renew(Renew { lock, proof, ttl: asked, done: ending == Ending::Done }), now());
-        match self.ask(Some(wish.serial), &wish.by, op).await {
+        Renew { lock, proof: owner.map_or(Proof::Token(Some(grant.token)), Proof::Owner), ttl: None, done: false }
+    }
+
+    pub(crate) async fn renew(
+        &self,
+        call: Call,
+        wish: &Wish,
+        fence: Fence,
+        renew: Renew,
+    ) -> Result<Outcome, Undecided> {
+        let (sent, asked_ms) = (now(), renew.ttl.map_or(0, Ttl::as_ms));
+        let outcome = self.send(call, Some(wish.serial), &wish.by, Op::Renew(renew)).await?.outcome;
+        match &outcome {
             // An owner may have a later hold by now, from a try that was still under way.
-            Some(Outcome::Renewed(renewal)) if renewal.fence == grant.fence => {
-                let lasts_until = sent + at_least_ms(asked.map_or(0, Ttl::as_ms));
-                let (left_ms, ttl) = (renewal.left_ms, renewal.ttl);
-                self.count_on(wish, grant, &Promise { sent, waited_ms: 0, left_ms, ttl, lasts_until });
+            Outcome::Renewed(renewal) if renewal.fence == fence => {
+                let (left_ms, ttl, lasts_until) = (renewal.left_ms, renewal.ttl, sent + at_least_ms(asked_ms));
+                self.count_on(wish, fence, &Promise { sent, waited_ms: 0, left_ms, ttl, lasts_until });
             }
-            Some(Outcome::NotHolder) => self.world.judge.lock().check_gone(grant.fence),
+            Outcome::Renewed(_) | Outcome::NotHolder => self.world.judge.lock().check_gone(fence),
             _ => {}
         }
+        Ok(outcome)
     }
 
-    async fn release(&self, wish: &Wish, grant: &Grant) {
-        let results = [Some(RunResult::Done), Some(RunResult::Done), Some(RunResult::Failed), None];
-        let result = self.dice.pick(&results).filter(|_| wish.acquire.due.is_some());
+    pub(crate) async fn release(
+        &self,
+        call: Call,
+        wish: &Wish,
+        grant: &Grant,
+        result: Option<RunResult>,
+    ) -> Result<Outcome, Undecided> {
         let op = Op::Release(Release { lock: wish.acquire.lock.clone(), token: Some(grant.token), result });
         self.world.judge.lock().give_up(wish.serial);
-        for _ in 0..TRIES_MAX {
-            let Some(outcome) = self.ask(Some(wish.serial), &wish.by, op.clone()).await else { continue };
-            let mut judge = self.world.judge.lock();
-            if matches!(outcome, Outcome::Released | Outcome::NotHolder) {
-                judge.check_gone(grant.fence);
-            }
-            if outcome == Outcome::Released && result == Some(RunResult::Done) {
-                judge.succeeded(wish.serial, grant.fence);
-            }
-            return;
+        let outcome = self.send(call, Some(wish.serial), &wish.by, op).await?.outcome;
+        if matches!(outcome, Outcome::Released | Outcome::NotHolder) {
+            self.world.judge.lock().check_gone(grant.fence);
         }
+        Ok(outcome)
     }
 }
 
-/// Whether a renewal says that the work is done, so that the hold only keeps its lock.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Ending {
-    No,
-    Done,
+/// The time that a request has waited. No clock runs so slow that this would be more than the client has counted.
+fn queued_ms(first_sent: u64) -> u64 {
+    (now() - first_sent) * 98 / 100
 }

@@ -20,7 +20,7 @@ impl Client {
             let scopes = vec![Scope::parse("acquire:*").expect("a verb and a prefix")];
             let locks_max = self.dice.pick(&[None, None, Some(2)]);
             let new = KeyAction::New { hash: KeyHash([number; 32]), scopes, expires_in_ms: None, locks_max };
-            for (action, pause_ms) in [(new, 500..=5_000), (KeyAction::Revoke, 10..=500)] {
+            for (action, pause_ms) in [(new, 200..=3_000), (KeyAction::Revoke, 10..=500)] {
                 self.ask(None, &Caller::Admin, Op::Key(KeyChange::new(name.clone(), action))).await;
                 if !self.pause(pause_ms).await {
                     return;

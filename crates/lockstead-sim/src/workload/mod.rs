@@ -2,19 +2,24 @@
 
 mod client;
 mod holder;
+mod jobs;
 mod keys;
 mod reader;
 mod redis;
+mod wish;
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use lockstead_core::{Caller, LockKey, LockName, Metadata, Op, Outcome, RequestId, Share, Ttl};
+use lockstead_core::{Caller, LockKey, LockName, Metadata, Op, RequestId, Ttl};
 use tokio::task::JoinSet;
 
-use self::client::{Call, Client};
-use self::holder::{DELAY_MS_MAX, TTL_MS_MAX, plain_acquire};
-use crate::judge::{Request, Serial};
+pub(crate) use self::client::{Call, Client};
+pub(crate) use self::wish::plain_acquire;
+use self::wish::{DELAY_MS_MAX, TTL_MS_MAX};
+#[cfg(test)]
+pub(crate) use self::{client::Undecided, wish::Wish};
+use crate::judge::Serial;
 use crate::trace::now;
 use crate::world::{World, sleep_ms};
 
@@ -44,10 +49,16 @@ pub(crate) enum Kind {
     List,
     Watch,
     Pool,
+    /// A holder keeps its lock as done, and others ask `unless_done`.
+    Done,
+    /// Two copies of an acquire are under way at once.
+    Copy,
+    /// A node holds replies back, as in an HTTP batch.
+    Batch,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 13] = [
+    pub(crate) const ALL: [Self; 16] = [
         Self::Shared,
         Self::Semaphore,
         Self::Set,
@@ -61,6 +72,9 @@ impl Kind {
         Self::List,
         Self::Watch,
         Self::Pool,
+        Self::Done,
+        Self::Copy,
+        Self::Batch,
     ];
 }
 
@@ -83,6 +97,9 @@ impl Workload {
         }
         if world.plan.kinds.contains(&Kind::Keys) {
             tasks.spawn_local(client().keep_changing_keys());
+        }
+        if world.plan.kinds.contains(&Kind::Job) {
+            tasks.spawn_local(client().keep_changing_jobs());
         }
         Self { prober: client(), is_over, tasks: RefCell::new(tasks) }
     }
@@ -108,21 +125,15 @@ impl Workload {
     /// Asks for a new lock with so many further labels of 200 bytes. Returns whether the request was decided.
     async fn try_lock(&self, number: usize, labels: usize) -> bool {
         let client = &self.prober;
-        let lock = lock(&format!("{LOCK_PREFIX}probe-{}", now()));
-        let request = Request { locks: vec![lock.clone()], share: Share::EXCLUSIVE, ..Request::default() };
-        let serial = client.world.judge.lock().register(request);
-        let mut acquire = plain_acquire(lock, serial, ttl(500));
+        let acquire =
+            plain_acquire(lock(&format!("{LOCK_PREFIX}probe-{}", now())), 500 + 8 * client.world.plan.latency_ms);
+        let wish = client.register(acquire, (Caller::Trusted, None), Vec::new());
+        let mut acquire = wish.acquire;
         let own = acquire.metadata.labels().into_iter().map(|(key, value)| (key.to_owned(), value.to_owned()));
         let padding = (0..labels).map(|key| (format!("padding-{key}"), "x".repeat(200)));
         acquire.metadata = Metadata::parse(own.chain(padding).collect()).expect("a few short labels");
-        let call = Call { number, time_left_ms: 700, patience_ms: 1_000, serial: Some(serial) };
-        let since = client.world.judge.lock().committed();
-        let outcome = client.send(call, &Caller::Trusted, Op::Acquire(acquire)).await.map(|reply| reply.outcome);
-        match &outcome {
-            Ok(Outcome::Granted(_)) | Err(_) => {}
-            Ok(refusal) => client.world.judge.lock().check_refusal(serial, since, refusal),
-        }
-        outcome.is_ok()
+        let call = Call::to(number, 700.max(client.world.plan.prompt_ms().min(3_000)));
+        client.send(call, Some(wish.serial), &wish.by, Op::Acquire(acquire)).await.is_ok()
     }
 
     /// Lets the clients begin nothing new, and waits until they are done.
@@ -145,11 +156,11 @@ impl Client {
     }
 }
 
-fn lock(name: &str) -> LockKey {
+pub(crate) fn lock(name: &str) -> LockKey {
     LockKey::in_default(&LockName::parse(name).expect("a short name"))
 }
 
-fn ttl(ttl_ms: u64) -> Ttl {
+pub(crate) fn ttl(ttl_ms: u64) -> Ttl {
     Ttl::from_request(Some(ttl_ms.cast_signed()), u64::MAX).expect("at least the shortest TTL")
 }
 

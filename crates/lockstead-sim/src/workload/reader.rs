@@ -1,20 +1,19 @@
-//! Clients that hold nothing: they get, list and watch. What they see, they sometimes break or reset.
+//! Clients that hold nothing: they get, list and watch. What they see, they sometimes break.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use lockstead_core::events::{Position, Watched};
-use lockstead_core::jobs::{JobAction, JobChange};
 use lockstead_core::{Caller, Get, LockKey, LockView, Op, Outcome, Table};
 use lockstead_raft::{Cursor, Replica};
 use tokio::time::{Instant, timeout_at};
 
+use super::Kind;
 use super::client::{Call, Client};
-use super::holder::{RESET_JOB, break_of};
-use super::{Kind, lock};
+use super::holder::break_of;
 use crate::judge::{Serial, Watching, serial_of};
 use crate::tally::Rare;
-use crate::trace::count;
+use crate::trace::{count, now};
 
 /// A waiter counts as earlier only by this much. Nodes measure the time that a request has waited on their own clocks,
 /// so two requests that began at almost the same moment may be in either order.
@@ -45,27 +44,24 @@ impl Client {
 
     /// A call that doesn't prefer the leader, so that it also reaches nodes that are cut off.
     fn read_call(&self) -> Call {
-        Call { number: self.dice.pick(&self.world.in_use()), time_left_ms: 300, patience_ms: 2_000, serial: None }
+        Call {
+            patience_ms: 2_000,
+            ..Call::to(self.dice.pick(&self.world.in_use()), 300 + 4 * self.world.plan.latency_ms)
+        }
     }
 
     async fn get(&self, lock: &LockKey) -> Option<LockView> {
-        let since = self.world.judge.lock().committed();
-        let reply = self.send(self.read_call(), &Caller::Trusted, Op::Get(Get { lock: lock.clone() })).await.ok()?;
-        let view = if let Outcome::Got(view) = reply.outcome { view } else { LockView::default() };
-        self.world.judge.lock().check_holders(since, lock, &view.holders);
-        Some(view)
+        let reply =
+            self.send(self.read_call(), None, &Caller::Trusted, Op::Get(Get { lock: lock.clone() })).await.ok()?;
+        Some(if let Outcome::Got(view) = reply.outcome { view } else { LockView::default() })
     }
 
     async fn list(&self) {
-        let (call, since) = (self.read_call(), self.world.judge.lock().committed());
+        let call = self.read_call();
         let time_left = Duration::from_millis(call.time_left_ms);
-        let read = |replica: Arc<Replica>| async move { replica.read(Table::clone, time_left).await };
-        let Ok(Ok(table)) = self.world.call(call.number, call.patience_ms, read).await else { return };
-        self.world.judge.lock().check_list(since, &table);
-        if let Some(job) = table.jobs().get(&lock(RESET_JOB)).filter(|_| self.dice.percent(10)) {
-            let action = self.dice.pick(&[JobAction::Reset, JobAction::Forget]);
-            let change = JobChange { lock: job.lock.clone(), fence: job.last_start.fence, action };
-            self.ask(None, &Caller::Trusted, Op::Job(change)).await;
+        let read = |replica: Arc<Replica>| async move { (now(), replica.read(Table::clone, time_left).await, now()) };
+        if let Ok((arrived, Ok(table), decided)) = self.world.call(call.number, call.patience_ms, read).await {
+            self.world.judge.lock().check_list(arrived, decided, &table);
         }
     }
 

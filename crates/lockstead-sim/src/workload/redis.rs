@@ -1,55 +1,71 @@
-//! A lock of a Redis client, which is taken, retimed and ended by swaps on the same names as all other locks.
+//! The locks of a Redis client, which are taken, retimed and ended by swaps on the same names as all other locks.
 
-use lockstead_core::swap::{Change, Found, Standing, Step, Swap};
+use lockstead_core::swap::{Change, Standing, Step, Swap};
 use lockstead_core::{Caller, LockKey, Op, Outcome, Share};
 
 use super::client::Client;
-use super::holder::{TTL_MS_MAX, at_least_ms};
+use super::holder::at_least_ms;
+use super::wish::TTL_MS_MAX;
 use super::{request_id, ttl};
 use crate::judge::{Claim, Request, Serial, label_of};
 use crate::tally::Rare;
 use crate::trace::{count, now};
 
 impl Client {
+    /// Each lock becomes a hold of its own, so it is a request of its own.
     pub(super) async fn hold_as_redis(&self) {
-        let lock = self.any_lock();
-        let request = Request { locks: vec![lock.clone()], share: Share::EXCLUSIVE, ..Request::default() };
-        let serial = self.world.judge.lock().register(request);
-        let mut expected = Standing::Free;
+        let locks = self.some_locks(self.dice.pick(&[1, 1, 3]));
+        let request =
+            |lock: &LockKey| Request { locks: vec![lock.clone()], share: Share::EXCLUSIVE, ..Request::default() };
+        let serials: Vec<_> = locks.iter().map(|lock| self.world.judge.lock().register(request(lock))).collect();
+        let mut expected = vec![Standing::Free; locks.len()];
         for number in 0..3 {
             let (sent, ttl_ms) = (now(), self.dice.magnitude(100..=TTL_MS_MAX));
-            let change = match number {
+            let is_end = number == 2 || number == 1 && self.dice.percent(50);
+            let change = |serial: Serial| match number {
+                _ if is_end => Change::End,
                 0 => Change::Take(ttl(ttl_ms), label_of(serial)),
-                1 if self.dice.percent(50) => Change::Retime(ttl(ttl_ms), label_of(serial)),
-                _ => Change::End,
+                _ => Change::Retime(ttl(ttl_ms), label_of(serial)),
             };
             // A new time may be shorter than the old one.
-            self.world.judge.lock().give_up(serial);
-            let step = Step { lock: lock.clone(), expected, change: Some(change.clone()) };
-            if self.swap(serial, number, step).await != Some(Outcome::Swapped) || change == Change::End {
+            for serial in &serials {
+                self.world.judge.lock().give_up(*serial);
+            }
+            let steps = locks.iter().zip(expected).zip(&serials);
+            let steps = steps.map(|((lock, expected), serial)| Step {
+                lock: lock.clone(),
+                expected,
+                change: Some(change(*serial)),
+            });
+            let outcome = self.swap(serials[0], number, steps.collect()).await;
+            self.world.judge.lock().check_together(&serials);
+            if outcome != Some(Outcome::Swapped) || is_end {
                 return;
             }
-            count(Rare::Swap);
+            count(if locks.len() > 1 { Rare::SwapOfSeveral } else { Rare::Swap });
             let until = sent + at_least_ms(ttl_ms);
-            self.world.judge.lock().claim(serial, Claim { fence: None, works_until: until, kept_until: until });
-            self.pause(1..=2 * ttl_ms).await;
-            let Some(standing) = self.own_standing(serial, number, &lock).await else { return };
-            expected = standing;
+            for serial in &serials {
+                self.world.judge.lock().claim(*serial, Claim { fence: None, works_until: until, kept_until: until });
+            }
+            let Some(standings) = self.own_standings(serials[0], number, &locks).await else { return };
+            expected = standings;
+            // After a long pause, somebody else may have the locks.
+            self.pause(ttl_ms / 8..=3 * ttl_ms).await;
         }
     }
 
-    /// Looks at the lock, and returns how it stands if this step was the last to change it.
-    async fn own_standing(&self, serial: Serial, number: u64, lock: &LockKey) -> Option<Standing> {
-        let step = Step { lock: lock.clone(), expected: Standing::Free, change: None };
-        let Outcome::Seen(mut found) = self.swap(serial, 9, step).await? else { return None };
-        let Found { standing, .. } = found.pop()?;
-        matches!(&standing, Standing::Open { request_id: last, .. } if *last == request_id(serial, number))
-            .then_some(standing)
+    /// Looks at the locks, and returns how they stand if this step was the last to change them.
+    async fn own_standings(&self, serial: Serial, number: u64, locks: &[LockKey]) -> Option<Vec<Standing>> {
+        let steps = locks.iter().map(|lock| Step { lock: lock.clone(), expected: Standing::Free, change: None });
+        let Outcome::Seen(found) = self.swap(serial, 9, steps.collect()).await? else { return None };
+        let own = request_id(serial, number);
+        let is_own = |standing: &Standing| matches!(standing, Standing::Open { request_id, .. } if *request_id == own);
+        found.into_iter().map(|found| Some(found.standing).filter(is_own)).collect()
     }
 
     /// Sends a swap, and once more if its outcome is unknown.
-    async fn swap(&self, serial: Serial, number: u64, step: Step) -> Option<Outcome> {
-        let op = Op::Swap(Swap { request_id: request_id(serial, number), steps: vec![step] });
+    async fn swap(&self, serial: Serial, number: u64, steps: Vec<Step>) -> Option<Outcome> {
+        let op = Op::Swap(Swap { request_id: request_id(serial, number), steps });
         match self.ask(Some(serial), &Caller::Trusted, op.clone()).await {
             None => self.ask(Some(serial), &Caller::Trusted, op).await,
             outcome => outcome,

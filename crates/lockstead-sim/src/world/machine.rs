@@ -1,15 +1,15 @@
 //! A machine: its clocks, its disk, and the node that is installed on it.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
 
 use futures::future::BoxFuture;
 use lockstead_core::{NodeId, WallTime};
 use lockstead_raft::JoinAs;
-use lockstead_raft::sim::{Clock, ClockPair, MemoryDisk, Syncs};
+use lockstead_raft::sim::{Clock, ClockPair, MemoryDisk, StallPoint, Syncs};
 
 use super::process::Process;
-use super::sleep_ms;
+use super::{machine_of, sleep_ms};
 use crate::dice::Dice;
 use crate::plan::Plan;
 
@@ -23,6 +23,8 @@ pub(crate) struct Machine {
     pub(crate) node: Option<Node>,
     pub(crate) process: Option<Process>,
     pub(crate) freeze: Option<Freeze>,
+    /// A stall that happens once, with its length in milliseconds.
+    pub(crate) next_stall: Arc<Mutex<Option<(StallPoint, u64)>>>,
     /// A fault or the operator is starting or stopping the process, so nobody else may.
     pub(crate) is_taken: bool,
 }
@@ -31,7 +33,9 @@ pub(crate) struct Machine {
 pub(crate) struct Node {
     pub(crate) id: NodeId,
     pub(crate) start: Start,
-    /// The node was wiped or is being removed, so it may stop by itself.
+    /// Its peer port. Its API has the next one.
+    pub(crate) port: u16,
+    /// The node was wiped, or is being removed or moved, so it may stop by itself.
     pub(crate) is_leaving: bool,
 }
 
@@ -53,7 +57,7 @@ pub(crate) enum Freeze {
 
 pub(crate) struct Clocks {
     /// The nanoseconds of these clocks in one true millisecond.
-    rate: u64,
+    pub(crate) rate: AtomicU64,
     boottime_ns: AtomicU64,
     monotonic_ns: AtomicU64,
     pub(crate) wall_error_ms: AtomicI64,
@@ -70,22 +74,45 @@ pub(crate) struct Pace {
     pub(crate) hangs: Arc<AtomicU64>,
 }
 
+impl Node {
+    pub(crate) fn new(id: NodeId, start: Start) -> Self {
+        Self { id, start, port: 7_400, is_leaving: false }
+    }
+
+    pub(crate) fn peer_address(self) -> String {
+        format!("m{}:{}", machine_of(self.id), self.port)
+    }
+
+    pub(crate) fn api_address(self) -> String {
+        format!("m{}:{}", machine_of(self.id), self.port + 1)
+    }
+}
+
 impl Machine {
     pub(crate) fn new(plan: &Plan, dice: &Dice) -> Self {
         let (boottime_ns, monotonic_ns, wall_error_ms) = Default::default();
-        let clocks = Arc::new(Clocks { rate: plan.clock_rate(dice), boottime_ns, monotonic_ns, wall_error_ms });
+        let clocks = Arc::new(Clocks { rate: plan.clock_rate(dice).into(), boottime_ns, monotonic_ns, wall_error_ms });
         let (extra_ms, hangs) = Default::default();
         let pace = Arc::new(Pace { dice: dice.fork(), usual_ms: plan.sync_ms, extra_ms, hangs });
         let disk = MemoryDisk::new(pace.clone());
-        Self { clocks, pace, disk, node: None, process: None, freeze: None, is_taken: false }
+        Self {
+            clocks,
+            pace,
+            disk,
+            node: None,
+            process: None,
+            freeze: None,
+            next_stall: Arc::default(),
+            is_taken: false,
+        }
     }
 
     /// Lets one millisecond of true time pass.
     pub(crate) fn step(&mut self) {
         let Clocks { rate, boottime_ns, monotonic_ns, .. } = &*self.clocks;
-        boottime_ns.fetch_add(*rate, Relaxed);
+        boottime_ns.fetch_add(rate.load(Relaxed), Relaxed);
         if self.freeze != Some(Freeze::Suspended) {
-            monotonic_ns.fetch_add(*rate, Relaxed);
+            monotonic_ns.fetch_add(rate.load(Relaxed), Relaxed);
         }
         if let (Some(process), None) = (&mut self.process, self.freeze) {
             process.run_until(self.clocks.monotonic_ms());

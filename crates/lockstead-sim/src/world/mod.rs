@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use lockstead_core::NodeId;
 use lockstead_raft::Replica;
-use lockstead_raft::sim::{self, Parts};
+use lockstead_raft::sim::{self, Parts, Stalls};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
@@ -26,7 +26,7 @@ use self::process::{Command, Process};
 pub(crate) use self::process::{UNSEEDED, runtime};
 use crate::dice::Dice;
 use crate::judge::SharedJudge;
-use crate::plan::Plan;
+use crate::plan::{Plan, STALL_MS_MAX};
 use crate::report::{Rule, Topic};
 use crate::tally::Rare;
 use crate::trace::{self, count, fail, note};
@@ -63,16 +63,10 @@ pub(crate) fn machine_of(id: NodeId) -> usize {
     usize::try_from(id % 10).expect("one digit")
 }
 
-pub(crate) fn peer_address(id: NodeId) -> String {
-    format!("m{}:7400", machine_of(id))
-}
-
-pub(crate) fn api_address(id: NodeId) -> String {
-    format!("m{}:7401", machine_of(id))
-}
-
-fn machine_at(address: &str) -> Option<usize> {
-    address.strip_prefix('m')?.split_once(':')?.0.parse().ok()
+/// The machine and the port of an address.
+fn parse_address(address: &str) -> Option<(usize, u16)> {
+    let (machine, port) = address.strip_prefix('m')?.split_once(':')?;
+    machine.parse().ok().zip(port.parse().ok())
 }
 
 pub(crate) async fn sleep_ms(length_ms: u64) {
@@ -109,6 +103,7 @@ impl World {
                 self.stop(number, Death::Kill);
             }
         }
+        self.judge.lock().step(|id| self.machine(machine_of(*id)).process.is_some());
     }
 
     pub(crate) fn numbers(&self) -> std::ops::RangeInclusive<usize> {
@@ -139,18 +134,30 @@ impl World {
     pub(crate) fn start(&self, number: usize) {
         let mut machine = self.machine(number);
         let (Some(node), None) = (machine.node, &machine.process) else { return };
-        let card = self.net.listen(number);
+        let card = self.net.listen(number, node.port);
         let parts = Parts {
             clock: machine.clocks.clone(),
             entropy: Arc::new(self.dice.fork()),
             network: Arc::new(card.clone()),
             listener: Box::new(card),
             disk: machine.disk.clone(),
+            bounds: self.plan.bounds,
+            stalls: self.stalls(&machine),
         };
-        let (config, judge) = (self.plan.config(node.id), self.judge.clone());
+        let (config, judge) = (self.plan.config(node), self.judge.clone());
         let command = Command { parts, bug: self.bug, config, start: node.start, judge };
         self.judge.lock().forget_process(node.id);
         machine.process = Some(Process::start(command, &self.dice, machine.clocks.monotonic_ms()));
+    }
+
+    fn stalls(&self, machine: &Machine) -> Stalls {
+        let (dice, chance, next) = (self.dice.fork(), self.plan.stall_percent, machine.next_stall.clone());
+        Stalls(Some(Arc::new(move |point| {
+            let planned = next.lock().ok()?.take_if(|(planned, _)| *planned == point).map(|(_, length_ms)| length_ms);
+            planned
+                .or_else(|| dice.percent(chance).then(|| dice.magnitude(1..=STALL_MS_MAX)))
+                .map(Duration::from_millis)
+        })))
     }
 
     /// Ends the machine's process at once, if it has one.
@@ -178,9 +185,11 @@ impl World {
         patience_ms: u64,
         work: impl FnOnce(Arc<Replica>) -> F,
     ) -> Result<F::Output, NoResponse> {
-        let way_ms = || if self.dice.percent(1) { self.dice.magnitude(4..=400) } else { self.dice.within(1..=3) };
+        let is_slow = || self.dice.percent(self.plan.mishap_percent);
+        let way_ms = || if is_slow() { self.dice.magnitude(4..=400) } else { self.dice.within(1..=3) };
         sleep_ms(way_ms()).await;
-        let work = work(self.replica(number).ok_or(NoResponse::ConnectionRefused)?);
+        let stalls = self.stalls(&self.machine(number));
+        let work = stalls.around(work(self.replica(number).ok_or(NoResponse::ConnectionRefused)?));
         let (mut result_in, result) = oneshot::channel();
         let closed = self.machine(number).process.as_mut().ok_or(NoResponse::ConnectionRefused)?.serve(async move {
             tokio::select! {

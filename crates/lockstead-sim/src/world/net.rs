@@ -57,6 +57,7 @@ struct State {
 
 #[derive(Default)]
 struct Port {
+    number: u16,
     backlog: VecDeque<usize>,
     waker: Option<Waker>,
 }
@@ -81,7 +82,8 @@ struct End {
 }
 
 enum Packet {
-    Connect,
+    /// To this port.
+    Connect(u16),
     Accept,
     Data(Vec<u8>),
     Finish,
@@ -107,8 +109,8 @@ impl Net {
     }
 
     /// Opens a machine's peer port for a new process.
-    pub(crate) fn listen(&self, machine: usize) -> Card {
-        self.state().ports.insert(machine, Port::default());
+    pub(crate) fn listen(&self, machine: usize, number: u16) -> Card {
+        self.state().ports.insert(machine, Port { number, ..Port::default() });
         Card { net: self.clone(), machine }
     }
 
@@ -207,7 +209,7 @@ impl State {
     fn receive(&mut self, number: usize, packet: Packet) {
         let end = &mut self.ends[number];
         match packet {
-            Packet::Connect => match self.ports.get_mut(&end.machine) {
+            Packet::Connect(to) => match self.ports.get_mut(&end.machine).filter(|port| port.number == to) {
                 Some(port) => {
                     end.is_closed = false;
                     port.backlog.push_back(number);
@@ -246,13 +248,13 @@ fn wake(waker: &mut Option<Waker>) {
 impl Network for Card {
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Socket>>> {
         Box::pin(async move {
-            let machine = super::machine_at(address).ok_or(io::ErrorKind::NotFound)?;
+            let (machine, port) = super::parse_address(address).ok_or(io::ErrorKind::NotFound)?;
             let end = {
                 let mut state = self.net.state();
                 let end = state.ends.len();
                 state.ends.push(End { machine: self.machine, ..End::default() });
                 state.ends.push(End { machine, is_closed: true, ..End::default() });
-                state.send(end, Packet::Connect);
+                state.send(end, Packet::Connect(port));
                 end
             };
             let stream = Stream { net: self.net.clone(), end };

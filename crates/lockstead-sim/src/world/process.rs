@@ -4,13 +4,13 @@ use std::future::{Future, pending};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use lockstead_raft::sim::{self, Parts};
+use lockstead_raft::sim::{self, Members, Parts};
 use lockstead_raft::{JoinError, Replica, ReplicaConfig};
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 
 use super::machine::Start;
-use super::{peer_address, sleep_ms};
+use super::sleep_ms;
 use crate::dice::Dice;
 use crate::judge::SharedJudge;
 
@@ -130,8 +130,8 @@ async fn enter(replica: &Replica, start: Start, judge: &SharedJudge) -> Result<(
         Start::Found { founders } => replica.found(founders).await.map(drop).map_err(|why| why.to_string()),
         Start::FoundAtLevelOne => sim::found_at_level_one(replica).await.map(drop).map_err(|why| why.to_string()),
         Start::Join(join_as) => loop {
-            let members = judge.lock().members().all.clone();
-            let peers: Vec<_> = members.into_iter().filter(|id| *id != replica.id()).map(peer_address).collect();
+            let Members { all, peers, .. } = judge.lock().members().clone();
+            let peers: Vec<_> = all.iter().zip(peers).filter(|(id, _)| **id != replica.id()).map(|it| it.1).collect();
             match replica.join(&peers, join_as).await {
                 Ok(()) => return Ok(()),
                 Err(JoinError::Refused(why)) => return Err(why),

@@ -8,7 +8,6 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::LeaderTask;
 use crate::consensus::TermEnd;
-use crate::leader::pace::{FLIGHTS_MAX, FULL_ROUND_REQUESTS};
 use crate::leader::queue::{Note, QueuedRequest};
 
 /// The most requests that one call of `take_requests` takes from the queue.
@@ -48,7 +47,7 @@ impl LeaderTask<'_> {
                 flight = self.flights.landed() => self.deliver(flight?),
                 () = self.term.lost() => return Err(TermEnd::TermLost),
                 () = std::future::ready(()), if is_now => break,
-                Some(request) = self.inbox.requests.recv(), if self.taken < FULL_ROUND_REQUESTS => {
+                Some(request) = self.inbox.requests.recv(), if self.taken < self.node.host.bounds.round_requests => {
                     self.take_request(request);
                     self.take_requests();
                 }
@@ -79,10 +78,10 @@ impl LeaderTask<'_> {
     /// The moment from which a round may start beside those in flight; `None` if something else must happen first.
     fn early_turn(&self, gap: Option<Duration>) -> Option<Instant> {
         let is_overdue = self.flights.oldest_entry_age().is_some_and(|age| self.pace.is_overdue(age));
-        if !self.arbiter.has_pending() || self.flights.len() >= FLIGHTS_MAX || is_overdue {
+        if !self.arbiter.has_pending() || self.flights.len() >= self.node.host.bounds.flights || is_overdue {
             return None;
         }
-        let is_full = self.was_full || self.taken >= FULL_ROUND_REQUESTS;
+        let is_full = self.was_full || self.taken >= self.node.host.bounds.round_requests;
         if is_full { Some(self.last_flight_at) } else { Some(self.last_flight_at + gap?) }
     }
 

@@ -24,6 +24,7 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendRe
 use tokio::time::{Instant, sleep_until};
 
 use super::{Acknowledged, CallError, PeerNetwork, is_overtaken};
+use crate::host::Bounds;
 use crate::peer::frame::{Connection, malformed};
 use crate::peer::wire::{PROGRESS, RaftAnswer, RaftCall};
 use crate::types::{Entry, LogId, TypeConfig};
@@ -34,13 +35,6 @@ const APPEND_TIME_MIN: Duration = Duration::from_secs(2);
 /// How much later a follower may hear how far the log is committed. Nobody waits for that: under load the next entries
 /// bring it.
 const COMMIT_NEWS_LATE_MAX: Duration = Duration::from_millis(10);
-/// The size of the first append, and of the next one after a failure. The first ones may only search for the end of the
-/// follower's log, and be thrown away.
-pub(super) const APPEND_BYTES_MIN: usize = 64 << 10;
-/// The size up to which appends grow while they succeed. No append follows while this many bytes are unanswered.
-const APPEND_BYTES_MAX: usize = 4 << 20;
-/// The most appends that are unanswered.
-const UNANSWERED_MAX: usize = 64;
 /// What an entry may take beside its batch; memberships are counted as this.
 const ENTRY_EXTRA_BYTES: usize = 256;
 
@@ -96,7 +90,7 @@ impl<'a> AppendStream<'a> {
             let mut this = state?;
             let answer = this.next_answer().await.transpose()?;
             if answer.is_err() {
-                this.network.append_bytes = APPEND_BYTES_MIN;
+                this.network.append_bytes = this.bounds().first_append_bytes;
             }
             let goes_on = matches!(answer, Ok(Ok(_)));
             Some((answer.map_err(RPCError::from), goes_on.then_some(this)))
@@ -131,13 +125,17 @@ impl<'a> AppendStream<'a> {
         Ok(None)
     }
 
+    fn bounds(&self) -> &Bounds {
+        self.network.factory.dialer.bounds()
+    }
+
     /// Whether another append may be sent. A follower below level 3 syncs each append by itself, so it is faster with
     /// one large append per round trip.
     fn has_room(&self) -> bool {
         self.open.as_ref().is_none_or(|(_, connection)| {
             connection.level >= Level::THREE
-                && self.unanswered.len() < UNANSWERED_MAX
-                && self.unanswered.iter().map(|sent| sent.bytes).sum::<usize>() < APPEND_BYTES_MAX
+                && self.unanswered.len() < self.bounds().unanswered_appends
+                && self.unanswered.iter().map(|sent| sent.bytes).sum::<usize>() < self.bounds().append_bytes
         })
     }
 
@@ -217,7 +215,7 @@ impl<'a> AppendStream<'a> {
             // No release sends a partial success, and the appends after it would leave a gap.
             RaftAnswer::Append(response) if !matches!(response, AppendEntriesResponse::PartialSuccess(_)) => {
                 if sent.is_cut && response.is_success() {
-                    self.network.append_bytes = (self.network.append_bytes * 2).min(APPEND_BYTES_MAX);
+                    self.network.append_bytes = (self.network.append_bytes * 2).min(self.bounds().append_bytes);
                 }
                 Ok(Some(response.into_stream_result(sent.prev_log_id, sent.promise.last_log)))
             }

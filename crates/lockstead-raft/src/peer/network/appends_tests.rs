@@ -145,7 +145,7 @@ async fn a_follower_merges_the_appends_that_have_arrived_and_continue_each_other
 #[tokio::test]
 async fn entries_too_large_for_one_append_go_in_several() {
     let node = serve_raft(FakeNode::new(1, Some(HOME)), FakeRaft::default()).await;
-    let (mut network, half) = (network(&node.member).await, APPEND_BYTES_MIN / 2);
+    let (mut network, half) = (network(&node.member).await, Bounds::default().first_append_bytes / 2);
     let mut matching = async |appends: Vec<Append>| -> Vec<_> {
         let answers = network.stream_append(stream::iter(appends), option()).await.unwrap();
         answers.map(|answer| answer.unwrap().unwrap().unwrap().index()).collect().await
@@ -159,10 +159,10 @@ async fn entries_too_large_for_one_append_go_in_several() {
 fn one_entry_is_always_sent_and_what_fits_is_not_cut() {
     let cut = |sizes: &[usize]| {
         let mut entries = append_of(sizes).entries;
-        (cut_to_size(&mut entries, APPEND_BYTES_MAX), entries.len())
+        (cut_to_size(&mut entries, Bounds::default().append_bytes), entries.len())
     };
     assert_eq!(cut(&[]), (None, 0));
     assert_eq!(cut(&[1, 2, 3]), (None, 3));
-    assert_eq!(cut(&[APPEND_BYTES_MAX + 1]), (None, 1));
-    assert_eq!(cut(&[APPEND_BYTES_MAX + 1, 1]), (Some(log_id(1)), 1));
+    assert_eq!(cut(&[Bounds::default().append_bytes + 1]), (None, 1));
+    assert_eq!(cut(&[Bounds::default().append_bytes + 1, 1]), (Some(log_id(1)), 1));
 }

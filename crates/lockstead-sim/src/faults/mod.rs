@@ -1,5 +1,7 @@
 //! The faults. Each does some damage, which is undone after a while. They overlap freely, and may take the quorum.
 
+mod damage;
+
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -8,12 +10,17 @@ use std::time::Duration;
 use lockstead_raft::{Replica, sim};
 use tokio::task::JoinSet;
 
+pub(crate) use self::damage::Damage;
+use self::damage::links;
 use crate::report::Topic;
-use crate::trace::{note, now};
-use crate::world::{Death, Freeze, Link, World, machine_of, sleep_ms};
+use crate::tally::Rare;
+use crate::trace::{count, note, now};
+use crate::world::{Death, Freeze, World, machine_of, sleep_ms};
 
 /// The time that a node gets to hand its leadership over before it ends.
 const HAND_OVER_MS: u64 = 2_000;
+/// The longest wait for the moment of a power cut.
+const MOMENT_MS_MAX: u64 = 2_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
@@ -43,10 +50,16 @@ pub(crate) enum Fault {
     ThinLinks,
     /// The answers to a machine's last calls arrive after the others have had time to elect a leader.
     LateAnswers,
+    /// So many voters are killed that the victim is left without a quorum.
+    LoseQuorum,
+    /// The victim is cut off, and the power of a machine fails as it votes.
+    CutAfterVote,
+    /// The power of a machine fails as it has written a snapshot.
+    CutAfterSnapshot,
 }
 
 impl Fault {
-    pub(crate) const ALL: [Self; 17] = [
+    pub(crate) const ALL: [Self; 20] = [
         Self::Kill,
         Self::PowerCut,
         Self::Blackout,
@@ -64,21 +77,10 @@ impl Fault {
         Self::HalfBreak,
         Self::ThinLinks,
         Self::LateAnswers,
+        Self::LoseQuorum,
+        Self::CutAfterVote,
+        Self::CutAfterSnapshot,
     ];
-}
-
-type Property = fn(&mut Link) -> &mut u64;
-
-/// The damage of one fault.
-#[derive(Default)]
-pub(crate) struct Damage {
-    /// The machines whose processes are down or frozen.
-    taken: Vec<usize>,
-    cut: Vec<(usize, usize)>,
-    /// Other changes of links: their ends, the property, and what was added to it.
-    changed: Vec<(usize, usize, Property, u64)>,
-    hung: Vec<usize>,
-    slowed: Vec<(usize, u64)>,
 }
 
 /// Causes random faults for the planned time, and returns when all are undone.
@@ -105,9 +107,9 @@ async fn strike(world: Rc<World>, fault: Fault) {
             what = format!("{fault:?}");
         }
         Fault::Terminate if damage.take(world, victim) => terminate(world, victim).await,
-        Fault::Stop if damage.take(world, victim) => world.machine(victim).freeze = Some(Freeze::Stopped),
-        Fault::Suspend if damage.take(world, victim) => world.machine(victim).freeze = Some(Freeze::Suspended),
-        Fault::Terminate | Fault::Stop | Fault::Suspend => return,
+        Fault::Terminate => return,
+        Fault::Stop => damage.freeze(world, victim, Freeze::Stopped),
+        Fault::Suspend => damage.freeze(world, victim, Freeze::Suspended),
         Fault::Split => {
             let (left, right): (Vec<_>, Vec<_>) = all.iter().partition(|_| dice.percent(50));
             damage.cut(world, links(&left, &right).into_iter().chain(links(&right, &left)));
@@ -141,7 +143,12 @@ async fn strike(world: Rc<World>, fault: Fault) {
             what = format!("ThinLinks to m{victim}: {kib_ms} ms for each KiB");
         }
         Fault::LateAnswers => damage.delay_answers(world, victim, &others).await,
-        Fault::ResetConnections | Fault::StepWallClock | Fault::LateProposal => {
+        Fault::LoseQuorum => what = damage.kill_quorum(world, victim),
+        Fault::CutAfterVote => {
+            damage.isolate(world, victim);
+            cut_power_after(world, Rare::CutAfterVote, |number| world.machine(number).disk.is_syncing_vote()).await;
+        }
+        Fault::ResetConnections | Fault::StepWallClock | Fault::LateProposal | Fault::CutAfterSnapshot => {
             return jolt(world, fault, victim).await;
         }
     }
@@ -152,8 +159,27 @@ async fn strike(world: Rc<World>, fault: Fault) {
     note(Topic::Cluster, format!("over: {what}"));
 }
 
+/// Cuts the power of the first machine that reaches a moment, within a few syncs of it. The power soon comes back.
+async fn cut_power_after(world: &World, moment: Rare, has_reached: impl Fn(usize) -> bool) {
+    for _ in 0..MOMENT_MS_MAX {
+        if let Some(number) = world.numbers().find(|number| has_reached(*number)) {
+            sleep_ms(world.dice.within(0..=3 * world.plan.sync_ms)).await;
+            count(moment);
+            let damage = lose(world, number);
+            sleep_ms(world.dice.magnitude(1..=200)).await;
+            return damage.undo(world);
+        }
+        sleep_ms(1).await;
+    }
+}
+
 /// Causes a fault that leaves nothing to undo.
 async fn jolt(world: &World, fault: Fault, victim: usize) {
+    if fault == Fault::CutAfterSnapshot {
+        let snapshots = |number| world.machine(number).disk.snapshots();
+        let before: Vec<_> = world.numbers().map(snapshots).collect();
+        return cut_power_after(world, Rare::CutAfterSnapshot, |number| snapshots(number) != before[number - 1]).await;
+    }
     note(Topic::Cluster, format!("fault: {fault:?} m{victim}"));
     if fault == Fault::ResetConnections {
         return world.net.reset_all(victim);
@@ -220,7 +246,7 @@ pub(crate) fn crippling(world: &World) -> Damage {
 
 /// Cuts the power of one machine.
 pub(crate) fn lose(world: &World, number: usize) -> Damage {
-    note(Topic::Cluster, format!("further fault: m{number} is down"));
+    note(Topic::Cluster, format!("fault: the power of m{number} is cut"));
     let mut damage = Damage::default();
     damage.stop(world, &[number], Death::PowerCut);
     damage
@@ -228,120 +254,4 @@ pub(crate) fn lose(world: &World, number: usize) -> Damage {
 
 pub(crate) fn voters(world: &World) -> Vec<usize> {
     world.judge.lock().members().voters[0].iter().copied().map(machine_of).collect()
-}
-
-/// The links from each of some machines to each of some others.
-fn links(from: &[usize], to: &[usize]) -> Vec<(usize, usize)> {
-    from.iter().flat_map(|from| to.iter().map(|to| (*from, *to))).filter(|(from, to)| from != to).collect()
-}
-
-impl Damage {
-    /// Reserves a machine's process for this fault, unless somebody else has it.
-    fn take(&mut self, world: &World, number: usize) -> bool {
-        let was_free = !std::mem::replace(&mut world.machine(number).is_taken, true);
-        self.taken.extend(was_free.then_some(number));
-        was_free
-    }
-
-    fn stop(&mut self, world: &World, machines: &[usize], death: Death) {
-        for &number in machines {
-            if !self.take(world, number) {
-                continue;
-            }
-            world.stop(number, death);
-            if death == Death::PowerCut {
-                // A machine without power does not even refuse connections.
-                self.cut(world, world.numbers().flat_map(|other| [(other, number), (number, other)]));
-            }
-        }
-    }
-
-    fn cut(&mut self, world: &World, links: impl IntoIterator<Item = (usize, usize)>) {
-        for (from, to) in links {
-            world.net.change_link(from, to, |link| link.cuts += 1);
-            self.cut.push((from, to));
-        }
-    }
-
-    fn change(&mut self, world: &World, links: Vec<(usize, usize)>, property: Property, added: u64) {
-        for (from, to) in links {
-            world.net.change_link(from, to, |link| *property(link) += added);
-            self.changed.push((from, to, property, added));
-        }
-    }
-
-    /// Gives a machine a firewall, a wrong MTU or a disk that hangs. Returns which, in words.
-    fn half_break(&mut self, world: &World, victim: usize) -> String {
-        let all: Vec<_> = world.numbers().collect();
-        let (out, back) = (links(&[victim], &all), links(&all, &[victim]));
-        let how = match world.dice.within(0..=2) {
-            0 => {
-                self.change(world, back, |link| &mut link.firewalls, 1);
-                "can't be called"
-            }
-            1 => {
-                self.change(world, [out, back].concat(), |link| &mut link.narrows, 1);
-                "passes only small packets"
-            }
-            _ => {
-                self.hang(world, &[victim]);
-                "has a disk that hangs"
-            }
-        };
-        format!("HalfBreak: m{victim} {how}")
-    }
-
-    /// Cuts a machine off, and delivers the answers that were under way to it much later, one machine after the other.
-    /// Nobody can call it, so it does not learn of a new leader.
-    async fn delay_answers(&mut self, world: &World, victim: usize, others: &[usize]) {
-        note(Topic::Cluster, format!("fault: the answers to m{victim} are held back"));
-        self.change(world, links(others, &[victim]), |link| &mut link.firewalls, 1);
-        let hold_back = |other: &usize| {
-            let mut held = Self::default();
-            held.cut(world, [(*other, victim)]);
-            held
-        };
-        let held: Vec<_> = others.iter().map(hold_back).collect();
-        sleep_ms(world.dice.within(1..=100)).await;
-        self.cut(world, links(&[victim], others));
-        sleep_ms(world.dice.within(300..=1_200)).await;
-        for held in held {
-            held.undo(world);
-            sleep_ms(world.dice.within(0..=20)).await;
-        }
-    }
-
-    fn hang(&mut self, world: &World, machines: &[usize]) {
-        for &number in machines {
-            world.machine(number).pace.hangs.fetch_add(1, Relaxed);
-            self.hung.push(number);
-        }
-    }
-
-    fn slow(&mut self, world: &World, machines: &[usize], extra_ms: u64) {
-        for &number in machines {
-            world.machine(number).pace.extra_ms.fetch_add(extra_ms, Relaxed);
-            self.slowed.push((number, extra_ms));
-        }
-    }
-
-    pub(crate) fn undo(self, world: &World) {
-        for (from, to) in self.cut {
-            world.net.change_link(from, to, |link| link.cuts -= 1);
-        }
-        for (from, to, property, added) in self.changed {
-            world.net.change_link(from, to, |link| *property(link) -= added);
-        }
-        for number in self.hung {
-            world.machine(number).pace.hangs.fetch_sub(1, Relaxed);
-        }
-        for (number, extra_ms) in self.slowed {
-            world.machine(number).pace.extra_ms.fetch_sub(extra_ms, Relaxed);
-        }
-        for number in self.taken {
-            world.machine(number).freeze = None;
-            world.machine(number).is_taken = false;
-            world.start(number);
-        }
-    }
 }

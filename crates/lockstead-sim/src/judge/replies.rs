@@ -1,0 +1,211 @@
+//! The checks of the leader's replies. Each must have had its reason at some moment of its call.
+//!
+//! The committed log orders all changes. So a reply is linearizable if it fits a state between the entry that was last
+//! committed when the request arrived, here called `since`, and the one that is last committed when it returns.
+
+use lockstead_core::jobs::{JobRefusal, JobSetting};
+use lockstead_core::swap::{Standing, Swap};
+use lockstead_core::{Acquire, Fence, HeldBy, HolderView, Key, KeyAction, Limited, LockKey, LockView, Op, Outcome};
+
+use super::tries::has_to_wait;
+use super::{Judge, Serial, TryNumber, position, serial_of, short};
+use crate::faults::Fault;
+use crate::report::Rule;
+use crate::tally::Rare;
+use crate::trace::{count, fail};
+
+/// More than the record of a hold takes beside its labels.
+const HOLD_BYTES_MAX: u64 = 300;
+
+/// The stay of a request at the node that was called, in true time.
+#[derive(Clone, Copy)]
+pub(crate) struct Visit {
+    pub(crate) serial: Option<Serial>,
+    /// Only an acquire has one.
+    pub(crate) number: Option<TryNumber>,
+    pub(crate) arrived: u64,
+    pub(crate) decided: u64,
+}
+
+impl Judge {
+    /// Notes that a request has had all the effect that it will ever have.
+    pub(crate) fn note_settled(&mut self, op: &Op) {
+        self.jobs.note_settled(op);
+    }
+
+    pub(crate) fn check_reply(&self, op: &Op, visit: Visit, outcome: &Outcome) {
+        let who = visit.serial.map_or("somebody".to_owned(), |serial| format!("request {serial}"));
+        self.check_quorum_was_asked(&who, visit.arrived, visit.decided);
+        if !self.has_reason(op, visit, outcome) {
+            let since = self.log.index_before(visit.arrived);
+            let text = format!("{who} is told what was not so at any moment since entry {since}: {outcome:?}");
+            fail(Rule::Linearizable, op.locks().next(), text);
+        }
+    }
+
+    /// Checks that a call took a round trip. Only a quorum that answers after the request knows who leads.
+    pub(super) fn check_quorum_was_asked(&self, who: &str, arrived: u64, decided: u64) {
+        if self.quorums.sole_voter_at + 1 < arrived && decided - arrived < 2 * self.plan.latency_ms {
+            let text = format!("{who} is answered after {} ms, before a quorum can have been asked", decided - arrived);
+            fail(Rule::Linearizable, None, text);
+        }
+    }
+
+    fn has_reason(&self, op: &Op, visit: Visit, outcome: &Outcome) -> bool {
+        let since = self.log.index_before(visit.arrived);
+        let key = visit.serial.and_then(|serial| self.table().keys().get(self.requests[serial].key.as_ref()?));
+        match (op, outcome) {
+            (_, Outcome::NeedsUpgrade) => self.log.tables[position(since)].level() < op.level(),
+            (_, Outcome::Denied(_)) => {
+                count(Rare::KeyDenied);
+                key.is_some_and(Key::is_revoked)
+            }
+            (_, &Outcome::LimitExceeded { what, limit, current }) => {
+                count(Rare::LimitReached);
+                self.was_at_limit(op, key, since, (what, limit, current))
+            }
+            (Op::Acquire(_), Outcome::Granted(grant) | Outcome::GrantedFromPool(grant, _)) => {
+                self.log.shares.contains_key(&grant.fence)
+            }
+            (Op::Acquire(acquire), Outcome::Held(held)) => self.was_held(acquire, visit, held),
+            (Op::Acquire(_) | Op::SetJob(..), Outcome::JobRefused(_) | Outcome::JobChanged) => {
+                self.was_job_so(op, since, outcome)
+            }
+            (Op::Get(get), Outcome::NotHeld) => self.was_shown(&get.lock, since, &[]),
+            (Op::Get(get), Outcome::Got(view)) => self.was_viewed(&get.lock, visit, view),
+            (Op::Break(breaking), Outcome::Broken(_) | Outcome::BrokenSeveral(..) | Outcome::NotHolder) => {
+                self.is_gone(breaking.fence)
+            }
+            (Op::Key(change), Outcome::KeyChanged) => {
+                let key = self.table().keys().get(&change.name);
+                key.is_some_and(|key| key.is_revoked() || change.action != KeyAction::Revoke)
+            }
+            (Op::Swap(swap), Outcome::Swapped | Outcome::Seen(_)) => self.was_swap_so(swap, visit, outcome),
+            // The caller knows the fence that these are about, and has it checked.
+            (Op::Renew(_), Outcome::Renewed(_) | Outcome::NotHolder)
+            | (Op::Release(_), Outcome::Released | Outcome::NotHolder)
+            | (Op::Key(_), Outcome::KeyRefused(_))
+            | (Op::Job(_), Outcome::JobChanged | Outcome::JobRefused(_)) => true,
+            _ => false,
+        }
+    }
+
+    /// Checks an answer that says that a hold is over.
+    pub(crate) fn check_gone(&self, fence: Fence) {
+        if let Some(hold) = self.log.holds.get(&fence).filter(|_| !self.is_gone(fence)) {
+            let text = format!("{} of request {} is said to be over", short(fence), serial_of(&hold.metadata));
+            fail(Rule::Linearizable, Some(&hold.lock), text);
+        }
+    }
+
+    fn is_gone(&self, fence: Fence) -> bool {
+        self.log.holds.get(&fence).is_none_or(|hold| hold.cooldown.is_some())
+    }
+
+    fn was_shown(&self, lock: &LockKey, since: u64, shown: &[HolderView]) -> bool {
+        self.log.had_holders(lock, since, |fences| shown.iter().map(|holder| &holder.fence).eq(fences))
+    }
+
+    fn was_viewed(&self, lock: &LockKey, visit: Visit, view: &LockView) -> bool {
+        let tries = || self.tries.recent.values().filter(|it| it.may_wait(visit.arrived) && it.is_for(lock));
+        self.was_shown(lock, self.log.index_before(visit.arrived), &view.holders)
+            && view.waiters.iter().all(|waiter| tries().any(|it| it.serial == serial_of(&waiter.metadata)))
+    }
+
+    /// An acquire is refused as held only at the end of its wait, so only the states from then on are a reason.
+    fn was_held(&self, acquire: &Acquire, visit: Visit, held: &HeldBy) -> bool {
+        let wait_end = visit.arrived + if held.is_done { 0 } else { (acquire.wait_ms * 99 / 100).saturating_sub(2) };
+        let (since, number) = (self.log.index_before(wait_end), visit.number.expect("an acquire has a try"));
+        let has_reason = if held.is_done {
+            count(Rare::KeptAsDone);
+            acquire.unless_done && held.holders.iter().any(|holder| self.log.done.contains(&holder.fence))
+        } else {
+            has_to_wait(acquire, |lock| {
+                self.log.had_holders(lock, since, |holders| self.is_blocked(number, lock, holders, wait_end))
+            })
+        };
+        has_reason
+            && wait_end <= visit.decided
+            && (!held.holders.is_empty() || held.queue_len > 0)
+            && self.was_shown(held.lock.as_ref().unwrap_or(&acquire.lock), since, &held.holders)
+    }
+
+    fn was_at_limit(
+        &self,
+        op: &Op,
+        key: Option<&Key>,
+        since: u64,
+        (what, limit, current): (Limited, u64, u64),
+    ) -> bool {
+        let (places, labels_bytes) = match op {
+            Op::Acquire(acquire) if acquire.terms().is_pool => (1, 0),
+            Op::Acquire(acquire) => (acquire.terms().places(), acquire.metadata.len_bytes().unwrap_or(0) as u64),
+            _ => (op.locks().count() as u64, 0),
+        };
+        let is_current = |value: &u64| *value == current;
+        let is_of_key = key.is_some_and(|key| key.locks_max == Some(limit));
+        match what {
+            Limited::Locks => {
+                limit == self.plan.locks_max && self.log.places.was(since, is_current) && current + places > limit
+            }
+            Limited::Bytes => {
+                let is_over = current + places * HOLD_BYTES_MAX + 2 * labels_bytes > limit;
+                limit == self.plan.bytes_max && self.log.bytes.was(since, is_current) && is_over
+            }
+            Limited::LocksOfKey => {
+                let of_key = key.and_then(|key| self.log.places_of_keys.get(&key.name));
+                is_of_key && of_key.map_or(current == 0, |it| it.was(since, is_current)) && current + places > limit
+            }
+            Limited::Jobs => limit == self.plan.jobs_max && self.jobs.count.was(since, is_current) && current >= limit,
+            Limited::JobsOfKey => is_of_key && self.jobs.count.was(since, |all| *all >= current) && current >= limit,
+            Limited::Fences | Limited::JobBytes => false,
+        }
+    }
+
+    fn was_job_so(&self, op: &Op, since: u64, outcome: &Outcome) -> bool {
+        let Some(lock) = op.locks().next() else { return false };
+        let is_paused = |is_so| self.jobs.was(lock, since, |job| job.is_some_and(|job| job.is_paused == is_so));
+        match (op, outcome) {
+            (Op::Acquire(acquire), Outcome::JobRefused(JobRefusal::AlreadyDone(_))) => {
+                count(Rare::PeriodDone);
+                self.jobs.was(lock, since, |job| job.and_then(|job| job.done_period) >= acquire.period())
+            }
+            (Op::Acquire(_), Outcome::JobRefused(JobRefusal::Paused(_))) => {
+                count(Rare::JobPaused);
+                is_paused(true)
+            }
+            // The wall clocks of most voters may be behind.
+            (Op::Acquire(_), Outcome::JobRefused(JobRefusal::Ahead(_))) => {
+                self.plan.faults.contains(&Fault::StepWallClock)
+            }
+            (Op::SetJob(..), Outcome::JobRefused(JobRefusal::Unknown)) => self.jobs.was(lock, since, |it| it.is_none()),
+            (Op::SetJob(_, JobSetting::Declare(..)), Outcome::JobChanged) => {
+                self.jobs.was(lock, since, |it| it.is_some())
+            }
+            (Op::SetJob(_, setting), Outcome::JobChanged) => is_paused(*setting != JobSetting::Resume),
+            _ => false,
+        }
+    }
+
+    /// A swap that is sent again may find that its first copy was applied, so `Swapped` counts from the start of its request.
+    fn was_swap_so(&self, swap: &Swap, visit: Visit, outcome: &Outcome) -> bool {
+        let was = |lock, standing: &Standing, since_ms: u64| {
+            let since = self.log.index_before(since_ms);
+            match standing {
+                Standing::Free => self.log.had_holders(lock, since, <[Fence]>::is_empty),
+                Standing::Open { fence, .. } => self.log.had_holders(lock, since, |fences| fences == [*fence]),
+                Standing::Taken => {
+                    self.log.had_holders(lock, since, |fences| !fences.is_empty())
+                        || self.tries.recent.values().any(|other| other.may_wait(since_ms) && other.is_for(lock))
+                }
+            }
+        };
+        if let Outcome::Seen(found) = outcome {
+            let steps = || swap.steps.iter().zip(found);
+            return steps().any(|(step, found)| step.expected != found.standing)
+                && steps().all(|(step, found)| was(&step.lock, &found.standing, visit.arrived));
+        }
+        let began = visit.serial.map_or(visit.arrived, |serial| self.requests[serial].facts.made_at);
+        swap.steps.iter().all(|step| was(&step.lock, &step.expected, began))
+    }
+}

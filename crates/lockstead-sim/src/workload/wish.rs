@@ -1,0 +1,120 @@
+//! The acquires that clients make up.
+
+use lockstead_core::jobs::{Due, Schedule};
+use lockstead_core::name::{CronExpression, ZoneName};
+use lockstead_core::{Acquire, Caller, Extent, KeyName, LockKey, Mode, OwnerName, Share, WallTime};
+
+use super::client::Client;
+use super::{Kind, OWNER_PREFIX, lock, request_id, ttl};
+use crate::judge::{Request, Serial, label_of};
+use crate::trace::now;
+use crate::world::EPOCH_MS;
+
+pub(super) const TTL_MS_MAX: u64 = 4_000;
+pub(super) const DELAY_MS_MAX: u64 = 800;
+const WAIT_MS_MAX: u64 = 12_000;
+const PERIOD_MS: u64 = 700;
+pub(super) const JOBS: [&str; 2] = ["job/a", "job/b"];
+
+/// A request that the judge knows, and the key that it is sent with.
+#[derive(Clone)]
+pub(crate) struct Wish {
+    pub(crate) serial: Serial,
+    pub(crate) acquire: Acquire,
+    pub(super) by: Caller,
+}
+
+/// An acquire of one exclusive lock without a wait. [`Client::register`] gives it its request id and its label.
+pub(crate) fn plain_acquire(lock: LockKey, ttl_ms: u64) -> Acquire {
+    Acquire {
+        lock,
+        ttl: ttl(ttl_ms),
+        wait_ms: 0,
+        queued_ms: 0,
+        owner: None,
+        request_id: None,
+        delay_ms: 0,
+        metadata: label_of(0),
+        unless_done: false,
+        mode: Mode::Exclusive,
+        extent: Extent::default(),
+        due: None,
+    }
+}
+
+impl Client {
+    /// Tells the judge of an acquire. `behind` are the waiters that a read has shown.
+    pub(crate) fn register(
+        &self,
+        acquire: Acquire,
+        (by, key): (Caller, Option<KeyName>),
+        behind: Vec<(Serial, u64)>,
+    ) -> Wish {
+        let (terms, delay_ms, period) = (acquire.terms(), acquire.delay_ms, acquire.period());
+        let all = terms.locks().cloned().collect();
+        let (locks, pool) = if terms.is_pool { (vec![acquire.lock.clone()], all) } else { (all, Vec::new()) };
+        let request = Request { locks, pool, share: terms.share, key, delay_ms, period, behind, ..Request::default() };
+        let serial = self.world.judge.lock().register(request);
+        let acquire = Acquire { request_id: Some(request_id(serial, 0)), metadata: label_of(serial), ..acquire };
+        Wish { serial, acquire, by }
+    }
+
+    pub(super) async fn wish(&self) -> Wish {
+        let dice = &self.dice;
+        let plain = plain_acquire(self.any_lock(), dice.magnitude(100..=TTL_MS_MAX));
+        let mut acquire = Acquire {
+            wait_ms: if dice.percent(25) { 0 } else { dice.magnitude(50..=WAIT_MS_MAX) },
+            delay_ms: if self.sometimes(Kind::Delay, 30) { dice.within(1..=DELAY_MS_MAX) } else { 0 },
+            ..plain
+        };
+        let mut is_ordinary = false;
+        if self.sometimes(Kind::Job, 20) {
+            (acquire.lock, acquire.due) = (lock(dice.pick(&JOBS)), Some(Box::new(self.due("* * * * *"))));
+        } else {
+            let (share, is_pool) = (self.any_share(), self.sometimes(Kind::Pool, 30));
+            let mut locks = self.some_locks(if is_pool || self.sometimes(Kind::Set, 25) { 3 } else { 1 });
+            is_ordinary = !is_pool;
+            if is_ordinary {
+                locks.sort();
+            }
+            (acquire.lock, acquire.mode) = (locks.remove(0), share.mode());
+            acquire.extent = if is_pool { Extent::of_pool(share, locks) } else { Extent::new(share, locks) };
+        }
+        acquire.unless_done = is_ordinary && self.sometimes(Kind::Done, 25);
+        let behind = if dice.percent(40) { self.waiters_of(&acquire.lock).await } else { Vec::new() };
+        let mut wish = self.register(acquire, self.any_key(), behind);
+        let has_owner = is_ordinary && self.sometimes(Kind::Owner, 25);
+        let owner = || OwnerName::parse(&format!("{OWNER_PREFIX}{}", wish.serial)).expect("a short name");
+        wish.acquire.owner = has_owner.then(owner);
+        wish.acquire.request_id.take_if(|_| dice.percent(if has_owner { 70 } else { 10 }));
+        wish
+    }
+
+    /// The wish of a second caller that has the same owner.
+    pub(super) fn twin_of(&self, wish: &Wish) -> Wish {
+        let acquire = Acquire {
+            ttl: ttl(self.dice.magnitude(100..=TTL_MS_MAX)),
+            request_id: self.dice.percent(30).then(|| request_id(wish.serial, 1)),
+            ..wish.acquire.clone()
+        };
+        Wish { acquire, ..wish.clone() }
+    }
+
+    fn any_share(&self) -> Share {
+        if self.sometimes(Kind::Shared, 30) {
+            Share::SHARED
+        } else if self.sometimes(Kind::Semaphore, 40) {
+            Share::semaphore(self.dice.pick(&[1, 1, 2]), self.dice.pick(&[2, 3, 3, 4])).expect("within the limit")
+        } else {
+            Share::EXCLUSIVE
+        }
+    }
+
+    /// A run of a job, by a wall clock that is up to two periods behind.
+    pub(super) fn due(&self, expression: &str) -> Due {
+        let expression = CronExpression::parse(expression).expect("a short text");
+        let schedule = Schedule { expression, zone: ZoneName::parse("UTC").expect("a short text") };
+        let at = EPOCH_MS + now() - self.dice.magnitude(1..=2 * PERIOD_MS);
+        Due { schedule, at: WallTime(at), period: WallTime(at - at % PERIOD_MS), agreeing_zones: Vec::new() }
+    }
+}
