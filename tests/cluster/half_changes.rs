@@ -174,29 +174,6 @@ fn a_demotion_whose_leader_dies_is_finished_by_the_next_one() {
 }
 
 #[test]
-fn a_demotion_that_was_asked_for_once_is_finished_although_nobody_repeats_it() {
-    let (mut half, Roles { leaving, .. }) = Half::leaving("POST", "/demote", |who| who.leader);
-    half.kill_leader();
-    half.answer().expect_err("the node that was asked has died");
-    half.must_be_finished();
-    half.must_show(leaving, Some("learner"));
-    half.must_still_be_held(&half.survivors());
-}
-
-#[test]
-fn a_removal_whose_leader_dies_is_gone_through_with_once_it_is_repeated() {
-    let (mut half, Roles { leaving, .. }) = Half::leaving("DELETE", "", |who| who.leader);
-    half.kill_leader();
-    half.answer().expect_err("the node that was asked has died");
-    let repeated = until_granted(&half.survivors(), |api| api.remove(leaving));
-    assert_eq!(repeated.body["changed"], true, "{repeated:?}");
-    half.must_show(leaving, None);
-    half.cluster.node(half.leader).start();
-    half.cluster.shrink(leaving);
-    half.must_go_on();
-}
-
-#[test]
 fn a_voter_that_is_to_leave_and_leads_next_hands_over_before_it_goes() {
     let (mut half, Roles { leader, leaving, .. }) = Half::leaving("DELETE", "", |who| who.leader);
     // Nobody else can ask for votes. The links of the leader stay as they are: it must not hear that the change is logged.
@@ -219,16 +196,6 @@ fn a_voter_that_is_to_leave_and_leads_next_hands_over_before_it_goes() {
     half.must_show(leaving, None);
     half.cluster.node(half.leader).start();
     half.cluster.shrink(leaving);
-    half.must_go_on();
-}
-
-#[test]
-fn whoever_is_to_vote_again_before_the_change_is_finished_does() {
-    let (mut half, Roles { leaving, .. }) = Half::leaving("POST", "/demote", |who| who.leader);
-    half.kill_leader();
-    until_granted(&half.survivors(), |api| api.promote(leaving));
-    half.must_be_finished();
-    half.cluster.node(half.leader).start();
     half.must_go_on();
 }
 

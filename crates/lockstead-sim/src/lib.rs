@@ -6,6 +6,7 @@
 //! | module | job |
 //! |---|---|
 //! | `plan`, `script` | the configuration of a run, and its phases |
+//! | `scenarios` | tests that say themselves what happens, under the same judge |
 //! | `world` | machines, processes and the network |
 //! | `workload`, `faults`, `operator` | what is done to the cluster |
 //! | `judge` | the checks |
@@ -17,6 +18,8 @@ mod judge;
 mod operator;
 mod plan;
 mod report;
+#[cfg(test)]
+mod scenarios;
 mod script;
 mod tally;
 mod trace;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use lockstead_core::{
@@ -15,7 +15,6 @@ use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep};
 
 use super::links::{Gate, Link};
-use crate::bugs::Bug;
 use crate::host::{Clock, ClockPair, Host, SystemClock};
 use crate::{JoinAs, JoinError, OpenError, Replica, ReplicaConfig, Reply, SubmitError};
 
@@ -53,8 +52,6 @@ pub(super) struct Cluster {
     size: u64,
     dirs: Vec<TempDir>,
     clocks: HashMap<NodeId, Arc<WrongClock>>,
-    /// It is planted in the nodes that start from now on.
-    pub(super) bug: Option<Bug>,
 }
 
 impl Cluster {
@@ -99,7 +96,6 @@ impl Cluster {
             size,
             dirs: Vec::new(),
             clocks: HashMap::new(),
-            bug: None,
         };
         for id in 1..=size {
             cluster.start_node(id).await;
@@ -130,17 +126,12 @@ impl Cluster {
     async fn open(&mut self, config: ReplicaConfig, listener: TcpListener) -> Result<Arc<Replica>, OpenError> {
         let clock = Arc::new(WrongClock::default());
         self.clocks.insert(config.node_id.unwrap(), clock.clone());
-        Replica::open_on(Host { clock, ..Host::real() }, self.bug, config, Box::new(listener)).await
+        Replica::open_on(Host { clock, ..Host::real() }, None, config, Box::new(listener)).await
     }
 
     /// Makes a node's wall clock wrong until the node restarts.
     pub(super) fn set_clock(&self, node_id: NodeId, error_ms: i64) {
         self.clocks[&node_id].wall_error_ms.store(error_ms, Ordering::SeqCst);
-    }
-
-    /// Lets a node's machine seem to be suspended for this long between any two readings of its clocks.
-    pub(super) fn keep_suspending(&self, node_id: NodeId, length: Duration) {
-        self.clocks[&node_id].suspend_us.store(length.as_micros().try_into().unwrap(), Ordering::SeqCst);
     }
 
     /// Stops a node and starts it again on its directory and at its address.
@@ -265,21 +256,15 @@ pub(super) fn config(node_id: NodeId, port: u16, data_dir: PathBuf, limits: LogL
     }
 }
 
-/// The real clocks, with errors.
+/// The real clocks, with an error in the wall clock.
 #[derive(Default)]
 struct WrongClock {
     wall_error_ms: AtomicI64,
-    /// The length of a suspend that comes before each reading.
-    suspend_us: AtomicU64,
-    suspended_us: AtomicU64,
 }
 
 impl Clock for WrongClock {
     fn elapsed(&self) -> ClockPair {
-        let suspend_us = self.suspend_us.load(Ordering::SeqCst);
-        let suspended_us = self.suspended_us.fetch_add(suspend_us, Ordering::SeqCst) + suspend_us;
-        let real = SystemClock.elapsed();
-        ClockPair { boottime_us: real.boottime_us + suspended_us, ..real }
+        SystemClock.elapsed()
     }
 
     fn wall(&self) -> WallTime {

@@ -1,12 +1,10 @@
 //! What a request may count on, whichever node takes it.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use lockstead_core::{Caller, Outcome};
-use tokio::time::{Instant, timeout};
 
-use super::cluster::{Cluster, LogLimits, acquire, get, release, renew, until};
+use super::cluster::{Cluster, acquire, get, release, renew, until};
 use crate::{JoinAs, JoinError, NotReady, SubmitError};
 
 const MULTI: &str = "the test runs nodes beside each other";
@@ -36,16 +34,6 @@ async fn every_node_takes_every_request() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_grant_that_runs_out_before_the_leader_answers_is_given_back() {
-    let cluster = Cluster::start(1).await;
-    cluster.keep_suspending(1, Duration::from_hours(2));
-    let late = cluster.submit(1, acquire("a").ttl_ms(3_600_000).op()).await;
-    assert_eq!(late, Err(SubmitError::OutcomeUnknown));
-    cluster.keep_suspending(1, Duration::ZERO);
-    cluster.grant(1, acquire("a").wait_ms(2_000).op()).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_grant_is_given_back_unless_it_is_delivered() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
@@ -64,77 +52,6 @@ async fn a_grant_is_given_back_unless_it_is_delivered() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_release_and_the_grant_to_the_next_waiter_are_one_entry() {
-    let no_ticks = LogLimits { tick_ms: 60_000, ..LogLimits::default() };
-    let cluster = Arc::new(Cluster::start_with(1, no_ticks).await);
-    let first = cluster.grant(1, acquire("a").op()).await;
-    let waiter = tokio::spawn({
-        let cluster = Arc::clone(&cluster);
-        async move { cluster.grant(1, acquire("a").wait_ms(20_000).op()).await }
-    });
-    let queue_is_seen = async {
-        loop {
-            match cluster.submit(1, get("a")).await.unwrap().outcome {
-                Outcome::Got(view) if view.waiters.len() == 1 => return,
-                _ => tokio::task::yield_now().await,
-            }
-        }
-    };
-    timeout(Duration::from_secs(10), queue_is_seen).await.unwrap();
-    let before = cluster.node(1).view().last_log;
-    cluster.submit(1, release("a", first.token)).await.unwrap();
-    let second = waiter.await.unwrap();
-    assert!(second.fence > first.fence);
-    assert_eq!(cluster.node(1).view().last_log - before, 1);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_waiter_that_goes_is_skipped_on_its_own_node_and_behind_another() {
-    let cluster = Arc::new(Cluster::start(3).await);
-    let leader = cluster.leader().await;
-    for node in [leader, cluster.others(leader)[0]] {
-        let name = format!("waited-for through {node}");
-        let held = cluster.grant(leader, acquire(&name).op()).await;
-        let gone = timeout(Duration::from_millis(100), cluster.submit(node, acquire(&name).wait_ms(20_000).op())).await;
-        assert!(gone.is_err(), "it waits");
-        let patient = tokio::spawn({
-            let (cluster, name) = (Arc::clone(&cluster), name.clone());
-            async move { cluster.grant(node, acquire(&name).wait_ms(20_000).op()).await }
-        });
-        cluster.submit(node, release(&name, held.token)).await.unwrap();
-        let granted = timeout(Duration::from_secs(5), patient).await.expect("the waiter that stayed has it").unwrap();
-        cluster.submit(node, release(&name, granted.token)).await.unwrap();
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_grant_that_reached_nobody_is_given_back_before_its_ttl() {
-    let cluster = Cluster::start(3).await;
-    let leader = cluster.leader().await;
-    let follower = cluster.others(leader)[0];
-    let mut dropped = 0;
-    for round in 0..60_u64 {
-        let name = format!("raced {round}");
-        let node = if round % 2 == 0 { leader } else { follower };
-        let mut request = Box::pin(cluster.submit(node, acquire(&name).ttl_ms(60_000).op()));
-        let mut answered = false;
-        // Dropped at some moment before its answer: queued, in flight, or just decided.
-        let started = Instant::now();
-        while !answered && started.elapsed() < Duration::from_micros(round * 40) {
-            answered = futures::poll!(&mut request).is_ready();
-            tokio::task::yield_now().await;
-        }
-        drop(request);
-        if !answered {
-            dropped += 1;
-            let retried = cluster.submit(leader, acquire(&name).wait_ms(5_000).op()).await.unwrap();
-            assert!(matches!(retried.outcome, Outcome::Granted(_)), "round {round}: {retried:?}");
-        }
-    }
-    assert!(dropped > 5, "only {dropped} requests were dropped unanswered");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_retry_gets_the_grant_it_already_has() {
     let cluster = Cluster::start(3).await;
     let request = || acquire("a").request_id("0123456789abcdef").op();
@@ -144,16 +61,6 @@ async fn a_retry_gets_the_grant_it_already_has() {
     assert!(!second.fresh, "nobody may give it back any more");
     let other = cluster.submit(3, acquire("a").owner("me").request_id("0123456789abcdef").op()).await.unwrap();
     assert_eq!(other.outcome, Outcome::RequestIdReused);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_expired_lock_goes_to_the_waiter_and_never_early() {
-    let cluster = Cluster::start(1).await;
-    let started = tokio::time::Instant::now();
-    cluster.grant(1, acquire("a").ttl_ms(700).op()).await;
-    let second = cluster.grant(1, acquire("a").wait_ms(20_000).op()).await;
-    assert!(started.elapsed() >= Duration::from_millis(700));
-    assert!(second.left_ms > 29_000);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

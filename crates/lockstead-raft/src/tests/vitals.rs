@@ -1,4 +1,4 @@
-//! Wrong wall clocks, and the health that each node shows.
+//! Wrong wall clocks, and the health and readiness that each node shows.
 
 use std::time::Duration;
 
@@ -95,4 +95,18 @@ async fn the_last_round_trips_of_a_lost_voter_delay_no_election() {
     let rest = rest.to_vec();
     cluster.stop(leader).await;
     until("another node leads", || rest.iter().any(|id| cluster.node(*id).view().leader == Some(*id))).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_voter_is_ready_only_once_it_may_vote() {
+    let mut cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    let others = cluster.others(leader);
+    let (restarted, unheard) = (others[0], others[1]);
+    // It asks all others whether it may vote, and this one lets it wait.
+    cluster.silence(restarted, unheard);
+    cluster.restart(restarted).await;
+    let node = cluster.node(restarted);
+    until("it is ready", || node.readiness().is_ok()).await;
+    assert!(node.node.may_vote.votes(), "whoever rolls the others now counts on its vote");
 }
