@@ -20,7 +20,7 @@ use crate::store::{
 use crate::types::{Entry, Vote};
 
 /// A sled that never becomes durable, until the store is closed.
-struct StuckDisk(Receiver<()>);
+pub(super) struct StuckDisk(pub(super) Receiver<()>);
 
 impl Disk for StuckDisk {
     fn flush(&mut self) -> io::Result<()> {

@@ -22,6 +22,7 @@ mod journal_damage;
 mod log;
 mod snapshots;
 mod suite;
+mod torn_pages;
 mod trees;
 
 /// So small that tests use segments again.
