@@ -245,13 +245,22 @@ pub struct Ring {
     first: u64,
     bytes: usize,
     known_after: Position,
+    /// A lower limit than `RING_EVENTS_MAX`.
+    events_max: Option<usize>,
 }
 
 impl Ring {
+    /// A ring with room for fewer events than usual, for the simulator.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_room(events_max: Option<usize>) -> Self {
+        Self { events_max, ..Self::default() }
+    }
+
     /// Adds an event, and forgets the oldest ones if there is no room.
     pub fn push(&mut self, event: Event) {
         self.bytes += event.hold.memory_bytes();
-        while self.events.len() >= RING_EVENTS_MAX || self.bytes > RING_BYTES_MAX {
+        while self.events.len() >= self.events_max.unwrap_or(RING_EVENTS_MAX) || self.bytes > RING_BYTES_MAX {
             let Some(oldest) = self.events.pop_front() else { break };
             self.bytes -= oldest.hold.memory_bytes();
             self.first += 1;
@@ -262,7 +271,8 @@ impl Ring {
 
     /// Forgets all events, because those up to the entry `index` are unknown. No reader can go on.
     pub fn restart(&mut self, index: u64) {
-        *self = Self { first: self.next_number() + 1, known_after: Position::end_of(index), ..Self::default() };
+        let (first, known_after) = (self.next_number() + 1, Position::end_of(index));
+        *self = Self { first, known_after, ..Self::with_room(self.events_max) };
     }
 
     /// The number that the next event gets.

@@ -7,6 +7,7 @@ pub use lockstead_api::{
     MemberError, MemberRefusal, MemberRequest, MembershipId, SnapshotAnswer as SnapshotTaken,
     SnapshotBody as SnapshotView, ToGo,
 };
+use lockstead_core::events::Ring;
 use lockstead_core::{HolderView, LockKey, LockView};
 
 use crate::error::SubmitError;
@@ -30,7 +31,7 @@ impl From<BootstrapError> for RestoreError {
 /// An empty feed that belongs to no replica.
 impl Default for Feed {
     fn default() -> Self {
-        Self::new(Arc::new(SystemClock))
+        Self::new(Arc::new(SystemClock), Ring::default())
     }
 }
 

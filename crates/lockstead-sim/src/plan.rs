@@ -194,6 +194,8 @@ fn tiny_bounds(dice: &Dice) -> Bounds {
         queued_requests: dice.pick(&[1, 4, usual.queued_requests]),
         round_requests: dice.pick(&[2, 8, usual.round_requests]),
         swept_locks: dice.pick(&[1, 2]),
+        restated_bytes: dice.pick(&[100, usual.restated_bytes]),
+        kept_events: dice.pick(&[Some(2), Some(16), None]),
         first_append_bytes: dice.pick(&[300, usual.first_append_bytes]),
         ..usual
     };

@@ -99,8 +99,8 @@ impl Cursor {
 }
 
 impl Feed {
-    pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
-        Self { ring: Ring::default(), applied: 0, wakers: Default::default(), past: Past::new(clock) }
+    pub(crate) fn new(clock: Arc<dyn Clock>, ring: Ring) -> Self {
+        Self { ring, applied: 0, wakers: Default::default(), past: Past::new(clock) }
     }
 
     /// Places a cursor at the table's present state.

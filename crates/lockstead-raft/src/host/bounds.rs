@@ -15,6 +15,9 @@ pub struct Bounds {
     pub entry_bytes: usize,
     /// See [`Limits::sweep_max`].
     pub swept_locks: usize,
+    /// The most bytes that one entry restates. This keeps the delay for a renewal in the same entry below the time of a
+    /// sync.
+    pub restated_bytes: usize,
     /// The most rounds in flight.
     pub flights: usize,
     /// The size of the first append, and of the next one after a failure. The first ones may only search for the end of
@@ -24,6 +27,8 @@ pub struct Bounds {
     pub append_bytes: usize,
     /// The most appends to one follower that are unanswered.
     pub unanswered_appends: usize,
+    /// The most events that are kept for watchers, if that is less than usual.
+    pub kept_events: Option<usize>,
 }
 
 impl Default for Bounds {
@@ -34,10 +39,12 @@ impl Default for Bounds {
             round_requests: 256,
             entry_bytes: batch_full_bytes,
             swept_locks: sweep_max,
+            restated_bytes: 16 << 10,
             flights: 32,
             first_append_bytes: 64 << 10,
             append_bytes: 4 << 20,
             unanswered_appends: 64,
+            kept_events: None,
         }
     }
 }

@@ -12,17 +12,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use lockstead_core::Restating;
 
+use crate::host::Bounds;
 use crate::store::{ENTRY_EXTRA_BYTES, LogStore, Machine};
-
-/// The most bytes that one entry restates. This keeps the delay for a renewal in the same entry below the time of a
-/// sync.
-const RESTATED_BYTES_MAX: usize = 16 << 10;
 
 /// Decides which records have to be restated. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct RestatingRule {
     log: LogStore,
     tail_bytes_max: u64,
+    /// See [`Bounds::restated_bytes`].
+    bytes_max: usize,
     /// An operator has asked to restate all live records up to this log index.
     asked_upto: Arc<AtomicU64>,
 }
@@ -30,8 +29,8 @@ pub(crate) struct RestatingRule {
 impl RestatingRule {
     /// Creates a rule that bounds the log's tail by `tail_bytes_max`, or by twice the size of the live records if that
     /// is more.
-    pub(crate) fn new(log: LogStore, tail_bytes_max: u64) -> Self {
-        Self { log, tail_bytes_max, asked_upto: Arc::default() }
+    pub(crate) fn new(log: LogStore, tail_bytes_max: u64, bounds: &Bounds) -> Self {
+        Self { log, tail_bytes_max, bytes_max: bounds.restated_bytes, asked_upto: Arc::default() }
     }
 
     /// Asks for all live records to be restated, and returns the log index up to which they will be. While an earlier
@@ -49,7 +48,7 @@ impl RestatingRule {
         let oldest = state.table.oldest_statement()?;
         let by_length = self.log.index_before_last(self.bound(state)).unwrap_or(0);
         let upto = by_length.max(self.asked_upto.load(Ordering::SeqCst));
-        (oldest <= upto).then_some(Restating { upto, bytes_max: RESTATED_BYTES_MAX })
+        (oldest <= upto).then_some(Restating { upto, bytes_max: self.bytes_max })
     }
 
     /// Returns the size of the tail above which records are restated. Each live record counts as an entry of its own,

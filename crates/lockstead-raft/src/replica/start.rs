@@ -80,7 +80,7 @@ impl Replica {
         let poll_dialer = dialer(&node.host, &node.config, &node.identity, node.card, |_, _| {});
         let poll_links = CallLinks::new(poll_dialer, node.tasks.clone(), node.stopping.clone());
         let vitals = Arc::new(VitalsPoll::new(node.clone(), poll_links));
-        let restating = RestatingRule::new(node.log.clone(), node.config.tail_bytes_max);
+        let restating = RestatingRule::new(node.log.clone(), node.config.tail_bytes_max, &node.host.bounds);
         let (queue_in, mut queue) = watch::channel(None);
         let mut quorum: Box<dyn Quorum> = Box::new(RaftQuorum {
             raft: node.raft.clone(),

@@ -13,6 +13,9 @@ use crate::metrics::StoreMetrics;
 use crate::store::{LogBackend, LogOp, LogStorage, OnFault, Queued, Tail};
 use crate::types::Entry;
 
+/// So few entries stay in memory that a node which lags a little needs some from the disk.
+const WINDOW_ENTRIES: usize = 8;
+
 struct OpenLog {
     shared: Shared,
     queue: mpsc::UnboundedSender<Queued>,
@@ -27,7 +30,7 @@ struct Shared {
 impl LogStorage for MemoryDisk {
     fn open(&self, dir: &Path, metrics: StoreMetrics, _: OnFault) -> Result<Box<dyn LogBackend>, OpenError> {
         let contents = self.contents();
-        let mut tail = Tail::new(contents.purged, contents.vote, contents.committed);
+        let mut tail = Tail::new(contents.purged, contents.vote, contents.committed).with_window(WINDOW_ENTRIES);
         for entry in contents.entries.values() {
             tail.load(entry.clone()).map_err(|why| why.refuse(dir.to_owned()))?;
         }

@@ -14,6 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use futures::{Stream, TryStreamExt};
 use lockstead_api::SnapshotBody;
+use lockstead_core::events::Ring;
 use lockstead_core::{Applied, Batch, NodeId, Table};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
@@ -75,7 +76,7 @@ impl StateMachine {
             let why = "there is a snapshot of a log, and the log beside it is empty: it was removed or lost";
             return Err(OpenError::Damaged { file: dir.to_owned(), why: why.to_owned() });
         }
-        let mut machine = Machine::new(Feed::new(host.clock.clone()));
+        let mut machine = Machine::new(Feed::new(host.clock.clone(), Ring::with_room(host.bounds.kept_events)));
         if let Some(snapshot) = snapshot {
             let contents = Contents::decode(&snapshot.data).map_err(|why| why.refuse(dir.to_owned()))?;
             machine.replace(&contents, snapshot);

@@ -32,6 +32,8 @@ pub(crate) struct Tail {
     begin: u64,
     window: VecDeque<(AppendNumber, Entry)>,
     window_bytes: u64,
+    /// A lower limit than [`WINDOW_ENTRIES_MAX`].
+    window_entries_max: Option<usize>,
     purged: Option<LogId>,
     last: Option<LogId>,
     appended: AppendNumber,
@@ -54,6 +56,11 @@ impl Tail {
     /// A log without entries.
     pub(crate) fn new(purged: Option<LogId>, vote: Option<Vote>, committed: Option<LogId>) -> Self {
         Self { purged, last: purged, vote, committed, ..Self::default() }
+    }
+
+    /// This log with room for fewer entries in memory than usual.
+    pub(crate) fn with_window(self, entries_max: usize) -> Self {
+        Self { window_entries_max: Some(entries_max), ..self }
     }
 
     /// Adds entries that sled does not have yet.
@@ -268,7 +275,8 @@ impl Tail {
     }
 
     fn evict(&mut self) {
-        while self.window.len() > WINDOW_ENTRIES_MAX || self.window_bytes > WINDOW_BYTES_MAX {
+        let entries_max = self.window_entries_max.unwrap_or(WINDOW_ENTRIES_MAX);
+        while self.window.len() > entries_max || self.window_bytes > WINDOW_BYTES_MAX {
             let Some((append, entry)) = self.window.front() else { return };
             if *append > self.written {
                 return;
