@@ -49,7 +49,7 @@ const ONLY_IN: [(&str, &str); 4] = [
 ];
 
 /// Exact versions: what they do was measured, or their next version is known to be unfit.
-const PINS: [(&str, &str); 3] = [("openraft", "=0.10.0-alpha.37"), ("sled", "=0.34.7"), ("bincode", "=2.0.1")];
+const PINS: [(&str, &str); 3] = [("openraft", "=0.10.2"), ("sled", "=0.34.7"), ("bincode", "=2.0.1")];
 
 /// An advisory that is known and lived with.
 struct Accepted {

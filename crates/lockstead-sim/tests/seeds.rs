@@ -109,7 +109,6 @@ finds! {
     half_of_a_set_is_found: "half-of-set" breaks Terms,
     a_second_success_is_found: "double-success" breaks OneSuccess,
     a_leader_that_keeps_one_follower_is_found: "quorum-loss-ignored" breaks Progress,
-    an_old_answer_that_passes_for_a_quorum_is_found: "old-answer-counts" breaks Linearizable,
     an_entry_that_commits_without_the_one_before_is_found: "decides-before-append" breaks Prompt,
     a_round_that_misses_the_entries_in_flight_is_found: "flights-unseen" breaks Agreement,
     a_retry_that_takes_a_second_lock_of_a_pool_is_found: "retry-takes-second" breaks Terms,

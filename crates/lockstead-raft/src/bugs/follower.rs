@@ -7,15 +7,14 @@ use std::time::Duration;
 use lockstead_core::{Batch, DropReason, Fence, Live, LockKey, Record, Table};
 use openraft::EntryPayload;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteResponse,
 };
 use tokio::time::{Instant, sleep};
 
 use super::kind::Bug;
 use crate::consensus::{RaftHandle, Term};
 use crate::node::Node;
-use crate::peer::RaftPort;
+use crate::peer::{RaftPort, VoteCall};
 use crate::types::{BatchBytes, Entry, Snapshot, TypeConfig, Vote};
 
 /// With [`Bug::LeadsTooEarly`] a follower applies nothing for this long, then applies for as long, and so on.
@@ -37,10 +36,7 @@ impl RaftPort for FaultyPort {
         self.real.may_vote()
     }
 
-    async fn append(
-        &self,
-        mut rpc: AppendEntriesRequest<TypeConfig>,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, String> {
+    async fn append(&self, mut rpc: AppendEntriesRequest<TypeConfig>) -> Result<AppendResult<TypeConfig>, String> {
         match self.bug {
             Bug::LeadsTooEarly if is_paused(self.started.elapsed()) => rpc.leader_commit = None,
             Bug::RequestIdForgotten => edit_records(&mut rpc.entries, |records| forget_request_ids(records)),
@@ -52,11 +48,11 @@ impl RaftPort for FaultyPort {
         self.real.append(rpc).await
     }
 
-    async fn vote(&self, rpc: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
+    async fn vote(&self, rpc: VoteCall) -> Result<VoteResponse<TypeConfig>, String> {
         self.real.vote(rpc).await
     }
 
-    async fn pre_vote(&self, rpc: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
+    async fn pre_vote(&self, rpc: VoteCall) -> Result<VoteResponse<TypeConfig>, String> {
         self.real.pre_vote(rpc).await
     }
 

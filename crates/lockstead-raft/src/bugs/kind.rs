@@ -41,8 +41,6 @@ pub(crate) enum Bug {
     DoubleSuccess,
     /// A leader without a quorum goes on sending heartbeats, so the followers that it still reaches elect nobody else.
     QuorumLossIgnored,
-    /// A follower's answer to an append also counts for later appends, so an old answer passes for a fresh quorum.
-    OldAnswerCounts,
     /// Raft refuses entries within their term, as it rarely does by itself. This alone must do no harm.
     FrequentRefusals,
     /// With such refusals, the next round is decided before the log has the last entry. So it may commit without that.
@@ -53,7 +51,7 @@ pub(crate) enum Bug {
     RetryTakesSecond,
 }
 
-pub(crate) const NAMED: [(&str, Bug); 22] = [
+pub(crate) const NAMED: [(&str, Bug); 21] = [
     ("follower-expires", Bug::FollowerExpires),
     ("lease-restarts", Bug::LeaseRestarts),
     ("stale-denial", Bug::StaleDenial),
@@ -71,7 +69,6 @@ pub(crate) const NAMED: [(&str, Bug); 22] = [
     ("half-of-set", Bug::HalfOfSet),
     ("double-success", Bug::DoubleSuccess),
     ("quorum-loss-ignored", Bug::QuorumLossIgnored),
-    ("old-answer-counts", Bug::OldAnswerCounts),
     ("frequent-refusals", Bug::FrequentRefusals),
     ("decides-before-append", Bug::DecidesBeforeAppend),
     ("flights-unseen", Bug::FlightsUnseen),

@@ -7,7 +7,6 @@ mod follower;
 mod kind;
 mod leader;
 mod log;
-mod network;
 mod queue;
 
 use std::sync::Arc;
@@ -26,7 +25,6 @@ use crate::consensus::RaftHandle;
 use crate::host::Host;
 use crate::leader::{LeaderQueue, Quorum};
 use crate::node::Node;
-use crate::peer::PeerNetworkFactory;
 
 impl Bug {
     pub(crate) fn wrap_host(self, real: Host) -> Host {
@@ -42,13 +40,6 @@ impl Bug {
     pub(crate) fn wrap_config(self, real: Config) -> Config {
         match self {
             Self::QuorumLossIgnored => Config { quorum_loss_probe_interval: None, ..real },
-            _ => real,
-        }
-    }
-
-    pub(crate) fn wrap_network(self, real: PeerNetworkFactory) -> PeerNetworkFactory {
-        match self {
-            Self::OldAnswerCounts => real.with_source(network::read_ahead),
             _ => real,
         }
     }

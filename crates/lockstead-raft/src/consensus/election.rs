@@ -65,12 +65,12 @@ impl StandBack {
 
 /// Ends this node's leadership in `term`, so that the followers elect one of themselves.
 ///
-/// openraft has no call for that, and a transfer never ends if the successor lacks the last entry. So this node votes
+/// openraft has no call for that, and a transfer fails if the successor lacks the last entry. So this node votes
 /// for nobody in the next term, which Raft always allows. If it has voted in that term already, nothing changes.
 pub(crate) async fn resign(raft: &Raft, term: u64) -> Result<(), RaftError<TypeConfig>> {
     let longest_log = Some(LogId::new(CommittedLeaderId::new(term + 1), 0));
-    let request =
-        VoteRequest { vote: Vote::new(term + 1, NOBODY), last_log_id: longest_log, leadership_transfer: true };
+    let leadership_transfer_from = Some(Vote::new_committed(term, *raft.node_id()));
+    let request = VoteRequest { vote: Vote::new(term + 1, NOBODY), last_log_id: longest_log, leadership_transfer_from };
     raft.vote(request).await.map(drop)
 }
 

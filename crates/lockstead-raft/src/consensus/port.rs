@@ -1,23 +1,31 @@
 //! The adapter that passes Raft's messages from the peer port to openraft.
 
+use std::time::Duration;
+
 use lockstead_core::Incarnation;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteResponse,
 };
+use tokio::time::{Instant, sleep};
 
 use super::leader_contact::{LeaderCall, LeaderContact};
 use super::may_vote::MayVote;
 use super::raft::{Raft, member};
 use super::start_point::StartPoint;
-use crate::peer::RaftPort;
+use super::timing::SLOW_SYNC;
+use crate::peer::{RaftPort, VoteCall};
+use crate::store::LogStore;
 use crate::types::{Snapshot, TypeConfig, Vote};
+
+/// The interval at which an answer that waits for the disk checks it.
+const LOOK_AGAIN: Duration = Duration::from_millis(10);
 
 /// The [`RaftPort`] of a running node.
 #[derive(Clone)]
 pub(crate) struct RaftHandle {
     pub(crate) raft: Raft,
+    pub(crate) log: LogStore,
     pub(crate) incarnation: Incarnation,
     pub(crate) may_vote: MayVote,
     pub(crate) leader_contact: LeaderContact,
@@ -33,6 +41,17 @@ impl RaftHandle {
             self.leader_contact.begin_call()
         })
     }
+
+    /// Waits for the writes that have taken longer than a slow sync by now.
+    ///
+    /// openraft answers a heartbeat whatever the disk does. But a leader takes that answer for a voter that can commit,
+    /// when it changes the membership or gives way. So a node whose disk hangs must be silent.
+    async fn wait_for_overdue_writes(&self) {
+        let since = Instant::now();
+        while self.log.unsynced_age() > SLOW_SYNC + since.elapsed() {
+            sleep(LOOK_AGAIN).await;
+        }
+    }
 }
 
 impl RaftPort for RaftHandle {
@@ -42,26 +61,36 @@ impl RaftPort for RaftHandle {
         self.may_vote.votes() && is_member()
     }
 
-    async fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> Result<AppendEntriesResponse<TypeConfig>, String> {
+    async fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> Result<AppendResult<TypeConfig>, String> {
         let until_answered = self.note_leader_call(&rpc.vote);
         if until_answered.is_some() {
             self.start_point.note_commit(&rpc.vote, rpc.leader_commit.as_ref());
         }
-        self.raft.append_entries(rpc).await.map_err(|error| error.to_string())
+        let result = self.raft.append_entries(rpc).await.map_err(|error| error.to_string())?;
+        if result.is_ok() {
+            self.wait_for_overdue_writes().await;
+        }
+        Ok(result)
     }
 
-    async fn vote(&self, rpc: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
-        self.raft.vote(rpc).await.map_err(|error| error.to_string())
+    async fn vote(&self, rpc: VoteCall) -> Result<VoteResponse<TypeConfig>, String> {
+        // The metrics show a vote only once it is synced.
+        let own = self.raft.with_raft_state(|state| *state.vote_ref()).await.map_err(|error| error.to_string())?;
+        self.raft.vote(rpc.request(own)).await.map_err(|error| error.to_string())
     }
 
-    async fn pre_vote(&self, rpc: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
+    async fn pre_vote(&self, rpc: VoteCall) -> Result<VoteResponse<TypeConfig>, String> {
         // openraft has a check of its own, but `Elections` ends the leader's lease when the leader is silent, which
         // turns that check off for the rest of the term.
-        let state = self.raft.server_metrics().borrow_watched().state;
+        let (state, own) = {
+            let metrics = self.raft.server_metrics();
+            let metrics = metrics.borrow_watched();
+            (metrics.state, metrics.vote)
+        };
         if !state.is_leader() && !self.leader_contact.time_left().is_zero() {
             return Err("this node still hears its leader".to_owned());
         }
-        self.raft.pre_vote(rpc).await.map_err(|error| error.to_string())
+        self.raft.pre_vote(rpc.request(own)).await.map_err(|error| error.to_string())
     }
 
     async fn install_snapshot(&self, vote: Vote, snapshot: Snapshot) -> Result<SnapshotResponse<TypeConfig>, String> {

@@ -59,7 +59,7 @@ pub(crate) async fn start_raft(
 
 /// Waits until the metrics show the stored membership. They are blank until openraft's task has run once, so a
 /// restarted member would take itself for an empty node.
-async fn show_membership(raft: &Raft) -> Result<(), openraft::error::Fatal<TypeConfig>> {
+async fn show_membership(raft: &Raft) -> Result<(), openraft::errors::Fatal<TypeConfig>> {
     let is_member = |state: &openraft::RaftState<TypeConfig>| has_members(state.membership_state.effective());
     if !raft.with_raft_state(is_member).await? {
         return Ok(());
@@ -67,7 +67,7 @@ async fn show_membership(raft: &Raft) -> Result<(), openraft::error::Fatal<TypeC
     let mut metrics = raft.server_metrics();
     while !has_members(&metrics.borrow_watched().membership_config) {
         if metrics.changed().await.is_err() {
-            return Err(openraft::error::Fatal::Stopped);
+            return Err(openraft::errors::Fatal::Stopped);
         }
     }
     Ok(())

@@ -4,7 +4,7 @@ use std::future::Future;
 
 use lockstead_core::NodeId;
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::error::Fatal;
+use openraft::errors::Fatal;
 use openraft::vote::RaftLeaderId as _;
 
 use super::raft::Raft;

@@ -87,8 +87,8 @@ impl Health {
         verdict.leader == Some(self.node.id()) && self.own_trouble(verdict).is_some() && self.is_spared(verdict)
     }
 
-    /// Ends this node's term if the able voters answer now, and returns whether it did. A follower answers a heartbeat
-    /// only when its disk has caught up, so that is better evidence than its last report.
+    /// Ends this node's term if the able voters answer now, and returns whether it did. A follower whose disk hangs
+    /// answers no heartbeat, so that is better evidence than its last report.
     async fn give_way(&self, verdict: &Verdict) -> bool {
         let (raft, time_max) = (&self.node.raft, self.node.timing.answer());
         let Some(term) = Term::current(raft) else { return false };

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use lockstead_core::{Applied, LeaseTime};
 use openraft::ReadPolicy;
-use openraft::error::ClientWriteError;
+use openraft::errors::ClientWriteError;
 use openraft::impls::ProgressResponder;
 
 use crate::consensus::{Raft, TermEnd, last_quorum_ack};
@@ -134,7 +134,7 @@ fn verdict(response: &Result<EntryApplied, ClientWriteError<TypeConfig>>) -> Ver
 
 #[cfg(test)]
 mod tests {
-    use openraft::error::ForwardToLeader;
+    use openraft::errors::ForwardToLeader;
 
     use super::*;
 

@@ -7,7 +7,7 @@ use lockstead_api::{MemberAnswer, MemberChange, MemberRefusal, MemberRequest, Me
 use lockstead_core::NodeId;
 use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::Members;
@@ -279,10 +279,7 @@ impl Members {
         // A change may take two steps. It runs in a task of its own, so that it finishes even if the caller stops
         // waiting.
         let raft = self.node.raft.clone();
-        let made = self.node.tasks.spawn(async move {
-            let made = raft.change_membership(plan.change, plan.retain).await;
-            made.map(|_| turn)
-        });
+        let made = self.node.tasks.spawn(async move { plan.commit(&raft).await.map(|()| turn) });
         match timeout_at(ends, made).await {
             Ok(Ok(Ok(turn))) => Ok(turn),
             // The error is trusted only if the membership is unchanged. Otherwise the first of two steps may have been
@@ -332,6 +329,9 @@ fn answer_for_error(why: &RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -
             ChangeMembershipError::LearnerNotFound(missing) => MemberRefusal::UnknownNode(missing.node_id),
             ChangeMembershipError::EmptyMembership(_)
             | ChangeMembershipError::UnsupportedMembershipTransition(_)
+            | ChangeMembershipError::UnprovenReadWriteIntersection(_)
+            | ChangeMembershipError::WriteVoterWithoutReceiveLogs(_)
+            | ChangeMembershipError::UserDefined(_)
             | ChangeMembershipError::NodeMetadataChanged(_) => MemberRefusal::WouldLoseQuorum(why.to_string()),
         }),
         RaftError::APIError(ClientWriteError::PreconditionFailed(_) | ClientWriteError::LogEntryDiscarded(_))

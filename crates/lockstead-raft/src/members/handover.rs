@@ -116,9 +116,8 @@ impl Members {
         }
     }
 
-    /// openraft never gives a transfer up: the leader takes no writes until another voter is elected. If the successor
-    /// was the only other voter and has lost its vote since it was chosen, that would be for ever. So its vote is checked
-    /// once more, while no change of the membership can begin.
+    /// openraft would make even a learner the leader, and the successor may have lost its vote since it was chosen. So
+    /// that is checked once more, while no change of the membership can begin.
     async fn begin_transfer(&self, successor: NodeId, ends: Instant) -> Step<()> {
         let Ok(_turn) = timeout(TURN_TIME_MAX, self.turn.lock()).await else {
             return refuse(MemberRefusal::ChangeInProgress);

@@ -12,7 +12,7 @@
 //! - `upgrade` raises the cluster's level.
 //!
 //! Invariants:
-//! 1. Changes are made one at a time, through openraft's joint consensus. A new leader finishes a joint membership that
+//! 1. Changes are made one at a time, through joint consensus. A new leader finishes a joint membership that
 //!    was left behind before it changes anything else.
 //! 2. A change is refused unless the healthy voters that answer *now* are a quorum of the old and of the new
 //!    membership. An operator can force it only by giving the cluster's id.

@@ -1,17 +1,21 @@
 //! The translation of a request into a change for openraft, given the effective membership.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use lockstead_api::{MemberChange, MemberRefusal, MemberRequest};
 use lockstead_core::NodeId;
-use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver as _;
+use openraft::errors::{ClientWriteError, RaftError};
+use openraft::membership::RaftMembershipEdit as _;
+use openraft::raft::Precondition;
+use openraft::{ChangeMembers, EntryPayload};
 
 use super::Members;
 use super::change::{Step, refuse};
-use crate::consensus::{Voters, member};
+use crate::consensus::{Raft, Voters, member};
 use crate::node::Node;
-use crate::types::Member;
+use crate::types::{Member, Membership, TypeConfig};
 
 /// A change to ask openraft for, with what the quorum check needs to know about it.
 pub(super) struct Plan {
@@ -47,6 +51,27 @@ impl Plan {
             ChangeMembers::SetNodes(set) => format!("record the restart of {}", nodes(set)),
             other => other.to_string(),
         }
+    }
+
+    /// Commits the change. A change of the voters goes through a joint membership, although openraft would take one
+    /// voter in one step: so all releases change voters by one rule, and finish what another has begun.
+    pub(super) async fn commit(self, raft: &Raft) -> Result<(), RaftError<TypeConfig, ClientWriteError<TypeConfig>>> {
+        let current = Arc::clone(&raft.server_metrics().borrow_watched().membership_config);
+        let only_after = |last_membership_log_id| [Precondition::LastMembershipLogId { last_membership_log_id }];
+        let mut last = *current.log_id();
+        if let Some(joint) = self.joint_with(current.membership()) {
+            last = Some(raft.append_membership(joint, EntryPayload::Blank, only_after(last)).await?.log_id);
+        }
+        raft.change_membership_if(self.change, self.retain, only_after(last)).await.map(drop)
+    }
+
+    /// The joint membership that this change needs first. A change that openraft refuses needs none.
+    fn joint_with(&self, current: &Membership) -> Option<Membership> {
+        let goal = self.change.clone().apply(current, self.retain).ok()?;
+        let (before, after) = (current.get_joint_config(), goal.get_joint_config());
+        let nodes: BTreeMap<_, _> = current.nodes().map(|(id, member)| (*id, member.clone())).collect();
+        let changes_voters = before.last() != after.last() && goal.voter_ids().next().is_some();
+        changes_voters.then(|| Membership::new([&before[..], after].concat(), nodes).ok())?
     }
 
     /// Plans the second step of a change, from a joint membership to its new set of voters.

@@ -169,7 +169,7 @@ impl Node {
     pub(crate) async fn shutdown(&self) {
         self.draining.cancel();
         self.stopping.cancel();
-        if let Err(why) = self.raft.shutdown().await {
+        if let Err(why) = self.raft.try_shutdown().await {
             tracing::warn!(%why, "openraft did not stop cleanly");
         }
         self.machine.lock().feed.end_lock_log();

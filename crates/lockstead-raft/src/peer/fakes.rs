@@ -11,8 +11,7 @@ use lockstead_core::{
     NodeId, Op, Outcome, Token, Ttl,
 };
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteResponse,
 };
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, oneshot};
@@ -24,6 +23,7 @@ use super::frame::Connection;
 use super::hello::{Advertised, NodeCard, VERSION, Welcome};
 use super::server::{PeerServer, RaftPort};
 use super::starts::{Position, SeenStarts};
+use super::wire::VoteCall;
 use super::{Fitness, PeerAnswer, PeerCall, PeerService, lock};
 use crate::host::{Host, Socket};
 use crate::types::{LogId, Member, Snapshot, TypeConfig, Vote};
@@ -300,7 +300,7 @@ pub(super) struct FakeRaft {
 }
 
 impl FakeRaft {
-    fn answer_vote(&self, kind: &'static str, rpc: &VoteRequest<TypeConfig>) -> VoteResponse<TypeConfig> {
+    fn answer_vote(&self, kind: &'static str, rpc: &VoteCall) -> VoteResponse<TypeConfig> {
         lock(&self.votes_asked).push(kind);
         VoteResponse::new(rpc.vote, None, kind == "vote")
     }
@@ -311,16 +311,16 @@ impl RaftPort for FakeRaft {
         !self.no_votes
     }
 
-    async fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> Result<AppendEntriesResponse<TypeConfig>, String> {
+    async fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> Result<AppendResult<TypeConfig>, String> {
         lock(&self.appended).push(rpc.entries.last().map(|entry| entry.log_id));
-        Ok(AppendEntriesResponse::Success)
+        Ok(Ok(rpc.last_log_id()))
     }
 
-    async fn vote(&self, rpc: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
+    async fn vote(&self, rpc: VoteCall) -> Result<VoteResponse<TypeConfig>, String> {
         Ok(self.answer_vote("vote", &rpc))
     }
 
-    async fn pre_vote(&self, rpc: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
+    async fn pre_vote(&self, rpc: VoteCall) -> Result<VoteResponse<TypeConfig>, String> {
         Ok(self.answer_vote("pre-vote", &rpc))
     }
 

@@ -15,8 +15,7 @@ use lockstead_core::{
 };
 use openraft::EntryPayload;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -26,7 +25,7 @@ use super::calls::{Fitness, PeerAnswer, PeerCall, Restated, SentCall};
 use super::frame::{append_frame, decode};
 use super::hello::{Advertised, Hello, HelloAnswer, NodeCard, Purpose, RefusedWhy, Welcome};
 use super::starts::Position;
-use super::wire::{RaftAnswer, RaftCall, SnapshotCall};
+use super::wire::{AppendAnswer, RaftAnswer, RaftCall, SnapshotCall};
 use crate::mutations::check_mutations;
 use crate::store::first_snapshot;
 use crate::types::{BatchBytes, Entry, LogId, Member, Vote};
@@ -160,10 +159,10 @@ fn calls_of_raft_lie_in_these_bytes() {
     let entries = format!("02 {LOG_ID} 00 {LOG_ID} 01 05 6661637473");
     check(&(7_u64, RaftCall::Append(append)), &format!("07 00 {VOTE} 01 {LOG_ID} {entries} 01 {LOG_ID}"));
     let asked = || VoteRequest::new(Vote::new(3, 2), Some(log_id()));
-    check(&(7_u64, RaftCall::Vote(asked())), &format!("07 01 03 0102 00 01 {LOG_ID} 00"));
-    check(&(7_u64, RaftCall::PreVote(asked())), &format!("07 02 03 0102 00 01 {LOG_ID} 00"));
-    let handed_over = VoteRequest { leadership_transfer: true, ..asked() };
-    check(&(7_u64, RaftCall::Vote(handed_over)), &format!("07 01 03 0102 00 01 {LOG_ID} 01"));
+    check(&(7_u64, RaftCall::Vote(asked().into())), &format!("07 01 03 0102 00 01 {LOG_ID} 00"));
+    check(&(7_u64, RaftCall::PreVote(asked().into())), &format!("07 02 03 0102 00 01 {LOG_ID} 00"));
+    let handed_over = VoteRequest { leadership_transfer_from: Some(Vote::new_committed(2, 1)), ..asked() };
+    check(&(7_u64, RaftCall::Vote(handed_over.into())), &format!("07 01 03 0102 00 01 {LOG_ID} 01"));
     let snapshot = first_snapshot(lockstead_core::Residue::default(), 2, member());
     let call = SnapshotCall { vote: vote(), meta: snapshot.meta, data: b"data".to_vec() };
     // The label and the membership's log id, its one set of one voter, its one node; a text that openraft leaves empty.
@@ -178,10 +177,10 @@ fn answers_of_raft_lie_in_these_bytes() {
     let check = |answer: RaftAnswer, body: &str| {
         check_equal(&(7_u64, Ok::<_, String>(answer)), &format!("07 00 {body}"));
     };
-    check(RaftAnswer::Append(AppendEntriesResponse::Success), "00 00");
-    check(RaftAnswer::Append(AppendEntriesResponse::PartialSuccess(Some(log_id()))), &format!("00 01 01 {LOG_ID}"));
-    check(RaftAnswer::Append(AppendEntriesResponse::Conflict), "00 02");
-    check(RaftAnswer::Append(AppendEntriesResponse::HigherVote(vote())), &format!("00 03 {VOTE}"));
+    check(RaftAnswer::Append(AppendAnswer::Success), "00 00");
+    check(RaftAnswer::Append(AppendAnswer::PartialSuccess(Some(log_id()))), &format!("00 01 01 {LOG_ID}"));
+    check(RaftAnswer::Append(AppendAnswer::Conflict), "00 02");
+    check(RaftAnswer::Append(AppendAnswer::HigherVote(vote())), &format!("00 03 {VOTE}"));
     let voted = || VoteResponse::new(vote(), Some(log_id()), true);
     check(RaftAnswer::Vote(voted()), &format!("01 {VOTE} 01 01 {LOG_ID}"));
     check(RaftAnswer::PreVote(voted()), &format!("02 {VOTE} 01 01 {LOG_ID}"));

@@ -10,9 +10,7 @@
 //! An append or a snapshot has no time limit as a whole, because a thin link may need minutes for it. It fails when the
 //! target has reported no progress for a while.
 //!
-//! openraft keeps a network for as long as its node leads, so where the target is reached is looked up at each call.
-//! What is connected elsewhere is left: a member that was moved is away until it is where it shall be, and counts as
-//! that.
+//! openraft makes new networks when the membership changes what it says of a node, such as its address.
 
 mod appends;
 
@@ -32,62 +30,51 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    VoteResponse,
 };
 use tokio::time::{Instant, timeout};
 
 use self::appends::AppendStream;
-pub(crate) use self::appends::Appends;
 use super::dial::{DialError, Dialer};
 use super::frame::{Connection, malformed};
 use super::hello::Purpose;
 use super::starts::{Position, lock};
-use super::wire::{PROGRESS, RaftAnswer, RaftCall, SnapshotCall};
-use crate::store::Appended;
+use super::wire::{AppendAnswer, PROGRESS, RaftAnswer, RaftCall, SnapshotCall};
 use crate::types::{LogId, Member, Snapshot, SnapshotData, TypeConfig, Vote};
 
 /// The least time that a snapshot may go without progress. A target below level 3 reports none, so this has to cover its
 /// write and its sync.
 const SNAPSHOT_TIME_MIN: Duration = Duration::from_secs(5);
+/// The least time that an append may go without progress. Heartbeats, which tell whether the follower lives, go over
+/// another connection.
+const APPEND_TIME_MIN: Duration = Duration::from_secs(2);
 const BACKOFF: Duration = Duration::from_millis(50);
 /// A connection that nobody used for longer may be dead without a sign.
 const UNUSED_MAX: Duration = Duration::from_secs(5);
 
-/// What the membership in force says of a node.
-type LookUp = dyn Fn(NodeId) -> Option<Member> + Send + Sync;
 /// Waits until a node may get Raft calls.
 type Admission = dyn Fn(NodeId) -> BoxFuture<'static, ()> + Send + Sync;
 
-/// Makes the networks of one node. All clones look in one membership.
+/// Makes the networks of one node. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct PeerNetworkFactory {
     dialer: Dialer,
-    appended: Appended,
-    /// Stands between openraft and each stream of appends.
-    source: fn(Appends) -> Appends,
-    look_up: Arc<OnceLock<Box<LookUp>>>,
     admission: Arc<OnceLock<Box<Admission>>>,
-    /// What the networks made before have left, and when.
-    left: Arc<Mutex<BTreeMap<NodeId, (Instant, PeerConnection)>>>,
+    left: Arc<Mutex<BTreeMap<NodeId, LeftConnection>>>,
+}
+
+/// What a network has left to the next one for the same member.
+struct LeftConnection {
+    since: Instant,
+    member: Member,
+    connection: PeerConnection,
 }
 
 impl PeerNetworkFactory {
-    /// Networks that dial in the name of this node, whose log reports to `appended`.
-    pub(crate) fn new(dialer: Dialer, appended: Appended) -> Self {
-        let (look_up, admission, left) = Default::default();
-        Self { dialer, appended, source: |appends| appends, look_up, admission, left }
-    }
-
-    /// Networks that take their appends from openraft through `source`.
-    pub(crate) fn with_source(self, source: fn(Appends) -> Appends) -> Self {
-        Self { source, ..self }
-    }
-
-    /// From now on the networks made and to be made dial whom `look_up` names; only the first call counts. Without it,
-    /// or for a node that it does not know, they dial whom they were made for.
-    pub(crate) fn look_members_up(&self, look_up: impl Fn(NodeId) -> Option<Member> + Send + Sync + 'static) {
-        self.look_up.get_or_init(|| Box::new(look_up));
+    /// Networks that dial in the name of this node.
+    pub(crate) fn new(dialer: Dialer) -> Self {
+        Self { dialer, admission: Arc::default(), left: Arc::default() }
     }
 
     /// From now on a node is dialed only once `admission` has ended for it; only the first call counts.
@@ -95,26 +82,22 @@ impl PeerNetworkFactory {
         self.admission.get_or_init(|| Box::new(admission));
     }
 
-    fn in_force(&self, target: NodeId) -> Option<Member> {
-        self.look_up.get().and_then(|look_up| look_up(target))
-    }
-
-    /// What the network before has left, unless that was long ago.
-    fn left(&self, target: NodeId) -> PeerConnection {
+    /// What the network before has left, unless that was long ago or the member has changed.
+    fn left(&self, target: NodeId, member: &Member) -> PeerConnection {
         let left = lock(&self.left).remove(&target);
-        left.filter(|(since, _)| since.elapsed() < UNUSED_MAX).map(|(_, connection)| connection).unwrap_or_default()
+        let left = left.filter(|left| left.since.elapsed() < UNUSED_MAX && left.member == *member);
+        left.map(|left| left.connection).unwrap_or_default()
     }
 
-    fn dial(&self, target: NodeId, to: (String, Member)) -> Dialing {
-        let (dialer, member) = (self.dialer.clone(), to.1.clone());
+    fn dial(&self, target: NodeId, member: Member) -> Dialing {
+        let dialer = self.dialer.clone();
         let admitted = self.admission.get().map(|admission| admission(target));
-        let opened = async move {
+        Mutex::new(Box::pin(async move {
             if let Some(admitted) = admitted {
                 timeout(dialer.dial_time_max(), admitted).await.map_err(io::Error::from)?;
             }
             dialer.dial(target, &member, Purpose::Raft, dialer.dial_time_max()).await
-        };
-        Dialing { to, opened: Mutex::new(Box::pin(opened)) }
+        }))
     }
 }
 
@@ -125,11 +108,19 @@ impl RaftNetworkFactory<TypeConfig> for PeerNetworkFactory {
         PeerNetwork {
             factory: self.clone(),
             target,
-            made_for: node.clone(),
+            member: node.clone(),
             connection: PeerConnection::default(),
             calls: 0,
             append_bytes: self.dialer.bounds().first_append_bytes,
+            silence_min: APPEND_TIME_MIN,
         }
+    }
+
+    /// openraft sends no heartbeat before the last one has ended, so one that is lost must end in time.
+    async fn new_heartbeat_client(&mut self, target: NodeId, node: &Member) -> PeerNetwork {
+        let mut network = self.new_client(target, node).await;
+        network.silence_min = Duration::ZERO;
+        network
     }
 }
 
@@ -137,28 +128,24 @@ impl RaftNetworkFactory<TypeConfig> for PeerNetworkFactory {
 pub(crate) struct PeerNetwork {
     factory: PeerNetworkFactory,
     target: NodeId,
-    /// What the membership said of the target when this was made.
-    made_for: Member,
+    member: Member,
     connection: PeerConnection,
     calls: u64,
     /// Entries beyond these bytes are left to the next append.
     append_bytes: usize,
+    /// An append may go without progress for this long, even if openraft's timeout is shorter.
+    silence_min: Duration,
 }
 
 /// A connection to a member, open or being opened.
 #[derive(Default)]
 struct PeerConnection {
-    /// Where it goes, and itself.
-    open: Option<(String, Connection)>,
+    open: Option<Connection>,
     dialing: Option<Dialing>,
 }
 
-/// A connection to a member that is being opened.
-struct Dialing {
-    to: (String, Member),
-    /// Never locked: a future that is [`Send`] alone may be part of what is [`Sync`] there.
-    opened: Mutex<BoxFuture<'static, Result<Connection, DialError>>>,
-}
+/// A connection that is being opened. It is never locked: the mutex only makes the future [`Sync`].
+type Dialing = Mutex<BoxFuture<'static, Result<Connection, DialError>>>;
 
 /// Why a call has no answer.
 enum CallError {
@@ -185,7 +172,7 @@ impl PeerNetwork {
 
     /// Waits for as long as the target reports progress at least once in `silence_max`.
     async fn call_patiently(&mut self, call: RaftCall, silence_max: Duration) -> Result<RaftAnswer, CallError> {
-        let (address, mut connection) = self.take_connection().await.map_err(CallError::Dial)?;
+        let mut connection = self.take_connection().await.map_err(CallError::Dial)?;
         self.calls += 1;
         let promise = Acknowledged::of(&call);
         let peer = connection.peer().cloned();
@@ -195,7 +182,7 @@ impl PeerNetwork {
         // What an overtaken process says does not count any more, also if it came in the same moment.
         let answered = answered.filter(|_| !overtaken.is_cancelled()).unwrap_or_else(|| Err(is_overtaken()));
         let answered = answered.map_err(CallError::Lost)?;
-        self.connection.open = Some((address, connection));
+        self.connection.open = Some(connection);
         if let (Some(peer), Ok(answer)) = (&peer, &answered)
             && let Some(position) = promise.kept_by(answer)
         {
@@ -208,38 +195,24 @@ impl PeerNetwork {
     fn leave(&mut self) {
         let connection = mem::take(&mut self.connection);
         if !connection.is_none() {
-            lock(&self.factory.left).insert(self.target, (Instant::now(), connection));
+            let left = LeftConnection { since: Instant::now(), member: self.member.clone(), connection };
+            lock(&self.factory.left).insert(self.target, left);
         }
     }
 
-    /// The address at which the target is dialed now, and its record in the membership.
-    fn whereabouts(&self) -> (String, Member) {
-        let member = self.factory.in_force(self.target).unwrap_or_else(|| self.made_for.clone());
-        (self.factory.dialer.address(self.target, &member).to_owned(), member)
-    }
-
-    async fn take_connection(&mut self) -> Result<(String, Connection), DialError> {
-        let (address, member) = self.whereabouts();
-        if self.connection.is_none() {
-            self.connection = self.factory.left(self.target);
+    /// Takes the open connection, or goes on with the dialing that an earlier call began.
+    async fn take_connection(&mut self) -> Result<Connection, DialError> {
+        let Self { factory, target, member, connection, .. } = self;
+        if connection.is_none() {
+            *connection = factory.left(*target, member);
         }
-        let is_overtaken =
-            |connection: &Connection| connection.peer().is_some_and(|peer| peer.overtaken().is_cancelled());
-        match self.connection.open.take() {
-            Some((there, connection)) if there == address && !is_overtaken(&connection) => Ok((there, connection)),
-            _ => {
-                let connection = self.dialed((address.clone(), member)).await?;
-                Ok((address, connection))
-            }
+        let is_current = |open: &Connection| open.peer().is_none_or(|peer| !peer.overtaken().is_cancelled());
+        if let Some(open) = connection.open.take().filter(is_current) {
+            return Ok(open);
         }
-    }
-
-    /// Goes on with what an earlier call began, if it was to the same.
-    async fn dialed(&mut self, to: (String, Member)) -> Result<Connection, DialError> {
-        let begun = self.connection.dialing.take().filter(|dialing| dialing.to == to);
-        let dialing = self.connection.dialing.insert(begun.unwrap_or_else(|| self.factory.dial(self.target, to)));
-        let dialed = dialing.opened.get_mut().unwrap_or_else(PoisonError::into_inner).await;
-        self.connection.dialing = None;
+        let dialing = connection.dialing.get_or_insert_with(|| factory.dial(*target, member.clone()));
+        let dialed = dialing.get_mut().unwrap_or_else(PoisonError::into_inner).await;
+        connection.dialing = None;
         dialed
     }
 }
@@ -278,8 +251,7 @@ impl Acknowledged {
 
     fn kept_by(&self, answer: &RaftAnswer) -> Option<Position> {
         let last_log = match answer {
-            RaftAnswer::Append(AppendEntriesResponse::Success) => self.last_log,
-            RaftAnswer::Append(AppendEntriesResponse::PartialSuccess(last_log)) => *last_log,
+            RaftAnswer::Append(AppendAnswer::Success) => self.last_log,
             RaftAnswer::Snapshot(response) if response.vote == self.vote => self.last_log,
             RaftAnswer::Vote(response) if response.vote_granted => None,
             _ => return None,
@@ -318,8 +290,12 @@ impl From<CallError> for RPCError<TypeConfig> {
     }
 }
 
+fn unfit(answer: &RaftAnswer) -> String {
+    format!("an answer that does not fit its call: {answer:?}")
+}
+
 fn unexpected(answer: &RaftAnswer) -> RPCError<TypeConfig> {
-    RPCError::Unreachable(Unreachable::from_string(format!("an answer to another kind of call: {answer:?}")))
+    CallError::Remote(unfit(answer)).into()
 }
 
 impl RaftNetworkV2<TypeConfig> for PeerNetwork {
@@ -330,11 +306,10 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.call(RaftCall::Append(rpc), option.hard_ttl()).await? {
-            RaftAnswer::Append(response) => Ok(response),
-            other => Err(unexpected(&other)),
-        }
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
+        let (prev, last) = (rpc.prev_log_id, rpc.last_log_id());
+        let answer = self.call(RaftCall::Append(rpc), option.hard_ttl()).await?;
+        answer.of_append(prev, last).ok_or_else(|| unexpected(&answer))
     }
 
     fn stream_append<S>(
@@ -343,13 +318,12 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         option: RPCOption,
     ) -> BoxFuture<
         '_,
-        Result<BoxStream<'_, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>, RPCError<TypeConfig>>,
+        Result<BoxStream<'_, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>, RPCError<TypeConfig>>,
     >
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        let appends = (self.factory.source)(Box::pin(input));
-        Box::pin(async move { Ok(AppendStream::new(self, appends, &option).answers()) })
+        Box::pin(async move { Ok(AppendStream::new(self, Box::pin(input), &option).answers()) })
     }
 
     async fn vote(
@@ -357,7 +331,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.last_call(RaftCall::Vote(rpc), option.hard_ttl()).await? {
+        match self.last_call(RaftCall::Vote(rpc.into()), option.hard_ttl()).await? {
             RaftAnswer::Vote(response) => Ok(response),
             other => Err(unexpected(&other)),
         }
@@ -368,7 +342,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.last_call(RaftCall::PreVote(rpc), option.hard_ttl()).await? {
+        match self.last_call(RaftCall::PreVote(rpc.into()), option.hard_ttl()).await? {
             RaftAnswer::PreVote(response) => Ok(response),
             other => Err(unexpected(&other)),
         }

@@ -20,12 +20,8 @@ use crate::types::{BatchBytes, CommittedLeaderId, Entry, Membership};
 pub(super) const HOME: ClusterId = ClusterId(7);
 const TTL: Duration = Duration::from_secs(5);
 
-fn factory_of(dialer: Dialer) -> PeerNetworkFactory {
-    PeerNetworkFactory::new(dialer, Appended::default())
-}
-
 pub(super) async fn network(member: &Member) -> PeerNetwork {
-    factory_of(dialer(2, Some(HOME))).new_client(1, member).await
+    PeerNetworkFactory::new(dialer(2, Some(HOME))).new_client(1, member).await
 }
 
 pub(super) fn option() -> RPCOption {
@@ -76,7 +72,7 @@ async fn each_kind_of_call_reaches_its_own_method() {
     assert!(network.vote(vote_request(), option()).await.unwrap().vote_granted);
     assert!(!network.pre_vote(vote_request(), option()).await.unwrap().vote_granted);
     assert_eq!(network.transfer_leader(transfer, option()).await.unwrap(), Ok(()));
-    assert!(network.append_entries(append_of(&[10, 20]), option()).await.unwrap().is_success());
+    assert!(network.append_entries(append_of(&[10, 20]), option()).await.unwrap().is_ok());
     let never = std::future::pending();
     assert_eq!(network.full_snapshot(vote(), snapshot(), never, option()).await.unwrap().vote, vote());
     assert_eq!(*lock(&raft.votes_asked), ["vote", "pre-vote", "transfer"]);
@@ -96,7 +92,7 @@ async fn a_node_that_may_not_vote_is_not_even_asked() {
     check(network.vote(vote_request(), option()).await.unwrap_err());
     check(network.pre_vote(vote_request(), option()).await.unwrap_err());
     check(network.transfer_leader(transfer, option()).await.unwrap_err());
-    assert!(network.append_entries(append_of(&[10]), option()).await.unwrap().is_success());
+    assert!(network.append_entries(append_of(&[10]), option()).await.unwrap().is_ok());
     assert!(lock(&raft.votes_asked).is_empty());
 }
 
@@ -126,7 +122,7 @@ async fn who_the_own_membership_does_not_list_yet_is_heard() {
     let raft = FakeRaft::default();
     let node = serve_raft(FakeNode::new(1, Some(HOME)).with_member(1).with_member(3), raft.clone()).await;
     let mut network = network(&node.member).await;
-    assert!(network.append_entries(append_of(&[10]), option()).await.unwrap().is_success());
+    assert!(network.append_entries(append_of(&[10]), option()).await.unwrap().is_ok());
     assert!(network.vote(vote_request(), option()).await.unwrap().vote_granted);
     assert_eq!((&lock(&raft.appended)[..], &lock(&raft.votes_asked)[..]), (&[Some(log_id(1))][..], &["vote"][..]));
 }
@@ -148,7 +144,7 @@ async fn what_could_not_be_applied_is_refused_before_it_is_appended() {
     let unreadable = Snapshot { snapshot: vec![1, 2, 3], ..snapshot() };
     check_refused(network.full_snapshot(vote(), unreadable, std::future::pending(), option()).await, "a snapshot: ");
     assert!(lock(&raft.appended).is_empty() && lock(&raft.installed).is_empty());
-    assert!(network.append_entries(append_of(&[10]), option()).await.unwrap().is_success(), "it goes on");
+    assert!(network.append_entries(append_of(&[10]), option()).await.unwrap().is_ok(), "it goes on");
 }
 
 #[tokio::test]
@@ -225,7 +221,7 @@ async fn a_call_that_ends_before_the_hello_leaves_the_dialing_to_the_next_one() 
 async fn a_network_goes_on_with_the_connection_of_the_one_before() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let member = member_at(1, listener.local_addr().unwrap());
-    let mut factory = factory_of(dialer(2, Some(HOME)));
+    let mut factory = PeerNetworkFactory::new(dialer(2, Some(HOME)));
     let mut before = factory.new_client(1, &member).await;
     let (answered, mut connection) = tokio::join!(within(before.vote(vote_request(), option())), async {
         let mut connection = accept(&listener).await;
@@ -287,7 +283,7 @@ async fn what_an_overtaken_process_answers_does_not_count() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let member = member_at(1, listener.local_addr().unwrap());
     let dialer = dialer(2, Some(HOME));
-    let mut network = factory_of(dialer.clone()).new_client(1, &member).await;
+    let mut network = PeerNetworkFactory::new(dialer.clone()).new_client(1, &member).await;
     let (answered, _open) = tokio::join!(within(network.vote(vote_request(), option())), async {
         let mut connection = accept(&listener).await;
         let (number, call): (u64, RaftCall) = connection.receive().await.unwrap();
@@ -305,49 +301,42 @@ async fn what_an_overtaken_process_answers_does_not_count() {
 async fn what_was_acknowledged_is_remembered_against_a_later_start() {
     let node = serve_raft(FakeNode::new(1, Some(HOME)), FakeRaft::default()).await;
     let dialer = dialer(2, Some(HOME));
-    let mut network = factory_of(dialer.clone()).new_client(1, &node.member).await;
+    let mut network = PeerNetworkFactory::new(dialer.clone()).new_client(1, &node.member).await;
     let judge = |opened| dialer.seen_starts().judge(NodeCard { opened, ..later_start(1) }, None).is_ok();
     let empty = Position::default();
     network.pre_vote(vote_request(), option()).await.unwrap();
     assert!(judge(empty), "a pre-vote promises nothing");
     network.vote(vote_request(), option()).await.unwrap();
     assert!(!judge(empty) && judge(Position::new(Some(&vote()), None)));
-    network.append_entries(append_of(&[10, 20]), option()).await.unwrap();
+    network.append_entries(append_of(&[10, 20]), option()).await.unwrap().unwrap();
     assert!(!judge(Position::new(Some(&vote()), Some(&log_id(1)))));
     assert!(judge(Position::new(Some(&vote()), Some(&log_id(2)))));
 }
 
 #[tokio::test]
-async fn each_call_goes_where_the_membership_in_force_says() {
+async fn a_member_that_has_moved_is_not_called_over_its_old_connection() {
     let (old, new) = (FakeRaft::default(), FakeRaft::default());
     let before = serve_raft(FakeNode::new(1, Some(HOME)), old.clone()).await;
     let after = serve_raft(FakeNode::new(1, Some(HOME)), new.clone()).await;
-    let mut factory = factory_of(dialer(2, Some(HOME)));
-    let mut network = factory.new_client(1, &before.member).await;
-    network.vote(vote_request(), option()).await.unwrap();
-    let moved = after.member.clone();
-    factory.look_members_up(move |node_id| (node_id == 1).then(|| moved.clone()));
-    network.pre_vote(vote_request(), option()).await.unwrap();
-    network.vote(vote_request(), option()).await.unwrap();
-    assert_eq!((&lock(&old.votes_asked)[..], &lock(&new.votes_asked)[..]), (&["vote"][..], &["pre-vote", "vote"][..]));
-}
-
-#[tokio::test]
-async fn whom_the_membership_does_not_name_is_dialed_where_openraft_says() {
-    let node = serve_raft(FakeNode::new(1, Some(HOME)), FakeRaft::default()).await;
-    let mut factory = factory_of(dialer(2, Some(HOME)));
-    factory.look_members_up(|_| None);
-    assert!(factory.new_client(1, &node.member).await.vote(vote_request(), option()).await.unwrap().vote_granted);
+    let mut factory = PeerNetworkFactory::new(dialer(2, Some(HOME)));
+    factory.new_client(1, &before.member).await.vote(vote_request(), option()).await.unwrap();
+    factory.new_client(1, &after.member).await.pre_vote(vote_request(), option()).await.unwrap();
+    assert_eq!((&lock(&old.votes_asked)[..], &lock(&new.votes_asked)[..]), (&["vote"][..], &["pre-vote"][..]));
 }
 
 #[tokio::test]
 async fn a_route_goes_before_the_membership_in_force() {
     let node = serve_raft(FakeNode::new(1, Some(HOME)), FakeRaft::default()).await;
     let routes = BTreeMap::from([(1, node.address())]);
-    let mut factory =
-        factory_of(Dialer::new(Host::real(), card(2), || Some(HOME), routes, |_, _| (), Duration::ZERO, None));
+    let mut factory = PeerNetworkFactory::new(Dialer::new(
+        Host::real(),
+        card(2),
+        || Some(HOME),
+        routes,
+        |_, _| (),
+        Duration::ZERO,
+        None,
+    ));
     let nobody = Member { peer: "127.0.0.1:1".to_owned(), ..node.member.clone() };
-    let elsewhere = nobody.clone();
-    factory.look_members_up(move |_| Some(elsewhere.clone()));
     assert!(factory.new_client(1, &nobody).await.vote(vote_request(), option()).await.unwrap().vote_granted);
 }

@@ -11,8 +11,7 @@ use futures::FutureExt as _;
 use lockstead_core::{Level, NodeId};
 use openraft::EntryPayload;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteResponse,
 };
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
@@ -25,7 +24,7 @@ use super::call_server::serve_calls;
 use super::frame::Connection;
 use super::hello::{Hello, HelloAnswer, Purpose, answer_hello};
 use super::starts::{PeerProcess, SeenStarts};
-use super::wire::{PROGRESS, RaftAnswer, RaftCall};
+use super::wire::{PROGRESS, RaftAnswer, RaftCall, VoteCall};
 use crate::host::{Listener, Socket};
 use crate::store::{check_entries, check_snapshot, entry_bytes};
 use crate::tls::Tls;
@@ -63,19 +62,13 @@ pub(crate) trait RaftPort: Clone + Send + Sync + 'static {
     fn append(
         &self,
         rpc: AppendEntriesRequest<TypeConfig>,
-    ) -> impl Future<Output = Result<AppendEntriesResponse<TypeConfig>, String>> + Send;
+    ) -> impl Future<Output = Result<AppendResult<TypeConfig>, String>> + Send;
 
     /// A vote; asked only while [`Self::may_vote`].
-    fn vote(
-        &self,
-        rpc: VoteRequest<TypeConfig>,
-    ) -> impl Future<Output = Result<VoteResponse<TypeConfig>, String>> + Send;
+    fn vote(&self, rpc: VoteCall) -> impl Future<Output = Result<VoteResponse<TypeConfig>, String>> + Send;
 
     /// Whether a vote would be granted; asked only while [`Self::may_vote`].
-    fn pre_vote(
-        &self,
-        rpc: VoteRequest<TypeConfig>,
-    ) -> impl Future<Output = Result<VoteResponse<TypeConfig>, String>> + Send;
+    fn pre_vote(&self, rpc: VoteCall) -> impl Future<Output = Result<VoteResponse<TypeConfig>, String>> + Send;
 
     /// Replace the whole state.
     fn install_snapshot(
@@ -332,7 +325,7 @@ fn level_of(call: &RaftCall) -> Level {
 
 async fn answer<R: RaftPort>(raft: &R, call: RaftCall) -> Result<RaftAnswer, String> {
     match call {
-        RaftCall::Append(rpc) => raft.append(rpc).await.map(RaftAnswer::Append),
+        RaftCall::Append(rpc) => raft.append(rpc).await.map(|result| RaftAnswer::Append(result.into())),
         RaftCall::Snapshot(call) => {
             let snapshot = Snapshot { meta: call.meta, snapshot: call.data };
             raft.install_snapshot(call.vote, snapshot).await.map(RaftAnswer::Snapshot)

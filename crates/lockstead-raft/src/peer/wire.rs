@@ -5,7 +5,7 @@
 //! pin the rest: transfers, and the votes, log ids and entries that the log stores too.
 
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
     VoteRequest, VoteResponse,
 };
 use serde::{Deserialize, Serialize};
@@ -16,8 +16,8 @@ use crate::types::{Entry, LogId, SnapshotData, SnapshotMeta, TypeConfig, Vote};
 #[derive(Serialize, Deserialize)]
 pub(super) enum RaftCall {
     Append(#[serde(with = "AppendCall")] AppendEntriesRequest<TypeConfig>),
-    Vote(#[serde(with = "VoteCall")] VoteRequest<TypeConfig>),
-    PreVote(#[serde(with = "VoteCall")] VoteRequest<TypeConfig>),
+    Vote(VoteCall),
+    PreVote(VoteCall),
     Snapshot(SnapshotCall),
     Transfer(TransferLeaderRequest<TypeConfig>),
 }
@@ -46,7 +46,7 @@ pub(super) struct SnapshotCall {
 /// The answer, by the kind of the call.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(super) enum RaftAnswer {
-    Append(#[serde(with = "AppendAnswer")] AppendEntriesResponse<TypeConfig>),
+    Append(AppendAnswer),
     Vote(#[serde(with = "VoteAnswer")] VoteResponse<TypeConfig>),
     PreVote(#[serde(with = "VoteAnswer")] VoteResponse<TypeConfig>),
     Snapshot(#[serde(with = "SnapshotAnswer")] SnapshotResponse<TypeConfig>),
@@ -68,22 +68,64 @@ struct AppendCall {
     leader_commit: Option<LogId>,
 }
 
+/// A request for a vote or a pre-vote.
 #[derive(Serialize, Deserialize)]
-#[serde(remote = "VoteRequest<TypeConfig>")]
-struct VoteCall {
-    vote: Vote,
+pub(crate) struct VoteCall {
+    pub(super) vote: Vote,
     last_log_id: Option<LogId>,
-    /// The leader has asked for this election, so its lease does not hold the vote back.
-    leadership_transfer: bool,
+    /// A leader has asked for this election, so its lease does not hold the vote back.
+    is_transfer: bool,
 }
 
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "AppendEntriesResponse<TypeConfig>")]
-enum AppendAnswer {
+impl From<VoteRequest<TypeConfig>> for VoteCall {
+    fn from(VoteRequest { vote, last_log_id, leadership_transfer_from }: VoteRequest<TypeConfig>) -> Self {
+        Self { vote, last_log_id, is_transfer: leadership_transfer_from.is_some() }
+    }
+}
+
+impl VoteCall {
+    /// The request to a node whose vote is `own`.
+    ///
+    /// The frame does not say which leader has asked for a transfer. It is that of the term before the candidate's, and
+    /// a term has only one.
+    pub(crate) fn request(self, own: Vote) -> VoteRequest<TypeConfig> {
+        let Self { vote, last_log_id, is_transfer } = self;
+        let has_asked = is_transfer && own.committed && vote.leader_id.term.checked_sub(1) == Some(own.leader_id.term);
+        VoteRequest { vote, last_log_id, leadership_transfer_from: has_asked.then_some(own) }
+    }
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(super) enum AppendAnswer {
     Success,
+    /// No release sends this.
     PartialSuccess(Option<LogId>),
     Conflict,
     HigherVote(Vote),
+}
+
+impl From<AppendResult<TypeConfig>> for AppendAnswer {
+    /// A follower takes all entries of an append, or none.
+    fn from(result: AppendResult<TypeConfig>) -> Self {
+        match result {
+            Ok(_) => Self::Success,
+            Err(AppendError::Conflict { log_id: _, hint: _ }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote),
+        }
+    }
+}
+
+impl RaftAnswer {
+    /// The result of an append of the entries after `prev` up to `last`, or `None` if this can't be its answer.
+    pub(super) fn of_append(&self, prev: Option<LogId>, last: Option<LogId>) -> Option<AppendResult<TypeConfig>> {
+        let Self::Append(answer) = self else { return None };
+        match answer {
+            AppendAnswer::Success => Some(Ok(last)),
+            AppendAnswer::PartialSuccess(_) => None,
+            AppendAnswer::Conflict => prev.map(|log_id| Err(AppendError::Conflict { log_id, hint: None })),
+            AppendAnswer::HigherVote(vote) => Some(Err(AppendError::HigherVote(*vote))),
+        }
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -125,5 +167,24 @@ mod snapshot_bytes {
             }
         }
         deserializer.deserialize_byte_buf(Bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_transfer_overrides_only_the_lease_of_the_leader_that_has_asked_for_it() {
+        let leader = Vote::new_committed(4, 1);
+        let asked_by = |from: Option<Vote>, own| {
+            let sent = VoteRequest { vote: Vote::new(5, 2), last_log_id: None, leadership_transfer_from: from };
+            VoteCall::from(sent).request(own).leadership_transfer_from
+        };
+        assert_eq!(asked_by(Some(leader), leader), Some(leader));
+        assert_eq!(asked_by(None, leader), None);
+        for other in [Vote::new_committed(3, 1), Vote::new_committed(5, 3), Vote::new(4, 3)] {
+            assert_eq!(asked_by(Some(leader), other), None, "{other}");
+        }
     }
 }

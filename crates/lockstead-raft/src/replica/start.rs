@@ -161,10 +161,7 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
     let dialer = dialer(&host, &config, &identity, card, move |by, verdict| judged.take_verdict(by, verdict));
     dialer.require(identity.marked());
     let timing = Timing { election: config.election() };
-    let mut network = PeerNetworkFactory::new(dialer.clone(), log.appended());
-    if let Some(bug) = bug {
-        network = bug.wrap_network(network);
-    }
+    let network = PeerNetworkFactory::new(dialer.clone());
     let settings = bug.map_or_else(|| raft_config(timing), |bug| bug.wrap_config(raft_config(timing)));
     let raft =
         start_raft(card.node_id, settings, host.entropy.u64(), network.clone(), log.clone(), machine.clone()).await;
@@ -178,7 +175,6 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
     });
     // openraft has now replayed what this node had applied before its start, so later events are new.
     machine.lock().feed.begin_lock_log(lock_log);
-    network.look_members_up(member_lookup(&raft));
     network.dial_after(admission(&raft));
     Ok(Node {
         links: CallLinks::new(dialer.clone(), tasks.clone(), stopping.clone()),
@@ -256,13 +252,14 @@ fn start_consensus(node: &Node) -> RaftHandle {
     node.spawn(elections.run());
     node.spawn(contacts.clone().keep_asking(raft.clone(), dialer.clone()));
     let (incarnation, start_point) = (node.card.incarnation, node.start_point.clone());
-    RaftHandle { raft: raft.clone(), incarnation, may_vote: may_vote.clone(), leader_contact, start_point }
-}
-
-/// Looks members up without holding on to `raft`, which owns the network that keeps this function.
-fn member_lookup(raft: &Raft) -> impl Fn(NodeId) -> Option<Member> + Send + Sync + 'static {
-    let metrics = raft.server_metrics();
-    move |node_id| metrics.borrow_watched().membership_config.membership().get_node(&node_id).cloned()
+    RaftHandle {
+        raft: raft.clone(),
+        log: node.log.clone(),
+        incarnation,
+        may_vote: may_vote.clone(),
+        leader_contact,
+        start_point,
+    }
 }
 
 /// Waits until a node votes, or its addition is committed. openraft would send the log to a new node at once. If the

@@ -14,7 +14,7 @@ use std::time::Duration;
 use lockstead_core::NodeId;
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::error::Fatal;
+use openraft::errors::Fatal;
 use tokio::time::{Instant, sleep};
 
 use super::Snapshots;

@@ -3,14 +3,13 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use openraft::EntryPayload;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
 
 use crate::types::{BatchBytes, Entry};
 
 /// The source of that news. Clones share it.
 #[derive(Clone, Default)]
 pub(crate) struct Appended {
-    last_index: watch::Sender<u64>,
     expected: Arc<Mutex<Option<ExpectedBatch>>>,
 }
 
@@ -29,14 +28,8 @@ impl Appended {
         appended
     }
 
-    /// Waits until the last append has ended after `index`. Cancel-safe.
-    pub(crate) async fn after(&self, index: u64) {
-        // The sender is part of `self`, so the wait can't fail.
-        let _ = self.last_index.subscribe().wait_for(|last| *last > index).await;
-    }
-
     /// Notes that these entries can be read from the log now.
-    pub(crate) fn note(&self, entries: &[Entry]) {
+    pub(super) fn note(&self, entries: &[Entry]) {
         let mut expected = self.expected.lock().unwrap_or_else(PoisonError::into_inner);
         let is_expected = |entry: &&Entry| match (&entry.payload, &*expected) {
             (EntryPayload::Normal(batch), Some(expected)) => Arc::ptr_eq(&batch.0, &expected.batch.0),
@@ -47,10 +40,6 @@ impl Appended {
         {
             // The proposer stops waiting when its term ends.
             let _ = expected.index.send(entry.log_id.index());
-        }
-        drop(expected);
-        if let Some(last) = entries.last() {
-            self.last_index.send_replace(last.log_id.index());
         }
     }
 }

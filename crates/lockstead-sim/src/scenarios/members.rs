@@ -65,6 +65,16 @@ fn a_promotion_whose_leader_dies_can_be_repeated() {
     check_half_done_change(4, |id| MemberChange::Promote { id }, |id| MemberChange::Promote { id });
 }
 
+/// The successor needs the vote of the leader, whose lease has not ended.
+#[test]
+fn one_of_two_voters_hands_over_at_once() {
+    play(Plan::plain(2), async |stage| {
+        let (leader, successor, term) = (stage.leader(), stage.followers()[0], stage.term());
+        let asked = operator::ask(&stage.world, leader, MemberChange::Lead { to: Some(successor as u64) });
+        assert_eq!(join(asked, stage.next_leader(term, 300)).await, (true, successor));
+    });
+}
+
 #[test]
 fn a_leader_does_not_wait_for_a_successor_that_has_just_lost_its_vote() {
     play(Plan { latency_ms: 15, ..Plan::plain(2) }, async |stage| {

@@ -5,6 +5,7 @@
 
 mod clocks;
 mod elections;
+mod hung_followers;
 mod members;
 mod requests;
 

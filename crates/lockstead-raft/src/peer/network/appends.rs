@@ -1,14 +1,9 @@
 //! The stream of appends to one follower. It sends an append without waiting for the answers to earlier ones.
 //!
 //! openraft notes the time at which it hands over each append. It takes an answer as a sign that the follower accepted
-//! this leader at that time, and confirms reads and advances lease time by it. But it matches answers by log id only. An
-//! append without entries has the log id of the append before it, so that one's answer would count with the later time.
-//! A deposed leader could then serve stale reads.
+//! this leader at the earliest such time for that log id, and confirms reads and advances lease time by it.
 //!
-//! Invariant: no success is reported while a later append with the same last log id is unanswered.
-//!
-//! Holding an answer back delays a commit. To make that rare, the stream takes an append from openraft only if all
-//! earlier ones are answered, or if the log has a new entry.
+//! Invariant: a success names the last log id that its own append has carried.
 
 use std::collections::VecDeque;
 use std::io;
@@ -20,18 +15,15 @@ use openraft::EntryPayload;
 use openraft::base::BoxStream;
 use openraft::errors::RPCError;
 use openraft::network::RPCOption;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use tokio::time::{Instant, sleep_until};
 
-use super::{Acknowledged, CallError, PeerNetwork, is_overtaken};
+use super::{Acknowledged, CallError, PeerNetwork, is_overtaken, unfit};
 use crate::host::Bounds;
 use crate::peer::frame::{Connection, malformed};
 use crate::peer::wire::{PROGRESS, RaftAnswer, RaftCall};
 use crate::types::{Entry, LogId, TypeConfig};
 
-/// The least time that an append may go without progress. Heartbeats, which tell whether the follower lives, go over
-/// another connection.
-const APPEND_TIME_MIN: Duration = Duration::from_secs(2);
 /// How much later a follower may hear how far the log is committed. Nobody waits for that: under load the next entries
 /// bring it.
 const COMMIT_NEWS_LATE_MAX: Duration = Duration::from_millis(10);
@@ -39,11 +31,11 @@ const COMMIT_NEWS_LATE_MAX: Duration = Duration::from_millis(10);
 const ENTRY_EXTRA_BYTES: usize = 256;
 
 type Append = AppendEntriesRequest<TypeConfig>;
-type Answer = StreamAppendResult<TypeConfig>;
+type Answer = AppendResult<TypeConfig>;
 type Frame = (u64, Result<RaftAnswer, String>);
 
 /// The appends that openraft has for one follower.
-pub(crate) type Appends = BoxStream<'static, Append>;
+type Appends = BoxStream<'static, Append>;
 
 pub(super) struct AppendStream<'a> {
     network: &'a mut PeerNetwork,
@@ -52,8 +44,8 @@ pub(super) struct AppendStream<'a> {
     /// An append without entries, and when it is sent. It only says how far the log is committed, so it is dropped if
     /// another follows in time.
     held: Option<(Append, Instant)>,
-    /// The connection and its address, while an append is unanswered. Otherwise the network has it.
-    open: Option<(String, Connection)>,
+    /// The connection, while an append is unanswered. Otherwise the network has it.
+    open: Option<Connection>,
     unanswered: VecDeque<Sent>,
     silence_max: Duration,
     /// When the follower last sent a frame, or was first expected to.
@@ -67,19 +59,17 @@ struct Sent {
     bytes: usize,
     /// Entries were left out because of their size.
     is_cut: bool,
-    /// A later append has the same last log id: see the invariant.
-    has_twin: bool,
 }
 
 impl<'a> AppendStream<'a> {
     pub(super) fn new(network: &'a mut PeerNetwork, appends: Appends, option: &RPCOption) -> Self {
         Self {
+            silence_max: option.hard_ttl().max(network.silence_min),
             network,
             appends: Some(appends),
             held: None,
             open: None,
             unanswered: VecDeque::new(),
-            silence_max: option.hard_ttl().max(APPEND_TIME_MIN),
             heard_at: Instant::now(),
         }
     }
@@ -99,13 +89,10 @@ impl<'a> AppendStream<'a> {
 
     async fn next_answer(&mut self) -> Result<Option<Answer>, CallError> {
         while self.appends.is_some() || self.held.is_some() || !self.unanswered.is_empty() {
-            let (has_room, sent_upto) = (self.has_room(), self.unanswered.back().map(|sent| sent.promise.last_log));
-            let (appended, appends) = (&self.network.factory.appended, self.appends.as_mut().filter(|_| has_room));
+            let has_room = self.has_room();
+            let appends = self.appends.as_mut().filter(|_| has_room);
             let next_append = async {
                 let Some(appends) = appends else { return std::future::pending().await };
-                if let Some(sent_upto) = sent_upto {
-                    appended.after(sent_upto.map_or(0, |log_id| log_id.index())).await;
-                }
                 appends.next().await
             };
             let send_held_at = self.held.as_ref().map(|(_, at)| *at);
@@ -132,7 +119,7 @@ impl<'a> AppendStream<'a> {
     /// Whether another append may be sent. A follower below level 3 syncs each append by itself, so it is faster with
     /// one large append per round trip.
     fn has_room(&self) -> bool {
-        self.open.as_ref().is_none_or(|(_, connection)| {
+        self.open.as_ref().is_none_or(|connection| {
             connection.level >= Level::THREE
                 && self.unanswered.len() < self.bounds().unanswered_appends
                 && self.unanswered.iter().map(|sent| sent.bytes).sum::<usize>() < self.bounds().append_bytes
@@ -142,9 +129,6 @@ impl<'a> AppendStream<'a> {
     async fn take_append(&mut self, append: Option<Append>) -> Result<(), CallError> {
         match append {
             Some(append) if append.entries.is_empty() => {
-                for sent in &mut self.unanswered {
-                    sent.has_twin |= sent.promise.last_log == append.prev_log_id;
-                }
                 self.held = Some((append, Instant::now() + COMMIT_NEWS_LATE_MAX));
                 Ok(())
             }
@@ -168,10 +152,7 @@ impl<'a> AppendStream<'a> {
     }
 
     async fn send(&mut self, mut append: Append) -> Result<(), CallError> {
-        let (_, connection) = match &mut self.open {
-            Some((address, _)) if *address != self.network.whereabouts().0 => {
-                return Err(CallError::Lost(io::Error::other("that node has moved")));
-            }
+        let connection = match &mut self.open {
             Some(open) => open,
             none => {
                 let open = self.network.take_connection().await.map_err(CallError::Dial)?;
@@ -188,7 +169,7 @@ impl<'a> AppendStream<'a> {
         let (number, prev_log_id) = (self.network.calls, append.prev_log_id);
         let (bytes, call) = (append.entries.iter().map(entry_bytes).sum(), RaftCall::Append(append));
         let promise = Acknowledged::of(&call);
-        self.unanswered.push_back(Sent { number, prev_log_id, promise, bytes, is_cut, has_twin: false });
+        self.unanswered.push_back(Sent { number, prev_log_id, promise, bytes, is_cut });
         connection.enqueue(&(number, call)).map_err(CallError::Lost)
     }
 
@@ -202,7 +183,7 @@ impl<'a> AppendStream<'a> {
         let Some(sent) = self.unanswered.pop_front_if(|sent| sent.number == number) else {
             return Err(CallError::Lost(malformed(format!("an answer to call {number}, which is not the next"))));
         };
-        let peer = self.open.as_ref().and_then(|(_, connection)| connection.peer().cloned());
+        let peer = self.open.as_ref().and_then(|connection| connection.peer().cloned());
         if self.unanswered.is_empty() {
             self.network.connection.open = self.open.take();
         }
@@ -210,23 +191,18 @@ impl<'a> AppendStream<'a> {
         if let (Some(peer), Some(position)) = (peer, sent.promise.kept_by(&answer)) {
             peer.acknowledged(position);
         }
-        match answer {
-            RaftAnswer::Append(AppendEntriesResponse::Success) if sent.has_twin => Ok(None),
-            // No release sends a partial success, and the appends after it would leave a gap.
-            RaftAnswer::Append(response) if !matches!(response, AppendEntriesResponse::PartialSuccess(_)) => {
-                if sent.is_cut && response.is_success() {
-                    self.network.append_bytes = (self.network.append_bytes * 2).min(self.bounds().append_bytes);
-                }
-                Ok(Some(response.into_stream_result(sent.prev_log_id, sent.promise.last_log)))
-            }
-            other => Err(CallError::Remote(format!("an answer to another kind of call: {other:?}"))),
+        let result = answer.of_append(sent.prev_log_id, sent.promise.last_log);
+        let result = result.ok_or_else(|| CallError::Remote(unfit(&answer)))?;
+        if sent.is_cut && result.is_ok() {
+            self.network.append_bytes = (self.network.append_bytes * 2).min(self.bounds().append_bytes);
         }
+        Ok(Some(result))
     }
 }
 
 /// Writes the appends of a connection until its next frame has come. Without a connection it waits for ever.
-async fn next_frame(open: Option<&mut (String, Connection)>, ends: Instant) -> io::Result<Frame> {
-    let Some((_, connection)) = open else { return std::future::pending().await };
+async fn next_frame(open: Option<&mut Connection>, ends: Instant) -> io::Result<Frame> {
+    let Some(connection) = open else { return std::future::pending().await };
     let overtaken = connection.peer().map(|peer| peer.overtaken().clone()).unwrap_or_default();
     let received = overtaken.run_until_cancelled(tokio::time::timeout_at(ends, connection.receive_and_send())).await;
     // What an overtaken process says does not count any more, also if it came in the same moment.

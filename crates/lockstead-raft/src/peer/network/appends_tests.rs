@@ -9,7 +9,7 @@ use crate::peer::PeerNetworkFactory;
 use crate::peer::fakes::{FakeNode, FakeRaft, card, dialer, member_at, serve_raft, welcome, within};
 use crate::peer::hello::{Hello, HelloAnswer, Purpose, Welcome};
 use crate::peer::lock;
-use crate::store::Appended;
+use crate::peer::wire::AppendAnswer;
 
 /// An append of the blank entries after `prev` up to `last`.
 fn append(prev: u64, last: u64) -> Append {
@@ -19,7 +19,6 @@ fn append(prev: u64, last: u64) -> Append {
 
 /// A stream of appends, whose leader and follower the test plays.
 struct Stream {
-    log: Appended,
     appends: mpsc::UnboundedSender<Append>,
     /// The index of each success that the stream reports.
     successes: mpsc::UnboundedReceiver<u64>,
@@ -28,9 +27,9 @@ struct Stream {
 
 impl Stream {
     async fn start() -> Self {
-        let (listener, log) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Appended::default());
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let member = member_at(1, listener.local_addr().unwrap());
-        let mut network = PeerNetworkFactory::new(dialer(2, Some(HOME)), log.clone()).new_client(1, &member).await;
+        let mut network = PeerNetworkFactory::new(dialer(2, Some(HOME))).new_client(1, &member).await;
         let ((appends, input), (reported, successes)) = (mpsc::unbounded(), mpsc::unbounded());
         tokio::spawn(async move {
             let mut answers = network.stream_append(input, option()).await.unwrap();
@@ -38,11 +37,10 @@ impl Stream {
                 reported.unbounded_send(matching.index()).unwrap();
             }
         });
-        Self { log, appends, successes, listener }
+        Self { appends, successes, listener }
     }
 
     fn offer(&self, prev: u64, last: u64) {
-        self.log.note(&append(prev, last).entries);
         self.appends.unbounded_send(append(prev, last)).unwrap();
     }
 
@@ -60,7 +58,7 @@ async fn receive(follower: &mut Connection) -> (u64, usize) {
 }
 
 async fn succeed(follower: &mut Connection, number: u64) {
-    let frame: Frame = (number, Ok(RaftAnswer::Append(AppendEntriesResponse::Success)));
+    let frame: Frame = (number, Ok(RaftAnswer::Append(AppendAnswer::Success)));
     follower.send(&frame).await.unwrap();
 }
 
@@ -77,38 +75,29 @@ async fn an_append_does_not_wait_for_the_answer_to_the_one_before() {
 }
 
 #[tokio::test]
-async fn an_append_without_entries_stays_with_openraft_until_the_one_before_is_answered() {
-    let mut stream = Stream::start().await;
-    stream.offer(0, 1);
-    stream.offer(1, 1);
-    let mut follower = accept(&stream.listener).await;
-    assert_eq!(receive(&mut follower).await, (1, 1));
-    succeed(&mut follower, 1).await;
-    assert_eq!(stream.success().await, Some(1));
-    assert_eq!(receive(&mut follower).await, (2, 0));
-}
-
-#[tokio::test]
-async fn an_old_answer_is_not_reported_if_it_would_count_for_a_later_append() {
-    let mut stream = Stream::start().await;
-    stream.offer(0, 1);
-    // The log has a new entry, but openraft first hands over the news of a commit.
-    stream.log.note(&append(1, 2).entries);
-    stream.offer(1, 1);
-    let mut follower = accept(&stream.listener).await;
-    assert_eq!([receive(&mut follower).await, receive(&mut follower).await], [(1, 1), (2, 0)]);
-    succeed(&mut follower, 1).await;
-    drop(follower);
-    assert_eq!(stream.success().await, None);
-}
-
-#[tokio::test]
 async fn an_append_without_entries_is_dropped_if_another_follows_at_once() {
     let stream = Stream::start().await;
     for (prev, last) in [(0, 0), (0, 0), (0, 2)] {
         stream.offer(prev, last);
     }
     assert_eq!(receive(&mut accept(&stream.listener).await).await, (1, 2));
+}
+
+#[tokio::test]
+async fn a_heartbeat_without_an_answer_ends_at_its_timeout() {
+    let (listener, time_max) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Duration::from_millis(1_125));
+    let member = member_at(1, listener.local_addr().unwrap());
+    let mut network = PeerNetworkFactory::new(dialer(2, Some(HOME))).new_heartbeat_client(1, &member).await;
+    let mut answers = network.stream_append(stream::iter([append(0, 0)]), RPCOption::new(time_max)).await.unwrap();
+    let silent_follower = async {
+        let mut follower = accept(&listener).await;
+        receive(&mut follower).await;
+        tokio::time::pause();
+        (follower, Instant::now())
+    };
+    let (answer, (_follower, since)) = tokio::join!(answers.next(), silent_follower);
+    assert!(matches!(answer, Some(Err(_))), "{answer:?}");
+    assert!(since.elapsed() <= time_max + Duration::from_millis(2), "{:?}", since.elapsed());
 }
 
 #[tokio::test]
@@ -137,7 +126,7 @@ async fn a_follower_merges_the_appends_that_have_arrived_and_continue_each_other
     leader.send_all((1_u64..).zip(appends.map(RaftCall::Append))).await.unwrap();
     for number in 1..=5 {
         let frame: Frame = within(leader.receive()).await.unwrap();
-        assert_eq!(frame, (number, Ok(RaftAnswer::Append(AppendEntriesResponse::Success))));
+        assert_eq!(frame, (number, Ok(RaftAnswer::Append(AppendAnswer::Success))));
     }
     assert_eq!(*lock(&raft.appended), [Some(log_id(3)), Some(log_id(9))]);
 }
