@@ -73,6 +73,12 @@ pub(crate) fn note(topic: Topic, text: String) {
     assert!(spins != Some(true), "a task spins, and never lets time pass");
 }
 
+/// Whether a line so far is like this.
+#[cfg(test)]
+pub(crate) fn has_line(is_so: impl Fn(&str) -> bool) -> bool {
+    with(|record| record.lines.iter().any(|line| is_so(&line.text))) == Some(true)
+}
+
 pub(crate) fn count(path: Rare) {
     with(|record| record.tally.count(path));
 }

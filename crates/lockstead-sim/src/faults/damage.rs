@@ -21,7 +21,7 @@ pub(crate) struct Damage {
 }
 
 /// The links from each of some machines to each of some others.
-pub(super) fn links(from: &[usize], to: &[usize]) -> Vec<(usize, usize)> {
+pub(crate) fn links(from: &[usize], to: &[usize]) -> Vec<(usize, usize)> {
     from.iter().flat_map(|from| to.iter().map(|to| (*from, *to))).filter(|(from, to)| from != to).collect()
 }
 

@@ -10,8 +10,7 @@ use std::time::Duration;
 use lockstead_raft::{Replica, sim};
 use tokio::task::JoinSet;
 
-pub(crate) use self::damage::Damage;
-use self::damage::links;
+pub(crate) use self::damage::{Damage, links};
 use crate::report::Topic;
 use crate::tally::Rare;
 use crate::trace::{count, note, now};

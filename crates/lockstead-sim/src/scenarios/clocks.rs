@@ -75,7 +75,7 @@ fn time_without_a_quorum_does_not_count_against_a_hold() {
             let killed = stage.kill(&stage.followers());
             sleep_ms(outage_ms).await;
             stage.heal(killed);
-            stage.until("all are ready again", 10_000, || (1..=3).all(|at| stage.is_ready(at))).await;
+            stage.until_all_ready(10_000).await;
             stage.renew(leader, &held).await;
         });
     }

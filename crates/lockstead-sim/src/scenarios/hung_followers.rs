@@ -3,6 +3,7 @@
 use lockstead_api::MemberChange;
 
 use super::*;
+use crate::faults::Damage;
 
 /// Hangs these disks, and sends a write that waits for them.
 async fn hang_with_a_write(stage: &Stage, machines: &[usize]) -> Damage {

@@ -38,9 +38,7 @@ fn check_half_done_change(nodes: usize, change: fn(NodeId) -> MemberChange, then
                 .until("the change is finished", 10_000, || stage.world.judge.lock().members().voters.len() == 1)
                 .await;
             stage.heal(down);
-            while !operator::ask(&stage.world, leader, then(id)).await {
-                sleep_ms(200).await;
-            }
+            stage.insist_on(leader, then(id)).await;
             let members = stage.world.judge.lock().members().clone();
             assert_eq!(members.voters[0].contains(&id), matches!(then(id), MemberChange::Promote { .. }));
             assert_eq!(members.all.contains(&id), !matches!(then(id), MemberChange::Remove { .. }));

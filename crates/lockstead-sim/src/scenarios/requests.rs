@@ -1,6 +1,9 @@
 //! Requests whose callers leave, or whose way to the leader breaks.
 
+use std::time::Duration;
+
 use futures::future::join;
+use lockstead_core::{Caller, Op, OwnerName};
 
 use super::*;
 
@@ -71,5 +74,48 @@ fn a_request_whose_link_breaks_after_it_was_sent_is_unknown_and_not_sent_again()
         let (outcome, ()) = join(stage.ask(Call::to(follower, 8_000), &stage.wish("a", 1_000, 3_000)), reset).await;
         assert_eq!(outcome, Err(Undecided::Unknown));
         stage.until_waiting("a", 0).await;
+    });
+}
+
+#[test]
+fn every_node_takes_every_request() {
+    play(Plan::plain(3), async |stage| {
+        for (at, elsewhere) in [(1, 2), (2, 3), (3, 1)] {
+            let held = stage.take(at, "a", 60_000).await;
+            let refused = stage.ask(Call::to(elsewhere, TIME_LEFT_MS), &stage.wish("a", 1_000, 0)).await;
+            assert!(matches!(refused, Ok(Outcome::Held(by)) if by.holders[0].fence == held.grant.fence));
+            let renewed = stage.try_renew(Call::to(elsewhere, TIME_LEFT_MS), &held).await;
+            assert!(matches!(renewed, Ok(Outcome::Renewed(it)) if it.fence == held.grant.fence && it.left_ms > 59_900));
+            assert!(stage.holder(elsewhere, "a").await.left_ms > 59_900);
+            stage.release(elsewhere, &held).await;
+            let again = stage.client.release(Call::to(at, TIME_LEFT_MS), &held.wish, &held.grant, None).await;
+            assert_eq!(again, Ok(Outcome::NotHolder));
+        }
+    });
+}
+
+#[test]
+fn a_grant_that_was_held_back_stays_once_it_is_delivered() {
+    play(Plan::plain(3), async |stage| {
+        for at in [stage.leader(), stage.followers()[0]] {
+            let (name, call) = (at.to_string(), Call { held_back_ms: Some(99), ..Call::to(at, TIME_LEFT_MS) });
+            assert!(is_granted(&stage.ask(call, &stage.wish(&name, LONG_TTL_MS, 0)).await));
+            sleep_ms(1_000).await;
+            assert!(stage.is_held(&name));
+        }
+    });
+}
+
+#[test]
+fn a_request_id_finds_its_grant_through_another_node_but_not_with_other_terms() {
+    play(Plan::plain(3), async |stage| {
+        let Held { wish, grant } = stage.take(1, "a", LONG_TTL_MS).await;
+        let again = stage.ask(Call::to(2, TIME_LEFT_MS), &wish).await.unwrap();
+        assert_eq!(again.grant().map(|it| (it.fence, it.token, it.fresh)), Some((grant.fence, grant.token, false)));
+        let mut other = wish.acquire;
+        other.owner = OwnerName::parse("me").ok();
+        let (op, time_left) = (Op::Acquire(other), Duration::from_millis(TIME_LEFT_MS));
+        let reply = stage.call(3, |replica| async move { replica.submit(Caller::Trusted, op, time_left).await }).await;
+        assert_eq!(reply.unwrap().outcome, Outcome::RequestIdReused);
     });
 }

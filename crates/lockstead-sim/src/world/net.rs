@@ -37,6 +37,8 @@ pub(crate) struct Link {
     pub(crate) delay_ms: u64,
     /// Firewalls that drop the packets of connections opened in this direction, but no responses to others.
     pub(crate) firewalls: u64,
+    /// Faults that hold back the responses which go in this direction. Connections open, and calls arrive.
+    pub(crate) mutes: u64,
     /// Wrong MTUs. A large write never arrives, and neither does anything after it on its connection.
     pub(crate) narrows: u64,
     /// The time that each KiB takes. All connections share the link.
@@ -193,9 +195,13 @@ impl State {
         }
         let is_large = matches!(packet, Packet::Data(bytes) if bytes.len() > NARROW_BYTES);
         let is_dialer = end.is_multiple_of(2);
-        let is_cut = self
-            .link(end)
-            .is_some_and(|link| link.cuts > 0 || (link.firewalls > 0 && is_dialer) || (link.narrows > 0 && is_large));
+        let is_response = !is_dialer && matches!(packet, Packet::Data(_));
+        let is_cut = self.link(end).is_some_and(|link| {
+            link.cuts > 0
+                || (link.firewalls > 0 && is_dialer)
+                || (link.mutes > 0 && is_response)
+                || (link.narrows > 0 && is_large)
+        });
         let end = &mut self.ends[end];
         if is_cut {
             end.resend_ms = (end.resend_ms * 2).clamp(RESEND_FIRST_MS, RESEND_LONGEST_MS);

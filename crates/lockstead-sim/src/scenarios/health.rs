@@ -1,0 +1,55 @@
+//! Nodes that still answer heartbeats, but can't do their work.
+
+use super::*;
+
+/// Waits until a node shows only this member as not healthy, and no room for a failure. Returns the message.
+async fn until_unhealthy(stage: &Stage, at: usize, member: usize, reason: &str) -> String {
+    let shown = || stage.look(at, Replica::unhealthy).unwrap_or_default();
+    let is_shown = || matches!(&shown()[..], [it] if it.id == member as u64 && it.reason == reason);
+    stage.until(&format!("m{at} shows m{member} as {reason}"), 15_000, is_shown).await;
+    assert_eq!(stage.view(at).failures_tolerated, 0);
+    shown().remove(0).message
+}
+
+async fn until_all_healthy(stage: &Stage) {
+    stage.until("all are healthy", 15_000, || (1..=3).all(|at| stage.view(at).failures_tolerated == 1)).await;
+}
+
+/// Two nodes, as messages name them.
+fn named([first, second]: [usize; 2]) -> String {
+    format!("node {first} (m{first}:7400) and node {second} (m{second}:7400)")
+}
+
+#[test]
+fn a_leader_that_nobody_can_call_gives_way_and_is_no_spare() {
+    play(Plan::plain(3), async |stage| {
+        let (old, others) = stage.leader_and_followers();
+        let held = stage.take(old, "a", LONG_TTL_MS).await;
+        let blocked = stage.block_calls(&others, &[old]);
+        stage.renew_through(&others, &held, 10_000).await;
+        until_unhealthy(&stage, stage.leader(), old, "silent").await;
+        assert_eq!(until_unhealthy(&stage, old, old, "link").await, format!("{} can't call it", named(others)));
+        assert!(!stage.is_ready(old));
+        stage.heal(blocked);
+        until_all_healthy(&stage).await;
+    });
+}
+
+#[test]
+fn a_leader_stays_when_all_disks_hang_and_nobody_says_that_all_is_well() {
+    play(Plan::plain(3), async |stage| {
+        let leader = stage.leader();
+        stage.take(leader, "a", LONG_TTL_MS).await;
+        let hung = stage.hang_disks(&[1, 2, 3]);
+        let blames_leader = |at| {
+            let is_named = stage.look(at, Replica::unhealthy).unwrap().iter().any(|member| member.id == leader as u64);
+            is_named && stage.view(at).failures_tolerated == 0
+        };
+        stage.until("no healthy leader is shown", 10_000, || (1..=3).all(blames_leader)).await;
+        // The request outlasts the time that the leader would need to give way.
+        assert!(stage.ask(Call::to(leader, TIME_LEFT_MS), &stage.wish("b", 1_000, 0)).await.is_err());
+        assert!(!Stage::has_logged(leader, "gives up leadership"));
+        stage.heal(hung);
+        until_all_healthy(&stage).await;
+    });
+}
