@@ -3,19 +3,18 @@
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use lockstead_core::{
-    Acquire, Caller, Extent, Get, Grant, LockKey, LockName, Metadata, Mode, NodeId, Op, Outcome, OwnerName, Proof,
-    Release, Renew, RequestId, Token, Ttl, WallTime,
+    Acquire, Caller, Extent, Grant, LockKey, LockName, Metadata, Mode, NodeId, Op, Outcome, OwnerName, Proof, Release,
+    Renew, Token, Ttl,
 };
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep};
 
 use super::links::{Gate, Link};
-use crate::host::{Clock, ClockPair, Host, SystemClock};
+use crate::host::Host;
 use crate::{JoinAs, JoinError, OpenError, Replica, ReplicaConfig, Reply, SubmitError};
 
 /// How long a test waits for something that takes a second on an idle machine.
@@ -51,7 +50,6 @@ pub(super) struct Cluster {
     links: HashMap<(NodeId, NodeId), Link>,
     size: u64,
     dirs: Vec<TempDir>,
-    clocks: HashMap<NodeId, Arc<WrongClock>>,
 }
 
 impl Cluster {
@@ -88,15 +86,7 @@ impl Cluster {
                 links.insert((from, to), Link::start().await);
             }
         }
-        let mut cluster = Self {
-            nodes: Vec::new(),
-            limits,
-            ports: Vec::new(),
-            links,
-            size,
-            dirs: Vec::new(),
-            clocks: HashMap::new(),
-        };
+        let mut cluster = Self { nodes: Vec::new(), limits, ports: Vec::new(), links, size, dirs: Vec::new() };
         for id in 1..=size {
             cluster.start_node(id).await;
         }
@@ -110,7 +100,7 @@ impl Cluster {
         let to_me = self.links.iter().filter(|((_, to), _)| *to == node_id);
         to_me.for_each(|(_, link)| link.aim_at(port));
         let config = self.config(node_id, port, &dir);
-        let node = self.open(config, listener).await.unwrap();
+        let node = open(config, listener).await.unwrap();
         self.nodes.push(Some(node));
         self.ports.push(port);
         self.dirs.push(dir);
@@ -120,18 +110,6 @@ impl Cluster {
         let from_me = self.links.iter().filter(|((from, _), _)| *from == node_id);
         let peer_routes = from_me.map(|((_, to), link)| (*to, link.address.clone())).collect();
         ReplicaConfig { peer_routes, ..config(node_id, port, dir.path().join("data"), self.limits) }
-    }
-
-    /// Opens a node on the real host, but with a wall clock that [`Self::set_clock`] can make wrong.
-    async fn open(&mut self, config: ReplicaConfig, listener: TcpListener) -> Result<Arc<Replica>, OpenError> {
-        let clock = Arc::new(WrongClock::default());
-        self.clocks.insert(config.node_id.unwrap(), clock.clone());
-        Replica::open_on(Host { clock, ..Host::real() }, None, config, Box::new(listener)).await
-    }
-
-    /// Makes a node's wall clock wrong until the node restarts.
-    pub(super) fn set_clock(&self, node_id: NodeId, error_ms: i64) {
-        self.clocks[&node_id].wall_error_ms.store(error_ms, Ordering::SeqCst);
     }
 
     /// Stops a node and starts it again on its directory and at its address.
@@ -148,7 +126,7 @@ impl Cluster {
         loop {
             // openraft's own tasks let go of the address a moment later.
             let opened = match TcpListener::bind(("127.0.0.1", self.ports[at])).await {
-                Ok(listener) => self.open(config.clone(), listener).await.map_err(|why| why.to_string()),
+                Ok(listener) => open(config.clone(), listener).await.map_err(|why| why.to_string()),
                 Err(why) => Err(why.to_string()),
             };
             match opened {
@@ -256,20 +234,9 @@ pub(super) fn config(node_id: NodeId, port: u16, data_dir: PathBuf, limits: LogL
     }
 }
 
-/// The real clocks, with an error in the wall clock.
-#[derive(Default)]
-struct WrongClock {
-    wall_error_ms: AtomicI64,
-}
-
-impl Clock for WrongClock {
-    fn elapsed(&self) -> ClockPair {
-        SystemClock.elapsed()
-    }
-
-    fn wall(&self) -> WallTime {
-        WallTime(SystemClock.wall().0.saturating_add_signed(self.wall_error_ms.load(Ordering::SeqCst)))
-    }
+/// Opens a node without a planted bug, whatever the environment says.
+async fn open(config: ReplicaConfig, listener: TcpListener) -> Result<Arc<Replica>, OpenError> {
+    Replica::open_on(Host::real(), None, config, Box::new(listener)).await
 }
 
 fn at(node_id: NodeId) -> usize {
@@ -329,11 +296,6 @@ impl AcquireBuilder {
         self
     }
 
-    pub(super) fn request_id(mut self, request_id: &str) -> Self {
-        self.0.request_id = Some(RequestId::parse(request_id).unwrap());
-        self
-    }
-
     pub(super) fn op(self) -> Op {
         Op::Acquire(self.0)
     }
@@ -345,8 +307,4 @@ pub(super) fn release(name: &str, token: Token) -> Op {
 
 pub(super) fn renew(name: &str, token: Token, ttl_ms: i64) -> Op {
     Op::Renew(Renew { lock: lock(name), proof: Proof::Token(Some(token)), ttl: Some(ttl(ttl_ms)), done: false })
-}
-
-pub(super) fn get(name: &str) -> Op {
-    Op::Get(Get { lock: lock(name) })
 }

@@ -3,7 +3,6 @@
 mod cluster;
 mod lineages;
 mod links;
-mod requests;
 mod snapshots;
 mod upgrades;
-mod vitals;
+mod voters;

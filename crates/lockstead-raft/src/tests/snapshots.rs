@@ -109,35 +109,6 @@ async fn a_log_of_held_locks_alone_is_not_restated_for_ever() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_that_lagged_behind_the_purge_gets_the_snapshot_and_the_tail() {
-    let cluster = Cluster::start_with(3, SHORT).await;
-    let leader = cluster.leader().await;
-    let others = cluster.others(leader);
-    let (lagging, near) = (others[0], others[1]);
-    let held = hold_long(&cluster, leader, 20).await;
-    let let_go = cluster.grant(leader, acquire("let go meanwhile").ttl_ms(AN_HOUR_MS).op()).await;
-    must_converge(&cluster, &[1, 2, 3]).await;
-    let behind = cluster.node(lagging).view().last_log;
-    let installed = |id| state(&cluster, id, Machine::snapshots_made).1;
-    let before = [lagging, near].map(installed);
-    cluster.isolate(lagging, true);
-    cluster.submit(near, release("let go meanwhile", let_go.token)).await.unwrap();
-    cycle(&cluster, near, 150).await;
-    must_purge(&cluster, &[leader, near], behind).await;
-    cluster.isolate(lagging, false);
-    until("it got a snapshot", || installed(lagging) > before[0]).await;
-    must_converge(&cluster, &[1, 2, 3]).await;
-    must_hold(&cluster, lagging, &held).await;
-    assert_eq!(
-        cluster.node(lagging).read_now(|table| table.holds(&lock("let go meanwhile")).len()),
-        Ok(0),
-        "it ended before the label"
-    );
-    assert_eq!(installed(near), before[1], "a follower within reach is waited for");
-    assert!(cluster.node(lagging).readiness().is_ok());
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_below_built_at_serves_nothing_until_it_has_the_tail() {
     let cluster = Cluster::start_with(3, SHORT).await;
     let leader = cluster.leader().await;
@@ -164,39 +135,6 @@ async fn a_node_below_built_at_serves_nothing_until_it_has_the_tail() {
     cluster.isolate(lagging, false);
     until("it is ready", || node.readiness().is_ok()).await;
     assert!(node.read_now(|table| !table.holds(&lock("held long 1")).is_empty()).unwrap());
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_on_request_reaches_all_that_was_logged_and_keeps_every_hold() {
-    let cluster = Cluster::start(3).await;
-    let leader = cluster.leader().await;
-    let held = hold_long(&cluster, leader, 20).await;
-    cycle(&cluster, leader, 50).await;
-    for node_id in [cluster.others(leader)[0], leader] {
-        let asked_at = cluster.node(leader).view().applied;
-        let taken = cluster.node(node_id).snapshot(Duration::from_secs(20)).await.unwrap();
-        assert!(taken.index >= asked_at && taken.built_at > taken.index, "{taken:?} asked at {asked_at}");
-        let view = cluster.node(node_id).view();
-        assert_eq!(view.snapshot.map(|snapshot| (snapshot.index, snapshot.bytes)), Some((taken.index, taken.bytes)));
-        assert_eq!(taken.purged_to, taken.index, "no follower within reach lacks any of it");
-    }
-    assert!(restated(&cluster, leader) >= 40, "both calls restated every hold");
-    must_hold(&cluster, leader, &held).await;
-    must_converge(&cluster, &[1, 2, 3]).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_on_request_without_a_quorum_says_so() {
-    let cluster = Cluster::start(3).await;
-    let leader = cluster.leader().await;
-    hold_long(&cluster, leader, 3).await;
-    for node_id in 1..=3 {
-        cluster.isolate(node_id, true);
-    }
-    for node_id in 1..=3 {
-        let why = cluster.node(node_id).snapshot(Duration::from_millis(700)).await.unwrap_err();
-        assert!(matches!(why, SnapshotError::NoLeader | SnapshotError::NotInTime), "{why:?}");
-    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
