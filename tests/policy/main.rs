@@ -20,7 +20,7 @@ const DIRECTIONS: [(&str, &[&str]); 10] = [
     ("lockstead-raft", &["lockstead-api", "lockstead-core", "lockstead-flock"]),
     ("lockstead-client", &["lockstead-api", "lockstead-core", "lockstead-flock"]),
     ("lockstead-bench", &["lockstead-client"]),
-    ("lockstead-sim", &["lockstead-api", "lockstead-core", "lockstead-raft"]),
+    ("lockstead-sim", &["lockstead-api", "lockstead-core", "lockstead-raft", "lockstead-server"]),
     ("lockstead-server", &["lockstead-api", "lockstead-core", "lockstead-raft"]),
     (
         "lockstead",

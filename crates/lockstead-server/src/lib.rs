@@ -43,4 +43,6 @@ pub use http::serve_while_starting;
 pub use jobs::timetable;
 pub use metrics::LogLines;
 pub use node::{Admin, Locks, Node};
+#[doc(hidden)]
+pub use redis::settle_swap;
 pub use serve::{serve, serve_with_redis, spawn, spawn_with_redis};

@@ -145,6 +145,18 @@ impl<N: Locks> Leader<'_, N> {
     }
 }
 
+/// Sends a swap as for a Redis client, until it is decided or the time is up.
+///
+/// This is a hook for `lockstead-sim`. It is no interface of the crate, and may change with any commit.
+///
+/// # Errors
+/// [`SubmitError::NoLeader`] if nothing was changed, and otherwise [`SubmitError::OutcomeUnknown`].
+pub async fn settle_swap(node: &impl Locks, by: &Caller, swap: &Swap) -> Result<Outcome, SubmitError> {
+    let error_of =
+        |failure| if failure == Failure::NoLeader { SubmitError::NoLeader } else { SubmitError::OutcomeUnknown };
+    Leader { node, by }.until_decided(swap).await.map_err(error_of)
+}
+
 impl Witness {
     /// It must be made before the swap is sent. `None` if the swap changes nothing, or the node is catching up.
     fn of(swap: &Swap, node: &impl Locks) -> Option<Self> {

@@ -38,3 +38,4 @@ mod transaction;
 mod work;
 
 pub(crate) use connection::Redis;
+pub use leader::settle_swap;

@@ -136,6 +136,7 @@ impl Judge {
         self.log.done.extend(hold.done.then_some(hold.fence));
         self.note_totals(index, hold);
         self.note_due_end(hold, before.as_ref());
+        self.swaps.note_stated(hold);
         match (before, hold.cooldown.as_deref()) {
             (Some(before), Some(why)) => {
                 describe(index, hold, &format!("cools down: {why:?}"));
@@ -189,6 +190,7 @@ impl Judge {
         self.check_end(&hold);
         let result = match reason {
             DropReason::Released => {
+                self.swaps.note_released(fence);
                 let asked = self.asked.to_release(&hold);
                 self.check_reason(&hold, asked.is_ok());
                 asked.unwrap_or(None)

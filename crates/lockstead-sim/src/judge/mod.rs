@@ -10,6 +10,7 @@
 //! | `requests.rs` | each grant with the request that it is for, and with the other requests |
 //! | `claims.rs` | the times in which clients count on their locks, with each other and with the log |
 //! | `replies.rs`, `reads.rs` | what callers and watchers were told, with the states that the log went through |
+//! | `swaps.rs` | what Redis clients were told, with the swaps that were committed |
 //! | `calm.rs` | the time that due work takes while there is no fault |
 
 mod calm;
@@ -22,6 +23,7 @@ mod reads;
 mod replicas;
 mod replies;
 mod requests;
+mod swaps;
 mod tries;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,6 +44,7 @@ use self::replicas::Progress;
 pub(crate) use self::replies::Visit;
 use self::requests::{Abandoned, Asked};
 pub(crate) use self::requests::{Request, Serial, label_of, serial_of};
+use self::swaps::Swaps;
 use self::tries::Tries;
 pub(crate) use self::tries::{TryEnd, TryNumber};
 use crate::plan::Plan;
@@ -56,6 +59,7 @@ pub(crate) struct Judge {
     log: Log,
     quorums: Quorums,
     jobs: Jobs,
+    swaps: Swaps,
     processes: BTreeMap<NodeId, Progress>,
     requests: Vec<Request>,
     tries: Tries,
@@ -97,9 +101,10 @@ impl SharedJudge {
     pub(crate) fn new(plan: &Plan) -> Self {
         let peers = vec![Node::new(1, Start::FoundAtLevelOne).peer_address()];
         let members = Members { id: None, voters: vec![vec![1]], all: vec![1], peers };
-        let (quorums, jobs, processes, requests, tries, asked, abandoned, claims) = Default::default();
+        let (quorums, jobs, swaps, processes, requests, tries, asked, abandoned, claims) = Default::default();
         let (plan, log, calm) = (plan.clone(), Log { members, ..Log::default() }, None);
-        let judge = Judge { plan, log, quorums, jobs, processes, requests, tries, asked, abandoned, claims, calm };
+        let judge =
+            Judge { plan, log, quorums, jobs, swaps, processes, requests, tries, asked, abandoned, claims, calm };
         Self(Arc::new(Mutex::new(judge)))
     }
 

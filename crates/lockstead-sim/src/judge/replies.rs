@@ -4,7 +4,6 @@
 //! committed when the request arrived, here called `since`, and the one that is last committed when it returns.
 
 use lockstead_core::jobs::{JobRefusal, JobSetting};
-use lockstead_core::swap::{Standing, Swap};
 use lockstead_core::{Acquire, Fence, HeldBy, HolderView, Key, KeyAction, Limited, LockKey, LockView, Op, Outcome};
 
 use super::tries::has_to_wait;
@@ -55,6 +54,7 @@ impl Judge {
         let since = self.log.index_before(visit.arrived);
         let key = visit.serial.and_then(|serial| self.table().keys().get(self.requests[serial].key.as_ref()?));
         match (op, outcome) {
+            (Op::Swap(swap), _) if *outcome != Outcome::Swapped && self.was_applied(swap, visit.decided) => false,
             (_, Outcome::NeedsUpgrade) => self.log.tables[position(since)].level() < op.level(),
             (_, Outcome::Denied(_)) => {
                 count(Rare::KeyDenied);
@@ -185,27 +185,5 @@ impl Judge {
             (Op::SetJob(_, setting), Outcome::JobChanged) => is_paused(*setting != JobSetting::Resume),
             _ => false,
         }
-    }
-
-    /// A swap that is sent again may find that its first copy was applied, so `Swapped` counts from the start of its request.
-    fn was_swap_so(&self, swap: &Swap, visit: Visit, outcome: &Outcome) -> bool {
-        let was = |lock, standing: &Standing, since_ms: u64| {
-            let since = self.log.index_before(since_ms);
-            match standing {
-                Standing::Free => self.log.had_holders(lock, since, <[Fence]>::is_empty),
-                Standing::Open { fence, .. } => self.log.had_holders(lock, since, |fences| fences == [*fence]),
-                Standing::Taken => {
-                    self.log.had_holders(lock, since, |fences| !fences.is_empty())
-                        || self.tries.recent.values().any(|other| other.may_wait(since_ms) && other.is_for(lock))
-                }
-            }
-        };
-        if let Outcome::Seen(found) = outcome {
-            let steps = || swap.steps.iter().zip(found);
-            return steps().any(|(step, found)| step.expected != found.standing)
-                && steps().all(|(step, found)| was(&step.lock, &found.standing, visit.arrived));
-        }
-        let began = visit.serial.map_or(visit.arrived, |serial| self.requests[serial].facts.made_at);
-        swap.steps.iter().all(|step| was(&step.lock, &step.expected, began))
     }
 }

@@ -16,6 +16,7 @@ mod quorum;
 mod requests;
 mod snapshots;
 mod stage;
+mod swaps;
 mod vitals;
 
 use std::cell::Cell;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use lockstead_core::{Caller, HolderView, LockKey, Op, Outcome};
 use lockstead_raft::{Replica, Reply, SubmitError};
+use lockstead_server::settle_swap;
 
 use super::{Kind, LOCK_PREFIX, lock};
 use crate::dice::Dice;
@@ -148,7 +149,7 @@ impl Client {
     }
 }
 
-/// Does with a request what the HTTP server would. It runs in the node's process.
+/// Does with a request what the HTTP or Redis server would. It runs in the node's process.
 async fn serve(
     replica: Arc<Replica>,
     judge: SharedJudge,
@@ -168,7 +169,10 @@ async fn serve(
         Visit { serial, number, arrived, decided: now() }
     };
     let time_left = Duration::from_millis(call.time_left_ms);
-    let (visit, reply) = if let Some(held_back_ms) = call.held_back_ms {
+    let (visit, reply) = if let Op::Swap(swap) = &op {
+        let outcome = settle_swap(&replica, &by, swap).await;
+        (decided(outcome.as_ref().err()), Reply { outcome: outcome?, waited_ms: 0 })
+    } else if let Some(held_back_ms) = call.held_back_ms {
         let reply = replica.submit_undelivered(by, op, time_left).await;
         let (visit, reply) = (decided(reply.as_ref().err()), reply?);
         sleep_ms(held_back_ms).await;

@@ -165,6 +165,6 @@ pub(crate) fn ttl(ttl_ms: u64) -> Ttl {
 }
 
 /// The id of a request. A Redis client has one for each step.
-fn request_id(serial: Serial, step: u64) -> RequestId {
+pub(crate) fn request_id(serial: Serial, step: u64) -> RequestId {
     RequestId::parse(&format!("{REQUEST_ID_PREFIX}{serial:06}-{step}")).expect("16 bytes or a few more")
 }

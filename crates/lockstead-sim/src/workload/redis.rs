@@ -1,9 +1,13 @@
 //! The locks of a Redis client, which are taken, retimed and ended by swaps on the same names as all other locks.
+//!
+//! The client stands in for the server's evaluation of commands. Each swap goes through the server's own loop, which sends
+//! it again and finds out what has become of it.
 
+use lockstead_api::REQUEST_GRACE_MS;
 use lockstead_core::swap::{Change, Standing, Step, Swap};
 use lockstead_core::{Caller, LockKey, Op, Outcome, Share};
 
-use super::client::Client;
+use super::client::{Call, Client, Undecided};
 use super::holder::at_least_ms;
 use super::wish::TTL_MS_MAX;
 use super::{request_id, ttl};
@@ -63,12 +67,18 @@ impl Client {
         found.into_iter().map(|found| Some(found.standing).filter(is_own)).collect()
     }
 
-    /// Sends a swap, and once more if its outcome is unknown.
+    /// Has any node settle a swap. Returns the outcome if there is one.
     async fn swap(&self, serial: Serial, number: u64, steps: Vec<Step>) -> Option<Outcome> {
-        let op = Op::Swap(Swap { request_id: request_id(serial, number), steps });
-        match self.ask(Some(serial), &Caller::Trusted, op.clone()).await {
-            None => self.ask(Some(serial), &Caller::Trusted, op).await,
-            outcome => outcome,
+        let swap = Swap { request_id: request_id(serial, number), steps };
+        self.swap_at(self.any_call(0).number, serial, swap).await.ok()
+    }
+
+    pub(crate) async fn swap_at(&self, machine: usize, serial: Serial, swap: Swap) -> Result<Outcome, Undecided> {
+        let call = Call::to(machine, REQUEST_GRACE_MS);
+        let reply = self.send(call, Some(serial), &Caller::Trusted, Op::Swap(swap.clone())).await;
+        if reply == Err(Undecided::NoEffect) {
+            self.world.judge.lock().check_not_applied(&swap);
         }
+        reply.map(|reply| reply.outcome)
     }
 }
