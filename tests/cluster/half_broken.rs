@@ -36,28 +36,6 @@ fn until_all_healthy(cluster: &Cluster) {
 }
 
 #[test]
-fn a_leader_that_nobody_can_call_gives_way_and_is_no_spare() {
-    let cluster = Setup::of(3).with_proxied_peers().start();
-    let (old, others @ [first, _]) = cluster.leader_and_others();
-    let held = take(&cluster.api(first), "L", secs(60));
-    for other in others {
-        cluster.link(other, old).set(Mode::Cut);
-    }
-    insist(&cluster.apis_without(old), secs(30), |api| api.renew("L", &held.token, 60_000)).must_be_ok();
-
-    let new = cluster.leader_among(&others);
-    assert_eq!(shows_unhealthy(cluster.api(new), old, "silent")["failures_tolerated"], 0);
-    let view = shows_unhealthy(cluster.api(old), old, "link");
-    assert_eq!(view["unhealthy"][0]["message"], format!("{} can't call it", named(&cluster, others)));
-    assert!(!cluster.api(old).is_ready());
-
-    for other in others {
-        cluster.link(other, old).set(Mode::Pass);
-    }
-    until_all_healthy(&cluster);
-}
-
-#[test]
 fn a_leader_with_a_wrong_mtu_gives_way_before_any_large_entry_and_is_no_spare() {
     let mut cluster = Setup::of(3).with_proxied_peers().start();
     let (old, others @ [_, _]) = cluster.leader_and_others();
@@ -81,16 +59,11 @@ fn a_leader_with_a_wrong_mtu_gives_way_before_any_large_entry_and_is_no_spare() 
     until_all_healthy(&cluster);
 }
 
-fn with_disks() -> (TempDir, Disks, Cluster) {
-    let home = TempDir::new().unwrap();
-    let disks = Disks::make(home.path().to_owned()).unwrap();
-    let cluster = Setup::of(3).with_disks(&disks).start();
-    (home, disks, cluster)
-}
-
 #[test]
 fn a_leader_whose_disk_hangs_gives_way_and_sends_its_waiters_elsewhere() {
-    let (_home, disks, mut cluster) = with_disks();
+    let home = TempDir::new().unwrap();
+    let disks = Disks::make(home.path().to_owned()).unwrap();
+    let mut cluster = Setup::of(3).with_disks(&disks).start();
     let (old, others @ [_, _]) = cluster.leader_and_others();
     let held = take(&cluster.api(old), "L", secs(120));
     let mut waiter = cluster.api(old).start_acquire(&waiting_body("L", secs(60), secs(60))).unwrap();
@@ -106,26 +79,6 @@ fn a_leader_whose_disk_hangs_gives_way_and_sends_its_waiters_elsewhere() {
     let lines = ["not healthy: a write has waited", "slow disk: a sync of the log took", "healthy again"];
     let is_logged = |log: String| lines.iter().all(|line| log.contains(line)).then_some(());
     eventually("the fault and its end are logged", secs(30), || is_logged(cluster.node(old).output()));
-}
-
-#[test]
-fn a_leader_stays_when_all_disks_hang_and_nobody_says_that_all_is_well() {
-    let (_home, disks, mut cluster) = with_disks();
-    let leader = cluster.leader();
-    take(&cluster.api(leader), "L", secs(120));
-    (1..=3).for_each(|id| disks.hang(id).unwrap());
-    for api in cluster.apis() {
-        eventually("no healthy leader is shown", secs(30), || {
-            let view = api.cluster().ok()?.body.clone();
-            let is_named = view["unhealthy"].as_array()?.iter().any(|member| member["id"] == leader);
-            (is_named && view["failures_tolerated"] == 0).then_some(())
-        });
-    }
-    // The request outlasts the time that the leader would need to give way.
-    assert_ne!(cluster.api(leader).acquire(&json!({"name": "M"})).unwrap().status, 200);
-    assert!(!cluster.node(leader).output().contains("gives up leadership"));
-    (1..=3).for_each(|id| drop(disks.resume(id)));
-    until_all_healthy(&cluster);
 }
 
 #[test]

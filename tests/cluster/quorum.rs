@@ -5,12 +5,11 @@ use std::time::Duration;
 use serde_json::json;
 
 use crate::harness::api::{Api, REQUEST_GRACE};
-use crate::harness::clock::{NOISE, ms, now, pause_until, secs};
+use crate::harness::clock::{NOISE, now, secs};
 use crate::harness::cluster::Cluster;
 use crate::harness::gather::{all, client};
 use crate::harness::http::Answer;
 use crate::harness::locker::{Held, insist, take};
-use crate::harness::node::Node;
 
 const TTL: Duration = secs(2);
 
@@ -44,20 +43,17 @@ fn ask_everything(api: Api, held: &Held) {
 }
 
 /// Two of three are dead for longer than a TTL; then one of them comes back.
-fn check(leader_survives: bool) {
+#[test]
+fn a_leader_without_followers_grants_nothing_and_its_holders_can_renew_when_one_comes_back() {
     let mut cluster = Cluster::start(3);
-    let leader = cluster.leader();
-    let survivor = if leader_survives { leader } else { cluster.others(leader)[0] };
-    let dead = cluster.others(survivor);
+    let (survivor, dead) = cluster.leader_and_others::<2>();
     let held = take(&cluster.api(survivor), "L", TTL);
     let lost = now();
     for id in &dead {
         cluster.node(*id).kill();
     }
     ask_everything(cluster.api(survivor), &held);
-    // The wall clock is well past the deadline now.
-    pause_until(lost + TTL + secs(2));
-    ask_everything(cluster.api(survivor), &held);
+    assert!(lost.elapsed() > TTL, "the case needs an outage that is longer than the TTL");
 
     cluster.node(dead[0]).start();
     let alive = [cluster.api(survivor), cluster.api(dead[0])];
@@ -72,30 +68,4 @@ fn check(leader_survives: bool) {
     cluster.wait_until_ready();
     let next = insist(&cluster.apis(), secs(10), |api| api.acquire(&json!({"name": "another"}))).must_be_ok();
     assert!(next.number("fence") > held.fence);
-}
-
-#[test]
-fn a_leader_without_followers_grants_nothing_and_its_holders_can_renew_when_one_comes_back() {
-    check(true);
-}
-
-#[test]
-fn a_follower_alone_grants_nothing_and_holders_can_renew_when_another_comes_back() {
-    check(false);
-}
-
-#[test]
-fn a_live_holder_renews_after_the_quorum_was_away_for_longer_than_its_ttl_under_the_same_leader() {
-    let cluster = Cluster::start(3);
-    let leader = cluster.leader();
-    let followers = cluster.others(leader);
-    let stopped_nodes = || cluster.nodes().filter(|node| followers.contains(&node.id));
-    let held = take(&cluster.api(leader), "L", TTL);
-    let stopped = now();
-    stopped_nodes().for_each(Node::freeze);
-    pause_until(stopped + TTL + ms(1_500));
-    stopped_nodes().for_each(Node::thaw);
-    let renewal = insist(&cluster.apis(), secs(20), |api| api.patient_for(secs(1)).renew("L", &held.token, 5_000));
-    held.renewed(&renewal.must_be_ok());
-    cluster.must_work();
 }

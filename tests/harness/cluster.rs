@@ -253,11 +253,6 @@ impl Cluster {
         insist(&apis, START_WITHIN, |api| api.get("nobody-ever-holds-this")).must_be(404, "not_held").received
     }
 
-    /// How long there was no leader with a quorum, if none was there from `fault` on.
-    pub(crate) fn leaderless_since(&self, fault: Instant, ids: &[u64]) -> Duration {
-        self.when_led_again(ids).saturating_duration_since(fault)
-    }
-
     pub(crate) fn kill_and_restart(&mut self, id: u64) -> Instant {
         let killed = now();
         self.node(id).kill();

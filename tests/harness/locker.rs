@@ -111,39 +111,14 @@ pub(crate) fn insist(apis: &[Api], within: Duration, ask: impl Fn(&Api) -> io::R
 /// When it does not in time.
 #[track_caller]
 pub(crate) fn acquire_at_last(apis: &[Api], name: &str, ttl: Duration, within: Duration) -> Held {
-    acquire_by_tries(apis, name, ttl, within, within)
-}
-
-/// As [`acquire_at_last`], for a client that asks another node when one has not answered for a while.
-///
-/// # Panics
-/// When it does not get the lock in time.
-#[track_caller]
-pub(crate) fn acquire_by_tries(apis: &[Api], name: &str, ttl: Duration, within: Duration, per_try: Duration) -> Held {
-    acquire_after(Duration::ZERO, apis, name, ttl, within, per_try)
-}
-
-/// As [`acquire_by_tries`], for a client that has waited for a while already.
-///
-/// # Panics
-/// When it does not get the lock in time.
-#[track_caller]
-pub(crate) fn acquire_after(
-    waited: Duration,
-    apis: &[Api],
-    name: &str,
-    ttl: Duration,
-    within: Duration,
-    per_try: Duration,
-) -> Held {
     let begin = now();
     let mut body = json!({"name": name, "ttl_ms": as_ms(ttl), "request_id": fresh_request_id()});
     let mut last = None;
     for api in apis.iter().cycle() {
         let queued = begin.elapsed();
         assert!(queued < within, "{name} was not granted within {within:?}; last: {last:?}");
-        body["queued_ms"] = as_ms(waited + queued).into();
-        body["wait_ms"] = as_ms(within.saturating_sub(queued).min(per_try)).into();
+        body["queued_ms"] = as_ms(queued).into();
+        body["wait_ms"] = as_ms(within.saturating_sub(queued)).into();
         match api.acquire(&body) {
             Ok(answer) if answer.status == 200 => return Held::from(&answer),
             Ok(answer) if answer.status == 503 || answer.code() == "held" => last = Some(Ok(answer)),
