@@ -1,6 +1,6 @@
 //! acquire, release, renew, get, status.
 
-use crate::harness::clock::{NOISE, now, secs};
+use crate::harness::clock::{noise, now, secs};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::gather::{client, done};
 use crate::harness::names::{longest, tricky};
@@ -118,7 +118,7 @@ fn a_wait_ends_in_the_lock_or_in_exit_code_75() {
     let begin = now();
     run(&apis, &["acquire", "L", "--wait", "1s"]).must_exit(75);
     let took = begin.elapsed();
-    assert!(took >= secs(1) && took <= secs(1) + NOISE, "{took:?}");
+    assert!(took >= secs(1) && took <= secs(1) + noise(), "{took:?}");
     let forever = {
         let apis = apis.clone();
         client(move || run(&apis, &["acquire", "L", "--wait", "forever"]))

@@ -10,7 +10,7 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use crate::harness::api::Api;
-use crate::harness::clock::{NOISE, eventually, ms, now, pause_until, secs};
+use crate::harness::clock::{eventually, ms, noise, now, pause_until, secs};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::gather::{all, client, done};
 use crate::harness::node::LOCKSTEAD;
@@ -231,7 +231,7 @@ fn nothing_that_the_command_started_outlives_the_lock_however_exec_ends() {
             kill_process(running.pid(), signal).unwrap();
             done(next);
             assert!(!running.is_alive() && stat(deserter).is_none(), "something outlives {signal:?}");
-            assert!(asked.elapsed() < secs(15) + NOISE, "its TTL of a minute was waited for");
+            assert!(asked.elapsed() < secs(15) + noise(), "its TTL of a minute was waited for");
         })
     });
     all(ends.into());
@@ -268,7 +268,7 @@ fn a_signal_while_it_waits_ends_exec_and_the_command_never_starts() {
         let asked = now();
         kill_process(Pid::from_child(&waits), signal).unwrap();
         let output = waits.wait_with_output().unwrap();
-        assert!(asked.elapsed() <= secs(1) + NOISE, "{:?}", asked.elapsed());
+        assert!(asked.elapsed() <= secs(1) + noise(), "{:?}", asked.elapsed());
         assert_eq!((output.status.code(), output.stdout), (code_after(signal), Vec::new()));
         cluster.wait_until_waiting(0);
     }
@@ -352,7 +352,7 @@ fn a_command_that_wakes_up_without_its_lock_is_killed_at_once() {
     send_all(Signal::CONT);
     let woken = now();
     let took = running.until_gone(secs(10)) - woken;
-    assert!(took <= ms(100) + NOISE, "{took:?}");
+    assert!(took <= ms(100) + noise(), "{took:?}");
     let (code, stderr) = running.end();
     assert!(code == Some(76) && stderr.contains("\"L\" is held by an unnamed client since "), "{code:?} {stderr}");
 }

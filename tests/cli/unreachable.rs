@@ -6,7 +6,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, Stdio};
 
 use crate::harness::api::Api;
-use crate::harness::clock::{NOISE, eventually, now, secs};
+use crate::harness::clock::{eventually, noise, now, secs};
 use crate::harness::cluster::Cluster;
 use crate::harness::gather::{all, client, done};
 use crate::harness::node::Node;
@@ -115,7 +115,7 @@ fn without_a_quorum_a_command_ends_in_what_the_node_says_and_not_in_doubt() {
         }
     }
     // 2 s of waiting, 10 s of tries, and the last one heard out.
-    assert!(begin.elapsed() <= secs(18) + NOISE, "{:?}", begin.elapsed());
+    assert!(begin.elapsed() <= secs(18) + noise(), "{:?}", begin.elapsed());
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use crate::harness::api::{Api, fresh_request_id};
-use crate::harness::clock::{NOISE, eventually, ms, now, pause_until, secs};
+use crate::harness::clock::{eventually, ms, noise, now, pause_until, secs};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::gather::{client, done};
 use crate::harness::http::{Conn, request};
@@ -64,7 +64,7 @@ fn a_waiter_whose_connection_ended_is_skipped() {
             api.release("L", &a.token).unwrap().must_be_ok();
             let c = done(c);
             let took = c.received.duration_since(released);
-            assert!(took <= ms(500) + NOISE, "C waited {took:?} after B's {how:?} through {through}");
+            assert!(took <= ms(500) + noise(), "C waited {took:?} after B's {how:?} through {through}");
             api.release("L", &c.token).unwrap().must_be_ok();
         }
     }
@@ -104,7 +104,7 @@ fn race(cluster: &Cluster, name: &str, through: Api, how: End, offset_us: i64) -
     let c = done(c);
     assert!(c.fence > received.as_ref().map_or(a.fence, |held| held.fence), "{a:?} {received:?} {c:?}");
     let took = c.received.saturating_duration_since(released.max(ended));
-    assert!(took <= TTL + secs(1) + NOISE, "a grant that nobody received lived for {took:?}");
+    assert!(took <= TTL + secs(1) + noise(), "a grant that nobody received lived for {took:?}");
     through.release(name, &c.token).unwrap().must_be_ok();
     if received.is_some() { Raced::Received } else { Raced::Gone(took) }
 }
@@ -124,7 +124,7 @@ fn a_grant_that_raced_the_end_of_its_connection_is_given_back() {
         let offset_us = i64::try_from(round * 37 * 27 % 30_000).unwrap() - 5_000;
         match race(&cluster, &format!("round {round}"), through, how, offset_us) {
             Raced::Received => received += 1,
-            Raced::Gone(took) => kept += u64::from(took > secs(1) + NOISE),
+            Raced::Gone(took) => kept += u64::from(took > secs(1) + noise()),
         }
     }
     assert!(received > 0 && received < rounds, "the case needs both outcomes: {received} of {rounds}");
@@ -151,7 +151,7 @@ fn a_waiter_whose_packets_are_dropped_blocks_no_longer_than_its_ttl() {
         let released = now();
         let c = done(c);
         let took = c.received.saturating_duration_since(released);
-        assert!(took <= ms(1_000) + secs(1) + NOISE, "C waited {took:?} for a client that nobody hears");
+        assert!(took <= ms(1_000) + secs(1) + noise(), "C waited {took:?} for a client that nobody hears");
         drop(b);
         api.release("L", &c.token).unwrap().must_be_ok();
     }

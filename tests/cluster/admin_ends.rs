@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::harness::api::{Api, REQUEST_GRACE};
-use crate::harness::clock::{NOISE, eventually, ms, now, pause_until, secs};
+use crate::harness::clock::{eventually, ms, noise, now, pause_until, secs};
 use crate::harness::cluster::Cluster;
 use crate::harness::gather::{all, client, done};
 use crate::harness::http::Answer;
@@ -41,7 +41,7 @@ fn ask_everything(api: Api, member: u64) -> Vec<Asked> {
 
 fn ended_in_time(answer: &Answer, wait: Duration) {
     let took = answer.received.duration_since(answer.sent);
-    assert!(took <= wait + REQUEST_GRACE + NOISE, "{took:?}: {answer:?}");
+    assert!(took <= wait + REQUEST_GRACE + noise(), "{took:?}: {answer:?}");
 }
 
 /// What every node says of the members, who leads and who is reached aside.
@@ -184,7 +184,7 @@ fn an_addition_of_a_node_that_is_removed_meanwhile_ends_at_once() {
     api.remove(learner).unwrap().must_be_ok();
     let removed = now();
     let answer = done(addition).unwrap();
-    assert!(answer.received.duration_since(removed) <= secs(1) + NOISE, "{answer:?}");
+    assert!(answer.received.duration_since(removed) <= secs(1) + noise(), "{answer:?}");
     // It was a member when it was added again: that may be answered too, as from before the removal.
     assert!(answer.status == 200 || answer.code() == "node_id_reused", "{answer:?}");
 }
@@ -195,6 +195,6 @@ fn a_promotion_of_a_node_that_is_removed_meanwhile_ends_at_once() {
     cluster.api(leader).remove(learner).unwrap().must_be_ok();
     let removed = now();
     let answer = done(promotion).unwrap();
-    assert!(answer.received.duration_since(removed) <= secs(1) + NOISE, "{answer:?}");
+    assert!(answer.received.duration_since(removed) <= secs(1) + noise(), "{answer:?}");
     answer.must_be(404, "unknown_node");
 }

@@ -1,11 +1,10 @@
 //! The main job without faults.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use serde_json::json;
 
-use crate::harness::clock::{LATE_MAX, NOISE, eventually, now, pause_until, secs};
+use crate::harness::clock::{LATE_MAX, eventually, noise, now, pause_until, secs};
 use crate::harness::cluster::Cluster;
 use crate::harness::gather::{all, client};
 use crate::harness::locker::{Held, take, waiting_body};
@@ -58,8 +57,8 @@ fn an_expired_lock_goes_to_its_waiter_neither_early_nor_late() {
     let mut granted = all(waiters.into());
     granted.sort_by_key(|held| held.fence);
     let [first, second] = &granted[..] else { unreachable!("two waiters") };
-    first.must_follow(&held, Duration::ZERO);
-    second.must_follow(first, Duration::ZERO);
+    first.must_follow(&held);
+    second.must_follow(first);
 }
 
 #[test]
@@ -72,7 +71,7 @@ fn an_expired_lock_reads_as_expired_and_then_as_free() {
     assert!((1..=3_000).contains(&left_ms), "{seen:?}");
     pause_until(held.latest_end());
     let begin = now();
-    eventually("the lock is free", LATE_MAX + NOISE, || {
+    eventually("the lock is free", LATE_MAX + noise(), || {
         let seen = api.get("L").unwrap();
         if seen.status == 200 {
             // Deadlines are rounded up to whole milliseconds.
@@ -81,7 +80,7 @@ fn an_expired_lock_reads_as_expired_and_then_as_free() {
         }
         (seen.status == 404).then_some(())
     });
-    assert!(begin.elapsed() <= LATE_MAX + NOISE);
+    assert!(begin.elapsed() <= LATE_MAX + noise());
     assert!(take(&api, "L", secs(1)).fence > held.fence);
 }
 

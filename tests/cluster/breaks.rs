@@ -1,11 +1,9 @@
 //! Locks that are broken, and locks that stay taken for a while after they were lost.
 
-use std::time::Duration;
-
 use serde_json::json;
 
 use crate::harness::api::Api;
-use crate::harness::clock::{LATE_MAX, NOISE, eventually, ms, secs};
+use crate::harness::clock::{LATE_MAX, eventually, ms, noise, secs};
 use crate::harness::cluster::Cluster;
 use crate::harness::gather::{all, client, done};
 use crate::harness::locker::{Held, acquire_at_last, insist, take};
@@ -24,7 +22,7 @@ fn a_broken_lock_goes_to_nobody_while_its_holder_may_count_on_it() {
     cluster.api(leader).renew("L", &held.token, 4_000).unwrap().must_be(409, "not_holder");
     let seen = cluster.api(follower).get("L").unwrap().must_be_ok();
     assert_eq!(seen.body["holders"][0]["cooldown"], json!({"why": "broken", "reason": "stuck"}), "{seen:?}");
-    done(next).must_follow(&held, Duration::ZERO);
+    done(next).must_follow(&held);
     let said = format!("object=lock \"L\" with fence {}: \"stuck\"", held.fence);
     eventually("the log says so", secs(10), || cluster.node(follower).output().contains(&said).then_some(()));
 }
@@ -40,7 +38,7 @@ fn a_lock_whose_holder_is_dead_is_free_at_once() {
     let broken = cluster.apis()[1].break_lock("L", held.fence, true).unwrap().must_be_ok();
     assert_eq!(broken.number("free_in_ms"), 0);
     let next = done(next);
-    assert!(next.fence > held.fence && next.received <= broken.received + NOISE, "{broken:?}, {next:?}");
+    assert!(next.fence > held.fence && next.received <= broken.received + noise(), "{broken:?}, {next:?}");
 }
 
 /// All that a node has of it is the log, and that is read anew.
@@ -62,7 +60,7 @@ fn a_delay_outlasts_a_restart_of_all_nodes_a_purged_log_and_a_change_of_leader()
     assert!(next.received >= held.earliest_end() + delay, "within the delay: {held:?}, then {next:?}");
     let leaderless = led_again.duration_since(expired.sent);
     let late = next.received.saturating_duration_since(expired.received + delay);
-    assert!(late <= leaderless + LATE_MAX + NOISE, "late by {late:?}, {leaderless:?} without a leader");
+    assert!(late <= leaderless + LATE_MAX + noise(), "late by {late:?}, {leaderless:?} without a leader");
 }
 
 /// One client after the other gets a lock, and is broken. Every second one is said to be dead.

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use crate::harness::api::{Api, REQUEST_GRACE};
-use crate::harness::clock::{NOISE, as_ms, ms, now, pause_until, secs};
+use crate::harness::clock::{as_ms, ms, noise, now, pause_until, secs};
 use crate::harness::cluster::Cluster;
 use crate::harness::gather::{all, client, done};
 use crate::harness::http::Answer;
@@ -66,7 +66,7 @@ fn a_leader_whose_links_are_cut_never_says_that_the_old_holder_holds() {
 #[track_caller]
 fn must_be_honest(answer: &Answer, a: &Held, b: &Held) {
     let took = answer.received.duration_since(answer.sent);
-    assert!(took <= REQUEST_GRACE + NOISE, "after {took:?}: {answer:?}");
+    assert!(took <= REQUEST_GRACE + noise(), "after {took:?}: {answer:?}");
     assert!(answer.status < 500 || answer.status == 503, "{answer:?}");
     if answer.sent >= b.received {
         let says_a = answer.holder_fences().contains(&a.fence) || answer.body["fence"] == a.fence;

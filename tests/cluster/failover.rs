@@ -1,7 +1,5 @@
 //! A held lock outlives dead nodes.
 
-use std::time::Duration;
-
 use crate::harness::clock::secs;
 use crate::harness::cluster::Cluster;
 use crate::harness::gather::{client, done};
@@ -31,7 +29,7 @@ fn a_held_lock_outlives_the_kill_of_its_leader() {
     history.note(&renewed, None);
     history.note(&next, None);
     history.check();
-    next.must_follow(&renewed, Duration::ZERO);
+    next.must_follow(&renewed);
     insist(&survivors, secs(5), |api| api.renew("L", &held.token, 5_000)).must_be(409, "not_holder");
 }
 

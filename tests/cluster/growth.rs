@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use crate::harness::api::Api;
-use crate::harness::clock::{NOISE, eventually, ms, now, secs};
+use crate::harness::clock::{eventually, ms, noise, now, secs};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::gather::divided;
 use crate::harness::locker::{Held, insist, take, take_from_any};
@@ -148,7 +148,7 @@ fn a_held_lock_weighs_little_and_a_node_that_holds_many_is_ready_soon() {
     cluster.wait_until_ready();
     let took = begin.elapsed();
     eprintln!("ready after {took:?} with {} locks held", held.len());
-    assert!(took <= secs(scaled(3, 6)) + NOISE, "ready after {took:?}");
+    assert!(took <= secs(scaled(3, 6)) + noise(), "ready after {took:?}");
     let api = cluster.api(1);
     divided(held.len(), move |number| {
         let held = &held[number];

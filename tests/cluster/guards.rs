@@ -9,7 +9,7 @@ use serde_json::json;
 use tokio::task::JoinHandle;
 
 use crate::harness::api::{Api, fresh_request_id};
-use crate::harness::clock::{NOISE, eventually, ms, now, secs};
+use crate::harness::clock::{eventually, ms, noise, now, secs};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::gather::client;
 use crate::harness::proxy::Mode;
@@ -145,7 +145,7 @@ async fn an_acquire_that_is_dropped_leaves_the_lock_to_the_next() {
         // It may have been first, and got the lock before it was dropped.
         drop(dropped.await);
         soon(next).await.unwrap().unwrap().release().await.unwrap();
-        assert!(released.elapsed() <= secs(1) + NOISE, "{:?}", released.elapsed());
+        assert!(released.elapsed() <= secs(1) + noise(), "{:?}", released.elapsed());
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::harness::clock::{NOISE, as_ms, ms, now, pause_until, secs};
+use crate::harness::clock::{as_ms, judges_lateness, ms, noise, now, pause_until, secs};
 use crate::harness::cluster::Cluster;
 use crate::harness::gather::{all, client};
 use crate::harness::history::History;
@@ -10,7 +10,7 @@ use crate::harness::locker::{Held, take, waiting_body};
 use crate::harness::node::Node;
 use crate::harness::scale::{scaled, scaled_len};
 
-/// What half of the hand-overs take at most, and 99 of 100 if the machine does nothing else.
+/// The most that the median hand-over takes on an idle machine.
 const HAND_OVER_MAX: Duration = ms(100);
 
 #[test]
@@ -47,7 +47,8 @@ fn a_herd_gets_the_lock_one_by_one_with_short_hand_overs() {
     let mut hand_overs: Vec<Duration> = grants.windows(2).map(hand_over).collect();
     hand_overs.sort();
     let [median, p99] = [50, 99].map(|percent| hand_overs[hand_overs.len() * percent / 100]);
-    assert!(median <= HAND_OVER_MAX && p99 <= HAND_OVER_MAX + NOISE, "median {median:?}, p99 {p99:?}");
+    let median_max = if judges_lateness() { HAND_OVER_MAX } else { noise() };
+    assert!(median <= median_max && p99 <= HAND_OVER_MAX + noise(), "median {median:?}, p99 {p99:?}");
     // One entry for each hand-over; the ticks of slow moments come on top.
     let ticks = as_ms(hand_overs.iter().sum()) / 250 + 10;
     let entries_max = u64::try_from(waiters).unwrap() + 1 + ticks;

@@ -9,7 +9,7 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use crate::harness::api::Api;
-use crate::harness::clock::{LATE_MAX, NOISE, eventually, ms, now, secs};
+use crate::harness::clock::{LATE_MAX, eventually, ms, noise, now, secs};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::http::Answer;
 use crate::harness::locker::{Held, insist, take, waiting_body};
@@ -58,11 +58,11 @@ fn must_be_over(cluster: &Cluster, within: Duration) {
 #[test]
 fn a_hold_off_is_over_on_every_node_though_nobody_asks_and_does_not_begin_again() {
     let (_home, mut cluster) = held_off(3, "2s");
-    must_be_over(&cluster, secs(2) + LATE_MAX + NOISE);
+    must_be_over(&cluster, secs(2) + LATE_MAX + noise());
     cluster.kill_all();
     cluster.start_all();
     cluster.wait_until_ready();
-    must_be_over(&cluster, NOISE);
+    must_be_over(&cluster, noise());
     cluster.must_work();
 }
 
@@ -72,7 +72,7 @@ fn a_waiter_that_comes_in_the_middle_of_a_hold_off_is_served_at_its_end() {
     let (refused, left) = refused_midway(cluster.api(1), 2_000);
     let granted = cluster.api(1).acquire(&waiting_body("waited for", secs(30), WAIT)).unwrap().must_be_ok();
     assert!(granted.received >= refused.sent + left * 99 / 100, "early: {refused:?} {granted:?}");
-    assert!(granted.received <= refused.received + left + LATE_MAX + NOISE, "late: {refused:?} {granted:?}");
+    assert!(granted.received <= refused.received + left + LATE_MAX + noise(), "late: {refused:?} {granted:?}");
     must_be_over(&cluster, secs(5));
 }
 
@@ -93,7 +93,7 @@ fn waiters_that_come_through_any_node_are_served_at_the_end_of_the_hold_off() {
     let (mut fences, mut behind) = (Vec::new(), Duration::ZERO);
     for (name, mut conn) in waiting {
         let granted = conn.answer(WAIT + secs(10)).unwrap();
-        assert!(granted.received <= end + behind + LATE_MAX + NOISE, "late: {name} {granted:?}");
+        assert!(granted.received <= end + behind + LATE_MAX + noise(), "late: {name} {granted:?}");
         if name == "of all" {
             // Nobody releases it: the next has it when it has run out.
             behind += ms(500) + LATE_MAX;
@@ -140,7 +140,7 @@ fn an_operator_ends_a_hold_off_and_whoever_waits_is_served_at_once() {
     assert!(code == Some(0) && said.contains("locks are granted; leader"), "{said}");
     for mut conn in waiting {
         let granted = conn.answer(WAIT + secs(10)).unwrap().must_be_ok();
-        assert!(granted.received <= ended + LATE_MAX + NOISE, "{granted:?}");
+        assert!(granted.received <= ended + LATE_MAX + noise(), "{granted:?}");
     }
     must_be_over(&cluster, secs(5));
     // Locks are held by now: repeating it changes nothing, and ends none of them.
@@ -150,7 +150,7 @@ fn an_operator_ends_a_hold_off_and_whoever_waits_is_served_at_once() {
     // The clock runs on from there: a hold ends in time, and a new leader knows it all.
     take(&cluster.api(1), "short", ms(500));
     let next = cluster.api(2).acquire(&waiting_body("short", secs(60), WAIT)).unwrap().must_be_ok();
-    assert!(next.received - next.sent <= ms(500) + LATE_MAX + NOISE, "{next:?}");
+    assert!(next.received - next.sent <= ms(500) + LATE_MAX + noise(), "{next:?}");
     cluster.kill_all();
     cluster.start_all();
     cluster.wait_until_ready();

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::harness::api::{Api, fresh_request_id};
-use crate::harness::clock::{NOISE, ms, now, pause_until, secs};
+use crate::harness::clock::{eventually, ms, noise, now, pause_until, secs};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::http::Answer;
 use crate::harness::locker::{Held, insist, take};
@@ -107,8 +107,7 @@ fn a_retry_after_the_ttl_is_a_fresh_grant_with_a_higher_fence() {
     let api = cluster.api(2);
     let body = request("L", 500);
     let lost = lose_answer(api, &body);
-    let returned = now();
-    pause_until(returned + ms(500) + NOISE);
+    eventually("the grant expires", secs(20), || api.get("L").ok().filter(|seen| seen.status == 404));
     let retried = api.acquire(&body).unwrap().must_be_ok();
     assert_ne!(retried.body["token"], lost["token"]);
     assert!(retried.number("fence") > lost["fence"].as_u64().unwrap(), "{retried:?}");
@@ -122,7 +121,7 @@ fn a_grant_that_no_client_ever_received_is_gone_after_its_ttl() {
         let lost = lose_answer(api, &body);
         let next = api.acquire(&json!({"name": "L", "wait_ms": 10_000})).unwrap().must_be_ok();
         let took = next.received.duration_since(next.sent);
-        assert!(took <= secs(2) + NOISE, "it blocked for {took:?}");
+        assert!(took <= secs(2) + noise(), "it blocked for {took:?}");
         assert!(next.number("fence") > lost["fence"].as_u64().unwrap());
         api.release("L", next.string("token")).unwrap();
     }

@@ -9,7 +9,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::harness::api::Api;
-use crate::harness::clock::{NOISE, eventually, ms, now, pause_until, secs};
+use crate::harness::clock::{eventually, ms, noise, now, pause_until, secs};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::gather::{all, client, done};
 use crate::harness::locker::{Held, insist, take};
@@ -71,7 +71,7 @@ fn what_would_cost_the_quorum_is_refused_at_once() {
     {
         let refused = api.membership(method, &path, &Value::Null).unwrap().must_be(409, "would_lose_quorum");
         let took = refused.received.duration_since(refused.sent);
-        assert!(took <= REFUSED_WITHIN + NOISE, "refused only after {took:?}");
+        assert!(took <= REFUSED_WITHIN + noise(), "refused only after {took:?}");
     }
     let through_follower = cluster.api(up).remove(up).unwrap();
     through_follower.must_be(409, "would_lose_quorum");
@@ -111,7 +111,7 @@ fn only_a_learner_that_is_there_and_whole_is_promoted_and_only_a_node_that_answe
     let refused = api.membership("POST", &format!("/v1/admin/members/{id}/promote"), &Value::Null).unwrap();
     let refused = refused.must_be(409, "not_caught_up");
     assert!(refused.body["error"]["to_go"]["entries"].is_u64(), "{refused:?}");
-    assert!(refused.received.duration_since(refused.sent) <= REFUSED_WITHIN + NOISE, "{refused:?}");
+    assert!(refused.received.duration_since(refused.sent) <= REFUSED_WITHIN + noise(), "{refused:?}");
     cluster.node(id).start();
     insist(&[api], secs(20), |api| api.promote(id)).must_be_ok();
     cluster.wait_until_ready();
@@ -203,7 +203,7 @@ fn a_leader_that_is_removed_hands_over_first_and_ends() {
     let rest = cluster.apis_without(leader);
     let renewal = insist(&rest, secs(5), |api| api.renew("L", &held.token, 30_000)).must_be_ok();
     held.renewed(&renewal);
-    assert!(began.elapsed() <= secs(2) + NOISE, "renewed only after {:?}", began.elapsed());
+    assert!(began.elapsed() <= secs(2) + noise(), "renewed only after {:?}", began.elapsed());
     assert_eq!(cluster.node(leader).wait_for_exit(secs(20)).code(), Some(12), "{}", cluster.node(leader).output());
     let others = cluster.others(leader);
     let successor = cluster.leader_among(&others);
@@ -332,7 +332,7 @@ fn a_cluster_grows_from_one_to_five_and_shrinks_to_three_under_its_clients() {
     let pauses: Vec<Duration> = renewers.iter().map(|successes| longest_gap(successes)).collect();
     show("a renewal, from its begin to its success", renewals_took(&renewers));
     let longest = *show("the longest pause of each client's renewals", pauses).last().expect("clients");
-    assert!(longest <= secs(2) + NOISE, "no renewal for {longest:?}");
+    assert!(longest <= secs(2) + noise(), "no renewal for {longest:?}");
 }
 
 #[test]
@@ -359,7 +359,7 @@ fn a_rolling_restart_under_load_loses_no_lock_and_delays_none_for_long() {
     show("a renewal, from its begin to its success", renewals_took(&renewers));
     let gaps = show("from one renewal to the next", renewers.iter().flat_map(|successes| gaps(successes)).collect());
     let p99 = percentile(&gaps, 99);
-    assert!(p99 <= secs(1) + NOISE, "of {} renewals the 99th percentile took {p99:?}", gaps.len());
+    assert!(p99 <= secs(1) + noise(), "of {} renewals the 99th percentile took {p99:?}", gaps.len());
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::harness::api::fresh_request_id;
-use crate::harness::clock::{NOISE, as_ms, eventually, ms, now, pause_until, secs};
+use crate::harness::clock::{as_ms, eventually, ms, noise, now, pause_until, secs};
 use crate::harness::cluster::Cluster;
 use crate::harness::gather::{all, client, done};
 use crate::harness::history::History;
@@ -58,7 +58,7 @@ fn a_wait_that_is_over_is_refused_in_time_and_leaves_the_queue() {
         take(&api, &name, secs(60));
         let answer = api.acquire(&waiting_body(&name, secs(5), ms(700))).unwrap().must_be(409, "held");
         let took = answer.received.duration_since(answer.sent);
-        assert!(took >= ms(700) && took <= ms(700) + NOISE, "{took:?}");
+        assert!(took >= ms(700) && took <= ms(700) + noise(), "{took:?}");
         cluster.wait_until_waiting(0);
     }
 }
@@ -114,7 +114,7 @@ fn a_waiter_that_died_at_the_head_is_skipped_within_a_second() {
         apis[1].release(&name, &held.token).unwrap().must_be_ok();
         let granted = done(next);
         let took = granted.received.saturating_duration_since(died);
-        assert!(took <= secs(1) + NOISE, "skipped only after {took:?}");
+        assert!(took <= secs(1) + noise(), "skipped only after {took:?}");
         apis[2].release(&name, &granted.token).unwrap().must_be_ok();
     }
     cluster.wait_until_waiting(0);

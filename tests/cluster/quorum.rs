@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use crate::harness::api::{Api, REQUEST_GRACE};
-use crate::harness::clock::{NOISE, now, secs};
+use crate::harness::clock::{noise, now, secs};
 use crate::harness::cluster::Cluster;
 use crate::harness::gather::{all, client};
 use crate::harness::http::Answer;
@@ -21,7 +21,7 @@ fn must_be_unavailable(answer: &Answer, wait: Duration) {
     let after: u64 = answer.header("retry-after").expect("a Retry-After").parse().expect("a number of seconds");
     assert!(after >= 1, "{answer:?}");
     let took = answer.received.duration_since(answer.sent);
-    assert!(took <= wait + REQUEST_GRACE + NOISE, "after {took:?}: {answer:?}");
+    assert!(took <= wait + REQUEST_GRACE + noise(), "after {took:?}: {answer:?}");
 }
 
 /// Everything that a node without a quorum may be asked, at once.

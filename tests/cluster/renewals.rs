@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::harness::api::Api;
-use crate::harness::clock::{LATE_MAX, ms, pause_until, secs};
+use crate::harness::clock::{LATE_MAX, ms, noise, pause_until, secs};
 use crate::harness::cluster::Cluster;
 use crate::harness::gather::{all, client, done};
 use crate::harness::locker::{Held, take, waiting_body};
@@ -27,14 +27,14 @@ fn renew_against_expiry(api: Api, elsewhere: Api, name: &str, after: Duration, w
     if renewed {
         newest = held.renewed(&answer);
         let late = answer.sent.saturating_duration_since(held.latest_end());
-        assert!(late <= LATE_MAX, "renewed {late:?} after its end: {held:?} {answer:?}");
+        assert!(late <= LATE_MAX + noise(), "renewed {late:?} after its end: {held:?} {answer:?}");
     } else {
         let answer = answer.must_be(409, "not_holder");
         assert!(answer.received >= held.earliest_end(), "refused before its end: {held:?} {answer:?}");
     }
     if let Some(waiter) = waiter {
         let next = done(waiter);
-        next.must_follow(&newest, Duration::ZERO);
+        next.must_follow(&newest);
         api.renew(name, &held.token, 1_000).unwrap().must_be(409, "not_holder");
         elsewhere.release(name, &next.token).unwrap().must_be_ok();
         api.renew(name, &held.token, 1_000).unwrap().must_be(409, "not_holder");

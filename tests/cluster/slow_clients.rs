@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind};
 use std::time::{Duration, Instant};
 
 use crate::harness::api::Api;
-use crate::harness::clock::{NOISE, eventually, now, pause_until, secs};
+use crate::harness::clock::{eventually, noise, now, pause_until, secs};
 use crate::harness::cluster::Cluster;
 use crate::harness::gather::{client, done};
 use crate::harness::http::{Answer, Conn};
@@ -73,10 +73,10 @@ fn slow_heads_and_bodies_end_in_time_and_long_waits_are_not_cut() {
     });
     for (what, ended) in [("head", long_head), ("first byte", no_head), ("idle", idle), ("second", second_head)] {
         let took = done(ended);
-        assert!(took <= HEAD_WITHIN + NOISE && took >= secs(5), "{what}: {took:?}");
+        assert!(took <= HEAD_WITHIN + noise() && took >= secs(5), "{what}: {took:?}");
     }
     let took = done(long_body);
-    assert!(took <= BODY_WITHIN + NOISE && took >= HEAD_WITHIN, "body: {took:?}");
+    assert!(took <= BODY_WITHIN + noise() && took >= HEAD_WITHIN, "body: {took:?}");
     pause_until(held.received + BODY_WITHIN + secs(2));
     assert_eq!(cluster.waiting(), 1, "the long wait was cut");
     api.release("L", &held.token).unwrap().must_be_ok();
@@ -95,7 +95,7 @@ fn idle_sockets_disturb_nobody_and_are_closed() {
     for at in 0..20 {
         let held = take(&api, &format!("lock {at}"), secs(20));
         let took = held.received.duration_since(held.sent);
-        assert!(took <= NOISE, "an acquire took {took:?} beside {} idle sockets", sockets.len());
+        assert!(took <= noise(), "an acquire took {took:?} beside {} idle sockets", sockets.len());
     }
     eventually("the idle sockets are closed by the server", HEAD_WITHIN + secs(10), || {
         (api.metric("http_connections")? <= 2.0).then_some(())

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::harness::clock::{LATE_MAX, NOISE, secs};
+use crate::harness::clock::{LATE_MAX, noise, secs};
 use crate::harness::cluster::Cluster;
 use crate::harness::locker::{Held, take, waiting_body};
 
@@ -11,7 +11,7 @@ fn no_token_but_that_of_the_live_grant_releases_or_renews() {
     let cluster = Cluster::start(3);
     let (api, through_another) = (cluster.api(1), cluster.api(2));
     let expired = take(&api, "L", secs(1));
-    let live = Held::from(&api.acquire(&waiting_body("L", secs(60), LATE_MAX + NOISE + secs(2))).unwrap());
+    let live = Held::from(&api.acquire(&waiting_body("L", secs(60), LATE_MAX + noise() + secs(2))).unwrap());
     let other = take(&api, "M", secs(60));
     let mut one_bit_off = live.token.clone().into_bytes();
     one_bit_off[0] = if one_bit_off[0] == b'0' { b'1' } else { b'0' };

@@ -10,7 +10,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::json;
 
 use crate::harness::api::Api;
-use crate::harness::clock::{NOISE, eventually, ms, now, pause_until, secs};
+use crate::harness::clock::{eventually, ms, noise, now, pause_until, secs};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::gather::{client, done};
 use crate::harness::http::Conn;
@@ -119,7 +119,7 @@ fn a_node_without_descriptors_does_not_spin_and_recovers_alone() {
     for other in cluster.apis_without(limited) {
         let granted = take(&other, &format!("beside {}", other.address), secs(5));
         let took = granted.received.duration_since(granted.sent);
-        assert!(took <= NOISE, "the others answer in {took:?}");
+        assert!(took <= noise(), "the others answer in {took:?}");
     }
     let view = cluster.api(leader).cluster().unwrap();
     assert_eq!((view.body["leader"].as_u64(), view.number("term")), (Some(leader), term), "peers were cut: {view:?}");
@@ -176,5 +176,5 @@ fn more_connections_than_there_is_room_for_are_served_in_turn() {
         insist(&[api], secs(12), |api| api.acquire(&json!({"name": format!("lock {at}")}))).must_be_ok();
     }
     let took: Duration = begin.elapsed();
-    assert!(took <= secs(12) + NOISE, "{took:?}");
+    assert!(took <= secs(12) + noise(), "{took:?}");
 }

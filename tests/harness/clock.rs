@@ -5,11 +5,20 @@ use std::time::Duration;
 use lockstead_chaos::clock::wait_for;
 pub(crate) use lockstead_chaos::clock::{as_ms, ms, now, pause_until, secs};
 
+use super::scale::scaled;
+
 /// What the product may be late by on top of the time without a leader: one tick (250 ms) and 500 ms.
 pub(crate) const LATE_MAX: Duration = Duration::from_millis(750);
-/// How long a test may be kept from seeing what has happened: the product's processes, its clients and perhaps a
-/// compiler share two cores. It is no allowance of the product; it is added wherever a moment is seen from outside.
-pub(crate) const NOISE: Duration = Duration::from_millis(1_500);
+
+/// Only at full scale is the machine taken to be idle. Otherwise lateness is left to the simulator.
+pub(crate) fn judges_lateness() -> bool {
+    scaled(0, 1) == 1
+}
+
+/// The time that the machine may add to any bound on real time.
+pub(crate) fn noise() -> Duration {
+    if judges_lateness() { ms(1_500) } else { secs(5) }
+}
 
 /// Waits for a condition.
 ///

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use super::api::{Api, fresh_request_id};
-use super::clock::{LATE_MAX, NOISE, as_ms, ms, now};
+use super::clock::{LATE_MAX, as_ms, ms, noise, now};
 use super::http::Answer;
 
 /// Between two tries that found nobody who decides.
@@ -61,14 +61,14 @@ impl Held {
     }
 
     /// This grant came after another of the same lock that ended by itself: with a higher fence, never early, and late
-    /// by no more than the rule allows for the time without a leader.
+    /// by no more than the rule allows.
     #[track_caller]
-    pub(crate) fn must_follow(&self, earlier: &Self, leaderless: Duration) {
+    pub(crate) fn must_follow(&self, earlier: &Self) {
         assert!(self.fence > earlier.fence, "the fence did not rise: {earlier:?}, then {self:?}");
         assert!(self.received >= earlier.earliest_end(), "early: {earlier:?}, then {self:?}");
         let late = self.received.saturating_duration_since(earlier.latest_end());
-        let late_max = leaderless + LATE_MAX + NOISE;
-        assert!(late <= late_max, "late by {late:?}, {leaderless:?} without a leader: {earlier:?}, then {self:?}");
+        let late_max = LATE_MAX + noise();
+        assert!(late <= late_max, "late by {late:?}: {earlier:?}, then {self:?}");
     }
 
     /// The same hold after a renewal.

@@ -6,6 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use clap::builder::ArgPredicate;
 use clap::{Args, Parser, Subcommand};
 
+use crate::checker::Limits;
 use crate::faults::Kind;
 
 /// Tries to break a Lockstead cluster, and checks what its clients saw
@@ -132,6 +133,10 @@ pub(crate) struct CheckOptions {
     /// For how many seconds the history is checked; what was not decided by then is undecided
     #[arg(long, value_name = "N", default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     pub(crate) check_seconds: u64,
+    /// How many milliseconds the machine may add to any delay; raise it on a busy machine, but it hides lateness
+    #[arg(long, value_name = "MS", default_value_t = Limits::default().noise_ms)]
+    #[arg(value_parser = clap::value_parser!(u64).range(0..=60_000))]
+    pub(crate) noise_ms: u64,
     /// Prints the summary as JSON
     #[arg(long)]
     pub(crate) json: bool,
@@ -176,6 +181,8 @@ impl RunArgs {
         }
         words.extend(self.bin.as_ref().map(|bin| format!("--bin {}", quoted(&bin.display().to_string()))));
         words.extend(self.node_args.as_ref().map(|args| format!("--node-args {}", quoted(args))));
+        let noise_ms = self.check.noise_ms;
+        words.extend((noise_ms != Limits::default().noise_ms).then(|| format!("--noise-ms {noise_ms}")));
         words.extend(self.secure.then(|| "--secure".to_owned()));
         words.extend(self.bug.as_ref().map(|bug| format!("--bug {}", quoted(bug))));
         words.join(" ")

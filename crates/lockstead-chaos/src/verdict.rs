@@ -82,7 +82,10 @@ fn say(mut to: impl Write, line: fmt::Arguments<'_>) {
 }
 
 fn judge(history: &History, options: &CheckOptions) -> Report {
-    checker::check(history, &Limits { check_for: secs(options.check_seconds), ..Limits::default() })
+    checker::check(
+        history,
+        &Limits { check_for: secs(options.check_seconds), noise_ms: options.noise_ms, ..Limits::default() },
+    )
 }
 
 fn out_dir(wanted: Option<&Path>) -> io::Result<PathBuf> {

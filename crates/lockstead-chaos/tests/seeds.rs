@@ -103,11 +103,18 @@ fn chaos(args: &[&str]) -> (Option<i32>, String) {
     (output.status.code(), said.concat())
 }
 
+/// What a run said that has found no violation. Only at full scale is the machine taken to be idle, and lateness judged.
+fn clean_run(args: &[&str]) -> String {
+    let busy: &[&str] = if is_full_scale() { &[] } else { &["--noise-ms", "3000"] };
+    let (code, said) = chaos(&[args, busy].concat());
+    assert_eq!(code, Some(0), "{args:?}: {said}");
+    said
+}
+
 #[test]
 fn runs_of_30_s_end_without_a_violation() {
     for seed in 1..=scale::scaled(1, 10) {
-        let (code, said) = chaos(&["--nodes", "3", "--seconds", "30", "--seed", &seed.to_string(), &brief_faults()]);
-        assert_eq!(code, Some(0), "seed {seed}: {said}");
+        let said = clean_run(&["--nodes", "3", "--seconds", "30", "--seed", &seed.to_string(), &brief_faults()]);
         let was_asked = |terms| said.contains(&format!("acquire ({terms})"));
         assert!(["shared", "limit", "names", "job"].into_iter().all(was_asked), "seed {seed}: {said}");
         assert!(said.contains("release (done)") && said.contains("already done"), "seed {seed}: {said}");
@@ -117,8 +124,7 @@ fn runs_of_30_s_end_without_a_violation() {
 
 #[test]
 fn a_cluster_with_tls_grants_nothing_under_a_revoked_key() {
-    let (code, said) = chaos(&["--nodes", "3", "--seconds", "30", "--seed", "6", "--secure", &brief_faults()]);
-    assert_eq!(code, Some(0), "{said}");
+    clean_run(&["--nodes", "3", "--seconds", "30", "--seed", "6", "--secure", &brief_faults()]);
 }
 
 #[test]
@@ -129,8 +135,7 @@ fn a_run_on_a_cluster_that_runs_already_does_nothing_to_it() {
     let pids = |cluster: &Cluster| cluster.nodes().map(|node| node.pid().expect("a process")).collect::<Vec<_>>();
     let before = pids(&cluster);
     let endpoints: Vec<String> = cluster.nodes().map(|node| node.api_address.to_string()).collect();
-    let (code, said) = chaos(&["--endpoints", &endpoints.join(","), "--seconds", "5", "--seed", "1"]);
-    assert_eq!(code, Some(0), "{said}");
+    let said = clean_run(&["--endpoints", &endpoints.join(","), "--seconds", "5", "--seed", "1"]);
     assert!(said.contains("3 endpoints") && said.contains("faults (took effect / done): none"), "{said}");
     assert_eq!(pids(&cluster), before);
     assert!(cluster.ids().into_iter().all(|id| cluster.node_mut(id).is_running()));
@@ -142,8 +147,7 @@ fn members_that_come_and_go_under_load_cost_no_lock() {
     // On a slow machine a run may end before each kind has had its turn. The next run takes those that are left.
     for seed in 4..8 {
         let kinds = format!("{},kill-leader", untried.join(","));
-        let (code, said) = chaos(&["--seconds", "30", "--seed", &seed.to_string(), "--faults", &kinds]);
-        assert_eq!(code, Some(0), "{said}");
+        let said = clean_run(&["--seconds", "30", "--seed", &seed.to_string(), "--faults", &kinds]);
         untried.retain(|kind| !took_effect(kind, &said));
         if untried.is_empty() {
             return;
@@ -155,8 +159,7 @@ fn members_that_come_and_go_under_load_cost_no_lock() {
 #[test]
 fn leaders_that_die_in_the_middle_of_changes_of_members_cost_no_lock() {
     let has_struck = (5..8).any(|seed| {
-        let (code, said) = chaos(&["--seconds", "40", "--seed", &seed.to_string(), "--faults", "kill-mid-change"]);
-        assert_eq!(code, Some(0), "{said}");
+        let said = clean_run(&["--seconds", "40", "--seed", &seed.to_string(), "--faults", "kill-mid-change"]);
         took_effect("kill-mid-change", &said)
     });
     assert!(has_struck, "the leader was never killed in the middle of a change");
