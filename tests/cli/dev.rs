@@ -4,11 +4,12 @@ use std::fs::{self, File};
 use std::io::{BufRead, BufReader, ErrorKind, Read, pipe};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, ExitStatus, Stdio};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU16, Ordering};
 
 use lockstead_chaos::cluster::ports::is_free;
+use lockstead_chaos::process::isolated;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -44,12 +45,12 @@ impl Dev {
         let home = TempDir::new().unwrap();
         fs::create_dir(home.path().join("tmp")).unwrap();
         let output = File::create(home.path().join("output")).unwrap();
-        let mut command = Command::new("env");
+        let mut command = isolated("env");
         command.args([env_option, LOCKSTEAD, "dev", "--nodes", &nodes.to_string(), "--port", &port.to_string()]);
         command.args(more);
         command.env("TMPDIR", home.path().join("tmp")).stdin(Stdio::null());
         let (read_end, write_end) = pipe().unwrap();
-        let reader = Command::new("cat").stdin(read_end).stdout(output).spawn().unwrap();
+        let reader = isolated("cat").stdin(read_end).stdout(output).spawn().unwrap();
         command.stdout(write_end.try_clone().unwrap()).stderr(write_end);
         let dev = Self { child: command.spawn().unwrap(), reader, port, home };
         eventually("the commands to paste are shown", secs(60), || dev.output().contains("\nEND\n").then_some(()));
@@ -123,7 +124,7 @@ struct Suite {
 impl Suite {
     fn start(more: &[&str]) -> Self {
         let home = TempDir::new().unwrap();
-        let mut shell = Command::new("sh");
+        let mut shell = isolated("sh");
         // The shell closes its own stdout, so that the pipe ends with dev.
         let script = r#""$0" dev --port 0 --json --exit-with-parent "$@" & exec >&-; read -r _"#;
         shell.args(["-c", script, LOCKSTEAD]).args(more);
@@ -181,7 +182,7 @@ fn processes_below(dir: &Path) -> usize {
 /// Runs lines as if they were pasted, until one fails.
 #[track_caller]
 fn shell(lines: &str) -> Ran {
-    let mut bash = Command::new("bash");
+    let mut bash = isolated("bash");
     bash.arg("-eu");
     run_with(bash, lines).must_exit(0)
 }
@@ -189,7 +190,7 @@ fn shell(lines: &str) -> Ran {
 /// Runs all commands that dev shows; whether those for people who have curl are among them.
 #[track_caller]
 fn paste(shown: &str) -> (Ran, bool) {
-    let has_curl = Command::new("curl").arg("--version").output().is_ok();
+    let has_curl = isolated("curl").arg("--version").output().is_ok();
     let end = if has_curl { shown.rfind("END\n").unwrap() + 4 } else { shown.find("# Take, see").unwrap() };
     (shell(&shown[shown.find("export PATH").unwrap()..end]), has_curl)
 }
@@ -290,7 +291,7 @@ fn a_second_dev_says_what_is_in_its_way() {
     let args = ["--data-dir", home.path().to_str().unwrap()];
     let first = Dev::start(1, &args);
     let second = |port: u16| {
-        let mut command = Command::new(LOCKSTEAD);
+        let mut command = isolated(LOCKSTEAD);
         command.args(["dev", "--nodes", "1", "--port", &port.to_string()]).args(args);
         run_with(command, "")
     };
@@ -374,7 +375,7 @@ fn the_line_of_json_names_the_redis_ports_and_the_certificates() {
 #[test]
 fn dev_ends_if_nobody_reads_its_line_of_json() {
     let home = TempDir::new().unwrap();
-    let mut command = Command::new(LOCKSTEAD);
+    let mut command = isolated(LOCKSTEAD);
     command.args(["dev", "--nodes", "1", "--port", "0", "--json"]).env("TMPDIR", home.path());
     let mut dev = command.stdout(pipe().unwrap().1).stderr(Stdio::null()).spawn().unwrap();
     assert_eq!(eventually("it ends", secs(60), || dev.try_wait().unwrap()).code(), Some(141));

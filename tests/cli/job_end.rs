@@ -3,8 +3,9 @@
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
-use std::process::{Child, ChildStderr, ChildStdout, Command, Stdio};
+use std::process::{Child, ChildStderr, ChildStdout, Stdio};
 
+use lockstead_chaos::process::isolated;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use tempfile::TempDir;
@@ -25,7 +26,7 @@ pub(crate) struct Line {
 
 impl Line {
     pub(crate) fn start(place: &str, line: &str) -> Self {
-        let mut sh = Command::new("env");
+        let mut sh = isolated("env");
         sh.args(["--default-signal", "setsid", "sh", "-c", &format!("PATH=$0:$PATH; exec 3<&0; exec {line}")]);
         sh.arg(Path::new(LOCKSTEAD).parent().unwrap()).env("LOCKSTEAD_ENDPOINTS", place);
         let mut child = sh.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
 use std::io::{self, Write};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
+use lockstead_chaos::process::isolated;
 use tempfile::TempDir;
 
 use crate::harness::cluster::Cluster;
@@ -107,7 +108,7 @@ struct Effects {
 /// Runs a script in an empty directory, until all its processes have closed their output.
 fn effects(script: &str, prefix: &[&str]) -> Effects {
     let home = TempDir::new().unwrap();
-    let mut bash = Command::new("env");
+    let mut bash = isolated("env");
     bash.args(["--default-signal", "setsid", "timeout", "60", "bash", "-c", &format!("{PRELUDE}{script}"), "job"]);
     let output = bash.args(prefix).current_dir(&home).stdin(Stdio::null()).output().unwrap();
     let files = fs::read_dir(&home).unwrap().map(Result::unwrap).filter(|file| file.path().is_file());
@@ -134,7 +135,7 @@ fn check(jobs: &[Job]) {
 
 /// Says so if it has none, past the capture of a test's output.
 pub(crate) fn has_namespaces(test: &str) -> bool {
-    let tried = Command::new("unshare").args(["-rpf", "--mount-proc", "true"]).output();
+    let tried = isolated("unshare").args(["-rpf", "--mount-proc", "true"]).output();
     let works = tried.is_ok_and(|tried| tried.status.success());
     if !works {
         writeln!(io::stderr(), "NOT RUN, needs root or user namespaces: {test}").unwrap();

@@ -1,7 +1,6 @@
 //! Runs commands of the binary in a pseudo-terminal.
 
-use std::process::Command;
-
+use lockstead_chaos::process::isolated;
 use unicode_width::UnicodeWidthStr;
 
 use crate::harness::api::Api;
@@ -37,7 +36,7 @@ impl Terminal {
     #[track_caller]
     pub(crate) fn shows(&self, line: &str, code: i32) -> String {
         let line = format!("stty cols {} rows 24; exec {LOCKSTEAD} {line}", self.columns);
-        let mut script = Command::new("script");
+        let mut script = isolated("script");
         script.args(["--quiet", "--return", "--command", &line, "/dev/null"]);
         script.env("SHELL", "/bin/sh").envs(self.variables.clone());
         run_with(script, "").must_exit(code).stdout.replace("\r\n", "\n")

@@ -4,6 +4,7 @@ use std::fs;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
+use lockstead_chaos::process::isolated;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -30,7 +31,7 @@ fn put(file: &Path, contents: Option<&[u8]>) {
 
 /// Runs the command of a node that is not to start, on this directory.
 fn start_in_vain(node: &Node, dir: &Path) -> Ran {
-    let mut command = std::process::Command::new(LOCKSTEAD);
+    let mut command = isolated(LOCKSTEAD);
     command.args(node.args()).arg("--data-dir").arg(dir);
     run_with(command, "")
 }
@@ -89,7 +90,7 @@ fn an_empty_directory_is_not_touched_if_the_backup_does_not_do() {
     let (dir, file) = (home.path().join("d"), home.path().join("none"));
     fs::create_dir(&dir).unwrap();
     let (api, peer) = (free_address().to_string(), free_address().to_string());
-    let mut command = std::process::Command::new(LOCKSTEAD);
+    let mut command = isolated(LOCKSTEAD);
     command.args(["serve", "--node-id", "1", "--bootstrap", "--listen", &api, "--peer-listen", &peer]);
     command.arg("--data-dir").arg(&dir).arg("--restore").arg(&file);
     let ran = run_with(command, "").must_exit(2);

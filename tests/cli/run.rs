@@ -4,6 +4,7 @@ use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use lockstead_chaos::process::isolated;
 use rustix::process::Signal;
 
 use crate::harness::api::Api;
@@ -41,10 +42,10 @@ pub(crate) fn code_after(signal: Signal) -> Option<i32> {
 /// A command with these arguments that asks these nodes.
 pub(crate) fn lockstead(apis: &[Api], args: &[&str]) -> Command {
     // Whoever runs the tests in the background has these ignored, and so would the command.
-    let mut command = Command::new("env");
+    let mut command = isolated("env");
     command.args(["--default-signal=HUP,INT,QUIT", LOCKSTEAD]);
     let endpoints: Vec<String> = apis.iter().map(|api| format!("http://{}", api.address)).collect();
-    command.args(args).env("LOCKSTEAD_ENDPOINTS", endpoints.join(",")).env_remove("LOCKSTEAD_TOKEN");
+    command.args(args).env("LOCKSTEAD_ENDPOINTS", endpoints.join(","));
     command
 }
 
@@ -66,7 +67,7 @@ pub(crate) fn run(apis: &[Api], args: &[&str]) -> Ran {
 
 /// Runs a bash script in `home`, with `lockstead` on its path and its locks at `place`.
 pub(crate) fn script(home: &Path, place: &str, script: &str) -> Ran {
-    let mut bash = Command::new("timeout");
+    let mut bash = isolated("timeout");
     bash.args(["100", "bash", "-c", &format!("PATH=$0:$PATH; {script}")]).arg(Path::new(LOCKSTEAD).with_file_name(""));
     bash.current_dir(home).env("LOCKSTEAD_ENDPOINTS", place).env("TZ", "UTC");
     run_with(bash, "")

@@ -1,8 +1,8 @@
 //! What `serve` refuses, and where it takes its options from.
 
 use std::net::TcpListener;
-use std::process::Command;
 
+use lockstead_chaos::process::isolated;
 use tempfile::TempDir;
 
 use crate::harness::node::LOCKSTEAD;
@@ -11,7 +11,7 @@ use crate::run::{Ran, run_with};
 /// Runs `serve` with these arguments and variables on a directory of its own.
 fn serve(args: &[&str], variables: &[(&str, &str)]) -> Ran {
     let home = TempDir::new().unwrap();
-    let mut command = Command::new(LOCKSTEAD);
+    let mut command = isolated(LOCKSTEAD);
     command.args(["serve", "--data-dir"]).arg(home.path().join("d")).args(args).envs(variables.iter().copied());
     run_with(command, "")
 }
@@ -31,7 +31,7 @@ fn an_address_that_the_host_does_not_have_yet_ends_the_node_before_it_touches_it
     let for_good = unit.lines().find_map(|line| line.strip_prefix("RestartPreventExitStatus=")).unwrap();
     for (option, other) in [("--listen", "--peer-listen"), ("--peer-listen", "--listen")] {
         let home = TempDir::new().unwrap();
-        let mut command = Command::new(LOCKSTEAD);
+        let mut command = isolated(LOCKSTEAD);
         command.args(["serve", "--node-id", "1", "--bootstrap", "--allow-unauthenticated", other, "127.0.0.1:0"]);
         command.args([option, "192.0.2.1:7401", "--data-dir"]).arg(home.path().join("d"));
         let ran = run_with(command, "").must_exit(69);

@@ -1,8 +1,9 @@
 //! Nodes that are started wrongly: twice, with one address for two purposes, with nobody to ask.
 
 use std::fs::{self, File};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
+use lockstead_chaos::process::isolated;
 use tempfile::TempDir;
 
 use crate::harness::clock::{eventually, secs};
@@ -24,7 +25,7 @@ impl Drop for Started {
 fn a_running_node_that_is_started_again_by_the_same_command_is_exit_code_14() {
     let mut cluster = Cluster::start(1);
     let node = cluster.node(1);
-    let mut again = Command::new(LOCKSTEAD);
+    let mut again = isolated(LOCKSTEAD);
     again.args(node.args()).arg("--data-dir").arg(&node.dir);
     let ran = run_with(again, "").must_exit(14);
     assert!(ran.stderr.contains("in use by another process"), "{ran:?}");
@@ -35,7 +36,7 @@ fn a_running_node_that_is_started_again_by_the_same_command_is_exit_code_14() {
 fn one_address_for_clients_and_peers_is_refused_by_name() {
     let home = TempDir::new().unwrap();
     let address = free_address().to_string();
-    let mut command = Command::new(LOCKSTEAD);
+    let mut command = isolated(LOCKSTEAD);
     command.args(["serve", "--node-id", "1", "--bootstrap", "--listen", &address, "--peer-listen", &address]);
     command.arg("--data-dir").arg(home.path().join("d"));
     let ran = run_with(command, "").must_exit(2);
@@ -47,7 +48,7 @@ fn a_founder_whose_list_has_one_name_founds_nothing_and_says_why() {
     let home = TempDir::new().unwrap();
     let (api, peer) = (free_address().to_string(), free_address().to_string());
     let stderr = home.path().join("stderr");
-    let mut command = Command::new(LOCKSTEAD);
+    let mut command = isolated(LOCKSTEAD);
     command.args(["serve", "--node-id", "1", "--bootstrap", "--join", &api, "--listen", &api, "--peer-listen", &peer]);
     command.arg("--data-dir").arg(home.path().join("d"));
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(File::create(&stderr).unwrap());
@@ -61,7 +62,7 @@ fn a_founder_whose_list_has_one_name_founds_nothing_and_says_why() {
 fn the_range_of_a_node_id_is_named_in_one_wording() {
     for id in ["0", "9007199254740992", "18446744073709551615"] {
         for args in [&["serve", "--data-dir", "d", "--node-id", id][..], &["member", "remove", id]] {
-            let mut command = Command::new(LOCKSTEAD);
+            let mut command = isolated(LOCKSTEAD);
             command.args(args);
             let ran = run_with(command, "").must_exit(2);
             assert!(ran.stderr.contains("out of range; allowed: 1 to 9007199254740991"), "{args:?}: {ran:?}");

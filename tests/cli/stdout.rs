@@ -1,8 +1,9 @@
 //! A stdout that takes nothing: a token printed there is lost, and nobody could release its lock.
 
 use std::io::{Write as _, pipe};
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 
+use lockstead_chaos::process::isolated;
 use rustix::fs::{OFlags, fcntl_setfl};
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -16,7 +17,7 @@ use crate::run::{lockstead, run};
 fn redirected(api: Api, redirection: &str, args: &[&str]) -> (Option<i32>, String) {
     let command = format!("exec \"$0\" \"$@\" {redirection}");
     let endpoint = api.address.to_string();
-    let mut shell = Command::new("sh");
+    let mut shell = isolated("sh");
     shell.args(["-c", &command, LOCKSTEAD]).args(args).args(["--endpoints", &endpoint]).stdin(Stdio::null());
     ended(&shell.output().unwrap())
 }

@@ -1,8 +1,10 @@
 //! `lockstead exec` in a terminal, under a shell with job control.
 
 use std::io::{Read, Write};
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{Child, ChildStdin, Stdio};
 use std::sync::{Arc, Mutex};
+
+use lockstead_chaos::process::isolated;
 
 use crate::harness::api::Api;
 use crate::harness::clock::{eventually, secs};
@@ -23,7 +25,7 @@ struct Shell {
 
 impl Shell {
     fn open(api: Api) -> Self {
-        let mut script = Command::new("env");
+        let mut script = isolated("env");
         script.args([
             "--default-signal=HUP,INT,QUIT",
             "script",

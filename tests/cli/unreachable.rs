@@ -1,9 +1,10 @@
 //! Nobody there, nobody who decides, and a leader that dies.
 
+use lockstead_chaos::process::isolated;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::os::unix::process::ExitStatusExt;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use crate::harness::api::Api;
 use crate::harness::clock::{eventually, noise, now, secs};
@@ -207,7 +208,7 @@ fn a_wait_dies_of_an_interrupt_that_its_caller_has_not_sent() {
     let mut command = lockstead(&cluster.apis(), &["acquire", "L", "--wait", "forever"]);
     let mut waiter = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     cluster.wait_until_waiting(1);
-    Command::new("sh").args(["-c", &format!("kill -INT {}", waiter.id())]).status().unwrap();
+    isolated("sh").args(["-c", &format!("kill -INT {}", waiter.id())]).status().unwrap();
     assert_eq!(waiter.wait().unwrap().signal(), Some(Signal::INT.as_raw()));
     cluster.wait_until_waiting(0);
 }

@@ -2,9 +2,10 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use lockstead_chaos::process::isolated;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -18,7 +19,7 @@ use crate::harness::ports::free_address;
 const LOCKS: usize = 12;
 
 fn lockstead(args: &[&str]) -> Output {
-    Command::new(LOCKSTEAD).args(args).output().expect("the binary starts")
+    isolated(LOCKSTEAD).args(args).output().expect("the binary starts")
 }
 
 #[track_caller]
@@ -221,7 +222,7 @@ fn a_node_that_has_a_cluster_is_not_restored_over_it() {
     let held = take(&cluster.api(1), "L", secs(60));
     let node = cluster.node(1);
     node.kill();
-    let mut restored = Command::new(LOCKSTEAD);
+    let mut restored = isolated(LOCKSTEAD);
     restored.args(node.args()).args(["--restore", text(&file), "--data-dir"]).arg(&node.dir);
     let said = must_exit(&restored.output().unwrap(), 2);
     assert!(said.contains("give an empty directory"), "{said}");

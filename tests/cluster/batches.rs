@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use lockstead_chaos::dice::Dice;
-use lockstead_client::{Acquire, AcquireOutcome, Client};
+use lockstead_client::{Acquire, AcquireOutcome, Client, ClientConfig, Endpoint};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
@@ -71,7 +71,10 @@ struct Crowd {
 impl Crowd {
     fn start(cluster: &Cluster, ttl: Duration) -> Self {
         let endpoints = cluster.apis().iter().map(|api| api.address.to_string()).collect::<Vec<_>>();
-        let (runtime, client) = (Runtime::new().unwrap(), Client::connect(&endpoints.join(",")).unwrap());
+        let (runtime, client) = (
+            Runtime::new().unwrap(),
+            Client::new(Endpoint::parse_list(&endpoints.join(",")).unwrap(), ClientConfig::default()),
+        );
         let mut crowd = Self { runtime, callers: JoinSet::new(), claims: Arc::default(), is_stopped: Arc::default() };
         for caller in 0..CALLERS {
             let (client, claims, is_stopped) =

@@ -2,8 +2,9 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
 
+use lockstead_chaos::process::isolated;
 use lockstead_chaos::tls::Certs;
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use rustix::process::Signal;
@@ -62,7 +63,7 @@ fn wrong_files_are_named_and_stop_a_start_but_no_node_that_runs() {
         let expected = format!("{}: {why}\n", file.display());
         replace(node, &file, &wrong, &expected);
         assert_eq!(node.api().metric("certificates_refused"), Some(1.0), "{why}");
-        let started = Command::new(LOCKSTEAD).args(node.args()).arg("--data-dir").arg(home.path()).output().unwrap();
+        let started = isolated(LOCKSTEAD).args(node.args()).arg("--data-dir").arg(home.path()).output().unwrap();
         let said = String::from_utf8_lossy(&started.stderr);
         assert!(started.status.code() == Some(2) && said.contains(&expected), "{started:?}");
     }
@@ -93,7 +94,7 @@ fn clients_get_the_public_certificate_by_its_name_and_all_others_that_of_the_nod
     let (mut cluster, certs, home) = start(1);
     let (node, public) = (cluster.nodes().next().unwrap(), of_another_ca(home.path()));
     let list = |host: &str, trusted: &Certs| -> Output {
-        let mut command = Command::new(LOCKSTEAD);
+        let mut command = isolated(LOCKSTEAD);
         command.args([
             "list",
             "--timeout",

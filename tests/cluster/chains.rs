@@ -2,10 +2,10 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 use std::sync::Arc;
 
 use lockstead_chaos::http::{Conn, request};
+use lockstead_chaos::process::isolated;
 use lockstead_raft::Tls;
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
@@ -60,7 +60,7 @@ fn write(dir: &Path, cas: &[&Signed], chain: &[&Signed]) {
 
 /// Runs the program in `dir`: whether it succeeded, and all that it printed.
 fn run(dir: &Path, line: &str) -> (bool, String) {
-    let ran = Command::new(LOCKSTEAD).current_dir(dir).args(line.split(' ')).output().unwrap();
+    let ran = isolated(LOCKSTEAD).current_dir(dir).args(line.split(' ')).output().unwrap();
     (ran.status.success(), String::from_utf8([ran.stdout, ran.stderr].concat()).unwrap())
 }
 

@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::time::Duration;
 
-use lockstead_client::{Client, Guard, Wait};
+use lockstead_client::{Client, ClientConfig, Endpoint, Guard, Wait};
 use rustix::process::Signal;
 use serde_json::json;
 use tokio::task::JoinHandle;
@@ -15,9 +15,10 @@ use crate::harness::gather::client;
 use crate::harness::proxy::Mode;
 use crate::harness::scale::scaled;
 
+/// Unlike `Client::connect`, it takes no credentials from the environment.
 fn connect(apis: &[Api]) -> Client {
     let addresses: Vec<String> = apis.iter().map(|api| api.address.to_string()).collect();
-    Client::connect(&addresses.join(",")).unwrap()
+    Client::new(Endpoint::parse_list(&addresses.join(",")).unwrap(), ClientConfig::default())
 }
 
 /// The fence of the next grant of a lock, asked for in a thread of its own.

@@ -2,9 +2,9 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
+use lockstead_chaos::process::isolated;
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -23,7 +23,7 @@ fn backup_in(home: &Path) -> PathBuf {
     let cluster = Cluster::start(1);
     take(&cluster.api(1), "before", secs(60));
     let endpoint = format!("http://{}", cluster.api(1).address);
-    let mut save = Command::new(LOCKSTEAD);
+    let mut save = isolated(LOCKSTEAD);
     save.args(["backup", "save"]).arg(&file).args(["--endpoints", &endpoint]);
     assert!(save.output().expect("the binary starts").status.success());
     assert!(fs::metadata(&file).is_ok_and(|file| file.len() > 0));
@@ -109,7 +109,7 @@ fn waiters_that_come_through_any_node_are_served_at_the_end_of_the_hold_off() {
 /// `lockstead` with these words: its exit code and what it says.
 fn command(api: &Api, words: &[&str]) -> (Option<i32>, String) {
     let endpoint = format!("http://{}", api.address);
-    let ran = Command::new(LOCKSTEAD).args(words).args(["--endpoints", &endpoint]).output().expect("the binary starts");
+    let ran = isolated(LOCKSTEAD).args(words).args(["--endpoints", &endpoint]).output().expect("the binary starts");
     (ran.status.code(), String::from_utf8_lossy(&[ran.stdout, ran.stderr].concat()).into_owned())
 }
 

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 
+use lockstead_chaos::process::isolated;
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -119,7 +120,7 @@ fn a_directory_in_use_is_refused() {
     let cluster = Cluster::start(1);
     let node = cluster.nodes().next().unwrap();
     let free = crate::harness::ports::free_address;
-    let mut twin = std::process::Command::new(crate::harness::node::LOCKSTEAD);
+    let mut twin = isolated(crate::harness::node::LOCKSTEAD);
     twin.args(["serve", "--node-id", "1", "--bootstrap", "--data-dir"]).arg(&node.dir);
     twin.args(["--listen", &free().to_string(), "--peer-listen", &free().to_string()]);
     let output = twin.output().unwrap();
@@ -136,7 +137,7 @@ fn a_member_started_at_other_addresses_is_told_where_the_cluster_looks_for_it() 
     let node = cluster.node(1);
     node.kill();
     let free = crate::harness::ports::free_address;
-    let mut moved = std::process::Command::new(crate::harness::node::LOCKSTEAD);
+    let mut moved = isolated(crate::harness::node::LOCKSTEAD);
     moved.args(["serve", "--node-id", "1", "--data-dir"]).arg(&node.dir);
     moved.args(["--listen", &free().to_string(), "--peer-listen", &free().to_string()]);
     let output = moved.output().unwrap();
@@ -275,7 +276,7 @@ fn a_copy_beside_the_original_is_refused_and_the_original_goes_on() {
     let copied = copy_while_up(&mut cluster, id);
     let held = write_on(&cluster, "L");
     let node = cluster.nodes().find(|node| node.id == id).unwrap();
-    let mut twin = std::process::Command::new(crate::harness::node::LOCKSTEAD);
+    let mut twin = isolated(crate::harness::node::LOCKSTEAD);
     twin.args(["serve", "--node-id", &id.to_string(), "--data-dir"]).arg(copied.path());
     twin.args(["--listen", &free_address().to_string(), "--peer-listen", &free_address().to_string()]);
     twin.args(["--advertise", &node.api_address.to_string(), "--advertise-peer", node.peer_address()]);

@@ -1,9 +1,9 @@
 //! Scheduled jobs: periods by `at`, and the life of their records.
 
 use std::collections::BTreeSet;
-use std::process::Command;
 
 use lockstead_api::rfc3339;
+use lockstead_chaos::process::isolated;
 use lockstead_core::WallTime;
 use lockstead_server::timetable::parse_time;
 use serde_json::{Value, json};
@@ -217,7 +217,7 @@ fn a_full_table_survives_a_restart_a_snapshot_install_and_a_restore() {
     let home = TempDir::new().unwrap();
     let file = home.path().join("jobs.backup");
     let (file, endpoint) = (file.to_str().unwrap(), api.address.to_string());
-    let saved = Command::new(LOCKSTEAD).args(["backup", "save", file, "--endpoints", &endpoint]).output().unwrap();
+    let saved = isolated(LOCKSTEAD).args(["backup", "save", file, "--endpoints", &endpoint]).output().unwrap();
     assert!(saved.status.success(), "{saved:?}");
     drop(cluster);
     let restored =

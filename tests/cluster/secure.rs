@@ -1,11 +1,11 @@
 //! Clusters with TLS: who gets in, and what a key opens.
 
 use std::net::SocketAddr;
-use std::process::Command;
 use std::time::Duration;
 
 use lockstead_chaos::http::{Conn, request_with};
 use lockstead_chaos::keys::Secured;
+use lockstead_chaos::process::isolated;
 use lockstead_chaos::tls::Certs;
 use serde_json::json;
 
@@ -71,7 +71,7 @@ impl Door {
 
     /// Runs the program as the administrator; what it prints.
     pub(crate) fn run(&self, args: &[&str]) -> String {
-        let mut command = Command::new(LOCKSTEAD);
+        let mut command = isolated(LOCKSTEAD);
         command.args(args).env("LOCKSTEAD_ENDPOINTS", format!("https://{}", self.address));
         command.env("LOCKSTEAD_CA", self.certs.dir().join("ca.pem"));
         command.env("LOCKSTEAD_CERT", self.certs.dir().join("admin.pem"));
@@ -252,7 +252,7 @@ fn a_watch_sees_only_what_its_key_may_read_and_ends_with_the_key() {
     let door = Door { certs, address: cluster.nodes().next().unwrap().api_address };
     let watch = |name: &str, life: &str| {
         let key = door.run(&["key", "new", name, "--allow", "read:billing/*", "--expires", life]);
-        let mut program = Command::new(LOCKSTEAD);
+        let mut program = isolated(LOCKSTEAD);
         program.env("LOCKSTEAD_ENDPOINTS", format!("https://{}", door.address)).env("LOCKSTEAD_KEY", key);
         let mut follower =
             Follower::start(program.env("LOCKSTEAD_CA", door.certs.dir().join("ca.pem")), &["--prefix", "billing/"]);
@@ -276,7 +276,7 @@ fn a_program_gets_a_new_key_without_an_interruption() {
     let door = Door { certs, address: cluster.nodes().next().unwrap().api_address };
     let file = home.path().join("key");
     std::fs::write(&file, door.run(&["key", "new", "worker", "--allow", "acquire:*"])).unwrap();
-    let mut command = Command::new(LOCKSTEAD);
+    let mut command = isolated(LOCKSTEAD);
     command.args(["exec", "L", "--ttl", "3s", "--key-file"]).arg(&file).args(["--", "sleep", "8"]);
     command.env("LOCKSTEAD_ENDPOINTS", format!("https://{}", door.address));
     command.env("LOCKSTEAD_CA", door.certs.dir().join("ca.pem"));
@@ -306,7 +306,7 @@ fn only_nodes_get_in_at_the_port_for_nodes() {
     // Nor a node of another CA.
     let other = tempfile::tempdir().unwrap();
     let others = Certs::make(LOCKSTEAD.as_ref(), other.path().join("certs")).unwrap();
-    let mut joiner = Command::new(LOCKSTEAD);
+    let mut joiner = isolated(LOCKSTEAD);
     joiner.args(["serve", "--listen", "127.0.0.1:0", "--peer-listen", "127.0.0.1:0", "--data-dir"]).arg(other.path());
     joiner.args(["--join", &node.api_address.to_string()]).args(others.args());
     let log = other.path().join("log");

@@ -1,8 +1,8 @@
 //! `lockstead upgrade` on real processes. A backup of level 1 gives a cluster of level 1 without an old binary.
 
-use std::process::Command;
 use std::time::Duration;
 
+use lockstead_chaos::process::isolated;
 use lockstead_core::{ClusterId, Level, Residue, WallTime};
 use lockstead_raft::Backup;
 use serde_json::Value;
@@ -27,7 +27,7 @@ fn at_level_one(home: &TempDir, nodes: u64) -> Cluster {
 #[track_caller]
 fn check(cluster: &Cluster, through: u64, args: &[&str], code: i32, expected: &str) {
     let endpoint = cluster.api(through).address.to_string();
-    let output = Command::new(LOCKSTEAD).args(args).args(["--endpoints", &endpoint]).output().unwrap();
+    let output = isolated(LOCKSTEAD).args(args).args(["--endpoints", &endpoint]).output().unwrap();
     let said = String::from_utf8_lossy(if code == 0 { &output.stdout } else { &output.stderr });
     assert!(output.status.code() == Some(code) && said.contains(expected), "{output:?}");
 }

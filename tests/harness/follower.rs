@@ -6,6 +6,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 
+use lockstead_chaos::process::isolated;
 use serde_json::Value;
 
 use super::api::Api;
@@ -25,7 +26,7 @@ impl Follower {
     /// Watches at these nodes, with these arguments.
     pub(crate) fn at(apis: &[Api], args: &[&str]) -> Self {
         let endpoints: Vec<_> = apis.iter().map(|api| format!("http://{}", api.address)).collect();
-        Self::start(Command::new(LOCKSTEAD).env("LOCKSTEAD_ENDPOINTS", endpoints.join(",")), args)
+        Self::start(isolated(LOCKSTEAD).env("LOCKSTEAD_ENDPOINTS", endpoints.join(",")), args)
     }
 
     /// Watches with the environment of `program`.

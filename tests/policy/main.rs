@@ -233,6 +233,18 @@ fn no_test_is_ignored_and_no_source_lies_outside_the_repository() {
 }
 
 #[test]
+fn no_test_passes_the_callers_settings_on_to_a_node_or_a_command() {
+    let chaos = ["crates/lockstead-chaos/src/cluster", "crates/lockstead-chaos/tests"];
+    let paths = ["tests/cli", "tests/cluster", "tests/harness"].into_iter().chain(chaos).flat_map(sources);
+    // That file only starts its own test again.
+    for path in paths.filter(|path| !path.ends_with("harness/mutations.rs")) {
+        for (number, line) in code_lines(&read(&path)) {
+            assert!(!line.contains("Command::new"), "{}:{number} must use `process::isolated`", path.display());
+        }
+    }
+}
+
+#[test]
 fn every_crate_takes_the_lints_of_the_workspace() {
     for package in metadata().workspace_packages() {
         let manifest = read(package.manifest_path.as_std_path());

@@ -13,6 +13,7 @@ pub mod history;
 pub mod http;
 pub mod keys;
 pub mod observer;
+pub mod process;
 pub mod report;
 pub mod run;
 mod timing;

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
+
+use crate::process::isolated;
 
 /// The nodes of this process's clusters that speak TLS, and how the administrator talks to each.
 static SPOKEN_AT: Mutex<BTreeMap<SocketAddr, Arc<ClientConfig>>> = Mutex::new(BTreeMap::new());
@@ -29,7 +30,7 @@ impl Certs {
     /// # Errors
     /// When it does not, or when they can't be read.
     pub fn make(binary: &Path, dir: PathBuf) -> io::Result<Self> {
-        let made = Command::new(binary).args(["cert", "new"]).arg(&dir).args(["--node", "127.0.0.1"]).output()?;
+        let made = isolated(binary).args(["cert", "new"]).arg(&dir).args(["--node", "127.0.0.1"]).output()?;
         if !made.status.success() {
             return Err(io::Error::other(String::from_utf8_lossy(&made.stderr).into_owned()));
         }

@@ -8,7 +8,6 @@
 mod scale;
 
 use std::path::PathBuf;
-use std::process::Command;
 use std::sync::{Condvar, LazyLock, Mutex};
 use std::thread;
 use std::time::Duration;
@@ -17,6 +16,7 @@ use lockstead_chaos::binary;
 use lockstead_chaos::clock::{now, secs};
 use lockstead_chaos::cluster::{Cluster, Setup};
 use lockstead_chaos::faults::Kind;
+use lockstead_chaos::process::isolated;
 
 const CHAOS: &str = env!("CARGO_BIN_EXE_lockstead-chaos");
 /// A bug is found by then.
@@ -88,7 +88,7 @@ fn brief_faults() -> String {
 fn chaos(args: &[&str]) -> (Option<i32>, String) {
     static RUNNING: Mutex<usize> = Mutex::new(0);
     static ENDED: Condvar = Condvar::new();
-    let mut command = Command::new(CHAOS);
+    let mut command = isolated(CHAOS);
     // Otherwise it would build the program again with other features, while other tests run it.
     if !["check", "--endpoints"].contains(&args[0]) {
         command.arg("--bin").arg(&*LOCKSTEAD);

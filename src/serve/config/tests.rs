@@ -15,7 +15,8 @@ fn load(line: &[&str]) -> Result<NodeConfig, String> {
 
 fn load_all(line: &[&str]) -> Result<NodeConfig, String> {
     let line = [&["lockstead", "serve"], line].concat();
-    let command = with_file(Cli::command(), &line).map_err(|failure| failure.message)?;
+    let without_variables = Cli::command().mut_subcommand("serve", |serve| serve.mut_args(|option| option.env(None)));
+    let command = with_file(without_variables, &line).map_err(|failure| failure.message)?;
     let matches = command.try_get_matches_from(line).map_err(|error| error.to_string())?;
     NodeConfig::new(ServeOptions::from_arg_matches(matches.subcommand_matches("serve").unwrap()).unwrap())
 }

@@ -6,9 +6,9 @@ mod options;
 mod programs;
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::SystemTime;
 
+use lockstead_chaos::process::isolated;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -44,7 +44,7 @@ impl Release {
     /// A copy of the files that it wrote.
     fn unpack(self) -> TempDir {
         let home = TempDir::new().unwrap();
-        let mut tar = Command::new("tar");
+        let mut tar = isolated("tar");
         tar.args(["--no-same-owner", "-xzf"]).arg(self.path("files.tar.gz")).current_dir(home.path());
         assert!(tar.status().unwrap().success());
         home

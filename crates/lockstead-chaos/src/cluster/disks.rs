@@ -7,10 +7,10 @@
 use std::fs::{self, File};
 use std::io;
 use std::path::PathBuf;
-use std::process::Command;
 use std::time::Duration;
 
 use crate::clock::as_ms;
+use crate::process::isolated;
 
 /// The disks of one cluster.
 #[derive(Clone, Debug)]
@@ -27,7 +27,7 @@ impl Disks {
         fs::create_dir_all(&dir)?;
         fs::write(dir.join("slow_sync.c"), include_str!("slow_sync.c"))?;
         let args = ["-shared", "-fPIC", "-o", "slow_sync.so", "slow_sync.c"];
-        let made = Command::new("cc").args(args).current_dir(&dir).output()?;
+        let made = isolated("cc").args(args).current_dir(&dir).output()?;
         if !made.status.success() {
             return Err(io::Error::other(String::from_utf8_lossy(&made.stderr).into_owned()));
         }

@@ -4,10 +4,12 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::Child;
 
 use rustix::fs::{CWD, Mode, OFlags, mkfifoat};
 use rustix::pipe::fcntl_setpipe_size;
+
+use crate::process::isolated;
 
 /// One page, the least there is: so little is written until a writer has to wait.
 const ROOM_BYTES: usize = 4_096;
@@ -69,7 +71,7 @@ impl LogPipe {
     /// When the file cannot be written, or there is no `cat`.
     pub fn mend(&mut self) -> io::Result<()> {
         let file = File::options().create(true).append(true).open(&self.file)?;
-        let reader = Command::new("cat").stdin(File::open(&self.pipe)?).stdout(file).spawn()?;
+        let reader = isolated("cat").stdin(File::open(&self.pipe)?).stdout(file).spawn()?;
         self.stop_reader();
         self.reader = Some(Reader(reader));
         self.unread_end = None;

@@ -12,6 +12,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::Links;
 use super::log_pipe::LogPipe;
 use crate::clock::{secs, wait_for};
+use crate::process::isolated;
 
 /// `/proc/<pid>/stat` counts in these on every Linux that we meet.
 const CLOCK_TICK_MS: u64 = 10;
@@ -36,9 +37,9 @@ pub struct Launch {
 impl Launch {
     fn command(&self) -> Command {
         let mut command = match self.descriptors_max {
-            None => Command::new(&self.binary),
+            None => isolated(&self.binary),
             Some(descriptors_max) => {
-                let mut command = Command::new("sh");
+                let mut command = isolated("sh");
                 command.arg("-c").arg(format!("ulimit -n {descriptors_max}; exec \"$0\" \"$@\"")).arg(&self.binary);
                 command
             }
