@@ -29,6 +29,12 @@ build_tests() {
     sync --file-system "${CARGO_TARGET_DIR:-target}"
 }
 
+# Also the tests that a plain `cargo test` ignores, because they need root or a tool.
+all_tests() {
+    install_packages faketime curl
+    cargo test --workspace --locked --no-fail-fast -- --include-ignored
+}
+
 # The comment at the top of the script, and its steps.
 usage() {
     local name

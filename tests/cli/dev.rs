@@ -187,18 +187,31 @@ fn shell(lines: &str) -> Ran {
     run_with(bash, lines).must_exit(0)
 }
 
-/// Runs all commands that dev shows; whether those for people who have curl are among them.
+/// Runs the commands that dev shows, up to those that need curl.
 #[track_caller]
-fn paste(shown: &str) -> (Ran, bool) {
-    let has_curl = isolated("curl").arg("--version").output().is_ok();
-    let end = if has_curl { shown.rfind("END\n").unwrap() + 4 } else { shown.find("# Take, see").unwrap() };
-    (shell(&shown[shown.find("export PATH").unwrap()..end]), has_curl)
+fn paste(shown: &str) -> Ran {
+    shell(&shown[shown.find("export PATH").unwrap()..shown.find("# Take, see").unwrap()])
+}
+
+#[test]
+#[ignore = "needs curl"]
+fn the_curl_commands_that_dev_shows_work() {
+    isolated("curl").arg("--version").output().expect("needs curl");
+    for (nodes, options) in [(3, &[][..]), (1, &["--secure"])] {
+        let dev = Dev::start(nodes, options);
+        let shown = dev.output();
+        let export = shown.lines().find(|line| line.starts_with("export LOCKSTEAD_CA=")).unwrap_or_default();
+        let calls = &shown[shown.find("# Take, see").unwrap()..shown.rfind("END\n").unwrap() + 4];
+        let ran = shell(&format!("{export}\n{calls}"));
+        // Of the read and the release.
+        assert_eq!(ran.stdout.matches(r#""name":"demo""#).count(), 2, "{ran:?}");
+    }
 }
 
 #[test]
 fn the_commands_of_a_secure_cluster_work_and_its_key_opens_one_lock() {
     let dev = Dev::start(1, &["--secure"]);
-    let (ran, _) = paste(&dev.output().replace("lockstead acquire other", "! lockstead acquire other"));
+    let ran = paste(&dev.output().replace("lockstead acquire other", "! lockstead acquire other"));
     assert!(ran.stderr.contains(r#"does not allow "acquire:other""#), "{ran:?}");
     assert!(ran.stdout.contains("leader"), "{ran:?}");
 }
@@ -210,12 +223,10 @@ fn the_commands_that_dev_shows_work_and_a_killed_leader_is_replaced_and_started_
     let apis = dev.apis(3);
     let held = insist(&apis, secs(10), |api| api.acquire(&json!({"name": "kept", "ttl_ms": 300_000}))).must_be_ok();
 
-    let (ran, has_curl) = paste(&dev.output());
+    let ran = paste(&dev.output());
     for expected in ["working with fence", "held by", "leader", "the cluster still works"] {
         assert!(ran.stdout.contains(expected), "{expected}: {ran:?}");
     }
-    // Of the read and the release.
-    assert!(!has_curl || ran.stdout.matches(r#""name":"demo""#).count() == 2, "{ran:?}");
 
     // They have killed the leader. The next one is killed by what is said of it.
     dev.says("was killed, starting it again in 3 s", 1);

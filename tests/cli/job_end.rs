@@ -14,7 +14,7 @@ use crate::harness::api::Api;
 use crate::harness::clock::{eventually, ms, secs};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::node::LOCKSTEAD;
-use crate::jobs::has_namespaces;
+use crate::jobs::must_have_namespaces;
 use crate::run::{code_after, run};
 
 /// A shell line, with `lockstead` on its path and its stdin also on descriptor 3, where background steps can read it.
@@ -152,24 +152,29 @@ fn one_sigterm_to_exec_is_one_for_each_process_and_its_clean_up_outlasts_the_gra
 
 #[test]
 fn a_job_that_loses_its_lock_is_stopped_whatever_proc_shows() {
+    check_lost_job_is_stopped("env");
+}
+
+#[test]
+#[ignore = "needs root or user namespaces"]
+fn a_job_that_loses_its_lock_is_stopped_without_proc() {
+    must_have_namespaces();
+    check_lost_job_is_stopped(r#"unshare -rm sh -c 'mount -t tmpfs none /proc && exec "$@"' sh"#);
+}
+
+fn check_lost_job_is_stopped(around: &str) {
     let (cluster, home) = (Cluster::start(1), TempDir::new().unwrap());
     let shell = home.path().join("tagesbericht_münchen");
     std::os::unix::fs::symlink("/bin/sh", &shell).unwrap();
-    let mut surroundings = vec!["env"];
-    if has_namespaces("a lost lock without /proc") {
-        surroundings.push(r#"unshare -rm sh -c 'mount -t tmpfs none /proc && exec "$@"' sh"#);
-    }
     let mut jobs = Vec::new();
-    for around in surroundings {
-        for wrapper in ["", "setsid -fw", "setsid -f"] {
-            let name = format!("L{}", jobs.len());
-            let command = format!(r#"{wrapper} {} -c 'trap "" TERM; echo; read a; echo alive'"#, shell.display());
-            let line = format!("{around} lockstead exec {name} --ttl 4s --drain forever -- {command}");
-            let mut job = Line::at(cluster.api(1), &line);
-            job.prints();
-            break_lock(cluster.api(1), &name);
-            jobs.push((job, line));
-        }
+    for wrapper in ["", "setsid -fw", "setsid -f"] {
+        let name = format!("L{}", jobs.len());
+        let command = format!(r#"{wrapper} {} -c 'trap "" TERM; echo; read a; echo alive'"#, shell.display());
+        let line = format!("{around} lockstead exec {name} --ttl 4s --drain forever -- {command}");
+        let mut job = Line::at(cluster.api(1), &line);
+        job.prints();
+        break_lock(cluster.api(1), &name);
+        jobs.push((job, line));
     }
     for (mut job, line) in jobs {
         assert_eq!(job.end(), (Some(76), String::new()), "{line}");

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
-use std::io::{self, Write};
 use std::process::Stdio;
 
 use lockstead_chaos::process::isolated;
@@ -133,14 +132,11 @@ fn check(jobs: &[Job]) {
     }
 }
 
-/// Says so if it has none, past the capture of a test's output.
-pub(crate) fn has_namespaces(test: &str) -> bool {
+#[track_caller]
+pub(crate) fn must_have_namespaces() {
     let tried = isolated("unshare").args(["-rpf", "--mount-proc", "true"]).output();
-    let works = tried.is_ok_and(|tried| tried.status.success());
-    if !works {
-        writeln!(io::stderr(), "NOT RUN, needs root or user namespaces: {test}").unwrap();
-    }
-    works
+    let works = tried.as_ref().is_ok_and(|tried| tried.status.success());
+    assert!(works, "needs unshare, and root or user namespaces: {tried:?}");
 }
 
 #[test]
@@ -149,8 +145,8 @@ fn ordinary_jobs_behave_as_they_do_without_exec() {
 }
 
 #[test]
+#[ignore = "needs root or user namespaces"]
 fn jobs_in_containers_behave_as_they_do_without_exec() {
-    if has_namespaces("jobs in containers") {
-        check(JOBS_IN_NAMESPACES);
-    }
+    must_have_namespaces();
+    check(JOBS_IN_NAMESPACES);
 }

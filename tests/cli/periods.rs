@@ -53,10 +53,11 @@ impl Drop for Host {
     }
 }
 
-/// Debian's libfaketime, if it is installed.
-fn faketime() -> Option<PathBuf> {
-    let directories = fs::read_dir("/usr/lib").ok()?.flatten().map(|entry| entry.path());
-    directories.map(|directory| directory.join("faketime/libfaketime.so.1")).find(|library| library.exists())
+/// Debian's libfaketime.
+fn faketime() -> PathBuf {
+    let directories = fs::read_dir("/usr/lib").unwrap().flatten().map(|entry| entry.path());
+    let mut libraries = directories.map(|directory| directory.join("faketime/libfaketime.so.1"));
+    libraries.find(|library| library.exists()).expect("needs libfaketime: install the package faketime")
 }
 
 fn since_1970(time: SystemTime) -> Duration {
@@ -75,14 +76,14 @@ fn successes(home: &Path) -> BTreeMap<u64, Vec<(String, Duration)>> {
 }
 
 #[test]
+#[ignore = "needs libfaketime"]
 fn three_hosts_whose_clocks_differ_succeed_once_per_period_while_leaders_are_killed() {
     let (period_s, count) = if scaled(1, 60) == 60 { (5, 60) } else { (2, scaled(3, 4)) };
     let (period, skew) = (secs(period_s), ms(period_s * 300));
     let (mut cluster, home) = (Cluster::start(3), TempDir::new().unwrap());
     let mut hosts = [("ahead", 1.0), ("right", 0.0), ("behind", -1.0)].map(|(name, sign)| {
         let mut command = Host::command(&cluster.apis(), period_s, JOB, name);
-        // Without the library, the clocks agree.
-        command.envs(faketime().map(|library| ("LD_PRELOAD", library)));
+        command.env("LD_PRELOAD", faketime());
         command.env("FAKETIME", format!("{:+}", sign * skew.as_secs_f64()));
         command.env("FAKETIME_DONT_FAKE_MONOTONIC", "1").env("FAKETIME_DISABLE_SHM", "1");
         Host::start(command, home.path(), name)

@@ -222,11 +222,12 @@ fn the_pure_crate_reaches_for_no_clock_no_chance_and_no_device() {
 }
 
 #[test]
-fn no_test_is_ignored_and_no_source_lies_outside_the_repository() {
+fn a_test_is_ignored_only_for_what_it_needs_and_no_source_lies_outside_the_repository() {
     for path in all_sources() {
         for (number, line) in code_lines(&read(&path)) {
             let place = format!("{}:{number}", path.display());
-            assert!(!line.starts_with("#[ignore"), "{place} ignores a test");
+            let names_need = line.starts_with("#[ignore = \"needs ");
+            assert!(!line.starts_with("#[ignore") || names_need, "{place} ignores a test, and names no need");
             assert!(!line.starts_with("#[path = \"/"), "{place} takes in a file from outside");
         }
     }

@@ -27,7 +27,8 @@ impl Disks {
         fs::create_dir_all(&dir)?;
         fs::write(dir.join("slow_sync.c"), include_str!("slow_sync.c"))?;
         let args = ["-shared", "-fPIC", "-o", "slow_sync.so", "slow_sync.c"];
-        let made = isolated("cc").args(args).current_dir(&dir).output()?;
+        let made = isolated("cc").args(args).current_dir(&dir).output();
+        let made = made.map_err(|error| io::Error::other(format!("can't run cc: {error}")))?;
         if !made.status.success() {
             return Err(io::Error::other(String::from_utf8_lossy(&made.stderr).into_owned()));
         }

@@ -1,7 +1,6 @@
 //! Other users. As root, the tests start processes of another user; otherwise they take what belongs to root.
 
 use std::fs::{self, Permissions};
-use std::io::{self, Write};
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -82,13 +81,9 @@ fn the_directory_of_another_user_is_refused() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_lock_file_that_another_user_planted_is_refused() {
-    if !geteuid().is_root() {
-        // Not `eprintln!`, whose output the harness hides when a test passes.
-        let notice = b"NOT RUN, needs root: a_lock_file_that_another_user_planted_is_refused\n";
-        io::stderr().write_all(notice).unwrap();
-        return;
-    }
+    assert!(geteuid().is_root(), "needs root");
     let dir = tempfile::tempdir().unwrap();
     let locks = LockDir::open(dir.path().join("locks")).unwrap();
     let planted = locks.lock_path("x").unwrap();
