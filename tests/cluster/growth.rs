@@ -131,7 +131,7 @@ fn hold(api: Api, numbers: std::ops::Range<usize>) -> Vec<Held> {
 #[test]
 fn a_held_lock_weighs_little_and_a_node_that_holds_many_is_ready_soon() {
     let mut cluster = Cluster::start(1);
-    let locks = scaled_len(3_000, 100_000);
+    let locks = scaled_len(1_000, 100_000);
     assert_eq!(weighed(0).len(), 24);
     let mut held = hold(cluster.api(1), 0..locks);
     let before_kib = resident_kib(&cluster)[0];

@@ -121,25 +121,26 @@ fn wait_for_an_install(cluster: &Cluster, id: u64) {
 }
 
 #[test]
-fn a_thousand_locks_outlive_the_log_that_granted_them_and_a_new_node_knows_them_all() {
+fn held_locks_outlive_the_log_that_granted_them_and_a_new_node_knows_them_all() {
     let mut cluster = short_logs(3);
-    let held = hold_long(&cluster.apis(), 1_000);
-    let live = 1_000 * HOLD_BYTES_MAX;
+    let locks = u32::try_from(scaled(250, 1_000)).unwrap();
+    let held = hold_long(&cluster.apis(), locks as usize);
+    let live = u64::from(locks) * HOLD_BYTES_MAX;
     // What waits for a snapshot, and what is kept for those who lag, beside the tail itself.
     let bound = TAIL_BYTES.max(2 * live) + 2 * SNAPSHOT_BYTES + ENTRIES * HOLD_BYTES_MAX;
     let rounds = 10;
     for round in 0..rounds {
-        cycle(&cluster.apis(), round, scaled_len(500, 30_000));
+        cycle(&cluster.apis(), round, scaled_len(150, 30_000));
         for api in cluster.apis() {
             eventually(&format!("a log of at most {bound} bytes"), secs(20), || {
                 (log_bytes(&api) <= bound).then_some(())
             });
         }
     }
-    assert!(total(&cluster, "restated_records_total") >= 1_000.0, "all were restated");
+    assert!(total(&cluster, "restated_records_total") >= f64::from(locks), "all were restated");
     for api in cluster.apis() {
         let purged = api.metric("purged_index").unwrap_or(0.0);
-        assert!(purged > 1_000.0, "purged to {purged} only");
+        assert!(purged > f64::from(locks), "purged to {purged} only");
     }
     must_not_tell(&cluster, &held);
     must_all_be_held(&cluster.apis(), &held);

@@ -1,6 +1,6 @@
 //! Commands, options and environment variables of each release.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
@@ -11,6 +11,7 @@ use crate::run::run;
 #[test]
 fn every_option_and_variable_of_each_release_is_still_known() {
     let all: String = RELEASES.iter().map(|release| release.read("options.txt")).collect();
+    let mut helps = BTreeMap::new();
     let is_gone = |line: &&str| {
         let words: Vec<&str> = line.split(' ').collect();
         let (command, rest) = words.split_at(words.iter().position(|word| word.starts_with('-')).unwrap());
@@ -19,7 +20,8 @@ fn every_option_and_variable_of_each_release_is_still_known() {
         let is_unknown = said.contains("unexpected argument") || said.contains("unrecognized subcommand");
         // Every option of `serve` has a variable and a key in the file: see the tests of src/serve/config.
         let variable = rest.get(1).filter(|_| command != ["serve"]);
-        is_unknown || variable.is_some_and(|name| !run(&[], &[command, &["--help"]].concat()).stdout.contains(name))
+        let help = helps.entry(command.join(" ")).or_insert_with(|| run(&[], &[command, &["--help"]].concat()).stdout);
+        is_unknown || variable.is_some_and(|name| !help.contains(name))
     };
     let distinct: BTreeSet<_> = all.lines().collect();
     assert_eq!(distinct.into_iter().filter(is_gone).collect::<Vec<_>>(), [""; 0]);
