@@ -29,7 +29,7 @@ build_tests() {
     sync --file-system "${CARGO_TARGET_DIR:-target}"
 }
 
-# Also the tests that a plain `cargo test` ignores, because they need root or a tool.
+# Also the tests that a plain `cargo test` ignores, because they need root, a tool or much time.
 all_tests() {
     install_packages faketime curl
     cargo test --workspace --locked --no-fail-fast -- --include-ignored

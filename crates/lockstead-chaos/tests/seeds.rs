@@ -42,9 +42,7 @@ const fn overlap(name: &'static str) -> Bug {
     Bug { found_as: "clients overlap", ..bug(name, 10, "--faults none") }
 }
 
-const QUICK: [Bug; 5] = [
-    bug("lease-restarts", 40, ""),
-    bug("follower-expires", 40, ""),
+const QUICK: [Bug; 3] = [
     overlap("permit-too-many"),
     overlap("half-of-set"),
     Bug {
@@ -52,6 +50,8 @@ const QUICK: [Bug; 5] = [
         ..bug("double-success", 4, "--clients 1 --watchers 0 --sharers 0 --runners 9 --faults none")
     },
 ];
+
+const IN_ONE_RUN: [Bug; 2] = [bug("lease-restarts", 40, ""), bug("follower-expires", 40, "")];
 
 const OTHERS: [Bug; 9] = [
     bug("break-frees", 30, "--faults none"),
@@ -142,6 +142,7 @@ fn a_run_on_a_cluster_that_runs_already_does_nothing_to_it() {
 }
 
 #[test]
+#[ignore = "needs a minute"]
 fn members_that_come_and_go_under_load_cost_no_lock() {
     let mut untried = vec!["add-node", "remove-node", "replace-wiped", "transfer"];
     // On a slow machine a run may end before each kind has had its turn. The next run takes those that are left.
@@ -157,6 +158,7 @@ fn members_that_come_and_go_under_load_cost_no_lock() {
 }
 
 #[test]
+#[ignore = "needs a minute"]
 fn leaders_that_die_in_the_middle_of_changes_of_members_cost_no_lock() {
     let has_struck = (5..8).any(|seed| {
         let said = clean_run(&["--seconds", "40", "--seed", &seed.to_string(), "--faults", "kill-mid-change"]);
@@ -190,13 +192,23 @@ fn must_be_found(bug: &Bug) {
     }
 }
 
-#[test]
-fn bugs_that_are_switched_on_are_found() {
+fn must_all_be_found(bugs: &[Bug]) {
     thread::scope(|runs| {
-        for bug in &QUICK {
+        for bug in bugs {
             runs.spawn(|| must_be_found(bug));
         }
     });
+}
+
+#[test]
+fn bugs_that_need_no_fault_are_found() {
+    must_all_be_found(&QUICK);
+}
+
+#[test]
+#[ignore = "needs a minute"]
+fn bugs_that_need_faults_or_time_are_found() {
+    must_all_be_found(&IN_ONE_RUN);
     if is_full_scale() {
         OTHERS.iter().for_each(must_be_found);
     }

@@ -83,8 +83,9 @@ fn a_bug_that_is_unknown_or_not_simulated_is_refused() {
 }
 
 macro_rules! finds {
-    ($($test:ident: $bug:literal breaks $rule:ident,)*) => {$(
+    ($($(#[$attribute:meta])* $test:ident: $bug:literal breaks $rule:ident,)*) => {$(
         #[test]
+        $(#[$attribute])*
         fn $test() {
             let mut violations = (1..=SEEDS_PER_BUG).filter_map(|seed| run(seed, $bug).violation);
             assert!(violations.any(|violation| violation.rule == Rule::$rule), "{} is not found", $bug);
@@ -96,6 +97,7 @@ finds! {
     a_follower_that_ends_holds_is_found: "follower-expires" breaks Agreement,
     a_lease_clock_that_restarts_is_found: "lease-restarts" breaks Progress,
     a_refusal_without_a_quorum_is_found: "stale-denial" breaks Linearizable,
+    #[ignore = "needs a minute"]
     a_batch_that_is_given_up_is_found: "batch-given-up" breaks NoGhostHolds,
     a_grant_to_a_dead_waiter_is_found: "dead-waiter-granted" breaks NoGhostHolds,
     a_forgotten_request_id_is_found: "request-id-forgotten" breaks Agreement,
@@ -108,6 +110,7 @@ finds! {
     a_permit_too_many_is_found: "permit-too-many" breaks Terms,
     half_of_a_set_is_found: "half-of-set" breaks Terms,
     a_second_success_is_found: "double-success" breaks OneSuccess,
+    #[ignore = "needs a minute"]
     a_leader_that_keeps_one_follower_is_found: "quorum-loss-ignored" breaks Progress,
     an_entry_that_commits_without_the_one_before_is_found: "decides-before-append" breaks Prompt,
     a_round_that_misses_the_entries_in_flight_is_found: "flights-unseen" breaks Agreement,
