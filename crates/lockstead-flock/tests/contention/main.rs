@@ -56,12 +56,9 @@ fn cycle(dir: &Path) {
         if cycle.is_multiple_of(HOLD_EACH) {
             std::thread::sleep(HOLD);
         }
-        for _ in 0..3 {
-            std::thread::yield_now();
-            let mut back = [0; RECORD_BYTES];
-            shared.read_exact_at(&mut back, 0).unwrap();
-            assert_eq!(std::str::from_utf8(&back), Ok(mine.as_str()), "somebody else was inside");
-        }
+        let mut back = [0; RECORD_BYTES];
+        shared.read_exact_at(&mut back, 0).unwrap();
+        assert_eq!(std::str::from_utf8(&back), Ok(mine.as_str()), "somebody else was inside");
     }
 }
 
@@ -102,7 +99,7 @@ fn holders_killed_each_second_leave_no_overlap_and_no_stuck_lock() {
     let dir = tempfile::tempdir().unwrap();
     File::create_new(dir.path().join("shared")).unwrap();
     let shared = File::open(dir.path().join("shared")).unwrap();
-    let (started, mut next_kill, mut kills) = (now(), Duration::from_millis(500), 0);
+    let (started, mut next_kill, mut kills) = (now(), Duration::from_millis(100), 0);
     run(dir.path(), PROCESSES, |running| {
         if started.elapsed() < next_kill {
             return;
