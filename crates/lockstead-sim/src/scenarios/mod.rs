@@ -62,7 +62,8 @@ fn play_on_empty_machines(bug: &'static str, plan: Plan, scenario: impl AsyncFnO
     });
     if let Some(violation) = &report.violation {
         let trace: Vec<_> = report.trace.iter().map(ToString::to_string).collect();
-        panic!("{}\nseed {seed}: {violation:?}", trace[trace.len().saturating_sub(60)..].join("\n"));
+        let shown = if std::env::var_os("LOCKSTEAD_SIM_LOG").is_some() { trace.len() } else { 60 };
+        panic!("{}\nseed {seed}: {violation:?}", trace[trace.len().saturating_sub(shown)..].join("\n"));
     }
 }
 
