@@ -50,7 +50,7 @@ fn a_follower_that_lagged_behind_the_purge_gets_the_snapshot_and_the_tail() {
         let holders = stage.look(lagging, |replica| replica.read_now(|table| table.holds(&lock("let go")).len()));
         assert_eq!(holders, Some(Ok(0)));
         for held in &held {
-            stage.renew(lagging, held).await;
+            stage.renew_through(&[lagging], held, 10_000).await;
         }
     });
 }

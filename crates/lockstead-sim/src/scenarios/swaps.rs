@@ -80,3 +80,14 @@ fn a_take_whose_ttl_has_run_out_before_it_is_settled_is_unknown() {
         assert_eq!(lose_response(&stage, (Standing::Free, Some(100)), expire).await, Err(Undecided::Unknown));
     });
 }
+
+#[test]
+fn a_take_whose_node_never_hears_of_it_again_is_unknown() {
+    play(Plan::plain(3), async |stage| {
+        let cut_off = async {
+            stage.until("it is applied", 100, || stage.is_held("a")).await;
+            let _cut = stage.isolate(&stage.followers()[..1]);
+        };
+        assert_eq!(lose_response(&stage, (Standing::Free, Some(LONG_TTL_MS)), cut_off).await, Err(Undecided::Unknown));
+    });
+}
