@@ -237,8 +237,8 @@ fn a_test_is_ignored_only_for_what_it_needs_and_no_source_lies_outside_the_repos
 fn no_test_passes_the_callers_settings_on_to_a_node_or_a_command() {
     let chaos = ["crates/lockstead-chaos/src/cluster", "crates/lockstead-chaos/tests"];
     let paths = ["tests/cli", "tests/cluster", "tests/harness"].into_iter().chain(chaos).flat_map(sources);
-    // That file only starts its own test again.
-    for path in paths.filter(|path| !path.ends_with("harness/mutations.rs")) {
+    // These files only start their own test again.
+    for path in paths.filter(|path| !path.ends_with("harness/mutations.rs") && !path.ends_with("harness/rerun.rs")) {
         for (number, line) in code_lines(&read(&path)) {
             assert!(!line.contains("Command::new"), "{}:{number} must use `process::isolated`", path.display());
         }

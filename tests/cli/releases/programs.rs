@@ -8,6 +8,8 @@ mod program_4c4eb8b;
 mod program_7a86b8b;
 #[path = "../../releases/df7ef9a/program.rs"]
 mod program_df7ef9a;
+#[path = "../../harness/rerun.rs"]
+mod rerun;
 #[expect(dead_code, clippy::pedantic, clippy::single_match, reason = "generated, and only compiled")]
 #[path = "../../releases/4c4eb8b/signatures/mod.rs"]
 mod signatures_4c4eb8b;
@@ -23,6 +25,9 @@ use crate::harness::cluster::Cluster;
 
 #[test]
 fn the_rust_program_of_each_release_still_works() {
+    if rerun::has_rerun_without_settings("releases::programs::the_rust_program_of_each_release_still_works") {
+        return;
+    }
     let cluster = Cluster::start(1);
     let endpoint = format!("http://{}", cluster.api(1).address);
     let runtime = tokio::runtime::Runtime::new().unwrap();

@@ -73,6 +73,9 @@ async fn work_is_stopped_when_the_lock_is_lost_and_not_begun_without_it() {
 
 #[tokio::test]
 async fn what_an_acquire_gets_is_what_a_renewal_and_a_release_take() {
+    if crate::rerun::has_rerun_without_settings("guard::what_an_acquire_gets_is_what_a_renewal_and_a_release_take") {
+        return;
+    }
     let node = granting(vec![say(200, RENEWAL)]).await;
     let lock = Client::connect(&node.endpoint.to_string()).unwrap().lock("l");
     let granted = lock.acquire_as("me").await.unwrap();
@@ -84,6 +87,9 @@ async fn what_an_acquire_gets_is_what_a_renewal_and_a_release_take() {
 
 #[tokio::test]
 async fn it_works_without_async() {
+    if crate::rerun::has_rerun_without_settings("guard::it_works_without_async") {
+        return;
+    }
     let node = granting(Vec::new()).await;
     let endpoint = node.endpoint.to_string();
     let without = move || {

@@ -4,6 +4,8 @@ mod batches;
 mod fake;
 mod guard;
 mod proxies;
+#[path = "../../../../tests/harness/rerun.rs"]
+mod rerun;
 mod silent;
 mod terms;
 
