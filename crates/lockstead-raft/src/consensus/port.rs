@@ -1,25 +1,18 @@
 //! The adapter that passes Raft's messages from the peer port to openraft.
 
-use std::time::Duration;
-
 use lockstead_core::Incarnation;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::{
     AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteResponse,
 };
-use tokio::time::{Instant, sleep};
 
 use super::leader_contact::{LeaderCall, LeaderContact};
 use super::may_vote::MayVote;
 use super::raft::{Raft, member};
 use super::start_point::StartPoint;
-use super::timing::SLOW_SYNC;
 use crate::peer::{RaftPort, VoteCall};
 use crate::store::LogStore;
 use crate::types::{Snapshot, TypeConfig, Vote};
-
-/// The interval at which an answer that waits for the disk checks it.
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
 
 /// The [`RaftPort`] of a running node.
 #[derive(Clone)]
@@ -41,17 +34,6 @@ impl RaftHandle {
             self.leader_contact.begin_call()
         })
     }
-
-    /// Waits for the writes that have taken longer than a slow sync by now.
-    ///
-    /// openraft answers a heartbeat whatever the disk does. But a leader takes that answer for a voter that can commit,
-    /// when it changes the membership or gives way. So a node whose disk hangs must be silent.
-    async fn wait_for_overdue_writes(&self) {
-        let since = Instant::now();
-        while self.log.unsynced_age() > SLOW_SYNC + since.elapsed() {
-            sleep(LOOK_AGAIN).await;
-        }
-    }
 }
 
 impl RaftPort for RaftHandle {
@@ -66,9 +48,12 @@ impl RaftPort for RaftHandle {
         if until_answered.is_some() {
             self.start_point.note_commit(&rpc.vote, rpc.leader_commit.as_ref());
         }
+        // openraft answers a heartbeat whatever the disk does. But a leader takes that answer for a voter that can commit,
+        // when it changes the membership or gives up leadership. So a node whose disk hangs must be silent.
+        let earlier_writes = self.log.until_synced();
         let result = self.raft.append_entries(rpc).await.map_err(|error| error.to_string())?;
         if result.is_ok() {
-            self.wait_for_overdue_writes().await;
+            earlier_writes.await;
         }
         Ok(result)
     }

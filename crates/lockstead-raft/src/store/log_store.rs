@@ -50,6 +50,11 @@ impl LogStore {
         self.unsynced.age()
     }
 
+    /// Resolves once all changes that were queued before this call are durable.
+    pub(crate) fn until_synced(&self) -> impl Future<Output = ()> + Send {
+        self.unsynced.until_synced()
+    }
+
     /// Entries and bytes of the log from `last_purged` on.
     pub(crate) fn tail_stats(&self) -> (u64, u64) {
         self.backend.tail().stats()
