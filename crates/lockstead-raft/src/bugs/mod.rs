@@ -11,7 +11,6 @@ mod queue;
 
 use std::sync::Arc;
 
-use openraft::Config;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -25,6 +24,7 @@ use crate::consensus::RaftHandle;
 use crate::host::Host;
 use crate::leader::{LeaderQueue, Quorum};
 use crate::node::Node;
+use crate::peer::Pause;
 
 impl Bug {
     pub(crate) fn wrap_host(self, real: Host) -> Host {
@@ -37,9 +37,9 @@ impl Bug {
         }
     }
 
-    pub(crate) fn wrap_config(self, real: Config) -> Config {
+    pub(crate) fn wrap_pause(self, real: Pause) -> Pause {
         match self {
-            Self::QuorumLossIgnored => Config { quorum_loss_probe_interval: None, ..real },
+            Self::QuorumLossIgnored => Box::new(|| false),
             _ => real,
         }
     }

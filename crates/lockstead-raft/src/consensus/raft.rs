@@ -12,7 +12,7 @@ use super::timing::Timing;
 use crate::host::millis;
 use crate::peer::PeerNetworkFactory;
 use crate::store::{LogStore, StateMachine};
-use crate::types::{Member, SeededRuntime, StoredMembership, TypeConfig};
+use crate::types::{Member, RaftMetrics, SeededRuntime, StoredMembership, TypeConfig};
 
 pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
@@ -35,10 +35,11 @@ pub(crate) fn membership_id(membership: &StoredMembership) -> Option<MembershipI
 pub(crate) fn last_quorum_ack(raft: &Raft) -> (Option<Duration>, bool) {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
-    let age = metrics.last_quorum_acked.map(|acked| acked.elapsed());
-    let sole = metrics.membership_config.membership().voter_ids().eq([*raft.node_id()]);
-    drop(metrics);
-    (age, sole)
+    (metrics.last_quorum_acked.map(|acked| acked.elapsed()), is_sole_voter(&metrics))
+}
+
+pub(super) fn is_sole_voter(metrics: &RaftMetrics) -> bool {
+    metrics.membership_config.membership().voter_ids().eq([metrics.id])
 }
 
 /// Starts openraft, and returns once its metrics show the stored membership.
@@ -80,9 +81,6 @@ pub(crate) fn raft_config(timing: Timing) -> Config {
         heartbeat_interval: millis(timing.heartbeat_answer()),
         election_timeout_min: millis(timing.vote()),
         election_timeout_max: millis(timing.lease()),
-        // A leader without a quorum pauses its heartbeats. Otherwise the followers that it still reaches would never
-        // elect another leader.
-        quorum_loss_probe_interval: Some(millis(timing.heartbeat_pause())),
         // The `snapshots` module decides when to take a snapshot.
         snapshot_policy: SnapshotPolicy::Never,
         // That module also purges the log, because openraft's limit counts entries and ignores their size.
@@ -95,7 +93,7 @@ pub(crate) fn raft_config(timing: Timing) -> Config {
         enable_pre_vote: Some(true),
         // `may_vote` decides when this node may stand for election.
         enable_elect: false,
-        // Every leader starts in a new term, so that its clock can start from the table (ADR 1).
+        // A restarted leader would campaign at once, before `may_vote` allows it.
         enable_leader_restore: Some(false),
         ..Config::default()
     }

@@ -36,7 +36,7 @@ pub(crate) use calls::{Fitness, PeerAnswer, PeerCall, PeerService, Restated, Sig
 pub(crate) use dial::{DialError, Dialer, Found, PeerVerdict};
 pub(crate) use hello::{Advertised, NodeCard, RefusedWhy};
 pub(crate) use link::CallLinks;
-pub(crate) use network::PeerNetworkFactory;
+pub(crate) use network::{Pause, PeerNetworkFactory};
 pub(crate) use server::{PeerServer, RaftPort};
 pub(crate) use starts::{Position, lock};
 pub(crate) use wire::VoteCall;

@@ -55,12 +55,15 @@ const UNUSED_MAX: Duration = Duration::from_secs(5);
 
 /// Waits until a node may get Raft calls.
 type Admission = dyn Fn(NodeId) -> BoxFuture<'static, ()> + Send + Sync;
+/// Tells whether heartbeats pause now.
+pub(crate) type Pause = Box<dyn Fn() -> bool + Send + Sync>;
 
 /// Makes the networks of one node. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct PeerNetworkFactory {
     dialer: Dialer,
     admission: Arc<OnceLock<Box<Admission>>>,
+    pause: Arc<OnceLock<Pause>>,
     left: Arc<Mutex<BTreeMap<NodeId, LeftConnection>>>,
 }
 
@@ -74,12 +77,17 @@ struct LeftConnection {
 impl PeerNetworkFactory {
     /// Networks that dial in the name of this node.
     pub(crate) fn new(dialer: Dialer) -> Self {
-        Self { dialer, admission: Arc::default(), left: Arc::default() }
+        Self { dialer, admission: Arc::default(), pause: Arc::default(), left: Arc::default() }
     }
 
     /// From now on a node is dialed only once `admission` has ended for it; only the first call counts.
     pub(crate) fn dial_after(&self, admission: impl Fn(NodeId) -> BoxFuture<'static, ()> + Send + Sync + 'static) {
         self.admission.get_or_init(|| Box::new(admission));
+    }
+
+    /// From now on no heartbeat is sent during a pause; only the first call counts.
+    pub(crate) fn pause_heartbeats(&self, pause: Pause) {
+        self.pause.get_or_init(|| pause);
     }
 
     /// What the network before has left, unless that was long ago or the member has changed.
@@ -112,14 +120,13 @@ impl RaftNetworkFactory<TypeConfig> for PeerNetworkFactory {
             connection: PeerConnection::default(),
             calls: 0,
             append_bytes: self.dialer.bounds().first_append_bytes,
-            silence_min: APPEND_TIME_MIN,
+            is_for_heartbeats: false,
         }
     }
 
-    /// openraft sends no heartbeat before the last one has ended, so one that is lost must end in time.
     async fn new_heartbeat_client(&mut self, target: NodeId, node: &Member) -> PeerNetwork {
         let mut network = self.new_client(target, node).await;
-        network.silence_min = Duration::ZERO;
+        network.is_for_heartbeats = true;
         network
     }
 }
@@ -133,8 +140,7 @@ pub(crate) struct PeerNetwork {
     calls: u64,
     /// Entries beyond these bytes are left to the next append.
     append_bytes: usize,
-    /// An append may go without progress for this long, even if openraft's timeout is shorter.
-    silence_min: Duration,
+    is_for_heartbeats: bool,
 }
 
 /// A connection to a member, open or being opened.
@@ -323,7 +329,14 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        Box::pin(async move { Ok(AppendStream::new(self, Box::pin(input), &option).answers()) })
+        Box::pin(async move {
+            if self.is_for_heartbeats && self.factory.pause.get().is_some_and(|is_paused| is_paused()) {
+                return Err(Unreachable::from_string("heartbeats pause").into());
+            }
+            // openraft sends no heartbeat before the last one has ended, so one that is lost must end in time.
+            let silence_min = if self.is_for_heartbeats { Duration::ZERO } else { APPEND_TIME_MIN };
+            Ok(AppendStream::new(self, Box::pin(input), option.hard_ttl().max(silence_min)).answers())
+        })
     }
 
     async fn vote(

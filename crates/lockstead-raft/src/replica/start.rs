@@ -16,8 +16,8 @@ use crate::archive::{self, Archive};
 use crate::bugs::Bug;
 use crate::config::ReplicaConfig;
 use crate::consensus::{
-    Contacts, Elections, LeaderContact, MayVote, MayVoteTask, Raft, RaftHandle, StandBack, StartPoint, Timing, member,
-    raft_config, start_raft,
+    Contacts, Elections, LeaderContact, MayVote, MayVoteTask, Raft, RaftHandle, StandBack, StartPoint, Timing,
+    heartbeat_pause, member, raft_config, start_raft,
 };
 use crate::error::{OpenError, StopReason, stop};
 use crate::feed::LockLog;
@@ -162,7 +162,7 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
     dialer.require(identity.marked());
     let timing = Timing { election: config.election() };
     let network = PeerNetworkFactory::new(dialer.clone());
-    let settings = bug.map_or_else(|| raft_config(timing), |bug| bug.wrap_config(raft_config(timing)));
+    let settings = raft_config(timing);
     let raft =
         start_raft(card.node_id, settings, host.entropy.u64(), network.clone(), log.clone(), machine.clone()).await;
     let raft =
@@ -176,6 +176,11 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
     // openraft has now replayed what this node had applied before its start, so later events are new.
     machine.lock().feed.begin_lock_log(lock_log);
     network.dial_after(admission(&raft));
+    let pause = heartbeat_pause(&raft, timing);
+    network.pause_heartbeats(match bug {
+        Some(bug) => bug.wrap_pause(pause),
+        None => pause,
+    });
     Ok(Node {
         links: CallLinks::new(dialer.clone(), tasks.clone(), stopping.clone()),
         local_clock: LocalClock::start(host.clock.clone()),

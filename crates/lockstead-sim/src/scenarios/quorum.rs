@@ -37,6 +37,19 @@ fn a_node_that_is_left_alone_decides_nothing_and_its_holder_renews_when_another_
     }
 }
 
+/// The ticks of the held lock make the leader's log the longest, so the voter that comes back can't be elected.
+#[test]
+fn a_voter_that_comes_back_restores_the_quorum_at_once_while_the_heartbeats_pause() {
+    play(Plan::plain(3), async |stage| {
+        let (leader, [first, second]) = stage.leader_and_followers();
+        let held = stage.take(leader, "a", LONG_TTL_MS).await;
+        let (_gone, back) = (stage.kill(&[first]), stage.kill(&[second]));
+        sleep_ms(2_000).await;
+        stage.heal(back);
+        stage.renew_through(&[leader], &held, 600).await;
+    });
+}
+
 #[test]
 fn a_holder_renews_after_the_followers_were_stopped_for_longer_than_its_ttl() {
     play(Plan::plain(3), async |stage| {

@@ -14,7 +14,6 @@ use lockstead_core::Level;
 use openraft::EntryPayload;
 use openraft::base::BoxStream;
 use openraft::errors::RPCError;
-use openraft::network::RPCOption;
 use openraft::raft::{AppendEntriesRequest, AppendResult};
 use tokio::time::{Instant, sleep_until};
 
@@ -62,14 +61,14 @@ struct Sent {
 }
 
 impl<'a> AppendStream<'a> {
-    pub(super) fn new(network: &'a mut PeerNetwork, appends: Appends, option: &RPCOption) -> Self {
+    pub(super) fn new(network: &'a mut PeerNetwork, appends: Appends, silence_max: Duration) -> Self {
         Self {
-            silence_max: option.hard_ttl().max(network.silence_min),
             network,
             appends: Some(appends),
             held: None,
             open: None,
             unanswered: VecDeque::new(),
+            silence_max,
             heard_at: Instant::now(),
         }
     }

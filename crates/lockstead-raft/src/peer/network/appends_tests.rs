@@ -1,6 +1,6 @@
 use futures::FutureExt as _;
 use futures::channel::mpsc;
-use openraft::network::{RaftNetworkFactory as _, RaftNetworkV2 as _};
+use openraft::network::{RPCOption, RaftNetworkFactory as _, RaftNetworkV2 as _};
 use tokio::net::TcpListener;
 
 use super::super::tests::{HOME, accept, append_of, log_id, network, option};
