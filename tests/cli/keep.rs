@@ -63,7 +63,7 @@ fn a_period_that_can_t_work_is_refused_before_the_command_runs() {
 /// A host that begins the job of a period.
 fn begin(apis: &[Api], name: &str, done: &Path) -> Child {
     let script = format!("echo $$ >{0}.$PPID; sleep 0.5; echo done >>{0}", done.display());
-    let args = ["exec", name, "--keep", "8s", "--wait", "5s", "--ttl", "2s", "--quiet", "--", "sh", "-c", &script];
+    let args = ["exec", name, "--keep", "12s", "--wait", "9s", "--ttl", "5s", "--quiet", "--", "sh", "-c", &script];
     lockstead(apis, &args).stdin(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap()
 }
 

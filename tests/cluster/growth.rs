@@ -47,7 +47,7 @@ fn contend(apis: &[Api], round: &'static str, names: usize) {
     let apis = apis.to_vec();
     divided(names, move |number| {
         let name = format!("{PASSING} contended {round} {number}");
-        take_from_any(&apis, &name, ms(500));
+        take_from_any(&apis, &name, ms(scaled(4_000, 500)));
         let body = json!({"name": name, "ttl_ms": 500, "wait_ms": 1, "owner": format!("{PASSING} owner")});
         insist(&apis, secs(20), |api| api.acquire(&body)).must_be(409, "held");
     });

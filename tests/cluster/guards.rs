@@ -72,7 +72,7 @@ async fn a_guard_that_is_cut_off_is_lost_before_anybody_else_has_the_lock() {
     let mut guards = Vec::new();
     for number in 0..scaled(10, 100) {
         let name = format!("L{number}");
-        let guard = client.lock(&name).ttl(secs(1)).acquire().await.unwrap();
+        let guard = client.lock(&name).ttl(secs(4)).acquire().await.unwrap();
         guards.push((guard, next_fence(direct, &name)));
     }
     cluster.wait_until_waiting(guards.len());

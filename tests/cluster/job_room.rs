@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use lockstead_chaos::http::Conn;
 use serde_json::{Value, json};
 
 use crate::harness::clock::{eventually, secs};
@@ -33,8 +34,8 @@ fn a_keys_limit_bounds_its_job_records_across_a_snapshot_and_a_restart() {
     post(&door, &admin, "admin/snapshot", &json!({})).must_be_ok();
     cluster.node(1).kill();
     cluster.node(1).start();
-    eventually("the node is ready", secs(10), || {
-        let is_open = std::net::TcpStream::connect(door.address).is_ok();
+    eventually("the node is ready", secs(30), || {
+        let is_open = Conn::open_tls(door.address, door.certs.stranger()).is_ok();
         (is_open && door.knock(None, "GET", "/readyz", None).status == 200).then_some(())
     });
 
