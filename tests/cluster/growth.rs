@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use crate::harness::api::Api;
-use crate::harness::clock::{eventually, ms, noise, now, secs};
+use crate::harness::clock::{eventually, judges_lateness, ms, noise, now, secs};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::gather::divided;
 use crate::harness::locker::{Held, insist, take, take_from_any};
@@ -47,7 +47,7 @@ fn contend(apis: &[Api], round: &'static str, names: usize) {
     let apis = apis.to_vec();
     divided(names, move |number| {
         let name = format!("{PASSING} contended {round} {number}");
-        take_from_any(&apis, &name, ms(scaled(4_000, 500)));
+        take_from_any(&apis, &name, if judges_lateness() { ms(500) } else { secs(4) });
         let body = json!({"name": name, "ttl_ms": 500, "wait_ms": 1, "owner": format!("{PASSING} owner")});
         insist(&apis, secs(20), |api| api.acquire(&body)).must_be(409, "held");
     });
