@@ -38,6 +38,13 @@ class Request:
             return [operation["renew"]["name"] for operation in self.fields["operations"] if "renew" in operation]
         return [self.fields["name"]] if self.path == "/v1/locks/renew" else []
 
+    @property
+    def acquires(self):
+        """The bodies of its acquires, alone or in a batch."""
+        if self.path == BATCH:
+            return [operation["acquire"] for operation in self.fields["operations"] if "acquire" in operation]
+        return [self.fields] if self.path == "/v1/locks/acquire" else []
+
     def encode(self, target):
         return encode_head(f"{self.method} {target} HTTP/1.1", self.headers) + self.body
 

@@ -32,7 +32,7 @@ from setting import Setting, Shared
 # The modules with the cases that share one cluster. Those with the longest cases come first.
 TOPICS = (
     *("long_waits", "many_locks", "batches", "cases", "slow", "answers", "hints", "losses", "terms", "owners", "jobs"),
-    *("pools", "watch", "inputs"),
+    *("overload", "pools", "watch", "inputs"),
 )
 CLIENTS = *LANGUAGES, "cli"
 # The locks that the cases about lists find.

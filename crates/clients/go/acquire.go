@@ -10,7 +10,7 @@ import (
 )
 
 func (a acquisition) request() request {
-	r := request{path: "/v1/locks/acquire", body: &a, decode: decodeGrant}
+	r := request{path: acquirePath, body: &a, decode: decodeGrant}
 	if a.AnyOf != nil {
 		r.decode = decodeGrantFrom(a.AnyOf)
 	}
@@ -23,12 +23,18 @@ func (c *Client) acquire(ctx context.Context, body acquisition, b budget) (grant
 	if err := processRegistry.awaitReleases(ctx, c, asked, b); err != nil {
 		return grant{}, 0, err
 	}
+	ticket, err := c.admission.enter(ctx, b)
+	if err != nil {
+		return grant{}, 0, err
+	}
+	defer ticket.close()
 	body.Metadata = metadata(body.Labels)
 	hasWaited := false
 	// Both checks come right before a request, because a new client doesn't know its cluster earlier.
 	onAcquire := func(next *acquisition) {
 		if next.Wait > 0 && !hasWaited {
 			hasWaited = true
+			ticket.beginWait()
 			c.warnIfWaitingForItself(ctx, asked)
 		}
 		if processRegistry.isNested(c, asked) { // Any labels would replace those of the outer lock.
@@ -43,6 +49,9 @@ func (c *Client) acquire(ctx context.Context, body acquisition, b budget) (grant
 		// The grant of an owner is never freed by cleanUp, so only closing its own connection withdraws the request.
 		// An older node would refuse a whole batch for one zone rule.
 		t.mayCombine, t.onAcquire = body.Owner == nil && !hasZoneRule(t.body), onAcquire
+		t.onAnswer, t.onTrouble = ticket.noteAnswer, c.admission.noteTrouble
+		// A free lock then needs no connection of its own, and its acquire keeps its place until the answer.
+		t.triesFirst = ticket.isBusy
 		won, err := t.run(ctx)
 		if err == nil {
 			granted := won.answer.(grant)
@@ -145,7 +154,7 @@ func (l *leftovers) search() {
 	if c := l.tries.client; l.tries.mayHaveTakenEffect() {
 		l.spawn(func() {
 			again := c.tries(l.body.request(), c.budget(0))
-			again.patience = c.nodes.cleanUpTime() / 2
+			again.patience, again.mayCombine = c.nodes.cleanUpTime()/2, l.tries.mayCombine
 			won, err := again.run(context.Background())
 			<-c.cleanUp(again, l.body, func(l *leftovers) {
 				if err == nil {

@@ -109,7 +109,8 @@ func decodeError(status int, text []byte) *Error {
 		Error struct {
 			Code, Message, Field, Allowed string
 			LockState
-			HoldOffMS int64 `json:"hold_off_ms"`
+			HoldOffMS    int64 `json:"hold_off_ms"`
+			RetryAfterMS int64 `json:"retry_after_ms"`
 
 			Period        time.Time `json:"period"`
 			HolderPeriod  time.Time `json:"holder_period"`
@@ -133,6 +134,9 @@ func decodeError(status int, text []byte) *Error {
 		refused.Kind = ErrUnavailable
 		unchanged := []string{"no_leader", "catching_up", "overloaded", "request_timeout"}
 		refused.unsure = !slices.Contains(unchanged, refused.Code)
+		if refused.Code == "overloaded" {
+			refused.retryAfter = time.Duration(min(max(body.Error.RetryAfterMS, 0), grace.Milliseconds())) * time.Millisecond
+		}
 	case refused.Code == "not_holder":
 		refused.Kind = ErrNotHolder
 	case refused.Code == "done", refused.Code == "held" && body.Error.HoldOffMS == 0: // Or nobody has it: after a restore.

@@ -45,10 +45,10 @@ type batchAnswer struct {
 
 func (batchAnswers) isWhole() bool { return true }
 
-// takesBatches is false for a while after a batch has failed here, and while one is overdue.
-func (n *node) takesBatches() bool {
+// takesRenewalBatches is false for a while after a batch has failed here, and while one of renewals is overdue.
+func (n *node) takesRenewalBatches() bool {
 	h := n.history()
-	return h.slowBatches <= 0 && !isWithin(h.batchFailedAt, batchPause)
+	return h.slowRenewalBatches <= 0 && !isWithin(max(h.batchFailedAt, h.renewalBatchLostAt), batchPause)
 }
 
 // add adds a member if there is room. There always is for the first one.
@@ -77,9 +77,9 @@ func (b *batch) appendJSON(text []byte) []byte {
 }
 
 // sendBatch is send for all members at once. A member gets its outcome even if its context has ended, since the
-// connection is closed only when all contexts have. onSlow is called after a silence as long as patience.
-func (c *Client) sendBatch(b *batch, patience time.Duration, onSlow func()) {
-	ctx, cancel := context.WithCancelCause(context.Background())
+// connection is closed only when all contexts have, or ctx.
+func (c *Client) sendBatch(ctx context.Context, b *batch) (whole *exchange, wasClosed bool) {
+	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	heardOutAt := now() + b.heardFor
 	go func() {
@@ -93,28 +93,33 @@ func (c *Client) sendBatch(b *batch, patience time.Duration, onSlow func()) {
 		_ = sleep(ctx, heardOutAt-now())
 		cancel(errClosed)
 	}()
-	silence := time.AfterFunc(patience, func() {
-		b.node.note(func(h *health) { h.slowBatches++ })
-		onSlow()
-	})
-	whole := &exchange{request: b.request(), node: b.node, key: b.key, members: b.members}
+	whole = &exchange{request: b.request(), node: b.node, key: b.key, members: b.members}
 	c.send(ctx, whole)
 	b.hasFailed = whole.err != nil
-	wasSlow := !silence.Stop()
-	pauses := whole.err != nil && !whole.isNodeDown()
-	if whole.err != nil && ctx.Err() != nil {
-		pauses = wasSlow && whole.isConnected.Load()
+	wasClosed = b.hasFailed && ctx.Err() != nil
+	if b.hasFailed && !wasClosed && !whole.isNodeDown() {
+		b.node.note(func(h *health) { h.batchFailedAt = now() })
 	}
-	b.node.note(func(h *health) {
-		if wasSlow {
-			h.slowBatches--
-		}
-		if pauses {
-			h.batchFailedAt = now()
-		}
-	})
 	for i, m := range b.members {
 		m.takeShare(whole, i)
+	}
+	return whole, wasClosed
+}
+
+// sendRenewals is sendBatch for renewals, which don't trust a node's batches after a silence as long as patience. onSlow
+// is called then.
+func (c *Client) sendRenewals(b *batch, patience time.Duration, onSlow func()) {
+	silence := time.AfterFunc(patience, func() {
+		b.node.note(func(h *health) { h.slowRenewalBatches++ })
+		onSlow()
+	})
+	whole, wasClosed := c.sendBatch(context.Background(), b)
+	if wasSlow := !silence.Stop(); wasSlow {
+		b.node.note(func(h *health) {
+			if h.slowRenewalBatches--; wasClosed && whole.isConnected.Load() {
+				h.renewalBatchLostAt = now()
+			}
+		})
 	}
 }
 

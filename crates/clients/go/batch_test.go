@@ -1,6 +1,7 @@
 package lockstead_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -182,8 +183,8 @@ func TestOnlyAcquiresWithoutAWaitOrAnOwnerShareABatch(t *testing.T) {
 			return
 		}
 		for _, member := range r.members() {
-			if batched.Add(1); !strings.HasPrefix(member.Name, "plain") {
-				t.Error("a batch has", member.Name)
+			if batched.Add(1); member.Owner != "" || member.Wait > 0 {
+				t.Errorf("a batch has %+v", member)
 			}
 		}
 		writeAnswers(w, table.decideAll(r))
@@ -365,4 +366,66 @@ func TestBatchIsClosedWhenNoMemberNeedsIt(t *testing.T) {
 		one.cancel()
 	}
 	eventually(t, "the batch is closed", func() bool { return c.batch.ctx.Err() != nil })
+}
+
+// burst takes and releases count locks at once, and returns the first error.
+func burst(t *testing.T, client *lockstead.Client, count int) (first error) {
+	errs := make(chan error)
+	for i := range count {
+		go func() {
+			token, err := client.Acquire(t.Context(), fmt.Sprint(i), 0, 0)
+			if err == nil {
+				err = client.Release(t.Context(), fmt.Sprint(i), token)
+			}
+			errs <- err
+		}()
+	}
+	for range count {
+		first = cmp.Or(first, <-errs)
+	}
+	return first
+}
+
+func TestPausedNodeGetsItsCopiesOnFewConnections(t *testing.T) {
+	t.Parallel()
+	table, resumed := newCluster(), make(chan struct{})
+	resume := sync.OnceFunc(func() { close(resumed) })
+	node := serve(t, func(w http.ResponseWriter, r call) {
+		if r.Op != "livez" && r.Name != "first" {
+			<-resumed
+		}
+		table.answerAny(w, r)
+	})
+	client := connect(t, node.URL)
+	client.Timeout = time.Minute
+	take(t, client, "first", lockstead.Options{}).Release()
+	var during atomic.Int64
+	time.AfterFunc(3500*time.Millisecond, func() { // Each call has made three tries by then.
+		during.Store(node.connections.Load())
+		resume()
+	})
+	if err := burst(t, client, 500); err != nil || during.Load() > 10 {
+		t.Errorf("%d connections, and %v", during.Load(), err)
+	}
+}
+
+func TestCallsSurviveALinkThatSwallowsAllBatches(t *testing.T) {
+	t.Parallel()
+	table := newCluster()
+	var swallowed atomic.Int64
+	client := connect(t, serve(t, func(w http.ResponseWriter, r call) {
+		if r.Op != "batch" {
+			table.answer(w, r)
+			return
+		}
+		swallowed.Add(1)
+		<-r.ctx.Done()
+	}).URL)
+	client.Timeout = 20 * time.Second
+	eventually(t, "a batch is swallowed", func() bool {
+		if err := burst(t, client, 100); err != nil {
+			t.Fatal(err)
+		}
+		return swallowed.Load() > 0
+	})
 }

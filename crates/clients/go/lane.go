@@ -1,47 +1,60 @@
 package lockstead
 
 import (
+	"context"
+	"fmt"
 	"runtime"
 	"sync"
+	"time"
 )
 
-// yieldsMax is how often the sender of a batch lets other goroutines run and join.
-const yieldsMax = 16
+const (
+	// yieldsMax is how often the sender of a batch lets other goroutines run and join.
+	yieldsMax = 16
+	// requestsMax is how many requests with acquires and releases may be open at a node that takes batches.
+	requestsMax = 8
+	// scoutLead is how much later than a single request batches may be answered, as at the end of a pause.
+	scoutLead = 500 * time.Millisecond
+)
+
+var errSilent = fmt.Errorf("no answer within %v", grace)
 
 // lane combines the tries that goroutines make at one node at the same time.
 //
-//  1. No try waits for a timer, or for the answer to an earlier request.
-//  2. A try in a batch ends only with the batch, even if it is closed before: the batch may still be sent and take effect.
+//  1. No try waits for a timer. It waits for an earlier request only if too many are open, and the next batch grows then.
+//     So a slow node gets larger batches, not more connections.
+//  2. A try that is closed before its turn is never sent.
+//  3. A try in a batch ends only with the batch, even if it is closed before: the batch may still be sent and take effect.
 //     So its call learns of a late grant as it does from any slow try, and knows whether to release it.
+//  4. A request is closed after a silence as long as grace, or dead connections would block the lane.
+//
+// Silent batches usually mean a slow node. But a link may also lose only large requests. So while batches are silent, one
+// more request is open: a scout, with a single try. If only that is answered, the node gets no batches for a while.
+//
+// A lane of renewals has neither a bound nor scouts. Renewals must not wait, so they go alone as soon as a batch is slow.
 type lane struct {
-	mu       sync.Mutex
-	underWay int        // tries, alone or in batches, that their calls have not received yet
-	open     *gathering // or nil
+	isOfRenewals bool
+
+	mu          sync.Mutex
+	underWay    int    // tries that their calls have not received yet
+	queue       []*try // not sent yet, the oldest first
+	requests    int    // that are open or being gathered, without the scout
+	isGathering bool
+	answeredAt  time.Duration // of the last batch
+	isSilent    bool          // A batch has been slow, and none was answered since it was sent.
+	hasScout    bool
 }
 
-// gathering is a batch that tries may join until it is sent.
-type gathering struct {
-	batch
-	tries []*try // one for each member
-}
-
-// startCombined starts a try that may share a batch. Only the first member of a batch starts a goroutine.
+// startCombined starts a try that may share a batch.
 func (c *Client) startCombined(x *try) {
-	l := &x.node.acquiresAndReleases
+	x.lane = &x.node.acquiresAndReleases
 	if x.path == renewPath {
-		l = &x.node.renewals
+		x.lane = &x.node.renewals
 	}
-	x.lane = l
-	takesBatches := x.node.takesBatches()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.underWay++; l.underWay == 1 || !takesBatches {
-		go c.sendAlone(x)
-	} else if l.open == nil || l.open.key != x.key || !l.open.join(x) {
-		l.open = &gathering{batch: batch{node: x.node, key: x.key}}
-		l.open.join(x)
-		go c.sendGathered(l, l.open)
-	}
+	c.update(x.lane, func(l *lane) {
+		l.underWay++
+		l.queue = append(l.queue, x)
+	})
 }
 
 func (x *try) leaveLane() {
@@ -52,23 +65,96 @@ func (x *try) leaveLane() {
 	}
 }
 
-// join adds a try if there is room.
-func (g *gathering) join(x *try) bool {
-	if !g.add(member{&x.exchange, x.ctx}) {
-		return false
+// update changes a lane, and starts the requests that it has room for.
+func (c *Client) update(l *lane, change func(*lane)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	change(l)
+	for l.dropClosed(); len(l.queue) > 0; l.dropClosed() {
+		x := l.queue[0]
+		takesBatches := l.takesBatches(x.node)
+		switch {
+		case l.isSilent && !l.hasScout:
+			l.hasScout = true
+			go c.sendScout(l, l.pop())
+		case l.isGathering || !l.hasRoom(takesBatches):
+			return
+		case l.underWay == 1 || !takesBatches:
+			l.requests++
+			go c.sendTries(l, nil, []*try{l.pop()})
+		default:
+			l.requests++
+			l.isGathering = true
+			go c.gather(l)
+		}
 	}
-	g.tries = append(g.tries, x)
-	return true
 }
 
-// sendGathered sends a batch once it has stopped growing, and ends its tries.
-func (c *Client) sendGathered(l *lane, g *gathering) {
-	if l.gather(g) == 1 {
-		c.sendAlone(g.tries[0])
-		return
+func (l *lane) takesBatches(n *node) bool {
+	if l.isOfRenewals {
+		return n.takesRenewalBatches()
 	}
-	c.sendBatch(&g.batch, g.tries[0].slowAt-g.tries[0].started, func() {})
-	for _, x := range g.tries {
+	return !isWithin(n.history().batchFailedAt, batchPause)
+}
+
+// hasRoom allows a node without batches as many requests as one batch has operations.
+func (l *lane) hasRoom(takesBatches bool) bool {
+	return l.isOfRenewals || l.requests < requestsMax || !takesBatches && l.requests < batchOperationsMax
+}
+
+func (l *lane) pop() *try {
+	x := l.queue[0]
+	l.queue[0], l.queue = nil, l.queue[1:]
+	return x
+}
+
+// dropClosed ends the closed tries at the head of the queue.
+func (l *lane) dropClosed() {
+	for len(l.queue) > 0 && l.queue[0].ctx.Err() != nil {
+		x := l.pop()
+		x.err = connectionError(errClosed)
+		x.end()
+	}
+}
+
+// gather lets other goroutines run while the queue grows. Then it sends what fits into a batch.
+func (c *Client) gather(l *lane) {
+	for yields, size := 0, 0; yields < yieldsMax; yields++ {
+		l.mu.Lock()
+		before := size
+		size = len(l.queue)
+		l.mu.Unlock()
+		if size <= before || size >= batchOperationsMax {
+			break
+		}
+		runtime.Gosched()
+	}
+	b, tries := new(batch), []*try(nil)
+	c.update(l, func(l *lane) {
+		l.isGathering = false
+		for l.dropClosed(); len(l.queue) > 0; l.dropClosed() {
+			x := l.queue[0]
+			if len(tries) > 0 && x.key != b.key || !b.add(member{&x.exchange, x.ctx}) {
+				break
+			}
+			b.node, b.key, tries = x.node, x.key, append(tries, l.pop())
+		}
+	})
+	c.sendTries(l, b, tries)
+}
+
+// sendTries sends one request, and ends its tries. Several tries are the members of b.
+func (c *Client) sendTries(l *lane, b *batch, tries []*try) {
+	switch {
+	case len(tries) == 1:
+		c.sendWithinGrace(tries[0])
+	case len(tries) > 1 && l.isOfRenewals:
+		c.sendRenewals(b, tries[0].slowAt-tries[0].started, func() {})
+	case len(tries) > 1:
+		c.sendAndNoteSilence(l, b)
+	}
+	c.update(l, func(l *lane) { l.requests-- })
+	for _, x := range tries {
 		if x.isTurnedBack {
 			x.isConnected.Store(false)
 			go c.sendAlone(x)
@@ -78,18 +164,36 @@ func (c *Client) sendGathered(l *lane, g *gathering) {
 	}
 }
 
-// gather lets other goroutines run while the batch grows. Then it closes the batch, and returns its size.
-func (l *lane) gather(g *gathering) (size int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for yields := 0; yields < yieldsMax && size < len(g.members); yields++ {
-		size = len(g.members)
-		l.mu.Unlock()
-		runtime.Gosched()
-		l.mu.Lock()
+func (c *Client) sendWithinGrace(x *try) {
+	ctx, cancel := context.WithTimeoutCause(x.ctx, grace, errSilent)
+	defer cancel()
+	c.send(ctx, &x.exchange)
+}
+
+func (c *Client) sendAndNoteSilence(l *lane, b *batch) {
+	sent := now()
+	silence := time.AfterFunc(b.node.answerTime(), func() {
+		c.update(l, func(l *lane) { l.isSilent = l.isSilent || l.answeredAt < sent })
+	})
+	defer silence.Stop()
+	ctx, cancel := context.WithTimeoutCause(context.Background(), grace, errSilent)
+	defer cancel()
+	if whole, _ := c.sendBatch(ctx, b); whole.status != 0 {
+		c.update(l, func(l *lane) { l.isSilent, l.answeredAt = false, now() })
 	}
-	if l.open == g {
-		l.open = nil
+}
+
+func (c *Client) sendScout(l *lane, x *try) {
+	c.sendWithinGrace(x)
+	isDecided, endedAt := x.err == nil || x.err.Kind != ErrUnavailable, now()
+	x.end()
+	if isDecided {
+		time.Sleep(scoutLead)
 	}
-	return len(g.members)
+	c.update(l, func(l *lane) {
+		if l.hasScout = false; isDecided && l.isSilent && l.answeredAt < endedAt {
+			l.isSilent = false
+			x.node.note(func(h *health) { h.batchFailedAt = now() })
+		}
+	})
 }

@@ -43,6 +43,7 @@ type Client struct {
 	cluster     atomic.Value // the id of the cluster, a string, once it is known
 	longestKeep atomic.Int64 // the longest keep that the cluster has accepted, a time.Duration
 	renewer     *renewer
+	admission   admission
 }
 
 // Option is a setting for [New]: see [Key], [KeyFile], [CA] and [Logger].
@@ -79,7 +80,7 @@ func CA(path string) Option { return func(c *Client) { c.ca = path } }
 // connect yet. Commas or spaces separate the endpoints, which are all http or all https and may have a path prefix. An
 // empty text stands for LOCKSTEAD_ENDPOINTS of the environment, or else for http://127.0.0.1:7401.
 func New(endpoints string, options ...Option) (*Client, error) {
-	c := &Client{Timeout: 10 * time.Second}
+	c := &Client{Timeout: 10 * time.Second, admission: admission{limit: limit{size: limitFirst}}}
 	c.renewer = &renewer{client: c, wake: make(chan struct{}, 1)}
 	for _, option := range append([]Option{CA(os.Getenv("LOCKSTEAD_CA")), Logger(nil)}, options...) {
 		option(c)
@@ -269,7 +270,8 @@ var (
 	ErrNotHolder = errors.New("lockstead: the lock is not yours any more")
 	// ErrRefused means that the request is wrong, or that the cluster grants no locks now. Error.Message says why.
 	ErrRefused = errors.New("lockstead: the request was refused")
-	// ErrUnavailable means that no node could decide in time. The request may still have taken effect.
+	// ErrUnavailable means that no node could decide in time. The request may still have taken effect, unless the message
+	// says that nothing was sent.
 	ErrUnavailable = errors.New("lockstead: the cluster can't be reached")
 )
 
@@ -294,6 +296,7 @@ type Error struct {
 
 	otherSchedule string        // ErrAlreadyDone: the expression in the job's record, if it differs
 	late          time.Duration // ErrAlreadyDone: how far into Period the request was
+	retryAfter    time.Duration // ErrUnavailable: for how long an overloaded node asks to be left alone
 	unsure        bool          // ErrUnavailable: the request may have taken effect all the same
 	stranger      bool          // ErrUnavailable: what answers there is no node
 	misconfigured bool          // ErrUnavailable: the scheme is wrong, or the certificate is not trusted

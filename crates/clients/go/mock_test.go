@@ -24,6 +24,7 @@ type call struct {
 	Names       []string
 	Owner       string
 	TTL         int64  `json:"ttl_ms"`
+	Wait        int64  `json:"wait_ms"`
 	RequestID   string `json:"request_id"`
 	Done        bool
 	Result      string

@@ -46,17 +46,22 @@ type health struct {
 	verifiedAt time.Duration // a response with our cluster id; reset by a failure
 	roundTrip  time.Duration
 
-	batchFailedAt time.Duration
-	slowBatches   int // that are still open
+	batchFailedAt      time.Duration // as a single call might not have
+	renewalBatchLostAt time.Duration // It was slow, and was closed without an answer.
+	slowRenewalBatches int           // that are still open
 }
 
 func newNodes(addresses []string, config *tls.Config) *nodes {
 	// Only an own CA vouches for any node, since everybody gets a certificate from the others.
 	all := &nodes{tls: config, followsHints: !isHTTPS(addresses[0]) || config != nil}
 	for _, address := range addresses {
-		all.given = append(all.given, &node{address: address, transport: all.newTransport()})
+		all.given = append(all.given, all.newNode(address))
 	}
 	return all
+}
+
+func (all *nodes) newNode(address string) *node {
+	return &node{address: address, transport: all.newTransport(), renewals: lane{isOfRenewals: true}}
 }
 
 // newTransport returns a pool of HTTP/1.1 connections. Closing one of those withdraws its request.
@@ -86,7 +91,8 @@ func (all *nodes) learnLeader(header string) {
 	case all.leader != nil && all.leader.isHint && (err != nil || isNamed(all.leader)):
 		// The hint stays, since it may be the only address that works.
 	case err == nil && all.followsHints && isHTTPS(address) == isHTTPS(all.given[0].address):
-		all.leader = &node{address: address, isHint: true, transport: all.newTransport()}
+		all.leader = all.newNode(address)
+		all.leader.isHint = true
 	default: // Nodes don't know whether a proxy before them speaks TLS: never go on without it.
 		all.leader = nil
 	}
@@ -135,7 +141,7 @@ func (all *nodes) best() *node {
 func (all *nodes) forBatch() *node {
 	ranked := all.ranked()
 	working := slices.DeleteFunc(slices.Clone(ranked), func(n *node) bool { return !n.seemsToWork() })
-	if i := slices.IndexFunc(working, (*node).takesBatches); i >= 0 {
+	if i := slices.IndexFunc(working, (*node).takesRenewalBatches); i >= 0 {
 		return working[i]
 	}
 	return append(working, ranked[0])[0]

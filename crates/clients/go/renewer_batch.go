@@ -27,7 +27,7 @@ func (r *renewer) takeBatch(due *hold) *renewalBatch {
 		return nil
 	}
 	n := r.client.nodes.forBatch()
-	if !n.takesBatches() {
+	if !n.takesRenewalBatches() {
 		return nil
 	}
 	b := &renewalBatch{batch: batch{node: n, key: r.client.keys.get(), heardFor: grace}, patience: Forever, dueAt: due.renewAt()}
@@ -66,7 +66,7 @@ func (r *renewer) renewTogether(b *renewalBatch) {
 		r.verifyHint()
 	}
 	var once sync.Once
-	r.client.sendBatch(&b.batch, b.patience, func() {
+	r.client.sendRenewals(&b.batch, b.patience, func() {
 		blame(b.holds[0], fmt.Sprintf("no answer within %v", b.patience.Round(time.Millisecond)))
 		once.Do(func() { r.handOver(b, func(member, *hold) bool { return true }) })
 	})
@@ -115,7 +115,7 @@ func (r *renewer) settle(b *renewalBatch) {
 // handOver makes the undecided holds of a batch due again.
 func (r *renewer) handOver(b *renewalBatch, mayBatch func(member, *hold) bool) {
 	var nextBatchAt time.Duration
-	if next := r.client.nodes.forBatch(); next.takesBatches() && !next.seemsToWork() { // All addresses have just failed.
+	if next := r.client.nodes.forBatch(); next.takesRenewalBatches() && !next.seemsToWork() { // All addresses have just failed.
 		nextBatchAt = next.history().failedAt + b.patience/2
 	}
 	r.mu.Lock()

@@ -18,6 +18,7 @@ import (
 
 const (
 	livezPath      = "/livez"
+	acquirePath    = "/v1/locks/acquire"
 	renewPath      = "/v1/locks/renew"
 	releasePath    = "/v1/locks/release"
 	bodyBytesMax   = 32 << 20

@@ -38,7 +38,7 @@ func (b budget) end() time.Duration { return b.start + b.wait + b.timeout }
 // tries is one call: copies of one request, sent to one node after the other until one of them decides.
 //
 //  1. A slow try stays open when the next one starts, since a slow node is not a dead one.
-//  2. A request that waits for a lock is the only open copy.
+//  2. No copy starts while one waits for the lock.
 //  3. Only a greeting is sent until the id of the cluster is known, and to a hint until it has named that id.
 //
 // One goroutine owns it. Each try is sent to ended by its own goroutine or by that of its batch, and every open try must
@@ -49,7 +49,9 @@ type tries struct {
 	budget
 	patience   time.Duration      // after how much silence the next try starts, at first
 	hasLock    bool               // The caller holds a lock, so it goes on whatever answers.
-	mayCombine bool               // The next copy may go in a batch. Only the first one ever does.
+	mayCombine bool               // Copies without a wait may go in batches. Of a renewal, only the first one does.
+	triesFirst bool               // Copies of an acquire don't wait until one has found the lock held.
+	onAnswer   func()             // if not nil, it is called when a copy of an acquire is granted, or finds the lock held
 	onTrouble  func(string)       // if not nil, it gets the report after each try that fails or is slow
 	onAcquire  func(*acquisition) // if not nil, it may change each copy of an acquire before that is sent
 	open       []*try             // oldest first
@@ -247,6 +249,9 @@ func (t *tries) begin(ctx context.Context, n *node, greets bool) *try {
 	} else if asked, ok := t.body.(*acquisition); ok {
 		body, waited := *asked, x.started-t.start
 		x.wait, x.hasMoreWait = min(max(t.wait-waited, 0), waitMax).Truncate(time.Millisecond), t.wait-waited > waitMax
+		if t.triesFirst && x.wait > 0 {
+			x.wait, x.hasMoreWait = 0, true
+		}
 		body.Wait, body.Queued = x.wait.Milliseconds(), waited.Milliseconds()
 		if t.onAcquire != nil {
 			t.onAcquire(&body)
@@ -273,7 +278,7 @@ func (t *tries) begin(ctx context.Context, n *node, greets bool) *try {
 	default:
 		go t.client.sendAlone(x)
 	}
-	t.mayCombine = t.mayCombine && greets
+	t.mayCombine = t.mayCombine && (greets || t.path != renewPath)
 	return x
 }
 
@@ -288,6 +293,9 @@ func (t *tries) settle(ctx context.Context, x *try) bool {
 	if x == t.newest {
 		t.quietUntil = 0
 	}
+	if t.onAnswer != nil && !x.isGreeting() && (x.err == nil || x.err.Kind == ErrHeld) {
+		t.onAnswer()
+	}
 	mayGoOn := ctx.Err() == nil && !t.isWaiting()
 	switch isDecided := t.decides(x); {
 	case x.isClosed && (x.isGreeting() || !isDecided):
@@ -298,6 +306,9 @@ func (t *tries) settle(ctx context.Context, x *try) bool {
 		v := t.visit(x.node)
 		if !slices.ContainsFunc(t.open, func(open *try) bool { return open.node == x.node && !open.isSlow }) {
 			v.readyAt, v.pause = now()+v.pause-rand.N(v.pause/2), min(2*v.pause, max(t.patience, pauseMin))
+		}
+		if pause := x.err.retryAfter; pause > 0 && x.path == acquirePath { // A holder can't afford the pause.
+			v.readyAt = max(v.readyAt, now()+pause+rand.N(pause)/2)
 		}
 		if x.isAbandoned {
 			if t.abandoned == nil {
@@ -316,6 +327,11 @@ func (t *tries) settle(ctx context.Context, x *try) bool {
 		}
 	case x.err == nil:
 		return true
+	case x.err.Code == "held" && x.hasMoreWait && x.wait == 0:
+		if t.triesFirst && mayGoOn { // Otherwise another copy has begun the wait already.
+			t.triesFirst, t.visits = false, nil
+			t.begin(ctx, x.node, false)
+		}
 	case x.err.Code == "held" && x.hasMoreWait:
 		t.visits = nil
 		t.quietUntil = x.started + time.Second

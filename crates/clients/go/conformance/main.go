@@ -10,7 +10,9 @@ import (
 	"log"
 	"os"
 	"strconv"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"lockstead"
@@ -139,6 +141,8 @@ func (d *driver) do(ctx context.Context, r request) (answer, error) {
 		return answer{"held": d.heldMany(r.prefix())}, nil
 	case "unlock_many":
 		return answer{}, d.unlockMany(r.prefix())
+	case "burst":
+		return d.burst(ctx, r), nil
 	case "with":
 		return d.with(ctx, r)
 	case "cancel":
@@ -281,6 +285,26 @@ func (d *driver) unlockMany(prefix string) (err error) {
 	}
 	delete(d.crowds, prefix)
 	return err
+}
+
+// burst starts all its callers at once. Each takes a lock of its own, and releases it.
+func (d *driver) burst(ctx context.Context, r request) answer {
+	var done, unsent atomic.Int64
+	var callers sync.WaitGroup
+	for i := range r.Count {
+		callers.Add(1)
+		go func() {
+			defer callers.Done()
+			lock, err := d.client.Lock(ctx, r.prefix()+strconv.Itoa(i), r.options())
+			if err == nil && lock.Release() == nil {
+				done.Add(1)
+			} else if errors.Is(err, lockstead.ErrUnavailable) && strings.Contains(err.Error(), "nothing was sent") {
+				unsent.Add(1)
+			}
+		}()
+	}
+	callers.Wait()
+	return answer{"done": done.Load(), "unsent": unsent.Load()}
 }
 
 var errWorkFailed = errors.New("the work failed")
