@@ -22,7 +22,7 @@ struct Window {
 
 /// Notes the excuses of calls.
 pub(crate) fn excuse(calls: &mut [Call], struck: &[Struck]) {
-    let windows: Vec<Window> = struck.iter().flat_map(windows_of).collect();
+    let windows: Vec<Window> = struck.iter().flat_map(|one| windows_of(one, struck)).collect();
     for call in calls {
         let end_us = call.ended_us().unwrap_or(u64::MAX);
         let then = windows.iter().filter(|window| window.begin_us <= end_us && call.sent_us <= window.until_us);
@@ -49,16 +49,22 @@ fn is_broken(call: &Call) -> bool {
     matches!(call.answer, Answer::Unknown { why: Lost::ConnectionLost { .. } | Lost::ServerError { .. } })
 }
 
-fn windows_of(struck: &Struck) -> Vec<Window> {
-    let until_us = struck.end_us + AFTERMATH_US;
+fn windows_of(struck: &Struck, all: &[Struck]) -> Vec<Window> {
     let by_process = match struck.planned.kind {
         Kind::StopLeader | Kind::StopFollower | Kind::LoseQuorum => Excuse::NodePaused,
         _ => Excuse::NodeKilled,
     };
-    let of = |begin_us, excuse| move |node: &u64| Window { node: *node, begin_us, until_us, excuse };
+    let until_us = struck.end_us + AFTERMATH_US;
+    // A start makes a dozen syncs, and connections wait in the listener's backlog meanwhile.
+    let slows_the_start = |other: &&Struck| {
+        let is_of_disks = matches!(other.planned.kind, Kind::SlowSync | Kind::HangLeaderDisk);
+        by_process == Excuse::NodeKilled && is_of_disks && other.begin_us <= until_us && struck.end_us <= other.end_us
+    };
+    let serves_us = all.iter().filter(slows_the_start).map(|disks| disks.end_us).fold(until_us, u64::max);
+    let of = |begin_us, until_us, excuse| move |node: &u64| Window { node: *node, begin_us, until_us, excuse };
     let from_us = struck.processes_from_us.unwrap_or(struck.begin_us);
-    let processes = struck.processes.iter().map(of(from_us, by_process));
-    processes.chain(struck.client_links.iter().map(of(struck.begin_us, Excuse::LinkFault))).collect()
+    let processes = struck.processes.iter().map(of(from_us, serves_us, by_process));
+    processes.chain(struck.client_links.iter().map(of(struck.begin_us, until_us, Excuse::LinkFault))).collect()
 }
 
 #[cfg(test)]
@@ -102,6 +108,16 @@ mod tests {
         assert_eq!(excuse_of(2, 9_000_000, 10_000_001, &killed), None);
         assert_eq!(excuse_of(1, 9_000_000, 9_900_000, &killed), None);
         assert_eq!(excuse_of(1, 13_000_000, 13_100_000, &killed), None);
+    }
+
+    #[test]
+    fn a_node_that_starts_on_a_slow_disk_is_excused_for_longer() {
+        let slow = Struck { end_us: 20_000_000, ..struck(Kind::SlowSync, &[], &[]) };
+        let (killed, paused) = (struck(Kind::KillAll, &[1], &[]), struck(Kind::StopLeader, &[2], &[]));
+        let all = [killed, paused, slow];
+        assert_eq!(excuse_of(1, 14_000_000, 19_000_000, &all), Some(Excuse::NodeKilled));
+        assert_eq!(excuse_of(2, 14_000_000, 19_000_000, &all), None);
+        assert_eq!(excuse_of(1, 20_100_000, 26_000_000, &all), None);
     }
 
     #[test]
