@@ -136,7 +136,8 @@ impl RoundBuilder<'_> {
     }
 
     fn is_wait_over(&self, waiting: &WaitingRequest) -> bool {
-        waiting.wait_ends <= self.now.local
+        // An arrival is rounded up, so it may be later than now. A request without a wait must not wait for that.
+        waiting.wait_ends <= self.now.local.max(waiting.arrived)
     }
 
     /// The hold that an earlier try of this request made, on whichever of its locks.
@@ -158,7 +159,7 @@ impl RoundBuilder<'_> {
     }
 
     /// The hold of the same owner on the same terms. A hold on other terms is not renewed: it blocks the request.
-    fn own_hold(&self, acquire: &Acquire, key: Option<&KeyName>) -> Option<Hold> {
+    pub(super) fn own_hold(&self, acquire: &Acquire, key: Option<&KeyName>) -> Option<Hold> {
         let hold = self.hold_of_owner(&acquire.lock, acquire.owner.as_ref()?, key)?;
         (hold.terms() == acquire.terms()).then(|| hold.clone())
     }

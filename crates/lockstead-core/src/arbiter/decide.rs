@@ -140,23 +140,24 @@ impl<'a> RoundBuilder<'a> {
         may
     }
 
-    /// Decides the pending requests in queue order until the entry is full. If holds have expired, a quarter of the
+    /// Decides the pending requests in their order until the entry is full. If holds have expired, a quarter of the
     /// entry is reserved for the sweep, which would otherwise never have room under constant load.
     pub(super) fn decide_pending(&mut self) {
         if self.view.table().expired(self.now.lease).any(|(lock, fence)| self.expired_hold(lock, fence).is_some()) {
             self.full_bytes -= self.full_bytes / 4;
         }
+        self.undo.push(Undo::Turn(self.arbiter.pending.turn));
         let mut further_locks = 0;
         while !self.arbiter.pending.is_empty() && further_locks < FURTHER_LOCKS_MAX && self.entry_has_space() {
-            let Some(request) = self.arbiter.pop_pending() else { return };
+            let Some((rank, request)) = self.pop_pending() else { return };
             further_locks += request.op.locks().skip(1).count();
             if request.ends <= self.now.local {
                 self.overdue.push(request.number);
             } else if !self.decide_one(&request) {
-                self.arbiter.submit(request);
+                self.arbiter.pending.insert(rank, request);
                 return;
             }
-            self.undo.push(Undo::Pending(request));
+            self.undo.push(Undo::Pending(rank, request));
         }
     }
 
@@ -252,7 +253,7 @@ impl<'a> RoundBuilder<'a> {
 
     /// Checks that the cluster's level and the caller's API key allow the request. Returns the key's name, if the
     /// caller needs a key.
-    fn admit(&self, Request { by, op, .. }: &Request) -> Result<Option<KeyName>, Outcome> {
+    pub(super) fn admit(&self, Request { by, op, .. }: &Request) -> Result<Option<KeyName>, Outcome> {
         if op.level() > self.view.table().level() {
             return Err(Outcome::NeedsUpgrade);
         }
@@ -320,7 +321,7 @@ impl<'a> RoundBuilder<'a> {
         }
     }
 
-    fn hold_with_token(&self, lock: &LockKey, token: Option<Token>) -> Option<Hold> {
+    pub(super) fn hold_with_token(&self, lock: &LockKey, token: Option<Token>) -> Option<Hold> {
         self.view.of(lock).find(&Lookup::Token(TokenBytes(token?.0))).next().cloned()
     }
 

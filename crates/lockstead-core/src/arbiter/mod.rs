@@ -19,6 +19,7 @@
 //! | `decide.rs` | the phases of a round, the room in its entry, release, renew, break and expiry |
 //! | `acquire.rs`, `refuse.rs` | an acquire's grant, and its refusals and limits |
 //! | `serve.rs`, `pass.rs` | the queue rule, and its one exception |
+//! | `pending.rs` | the pending requests, and their order |
 //! | `queue.rs` | the waiters and their indexes |
 //! | `view.rs`, `overlay.rs` | the table together with the entries in flight and the round's own records |
 //! | `jobs.rs`, `swap.rs`, `restate.rs` | scheduled jobs, the locks of Redis clients, and restating old records |
@@ -45,6 +46,7 @@ mod decide;
 mod jobs;
 mod overlay;
 mod pass;
+mod pending;
 mod queue;
 mod refuse;
 mod restate;
@@ -52,7 +54,7 @@ mod serve;
 mod swap;
 mod view;
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 
 use crate::jobs::JOBS_MAX_DEFAULT;
 use crate::name::LockKey;
@@ -65,6 +67,7 @@ use crate::units::{Fence, LeaseTime, LocalTime, Token, WallTime};
 use decide::RoundBuilder;
 use overlay::{InFlight, Overlay};
 use pass::{Pass, Passes};
+use pending::{Pending, Rank};
 use queue::{QueuePosition, Queues, Waiter};
 pub use queue::{WaitedFor, Waits};
 
@@ -153,7 +156,11 @@ pub struct Decided {
 #[derive(Debug)]
 enum Undo {
     /// A request was removed from the pending requests.
-    Pending(Request),
+    Pending(Rank, Request),
+    /// A pending request was moved back from this rank.
+    PutOff(Rank, RequestNumber),
+    /// The cycle of turns went on from here.
+    Turn(u32),
     /// A waiter was added, changed, moved or removed.
     Waiter { now_at: Option<QueuePosition>, before: Option<Waiter> },
     /// A fence was claimed.
@@ -171,9 +178,7 @@ enum Undo {
 pub struct Arbiter {
     term: u64,
     limits: Limits,
-    /// The requests that no round has taken up yet, in the order in which they will be decided.
-    pending: BTreeMap<QueuePosition, Request>,
-    pending_positions: HashMap<RequestNumber, QueuePosition>,
+    pending: Pending,
     queues: Queues,
     passes: Passes,
     in_flight: InFlight,
@@ -198,8 +203,7 @@ impl Arbiter {
         Self {
             term,
             limits,
-            pending: BTreeMap::new(),
-            pending_positions: HashMap::new(),
+            pending: Pending::default(),
             queues: Queues::default(),
             passes: Passes::default(),
             in_flight: InFlight::default(),
@@ -222,10 +226,7 @@ impl Arbiter {
     /// # Panics
     /// If a request with the same number is pending already.
     pub fn submit(&mut self, request: Request) {
-        let position = QueuePosition::of(&request);
-        let before = self.pending_positions.insert(request.number, position);
-        assert!(before.is_none(), "invariant 1 of the arbiter: a request number was used twice");
-        self.pending.insert(position, request);
+        self.pending.insert(Rank::of(&request), request);
     }
 
     /// Withdraws a pending or waiting request. Unknown numbers are ignored. If the request shares a waiter with a
@@ -340,7 +341,8 @@ impl Arbiter {
     /// Ends the term, and returns all requests that are still pending or waiting.
     #[must_use]
     pub fn close(self) -> Vec<RequestNumber> {
-        let mut numbers: Vec<_> = self.pending_positions.keys().copied().chain(self.queues.numbers()).collect();
+        let pending = self.pending.iter().map(|(_, request)| request.number);
+        let mut numbers: Vec<_> = pending.chain(self.queues.numbers()).collect();
         numbers.sort_unstable();
         numbers
     }
@@ -352,9 +354,7 @@ impl Arbiter {
     }
 
     fn withdraw(&mut self, number: RequestNumber) {
-        if let Some(position) = self.pending_positions.remove(&number) {
-            self.pending.remove(&position);
-        }
+        self.pending.remove(number);
         if let Some(Waiter { acquire, .. }) = self.queues.withdraw(number) {
             let freed = |lock| self.queues.freed(lock, acquire.terms().share, acquire.owner.as_ref());
             self.freed_by_cancels.extend(acquire.terms().locks().map(|lock| (lock.clone(), freed(lock))));
@@ -371,15 +371,16 @@ impl Arbiter {
         self.due_queues.insert(lock.clone(), in_all)
     }
 
-    fn pop_pending(&mut self) -> Option<Request> {
-        let (_, request) = self.pending.pop_first()?;
-        self.pending_positions.remove(&request.number);
-        Some(request)
-    }
-
     fn undo(&mut self, undo: Undo) {
         match undo {
-            Undo::Pending(request) => self.submit(request),
+            Undo::Pending(rank, request) => self.pending.insert(rank, request),
+            Undo::PutOff(rank, number) => {
+                // The request may have been cancelled after the round.
+                if let Some(request) = self.pending.remove(number) {
+                    self.pending.insert(rank, request);
+                }
+            }
+            Undo::Turn(turn) => self.pending.turn = turn,
             Undo::Waiter { now_at, before } => {
                 // The waiter may be gone already, if its request was cancelled after the round.
                 now_at.and_then(|position| self.queues.remove(position));

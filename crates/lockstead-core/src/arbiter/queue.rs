@@ -31,7 +31,7 @@ const CONTINUED_WAIT_MS_MIN: u64 = 45_000;
 /// How long the position of such a request is kept for the next one, so that no other waiter passes between the two.
 const POSITION_KEPT_MS: u64 = 2_000;
 
-/// A request's position among the pending requests and in every queue. Lower positions are served first.
+/// A request's position in every queue, and among the pending acquires. Lower positions are served first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct QueuePosition {
     /// When the wait began, on the node's own clock, earlier tries included. It is negative if that was before this
@@ -124,6 +124,11 @@ impl QueuePosition {
             _ => 0,
         };
         Self { since_ms: signed(request.arrived.0).saturating_sub(signed(queued_ms)), number: request.number }
+    }
+
+    /// A position for this request that is just behind `self`.
+    pub(super) fn next_for(self, number: RequestNumber) -> Self {
+        Self { since_ms: self.since_ms.saturating_add(1), number }
     }
 
     pub(super) fn waiting_ms(self, now: LocalTime) -> u64 {
@@ -272,6 +277,10 @@ impl Queues {
     pub(super) fn freed(&self, lock: &LockKey, share: Share, owner: Option<&OwnerName>) -> Load {
         let owner_waits = owner.is_some_and(|owner| self.of_owner(lock, owner).next().is_some());
         if owner_waits { Load::FULL } else { share.into() }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiters.is_empty()
     }
 
     pub(super) fn has_waiters(&self, lock: &LockKey) -> bool {

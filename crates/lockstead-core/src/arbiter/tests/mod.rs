@@ -17,6 +17,7 @@ mod script_in_flight;
 mod script_jobs;
 mod script_keys;
 mod script_long_waits;
+mod script_order;
 mod script_pools;
 mod script_restate;
 mod script_swap;
@@ -73,6 +74,7 @@ struct Script {
     lag: Lag,
     now_ms: u64,
     late_ms: u64,
+    rank: fn(&Request) -> Rank,
     index: u64,
     tokens_made: u128,
     tokens: BTreeMap<u64, Token>,
@@ -90,8 +92,18 @@ struct Lag {
 
 /// Runs a script twice: with each batch applied at once, and with as many batches in flight as possible.
 fn check(script: &str) {
-    check_with(script, |_, _| {});
+    check_ranked(script, Rank::of);
+}
+
+/// As [`check`], but holders don't go first. This is for a script that needs its requests decided as it lists them.
+fn check_in_order(script: &str) {
+    check_ranked(script, |request| Rank::Other(QueuePosition::of(request)));
+}
+
+fn check_ranked(script: &str, rank: fn(&Request) -> Rank) {
+    check_with(script, |world, _| world.rank = rank);
     check_with(script, |world, line| {
+        world.rank = rank;
         // Expiry, ticks and restating start from the applied table, so they come later while it lags.
         // The end of a hold-off is logged again until that table has it.
         let is_held_off = world.lag.table.as_ref().is_some_and(|table| table.hold_off_end().is_some());
@@ -243,6 +255,7 @@ impl Script {
             lag: Lag::default(),
             now_ms: 0,
             late_ms: 0,
+            rank: Rank::of,
             index: 0,
             tokens_made: 0,
             tokens: BTreeMap::new(),
@@ -318,13 +331,14 @@ impl Script {
 
     fn submit(&mut self, words: &[&str]) {
         let arrived = LocalTime(self.now_ms);
-        self.arbiter.submit(Request {
+        let request = Request {
             number: RequestNumber(words[0].parse().unwrap()),
             arrived,
             ends: arrived.plus_ms(number(words, "ends", 1_000_000)),
             by: option(words, "by").map_or(Caller::Trusted, caller),
             op: self.op(&words[1..]),
-        });
+        };
+        self.arbiter.pending.insert((self.rank)(&request), request);
     }
 
     fn op(&self, words: &[&str]) -> Op {

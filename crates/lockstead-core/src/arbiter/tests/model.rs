@@ -120,9 +120,7 @@ impl World {
         }
         self.go(is_refused);
         self.model.serve();
-        for ((_, number), (op, fence)) in in_order {
-            self.model.decide(number, &op, fence);
-        }
+        self.model.decide_all(in_order);
         self.compare();
     }
 

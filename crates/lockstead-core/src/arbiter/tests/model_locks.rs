@@ -144,8 +144,49 @@ impl Fences {
 }
 
 impl Model {
+    /// Decides the requests of one round: first the owners that renew, then the other holders, then the rest.
+    pub(super) fn decide_all(&mut self, requests: BTreeMap<(i64, u64), (Op, Fence)>) {
+        let class = |op: &Op| match op {
+            Op::Acquire(asked) if asked.owner.is_some() => 0,
+            Op::Renew(_) | Op::Release(_) => 1,
+            Op::Swap(swap) => {
+                let mut changes = swap.steps.iter().filter_map(|step| step.change.as_ref()).peekable();
+                if changes.peek().is_some() && changes.all(|it| matches!(it, Change::Retime(..))) { 1 } else { 2 }
+            }
+            _ => 2,
+        };
+        let (mut first, rest): (Vec<_>, Vec<_>) = requests.into_iter().partition(|(_, (op, _))| class(op) < 2);
+        let mut rest = BTreeMap::from_iter(rest);
+        first.sort_by_key(|((_, number), (op, _))| (class(op), *number));
+        for (usual @ (_, number), (op, fence)) in first {
+            let mut live = self.holds.iter().filter(|hold| !hold.is_cooldown);
+            let later = match &op {
+                Op::Acquire(asked) => {
+                    let renews =
+                        |hold: &Holder| has_same_owner(asked, &hold.asked) && asked.terms() == hold.asked.terms();
+                    (!live.any(renews)).then_some(usual)
+                }
+                Op::Release(_) => live
+                    .find(|hold| hold.fence == fence && !hold.is_of_swap())
+                    .and_then(|hold| {
+                        self.queue.iter().filter(|it| overlap(&it.asked, &hold.asked)).map(|it| it.position).max()
+                    })
+                    .map(|(since, _)| usual.min((since + 1, number)))
+                    .filter(|later| rest.keys().any(|other| other < later)),
+                _ => None,
+            };
+            match later {
+                Some(later) => drop(rest.insert(later, (op, fence))),
+                None => self.decide(number, &op, fence),
+            }
+        }
+        for ((_, number), (op, fence)) in rest {
+            self.decide(number, &op, fence);
+        }
+    }
+
     /// Decides a request. `fence` is the one that its script line names, which stands for the token too.
-    pub(super) fn decide(&mut self, number: u64, op: &Op, fence: Fence) {
+    fn decide(&mut self, number: u64, op: &Op, fence: Fence) {
         self.arrived.insert(number, self.now);
         let said = match op {
             Op::Acquire(asked) => self.acquire(number, asked.clone()),

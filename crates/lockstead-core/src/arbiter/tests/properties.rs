@@ -350,7 +350,7 @@ fn memory(arbiter: &Arbiter) -> String {
     let queues: Vec<_> =
         LOCKS.map(lock_key).iter().flat_map(|lock| arbiter.queues.in_order(lock)).map(|w| format!("{w:?}")).collect();
     let claims: BTreeSet<_> = arbiter.claims.iter().collect();
-    let positions: BTreeMap<_, _> = arbiter.pending_positions.iter().collect();
+    let pending = (arbiter.pending.iter().collect::<Vec<_>>(), arbiter.pending.turn);
     let gauges = (arbiter.waiting(), arbiter.next_wait_end());
     let due: BTreeSet<_> = arbiter
         .due_queues
@@ -358,7 +358,7 @@ fn memory(arbiter: &Arbiter) -> String {
         .chain(arbiter.freed_by_cancels.iter().map(|(lock, _)| lock))
         .filter(|lock| arbiter.queues.has_waiters(lock))
         .collect();
-    format!("{:?}\n{positions:?}\n{queues:#?}\n{claims:?}\n{due:?}\n{gauges:?}", arbiter.pending)
+    format!("{pending:?}\n{queues:#?}\n{claims:?}\n{due:?}\n{gauges:?}")
 }
 
 fn limits() -> impl Strategy<Value = Limits> {

@@ -1,6 +1,6 @@
 //! Who gets a lock: order of arrival, retries, owners.
 
-use super::check;
+use super::{check, check_in_order};
 
 #[test]
 fn a_free_lock_is_granted_and_a_held_one_refused() {
@@ -115,7 +115,7 @@ fn a_wait_that_is_over_is_refused_with_the_holders() {
 
 #[test]
 fn a_request_that_ended_before_its_decision_leaves_silently() {
-    check(
+    check_in_order(
         "1 acquire - L ends=100
          2 release L #1 ends=100
          time 100
@@ -130,7 +130,7 @@ fn a_request_that_ended_before_its_decision_leaves_silently() {
 
 #[test]
 fn a_retry_gets_the_grant_it_already_got_and_its_fence_cannot_be_given_back() {
-    check(
+    check_in_order(
         "1 acquire A L ttl=1000 rid=R
          go
          > log L#1 until 1000
@@ -349,7 +349,7 @@ fn waiters_of_one_owner_are_all_answered_when_one_of_them_gets_the_lock() {
 #[test]
 fn an_owner_replaces_its_labels_if_it_sends_any_and_they_fit() {
     let long = "x".repeat(300);
-    check(&format!(
+    check_in_order(&format!(
         "limits held_bytes=300
          1 acquire A L label=old
          2 acquire A L label=new

@@ -23,7 +23,7 @@ fn a_full_cluster_refuses_in_any_namespace_but_renews_and_counts_this_batch() {
 
 #[test]
 fn a_full_cluster_drops_what_has_expired_before_it_refuses() {
-    check(
+    check_in_order(
         "limits locks=2 sweep=0
          1 acquire - L ttl=1000
          2 acquire - M ttl=1000
@@ -396,7 +396,7 @@ fn a_hand_over_takes_one_batch_wherever_it_has_room() {
 
 #[test]
 fn an_expiry_that_fills_the_batch_lets_nobody_pass_and_ends_no_wait() {
-    check(
+    check_in_order(
         "limits bytes=1
          1 acquire - L ttl=1000
          2 acquire - L wait=1000
@@ -423,7 +423,7 @@ fn an_expiry_that_fills_the_batch_lets_nobody_pass_and_ends_no_wait() {
          go
          > 3 held by [#2 - left=1000] queue=0",
     );
-    check(
+    check_in_order(
         "limits bytes=1
          1 acquire - L ttl=1000
          go

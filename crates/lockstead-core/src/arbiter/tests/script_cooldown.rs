@@ -1,6 +1,6 @@
 //! Delays, and holds that are broken from outside.
 
-use super::check;
+use super::{check, check_in_order};
 
 #[test]
 fn a_hold_with_a_delay_keeps_its_lock_taken_after_it_has_expired_and_not_after_a_release() {
@@ -50,7 +50,7 @@ fn a_grant_that_is_given_back_leaves_no_delay() {
 
 #[test]
 fn nobody_renews_releases_repeats_resumes_or_gives_back_a_cooldown() {
-    check(
+    check_in_order(
         "1 acquire A L ttl=1000 delay=5000 rid=R
          go
          > log L#1 until 1000
@@ -73,7 +73,7 @@ fn nobody_renews_releases_repeats_resumes_or_gives_back_a_cooldown() {
 
 #[test]
 fn a_broken_hold_keeps_its_lock_taken_for_as_long_as_its_holder_may_count_on_it() {
-    check(
+    check_in_order(
         "1 acquire A L ttl=20000 delay=3000
          2 acquire - L wait=60000
          go

@@ -1,6 +1,6 @@
 //! Release, renew, give-back, get, expiry.
 
-use super::check;
+use super::{check, check_in_order};
 
 #[test]
 fn only_the_live_grant_is_released_by_its_own_token() {
@@ -52,7 +52,7 @@ fn a_hold_is_promised_from_the_latest_time_and_never_seems_longer_than_its_ttl()
 
 #[test]
 fn an_expired_token_does_nothing_to_the_next_holder() {
-    check(
+    check_in_order(
         "1 acquire - L ttl=1000
          go
          > log L#1 until 1000
@@ -285,7 +285,7 @@ fn a_wait_that_ends_as_the_hold_expires_is_granted() {
 
 #[test]
 fn who_would_do_the_work_is_refused_once_it_is_done() {
-    check(
+    check_in_order(
         "1 acquire me L
          2 acquire - L wait=9000 unless-done
          3 acquire - L wait=9000

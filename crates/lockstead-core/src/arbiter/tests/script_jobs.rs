@@ -195,7 +195,7 @@ fn mistakes_are_refused_until_an_operator_resets_or_forgets_the_job() {
 
 #[test]
 fn a_keys_limit_bounds_its_new_jobs_apart_from_its_locks() {
-    check(
+    check_in_order(
         "level 3
          1 key shop new 1 acquire:* locks=1
          2 key other new 2 acquire:*
@@ -296,7 +296,7 @@ fn a_pause_ends_the_waits_but_not_the_run_and_needs_an_admin() {
 
 #[test]
 fn below_level_3_a_job_has_no_notes() {
-    check(
+    check_in_order(
         "level 2
          1 declare - J period=1
          2 pause J
@@ -327,7 +327,7 @@ fn below_level_3_a_job_counts_for_no_key() {
 
 #[test]
 fn a_cluster_of_level_1_has_no_jobs() {
-    check(
+    check_in_order(
         "1 acquire - J period=1
          2 release J #1 result=done
          3 job J #1 reset

@@ -1,6 +1,6 @@
 //! Who may do what is judged when it is decided.
 
-use super::check;
+use super::{check, check_in_order};
 
 #[test]
 fn a_key_opens_what_its_scope_says_and_nothing_else() {
@@ -29,7 +29,7 @@ fn a_key_opens_what_its_scope_says_and_nothing_else() {
 
 #[test]
 fn nothing_is_granted_renewed_or_released_under_a_revoked_key() {
-    check(
+    check_in_order(
         "1 key worker new 1 acquire:*
          2 key other new 2 acquire:*
          3 acquire me L by=1
@@ -78,7 +78,7 @@ fn a_wait_under_a_revoked_key_ends_without_a_word_of_the_holder() {
 
 #[test]
 fn an_owner_and_a_request_id_are_known_within_one_key() {
-    check(
+    check_in_order(
         "1 key one new 1 acquire:*
          2 key two new 2 acquire:*
          3 acquire me L rid=a by=1
@@ -104,7 +104,7 @@ fn an_owner_and_a_request_id_are_known_within_one_key() {
 
 #[test]
 fn what_was_taken_without_a_key_goes_on_with_the_first_that_comes() {
-    check(
+    check_in_order(
         "1 acquire me L
          2 key one new 1 acquire:*
          3 key two new 2 acquire:*
@@ -152,7 +152,7 @@ fn a_key_does_not_inherit_the_locks_of_an_old_one_of_its_name() {
 
 #[test]
 fn a_grant_to_an_owner_is_shared_within_a_key_only() {
-    check(
+    check_in_order(
         "1 key one new 1 acquire:*
          2 key two new 2 acquire:*
          3 acquire - L
@@ -310,7 +310,7 @@ fn a_late_copy_of_a_change_brings_no_key_back() {
 
 #[test]
 fn a_lock_of_the_administrator_is_nobody_else_s() {
-    check(
+    check_in_order(
         "1 key worker new 1 acquire:*
          2 acquire me L by=admin
          3 acquire me L by=1

@@ -148,7 +148,7 @@ fn limits_count_each_name_and_expired_holds_make_room_first() {
 
 #[test]
 fn a_key_has_to_allow_every_name_and_learns_of_no_other() {
-    check(
+    check_in_order(
         r#"level 2
          1 key narrow new 1 admin:K*
          2 acquire - K+secret

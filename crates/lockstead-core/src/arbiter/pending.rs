@@ -1,0 +1,128 @@
+//! The requests that no round has taken up yet, and the order in which they are decided.
+//!
+//! A late acquire only waits, but a late renewal loses a lock. So the requests of holders go *first*: renewals, releases
+//! and give-backs, the acquires of owners, and swaps that only retime. All others follow in the order of
+//! [`QueuePosition`]. Any order would be linearizable, because none of the pending requests has been answered.
+//!
+//! Invariants:
+//! 1. Going first never changes which acquire gets a lock. An owner's acquire that turns out not to be a renewal is put
+//!    off to its usual position. A release is put off until the pending acquires that precede a waiter for its locks
+//!    have joined the queues.
+//! 2. Holders can't starve the others: while both are pending, the others get a quarter of the turns.
+//! 3. Copies of one swap are decided in the order of their arrival. The node that settles a lost response relies on it.
+
+use std::collections::{BTreeMap, HashMap};
+
+use super::Undo;
+use super::decide::RoundBuilder;
+use super::queue::QueuePosition;
+use super::view::is_expired;
+use crate::request::{Op, Request, RequestNumber};
+use crate::swap::Change;
+
+/// The turns go round in cycles of this length.
+const TURNS: u32 = 1_024;
+/// The holders have this many turns at the start of each cycle.
+const HOLDERS_TURNS: u32 = 768;
+
+/// A place in the order of the pending requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Rank {
+    /// These come before the releases, so that a release sees those that were put off.
+    Owner(RequestNumber),
+    Holder(RequestNumber),
+    Other(QueuePosition),
+}
+
+/// The pending requests.
+#[derive(Debug, Default)]
+pub(super) struct Pending {
+    requests: BTreeMap<Rank, Request>,
+    ranks: HashMap<RequestNumber, Rank>,
+    /// How far the cycle of turns has come. It starts again whenever the holders or the others have no request.
+    pub(super) turn: u32,
+}
+
+impl Rank {
+    pub(super) fn of(request: &Request) -> Self {
+        match &request.op {
+            Op::Acquire(acquire) if acquire.owner.is_some() => Self::Owner(request.number),
+            Op::Renew(_) | Op::Release(_) | Op::GiveBack(_) => Self::Holder(request.number),
+            Op::Swap(swap)
+                if swap.writes()
+                    && swap.steps.iter().all(|step| matches!(step.change, None | Some(Change::Retime(..)))) =>
+            {
+                Self::Holder(request.number)
+            }
+            _ => Self::Other(QueuePosition::of(request)),
+        }
+    }
+}
+
+impl Pending {
+    /// # Panics
+    /// If a request with the same number is pending already.
+    pub(super) fn insert(&mut self, rank: Rank, request: Request) {
+        let before = self.ranks.insert(request.number, rank);
+        assert!(before.is_none(), "invariant 1 of the arbiter: a request number was used twice");
+        self.requests.insert(rank, request);
+    }
+
+    pub(super) fn remove(&mut self, number: RequestNumber) -> Option<Request> {
+        self.requests.remove(&self.ranks.remove(&number)?)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.requests.is_empty()
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&Rank, &Request)> {
+        self.requests.iter()
+    }
+
+    fn first_other(&self) -> Option<Rank> {
+        self.requests.range(Rank::Other(QueuePosition::FIRST)..).next().map(|(rank, _)| *rank)
+    }
+
+    /// Takes the request whose turn it is.
+    fn pop(&mut self) -> Option<(Rank, Request)> {
+        let first = *self.requests.first_key_value()?.0;
+        let other = self.first_other().filter(|other| *other != first);
+        let rank = other.filter(|_| self.turn >= HOLDERS_TURNS).unwrap_or(first);
+        self.turn = if other.is_some() { (self.turn + 1) % TURNS } else { 0 };
+        let request = self.requests.remove(&rank)?;
+        self.ranks.remove(&request.number);
+        Some((rank, request))
+    }
+}
+
+impl RoundBuilder<'_> {
+    /// Takes the next request to decide.
+    pub(super) fn pop_pending(&mut self) -> Option<(Rank, Request)> {
+        loop {
+            let (rank, request) = self.arbiter.pending.pop()?;
+            let Some(later) = self.put_off_to(rank, &request) else { return Some((rank, request)) };
+            self.push_undo(Undo::PutOff(rank, request.number));
+            self.arbiter.pending.insert(Rank::Other(later), request);
+        }
+    }
+
+    /// The position at which a request must be decided if it may not go first (invariant 1).
+    fn put_off_to(&self, rank: Rank, request: &Request) -> Option<QueuePosition> {
+        let usual = QueuePosition::of(request);
+        let ended = match (rank, &request.op) {
+            (Rank::Owner(_), Op::Acquire(acquire)) => {
+                let hold = self.admit(request).ok().and_then(|key| self.own_hold(acquire, key.as_ref()));
+                return hold.is_none_or(|hold| is_expired(&hold, self.now.lease)).then_some(usual);
+            }
+            // Usually the hold need not be looked up.
+            _ if self.arbiter.queues.is_empty() || self.arbiter.pending.first_other().is_none() => return None,
+            (Rank::Holder(_), Op::Release(release)) => self.hold_with_token(&release.lock, release.token)?,
+            (Rank::Holder(_), Op::GiveBack(give_back)) => self.view.hold(&give_back.lock, give_back.fence)?.clone(),
+            _ => return None,
+        };
+        let last_waiter = ended.terms().locks().filter_map(|lock| self.arbiter.queues.last_position(lock)).max()?;
+        let later = last_waiter.next_for(request.number).min(usual);
+        self.arbiter.pending.first_other().is_some_and(|first| first < Rank::Other(later)).then_some(later)
+    }
+}
