@@ -339,6 +339,25 @@ groups:
           summary: "Lockstead node {{ $labels.instance }} of {{ $labels.cluster }} has {{ $value }} connections"
           runbook: docs/operations.md#limits
 
+      - alert: LocksteadOverloaded
+        # The threshold is that of `lockstead status`. Most of the last five minutes must be above it.
+        expr: quantile_over_time(0.25, lockstead_queue_delay_seconds{job="lockstead"}[5m]) >= 0.1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.cluster }}: requests queue for {{ $value | humanizeDuration }} at {{ $labels.instance }}"
+          runbook: docs/operations.md#overload
+
+      - alert: LocksteadWaitingRoomFull
+        expr: lockstead_waiting_room_used_ratio{job="lockstead"} >= 0.9
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.cluster }}: the waiting room of {{ $labels.instance }} is {{ $value | humanizePercentage }} full"
+          runbook: docs/operations.md#overload
+
       - alert: LocksteadJobsOverdue
         # Each node counts in its own table. One that is not ready may have missed the latest successes.
         # How late a job may be is set on the job or on the nodes, by overdue_after.

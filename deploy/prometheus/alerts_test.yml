@@ -825,6 +825,28 @@ tests:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 15m
 
+  - name: one node is overloaded for long, one has short peaks, and the waiting room of a third fills up
+    interval: 15s
+    input_series:
+      - series: up{job="lockstead", cluster="main", instance="a:1"}
+        values: "1x100"
+      - series: lockstead_queue_delay_seconds{job="lockstead", cluster="main", instance="a:1"}
+        values: "0x20 0.3x10 0.05 0.3x20 0x50"
+      - series: lockstead_queue_delay_seconds{job="lockstead", cluster="main", instance="b:1"}
+        values: "0x20 2x6 0x20 2x6 0x50"
+      - series: lockstead_waiting_room_used_ratio{job="lockstead", cluster="main", instance="c:1"}
+        values: "0.89x30 0.95x20 0.5x50"
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="LocksteadOverloaded", instance="a:1"}', value: 1}
+          - {labels: '{alertname="LocksteadWaitingRoomFull", instance="c:1"}', value: 1}
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+
   - name: many wait in one cluster, and a thousand in another
     interval: 15s
     input_series:

@@ -4,20 +4,20 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{join, join3};
+use futures::future::{join, join4};
+use lockstead_core::Caller;
 use lockstead_raft::Replica;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 use tracing::{info, warn};
 
 use crate::config::ServerConfig;
 use crate::gate::Gate;
 use crate::http::{HttpService, serve_connection};
 use crate::metrics::Metrics;
-use crate::net::{ConnectionHandle, Connections};
+use crate::net::{ConnectionHandle, Connections, Workers};
 use crate::node::Node;
 use crate::redis::Redis;
 
@@ -35,7 +35,7 @@ const WARN_INTERVAL: Duration = Duration::from_mins(1);
 /// The listener may be bound to any address. This function does not check whether that is safe.
 ///
 /// # Errors
-/// The listener can't be used at all. A failed accept is no error: it is logged and tried again.
+/// The listener can't be used at all, or threads can't be started. A failed accept is no error: it is logged and tried again.
 pub async fn serve<N: Node>(
     listener: TcpListener,
     node: N,
@@ -48,7 +48,7 @@ pub async fn serve<N: Node>(
 /// As [`serve`], and serves Redis clients on a second listener, if there is one. Both share one limit of connections.
 ///
 /// # Errors
-/// As for [`serve`], or the threads for scripts can't be started.
+/// As for [`serve`].
 pub async fn serve_with_redis<N: Node>(
     listener: TcpListener,
     redis_listener: Option<TcpListener>,
@@ -69,23 +69,23 @@ pub async fn serve_with_redis<N: Node>(
         None => None,
     };
     let measuring = metrics.disk.measure(config.data_dir.clone());
-    let service = HttpService::new(node, config, gate, Arc::clone(&metrics), address.ip(), shutdown.clone());
-    let tracker = TaskTracker::new();
+    let service =
+        HttpService::new(node, config, Arc::clone(&gate), Arc::clone(&metrics), address.ip(), shutdown.clone());
+    let workers = Workers::start()?;
     info!("listening for clients on {address}");
-    let http = accept_all(listener, &connections, |stream, handle| {
-        tracker.spawn(serve_connection(stream, service.clone(), handle));
+    let http = accept_all(listener, &connections, &gate, |stream, handle| {
+        workers.spawn(stream, handle, |stream, handle| serve_connection(stream, service.clone(), handle));
     });
     let redis = async {
         let Some((listener, redis)) = redis else { return };
         let serve = |stream, handle| {
             let redis = Arc::clone(&redis);
-            tracker.spawn(async move { redis.run(stream, handle).await });
+            workers.spawn(stream, handle, |stream, handle| async move { redis.run(stream, handle).await });
         };
-        join(accept_all(listener, &connections, serve), redis.shed_clients_without_leader()).await;
+        join(accept_all(listener, &connections, &gate, serve), redis.shed_clients_without_leader()).await;
     };
-    shutdown.run_until_cancelled(join3(http, redis, measuring)).await;
-    tracker.close();
-    tracker.wait().await;
+    shutdown.run_until_cancelled(join4(http, redis, measuring, gate.watch_load(&workers, &metrics))).await;
+    workers.finish().await;
     Ok(())
 }
 
@@ -115,6 +115,7 @@ pub fn spawn_with_redis(
 async fn accept_all(
     listener: TcpListener,
     connections: &Arc<Connections>,
+    gate: &Gate<impl Node>,
     serve: impl Fn(TcpStream, ConnectionHandle),
 ) {
     let mut warned_at: Option<Instant> = None;
@@ -126,6 +127,7 @@ async fn accept_all(
                 let slot = connections.slot().await;
                 // This fails only if the connection is gone already.
                 let _gone = stream.set_nodelay(true);
+                gate.count(Some(client.ip()), &Caller::Trusted, 1);
                 serve(stream, connections.add(client.ip(), slot));
             }
             Err(error) if is_connection_error(&error) => {}

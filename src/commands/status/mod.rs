@@ -1,5 +1,6 @@
 //! `lockstead status`.
 
+mod overload;
 mod terminal;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,7 +69,8 @@ pub(crate) fn run(args: &StatusArgs) -> Result<Exit, Failure> {
     }
     show(&args.api, terminal::status, |views| {
         let description = description(&views.best.outcome, &views.new_roles, &views.unhealthy);
-        format!("{description}{}{}", measurements(&views.vitals), views.others())
+        let overloads: String = views.overloads().iter().flat_map(|line| ["\n\n", line]).collect();
+        format!("{description}{}{overloads}{}", measurements(&views.vitals), views.others())
     })
 }
 
@@ -162,6 +164,10 @@ impl Views {
         let cluster = &self.best.outcome;
         let is_led = cluster.leader.is_some() && !has_unhealthy_leader(cluster, &self.unhealthy);
         is_led && voters_surely_missing(cluster, &self.new_roles) == 0 && cluster.founders == 0
+    }
+
+    fn overloads(&self) -> Vec<String> {
+        overload::lines(self.all.iter().filter_map(|(_, response)| response.as_ref().ok()).chain([&self.best]))
     }
 
     /// One line for each endpoint that has a different view, or that does not answer.

@@ -17,8 +17,8 @@ pub(super) fn status(screen: Screen, views: &Views) -> String {
     let health = health(cluster, &views.new_roles, &views.unhealthy);
     let mut rows = facts_of(cluster, cluster_id, screen.paint(tone_of_cluster(views), &health));
     rows.sort_by_key(|(name, _)| *name != "health");
-    let causes: Vec<_> = views.unhealthy.iter().filter_map(|member| cause(cluster, member)).collect();
-    let causes: Vec<_> = causes.iter().map(|cause| screen.wrap(&screen.paint(Tone::Trouble, cause))).collect();
+    let causes = views.unhealthy.iter().filter_map(|member| cause(cluster, member)).chain(views.overloads());
+    let causes: Vec<_> = causes.map(|cause| screen.wrap(&screen.paint(Tone::Trouble, &cause))).collect();
     let columns = [
         Column::essential("node"),
         Column::essential("role"),
@@ -87,7 +87,7 @@ fn tone_of_cluster(views: &Views) -> Tone {
         return Tone::Trouble;
     }
     let is_healthy = cluster.members.iter().all(|member| tone_of_member(views, member) == Tone::Plain);
-    if is_healthy { Tone::Plain } else { Tone::Warning }
+    if is_healthy && views.overloads().is_empty() { Tone::Plain } else { Tone::Warning }
 }
 
 fn measurements(screen: Screen, vitals: &[MemberVitals]) -> String {

@@ -211,7 +211,8 @@ pub(crate) struct ServeOptions {
     pub(crate) tail_bytes_max: u64,
 
     /// The number of worker threads. More threads answer more requests per second if cores are idle, but each request takes
-    /// longer, because threads have to wake each other [default: half of the cores, 1 to 4].
+    /// longer, because threads have to wake each other. As many again serve the connections that arrive while more than
+    /// 128 are open, so that a flood can't delay Raft [default: half of the cores, 1 to 4].
     #[arg(long, help_heading = "This process", value_name = "N", value_parser = integer_in(1..=1_024))]
     pub(crate) workers: Option<u64>,
     /// Write log lines for people (text) or for programs (json).

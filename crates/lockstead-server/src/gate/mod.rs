@@ -1,28 +1,35 @@
 //! Access control for all protocols: who the caller is, what it may do, and whether it may wait.
 //!
-//! The protocols ask the [`Gate`]. It also begins their `audit` lines, and keeps the `waiting_room`.
+//! The protocols ask the [`Gate`]. It also begins their `audit` lines, keeps the `waiting_room`, and measures the `load`.
 //!
 //! A node without TLS trusts every caller. The gate does not decide whether a key may take or renew a lock. The leader
 //! checks that together with the request itself, so that nothing is granted or renewed after a key was revoked.
 
 mod audit;
+mod load;
 mod rate_limit;
 mod waiting_room;
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use lockstead_api::{ErrorBody, ErrorCode, key_hash};
 use lockstead_core::{Caller, Denied, KeyHash, Keys, Target, Verb};
 use lockstead_raft::Role;
+use tokio::time::{Instant, sleep};
+use tracing::warn;
 
 use self::audit::AuditLine;
 pub(crate) use self::audit::AuditObject;
+use self::load::Load;
+pub(crate) use self::load::Overload;
 use self::rate_limit::RateLimit;
 pub(crate) use self::waiting_room::WaitPermit;
 use self::waiting_room::WaitingRoom;
 use crate::config::{ServerConfig, waits_max};
-use crate::net::Sender;
+use crate::metrics::Metrics;
+use crate::net::{Sender, Workers};
 use crate::node::Locks;
 use crate::refused::Refused;
 
@@ -32,12 +39,17 @@ const KEY_CHECK_TIME_MAX: Duration = Duration::from_secs(5);
 const UNKNOWN_KEYS_PER_SECOND: u32 = 100;
 /// How many refused requests are logged per second.
 const REFUSALS_PER_SECOND: u32 = 10;
+/// The pause between two measurements of how long a task waits for a worker thread.
+const PROBE_PAUSE: Duration = Duration::from_millis(100);
+/// The least time between two warnings about an overload.
+const WARN_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The access control of a node.
 pub(crate) struct Gate<N> {
     node: N,
     requires_keys: bool,
     waiting_room: Arc<WaitingRoom>,
+    pub(crate) load: Load,
     unknown_keys: RateLimit,
     refusals: Arc<RateLimit>,
 }
@@ -48,6 +60,7 @@ impl<N: Locks> Gate<N> {
             node,
             requires_keys: config.tls.is_some(),
             waiting_room: Arc::new(WaitingRoom::new(waits_max(config.connections_max))),
+            load: Load::default(),
             unknown_keys: RateLimit::new(UNKNOWN_KEYS_PER_SECOND),
             refusals: Arc::new(RateLimit::new(REFUSALS_PER_SECOND)),
         }
@@ -117,6 +130,38 @@ impl<N: Locks> Gate<N> {
     /// Lets the caller wait for this many locks, or refuses it if the waiting room is full.
     pub(crate) fn wait(&self, by: &Caller, locks: usize) -> Result<WaitPermit, ErrorBody> {
         self.waiting_room.enter(self.node.with_keys(|keys| keys.of_caller(by).cloned()), locks)
+    }
+
+    /// Counts requests towards their sender, so that an overloaded node can say who floods it.
+    pub(crate) fn count(&self, address: Option<IpAddr>, by: &Caller, requests: usize) {
+        let key = if let Caller::Key(hash) = by { Some(*hash) } else { None };
+        if let Some(address) = address {
+            self.load.count(address, key, requests);
+        }
+    }
+
+    /// Measures the load until it is dropped, and warns of an overload.
+    pub(crate) async fn watch_load(&self, workers: &Workers, metrics: &Metrics) {
+        let mut warned_at: Option<Instant> = None;
+        loop {
+            let began = Instant::now();
+            while began.elapsed() < Duration::from_secs(1) {
+                let due = Instant::now() + PROBE_PAUSE;
+                sleep(PROBE_PAUSE).await;
+                workers.take_a_turn().await;
+                self.load.note_delay(due.elapsed());
+            }
+            let name_of = |hash| self.node.with_keys(|keys| Some(keys.name_of(hash)?.as_str().to_owned()));
+            let room_percent = self.waiting_room.percent_used();
+            metrics.queue_delay.set(self.load.end_second(began.elapsed(), room_percent, name_of).as_secs_f64());
+            metrics.waiting_room_used.set(f64::from(u32::try_from(room_percent).unwrap_or(100)) / 100.0);
+            if warned_at.is_none_or(|warned_at| warned_at.elapsed() >= WARN_INTERVAL)
+                && let Some(words) = self.load.overload().as_ref().and_then(Overload::in_words)
+            {
+                warned_at = Some(Instant::now());
+                warn!("{words}");
+            }
+        }
     }
 
     /// Begins the audit line of a request. `None` if the caller has no valid key, because anybody could fill the log

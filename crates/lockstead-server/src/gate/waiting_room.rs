@@ -5,71 +5,104 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use lockstead_api::{ErrorBody, ErrorCode};
 use lockstead_core::KeyName;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The permits for requests that wait. A request needs one for each of its locks. One API key gets at most half of
-/// them, so that one program can't keep out all others.
+/// How many locks the requests in the room may name, apart from the first of each. The leader keeps a waiter in the queue
+/// of each of its locks, so this bounds its memory and work.
+const FURTHER_LOCKS_MAX: usize = 65_536;
+
+/// The room for requests that wait. Each takes one place. Its further locks have a budget of their own, so that waiters
+/// for large pools can't keep out the others. One API key gets at most half of both, so that one program can't either.
 #[derive(Debug)]
 pub(super) struct WaitingRoom {
-    permits: Arc<Semaphore>,
-    per_key_max: usize,
-    /// How many permits each key has taken.
-    taken_by_key: Mutex<HashMap<KeyName, usize>>,
+    size: Space,
+    taken: Mutex<Taken>,
 }
 
-/// The permits of one request. Dropping this returns them.
+/// An amount of the room.
+#[derive(Clone, Copy, Debug, Default)]
+struct Space {
+    places: usize,
+    further_locks: usize,
+}
+
+#[derive(Debug, Default)]
+struct Taken {
+    by_all: Space,
+    by_key: HashMap<KeyName, Space>,
+}
+
+/// The space of one request. Dropping this returns it.
 #[derive(Debug)]
 pub(crate) struct WaitPermit {
     room: Arc<WaitingRoom>,
     key: Option<KeyName>,
-    permit: OwnedSemaphorePermit,
+    space: Space,
+}
+
+impl Space {
+    fn half(self) -> Self {
+        Self { places: self.places.div_ceil(2), further_locks: self.further_locks.div_ceil(2) }
+    }
+
+    /// The sum, if it is within `size`.
+    fn plus_within(self, more: Self, size: Self) -> Option<Self> {
+        let sum = Self { places: self.places + more.places, further_locks: self.further_locks + more.further_locks };
+        (sum.places <= size.places && sum.further_locks <= size.further_locks).then_some(sum)
+    }
+
+    fn take_off(&mut self, less: Self) {
+        self.places -= less.places;
+        self.further_locks -= less.further_locks;
+    }
+
+    fn percent_of(self, size: Self) -> usize {
+        (100 * self.places / size.places).max(100 * self.further_locks / size.further_locks)
+    }
 }
 
 impl WaitingRoom {
-    pub(super) fn new(permits: usize) -> Self {
-        Self {
-            permits: Arc::new(Semaphore::new(permits)),
-            per_key_max: permits.div_ceil(2),
-            taken_by_key: Mutex::default(),
-        }
+    pub(super) fn new(places: usize) -> Self {
+        Self { size: Space { places, further_locks: FURTHER_LOCKS_MAX }, taken: Mutex::default() }
     }
 
-    /// Takes the permits for a request with this key and this many locks. If it refuses the request, it takes none.
+    /// Takes the space for a request with this key and this many locks. If it refuses the request, it takes none.
     pub(super) fn enter(self: &Arc<Self>, key: Option<KeyName>, locks: usize) -> Result<WaitPermit, ErrorBody> {
         let full = |what| {
             let message = format!("too many {what} wait at this node: try another node, try later, or don't wait");
             ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000)
         };
-        // Cap the permits, so that any request fits into an empty waiting room, however small that is.
-        let permits = locks.min(self.per_key_max).max(1);
-        let permit = Arc::clone(&self.permits)
-            .try_acquire_many_owned(u32::try_from(permits).unwrap_or(u32::MAX))
-            .map_err(|_| full("requests"))?;
+        let (space, mut taken) = (Space { places: 1, further_locks: locks.saturating_sub(1) }, self.taken());
+        let by_all = taken.by_all.plus_within(space, self.size).ok_or_else(|| full("requests"))?;
         if let Some(key) = &key {
-            let mut taken_by_key = self.taken_by_key();
-            let taken = taken_by_key.entry(key.clone()).or_default();
-            if *taken + permits > self.per_key_max {
-                return Err(full("requests with this key"));
-            }
-            *taken += permits;
+            let by_key = taken.by_key.get(key).copied().unwrap_or_default().plus_within(space, self.size.half());
+            taken.by_key.insert(key.clone(), by_key.ok_or_else(|| full("requests with this key"))?);
         }
-        Ok(WaitPermit { room: Arc::clone(self), key, permit })
+        taken.by_all = by_all;
+        Ok(WaitPermit { room: Arc::clone(self), key, space })
     }
 
-    /// A poisoned mutex is safe to use here, because the map is consistent after each statement.
-    fn taken_by_key(&self) -> MutexGuard<'_, HashMap<KeyName, usize>> {
-        self.taken_by_key.lock().unwrap_or_else(PoisonError::into_inner)
+    /// How near the room, or any key, is to its limit.
+    pub(super) fn percent_used(&self) -> u64 {
+        let taken = self.taken();
+        let of_keys = taken.by_key.values().map(|space| space.percent_of(self.size.half()));
+        of_keys.fold(taken.by_all.percent_of(self.size), usize::max) as u64
+    }
+
+    /// A poisoned mutex is safe to use here, because no update can panic halfway.
+    fn taken(&self) -> MutexGuard<'_, Taken> {
+        self.taken.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Drop for WaitPermit {
     fn drop(&mut self) {
+        let mut taken = self.room.taken();
+        taken.by_all.take_off(self.space);
         let Some(key) = &self.key else { return };
-        let mut taken_by_key = self.room.taken_by_key();
-        if let Some(taken) = taken_by_key.get_mut(key) {
-            *taken -= self.permit.num_permits();
-            if *taken == 0 {
-                taken_by_key.remove(key);
+        if let Some(by_key) = taken.by_key.get_mut(key) {
+            by_key.take_off(self.space);
+            if by_key.places == 0 {
+                taken.by_key.remove(key);
             }
         }
     }
@@ -86,22 +119,22 @@ mod tests {
         let first = room.enter(one.clone(), 1).unwrap();
         let permits = [room.enter(one.clone(), 1).unwrap(), room.enter(other.clone(), 1).unwrap()];
         assert!(room.enter(one.clone(), 1).unwrap_err().error.message.contains("with this key"));
+        assert_eq!(room.percent_used(), 100);
         drop(first);
+        assert_eq!(room.percent_used(), 50);
         let permits = (permits, room.enter(one, 1).unwrap(), room.enter(None, 1).unwrap());
         assert!(room.enter(other, 1).unwrap_err().error.message.starts_with("too many requests wait"));
         drop(permits);
-        assert!(room.taken_by_key().is_empty());
+        assert!(room.taken().by_key.is_empty());
     }
 
     #[test]
-    fn a_request_takes_a_permit_for_each_of_its_locks() {
-        let room = Arc::new(WaitingRoom::new(6));
+    fn waiters_for_large_pools_leave_room_for_the_others() {
+        let room = Arc::new(WaitingRoom::new(3_750));
         let key = KeyName::parse("one").ok();
-        let permits = room.enter(key.clone(), 2).unwrap();
-        assert!(room.enter(key.clone(), 2).unwrap_err().error.message.contains("with this key"));
-        let permits = (permits, room.enter(None, 3).unwrap());
-        assert!(room.enter(None, 2).is_err());
-        drop(permits);
-        assert!(room.enter(key, 64).is_ok());
+        let of_key: Vec<_> = std::iter::from_fn(|| room.enter(key.clone(), 50).ok()).collect();
+        let of_others: Vec<_> = std::iter::from_fn(|| room.enter(None, 50).ok()).collect();
+        assert_eq!((of_key.len(), of_others.len(), room.percent_used()), (668, 669, 99));
+        room.enter(key, 1).unwrap();
     }
 }

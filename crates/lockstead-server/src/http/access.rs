@@ -109,6 +109,7 @@ async fn pass<N: Node>(shared: &Shared<N>, route: Route, mut request: Request, n
     let (sender, method) =
         (request.extensions().get::<Sender>().copied().unwrap_or_default(), request.method().clone());
     let by = identify(shared, route.need, sender, request.headers())?;
+    shared.gate.count(sender.ip(), &by, 1);
     let admitted = admit(shared, route.need, &by).await;
     let mut line = None;
     if route.is_audited() {

@@ -15,6 +15,7 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use hyper::Request;
 use hyper::body::Incoming;
+use lockstead_api::RENEW_PATH;
 use lockstead_raft::SubmitError;
 use tokio_util::sync::CancellationToken;
 use tower::Service;
@@ -30,6 +31,10 @@ use crate::metrics::Metrics;
 use crate::net::{Activity, Client};
 use crate::node::Node;
 use crate::refused::Refused;
+
+/// The extension of the response to a batch without acquires.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct OfHolders;
 
 /// The HTTP server of a node: its router and its state.
 #[derive(Clone)]
@@ -100,6 +105,9 @@ impl<N: Node> HttpService<N> {
         let status = response.status();
         let scheme = if self.shared.config.tls.is_some() { "https" } else { "http" };
         self.shared.leader_headers.add(&self.shared.node, scheme, response.headers_mut());
+        if route == RENEW_PATH || response.extensions().get::<OfHolders>().is_some() {
+            activity.note_renewal();
+        }
         if activity.has_unread_input() {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use lockstead_api::{Consistency, ErrorBody, ErrorCode, REQUEST_GRACE_MS};
 use lockstead_core::jobs::RunResult;
-use lockstead_core::{Caller, Level, LockKey, Op, Release, Table, Target, Verb};
+use lockstead_core::{Caller, Level, LockKey, Op, Outcome, Release, Table, Target, Verb};
+use lockstead_raft::Reply;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
@@ -15,7 +16,7 @@ use super::pager::Pager;
 use super::response::{self, HttpResult};
 use super::streams::Streams;
 use crate::config::{ServerConfig, waits_max};
-use crate::gate::Gate;
+use crate::gate::{Gate, WaitPermit};
 use crate::metrics::Metrics;
 use crate::node::{Locks, READ_TIME_MAX};
 use crate::outcome::RequestEcho;
@@ -27,8 +28,8 @@ const LISTED_BYTES_PER_SECOND: u32 = 8_000_000;
 const SEARCHED_BYTES_PER_SECOND: u32 = 20_000_000;
 /// One batch has many searches. With this burst, they pause after a few milliseconds of CPU time.
 const SEARCH_BURST: Duration = Duration::from_millis(10);
-/// How many operations of batches a node works on at once. This bounds their memory, and how long a single renewal
-/// waits behind them.
+/// How many operations a node works on at once, of batches with acquires and again of the others. This bounds their
+/// memory, and how long other tasks wait behind them.
 const BATCH_OPERATIONS_IN_FLIGHT_MAX: usize = 4_096;
 
 /// The state of the HTTP server.
@@ -37,8 +38,10 @@ pub(super) struct Shared<N> {
     pub(super) config: ServerConfig,
     pub(super) gate: Arc<Gate<N>>,
     pub(super) metrics: Arc<Metrics>,
-    /// A permit for each operation of a batch that is being worked on.
+    /// A permit for each operation that is being worked on, of a batch with acquires.
     pub(super) batch_permits: Semaphore,
+    /// The same for the other batches, so that renewals never queue behind acquires.
+    pub(super) holders_batch_permits: Semaphore,
     pub(super) pager: Pager,
     /// Each search of a schedule takes a turn here.
     pub(super) searches: Pager,
@@ -48,6 +51,13 @@ pub(super) struct Shared<N> {
     pub(super) leader_headers: LeaderHeaders,
     /// The names of this node, if it listens on loopback only.
     pub(super) loopback_names: Option<Vec<String>>,
+}
+
+/// An acquire's right to wait.
+pub(super) enum Wait {
+    NotAsked,
+    Allowed { _permit: WaitPermit },
+    Refused(ErrorBody),
 }
 
 impl<N: Locks> Shared<N> {
@@ -61,6 +71,7 @@ impl<N: Locks> Shared<N> {
     ) -> Self {
         Self {
             batch_permits: Semaphore::new(BATCH_OPERATIONS_IN_FLIGHT_MAX),
+            holders_batch_permits: Semaphore::new(BATCH_OPERATIONS_IN_FLIGHT_MAX),
             pager: Pager::new(LISTED_BYTES_PER_SECOND),
             searches: Pager::new(SEARCHED_BYTES_PER_SECOND).with_burst(SEARCH_BURST),
             streams: Streams::new(waits_max(config.connections_max)),
@@ -77,8 +88,39 @@ impl<N: Locks> Shared<N> {
     /// Has the leader decide an operation that does not wait, and makes the response.
     pub(super) async fn submit(&self, by: Caller, lock: LockKey, op: Op) -> HttpResult {
         let time_left = Duration::from_millis(REQUEST_GRACE_MS);
+        let reply = self.node.submit(by, op, time_left).await?;
+        self.gate.load.note_delay(Duration::from_millis(reply.waited_ms));
         // Nothing may be awaited between the node's reply and the response (invariant 1 of the crate).
-        response::decided(RequestEcho::about(lock.name()), self.node.submit(by, op, time_left).await?)
+        response::decided(RequestEcho::about(lock.name()), reply)
+    }
+
+    /// Takes a place in the waiting room for a request that may wait for `wait_ms`. If the room is full, the request gets
+    /// no wait, so that waiters don't keep it from a free lock.
+    pub(super) fn begin_wait(&self, by: &Caller, locks: usize, wait_ms: &mut u64) -> Wait {
+        if *wait_ms == 0 {
+            return Wait::NotAsked;
+        }
+        match self.gate.wait(by, locks) {
+            Ok(permit) => Wait::Allowed { _permit: permit },
+            Err(refusal) => {
+                *wait_ms = 0;
+                Wait::Refused(refusal)
+            }
+        }
+    }
+
+    /// Ends a wait with the leader's reply.
+    ///
+    /// # Errors
+    /// The request would have had to wait, and there was no room.
+    pub(super) fn end_wait(&self, wait: Wait, reply: &Reply) -> Result<(), ErrorBody> {
+        if !matches!(wait, Wait::Allowed { .. }) {
+            self.gate.load.note_delay(Duration::from_millis(reply.waited_ms));
+        }
+        match (wait, &reply.outcome) {
+            (Wait::Refused(refusal), Outcome::Held(_)) => Err(refusal),
+            _ => Ok(()),
+        }
     }
 
     /// The operation for a release. Below level 3 it loses the cause of a failure, which is no reason to refuse it.

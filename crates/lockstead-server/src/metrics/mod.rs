@@ -14,10 +14,11 @@ mod process;
 mod requests;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
+use prometheus_client::registry::{Registry, Unit};
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 
@@ -40,6 +41,10 @@ pub(crate) struct Metrics {
     pub(crate) connections: Gauge,
     /// The open streams of events.
     pub(crate) watchers: Gauge,
+    /// In seconds.
+    pub(crate) queue_delay: Gauge<f64, AtomicU64>,
+    /// From 0 to 1.
+    pub(crate) waiting_room_used: Gauge<f64, AtomicU64>,
     pub(crate) disk: DiskMetrics,
     /// The lists of jobs use it too.
     pub(crate) overdue: Arc<Overdue>,
@@ -58,9 +63,15 @@ impl Metrics {
         let overdue = Arc::new(Overdue::new(config.overdue_after));
         prefixed.register_collector(Box::new(JobMetrics::new(node.clone(), Arc::clone(&overdue), config)));
         prefixed.register("watchers", "Open streams of watch", watchers.clone());
+        let (queue_delay, waiting_room_used) = (Gauge::<f64, AtomicU64>::default(), Gauge::<f64, AtomicU64>::default());
+        let text = "How long a request was queued at least, in each of the last three seconds";
+        prefixed.register_with_unit("queue_delay", text, Unit::Seconds, queue_delay.clone());
+        let text = "How full the room for waiters and watches is, or one API key's half of it";
+        prefixed.register("waiting_room_used_ratio", text, waiting_room_used.clone());
         let disk = DiskMetrics::default();
         prefixed.register_collector(Box::new(disk.clone()));
-        Self { registry: Arc::new(Mutex::new(registry)), requests, connections, watchers, disk, overdue }
+        let registry = Arc::new(Mutex::new(registry));
+        Self { registry, requests, connections, watchers, queue_delay, waiting_room_used, disk, overdue }
     }
 
     /// The current values, in the `OpenMetrics` text format.

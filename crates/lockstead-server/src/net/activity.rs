@@ -17,6 +17,7 @@ pub(crate) struct Activity {
     phase_since: AtomicU64,
     aborted: AtomicBool,
     unread: AtomicBool,
+    has_renewed: AtomicBool,
 }
 
 /// The connection waits for its first request, or is receiving the headers of a request.
@@ -37,6 +38,7 @@ impl Activity {
             phase_since: AtomicU64::new(0),
             aborted: AtomicBool::new(false),
             unread: AtomicBool::new(false),
+            has_renewed: AtomicBool::new(false),
         };
         activity.enter(HEAD);
         activity
@@ -69,6 +71,15 @@ impl Activity {
 
     pub(crate) fn has_unread_input(&self) -> bool {
         self.unread.load(Ordering::Relaxed)
+    }
+
+    /// Notes that the connection has carried a renewal, so that a holder probably needs it again.
+    pub(crate) fn note_renewal(&self) {
+        self.has_renewed.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn has_renewed(&self) -> bool {
+        self.has_renewed.load(Ordering::Relaxed)
     }
 
     /// Tells the request in flight to end. Returns false if it was told before.

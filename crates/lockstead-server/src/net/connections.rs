@@ -65,10 +65,14 @@ impl Connections {
     /// A connection counts as idle until it has a complete request.
     ///
     /// An address that has more than a quarter of the idle connections loses its own first, so that one client can't
-    /// push out all others.
+    /// push out all others. Connections that have carried a renewal stay, unless they are more than half of all: in a
+    /// flood a holder might get no new one in time.
     pub(crate) fn close_longest_idle(&self) {
         let open = self.open();
+        let has_renewed = |connection: &&Connection| connection.activity.has_renewed();
+        let spares_holders = open.values().filter(has_renewed).count() <= open.len() / 2;
         let open = open.values().filter(|connection| !connection.close.is_cancelled());
+        let open = open.filter(|connection| !(spares_holders && has_renewed(connection)));
         let mut idle: Vec<_> =
             open.filter_map(|connection| Some((connection.activity.idle_since_ms()?, connection))).collect();
         let mut idle_by_client = HashMap::<IpAddr, usize>::new();
@@ -100,6 +104,11 @@ impl Connections {
 }
 
 impl ConnectionHandle {
+    /// How many connections are open, this one included.
+    pub(super) fn open_connections(&self) -> usize {
+        self.connections.open().len()
+    }
+
     /// Tells the two reasons for `close` apart: a shutdown, or the need for this slot.
     pub(super) fn is_shutting_down(&self) -> bool {
         self.connections.shutdown.is_cancelled()

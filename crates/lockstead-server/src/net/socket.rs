@@ -2,7 +2,7 @@
 
 use std::future::{Future, poll_fn};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -37,6 +37,12 @@ pub(crate) struct Sender {
     pub(crate) address: Option<SocketAddr>,
     /// The role that the client's certificate names.
     pub(crate) role: Option<Role>,
+}
+
+impl Sender {
+    pub(crate) fn ip(self) -> Option<IpAddr> {
+        self.address.map(|address| address.ip())
+    }
 }
 
 /// The client at the other end of a connection.

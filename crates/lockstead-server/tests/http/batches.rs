@@ -121,7 +121,7 @@ async fn long_lists_of_holders_do_not_make_a_response_grow_without_bounds() {
 }
 
 #[tokio::test]
-async fn batches_beyond_the_room_of_a_node_wait_and_are_refused_in_the_end() {
+async fn batches_beyond_the_room_of_a_node_wait_and_are_refused_in_the_end_but_renewals_pass() {
     let mut server = Server::start(Vec::new()).await;
     let mut clients = Vec::new();
     for _ in 0..16 {
@@ -134,6 +134,12 @@ async fn batches_beyond_the_room_of_a_node_wait_and_are_refused_in_the_end() {
     }
     assert_eq!(server.post(PATH, &acquires(1)).await.code(), "overloaded");
     assert!(server.events.try_recv().is_err());
+    let (mut holder, held) = (server.connect().await, json!({"name": "a", "token": "ab".repeat(16)}));
+    holder.send(&post(PATH, &batch([json!({"renew": held}), json!({"release": held})]))).await;
+    tokio::select! {
+        _ = server.submitted() => {}
+        answer = holder.answer() => panic!("{answer:?}"),
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use lockstead_core::{Acquire, HeldBy, Op, Outcome};
 use lockstead_server::ServerConfig;
 
-use crate::fake_node::{Script, grant};
-use crate::wire::{Server, acquire};
+use crate::fake_node::{Script, answer, grant};
+use crate::wire::{Server, acquire, post};
 
 const LIVEZ: &str = "GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n";
 
@@ -77,9 +78,10 @@ async fn while_all_connections_wait_a_new_one_is_served_when_one_of_them_is_done
 }
 
 #[tokio::test]
-async fn waiters_lock_out_neither_holders_nor_probes() {
+async fn waiters_lock_out_neither_holders_nor_probes_nor_the_callers_of_free_locks() {
     let config = ServerConfig { connections_max: 8, ..ServerConfig::default() };
-    let mut server = Server::start_with((0..3).map(|_| Script::Never).collect(), config).await;
+    let (waits, refusals) = ((0..3).map(|_| Script::Never), (0..3).map(|_| answer(Outcome::Held(HeldBy::default()))));
+    let mut server = Server::start_with(waits.chain(refusals).chain([answer(grant(1))]).collect(), config).await;
     let mut waiters = Vec::new();
     for _ in 0..3 {
         let mut waiter = server.connect().await;
@@ -91,9 +93,47 @@ async fn waiters_lock_out_neither_holders_nor_probes() {
     for _ in 0..3 {
         let refused = server.post("/v1/locks/acquire", r#"{"name":"a","wait_ms":1000}"#).await;
         assert_eq!((refused.status, refused.code()), (503, "overloaded".to_owned()));
+        assert!(matches!(server.submitted().await.0, Op::Acquire(Acquire { wait_ms: 0, .. })));
     }
+    assert_eq!(server.post("/v1/locks/acquire", r#"{"name":"free","wait_ms":1000}"#).await.status, 200);
     holder.send(LIVEZ).await;
     assert_eq!(holder.answer().await.status, 200, "a connection between two renewals was not cut for a waiter");
     assert_eq!(server.get("/readyz").await.status, 200);
     drop(waiters);
+}
+
+#[tokio::test]
+async fn a_flood_of_connections_does_not_close_the_one_that_renews() {
+    let renew = format!(r#"{{"name":"a","token":"{}"}}"#, "ab".repeat(16));
+    let batch = format!(r#"{{"operations":[ {{ "renew":{renew}}}]}}"#);
+    for request in [post("/v1/locks/renew", &renew), post("/v1/locks/batch", &batch)] {
+        let config = ServerConfig { connections_max: 8, ..ServerConfig::default() };
+        let server = Server::start_with(vec![answer(Outcome::NotHolder)], config).await;
+        let mut holder = server.connect().await;
+        holder.send(&request).await;
+        holder.answer().await;
+        let mut flood = Vec::new();
+        for _ in 0..30 {
+            flood.push(server.connect().await);
+        }
+        assert_eq!(server.get("/livez").await.status, 200);
+        holder.send(LIVEZ).await;
+        assert_eq!(holder.answer().await.status, 200);
+    }
+}
+
+#[tokio::test]
+async fn the_work_of_a_flood_of_connections_does_not_hold_up_the_nodes_own_thread() {
+    let (let_go, until) = std::sync::mpsc::channel();
+    let mut server = Server::start(vec![Script::Hog(until)]).await;
+    let mut clients = Vec::new();
+    for _ in 0..150 {
+        clients.push(server.connect().await);
+    }
+    clients[149].send(&acquire(r#"{"name":"a"}"#)).await;
+    server.submitted().await;
+    clients[0].send(LIVEZ).await;
+    assert_eq!(clients[0].answer().await.status, 200);
+    drop(let_go);
+    assert_eq!(clients[149].answer().await.status, 200);
 }

@@ -1,6 +1,7 @@
 //! A node that answers by a script.
 
 use std::collections::VecDeque;
+use std::sync::mpsc::RecvTimeoutError;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -22,6 +23,8 @@ pub(crate) enum Script {
     Answer(Result<Reply, SubmitError>),
     After(Duration, Outcome),
     Never,
+    /// Keeps its thread busy until the channel is closed, and then answers. It gives up after half a minute.
+    Hog(std::sync::mpsc::Receiver<()>),
 }
 
 /// What happened to submitted requests.
@@ -83,6 +86,10 @@ impl Locks for FakeNode {
                 tokio::time::sleep(time).await;
                 Ok(Reply { outcome, waited_ms: u64::try_from(time.as_millis()).unwrap() })
             }
+            Script::Hog(until) => match until.recv_timeout(Duration::from_secs(30)) {
+                Err(RecvTimeoutError::Disconnected) => Ok(Reply { outcome: grant(30_000), waited_ms: 0 }),
+                _ => Err(SubmitError::NoLeader),
+            },
             Script::Never => std::future::pending().await,
         };
         watch.answered = true;

@@ -11,6 +11,7 @@ mod limits;
 mod members;
 mod observing;
 mod operators;
+mod overload;
 mod reference;
 mod requests;
 mod streams;

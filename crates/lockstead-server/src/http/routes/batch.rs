@@ -17,7 +17,7 @@ use lockstead_core::{Acquire, Caller, Op, Outcome};
 use lockstead_raft::Undelivered;
 use serde_json::json;
 use serde_json::value::RawValue;
-use tokio::sync::SemaphorePermit;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, timeout_at};
 
@@ -27,6 +27,7 @@ use crate::http::body::read;
 use crate::http::response::{self, HttpResult};
 use crate::http::router::Routes;
 use crate::http::scheduled::Scheduled;
+use crate::http::service::OfHolders;
 use crate::http::state::Shared;
 use crate::net::Sender;
 use crate::node::Node;
@@ -70,7 +71,11 @@ async fn batch<N: Node>(
     let operations = read(&shared.config, request, |body: BatchBody| Ok(body.operations)).await?;
     let arrived = Instant::now();
     let deadline = arrived + Duration::from_millis(REQUEST_GRACE_MS);
-    let _permits = take_permits(&shared, operations.len(), deadline).await?;
+    shared.gate.count(sender.ip(), &by, operations.len().saturating_sub(1));
+    let is_of_holders = operations.iter().all(|text| is_of_a_holder(text));
+    let permits = if is_of_holders { &shared.holders_batch_permits } else { &shared.batch_permits };
+    let _permits = take_permits(permits, operations.len(), deadline).await?;
+    let queued = arrived.elapsed();
     let time_left = deadline.saturating_duration_since(Instant::now());
     // Turn off tokio's cooperative yielding, so that all operations reach the leader's queue in one poll of this task.
     // Those with a schedule wait for their turn to search.
@@ -78,6 +83,8 @@ async fn batch<N: Node>(
 
     // Nothing may be awaited from here on (invariant 1 of the crate).
     let took = arrived.elapsed();
+    let waits_ms = decided.iter().filter_map(|(_, decided)| Some(decided.as_ref().ok()?.1.peek().waited_ms));
+    shared.gate.load.note_delay(queued + Duration::from_millis(waits_ms.max().unwrap_or(0)));
     let mut body = Vec::with_capacity(16 + 192 * decided.len());
     body.extend_from_slice(br#"{"answers":["#);
     for (number, (route, decided)) in decided.into_iter().enumerate() {
@@ -95,11 +102,21 @@ async fn batch<N: Node>(
         }
     }
     body.extend_from_slice(b"]}");
-    Ok(response::json_bytes(StatusCode::OK, body))
+    let mut response = response::json_bytes(StatusCode::OK, body);
+    if is_of_holders {
+        response.extensions_mut().insert(OfHolders);
+    }
+    Ok(response)
 }
 
-async fn take_permits<N>(
-    shared: &Shared<N>,
+/// Whether an operation is a renewal or a release. This looks only at its start, because parsing needs a permit.
+fn is_of_a_holder(text: &RawValue) -> bool {
+    let fields = text.get().strip_prefix('{').unwrap_or_default().trim_start();
+    fields.starts_with(r#""renew""#) || fields.starts_with(r#""release""#)
+}
+
+async fn take_permits(
+    permits: &Semaphore,
     operations: usize,
     deadline: Instant,
 ) -> Result<SemaphorePermit<'_>, ErrorBody> {
@@ -109,7 +126,7 @@ async fn take_permits<N>(
         (body.error.field, body.error.limit) = (Some("operations".to_owned()), Some(BATCH_OPERATIONS_MAX as u64));
         return Err(body);
     };
-    let permits = timeout_at(deadline, shared.batch_permits.acquire_many(operations)).await;
+    let permits = timeout_at(deadline, permits.acquire_many(operations)).await;
     permits.ok().and_then(Result::ok).ok_or_else(|| {
         let message = "too many batches wait at this node: try another node, or try later";
         ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000)

@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::members::with_etag;
+use crate::gate::Overload;
 use crate::http::access::Need;
 use crate::http::body::{read, refuse_query};
 use crate::http::response::{self, HttpResult};
@@ -98,6 +99,9 @@ struct View {
     /// The ids of the members that have an address of a removed member. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     successors: Vec<u64>,
+    /// Absent unless the answering node is overloaded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    overload: Option<Overload>,
 }
 
 async fn cluster<N: Admin>(State(shared): State<Arc<Shared<N>>>, request: Request) -> HttpResult {
@@ -108,6 +112,7 @@ async fn cluster<N: Admin>(State(shared): State<Arc<Shared<N>>>, request: Reques
         vitals: shared.node.vitals(&cluster),
         unhealthy: shared.node.unhealthy(),
         successors: shared.node.successors(),
+        overload: shared.gate.load.overload(),
         cluster,
         bootstrapping,
     };

@@ -173,11 +173,9 @@ async fn acquire<N: Locks>(
     request: Request,
 ) -> HttpResult {
     let ttl_ms_max = shared.config.ttl_ms_max;
-    let (mut echo, scheduled, acquire) = read(&shared.config, request, |body| check_acquire(body, ttl_ms_max)).await?;
-    let _permit = match acquire.wait_ms {
-        0 => None,
-        _ => Some(shared.gate.wait(&by, acquire.terms().locks().count())?),
-    };
+    let (mut echo, scheduled, mut acquire) =
+        read(&shared.config, request, |body| check_acquire(body, ttl_ms_max)).await?;
+    let wait = shared.begin_wait(&by, acquire.terms().locks().count(), &mut acquire.wait_ms);
     let reply = if let Some(scheduled) = scheduled {
         let (reply, run) = Box::pin(scheduled.acquire(&shared, by.0, acquire)).await?;
         echo.run = Some(run);
@@ -186,6 +184,7 @@ async fn acquire<N: Locks>(
         let time_left = Duration::from_millis(acquire.wait_ms + REQUEST_GRACE_MS);
         shared.node.submit(by.0, Op::Acquire(acquire), time_left).await?
     };
+    shared.end_wait(wait, &reply)?;
     // Nothing may be awaited between the node's reply and the response (invariant 1 of the crate).
     response::decided(echo, reply)
 }

@@ -165,8 +165,11 @@ fn done() -> Response {
 impl<N: Node> RunRequest<'_, N> {
     async fn lock(&self, run: &Run, query: &TerraformQuery) -> HttpResult {
         let ttl = query.ttl(self.shared.config.ttl_ms_max)?;
-        let _permit = (query.wait_ms > 0).then(|| self.shared.gate.wait(&self.by, 1)).transpose()?;
-        match self.acquire(run, ttl, query.wait_ms).await? {
+        let mut wait_ms = query.wait_ms;
+        let wait = self.shared.begin_wait(&self.by, 1, &mut wait_ms);
+        let reply = Reply { outcome: self.acquire(run, ttl, wait_ms).await?, waited_ms: 0 };
+        self.shared.end_wait(wait, &reply)?;
+        match reply.outcome {
             Outcome::Granted(grant) => Ok(response::ok(&json!({"fence": grant.fence.0}))),
             Outcome::Held(held) => Ok(held_by(StatusCode::LOCKED, held.holders.first(), held.hold_off_ms)),
             // Terraform takes a 409 for a held lock too, and then prints no reason.

@@ -1,0 +1,49 @@
+//! The lines of `status` about nodes that are overloaded.
+
+use std::collections::BTreeMap;
+
+use lockstead_client::Reply;
+use lockstead_client::api::ClusterAnswer;
+use serde::Deserialize;
+
+use crate::output::escaped;
+
+#[derive(Deserialize)]
+struct View {
+    overload: Overload,
+}
+
+#[derive(Deserialize)]
+struct Overload {
+    queue_delay_ms: u64,
+    waiting_room_percent: u64,
+    busiest: Vec<BusySender>,
+}
+
+#[derive(Deserialize)]
+struct BusySender {
+    address: String,
+    key: Option<String>,
+    requests_per_second: u64,
+}
+
+/// One line for each of these nodes that is overloaded. Only a node itself knows that.
+pub(super) fn lines<'a>(views: impl Iterator<Item = &'a Reply<ClusterAnswer>>) -> Vec<String> {
+    let lines = views.filter_map(|view| Some((view.outcome.node_id, line(view.outcome.node_id, &view.body)?)));
+    lines.collect::<BTreeMap<_, _>>().into_values().collect()
+}
+
+fn line(node: u64, view: &[u8]) -> Option<String> {
+    let Overload { queue_delay_ms, waiting_room_percent, busiest } =
+        serde_json::from_slice::<View>(view).ok()?.overload;
+    let senders = busiest.iter().map(|BusySender { address, key, requests_per_second }| {
+        let key = key.as_ref().map(|key| format!(" with key {key}")).unwrap_or_default();
+        format!("{requests_per_second} from {address}{key}")
+    });
+    let senders = senders.collect::<Vec<_>>().join(", ");
+    let senders = if senders.is_empty() { senders } else { format!(" Requests per second: {senders}.") };
+    Some(escaped(&format!(
+        "node {node} IS OVERLOADED: requests queue for {queue_delay_ms} ms, and its waiting room is \
+         {waiting_room_percent} % full.{senders}"
+    )))
+}
