@@ -21,6 +21,7 @@ use crate::output::{Exit, Failure, addresses_in, say, with_addresses};
 use crate::runtime::{block_on, until_signal};
 
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(3);
+const SURE_SILENCE: Duration = Duration::from_secs(30);
 const ASK_AGAIN: Duration = Duration::from_millis(250);
 
 #[derive(Args, Clone, Debug)]
@@ -79,12 +80,19 @@ impl View {
         let answers_leader = self.more.vitals.iter().any(|it| it.id == member.id && it.answers_leader == Some(true));
         // A new leader calls a member unreachable until it has answered a heartbeat, even if it answers probes.
         let silence = member.last_contact_ms.map_or(self.asked_after, Duration::from_millis);
+        // A node that has just started or was stalled may not have listened, so the command watches a short silence itself.
+        let silence = if silence < SURE_SILENCE { silence.min(self.asked_after) } else { silence };
         let may_still_answer = silence < ANSWER_TIME_MAX;
         (answers_leader || may_still_answer || member.reachable != Some(false)).then_some(member)
     }
 
-    /// Whether a successor at one of the addresses has not answered since the command began. It may have just died.
+    /// Whether a successor at one of the addresses has not answered since the command began, so it may have just died.
+    /// A node that has yet to apply its membership, as after a start, does not even know who is a successor.
     fn is_unsure_of(&self, members: &[MemberRef]) -> bool {
+        let has_address = members.iter().any(|named| matches!(named, MemberRef::Address(_)));
+        if has_address && self.cluster.membership.is_some_and(|membership| self.cluster.applied < membership.index) {
+            return true;
+        }
         let mut successors = members.iter().filter_map(|named| match named {
             MemberRef::Id(_) => None,
             MemberRef::Address(address) => self.successor_at(address),
@@ -205,4 +213,35 @@ fn resolve(members: &[MemberRef], view: &View) -> (Vec<u64>, Vec<String>) {
     ids.sort_unstable_by_key(|id| (answers(*id), cluster.leader == Some(*id), *id));
     ids.dedup();
     (ids, skipped)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_view_decides_nothing_about_an_address_before_its_membership_is_applied() {
+        let is_unsure = |applied| {
+            let cluster = ClusterAnswer { applied, membership: "3-6".parse().ok(), ..ClusterAnswer::default() };
+            let view = View { cluster, more: More::default(), asked_after: Duration::ZERO };
+            view.is_unsure_of(&[parse("127.0.0.1:7401").unwrap()])
+        };
+        assert_eq!([5, 6].map(is_unsure), [true, false]);
+    }
+
+    #[test]
+    fn a_successor_is_lost_only_after_a_long_silence_or_one_that_the_command_has_watched() {
+        let is_spared = |(silence_ms, asked_after_ms): (u64, u64)| {
+            let member = serde_json::json!({
+                "id": 3, "role": "learner", "api": "a:1", "peer": "a:2", "incarnation": "", "version": "", "starts": 1,
+                "reachable": false, "last_contact_ms": silence_ms,
+            });
+            let cluster =
+                ClusterAnswer { members: vec![serde_json::from_value(member).unwrap()], ..Default::default() };
+            let more = More { successors: vec![3], vitals: Vec::new() };
+            let view = View { cluster, more, asked_after: Duration::from_millis(asked_after_ms) };
+            view.successor_at(&member_address("a:1").unwrap()).is_some()
+        };
+        assert_eq!([(3_500, 0), (6_500, 3_000), (60_000, 0)].map(is_spared), [true, false, false]);
+    }
 }
