@@ -4,8 +4,11 @@
 //! deployment. So names are grouped by their *shape*, which is the name without its ids and numbers, and shapes are
 //! grouped into *families* by their first word. Room is made in the largest shape of the largest family.
 //!
-//! Invariant: a shape has every hold of its names that ended after its `since`.
+//! Invariants:
+//! 1. A shape has every hold of its names that ended after its `since`.
+//! 2. The entries of a shape are in the order of their positions.
 
+mod search;
 mod stored;
 
 use std::cmp::Reverse;
@@ -14,7 +17,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use serde::{Deserialize, Serialize};
 
-use crate::events::{Details, Ending, Position, Watched};
+pub use self::search::{PastLock, Search};
+use crate::events::{Details, Ending, Position};
 use crate::name::LockKey;
 use crate::record::Hold;
 use crate::units::WallTime;
@@ -79,9 +83,29 @@ pub struct History {
 
 #[derive(Debug, Default)]
 struct Shape {
-    /// The oldest first, each with the hash of the name under which it is kept.
-    holds: VecDeque<(u64, PastHold)>,
+    /// The oldest first.
+    holds: VecDeque<Entry>,
     since: WallTime,
+}
+
+/// A past hold under one of its locks.
+#[derive(Debug)]
+struct Entry {
+    /// The hash of that lock. A search for one name compares it first, which spares reading the other names.
+    hash: u32,
+    /// The place of that lock among those of the hold.
+    place: u8,
+    past: PastHold,
+}
+
+impl Entry {
+    fn lock(&self) -> &LockKey {
+        self.past.hold.terms().locks().nth(self.place.into()).expect("an entry is made for a lock of its hold")
+    }
+
+    fn position(&self) -> Position {
+        Position { step: self.past.position.step.saturating_add(self.place.into()), ..self.past.position }
+    }
 }
 
 impl History {
@@ -102,10 +126,10 @@ impl History {
         self.complete_since
     }
 
-    /// Adds a hold under each of its names.
+    /// Adds a hold under each of its names. Holds must be added in the order of the log.
     pub fn add(&mut self, past: &PastHold) {
         let bytes = past.memory_bytes();
-        for lock in past.hold.terms().locks() {
+        for (place, lock) in (0..=u8::MAX).zip(past.hold.terms().locks()) {
             let (family, shape) = group_of(lock.name());
             self.added += 1;
             let shape = self.families.grow(family, self.added).grow(shape, self.added);
@@ -113,7 +137,7 @@ impl History {
                 *shape = Shape { holds: VecDeque::with_capacity(1), since: self.forgotten_until };
                 self.bytes += SHAPE_BYTES;
             }
-            shape.holds.push_back((hash_of(lock), past.clone()));
+            shape.holds.push_back(Entry { hash: hash_of(lock.name()), place, past: past.clone() });
             self.bytes += bytes;
         }
         while self.bytes > self.bytes_max && self.forget_one().is_some() {}
@@ -121,39 +145,11 @@ impl History {
 
     /// The past holds of a lock, the latest end first, and the time after which none is missing.
     pub fn of<'a>(&'a self, lock: &'a LockKey) -> (impl Iterator<Item = &'a PastHold>, WallTime) {
-        let ((family, shape), hash) = (group_of(lock.name()), hash_of(lock));
+        let ((family, shape), hash) = (group_of(lock.name()), hash_of(lock.name()));
         let shape = self.families.get(family).and_then(|shapes| shapes.get(shape));
         let since = shape.map_or(self.forgotten_until, |shape| shape.since).max(self.complete_since);
         let holds = shape.into_iter().flat_map(|shape| shape.holds.iter().rev());
-        let holds = holds.filter(move |(of, _)| *of == hash).map(|(_, past)| past);
-        (holds.filter(move |past| past.hold.terms().locks().any(|named| named == lock)), since)
-    }
-
-    /// The past holds of the watched locks, in no order, and the time after which none is missing. A hold of several
-    /// locks comes once for each, with the position of that lock.
-    pub fn search<'a>(
-        &'a self,
-        watched: &'a Watched,
-    ) -> (impl Iterator<Item = (Position, &'a LockKey, &'a PastHold)>, WallTime) {
-        let shapes: Vec<&Shape> = match watched {
-            Watched::Name(name) => {
-                let (family, shape) = group_of(name.as_str());
-                self.families.get(family).and_then(|shapes| shapes.get(shape)).into_iter().collect()
-            }
-            Watched::Prefix(prefix) => match family_of_prefix(prefix) {
-                Some(family) => self.families.get(family).into_iter().flat_map(Groups::all).collect(),
-                None => self.shapes().collect(),
-            },
-        };
-        // A shape that was forgotten whole may have had such names.
-        let is_known = matches!(watched, Watched::Name(_)) && !shapes.is_empty();
-        let since = if is_known { self.complete_since } else { self.complete_since.max(self.forgotten_until) };
-        let since = shapes.iter().map(|shape| shape.since).fold(since, Ord::max);
-        let found = shapes.into_iter().flat_map(|shape| &shape.holds).filter_map(move |(hash, past)| {
-            let is_it = |lock| watched.has(lock) && (!past.hold.terms().has_several() || hash_of(lock) == *hash);
-            past.locks().find(|(_, lock)| is_it(lock)).map(|(position, lock)| (position, lock, past))
-        });
-        (found, since)
+        (holds.filter(move |entry| entry.hash == hash && entry.lock() == lock).map(|entry| &entry.past), since)
     }
 
     fn shapes(&self) -> impl Iterator<Item = &Shape> {
@@ -174,7 +170,7 @@ impl History {
 impl Shape {
     /// Takes out the oldest hold, and tells whether it was the last.
     fn forget_oldest(&mut self) -> Option<(PastHold, bool)> {
-        let (_, oldest) = self.holds.pop_front()?;
+        let oldest = self.holds.pop_front()?.past;
         self.since = self.since.max(oldest.ended_at);
         if self.holds.len() < self.holds.capacity() / 3 {
             self.holds.shrink_to_fit();
@@ -214,10 +210,10 @@ fn is_separator(letter: char) -> bool {
     letter.is_ascii() && !letter.is_ascii_alphanumeric()
 }
 
-fn hash_of(lock: &LockKey) -> u64 {
+fn hash_of(name: &str) -> u32 {
     let mut hasher = DefaultHasher::new();
-    lock.hash(&mut hasher);
-    hasher.finish()
+    name.hash(&mut hasher);
+    (hasher.finish() >> 32) as u32
 }
 
 /// Groups of holds, ordered by their size. A group without holds is not kept.

@@ -7,6 +7,7 @@
 //! - `redis` is the Redis server.
 //! - `jobs` computes the periods of scheduled jobs.
 //! - `metrics` has all that `/metrics` shows.
+//! - `pager` limits the CPU time of long responses, for both protocols.
 //!
 //! Both servers use the node through the traits in `node`. `outcome` and `refused` turn its replies into the API's
 //! bodies and errors.
@@ -34,6 +35,7 @@ mod metrics;
 mod net;
 mod node;
 mod outcome;
+mod pager;
 mod redis;
 mod refused;
 mod serve;

@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{History, PastHold, group_of, hash_of};
+use super::{History, PastHold, group_of};
 use crate::encoding;
 use crate::name::LockKey;
 use crate::units::WallTime;
@@ -64,10 +64,7 @@ impl History {
 
     fn head(&self) -> Head {
         let forgetful = self.shapes().filter(|shape| shape.since > WallTime(0));
-        let named = forgetful.filter_map(|shape| {
-            let (hash, past) = shape.holds.front()?;
-            Some((past.hold.terms().locks().find(|lock| hash_of(lock) == *hash)?.clone(), shape.since))
-        });
+        let named = forgetful.filter_map(|shape| Some((shape.holds.front()?.lock().clone(), shape.since)));
         let mut shapes: Vec<_> = named.collect();
         shapes.sort_unstable();
         Head { forgotten_until: self.forgotten_until, shapes }
@@ -75,7 +72,7 @@ impl History {
 
     /// Each hold once, in the order of the log.
     fn in_order(&self) -> Vec<&PastHold> {
-        let mut all: Vec<_> = self.shapes().flat_map(|shape| &shape.holds).map(|(_, past)| past).collect();
+        let mut all: Vec<_> = self.shapes().flat_map(|shape| &shape.holds).map(|entry| &entry.past).collect();
         all.sort_by_key(|past| past.position);
         all.dedup_by_key(|past| past.position);
         all

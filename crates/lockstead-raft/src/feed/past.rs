@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use lockstead_core::events::{Change, Event, Position, Watched};
-use lockstead_core::history::{History, PastHold};
+use lockstead_core::history::{History, PastHold, PastLock, Search};
 use lockstead_core::{LeaseTime, LockKey, WallTime};
 
 use super::LockLog;
@@ -68,6 +68,12 @@ impl HistoryView {
         let (found, since) = self.history.search(watched);
         let latest = self.latest.iter().flat_map(|past| past.locks().map(move |(at, lock)| (at, lock, past)));
         (found.chain(latest.filter(|(_, lock, _)| watched.has(lock))), since.max(self.missed_until))
+    }
+
+    /// As [`History::newest`].
+    pub fn newest(&self, search: Search<'_>, is_wanted: impl FnMut(&LockKey) -> bool) -> (Vec<PastLock<'_>>, WallTime) {
+        let (found, since) = self.history.newest(&self.latest, search, is_wanted);
+        (found, since.max(self.missed_until))
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use futures::FutureExt as _;
 use lockstead_core::events::{Ending, RING_EVENTS_MAX};
+use lockstead_core::history::Search;
 use lockstead_core::{
     Batch, Cooldown, DropReason, Extent, Fence, Live, LockName, Metadata, Mode, Record, RequestId, Share, Table, Token,
     Ttl, WallTime,
@@ -118,6 +119,47 @@ fn a_search_finds_each_name_with_the_prefix_even_while_another_reader_shares_the
     assert!(node.history("jobs/7/e").is_empty());
     drop(reader);
     assert_eq!(node.search("jobs/7").len(), node.history("jobs/7/e").len());
+}
+
+#[test]
+fn the_newest_holds_are_the_first_of_a_whole_search_on_every_page() {
+    let mut node = Node::with_history(1 << 20);
+    let names = |number| [format!("a/{number}+a/{number}0+b/1"), format!("a/x/{number}"), "b/1".to_owned()];
+    (0..9).for_each(|number| node.cycle(names(number).into_iter()));
+    let _reader = node.feed.history_view();
+    (9..12).for_each(|number| node.cycle(names(number).into_iter()));
+    let view = node.feed.history_view();
+    let is_wanted = |lock: &LockKey| !lock.name().contains('3');
+    for watched in [named("b/1"), named("a/10"), Watched::Prefix(String::new()), Watched::Prefix("a/".to_owned())] {
+        for (since_ms, count_max) in [(0, 1), (0, 4), (0, 100), (MIDNIGHT, 4), (MIDNIGHT + 1, 4)] {
+            let (since, (all, complete_since)) = (WallTime(since_ms), view.search(&watched));
+            let mut all: Vec<_> = all.filter(|(_, lock, past)| is_wanted(lock) && past.ended_at >= since).collect();
+            all.sort_by_key(|(position, ..)| std::cmp::Reverse(*position));
+            let mut search = Search { watched: &watched, since, before: None, count_max };
+            for page in all.chunks(count_max).chain([&[][..]]) {
+                assert_eq!(view.newest(search, is_wanted), (page.to_vec(), complete_since), "{search:?}");
+                search.before = page.last().map(|(position, ..)| *position);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_page_of_the_history_reads_little_more_than_it_shows() {
+    let mut node = Node::with_history(16 << 20);
+    for round in 0..100 {
+        node.cycle((0..100).map(|number| format!("{}/{round}-{number}", ["jobs", "orders"][number % 2])));
+    }
+    let (view, watched) = (node.feed.history_view(), Watched::Prefix(String::new()));
+    for before in [None, Some(Position::end_of(50))] {
+        let (search, mut looked_at) = (Search { watched: &watched, since: WallTime(0), before, count_max: 10 }, 0);
+        let count = |_: &LockKey| {
+            looked_at += 1;
+            true
+        };
+        assert_eq!(view.newest(search, count).0.len(), 10);
+        assert!(looked_at <= 20, "{looked_at}");
+    }
 }
 
 #[test]

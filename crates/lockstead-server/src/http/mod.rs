@@ -7,9 +7,8 @@
 //! 3. `access` refuses web pages of other sites (`browser`), and asks the gate whether the caller may use the route.
 //! 4. The handler reads the `body`, asks the node, and makes its `response`.
 //!
-//! Handlers share one `state`. `pager` limits the CPU time of long responses, and `streams` sends server-sent events.
-//! `scheduled` computes the period of an acquire with a schedule, and `name_search` filters lists. `starting` stands in
-//! for all of this until the node has opened its data.
+//! Handlers share one `state`. `streams` sends server-sent events, `scheduled` computes the period of an acquire with a
+//! schedule, and `name_search` filters lists. `starting` stands in for all of this until the node has opened its data.
 
 mod access;
 mod body;
@@ -18,7 +17,6 @@ mod connection;
 mod leader_headers;
 mod name_search;
 mod observed;
-mod pager;
 mod response;
 mod router;
 mod routes;
@@ -31,3 +29,5 @@ mod streams;
 pub(crate) use connection::serve_connection;
 pub(crate) use service::HttpService;
 pub use starting::serve_while_starting;
+
+use crate::pager;

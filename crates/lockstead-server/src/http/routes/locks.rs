@@ -23,13 +23,13 @@ use crate::gate::AuditObject;
 use crate::http::access::Need;
 use crate::http::body::read;
 use crate::http::name_search::NameSearch;
-use crate::http::pager::PAGE_BYTES;
 use crate::http::response::{self, HttpResult};
 use crate::http::router::Routes;
 use crate::http::scheduled::Scheduled;
 use crate::http::state::Shared;
 use crate::node::{Locks, Node, READ_TIME_MAX};
 use crate::outcome::RequestEcho;
+use crate::pager::PAGE_BYTES;
 
 pub(super) const EXAMPLE_TOKEN: &str = "5b0c3f2a9d184e6fb7c05d21e8a94c63";
 /// A search skips this many bytes of names per page at most, because it keeps the table locked meanwhile.

@@ -1,6 +1,5 @@
 //! The routes that show locks over time: watch and history.
 
-use std::cmp::Reverse;
 use std::convert::Infallible;
 use std::sync::Arc;
 
@@ -15,6 +14,7 @@ use lockstead_api::{
     WatchState, WatchedHold,
 };
 use lockstead_core::events::Watched;
+use lockstead_core::history::Search;
 use lockstead_core::{Caller, Target, WallTime};
 use serde_json::json;
 
@@ -82,39 +82,46 @@ async fn watch<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
     Ok((headers, Body::from_stream(chunks)).into_response())
 }
 
-async fn history<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
-    let HistoryQuery { watched, since, after, limit, options, .. } =
-        HistoryQuery::parse(request.uri().query().unwrap_or_default())?;
-    let since = since.map_or(Ok(WallTime(0)), |since| time_of_field("since", &since))?;
-    let (asked, target) = match &watched {
-        Watched::Name(name) => (name.as_str(), Target::Lock(name.as_str())),
-        Watched::Prefix(prefix) => (prefix.as_str(), Target::Prefix(prefix)),
+async fn history<N: Node>(
+    State(shared): State<Arc<Shared<N>>>,
+    Extension(by): Extension<Caller>,
+    request: Request,
+) -> HttpResult {
+    let query = HistoryQuery::parse(request.uri().query().unwrap_or_default())?;
+    let since = query.since.as_ref().map_or(Ok(WallTime(0)), |since| time_of_field("since", since))?;
+    let target = match &query.watched {
+        Watched::Name(name) => Target::Lock(name.as_str()),
+        Watched::Prefix(prefix) => Target::Prefix(prefix),
     };
-    shared.read_table_with(options.consistency, &by, target, |_| ()).await?;
-    let make = || {
-        let view = shared.node.with_feed(|_, feed| feed.history_view())?;
-        let (found, complete_since) = view.search(&watched);
-        let found = found.filter(|(at, _, past)| past.ended_at >= since && after.is_none_or(|after| *at < after));
-        let mut search = NameSearch::new(&options.contains);
-        let mut found: Vec<_> = found.filter(|(_, lock, _)| search.matches(lock.name())).collect();
-        let count = found.len();
-        if count > limit {
-            found.select_nth_unstable_by_key(limit, |(at, ..)| Reverse(*at));
-            found.truncate(limit);
-        }
-        found.sort_unstable_by_key(|(at, ..)| Reverse(*at));
-        let (may_read, mut holds, mut bytes, mut last) = (shared.readable_by(&by), Vec::new(), 0, None);
-        for (at, lock, past) in found {
-            if bytes >= HISTORY_BYTES_MAX {
-                break;
-            }
-            holds.push(PastHold::new(lock.name(), past, &may_read));
-            (bytes, last) = (bytes + past.memory_bytes(), Some(at));
-        }
-        let has_more = holds.len() < count;
-        let mut history = LockHistory::new(asked, holds, has_more, complete_since);
-        history.next = last.filter(|_| has_more).map(|at| format!("{}.{}", at.index, at.step));
-        Ok(response::ok(&history))
+    shared.read_table_with(query.options.consistency, &by, target, |_| ()).await?;
+    // A search that finds little reads the whole history.
+    let make = {
+        let (shared, by) = (Arc::clone(&shared), by.clone());
+        move || history_page(&shared, &by, &query, since)
     };
-    shared.pager.page(&by, make).await
+    shared.pager.page_on_thread(&by, make).await
+}
+
+fn history_page<N: Node>(shared: &Shared<N>, by: &Caller, query: &HistoryQuery, since: WallTime) -> HttpResult {
+    let view = shared.node.with_feed(|_, feed| feed.history_view())?;
+    // One hold beyond the limit tells whether there are more.
+    let search = Search { watched: &query.watched, since, before: query.after, count_max: query.limit + 1 };
+    let mut names = NameSearch::new(&query.options.contains);
+    let (found, complete_since) = view.newest(search, |lock| names.matches(lock.name()));
+    let (may_read, mut holds, mut bytes, mut last) = (shared.readable_by(by), Vec::new(), 0, None);
+    for (at, lock, past) in found.iter().take(query.limit) {
+        if bytes >= HISTORY_BYTES_MAX {
+            break;
+        }
+        holds.push(PastHold::new(lock.name(), past, &may_read));
+        (bytes, last) = (bytes + past.memory_bytes(), Some(at));
+    }
+    let asked = match &query.watched {
+        Watched::Name(name) => name.as_str(),
+        Watched::Prefix(prefix) => prefix,
+    };
+    let has_more = holds.len() < found.len();
+    let mut history = LockHistory::new(asked, holds, has_more, complete_since);
+    history.next = last.filter(|_| has_more).map(|at| format!("{}.{}", at.index, at.step));
+    Ok(response::ok(&history))
 }

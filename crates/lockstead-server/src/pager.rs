@@ -8,16 +8,18 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use axum::body::HttpBody as _;
+use axum::response::Response;
 use lockstead_api::{ErrorBody, ErrorCode, REQUEST_GRACE_MS};
 use lockstead_core::Caller;
 use rustix::time::{ClockId, clock_gettime};
-use tokio::sync::{Mutex, MutexGuard, OwnedMutexGuard};
+use tokio::sync::{Mutex, OwnedMutexGuard};
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::response::HttpResult;
+use crate::refused::Refused;
 
 /// A page ends once its contents take this many bytes.
-pub(super) const PAGE_BYTES: u64 = 256 << 10;
+pub(crate) const PAGE_BYTES: u64 = 256 << 10;
 /// Even an empty page costs as much as this many bytes.
 const EMPTY_PAGE_BYTES: u64 = 2 << 10;
 /// The usual CPU time per byte. A page that takes longer, because it has to search, is charged for its time instead.
@@ -26,7 +28,7 @@ const NANOS_PER_BYTE: u128 = 12;
 const BURST: Duration = Duration::from_millis(100);
 
 /// Decides when a node makes its next page.
-pub(super) struct Pager {
+pub(crate) struct Pager {
     /// The budget, as the time that one byte uses up.
     time_per_byte: Duration,
     /// The budget of this much time can be spent at once.
@@ -34,42 +36,57 @@ pub(super) struct Pager {
     /// One queue for each API key. Only the first client of each queue waits for `spent_until`.
     queues: std::sync::Mutex<HashMap<Caller, Arc<Mutex<()>>>>,
     /// The time up to which earlier pages have used the budget.
-    spent_until: Mutex<Instant>,
+    spent_until: Arc<Mutex<Instant>>,
 }
 
 /// The right to make the next page. Don't await while holding it, since it measures this thread's CPU time. Dropping it
 /// spends nothing.
-pub(super) struct Turn<'a> {
+pub(crate) struct Turn {
     begun: Duration,
     time_per_byte: Duration,
-    spent_until: MutexGuard<'a, Instant>,
+    spent_until: OwnedMutexGuard<Instant>,
     _first_of_its_key: OwnedMutexGuard<()>,
 }
 
 impl Pager {
-    pub(super) fn new(bytes_per_second: u32) -> Self {
+    pub(crate) fn new(bytes_per_second: u32) -> Self {
         let time_per_byte = Duration::from_secs(1) / bytes_per_second;
-        Self { time_per_byte, burst: BURST, queues: HashMap::new().into(), spent_until: Mutex::new(Instant::now()) }
+        let spent_until = Arc::new(Mutex::new(Instant::now()));
+        Self { time_per_byte, burst: BURST, queues: HashMap::new().into(), spent_until }
     }
 
     /// Waits for the caller's turn, and then calls `make`. Refuses the request if the wait is too long.
-    pub(super) async fn page(&self, by: &Caller, make: impl FnOnce() -> HttpResult) -> HttpResult {
-        let Ok(turn) = timeout(Duration::from_millis(REQUEST_GRACE_MS), self.turn(by)).await else {
+    pub(crate) async fn page(
+        &self,
+        by: &Caller,
+        make: impl FnOnce() -> Result<Response, Refused>,
+    ) -> Result<Response, Refused> {
+        self.turn_to_list(by).await?.page(make)
+    }
+
+    /// As [`Pager::page`], but `make` runs [on a blocking thread](Turn::on_thread).
+    pub(crate) async fn page_on_thread(
+        &self,
+        by: &Caller,
+        make: impl FnOnce() -> Result<Response, Refused> + Send + 'static,
+    ) -> Result<Response, Refused> {
+        self.turn_to_list(by).await?.on_thread(|turn| turn.page(make)).await
+    }
+
+    async fn turn_to_list(&self, by: &Caller) -> Result<Turn, ErrorBody> {
+        timeout(Duration::from_millis(REQUEST_GRACE_MS), self.turn(by)).await.map_err(|_| {
             let message = "too many clients list locks at this node: try another node, or try later";
-            return Err(ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000).into());
-        };
-        let page = make()?;
-        turn.spend(page.body().size_hint().lower());
-        Ok(page)
+            ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000)
+        })
     }
 
     /// Lets the budget of only this much time be spent at once.
-    pub(super) fn with_burst(self, burst: Duration) -> Self {
+    pub(crate) fn with_burst(self, burst: Duration) -> Self {
         Self { burst, ..self }
     }
 
     /// As [`Pager::page`], for work that makes no response. It is charged for its CPU time.
-    pub(super) async fn run<T>(&self, by: &Caller, work: impl FnOnce() -> T) -> Result<T, ErrorBody> {
+    pub(crate) async fn run<T>(&self, by: &Caller, work: impl FnOnce() -> T) -> Result<T, ErrorBody> {
         let Ok(turn) = timeout(Duration::from_millis(REQUEST_GRACE_MS), self.turn(by)).await else {
             let message = "this node has too much work for this caller: try another node, or try later";
             return Err(ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000));
@@ -79,7 +96,7 @@ impl Pager {
         Ok(result)
     }
 
-    pub(super) async fn turn(&self, by: &Caller) -> Turn<'_> {
+    pub(crate) async fn turn(&self, by: &Caller) -> Turn {
         let queue = {
             let mut queues = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
             if !queues.contains_key(by) {
@@ -88,7 +105,7 @@ impl Pager {
             Arc::clone(queues.entry(by.clone()).or_default())
         };
         let first_of_its_key = queue.lock_owned().await;
-        let spent_until = self.spent_until.lock().await;
+        let spent_until = Arc::clone(&self.spent_until).lock_owned().await;
         let owed = spent_until.saturating_duration_since(Instant::now());
         if owed > self.burst {
             sleep_until(*spent_until - self.burst).await;
@@ -97,9 +114,30 @@ impl Pager {
     }
 }
 
-impl Turn<'_> {
+impl Turn {
+    /// Runs `work` on a blocking thread, because it may take too long for a worker of the runtime. The turn lasts until
+    /// the work has ended, even if this future is dropped.
+    pub(crate) async fn on_thread(
+        mut self,
+        work: impl FnOnce(Self) -> Result<Response, Refused> + Send + 'static,
+    ) -> Result<Response, Refused> {
+        let working = spawn_blocking(move || {
+            self.begun = cpu_time();
+            work(self)
+        });
+        // This fails only if the runtime shuts down.
+        working.await.map_err(|_| ErrorBody::new(ErrorCode::NoLeader, "this node is stopping: try another node"))?
+    }
+
+    /// Makes a page, and ends the turn.
+    fn page(self, make: impl FnOnce() -> Result<Response, Refused>) -> Result<Response, Refused> {
+        let page = make()?;
+        self.spend(page.body().size_hint().lower());
+        Ok(page)
+    }
+
     /// Ends the turn after a page of this size.
-    pub(super) fn spend(mut self, bytes: u64) {
+    pub(crate) fn spend(mut self, bytes: u64) {
         let searched = cpu_time().saturating_sub(self.begun).as_nanos() / NANOS_PER_BYTE;
         let cost =
             self.time_per_byte * u32::try_from(searched.max((EMPTY_PAGE_BYTES + bytes).into())).unwrap_or(u32::MAX);
@@ -115,6 +153,8 @@ fn cpu_time() -> Duration {
 #[cfg(test)]
 mod tests {
     use axum::response::IntoResponse as _;
+    use futures::FutureExt as _;
+    use tokio::sync::oneshot;
     use tokio::task::JoinSet;
     use tokio::time::sleep;
 
@@ -156,6 +196,25 @@ mod tests {
         turn.spend(0);
         pager.turn(&Caller::Trusted).await;
         assert!(begun.elapsed() >= Duration::from_millis(200));
+    }
+
+    #[tokio::test]
+    async fn a_page_on_a_thread_leaves_the_worker_free_and_keeps_its_turn_if_the_client_leaves() {
+        let (pager, worker) = (pager(), std::thread::current().id());
+        let ((start, started), (finish, finished)) = (oneshot::channel(), std::sync::mpsc::channel::<()>());
+        let make = move || {
+            assert_ne!(std::thread::current().id(), worker);
+            start.send(()).unwrap();
+            let _dropped = finished.recv();
+            Ok(().into_response())
+        };
+        tokio::select! {
+            _ = pager.page_on_thread(&Caller::Trusted, make) => panic!("the page was made too early"),
+            _ = started => {}
+        }
+        assert!(pager.turn(&Caller::Admin).now_or_never().is_none());
+        drop(finish);
+        pager.turn(&Caller::Admin).await;
     }
 
     #[tokio::test(start_paused = true)]
