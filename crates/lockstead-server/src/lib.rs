@@ -7,7 +7,7 @@
 //! - `redis` is the Redis server.
 //! - `jobs` computes the periods of scheduled jobs.
 //! - `metrics` has all that `/metrics` shows.
-//! - `pager` limits the CPU time of long responses, for both protocols.
+//! - `pager` limits the CPU time of long responses, and `unsent` their memory, for both protocols.
 //!
 //! Both servers use the node through the traits in `node`. `outcome` and `refused` turn its replies into the API's
 //! bodies and errors.
@@ -39,6 +39,7 @@ mod pager;
 mod redis;
 mod refused;
 mod serve;
+mod unsent;
 
 pub use config::ServerConfig;
 pub use http::serve_while_starting;

@@ -3,7 +3,7 @@
 //! A request takes this path:
 //! 1. `connection` drives hyper under the connection's timeouts, and `observed` tracks the phase that it is in.
 //! 2. `service` passes the request to the router that `router` has built. Afterwards it adds `leader_headers`, counts
-//!    the response and logs it.
+//!    the response and logs it. A long response gets a `long_body`.
 //! 3. `access` refuses web pages of other sites (`browser`), and asks the gate whether the caller may use the route.
 //! 4. The handler reads the `body`, asks the node, and makes its `response`.
 //!
@@ -15,6 +15,7 @@ mod body;
 mod browser;
 mod connection;
 mod leader_headers;
+mod long_body;
 mod name_search;
 mod observed;
 mod response;

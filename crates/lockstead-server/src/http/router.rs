@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use axum::body::Bytes;
 use axum::extract::{MatchedPath, Request, State};
 use axum::http::Method;
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
@@ -125,7 +126,7 @@ impl<N: Node> Routes<N> {
             "paths": self.paths,
             "components": {"schemas": self.schemas.take_definitions(true)},
         });
-        let document = document.to_string();
+        let document = Bytes::from(document.to_string());
         let route = Route { path: DOCUMENT_PATH, need: Need::Nothing };
         self.mount(route, get(async || ([(CONTENT_TYPE, JSON)], document)));
         let patterns = self.patterns;

@@ -24,13 +24,14 @@ use tracing::debug;
 use super::access::MatchedRoute;
 use super::state::Shared;
 use super::streams::{is_event_source, outage_as_stream};
-use super::{observed, routes};
+use super::{long_body, observed, routes};
 use crate::config::ServerConfig;
 use crate::gate::Gate;
 use crate::metrics::Metrics;
 use crate::net::{Activity, Client};
 use crate::node::Node;
 use crate::refused::Refused;
+use crate::unsent::Unsent;
 
 /// The extension of the response to a batch without acquires.
 #[derive(Clone, Copy, Debug)]
@@ -40,6 +41,7 @@ pub(super) struct OfHolders;
 #[derive(Clone)]
 pub(crate) struct HttpService<N> {
     router: Router,
+    unsent: Unsent,
     pub(super) shared: Arc<Shared<N>>,
 }
 
@@ -54,7 +56,7 @@ impl<N: Node> HttpService<N> {
         shutdown: CancellationToken,
     ) -> Self {
         let shared = Arc::new(Shared::new(node, config, gate, metrics, address, shutdown));
-        Self { router: routes::router(Arc::clone(&shared)), shared }
+        Self { router: routes::router(Arc::clone(&shared)), unsent: Unsent::default(), shared }
     }
 
     /// Handles one request of the connection that `activity` belongs to.
@@ -97,7 +99,7 @@ impl<N: Node> HttpService<N> {
             if is_event_source {
                 response = Box::pin(outage_as_stream(response)).await;
             }
-            Ok(response.map(|body| observed::response_body(body, activity)))
+            Ok(response.map(|body| observed::response_body(long_body::kept_in(&self.unsent, body), activity)))
         }
     }
 

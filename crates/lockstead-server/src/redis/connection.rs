@@ -30,6 +30,7 @@ use crate::gate::Gate;
 use crate::metrics::Metrics;
 use crate::net::{Client, ConnectionHandle, Sender, close_socket, open_socket};
 use crate::node::Node;
+use crate::unsent::{SHORT_BYTES_MAX, Unsent};
 
 /// Redis clients keep idle connections for ever. After this time, TCP keepalive checks whether their hosts still exist.
 const KEEPALIVE: Duration = Duration::from_mins(5);
@@ -44,6 +45,7 @@ pub(crate) struct Redis<N> {
     metrics: Arc<Metrics>,
     scripts: Scripts,
     refusals: RefusalLog,
+    unsent: Unsent,
     /// Wakes the idle connections while the node has lost its leader.
     leader_lost: Notify,
 }
@@ -58,7 +60,16 @@ enum Arrived {
 impl<N: Node> Redis<N> {
     pub(crate) fn start(node: N, config: ServerConfig, gate: Arc<Gate<N>>, metrics: Arc<Metrics>) -> io::Result<Self> {
         let (scripts, refusals) = (Scripts::start()?, RefusalLog::new());
-        Ok(Self { node, config, gate, metrics, scripts, refusals, leader_lost: Notify::new() })
+        Ok(Self {
+            node,
+            config,
+            gate,
+            metrics,
+            scripts,
+            refusals,
+            unsent: Unsent::default(),
+            leader_lost: Notify::new(),
+        })
     }
 
     /// Closes the idle connections whenever the node has lost its leader, until the future is dropped.
@@ -130,10 +141,9 @@ impl<N: Node> Redis<N> {
             for reply in replies {
                 reply.write(session.version, &mut output);
             }
-            let writing = async { stream.write_all(&output).await.and(stream.flush().await) };
             tokio::select! {
                 biased;
-                written = timeout(config.idle_timeout, writing) => written??,
+                written = timeout(config.idle_timeout, self.write(&mut stream, &mut output)) => written??,
                 // The client is not reading, and the connection has to close: its slot is needed, or the node is
                 // stopping.
                 () = handle.close.cancelled() => return Ok(()),
@@ -145,6 +155,18 @@ impl<N: Node> Redis<N> {
             output.clear();
             output.shrink_to(BUFFER_BYTES);
         }
+    }
+
+    /// Sends the output. A long one is taken out of the buffer, and may be dropped if its client is slow.
+    async fn write(&self, stream: &mut (impl AsyncWrite + Unpin), output: &mut Vec<u8>) -> io::Result<()> {
+        if output.len() <= SHORT_BYTES_MAX {
+            stream.write_all(output).await?;
+        } else {
+            for chunk in self.unsent.keep(std::mem::take(output).into()) {
+                stream.write_all(&chunk?).await?;
+            }
+        }
+        stream.flush().await
     }
 
     /// Runs the first commands of the input. Returns their replies, and whether the connection ends with them.

@@ -1,4 +1,4 @@
-//! Bodies beyond their bounds.
+//! Requests and responses beyond their bounds.
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -82,4 +82,17 @@ async fn a_broken_chunk_is_an_answer() {
     let mut client = server.connect().await;
     client.send(&format!("{CHUNKED_HEAD}zz\r\n")).await;
     assert_eq!(client.answer().await.code(), "invalid_json");
+}
+
+#[tokio::test]
+async fn a_long_response_that_is_not_read_makes_room_for_another() {
+    const BYTES: usize = 24 << 20;
+    let server = Server::start(vec![]).await;
+    server.node.known.lock().unwrap().backup = Ok(vec![b'x'; BYTES]);
+    let mut slow = server.connect().await;
+    slow.send("GET /v1/admin/backup HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n").await;
+    slow.stream.read_u8().await.unwrap();
+    assert_eq!(server.get("/v1/admin/backup").await.body.len(), BYTES);
+    let read = slow.stream.read_to_end(&mut Vec::new()).await.unwrap();
+    assert!(read < BYTES, "the node kept both responses");
 }
