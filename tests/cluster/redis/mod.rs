@@ -2,6 +2,7 @@
 
 mod commands;
 mod failover;
+mod long_replies;
 mod pipelines;
 mod redisson;
 

@@ -17,6 +17,7 @@ use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
+use super::budgets::Budgets;
 use super::command::Command;
 use super::failure::Failure;
 use super::input::{BUFFER_BYTES, Input, Patience};
@@ -44,6 +45,7 @@ pub(crate) struct Redis<N> {
     gate: Arc<Gate<N>>,
     metrics: Arc<Metrics>,
     scripts: Scripts,
+    budgets: Budgets,
     refusals: RefusalLog,
     unsent: Unsent,
     /// Wakes the idle connections while the node has lost its leader.
@@ -59,13 +61,14 @@ enum Arrived {
 
 impl<N: Node> Redis<N> {
     pub(crate) fn start(node: N, config: ServerConfig, gate: Arc<Gate<N>>, metrics: Arc<Metrics>) -> io::Result<Self> {
-        let (scripts, refusals) = (Scripts::start()?, RefusalLog::new());
+        let (scripts, budgets, refusals) = (Scripts::start()?, Budgets::new(), RefusalLog::new());
         Ok(Self {
             node,
             config,
             gate,
             metrics,
             scripts,
+            budgets,
             refusals,
             unsent: Unsent::default(),
             leader_lost: Notify::new(),
@@ -110,7 +113,7 @@ impl<N: Node> Redis<N> {
     ) -> io::Result<()> {
         let config = &self.config;
         let ttls = Ttls { max_ms: config.ttl_ms_max, default_ms: config.redis_default_ttl_ms };
-        let mut session = Session::new(&self.node, &self.gate, &self.scripts, ttls, client.sender);
+        let mut session = Session::new(&self.node, &self.gate, &self.scripts, &self.budgets, ttls, client.sender);
         let (mut input, mut output) = (Input::default(), Vec::new());
         loop {
             let in_all = (!session.is_admitted()).then_some(config.header_timeout);

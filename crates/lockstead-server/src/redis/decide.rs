@@ -4,13 +4,15 @@
 //! If the leader finds the locks in another state, it evaluates the work again on that state.
 //!
 //! The pipelined commands of a connection share one swap. So they take effect at one moment, which keeps their order. If
-//! that swap is refused, or one of its locks keeps changing, the later commands are left for the next swap.
+//! that swap is refused, one of its locks keeps changing, or the replies get long, the later commands are left for the
+//! next swap.
 
-use futures::future::join_all;
+use futures::{StreamExt as _, stream};
 use lockstead_core::LockKey;
 use lockstead_core::swap::{STEPS_MAX, Step};
 use tokio::time::Instant;
 
+use super::budgets::Budgets;
 use super::draft::{Draft, Known, too_many_keys};
 use super::failure::Failure;
 use super::key::Key;
@@ -20,21 +22,26 @@ use super::resp::Reply;
 use super::scripts::Scripts;
 use super::work::{Evaluated, Work};
 use crate::node::Locks;
+use crate::unsent::SHORT_BYTES_MAX;
 
 /// The most rounds to the leader for one piece of work.
 pub(super) const ROUNDS_MAX: usize = 8;
+/// The most pieces of work that a connection evaluates at a time. Each may make a long reply that is thrown away.
+const EVALUATIONS_MAX: usize = 16;
 
 /// Runs pieces of work on different keys, in order. Returns the replies to the first of them: at least one.
 pub(super) async fn decide(
     leader: &Leader<'_, impl Locks>,
     scripts: &Scripts,
+    budgets: &Budgets,
     mut draft: Draft,
     mut works: &[Work],
 ) -> Vec<Reply> {
     let (mut replies, mut rounds, mut known_since) = (Vec::new(), 0, Instant::now());
     loop {
-        let evaluating: Vec<_> = works.iter().map(|work| work.evaluate(draft.clone(), scripts)).collect();
-        let mut all = join_all(evaluating).await;
+        let evaluating: Vec<_> = works.iter().map(|work| work.evaluate(draft.clone(), scripts, budgets)).collect();
+        let mut all = until_replies_are_long(evaluating, replies.iter().map(Reply::bytes).sum()).await;
+        works = &works[..all.len()];
         let settled = all.iter().take_while(|evaluated| evaluated.is_settled()).count();
         replies.extend(all.drain(..settled).filter_map(|evaluated| evaluated.reply));
         works = &works[settled..];
@@ -77,6 +84,20 @@ pub(super) async fn decide(
             }
         }
     }
+}
+
+/// The first results, up to the one whose reply makes the output long. `bytes` is the size of the earlier replies.
+async fn until_replies_are_long(evaluating: Vec<impl Future<Output = Evaluated>>, mut bytes: usize) -> Vec<Evaluated> {
+    let mut all = Vec::with_capacity(evaluating.len());
+    let mut results = stream::iter(evaluating).buffered(EVALUATIONS_MAX);
+    while let Some(evaluated) = results.next().await {
+        bytes += evaluated.reply.as_ref().map_or(0, Reply::bytes);
+        all.push(evaluated);
+        if bytes > SHORT_BYTES_MAX {
+            break;
+        }
+    }
+    all
 }
 
 /// Whether a script only renews locks, and they don't fit into one swap or have changed under one.

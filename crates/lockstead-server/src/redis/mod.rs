@@ -11,8 +11,10 @@
 //! | `work.rs`, `draft.rs`, `key.rs`, `key_commands.rs`, `origin.rs` | the effect of a command on its keys |
 //! | `scripts.rs`, `lua/` | scripts |
 //! | `decide.rs`, `renewal.rs`, `leader.rs` | swaps |
+//! | `budgets.rs` | the limits that all connections share |
 //! | `failure.rs`, `refusal_log.rs` | errors |
 
+mod budgets;
 mod changes;
 mod channels;
 mod command;

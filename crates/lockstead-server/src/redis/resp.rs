@@ -103,6 +103,21 @@ impl Reply {
         Self::Integer(number.try_into().unwrap_or(i64::MAX))
     }
 
+    /// About the memory that it takes, which is more than its length on the wire.
+    pub(super) fn bytes(&self) -> usize {
+        let contents = match self {
+            Self::Status(text) => text.len(),
+            Self::Error(failure) => failure.to_string().len(),
+            Self::Bulk(bytes) => bytes.len(),
+            Self::Integer(_) | Self::Nil | Self::NilArray => 0,
+            Self::Array(replies) | Self::Push(replies) | Self::Several(replies) => {
+                replies.iter().map(Self::bytes).sum()
+            }
+            Self::Map(fields) => fields.iter().map(|(name, value)| name.len() + value.bytes()).sum(),
+        };
+        size_of::<Self>() + contents
+    }
+
     pub(super) fn write(&self, version: Version, output: &mut Vec<u8>) {
         let mut line = |kind: char, text: &dyn std::fmt::Display| {
             let _infallible = write!(output, "{kind}{text}\r\n");

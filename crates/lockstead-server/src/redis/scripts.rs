@@ -56,7 +56,7 @@ type Kept = HashMap<Vec<u8>, (Arc<Script>, Instant)>;
 
 pub(super) struct Scripts {
     kept: Mutex<Kept>,
-    /// The queue of the threads. It needs no bound, because a connection waits for at most 64 evaluations.
+    /// The queue of the threads. It needs no bound, because a connection waits for only a few evaluations.
     evaluations: Sender<Evaluation>,
     /// The one permit to run with the full budget.
     full_budget: Arc<Semaphore>,
@@ -66,6 +66,10 @@ impl Script {
     fn new(source: &[u8]) -> Self {
         let selects = source.windows(6).any(|word| word.eq_ignore_ascii_case(b"select"));
         Self { source: source.to_vec(), adapted: lua::adapt(source), is_worth_a_guess: selects.into() }
+    }
+
+    pub(super) fn source_bytes(&self) -> usize {
+        self.source.len()
     }
 }
 

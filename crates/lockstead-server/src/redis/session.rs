@@ -7,6 +7,7 @@ use lockstead_core::swap::STEPS_MAX;
 use lockstead_core::{Caller, Metadata, Target, Verb};
 use tokio::time::{Instant, sleep};
 
+use super::budgets::Budgets;
 use super::command::{Command, database};
 use super::decide::decide;
 use super::draft::Draft;
@@ -35,6 +36,7 @@ pub(super) struct Session<'a, N> {
     node: &'a N,
     gate: &'a Gate<N>,
     scripts: &'a Scripts,
+    budgets: &'a Budgets,
     ttls: Ttls,
     sender: Sender,
     /// The labels with the client's address and name.
@@ -50,11 +52,19 @@ pub(super) struct Session<'a, N> {
 }
 
 impl<'a, N: Node> Session<'a, N> {
-    pub(super) fn new(node: &'a N, gate: &'a Gate<N>, scripts: &'a Scripts, ttls: Ttls, sender: Sender) -> Self {
+    pub(super) fn new(
+        node: &'a N,
+        gate: &'a Gate<N>,
+        scripts: &'a Scripts,
+        budgets: &'a Budgets,
+        ttls: Ttls,
+        sender: Sender,
+    ) -> Self {
         Self {
             node,
             gate,
             scripts,
+            budgets,
             ttls,
             sender,
             origin: origin::labels_of(sender.address, b""),
@@ -281,7 +291,7 @@ impl<'a, N: Node> Session<'a, N> {
 
     async fn decide(&self, by: &Caller, works: &[Work]) -> Vec<Reply> {
         let draft = Draft::new(self.ttls, self.origin.clone(), self.node.cluster_time());
-        decide(&Leader { node: self.node, by }, self.scripts, draft, works).await
+        decide(&Leader { node: self.node, by }, self.scripts, self.budgets, draft, works).await
     }
 
     async fn decide_one(&self, by: &Caller, work: Work) -> Result<Reply, Failure> {

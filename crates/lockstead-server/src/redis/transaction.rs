@@ -1,5 +1,7 @@
 //! The state of a connection between `WATCH` or `MULTI`, and `EXEC`.
 
+use std::sync::Arc;
+
 use lockstead_core::LockKey;
 use lockstead_core::swap::{STEPS_MAX, Standing};
 
@@ -10,7 +12,7 @@ use super::failure::Failure;
 use super::key::name_of;
 use super::leader::Leader;
 use super::resp::Reply;
-use super::scripts::Scripts;
+use super::scripts::{Script, Scripts};
 use super::work::Call;
 use crate::node::Locks;
 
@@ -22,6 +24,8 @@ const BYTES_MAX: usize = 128 * 1_024;
 pub(super) struct Queue {
     pub(super) calls: Vec<Call>,
     bytes: usize,
+    /// Its different scripts. It keeps them in memory, even if the node's cache drops them.
+    scripts: Vec<Arc<Script>>,
     /// The database of the next command, and of the connection once the transaction has run.
     pub(super) database: u8,
     /// A command could not be queued, so `EXEC` must not run the others.
@@ -40,13 +44,28 @@ pub(super) struct Watched {
 
 impl Queue {
     pub(super) fn new(database: u8) -> Self {
-        Self { calls: Vec::new(), bytes: 0, database, is_aborted: false }
+        Self { calls: Vec::new(), bytes: 0, scripts: Vec::new(), database, is_aborted: false }
     }
 
     pub(super) fn push(&mut self, command: &Command, scripts: &Scripts) -> Result<Reply, Failure> {
-        let call = self.call(command, scripts).inspect_err(|_| self.is_aborted = true)?;
+        let call = self.call(command, scripts).and_then(|call| self.count_script(&call).map(|()| call));
+        let call = call.inspect_err(|_| self.is_aborted = true)?;
         self.calls.push(call);
         Ok(Reply::Status("QUEUED".to_owned()))
+    }
+
+    fn count_script(&mut self, call: &Call) -> Result<(), Failure> {
+        let Call::Script(_, invocation) = call else { return Ok(()) };
+        if self.scripts.iter().any(|known| Arc::ptr_eq(known, &invocation.script)) {
+            return Ok(());
+        }
+        if self.scripts.iter().chain([&invocation.script]).map(|script| script.source_bytes()).sum::<usize>()
+            > BYTES_MAX
+        {
+            return Err(Failure::refused("the different scripts of a transaction have at most 128 KiB"));
+        }
+        self.scripts.push(Arc::clone(&invocation.script));
+        Ok(())
     }
 
     fn call(&mut self, command: &Command, scripts: &Scripts) -> Result<Call, Failure> {

@@ -5,7 +5,9 @@ use std::sync::atomic::Ordering;
 
 use lockstead_core::LockKey;
 use lockstead_core::swap::{Change, Standing, Step};
+use tokio::sync::OwnedSemaphorePermit;
 
+use super::budgets::Budgets;
 use super::channels;
 use super::command::{Command, Kind, integer};
 use super::draft::Draft;
@@ -13,6 +15,10 @@ use super::failure::Failure;
 use super::key::Key;
 use super::resp::Reply;
 use super::scripts::{Invocation, Scripts};
+use crate::unsent::SHORT_BYTES_MAX;
+
+/// The size limit for the reply of a transaction.
+const REPLY_BYTES_MAX: usize = 4 << 20;
 
 pub(super) enum Work {
     One(Call),
@@ -36,6 +42,8 @@ pub(super) struct Evaluated {
     pub(super) draft: Draft,
     /// The steps of the swap that makes the reply true.
     pub(super) steps: Vec<Step>,
+    /// A transaction needs it for a long reply.
+    _permit: Option<OwnedSemaphorePermit>,
 }
 
 impl Call {
@@ -93,22 +101,24 @@ impl Work {
         matches!(self, Self::One(Call::Script(..)))
     }
 
-    pub(super) async fn evaluate(&self, mut draft: Draft, scripts: &Scripts) -> Evaluated {
+    pub(super) async fn evaluate(&self, mut draft: Draft, scripts: &Scripts, budgets: &Budgets) -> Evaluated {
         if let Some(draft) = self.to_read_first(&draft) {
             return Evaluated::unchanged(None, draft);
         }
         let reply = match self {
-            Self::One(call) => call.run(&mut draft, scripts).await,
-            Self::Transaction(calls, watched) => run_transaction(calls, watched, &mut draft, scripts).await,
+            Self::One(call) => call.run(&mut draft, scripts).await.map(|reply| (reply, None)),
+            Self::Transaction(calls, watched) => {
+                Box::pin(run_transaction(calls, watched, &mut draft, scripts, budgets)).await
+            }
         };
         match reply.and_then(|reply| Ok((reply, draft.steps()?))) {
-            Ok((reply, steps)) => {
+            Ok(((reply, permit), steps)) => {
                 if let Self::One(Call::Script(_, invocation)) = self
                     && steps.iter().any(|step| matches!(step.change, Some(Change::Take(..))))
                 {
                     invocation.script.is_worth_a_guess.store(true, Ordering::Relaxed);
                 }
-                Evaluated { reply: Some(reply), draft, steps }
+                Evaluated { reply: Some(reply), draft, steps, _permit: permit }
             }
             Err(failure) => Evaluated::unchanged(Some(Reply::Error(failure)), draft),
         }
@@ -126,23 +136,42 @@ impl Work {
     }
 }
 
+/// Runs a transaction. If its reply turns out to be long, it starts again once it has a permit. So it keeps no reply in
+/// memory while it waits for that.
 async fn run_transaction(
     calls: &[Call],
     watched: &[(LockKey, Standing)],
     draft: &mut Draft,
     scripts: &Scripts,
-) -> Result<Reply, Failure> {
+    budgets: &Budgets,
+) -> Result<(Reply, Option<OwnedSemaphorePermit>), Failure> {
     let mut is_unchanged = true;
     for (lock, standing) in watched {
         is_unchanged &= draft.lock(lock.clone())?.found.standing == *standing;
     }
     if !is_unchanged {
-        return Ok(Reply::NilArray);
+        return Ok((Reply::NilArray, None));
     }
-    let mut replies = Vec::new();
+    if let Some(reply) = run_calls(calls, draft, scripts, SHORT_BYTES_MAX).await? {
+        return Ok((reply, None));
+    }
+    draft.roll_back(&[]);
+    let permit = budgets.long_reply_permit().await?;
+    let reply = run_calls(calls, draft, scripts, REPLY_BYTES_MAX).await?;
+    Ok((reply.ok_or_else(|| Failure::refused("the reply of a transaction has at most 4 MiB"))?, Some(permit)))
+}
+
+/// Runs the calls of a transaction. `None` as soon as their replies take more than `bytes_max`.
+async fn run_calls(
+    calls: &[Call],
+    draft: &mut Draft,
+    scripts: &Scripts,
+    bytes_max: usize,
+) -> Result<Option<Reply>, Failure> {
+    let (mut replies, mut bytes) = (Vec::new(), 0);
     for call in calls {
         let earlier = draft.keys().to_vec();
-        replies.push(match call.run(draft, scripts).await {
+        let reply = match call.run(draft, scripts).await {
             Ok(reply) => reply,
             Err(failure) if failure.is_refusal() => return Err(failure),
             // As in Redis, the other calls take effect.
@@ -150,14 +179,19 @@ async fn run_transaction(
                 draft.roll_back(&earlier);
                 Reply::Error(failure)
             }
-        });
+        };
+        bytes += reply.bytes();
+        if bytes > bytes_max {
+            return Ok(None);
+        }
+        replies.push(reply);
     }
-    Ok(Reply::Array(replies))
+    Ok(Some(Reply::Array(replies)))
 }
 
 impl Evaluated {
     fn unchanged(reply: Option<Reply>, draft: Draft) -> Self {
-        Self { reply, steps: draft.keys().iter().map(Key::unchanged_step).collect(), draft }
+        Self { reply, steps: draft.keys().iter().map(Key::unchanged_step).collect(), draft, _permit: None }
     }
 
     pub(super) fn writes(&self) -> bool {
