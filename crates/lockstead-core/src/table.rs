@@ -58,6 +58,8 @@ pub struct Table {
     /// Fences are unique, so a slot orders nothing here or below.
     deadlines: BTreeSet<(LeaseTime, Fence, Slot)>,
     statements: BTreeSet<(u64, Fence, Slot)>,
+    /// Derived: the holds of Redis clients.
+    of_redis: BTreeSet<(Fence, Slot)>,
     /// Derived: what restating every live record would take.
     live_bytes: u64,
     /// Derived: the places that cooldowns take.
@@ -246,6 +248,11 @@ impl Table {
         listed(&self.locks, prefix, after).map(|(lock, slot)| (lock, self.slots.of(*slot)))
     }
 
+    /// The holds of Redis clients whose fences are at least `fence_min`, the lowest first.
+    pub fn redis_holds(&self, fence_min: Fence) -> impl Iterator<Item = &Hold> {
+        self.of_redis.range((fence_min, Slot::FIRST)..).map(|(fence, slot)| self.hold_at(*slot, *fence))
+    }
+
     /// Every live hold once, in no order.
     pub fn all_holds(&self) -> impl Iterator<Item = &Hold> {
         self.statements.iter().map(|(_, fence, slot)| self.hold_at(*slot, *fence))
@@ -377,6 +384,7 @@ impl Table {
 
     fn put_copy(&mut self, index: u64, lock: &LockKey, mut hold: Hold) -> Option<Hold> {
         let (deadline, fence, is_first) = (hold.deadline, hold.fence, hold.lock == *lock);
+        let is_redis = hold.is_redis();
         self.count_in(&hold, is_first);
         let (slot, before) = match self.locks.entry(lock.clone()) {
             Entry::Occupied(entry) => {
@@ -394,6 +402,9 @@ impl Table {
         if is_first {
             self.deadlines.insert((deadline, fence, slot));
             self.statements.insert((index, fence, slot));
+            if is_redis {
+                self.of_redis.insert((fence, slot));
+            }
         }
         before.map(|(before, _)| before)
     }
@@ -444,6 +455,9 @@ impl Table {
             self.live_bytes -= Record::restated_bytes(hold);
             self.deadlines.remove(&(hold.deadline, hold.fence, slot));
             self.statements.remove(&(stated_at, hold.fence, slot));
+            if hold.is_redis() {
+                self.of_redis.remove(&(hold.fence, slot));
+            }
         }
     }
 }

@@ -28,6 +28,8 @@ pub(super) struct Slots {
 }
 
 impl Slot {
+    pub(super) const FIRST: Self = Self(0);
+
     fn at(self) -> usize {
         self.0 as usize
     }

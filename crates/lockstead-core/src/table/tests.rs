@@ -57,6 +57,18 @@ fn a_hold_is_in_force_until_it_is_dropped_whatever_the_time() {
 }
 
 #[test]
+fn the_holds_of_redis_clients_are_found_by_their_fences() {
+    let redis = |name, fence| Hold { extent: Extent::via(crate::Via::Redis), ..hold(name, fence, 20) };
+    let granted = [redis("d", 1), redis("c", 2), hold("native", 3, 20), redis("b", 4), redis("a", 5), redis("e", 6)];
+    let renewed = Hold { deadline: LeaseTime(90), ..redis("c", 2) };
+    let expired = Hold { cooldown: Some(Cooldown::Expired.into()), ..redis("e", 6) };
+    let changes = vec![Record::Hold(renewed), drop_of("b", 4), Record::Hold(expired)];
+    let table = table_of(vec![(1, granted.map(Record::Hold).into()), (2, changes)]);
+    let from = |fence| table.redis_holds(Fence(fence)).map(|hold| hold.lock.name()).collect::<String>();
+    assert_eq!([0, 2, 3, 6].map(from), ["dca", "ca", "a", ""]);
+}
+
+#[test]
 fn a_hold_stated_again_is_replaced_whole_and_counted_once() {
     for again in [Record::Hold(hold("L", 1, 90)), Record::Restate(Live::Hold(hold("L", 1, 90)))] {
         let table = table_of(vec![(1, vec![Record::Hold(hold("L", 1, 20))]), (2, vec![again])]);

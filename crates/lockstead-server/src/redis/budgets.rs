@@ -7,19 +7,38 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
 use super::failure::Failure;
+use crate::pager::Pager;
 
+/// The budget of each pager: about a quarter of a core.
+const BYTES_PER_SECOND: u32 = 20_000_000;
+/// One listing has many pages. With this burst, they pause after a few milliseconds of CPU time.
+const BURST: Duration = Duration::from_millis(10);
+/// The most listings that run at a time. Each keeps the keys that it has found so far.
+pub(super) const LISTINGS_MAX: usize = 64;
 /// The most transactions with a long reply that run at a time.
 const LONG_REPLIES_MAX: usize = 4;
 /// How long a command may wait for a permit.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
 pub(super) struct Budgets {
+    /// `KEYS`, `SCAN` and flushes take a turn for each page.
+    pub(super) pages: Pager,
+    listings: Arc<Semaphore>,
     long_replies: Arc<Semaphore>,
 }
 
 impl Budgets {
     pub(super) fn new() -> Self {
-        Self { long_replies: Arc::new(Semaphore::new(LONG_REPLIES_MAX)) }
+        Self {
+            pages: Pager::new(BYTES_PER_SECOND).with_burst(BURST),
+            listings: Arc::new(Semaphore::new(LISTINGS_MAX)),
+            long_replies: Arc::new(Semaphore::new(LONG_REPLIES_MAX)),
+        }
+    }
+
+    /// Waits for the permit to list keys.
+    pub(super) async fn listing_permit(&self) -> Result<OwnedSemaphorePermit, Failure> {
+        permit_of(&self.listings, "too many clients list keys at this node").await
     }
 
     /// Waits for the permit to make the long reply of a transaction.

@@ -168,9 +168,13 @@ impl<'a, N: Node> Session<'a, N> {
                 let command = format!("{name} {}", String::from_utf8_lossy(action).to_ascii_lowercase());
                 return self.run_subcommand(by, &command, rest).await;
             }
-            ("keys", [pattern]) => return Search::of_keys(pattern).run(self.node, self.gate, by, self.database).await,
+            ("keys", [pattern]) => {
+                return Search::of_keys(pattern).run((self.node, self.gate, self.budgets), by, self.database).await;
+            }
             ("scan", [cursor, options @ ..]) => {
-                return Search::of_scan(cursor, options)?.run(self.node, self.gate, by, self.database).await;
+                return Search::of_scan(cursor, options)?
+                    .run((self.node, self.gate, self.budgets), by, self.database)
+                    .await;
             }
             ("flushdb" | "flushall", [mode, rest @ ..])
                 if !rest.is_empty() || !matches!(&mode.to_ascii_lowercase()[..], b"sync" | b"async") =>
@@ -322,11 +326,14 @@ impl<'a, N: Node> Session<'a, N> {
         let prefix = if is_flushall { String::new() } else { prefix_of(self.database) };
         self.gate.check(by, Verb::Admin, Target::Prefix(&prefix)).await.map_err(Failure::of_api)?;
         let mut line = self.gate.begin_audit_line(by, self.sender, format!("Redis {}", command.to_ascii_uppercase()));
-        let (mut pages, mut last_denial) = (Pages::new(self.node, &prefix).await?, None);
+        let (mut pages, mut last_denial) = (Pages::new(self.node, self.budgets, by, &prefix).await?, None);
         // From here on some keys may be deleted already, so any error means that the outcome is unknown.
-        while let Some(page) = pages.next(self.node).await.map_err(|_| Failure::OutcomeUnknown)? {
-            for listed in page.iter().filter(|listed| is_flushall || key_in(self.database, &listed.name).is_some()) {
-                match self.decide_one(by, on_key("del", 0, listed.name.as_bytes())).await {
+        while let Some((page, turn)) = pages.next().await.map_err(|_| Failure::OutcomeUnknown)? {
+            turn.spend(0);
+            for listed in
+                page.iter().filter(|listed| is_flushall || key_in(self.database, listed.lock.name()).is_some())
+            {
+                match self.decide_one(by, on_key("del", 0, listed.lock.name().as_bytes())).await {
                     // A refusal means that a native client has taken the lock meanwhile.
                     Ok(_) | Err(Failure::Refused(_)) => {}
                     Err(failure @ Failure::Forbidden(_)) => last_denial = Some(failure),

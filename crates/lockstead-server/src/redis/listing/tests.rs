@@ -1,0 +1,136 @@
+//! The work of listings, counted in reads of the table.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use futures::future::join_all;
+use lockstead_core::{Batch, Extent, Keys, LeaseTime, LockName, Mode, Op, Record, Token, Ttl, Via, Waits, WallTime};
+use lockstead_raft::SubmitError;
+use tokio::time::Instant;
+
+use super::*;
+use crate::config::ServerConfig;
+use crate::redis::budgets::LISTINGS_MAX;
+
+/// A table of Redis keys that counts its reads.
+#[derive(Clone)]
+struct CountingNode {
+    table: Arc<Table>,
+    reads: Arc<AtomicUsize>,
+}
+
+impl Locks for CountingNode {
+    async fn submit(&self, _by: Caller, _op: Op, _time_left: Duration) -> Result<lockstead_raft::Reply, SubmitError> {
+        Err(SubmitError::NoLeader)
+    }
+
+    fn read_now<T>(&self, show: impl FnOnce(&Table) -> T) -> Result<T, SubmitError> {
+        self.reads.fetch_add(1, Ordering::Relaxed);
+        Ok(show(&self.table))
+    }
+
+    fn with_keys<T>(&self, show: impl FnOnce(&Keys) -> T) -> T {
+        show(self.table.keys())
+    }
+
+    fn is_cut_off(&self) -> bool {
+        false
+    }
+
+    async fn read<T: Send>(
+        &self,
+        show: impl FnOnce(&Table) -> T + Send,
+        _time_left: Duration,
+    ) -> Result<T, SubmitError> {
+        Ok(show(&self.table))
+    }
+
+    async fn waits(&self, _shown_max: usize, _time_left: Duration) -> Result<Waits, SubmitError> {
+        Err(SubmitError::NoLeader)
+    }
+}
+
+impl CountingNode {
+    fn with(keys: impl Iterator<Item = String>) -> Self {
+        let hold = |(fence, key): (u64, String)| Hold {
+            lock: LockKey::in_default(&LockName::parse(&key).unwrap()),
+            fence: Fence(fence),
+            token: Token([0; 16]),
+            owner: None,
+            request_id: None,
+            key: None,
+            mode: Mode::Exclusive,
+            extent: Extent::via(Via::Redis),
+            ttl: Ttl::DEFAULT,
+            deadline: LeaseTime(0),
+            delay_ms: 0,
+            acquired_at: WallTime(0),
+            metadata: Metadata::default(),
+            cooldown: None,
+            done: false,
+        };
+        let (mut table, records) = (Table::default(), (1..).zip(keys).map(hold).map(Record::Hold).collect());
+        table.apply(1, 1, Batch { term: 1, time: LeaseTime(0), records });
+        Self { table: Arc::new(table), reads: Arc::default() }
+    }
+
+    async fn run(&self, budgets: &Budgets, search: Search<'_>) -> Result<Reply, Failure> {
+        let gate = Gate::new(self.clone(), &ServerConfig::default());
+        search.run((self, &gate, budgets), &Caller::Trusted, 0).await
+    }
+
+    /// Scans to the end. Returns the number of keys, and how often the table was read.
+    async fn scan(&self, pattern: &str) -> (usize, usize) {
+        let (budgets, options) = (Budgets::new(), ["match".into(), pattern.into()]);
+        let (mut cursor, mut found) = (b"0".to_vec(), BTreeSet::new());
+        loop {
+            let reply = self.run(&budgets, Search::of_scan(&cursor, &options).unwrap()).await;
+            let Ok(Reply::Array(parts)) = reply else { panic!("{reply:?}") };
+            let [Reply::Bulk(next), Reply::Array(keys)] = &parts[..] else { panic!("{parts:?}") };
+            assert!(keys.len() <= KEYS_MAX && keys.iter().all(|key| found.insert(format!("{key:?}"))));
+            if next == b"0" {
+                return (found.len(), self.reads.swap(0, Ordering::Relaxed));
+            }
+            cursor.clone_from(next);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_whole_scan_reads_each_key_about_once() {
+    let node = CountingNode::with((0..50_000).rev().map(|number| format!("{}/{number}", number % 2)));
+    for (pattern, keys, reads_max) in
+        [("*", 50_000, 110), ("1/*", 25_000, 110), ("*7", 5_000, 110), ("none*", 0, 2), ("0/444*", 56, 2)]
+    {
+        let (found, reads) = node.scan(pattern).await;
+        assert!(found == keys && reads <= reads_max, "{pattern}: {found} keys in {reads} reads");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pattern_that_is_slow_to_match_gets_short_pages() {
+    let node = CountingNode::with((0..100).map(|number| format!("{number:a>1000}")));
+    let (found, reads) = node.scan(&format!("*{}7", "a".repeat(250))).await;
+    assert!(found == 1 && reads >= 20, "{found} keys in {reads} reads");
+}
+
+#[tokio::test(start_paused = true)]
+async fn all_listings_share_one_budget() {
+    let (node, budgets) = (CountingNode::with((0..1_000).map(|number| format!("{number:1000}"))), Budgets::new());
+    let begun = Instant::now();
+    let replies = join_all([(); 21].map(|()| node.run(&budgets, Search::of_keys(b"*")))).await;
+    assert!(replies.iter().all(Result::is_ok));
+    assert!(begun.elapsed() >= Duration::from_secs(1), "20 MB take a second of paused time");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_listing_is_turned_away_while_too_many_run() {
+    let (node, budgets) = (CountingNode::with(std::iter::empty()), Budgets::new());
+    let running = join_all([(); LISTINGS_MAX].map(|()| Pages::new(&node, &budgets, &Caller::Trusted, ""))).await;
+    let refusal = node.run(&budgets, Search::of_keys(b"*")).await.unwrap_err();
+    assert_eq!(refusal.to_string(), "TRYAGAIN too many clients list keys at this node");
+    drop(running);
+    assert_eq!(node.run(&budgets, Search::of_keys(b"*")).await, Ok(Reply::Array(Vec::new())));
+}
