@@ -23,6 +23,8 @@ const WAIT_MAX: Duration = Duration::from_secs(5);
 pub(super) struct Budgets {
     /// `KEYS`, `SCAN` and flushes take a turn for each page.
     pub(super) pages: Pager,
+    /// A subscription takes a turn for each read of its changes.
+    pub(super) messages: Pager,
     listings: Arc<Semaphore>,
     long_replies: Arc<Semaphore>,
 }
@@ -31,6 +33,7 @@ impl Budgets {
     pub(super) fn new() -> Self {
         Self {
             pages: Pager::new(BYTES_PER_SECOND).with_burst(BURST),
+            messages: Pager::new(BYTES_PER_SECOND),
             listings: Arc::new(Semaphore::new(LISTINGS_MAX)),
             long_replies: Arc::new(Semaphore::new(LONG_REPLIES_MAX)),
         }

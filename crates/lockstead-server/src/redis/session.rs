@@ -1,6 +1,7 @@
 //! The commands of one connection.
 
 use std::collections::HashSet;
+use std::future::pending;
 use std::time::Duration;
 
 use lockstead_core::swap::STEPS_MAX;
@@ -87,7 +88,8 @@ impl<'a, N: Node> Session<'a, N> {
 
     /// As [`Subscriptions::messages`]. It is also `None` once the API key is no longer in force.
     pub(super) async fn messages(&mut self) -> Option<Vec<Reply>> {
-        self.subscriptions.messages(self.node).await.filter(|_| self.caller().is_ok())
+        let Some(by) = &self.by else { return pending().await };
+        self.subscriptions.messages(self.node, &self.budgets.messages, by).await.filter(|_| self.caller().is_ok())
     }
 
     /// Runs the first of these commands, and those behind it that can go to the leader with it. Returns their replies.

@@ -15,6 +15,7 @@ use super::key::key_in;
 use super::resp::Reply;
 use crate::gate::{Gate, WaitPermit};
 use crate::node::Locks;
+use crate::pager::Pager;
 
 const SUBSCRIPTIONS_MAX: usize = 256;
 
@@ -83,7 +84,7 @@ impl Subscriptions {
 
     /// Waits for changes, and returns their messages, which may be none. It is safe to cancel. `None` if changes were
     /// missed: then the connection has to close, as that of a slow subscriber does in Redis.
-    pub(super) async fn messages(&mut self, node: &impl Locks) -> Option<Vec<Reply>> {
+    pub(super) async fn messages(&mut self, node: &impl Locks, pager: &Pager, by: &Caller) -> Option<Vec<Reply>> {
         let (mut owners, mut waits) = (Vec::new(), Vec::new());
         for (at, subscription) in self.0.iter_mut().enumerate() {
             for changes in &mut subscription.changes {
@@ -95,9 +96,13 @@ impl Subscriptions {
             return pending().await;
         }
         let ready = owners[select_all(waits).await.1];
+        // One release can wake thousands of subscribers, so they take turns.
+        let turn = pager.turn(by).await;
         // It goes to the end, so that a busy channel can't starve the others.
         self.0[ready..].rotate_left(1);
-        self.0.last_mut()?.messages(node)
+        let messages = self.0.last_mut()?.messages(node)?;
+        turn.spend(messages.iter().map(Reply::bytes).sum::<usize>() as u64);
+        Some(messages)
     }
 }
 
