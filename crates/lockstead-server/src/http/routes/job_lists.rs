@@ -37,6 +37,14 @@ struct CopiedJob {
     job_count: u64,
 }
 
+/// The times of a job that take a search of its schedule.
+#[derive(Clone, Copy)]
+struct Times {
+    now: WallTime,
+    next_period: Option<WallTime>,
+    overdue_at: Option<WallTime>,
+}
+
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let run = json!({
         "fence": 42, "period": "2026-11-29T02:00:00.000Z", "started_at": "2026-11-29T02:00:01.007Z",
@@ -86,7 +94,8 @@ async fn show<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
     let copy = |table: &Table| table.jobs().get(&lock).map(|job| CopiedJob::of(table, Arc::new(job.clone())));
     let found = shared.read_table_with(consistency, &by, Target::Lock(lock.name()), copy).await?;
     let job = found.ok_or_else(|| Refusal::from(NewerCode::UnknownJob))?;
-    Ok(response::ok(&shared.searches.run(&by, || job.body(&shared, overdue_after)).await?))
+    let times = shared.searches.run(&by, || job.times(&shared, overdue_after)).await?;
+    Ok(response::ok(&job.body(times)))
 }
 
 /// Lists jobs. They are copied first, so that the table is not locked during the searches and the encoding.
@@ -94,15 +103,11 @@ async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
     let query = JobsQuery::parse(request.uri().query().unwrap_or_default())?;
     shared.read_table_with(query.options.consistency, &by, Target::Prefix(&query.page.prefix), |_| ()).await?;
     let limit = query.page.limit.min(PAGE_JOBS_MAX);
-    let mut search = NameSearch::new(&query.options.contains);
     let (copied, counts) = if let Some(state) = query.state {
-        let (jobs, counts) = in_state(&shared, &by, &query, state).await?;
-        let is_wanted = |job: &CopiedJob| {
-            let name = job.record.lock.name();
-            *name > *query.page.after && search.matches(name)
-        };
-        (shared.searches.run(&by, || jobs.into_iter().filter(is_wanted).take(limit + 1).collect()).await?, Some(counts))
+        let (jobs, counts) = in_state(&shared, &by, &query, state, limit + 1).await?;
+        (jobs, Some(counts))
     } else {
+        let mut search = NameSearch::new(&query.options.contains);
         let copy = |table: &Table| -> Vec<_> {
             let jobs = table.jobs().list(&query.page.prefix, &query.page.after);
             let wanted = jobs.filter(|job| search.matches(job.lock.name())).take(limit + 1);
@@ -110,35 +115,50 @@ async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
         };
         (shared.searches.run(&by, || shared.node.read_now(copy)).await??, None)
     };
-    let mut bodies = Vec::new();
+    let mut times = Vec::new();
     for job in copied.iter().take(limit) {
-        bodies.push(shared.searches.run(&by, || job.body(&shared, query.overdue_after)).await?);
+        times.push(shared.searches.run(&by, || job.times(&shared, query.overdue_after)).await?);
     }
-    let mut page = JobPage::new(bodies, copied.len() > limit);
-    page.counts = counts;
-    shared.pager.page(&by, || Ok(response::ok(&page))).await
+    // The bodies are made last, because many requests may wait for their turns.
+    let make = || {
+        let bodies = copied.iter().zip(times).map(|(job, times)| job.body(times));
+        let mut page = JobPage::new(bodies.collect(), copied.len() > limit);
+        page.counts = counts;
+        Ok(response::ok(&page))
+    };
+    shared.pager.page(&by, make).await
 }
 
-/// The jobs with the query's prefix that are in the state `wanted`, and the counts of all states. The limit on job
-/// records bounds this work.
+/// The first `count_max` jobs of the query that are in the state `wanted`, and the counts of all states among the jobs
+/// with its prefix. The limit on job records bounds this work. It copies a few jobs at a time, to keep its memory small.
 async fn in_state<N: Locks>(
     shared: &Shared<N>,
     by: &Caller,
     query: &JobsQuery,
     wanted: JobState,
+    count_max: usize,
 ) -> Result<(Vec<CopiedJob>, JobCounts), Refused> {
-    let copy = |table: &Table| -> Vec<_> {
-        table.jobs().list(&query.page.prefix, "").map(|job| CopiedJob::of(table, Arc::clone(job))).collect()
-    };
-    let jobs = shared.searches.run(by, || shared.node.read_now(copy)).await??;
-    let (mut states, now) = (Vec::with_capacity(jobs.len()), shared.node.cluster_time());
-    for some in jobs.chunks(STATES_PER_TURN) {
-        let state = |job: &CopiedJob| job.state(job.overdue_at(shared, query.overdue_after), now);
-        shared.searches.run(by, || states.extend(some.iter().map(state))).await?;
+    let (mut found, mut counts, now) = (Vec::new(), JobCounts::default(), shared.node.cluster_time());
+    let (mut search, mut next_after) = (NameSearch::new(&query.options.contains), Some(String::new()));
+    while let Some(after) = next_after.take() {
+        let copy = |table: &Table| -> Vec<_> {
+            let some = table.jobs().list(&query.page.prefix, &after).take(STATES_PER_TURN);
+            some.map(|job| CopiedJob::of(table, Arc::clone(job))).collect()
+        };
+        let judge = |some: Vec<CopiedJob>| {
+            next_after = some.get(STATES_PER_TURN - 1).map(|last| last.record.lock.name().to_owned());
+            for job in some {
+                let (name, state) =
+                    (job.record.lock.name(), job.state(job.overdue_at(shared, query.overdue_after), now));
+                counts.extend([state]);
+                if state == wanted && found.len() < count_max && *name > *query.page.after && search.matches(name) {
+                    found.push(job);
+                }
+            }
+        };
+        shared.searches.run(by, || shared.node.read_now(copy).map(judge)).await??;
     }
-    let mut counts = JobCounts::default();
-    counts.extend(states.iter().copied());
-    Ok((jobs.into_iter().zip(states).filter_map(|(job, state)| (state == wanted).then_some(job)).collect(), counts))
+    Ok((found, counts))
 }
 
 impl CopiedJob {
@@ -165,9 +185,13 @@ impl CopiedJob {
         }
     }
 
-    fn body<N: Locks>(&self, shared: &Shared<N>, overdue_after: Option<Duration>) -> JobBody {
+    fn times<N: Locks>(&self, shared: &Shared<N>, overdue_after: Option<Duration>) -> Times {
         let now = shared.node.cluster_time();
         let next_period = Timetable::of(&self.record.schedule).and_then(|timetable| timetable.next_after(now));
-        JobBody::new(&self.record, self.is_running, next_period, self.overdue_at(shared, overdue_after), now)
+        Times { now, next_period, overdue_at: self.overdue_at(shared, overdue_after) }
+    }
+
+    fn body(&self, Times { now, next_period, overdue_at }: Times) -> JobBody {
+        JobBody::new(&self.record, self.is_running, next_period, overdue_at, now)
     }
 }
