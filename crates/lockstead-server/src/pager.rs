@@ -64,13 +64,23 @@ impl Pager {
         self.turn_to_list(by).await?.page(make)
     }
 
-    /// As [`Pager::page`], but `make` runs [on a blocking thread](Turn::on_thread).
+    /// As [`Pager::page`], but `make` runs on a blocking thread.
     pub(crate) async fn page_on_thread(
         &self,
         by: &Caller,
         make: impl FnOnce() -> Result<Response, Refused> + Send + 'static,
     ) -> Result<Response, Refused> {
         self.turn_to_list(by).await?.on_thread(|turn| turn.page(make)).await
+    }
+
+    /// As [`Pager::page_on_thread`], for the long responses that operators need. It is never refused, and is charged only
+    /// for its CPU time, so that a large backup doesn't hold up lists for seconds.
+    pub(crate) async fn dump(
+        &self,
+        by: &Caller,
+        make: impl FnOnce() -> Result<Response, Refused> + Send + 'static,
+    ) -> Result<Response, Refused> {
+        self.turn(by).await.on_thread(|turn| make().inspect(|_| turn.spend(0))).await
     }
 
     async fn turn_to_list(&self, by: &Caller) -> Result<Turn, ErrorBody> {
@@ -117,7 +127,7 @@ impl Pager {
 impl Turn {
     /// Runs `work` on a blocking thread, because it may take too long for a worker of the runtime. The turn lasts until
     /// the work has ended, even if this future is dropped.
-    pub(crate) async fn on_thread(
+    async fn on_thread(
         mut self,
         work: impl FnOnce(Self) -> Result<Response, Refused> + Send + 'static,
     ) -> Result<Response, Refused> {

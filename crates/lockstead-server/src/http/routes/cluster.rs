@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Extension;
 use axum::extract::{Request, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{Method, Uri};
@@ -12,8 +13,8 @@ use lockstead_api::{
     BACKUP_PATH, CLUSTER_PATH, ClusterAnswer, ErrorBody, ErrorCode, MemberVitals, SNAPSHOT_PATH, SnapshotAnswer,
     UnhealthyMember,
 };
-use lockstead_core::Level;
 use lockstead_core::level::ANNOUNCED_VERSION;
+use lockstead_core::{Caller, Level};
 use lockstead_raft::SnapshotError;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -132,9 +133,9 @@ async fn snapshot<N: Admin>(State(shared): State<Arc<Shared<N>>>, request: Reque
     }
 }
 
-async fn backup<N: Admin>(State(shared): State<Arc<Shared<N>>>, request: Request) -> HttpResult {
-    let bytes = shared.node.back_up_for(level_max(request.uri())?)?;
-    Ok(([(CONTENT_TYPE, OCTETS)], bytes).into_response())
+async fn backup<N: Admin>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
+    let (node, level_max) = (shared.node.clone(), level_max(request.uri())?);
+    shared.pager.dump(&by, move || Ok(([(CONTENT_TYPE, OCTETS)], node.back_up_for(level_max)?).into_response())).await
 }
 
 /// The highest level that the caller of a backup can read.

@@ -83,10 +83,15 @@ async fn whoami<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Ca
     Ok(response::ok(&caller))
 }
 
-async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, request: Request) -> HttpResult {
+async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
     refuse_query(request.uri())?;
-    let keys = shared.node.read(|table| table.keys().clone(), READ_TIME_MAX).await?;
-    Ok(response::ok(&KeysAnswer::new(&keys, shared.node.cluster_time())))
+    shared.node.read(|_| (), READ_TIME_MAX).await?;
+    let node = shared.node.clone();
+    let make = move || {
+        let keys = node.read_now(|table| table.keys().clone())?;
+        Ok(response::ok(&KeysAnswer::new(&keys, node.cluster_time())))
+    };
+    shared.pager.dump(&by, make).await
 }
 
 async fn change<N: Locks, B: DeserializeOwned>(
