@@ -48,6 +48,8 @@ pub(crate) struct Known {
     pub(crate) readiness: Result<(), NotReady>,
     pub(crate) table: Result<Table, SubmitError>,
     pub(crate) waits: Result<Waits, SubmitError>,
+    /// If it is set, the leader never says who waits, and each question is reported here.
+    pub(crate) unanswered_waits: Option<mpsc::UnboundedSender<()>>,
     pub(crate) view: ClusterAnswer,
     pub(crate) members: Result<MemberAnswer, MemberError>,
     pub(crate) members_asked: Vec<MemberRequest>,
@@ -64,6 +66,7 @@ impl FakeNode {
             readiness: Ok(()),
             table: Ok(Table::default()),
             waits: Err(SubmitError::NoLeader),
+            unanswered_waits: None,
             view: empty_view(),
             members: Err(MemberError::NoLeader),
             members_asked: Vec::new(),
@@ -117,6 +120,9 @@ impl Locks for FakeNode {
     }
 
     async fn waits(&self, shown_max: usize, _time_left: Duration) -> Result<Waits, SubmitError> {
+        if self.known.lock().unwrap().unanswered_waits.as_ref().is_some_and(|asked| asked.send(()).is_ok()) {
+            return std::future::pending().await;
+        }
         let mut waits = self.known.lock().unwrap().waits.clone()?;
         waits.shown.truncate(shown_max);
         Ok(waits)

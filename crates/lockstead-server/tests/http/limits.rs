@@ -96,3 +96,20 @@ async fn a_long_response_that_is_not_read_makes_room_for_another() {
     let read = slow.stream.read_to_end(&mut Vec::new()).await.unwrap();
     assert!(read < BYTES, "the node kept both responses");
 }
+
+#[tokio::test]
+async fn the_leader_is_asked_for_only_a_few_summaries_of_its_queues_at_a_time() {
+    let (server, (asked, mut questions)) = (Server::start(vec![]).await, tokio::sync::mpsc::unbounded_channel());
+    server.node.known.lock().unwrap().unanswered_waits = Some(asked);
+    let mut clients = Vec::new();
+    for _ in 0..4 {
+        let mut client = server.connect().await;
+        client.send("GET /v1/locks/waiting HTTP/1.1\r\nhost: localhost\r\n\r\n").await;
+        questions.recv().await;
+        clients.push(client);
+    }
+    tokio::select! {
+        refused = server.get("/v1/locks/waiting") => assert_eq!(refused.code(), "overloaded"),
+        _ = questions.recv() => panic!("the leader was asked once more"),
+    }
+}

@@ -18,6 +18,8 @@ use lockstead_core::{
     Acquire, Caller, Get, Hold, HolderView, LockKey, LockView, MayRead, Op, Record, Table, Target, Unshown,
 };
 use serde_json::json;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout_at};
 
 use crate::gate::AuditObject;
 use crate::http::access::Need;
@@ -36,6 +38,9 @@ pub(super) const EXAMPLE_TOKEN: &str = "5b0c3f2a9d184e6fb7c05d21e8a94c63";
 const SKIPPED_BYTES_MAX: usize = 1 << 20;
 /// The cost of looking at a name, whatever its length is.
 const SKIP_OVERHEAD_BYTES: usize = 32;
+/// A node asks the leader for this many summaries of the queues at a time. The leader sorts all queues for each, and
+/// decides nothing meanwhile.
+const SUMMARIES_MAX: usize = 4;
 
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let about = "Take a lock: alone, shared, as a semaphore, several at once, or any one of a pool. It stays yours until you release it, or until its TTL runs out without a renewal.";
@@ -151,20 +156,21 @@ fn add_reads<N: Node>(routes: &mut Routes<N>) {
         .needs_parameter("query", "fence", "The fencing token that the caller sent.", &fence)
         .responds::<CheckAnswer>(&json!({"current": true}))
         .fails_with(&[ErrorCode::InvalidName]);
+    let permits = Arc::new(Semaphore::new(SUMMARIES_MAX));
     routes
         .add(
             Need::ReadCluster,
             Method::GET,
             WAITING_PATH,
             "Show which locks are waited for, and for how long.",
-            get_route(waiting::<N>),
+            get_route(move |shared, request| waiting::<N>(permits, shared, request)),
         )
         .takes_parameter("query", "limit", "The most locks shown.", &limit)
         .responds::<WaitingAnswer>(&json!({
             "waiting": 20, "locks_waited_for": 1, "longest_wait_ms": 240_000,
             "locks": [{"name": "jobs/nightly", "waiting": 20, "longest_wait_ms": 240_000}],
         }))
-        .fails_with(&[]);
+        .fails_with(&[ErrorCode::Overloaded]);
 }
 
 async fn acquire<N: Locks>(
@@ -288,9 +294,18 @@ async fn check<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Cal
     Ok(response::ok(&CheckAnswer { current }))
 }
 
-async fn waiting<N: Locks>(State(shared): State<Arc<Shared<N>>>, request: Request) -> HttpResult {
+async fn waiting<N: Locks>(
+    permits: Arc<Semaphore>,
+    State(shared): State<Arc<Shared<N>>>,
+    request: Request,
+) -> HttpResult {
     let query = WaitingQuery::parse(request.uri().query().unwrap_or_default())?;
-    let waits = shared.node.waits(query.limit, READ_TIME_MAX).await?;
+    let deadline = Instant::now() + READ_TIME_MAX;
+    let Ok(_permit) = timeout_at(deadline, permits.acquire()).await else {
+        let message = "too many clients ask this node for the waiters: try another node, or try later";
+        return Err(ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000).into());
+    };
+    let waits = shared.node.waits(query.limit, deadline.saturating_duration_since(Instant::now())).await?;
     Ok(response::ok(&WaitingAnswer::from(waits)))
 }
 
