@@ -27,7 +27,7 @@ const PAGE_LOCKS: usize = 500;
 /// A page also ends once matching its keys may take this many steps, which is about 2 ms.
 const PAGE_STEPS: usize = 1 << 20;
 /// The most keys of a reply.
-const KEYS_MAX: usize = 10_000;
+pub(super) const KEYS_MAX: usize = 10_000;
 const PATTERN_BYTES_MAX: usize = 256;
 
 /// The keys that `KEYS` or `SCAN` asks for.
@@ -207,6 +207,3 @@ impl<'a, N: Locks> Pages<'a, N> {
         (page, None)
     }
 }
-
-#[cfg(test)]
-mod tests;

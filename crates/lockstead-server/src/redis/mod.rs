@@ -14,6 +14,8 @@
 //! | `budgets.rs` | the limits that all connections share |
 //! | `failure.rs`, `refusal_log.rs` | errors |
 
+#[cfg(test)]
+mod budget_tests;
 mod budgets;
 mod changes;
 mod channels;

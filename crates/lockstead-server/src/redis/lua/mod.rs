@@ -43,12 +43,16 @@ pub(super) const SIGNAL_PREFIX: &[u8] = b"lock-signal:";
 pub(super) struct Budget {
     memory_bytes: usize,
     cpu_time: Duration,
+    /// A longer reply or error counts as too much memory, because it may have to wait for the scripts before it.
+    reply_bytes: usize,
 }
 
 impl Budget {
     /// Ten times what the scripts of lock libraries take.
-    pub(super) const SMALL: Self = Self { memory_bytes: 128 * 1_024, cpu_time: Duration::from_millis(1) };
-    pub(super) const FULL: Self = Self { memory_bytes: 1 << 20, cpu_time: Duration::from_millis(20) };
+    pub(super) const SMALL: Self =
+        Self { memory_bytes: 128 * 1_024, cpu_time: Duration::from_millis(1), reply_bytes: 8 * 1_024 };
+    pub(super) const FULL: Self =
+        Self { memory_bytes: 1 << 20, cpu_time: Duration::from_millis(20), reply_bytes: usize::MAX };
 }
 
 /// The reason why a script ended without a reply. Its changes are undone.
@@ -119,7 +123,11 @@ pub(super) fn evaluate(invocation: &Invocation, draft: &mut Draft, budget: Budge
             from_lua(&script.set_environment(environment).call(())?, &mut { BYTES_MAX }, false).map_err(fail)
         })
     });
-    evaluated.map_err(|error| stopper.0.take().unwrap_or_else(|| stop_of(&error)))
+    match evaluated.map_err(|error| stopper.0.take().unwrap_or_else(|| stop_of(&error))) {
+        Ok(reply) if reply.bytes() > budget.reply_bytes => Err(Stop::OutOfMemory),
+        Err(Stop::Failed(Failure::FromScript(text))) if text.len() > budget.reply_bytes => Err(Stop::OutOfMemory),
+        result => result,
+    }
 }
 
 fn environment(lua: &Lua, call: Function, pcall: Function) -> mlua::Result<Table> {

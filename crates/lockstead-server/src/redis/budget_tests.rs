@@ -1,18 +1,32 @@
-//! The work of listings, counted in reads of the table.
+//! The limits on the work of listings, subscriptions and scripts.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use futures::future::join_all;
-use lockstead_core::{Batch, Extent, Keys, LeaseTime, LockName, Mode, Op, Record, Token, Ttl, Via, Waits, WallTime};
+use lockstead_core::{
+    Batch, Caller, Extent, Fence, Hold, Keys, LeaseTime, LockKey, LockName, Metadata, Mode, Op, Record, Table, Token,
+    Ttl, Via, Waits, WallTime,
+};
 use lockstead_raft::SubmitError;
 use tokio::time::Instant;
 
-use super::*;
+use super::budgets::{Budgets, LISTINGS_MAX};
+use super::command::Command;
+use super::draft::Draft;
+use super::failure::Failure;
+use super::key::Ttls;
+use super::listing::{KEYS_MAX, Pages, Search};
+use super::lua::{self, Budget};
+use super::resp::Reply;
+use super::scripts::{Invocation, Scripts};
+use super::subscriptions::Subscriptions;
 use crate::config::ServerConfig;
-use crate::redis::budgets::LISTINGS_MAX;
+use crate::gate::Gate;
+use crate::node::Locks;
 
 /// A table of Redis keys that counts its reads.
 #[derive(Clone)]
@@ -133,4 +147,29 @@ async fn a_listing_is_turned_away_while_too_many_run() {
     assert_eq!(refusal.to_string(), "TRYAGAIN too many clients list keys at this node");
     drop(running);
     assert_eq!(node.run(&budgets, Search::of_keys(b"*")).await, Ok(Reply::Array(Vec::new())));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_subscription_reads_its_changes_only_in_its_turn() {
+    let (node, budgets, by) = (CountingNode::with(std::iter::empty()), Budgets::new(), Caller::Trusted);
+    let (gate, mut subscriptions) = (Gate::new(node.clone(), &ServerConfig::default()), Subscriptions::default());
+    subscriptions.add((&node, &gate), &by, 0, &Command::new(vec!["subscribe".into(), "jobs-channel".into()])).unwrap();
+    let turn = budgets.messages.turn(&Caller::Admin).await;
+    assert_eq!(subscriptions.messages(&node, &budgets.messages, &by).now_or_never(), None);
+    drop(turn);
+    assert_eq!(subscriptions.messages(&node, &budgets.messages, &by).await, Some(Vec::new()));
+}
+
+#[test]
+fn a_script_needs_the_full_budget_for_a_long_reply_or_error() {
+    let scripts = Scripts::start().unwrap();
+    for source in ["return {ARGV[1], ARGV[1]}", "error({err = ARGV[1] .. ARGV[1]})"] {
+        let script = scripts.load(source.as_bytes()).unwrap().0;
+        let invocation = Invocation { script, keys: Vec::new(), arguments: vec![vec![b'x'; 5_000]] };
+        let mut draft = Draft::new(Ttls { max_ms: 0, default_ms: None }, Metadata::default(), WallTime(0));
+        let is_over = [Budget::SMALL, Budget::FULL].map(|budget| {
+            matches!(lua::evaluate(&invocation, &mut draft, budget), Err(lua::Stop::OutOfMemory | lua::Stop::OutOfTime))
+        });
+        assert_eq!(is_over, [true, false], "{source}");
+    }
 }
