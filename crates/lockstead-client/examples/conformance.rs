@@ -126,6 +126,7 @@ async fn carry_out(client: &Client, guards: &mut Guards, request: Request) -> Re
             json!({})
         }
         "lock_many" | "held_many" | "unlock_many" => many(client, guards, request).await?,
+        "burst" => burst(client, &request).await,
         "nest" => {
             let [outer, inner] = [request.outer, request.inner].map(|options| {
                 lock_of(client, &Request { name: request.name.clone(), ..*options.unwrap_or_default() })
@@ -261,6 +262,21 @@ async fn many(client: &Client, guards: &mut Guards, mut request: Request) -> Res
         }
     }
     Ok(json!({}))
+}
+
+/// Starts all its callers at once. Each takes a lock of its own, and releases it.
+async fn burst(client: &Client, request: &Request) -> Value {
+    let prefix = request.prefix.as_deref().unwrap_or_default();
+    let callers = (0..request.count).map(|number| {
+        let lock = lock_of(client, &Request { name: format!("{prefix}{number}"), ..request.clone() });
+        async move { Ok::<_, Failure>(lock.acquire().await?.release().await?) }
+    });
+    let results = join_all(callers.collect::<Vec<_>>()).await;
+    let is_unsent = |Failure(failure): &&Failure| {
+        failure["error"] == "unavailable" && failure["message"].to_string().contains("nothing was sent")
+    };
+    let unsent = results.iter().filter_map(|result| result.as_ref().err()).filter(is_unsent).count();
+    json!({"done": results.iter().flatten().count(), "unsent": unsent})
 }
 
 fn key_of(request: &Request) -> String {

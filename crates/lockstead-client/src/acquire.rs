@@ -6,11 +6,14 @@
 //!
 //! A try in a batch can't be taken back by closing its connection, so the client listens for its answer even after the
 //! call. It can release that grant only if nobody else can get it: acquires with an owner or a caller's request id go alone.
+//!
+//! An acquire needs a place from the client's admission. The withdrawal of a dropped call keeps that place, so callers
+//! that give up on a slow cluster can't multiply the work either.
 
 use std::collections::HashMap;
 use std::future::{Future, pending};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
@@ -21,6 +24,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
+use crate::admission::{Ticket, TurnedAway};
 use crate::batch_reply::{BatchReply, Kind, LateAnswers};
 use crate::client::{Client, post, read, refused, with_code};
 use crate::endpoint::Endpoint;
@@ -32,7 +36,7 @@ use crate::random;
 use crate::request::{Acquire, Wait};
 use crate::terms::AcquireTerms;
 use crate::transport::Plan;
-use crate::tries::{Copies, Decided};
+use crate::tries::{Copies, Decided, Tries};
 
 /// How often a refusal is checked again because another copy of the request may have got the lock.
 const RECHECKS_MAX: u32 = 2;
@@ -58,11 +62,12 @@ struct Pending<'a> {
     terms: &'a AcquireTerms,
     request_id: &'a str,
     unseen: Unseen,
+    ticket: Arc<Ticket>,
     runtime: Handle,
     may_be_granted: AtomicBool,
     /// A node has refused the rule of this host's zone, because it is too old for it.
     omits_zone_rule: AtomicBool,
-    /// `None` if the request goes alone.
+    /// `None` if even a request without a wait goes alone.
     late: Option<LateAnswers>,
 }
 
@@ -111,7 +116,7 @@ impl Client {
         given_up: impl Future<Output = ()>,
     ) -> Result<Option<Reply<AcquireOutcome>>, CallError> {
         let request_id = request.request_id.clone().map_or_else(random::request_id, Ok)?;
-        let pending = Pending::new(self, request, terms, &request_id, unseen);
+        let pending = Pending::new(self, request, terms, &request_id, unseen, self.shared.admission.ticket().into());
         tokio::select! {
             biased;
             reply = pending.send() => return reply.map(Some),
@@ -138,9 +143,9 @@ impl<'a> Pending<'a> {
         terms: &'a AcquireTerms,
         request_id: &'a str,
         unseen: Unseen,
+        ticket: Arc<Ticket>,
     ) -> Self {
-        let is_private = unseen == Unseen::IsReleased && request.owner.is_none() && request.request_id.is_none();
-        let late = (is_private && request.wait.length() == Some(Duration::ZERO)).then(LateAnswers::default);
+        let late = (request.owner.is_none() && request.request_id.is_none()).then(LateAnswers::default);
         let (runtime, may_be_granted) = (Handle::current(), false.into());
         Self {
             client,
@@ -148,6 +153,7 @@ impl<'a> Pending<'a> {
             terms,
             request_id,
             unseen,
+            ticket,
             runtime,
             may_be_granted,
             omits_zone_rule: false.into(),
@@ -163,7 +169,11 @@ impl<'a> Pending<'a> {
                 self.client.shared.withdrawals.until_over(self.lowest_name()).await;
                 repeatable.until_released().await;
             }
-            let reply = self.send_in_turns().await;
+            // The time in the queue counts towards the wait.
+            let tries = self.tries();
+            let turned_away = |TurnedAway| CallError::turned_away(self.client.router.last_failure());
+            self.ticket.until_admitted(tries.deadline()).await.map_err(turned_away)?;
+            let reply = self.send_with_heartbeats(tries).await;
             match &reply {
                 Ok(Reply { outcome: AcquireOutcome::Granted(granted), .. }) => {
                     self.release_late(Some(granted.answer.fence));
@@ -179,15 +189,27 @@ impl<'a> Pending<'a> {
         })
     }
 
-    /// Requests of at most 50 s of waiting each, until the whole wait is over.
-    async fn send_in_turns(&self) -> Result<Reply<AcquireOutcome>, CallError> {
+    fn tries(&self) -> Tries<'a> {
+        self.client.tries_for(Copies::Many, self.request.wait.length())
+    }
+
+    async fn send_with_heartbeats(&self, tries: Tries<'_>) -> Result<Reply<AcquireOutcome>, CallError> {
+        tokio::select! {
+            biased;
+            reply = self.send_in_turns(tries) => reply,
+            never = self.ticket.send_heartbeats() => match never {},
+        }
+    }
+
+    /// Requests of at most 50 s of waiting each, until the whole wait is over. A busy client first tries without a wait,
+    /// so that a free lock needs no connection of its own.
+    async fn send_in_turns(&self, mut tries: Tries<'_>) -> Result<Reply<AcquireOutcome>, CallError> {
         let (request, mut rechecks, mut behind) = (self.request, 0, Vec::new());
-        let length = request.wait.length();
-        let copies = if length == Some(Duration::ZERO) { Copies::Many } else { Copies::One };
-        let mut tries = self.client.tries_for(copies, length);
+        let mut wait = if self.ticket.is_busy { Wait::No } else { request.wait };
         loop {
             let asked_at = tries.elapsed();
-            let decided = tries.until_decided(|waited| self.plan(waited)).await?;
+            tries.set_copies(if wait.next(asked_at).ask.is_zero() { Copies::Many } else { Copies::One });
+            let decided = tries.until_decided(|waited| self.plan(wait, waited)).await?;
             let reply = match reply(&decided, self.request_id) {
                 Err(error) if error.newer_code() == Some(NewerCode::ClockAhead) => {
                     self.client.router.failed(&decided.endpoint);
@@ -204,12 +226,18 @@ impl<'a> Pending<'a> {
                 }
                 reply => reply?,
             };
+            if !matches!(reply.outcome, AcquireOutcome::LimitExceeded { .. }) {
+                self.ticket.note_answer();
+            }
+            let has_wait_ahead = wait != request.wait && !request.wait.next(asked_at).ask.is_zero();
+            wait = request.wait;
             let goes_on = match &reply.outcome {
                 AcquireOutcome::Granted(granted) => {
                     self.may_be_granted.store(false, Ordering::Relaxed);
                     self.release_others(&decided, granted);
                     return Ok(reply);
                 }
+                AcquireOutcome::Held(held) if has_wait_ahead && !held.is_done && tries.have_time() => true,
                 // The copy may have got the lock since. Asked again, it is there, or the copy is closed by then.
                 _ if decided.left_copy => {
                     rechecks += 1;
@@ -241,12 +269,16 @@ impl<'a> Pending<'a> {
         }
     }
 
-    fn plan(&self, waited: Duration) -> Plan {
+    fn plan(&self, wait: Wait, waited: Duration) -> Plan {
+        let wait = wait.next(waited).ask;
+        if !wait.is_zero() {
+            self.ticket.begin_wait();
+        }
         self.may_be_granted.store(true, Ordering::Relaxed);
-        let mut body = self.terms.add_to(self.request.body(self.request_id, waited).into());
+        let mut body = self.terms.add_to(self.request.body(self.request_id, wait, waited).into());
         body.zone_rule.take_if(|_| self.omits_zone_rule.load(Ordering::Relaxed));
         let call = post::<AcquireAnswer>(ACQUIRE_PATH, &body);
-        Plan { call, wait: self.request.wait.next(waited).ask, kind: self.late.clone().map(Kind::Acquire) }
+        Plan { call, wait, kind: self.late.clone().filter(|_| wait.is_zero()).map(Kind::Acquire) }
     }
 
     /// A copy gets a grant of its own if the first one was over when it arrived.
@@ -292,9 +324,12 @@ impl<'a> Pending<'a> {
         let (client, request_id, running) =
             (self.client.clone(), self.request_id.to_owned(), self.announce_withdrawal());
         let (request, terms) = (Acquire { wait: Wait::No, ..self.request.clone() }, self.terms.clone());
+        let ticket = Arc::clone(&self.ticket);
         Some(self.runtime.spawn(async move {
-            let found = Pending::new(&client, &request, &terms, &request_id, Unseen::IsKept).send_in_turns().await;
+            let search = Pending::new(&client, &request, &terms, &request_id, Unseen::IsKept, ticket);
+            let found = search.send_with_heartbeats(search.tries()).await;
             if let Ok(Reply { outcome: AcquireOutcome::Granted(granted), .. }) = found {
+                search.release_late(Some(granted.answer.fence));
                 client.give_back(&granted.answer, Repeatable::of(&request, &terms)).await;
             }
             drop(running);

@@ -27,6 +27,11 @@ impl Backoff {
     }
 }
 
+/// A pause that a node has asked for, lengthened by a random part of up to a half.
+pub(crate) fn at_least(pause: Duration) -> Duration {
+    pause + pause * u32::from(random::byte()) / 512
+}
+
 fn jittered(pause: Duration, random: u8) -> Duration {
     pause.saturating_sub(pause * u32::from(random) / 512)
 }

@@ -1,8 +1,8 @@
-//! The types that pass between a try and the batch that carries it.
+//! The types that pass between a try and the lane or batch that carries it.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use crate::exchange::{Response, SendError};
 
@@ -14,13 +14,15 @@ pub(crate) enum Kind {
     Release,
 }
 
-/// The result of a batch for one of its tries.
+/// The result of a lane or a batch for one of its tries.
 #[derive(Clone, Debug)]
 pub(crate) enum BatchReply {
     Response(Response),
     Failed(SendError),
     /// Nothing was changed, and the try has to be sent as a request of its own.
     SendAlone,
+    /// The same, as one of the lane's open requests. The try signals if the node serves it, and drops this at its end.
+    Turn(watch::Sender<()>),
 }
 
 /// The replies to acquires that were dropped while their batches went on. The call reads them later, to release grants
@@ -29,6 +31,10 @@ pub(crate) enum BatchReply {
 pub(crate) struct LateAnswers(Arc<Mutex<Vec<oneshot::Receiver<BatchReply>>>>);
 
 impl Kind {
+    pub(crate) fn is_renewal(&self) -> bool {
+        matches!(self, Self::Renew)
+    }
+
     pub(crate) fn name(&self) -> &'static str {
         match self {
             Self::Acquire(_) => "acquire",

@@ -18,14 +18,15 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use crate::acquire::Withdrawals;
+use crate::admission::Admission;
 use crate::batch_reply::Kind;
-use crate::batches::Batches;
 use crate::credentials::Credentials;
 use crate::directory_of;
 use crate::endpoint::{Endpoint, EndpointError};
 use crate::error::{CallError, Refusal};
 use crate::exchange::{Call, Connection, Exchange, Response, SendError, Sending};
 use crate::hold::Turns;
+use crate::lanes::Lanes;
 use crate::lease::Lease;
 use crate::outcome::{ReleaseOutcome, RenewOutcome, Renewed, Reply};
 use crate::process::Freeing;
@@ -65,7 +66,8 @@ impl Default for ClientConfig {
 /// drop is released.
 ///
 /// Renewals, releases and acquires without a wait share a request if they are made at the same time. So one client for all
-/// tasks is much faster than one for each. No call is delayed to fill a batch.
+/// tasks is much faster than one for each. No call is delayed to fill a batch. If the cluster can't keep up, new
+/// acquires queue in the client, in order.
 ///
 /// A clone is cheap, and shares connections and what was learnt about the cluster.
 #[derive(Clone, Debug)]
@@ -81,7 +83,8 @@ pub struct Client {
 /// What the clones of a client have in common, beside connections and routes.
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
-    pub(crate) batches: Arc<Batches>,
+    pub(crate) admission: Arc<Admission>,
+    pub(crate) lanes: Arc<Lanes>,
     pub(crate) turns: Turns,
     pub(crate) withdrawals: Withdrawals,
     /// The longest keep that the cluster has allowed.
@@ -300,7 +303,7 @@ impl Client {
     }
 
     fn transport(&self) -> Transport<'_> {
-        Transport { exchange: &self.exchange, router: &self.router, batches: &self.shared.batches }
+        Transport { exchange: &self.exchange, router: &self.router, lanes: &self.shared.lanes }
     }
 }
 

@@ -62,7 +62,8 @@ pub enum CallError {
         last: String,
     },
     /// The request was not served in time, usually because there is no leader with a quorum. `last` says what was seen:
-    /// a node may also be overloaded, and a read may have got no response at all. Nothing was changed: call again later.
+    /// a node may also be overloaded, the client may have held an acquire back, and a read may have got no response at all.
+    /// Nothing was changed: call again later.
     #[error("the request was not served in time, and nothing was changed: {last}")]
     NoQuorum {
         /// What the last try met at each node.
@@ -124,6 +125,16 @@ impl CallError {
     /// The runtime ended before a task of this client did.
     pub(crate) fn shut_down() -> Self {
         Self::OutcomeUnknown { request_id: None, last: "the runtime is shutting down".to_owned() }
+    }
+
+    /// An acquire got no place in time. `trouble` is what went wrong last.
+    pub(crate) fn turned_away(trouble: Option<String>) -> Self {
+        let trouble = trouble.map(|trouble| format!(" ({trouble})")).unwrap_or_default();
+        let last = format!(
+            "nothing was sent, because the cluster is overloaded or down: it has not kept up with the earlier acquires \
+             of this client{trouble}"
+        );
+        Self::NoQuorum { last }
     }
 
     /// A request that is not sent because its options don't go together, refused as a node would refuse it.

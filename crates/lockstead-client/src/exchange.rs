@@ -15,7 +15,7 @@ use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilde
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::{CaptureConnection, HttpConnector, capture_connection};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use lockstead_api::{CLUSTER_HEADER, LEADER_HEADER};
+use lockstead_api::{CLUSTER_HEADER, LEADER_HEADER, REQUEST_GRACE_MS};
 use lockstead_core::units::in_words;
 use rustls::{AlertDescription, CertificateError, RootCertStore};
 use socket2::SockRef;
@@ -32,11 +32,14 @@ use crate::request::unsigned_ms;
 
 /// The addresses of one host name share this time, so a dead one does not keep a client from the next.
 pub(crate) const CONNECT: Duration = Duration::from_secs(6);
+/// How long after the end of its wait a request may be unanswered: the node's own limit and a second for the way. Cut
+/// earlier, a node that would have said that nothing was changed leaves an unknown outcome.
+pub(crate) const ANSWER_GRACE: Duration = Duration::from_millis(REQUEST_GRACE_MS + 1_000);
 const IDLE: Duration = Duration::from_secs(15);
 const IDLE_PER_NODE_MAX: usize = 64;
 const ANSWER_BYTES_MAX: usize = 32 << 20;
 /// A timer that fires this late shows that the runtime was blocked.
-const LATE: Duration = Duration::from_millis(100);
+pub(crate) const LATE: Duration = Duration::from_millis(100);
 /// How often a try gets more time for that reason, and how much.
 const EXTENSIONS_MAX: usize = 3;
 const EXTENSION: Duration = Duration::from_millis(500);
@@ -112,7 +115,11 @@ impl Sending {
     }
 
     pub(crate) fn timed_out(&self) -> SendError {
-        let time = in_words(unsigned_ms(self.time_max));
+        self.timed_out_after(self.time_max)
+    }
+
+    pub(crate) fn timed_out_after(&self, time: Duration) -> SendError {
+        let time = in_words(unsigned_ms(time));
         if self.has_connected() {
             SendError::NoAnswer(format!("no answer within {time}"))
         } else {

@@ -19,6 +19,8 @@ pub(crate) enum Failure {
     NotSent(String),
     /// The node has no leader, is catching up or is overloaded. Nothing was changed.
     NoQuorum(String),
+    /// The same, and the node is to be left alone for this long.
+    Overloaded(String, Duration),
     /// The request may or may not have taken effect.
     Unknown(String),
     /// The response is not a node's. It may be a proxy's, so the request may have taken effect.
@@ -49,6 +51,7 @@ impl Failure {
         match self {
             Self::NotSent(why)
             | Self::NoQuorum(why)
+            | Self::Overloaded(why, _)
             | Self::Unknown(why)
             | Self::NotANode(why)
             | Self::Misconfigured(why) => why,
@@ -94,7 +97,7 @@ impl Failures {
 
     pub(crate) fn note(&mut self, router: &Router, endpoint: &Endpoint, failure: Failure) {
         self.since.get_or_insert_with(Instant::now);
-        self.quorum_missed |= matches!(failure, Failure::NoQuorum(_));
+        self.quorum_missed |= matches!(failure, Failure::NoQuorum(_) | Failure::Overloaded(..));
         self.outcome_unknown |= matches!(failure, Failure::Unknown(_));
         self.met_non_node |= matches!(failure, Failure::NotANode(_));
         self.set_last(router, endpoint, failure);

@@ -128,6 +128,9 @@
 //! no quorum, or is silent for a second, the client also tries the next one, until the call's time is over. It retries
 //! after a proxy's error too.
 //!
+//! If the cluster can't keep up, the client holds new acquires back, and sends them in order. A caller that is still held
+//! back shortly before its time is over gets [`CallError::NoQuorum`], which then says "nothing was sent".
+//!
 //! It logs through `tracing`: retries at the level debug, failing renewals and lost locks as warnings.
 //!
 //! # Invariants
@@ -146,6 +149,7 @@ mod client;
 mod lock;
 
 mod acquire;
+mod admission;
 mod backoff;
 mod batch_reply;
 mod batches;
@@ -164,7 +168,9 @@ mod hold;
 mod jobs;
 mod keep;
 mod keys;
+mod lanes;
 mod lease;
+mod limit;
 mod members;
 mod not_acquired;
 mod operate;

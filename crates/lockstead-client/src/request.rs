@@ -111,12 +111,12 @@ pub(crate) struct NextWait {
 }
 
 impl Acquire {
-    /// The body of a try after `waited`.
-    pub(crate) fn body(&self, request_id: &str, waited: Duration) -> AcquireBody {
+    /// The body of a try that begins after `waited`, and waits for `wait` at the node.
+    pub(crate) fn body(&self, request_id: &str, wait: Duration, waited: Duration) -> AcquireBody {
         AcquireBody {
             name: self.name.clone(),
             ttl_ms: self.ttl.map(whole_ms),
-            wait_ms: Some(unsigned_ms(self.wait.next(waited).ask)),
+            wait_ms: Some(unsigned_ms(wait)),
             owner: self.owner.clone(),
             request_id: Some(request_id.into()),
             queued_ms: Some(unsigned_ms(waited)).filter(|ms| *ms > 0),
@@ -170,7 +170,8 @@ mod tests {
 
     #[test]
     fn an_owner_is_never_made_up() {
-        let body = Acquire { name: "l".into(), ..Acquire::default() }.body("0123456789abcdef", Duration::ZERO);
+        let body =
+            Acquire { name: "l".into(), ..Acquire::default() }.body("0123456789abcdef", Duration::ZERO, Duration::ZERO);
         assert_eq!((body.owner, body.queued_ms, body.ttl_ms), (None, None, None));
     }
 }

@@ -64,6 +64,10 @@ struct Hint {
 struct Health {
     failed_at: Option<Instant>,
     batch_failed_at: Option<Instant>,
+    batch_answered_at: Option<Instant>,
+    /// A batch of acquires and releases has been silent, and none was answered since it was sent.
+    has_silent_batches: bool,
+    renewal_batch_lost_at: Option<Instant>,
     round_trip: Duration,
 }
 
@@ -164,13 +168,47 @@ impl Router {
 
     /// Takes in that a batch has failed as a whole.
     pub(crate) fn batch_failed(&self, endpoint: &Endpoint) {
-        if let Some(health) = self.state().health_mut(endpoint) {
-            health.batch_failed_at = Some(Instant::now());
-        }
+        self.note(endpoint, |health| {
+            (health.batch_failed_at, health.has_silent_batches) = (Some(Instant::now()), false);
+        });
+    }
+
+    /// Records that a batch of renewals was closed without a response.
+    pub(crate) fn renewal_batch_lost(&self, endpoint: &Endpoint) {
+        self.note(endpoint, |health| health.renewal_batch_lost_at = Some(Instant::now()));
+    }
+
+    pub(crate) fn batch_answered(&self, endpoint: &Endpoint) {
+        self.note(endpoint, |health| {
+            (health.batch_answered_at, health.has_silent_batches) = (Some(Instant::now()), false);
+        });
+    }
+
+    /// Records that a batch of acquires and releases has had no response since it was `sent`.
+    pub(crate) fn batch_is_silent(&self, endpoint: &Endpoint, sent: Instant) {
+        self.note(endpoint, |health| health.has_silent_batches |= health.batch_answered_at < Some(sent));
+    }
+
+    /// Records that a single request was answered `at` this time. If batches are still silent, the link loses only those.
+    pub(crate) fn scout_answered(&self, endpoint: &Endpoint, at: Instant) {
+        self.note(endpoint, |health| {
+            if health.has_silent_batches && health.batch_answered_at < Some(at) {
+                (health.batch_failed_at, health.has_silent_batches) = (Some(Instant::now()), false);
+            }
+        });
+    }
+
+    pub(crate) fn has_silent_batches(&self, endpoint: &Endpoint) -> bool {
+        self.state().health(endpoint).has_silent_batches
     }
 
     pub(crate) fn takes_batches(&self, endpoint: &Endpoint) -> bool {
         self.state().health(endpoint).batch_failed_at.is_none_or(|at| at.elapsed() >= WITHOUT_BATCHES)
+    }
+
+    pub(crate) fn takes_renewal_batches(&self, endpoint: &Endpoint) -> bool {
+        let health = self.state().health(endpoint);
+        health.batch_failed_at.max(health.renewal_batch_lost_at).is_none_or(|at| at.elapsed() >= WITHOUT_BATCHES)
     }
 
     /// Takes in that a node has decided a call.
@@ -184,16 +222,14 @@ impl Router {
 
     /// Takes in how long a request took that did not wait at the node.
     pub(crate) fn learn_round_trip(&self, endpoint: &Endpoint, round_trip: Duration) {
-        if let Some(health) = self.state().health_mut(endpoint) {
-            health.round_trip = round_trip;
-        }
+        self.note(endpoint, |health| health.round_trip = round_trip);
     }
 
     pub(crate) fn round_trip(&self, endpoint: &Endpoint) -> Duration {
         self.state().health(endpoint).round_trip
     }
 
-    /// Remembers what went wrong, for guards that expire because of it.
+    /// Remembers what went wrong, for guards that expire and callers that are turned away because of it.
     pub(crate) fn set_last_failure(&self, failure: String) {
         self.state().last_failure = Some(failure);
     }
@@ -218,6 +254,12 @@ impl Router {
 
     pub(crate) fn is_given(&self, endpoint: &Endpoint) -> bool {
         self.endpoints.contains(endpoint)
+    }
+
+    fn note(&self, endpoint: &Endpoint, change: impl FnOnce(&mut Health)) {
+        if let Some(health) = self.state().health_mut(endpoint) {
+            change(health);
+        }
     }
 
     /// The state is whole between any two statements, so a poisoned lock is as good as any.

@@ -7,10 +7,10 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::batch_reply::{BatchReply, Kind};
-use crate::batches::Batches;
 use crate::endpoint::Endpoint;
-use crate::exchange::{Call, Connection, Exchange, Response, SendError, Sending};
+use crate::exchange::{ANSWER_GRACE, Call, Connection, Exchange, Response, SendError, Sending, within};
 use crate::failures::Failure;
+use crate::lanes::Lanes;
 use crate::protocol::Protocol;
 use crate::route::{HINT_CHECK, Router};
 use crate::verdict::failure_in;
@@ -30,7 +30,7 @@ pub(crate) const CLOSED: &str = "it closed the connection without a response";
 pub(crate) struct Transport<'a> {
     pub(crate) exchange: &'a Exchange,
     pub(crate) router: &'a Arc<Router>,
-    pub(crate) batches: &'a Arc<Batches>,
+    pub(crate) lanes: &'a Arc<Lanes>,
 }
 
 /// A request, and how long it waits at the node.
@@ -43,7 +43,12 @@ pub(crate) struct Plan {
 
 impl Transport<'_> {
     /// Sends a request, and returns the response if it decides the call.
-    pub(crate) async fn ask(self, endpoint: &Endpoint, plan: &Plan, sending: &Sending) -> Result<Response, Failure> {
+    pub(crate) async fn ask(
+        self,
+        endpoint: &Endpoint,
+        plan: &Plan,
+        sending: &Arc<Sending>,
+    ) -> Result<Response, Failure> {
         let (cluster, asked) = (self.router.cluster(), Instant::now());
         let response = match self.send(endpoint, plan, sending).await {
             Ok(response) => response,
@@ -62,21 +67,32 @@ impl Transport<'_> {
         Ok(response)
     }
 
-    /// Sends a request. It goes in a batch if other requests that could share one are in flight.
-    async fn send(self, endpoint: &Endpoint, plan: &Plan, sending: &Sending) -> Result<Response, SendError> {
-        let counted = plan.kind.as_ref().map(|kind| (kind, self.batches.count(kind)));
+    /// Sends a request. It goes through a lane if other requests that could share a batch are in flight.
+    async fn send(self, endpoint: &Endpoint, plan: &Plan, sending: &Arc<Sending>) -> Result<Response, SendError> {
+        let alone = || Box::pin(self.exchange.send(endpoint, &plan.call, self.router.cluster(), sending));
+        let counted = plan.kind.as_ref().map(|kind| (kind, self.lanes.count(kind)));
         if let Some((kind, under_way)) = &counted
             && under_way.has_others
-            && self.router.takes_batches(endpoint)
+            && (!kind.is_renewal() || self.router.takes_renewal_batches(endpoint))
         {
-            let slot = self.batches.join((self.exchange, self.router), endpoint, (kind, &plan.call.body), sending);
-            match slot.reply(sending).await {
+            let joined = Instant::now();
+            let slot = self.lanes.join((self.exchange, self.router), endpoint, (kind, &plan.call.body), sending);
+            match slot.reply().await {
                 BatchReply::Response(response) => return Ok(response),
                 BatchReply::Failed(error) => return Err(error),
                 BatchReply::SendAlone => {}
+                BatchReply::Turn(turn) => {
+                    let time_max = sending.time_max.saturating_sub(joined.elapsed()).min(ANSWER_GRACE);
+                    let timed_out = || sending.timed_out_after(sending.time_max.min(ANSWER_GRACE));
+                    let response = within(time_max, alone()).await.ok_or_else(timed_out)??;
+                    if !response.status.is_server_error() {
+                        turn.send_replace(());
+                    }
+                    return Ok(response);
+                }
             }
         }
-        Box::pin(self.exchange.send(endpoint, &plan.call, self.router.cluster(), sending)).await
+        alone().await
     }
 
     /// Asks for the cluster id before a request is sent, and returns whether the response had one. A response without
@@ -116,13 +132,10 @@ impl Transport<'_> {
     /// check is due.
     pub(crate) fn check_hint(self) {
         let Some(hint) = self.router.hint_to_check() else { return };
-        let (exchange, router, batches) = (self.exchange.without_key(), Arc::clone(self.router), Arc::default());
+        let (exchange, router, lanes) = (self.exchange.without_key(), Arc::clone(self.router), Arc::default());
         tokio::spawn(async move {
             let sending = Sending::new(Connection::Pooled, HINT_CHECK);
-            match (Transport { exchange: &exchange, router: &router, batches: &batches })
-                .is_alive(&hint, &sending)
-                .await
-            {
+            match (Transport { exchange: &exchange, router: &router, lanes: &lanes }).is_alive(&hint, &sending).await {
                 Ok(Response { status, cluster: Some(cluster), .. }) if status.is_success() => {
                     router.hint_belongs_to(&hint, &cluster);
                 }

@@ -10,7 +10,8 @@
 //!
 //! Invariants:
 //! 1. At most one first try for each node is open, and [`Pace::repeats_max`] repeats.
-//! 2. Only a repeat is closed to make room. So a slow node always has the call's whole time to answer.
+//! 2. Only a repeat is closed to make room. So a slow node has the call's whole time to answer, unless the try goes
+//!    through a lane, which has its own time limit.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -19,19 +20,15 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use lockstead_api::REQUEST_GRACE_MS;
 use tokio::time::{Instant, sleep_until};
 
-use crate::backoff::Backoff;
+use crate::backoff::{Backoff, at_least};
 use crate::endpoint::Endpoint;
 use crate::error::CallError;
-use crate::exchange::{Connection, Response, Sending};
+use crate::exchange::{ANSWER_GRACE, Connection, Response, Sending};
 use crate::failures::{Failure, Failures};
 use crate::transport::{Plan, Transport};
 
-/// How long after the end of its wait a request may be unanswered: the node's own limit and a second for the way. Cut
-/// earlier, a node that would have said that nothing was changed leaves an unknown outcome.
-const ANSWER_GRACE: Duration = Duration::from_millis(REQUEST_GRACE_MS + 1_000);
 /// After this time without an answer another node is asked. Longer than a change of leader takes.
 pub(crate) const SILENCE: Duration = Duration::from_secs(1);
 /// How many repeats of a call, and of a renewal, wait for their answers at once.
@@ -79,6 +76,8 @@ pub(crate) struct Tries<'a> {
     abandoned: u32,
     has_asked: bool,
     backoff: Backoff,
+    /// The overloaded nodes, and until when each is left alone.
+    left_alone: Vec<(Endpoint, Instant)>,
     failures: Failures,
 }
 
@@ -141,8 +140,19 @@ impl<'a> Tries<'a> {
             repeat_age_min: ANSWER_GRACE,
             answer_grace: if wait.is_some() { ANSWER_GRACE.min(timeout) } else { ANSWER_GRACE },
         };
-        let (backoff, failures) = (Backoff::new(), Failures::default());
-        Self { transport, copies, started, deadline, timeout, pace, abandoned: 0, has_asked: false, backoff, failures }
+        Self {
+            transport,
+            copies,
+            started,
+            deadline,
+            timeout,
+            pace,
+            abandoned: 0,
+            has_asked: false,
+            backoff: Backoff::new(),
+            left_alone: Vec::new(),
+            failures: Failures::default(),
+        }
     }
 
     /// Tries of a renewal, until `time_max` has passed. They don't slow down: after an outage a lock has little time
@@ -163,6 +173,16 @@ impl<'a> Tries<'a> {
     /// How long the call has lasted, in whole milliseconds: what is left of a wait is then whole, too.
     pub(crate) fn elapsed(&self) -> Duration {
         Duration::from_millis(u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX))
+    }
+
+    /// No try begins after this; `None` if the call never gives up.
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.deadline
+    }
+
+    /// Sets the copies of the next request, for a call that sends some requests with a wait and some without.
+    pub(crate) fn set_copies(&mut self, copies: Copies) {
+        self.copies = copies;
     }
 
     /// Whether another try may begin now.
@@ -218,13 +238,13 @@ impl<'a> Tries<'a> {
         if self.has_one_copy() && open.iter().any(|open| open.stage != Stage::Greeting) {
             return None;
         }
-        let endpoint = self.transport.router.pick(|endpoint| open.iter().all(|open| open.endpoint != *endpoint));
+        let endpoint = self.pick(open).or_else(|| self.first_to_recover(open));
         let Some(paused_until) = paused_until else {
-            return Some(Next { endpoint: endpoint?, connection: Connection::Pooled, at: Instant::now() });
+            return Some(self.next_at(endpoint?, Connection::Pooled, Instant::now()));
         };
         let youngest = open.iter().rfind(|open| !open.is_repeat());
         let at = youngest.map_or(paused_until, |youngest| paused_until.max(youngest.asked + self.pace.silence));
-        let first = endpoint.map(|endpoint| Next { endpoint, connection: Connection::Pooled, at });
+        let first = endpoint.map(|endpoint| self.next_at(endpoint, Connection::Pooled, at));
         let next = first.into_iter().chain(self.next_repeat(open, repeats_paused_until)).min_by_key(|next| next.at);
         next.filter(|next| self.is_in_time(next.at.max(Instant::now())))
     }
@@ -238,15 +258,37 @@ impl<'a> Tries<'a> {
         let last_asked = |endpoint: &&Endpoint| open.iter().rposition(|open| open.endpoint == **endpoint);
         // A hint that is silent has to pass its check again.
         let given = open.iter().map(|open| &open.endpoint).filter(|endpoint| self.transport.router.is_given(endpoint));
-        Some(Next { endpoint: given.min_by_key(last_asked)?.clone(), connection: Connection::New, at })
+        Some(self.next_at(given.min_by_key(last_asked)?.clone(), Connection::New, at))
+    }
+
+    /// A try `at` this time, or later if its node is left alone.
+    fn next_at(&self, endpoint: Endpoint, connection: Connection, at: Instant) -> Next {
+        let at = self.left_alone_until(&endpoint).map_or(at, |until| until.max(at));
+        Next { endpoint, connection, at }
+    }
+
+    /// The best node that has no open try, and is not left alone.
+    fn pick(&self, open: &[Open<'_>]) -> Option<Endpoint> {
+        self.transport.router.pick(|endpoint| is_free(endpoint, open) && self.left_alone_until(endpoint).is_none())
+    }
+
+    /// Of the nodes that are left alone and have no open try, the one that may be asked first.
+    fn first_to_recover(&self, open: &[Open<'_>]) -> Option<Endpoint> {
+        let free =
+            self.left_alone.iter().filter(|(node, _)| is_free(node, open) && self.transport.router.is_given(node));
+        free.min_by_key(|(_, until)| until).map(|(endpoint, _)| endpoint.clone())
+    }
+
+    fn left_alone_until(&self, endpoint: &Endpoint) -> Option<Instant> {
+        let until = self.left_alone.iter().find(|(node, _)| node == endpoint).map(|(_, until)| *until);
+        until.filter(|until| *until > Instant::now())
     }
 
     fn begin(&mut self, mut next: Next, open: &mut Vec<Open<'a>>, plan: impl Fn(Duration) -> Plan) {
         self.note_silence(open);
         self.transport.check_hint();
         // Other calls may have learnt more since this try was planned.
-        if let Some(endpoint) =
-            self.transport.router.pick(|endpoint| open.iter().all(|open| open.endpoint != *endpoint))
+        if let Some(endpoint) = self.pick(open)
             && (next.connection == Connection::Pooled || !self.failures.has_tried(&endpoint))
         {
             (next.endpoint, next.connection) = (endpoint, Connection::Pooled);
@@ -291,9 +333,9 @@ impl<'a> Tries<'a> {
     }
 
     fn request(&mut self, endpoint: Endpoint, connection: Connection, stage: Stage, mut plan: Plan) -> Open<'a> {
-        // Only a first try may go in a batch, so whatever goes wrong with batches costs a call one try at most.
+        // Only the first try of a renewal may go in a batch, so whatever goes wrong with batches costs it one try at most.
         if std::mem::replace(&mut self.has_asked, true) {
-            plan.kind = None;
+            plan.kind.take_if(|kind| kind.is_renewal());
         }
         let sending = Arc::new(Sending::new(connection, self.time_for(plan.wait)));
         let (transport, to, how) = (self.transport, endpoint.clone(), Arc::clone(&sending));
@@ -357,6 +399,10 @@ impl<'a> Tries<'a> {
         if asked.elapsed() >= SILENCE && matches!(failure, Failure::Unknown(_) | Failure::NotSent(_)) {
             self.abandoned = self.abandoned.saturating_add(1);
         }
+        if let Failure::Overloaded(_, pause) = failure {
+            self.left_alone.retain(|(node, _)| node != endpoint);
+            self.left_alone.push((endpoint.clone(), Instant::now() + at_least(pause)));
+        }
         router.failed(endpoint);
         self.failures.note(router, endpoint, failure);
         let is_hopeless = match self.copies {
@@ -398,6 +444,10 @@ impl Open<'_> {
     fn may_take_effect(&self) -> bool {
         self.stage != Stage::Greeting && self.sending.has_connected()
     }
+}
+
+fn is_free(endpoint: &Endpoint, open: &[Open<'_>]) -> bool {
+    open.iter().all(|open| open.endpoint != *endpoint)
 }
 
 /// Waits for the first try that ends, and takes it out.

@@ -1,12 +1,14 @@
 //! The verdict on a response. Only a node's own, whole answer decides a call.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use hyper::StatusCode;
-use lockstead_api::{ErrorBody, ErrorCode, NewerCode, Refusal};
+use lockstead_api::{ACQUIRE_PATH, ErrorBody, ErrorCode, NewerCode, Refusal};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::exchange::{Call, Response};
+use crate::exchange::{ANSWER_GRACE, Call, Response};
 use crate::failures::Failure;
 
 /// The most characters that a message quotes from a response that is not a node's.
@@ -34,6 +36,10 @@ pub(crate) fn failure_in(response: &Response, call: &Call, cluster: Option<&str>
     }
     let why = format!("{} ({})", error.message.replace(char::is_control, " "), error.code);
     Some(match error.code {
+        // Only acquires pause: a holder can't afford to.
+        ErrorCode::Overloaded if call.path == ACQUIRE_PATH => {
+            Failure::Overloaded(why, Duration::from_millis(error.retry_after_ms.unwrap_or(0)).min(ANSWER_GRACE))
+        }
         ErrorCode::NoLeader | ErrorCode::CatchingUp | ErrorCode::Overloaded => Failure::NoQuorum(why),
         ErrorCode::RequestTimeout => Failure::NotSent(why),
         _ => Failure::Unknown(why),

@@ -11,10 +11,10 @@ use tokio::sync::Notify;
 use crate::fake::{Asked, FakeNode, Step, error, say, until};
 use crate::{GRANT, HELD, acquire, client};
 
-const BATCH: &str = "/v1/locks/batch";
-const RELEASED: &str = r#"{"name":"l"}"#;
+pub(crate) const BATCH: &str = "/v1/locks/batch";
+pub(crate) const RELEASED: &str = r#"{"name":"l"}"#;
 
-fn answers(each: &[(u16, &str)]) -> String {
+pub(crate) fn answers(each: &[(u16, &str)]) -> String {
     let answer = |(status, body): &(u16, &str)| format!(r#"{{"status":{status},"body":{body}}}"#);
     format!(r#"{{"answers":[{}]}}"#, each.iter().map(answer).collect::<Vec<_>>().join(","))
 }
@@ -23,11 +23,11 @@ fn targets(node: &FakeNode) -> Vec<String> {
     node.asked().iter().map(|asked| asked.target.replace("/v1/locks/", "")).collect()
 }
 
-fn operations(asked: &Asked) -> &[Value] {
+pub(crate) fn operations(asked: &Asked) -> &[Value] {
     asked.body["operations"].as_array().map_or(&[], Vec::as_slice)
 }
 
-fn renewal(name: &str) -> Renew {
+pub(crate) fn renewal(name: &str) -> Renew {
     Renew { name: name.into(), claim: Claim::Token("0".into()), ttl: None, done: false }
 }
 
@@ -93,7 +93,6 @@ async fn after_a_batch_that_fails_as_a_whole_the_calls_go_alone() {
         Step::Stranger(502, "bad gateway".to_owned()),
         say(200, &answers(&[(200, RELEASED)])),
         Step::HangUp,
-        Step::Hang,
     ];
     for failure in failures {
         let node = FakeNode::start([failure].into_iter().chain((0..4).map(|_| say(200, RELEASED))).collect()).await;
@@ -125,13 +124,13 @@ async fn an_operation_goes_alone_if_its_answer_has_no_room_or_its_key_is_refused
 }
 
 #[tokio::test]
-async fn after_a_silent_batch_the_next_node_gets_single_calls() {
+async fn after_a_silent_batch_of_renewals_the_next_node_gets_single_calls() {
     let (silent, next) =
-        (FakeNode::start_hanging().await, FakeNode::start((0..4).map(|_| say(200, RELEASED)).collect()).await);
-    let client = client(&[&silent.endpoint, &next.endpoint]);
-    assert!(join_all((0..4).map(|_| client.release("l", "0"))).await.iter().all(Result::is_ok));
+        (FakeNode::start_hanging().await, FakeNode::start((0..4).map(|_| error(409, "not_holder")).collect()).await);
+    let (client, renewal) = (client(&[&silent.endpoint, &next.endpoint]), renewal("l"));
+    assert!(join_all((0..4).map(|_| client.renew(&renewal))).await.iter().all(Result::is_ok));
     assert!(targets(&silent).contains(&"batch".to_owned()));
-    assert_eq!(targets(&next), ["release"; 4]);
+    assert_eq!(targets(&next), ["renew"; 4]);
 }
 
 #[tokio::test]
@@ -178,7 +177,7 @@ async fn of_the_grants_that_a_slow_batch_brings_only_those_are_released_that_no_
     let calls = async {
         let [mut same, mut second, mut staying] = [(); 3].map(|()| Box::pin(client.acquire(&request)));
         assert!(poll!(&mut same).is_pending() && poll!(&mut second).is_pending() && poll!(&mut staying).is_pending());
-        // Their repeats are answered.
+        // Their repeats are answered. One is polled after the other, so they share no batch.
         assert_eq!([same.await.unwrap().body, second.await.unwrap().body], [GRANT, GRANT]);
         answer.notify_one();
         until(|| targets(&node).len() >= 5).await;

@@ -4,13 +4,12 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use std::vec::IntoIter;
 
 use lockstead_client::Endpoint;
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::{Notify, Semaphore, watch};
 
 /// What the node does with one request.
 pub(crate) enum Step {
@@ -24,6 +23,8 @@ pub(crate) enum Step {
     SayAfter(Duration, u16, String),
     /// Answers 200 when it is told to.
     SayWhen(Arc<Notify>, String),
+    /// Answers once the node is resumed.
+    SayOnceResumed(u16, String),
     /// Closes the connection without an answer.
     HangUp,
     /// Keeps silent and never closes.
@@ -31,6 +32,9 @@ pub(crate) enum Step {
     /// Answers nothing from now on, to nobody.
     Freeze,
 }
+
+/// Decides what the node does with a request; `None` if the script is over.
+type Script = Box<dyn FnMut(&Asked) -> Option<Step> + Send>;
 
 const WHO: &str = "/livez";
 
@@ -44,7 +48,8 @@ struct State {
     cluster: Option<&'static str>,
     /// How long each answer is on its way.
     delay: Mutex<Duration>,
-    script: Mutex<IntoIter<Step>>,
+    script: Mutex<Script>,
+    is_resumed: watch::Sender<bool>,
     asked: Mutex<Vec<Asked>>,
     is_frozen: AtomicBool,
     /// Requests to this path get no answer.
@@ -89,6 +94,18 @@ impl FakeNode {
         Self::start_as(Some(cluster), script).await
     }
 
+    /// Starts a node that has a rule instead of a script.
+    pub(crate) async fn start_with_rule(rule: impl Fn(&Asked) -> Step + Send + 'static) -> Self {
+        let node = Self::start(Vec::new()).await;
+        *node.state.script.lock().unwrap() = Box::new(move |asked| Some(rule(asked)));
+        node
+    }
+
+    /// Lets every [`Step::SayOnceResumed`] answer.
+    pub(crate) fn resume(&self) {
+        self.state.is_resumed.send_replace(true);
+    }
+
     /// Starts a server that is no node, and gives the same answer again and again.
     pub(crate) async fn start_stranger(status: u16, body: &str) -> Self {
         Self::start_as(None, (0..1_000).map(|_| say(status, body)).collect()).await
@@ -119,10 +136,12 @@ impl FakeNode {
     async fn start_as(cluster: Option<&'static str>, script: Vec<Step>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let endpoint = listener.local_addr().unwrap().to_string().parse().unwrap();
+        let mut script = script.into_iter();
         let state = Arc::new(State {
             cluster,
             delay: Mutex::default(),
-            script: Mutex::new(script.into_iter()),
+            script: Mutex::new(Box::new(move |_| script.next())),
+            is_resumed: watch::Sender::new(false),
             asked: Mutex::default(),
             is_frozen: AtomicBool::new(false),
             silent_path: Mutex::default(),
@@ -174,11 +193,11 @@ async fn serve(listener: TcpListener, state: Arc<State>) {
             while let Some(request) = read_request(&mut stream).await {
                 let is_who = request.target == WHO;
                 let is_silent = request.target == *state.silent_path.lock().unwrap();
-                state.asked.lock().unwrap().push(request);
+                state.asked.lock().unwrap().push(request.clone());
                 if is_silent || state.is_frozen.load(Ordering::Relaxed) {
                     return state.keep_silent(&mut stream).await;
                 }
-                let step = if is_who { Some(say(200, "{}")) } else { state.script.lock().unwrap().next() };
+                let step = if is_who { Some(say(200, "{}")) } else { state.script.lock().unwrap()(&request) };
                 let delay = *state.delay.lock().unwrap();
                 if !delay.is_zero() {
                     tokio::time::sleep(delay).await;
@@ -194,6 +213,14 @@ async fn serve(listener: TcpListener, state: Arc<State>) {
                     Step::SayWhen(told, body) => {
                         told.notified().await;
                         state.answer(&mut stream, 200, &body, None).await;
+                    }
+                    Step::SayOnceResumed(status, body) => {
+                        let mut is_resumed = state.is_resumed.subscribe();
+                        tokio::select! {
+                            _ = is_resumed.wait_for(|is_resumed| *is_resumed) => {}
+                            () = state.keep_silent(&mut stream) => return,
+                        }
+                        state.answer(&mut stream, status, &body, None).await;
                     }
                     Step::HangUp => return,
                     Step::Hang => return state.keep_silent(&mut stream).await,

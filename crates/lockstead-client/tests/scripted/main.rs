@@ -3,6 +3,7 @@
 mod batches;
 mod fake;
 mod guard;
+mod overload;
 mod proxies;
 #[path = "../../../../tests/harness/rerun.rs"]
 mod rerun;

@@ -1,0 +1,140 @@
+//! The limit on the acquires that a client has under way.
+//!
+//! Like TCP's congestion window, it grows while answers are quick, and is halved when they are slow. The time is passed
+//! in, so a test can run a fleet of clients without a clock.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+const SIZE_MIN: usize = 16;
+pub(crate) const SIZE_FIRST: usize = 64;
+const SIZE_MAX: usize = 2_048;
+/// A quick answer adds one step, so the limit grows by a quarter in each round trip.
+const STEPS_PER_PLACE: usize = 4;
+/// An answer may always take this much longer than the quickest one without counting as slow.
+const DELAY_MIN: Duration = Duration::from_millis(100);
+/// The quickest time rises this many times slower than the clock, so that a longer route becomes normal.
+const FORGETTING: u32 = 50;
+/// That rise ends here. Otherwise a lasting overload would become normal too.
+const FORGOTTEN_MAX: Duration = Duration::from_millis(500);
+
+/// How many acquires may have a place.
+#[derive(Clone, Debug)]
+pub(crate) struct Limit {
+    steps: usize,
+    /// The time that the quickest of the recent answers took.
+    quickest: Duration,
+    answered_at: Option<Instant>,
+    halved_at: Option<Instant>,
+}
+
+impl Default for Limit {
+    fn default() -> Self {
+        Self { steps: SIZE_FIRST * STEPS_PER_PLACE, quickest: Duration::ZERO, answered_at: None, halved_at: None }
+    }
+}
+
+impl Limit {
+    pub(crate) fn size(&self) -> usize {
+        self.steps / STEPS_PER_PLACE
+    }
+
+    /// Adapts to an acquire that got its place at `began`, and its answer `now`. The limit grows beyond its first size
+    /// only while callers are `queued`, because only then do the answers show that the cluster can take so much.
+    pub(crate) fn note_answer(&mut self, began: Instant, now: Instant, queued: usize) {
+        let risen = |last: Instant| (self.quickest + (now - last) / FORGETTING).min(FORGOTTEN_MAX).max(self.quickest);
+        self.quickest = self.answered_at.map_or(Duration::MAX, risen).min(now - began);
+        self.answered_at = Some(now);
+        if self.is_slow(began, now) {
+            self.halve(began, now);
+        } else if queued > 0 || self.size() < SIZE_FIRST {
+            self.steps = (self.steps + 1).min(SIZE_MAX * STEPS_PER_PLACE);
+        }
+    }
+
+    /// Adapts to an acquire that ends without an answer.
+    pub(crate) fn note_failure(&mut self, began: Instant, now: Instant) {
+        if self.is_slow(began, now) {
+            self.halve(began, now);
+        }
+    }
+
+    fn is_slow(&self, began: Instant, now: Instant) -> bool {
+        now - began > self.quickest + DELAY_MIN.max(self.quickest / 2)
+    }
+
+    /// All acquires that were under way together halve the limit only once.
+    fn halve(&mut self, began: Instant, now: Instant) {
+        if self.halved_at.is_none_or(|halved_at| began >= halved_at) {
+            (self.steps, self.halved_at) = ((self.steps / 2).max(SIZE_MIN * STEPS_PER_PLACE), Some(now));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::VecDeque;
+
+    use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+
+    /// Runs clients that always have callers for 90 s, against a cluster that decides 4,000 acquires per second. In the
+    /// last 30 s they must use nine tenths of that, and no answer may be so slow that it causes a copy.
+    fn check(clients: usize, round_trip_ms: fn(u64) -> u32) {
+        let (start, mut limits, mut taken) = (Instant::now(), vec![Limit::default(); clients], vec![0; clients]);
+        let (mut under_way, mut free_at, mut answers) = (VecDeque::new(), start, 0);
+        let (mut now, mut with_room) = (start, 0..clients);
+        while (now - start).as_secs() < 90 {
+            for client in with_room {
+                while taken[client] < limits[client].size() {
+                    (taken[client], free_at) = (taken[client] + 1, free_at.max(now) + MS / 4);
+                    under_way.push_back((client, now, free_at + MS * round_trip_ms((now - start).as_secs())));
+                }
+            }
+            let (client, began, answered) = under_way.pop_front().unwrap();
+            limits[client].note_answer(began, answered, 1);
+            (taken[client], now, with_room) = (taken[client] - 1, answered, client..client + 1);
+            if (now - start).as_secs() >= 60 {
+                assert!(now - began < 1_000 * MS, "with {clients} clients an answer takes {:?}", now - began);
+                answers += 1;
+            }
+        }
+        assert!(answers >= 30 * 3_600, "{clients} clients get {answers} answers");
+    }
+
+    #[test]
+    fn the_limit_fills_the_cluster_and_causes_no_copies() {
+        for clients in [1, 32] {
+            check(clients, |_| 1);
+            check(clients, |_| 160);
+            check(clients, |second| if second < 40 { 1 } else { 160 });
+        }
+    }
+
+    #[test]
+    fn one_pause_halves_the_limit_once_and_a_quiet_client_gets_it_back() {
+        let (mut limit, start) = (Limit::default(), Instant::now());
+        limit.note_answer(start, start + MS, 0);
+        for _ in 0..SIZE_FIRST {
+            limit.note_answer(start + 1_000 * MS, start + 5_000 * MS, 1);
+        }
+        assert_eq!(limit.size(), SIZE_FIRST / 2);
+        for _ in 0..1_000 {
+            limit.note_answer(start + 5_000 * MS, start + 5_001 * MS, 0);
+        }
+        assert_eq!(limit.size(), SIZE_FIRST);
+    }
+
+    #[test]
+    fn slow_failures_halve_the_limit_down_to_its_minimum() {
+        let (mut limit, start) = (Limit::default(), Instant::now());
+        limit.note_failure(start, start + MS);
+        assert_eq!(limit.size(), SIZE_FIRST);
+        for second in 0..10 {
+            limit.note_failure(start + second * 1_000 * MS, start + (second + 1) * 1_000 * MS);
+        }
+        assert_eq!(limit.size(), SIZE_MIN);
+    }
+}
