@@ -30,5 +30,3 @@ mod streams;
 pub(crate) use connection::serve_connection;
 pub(crate) use service::HttpService;
 pub use starting::serve_while_starting;
-
-use crate::pager;

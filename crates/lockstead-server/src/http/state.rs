@@ -12,7 +12,6 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use super::leader_headers::LeaderHeaders;
-use super::pager::Pager;
 use super::response::{self, HttpResult};
 use super::streams::Streams;
 use crate::config::{ServerConfig, waits_max};
@@ -20,6 +19,7 @@ use crate::gate::{Gate, WaitPermit};
 use crate::metrics::Metrics;
 use crate::node::{Locks, READ_TIME_MAX};
 use crate::outcome::RequestEcho;
+use crate::pager::Pager;
 use crate::refused::Refused;
 
 /// The budget of lists and histories: about a tenth of a core.

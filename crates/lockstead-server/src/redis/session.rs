@@ -98,6 +98,7 @@ impl<'a, N: Node> Session<'a, N> {
             Some((by, works)) => self.decide(&by, &works).await,
             None => vec![Box::pin(self.run_alone(&commands[0])).await.unwrap_or_else(Reply::Error)],
         };
+        self.gate.count(self.sender.ip(), self.by.as_ref().unwrap_or(&Caller::Trusted), replies.len());
         for (command, reply) in commands.iter().zip(&replies) {
             if let (Reply::Error(Failure::Forbidden(_)), Some(by)) = (reply, &self.by) {
                 self.gate.log_forbidden(by, self.sender, format!("Redis {}", command.name.to_ascii_uppercase()));

@@ -10,7 +10,7 @@ use lockstead_core::{Hold, LeaseTime, LockKey};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
-use crate::http::pager::Pager;
+use crate::pager::Pager;
 
 /// The budget of all streams together: about a quarter of a core.
 const BYTES_PER_SECOND: u32 = 20_000_000;
