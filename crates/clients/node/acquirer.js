@@ -2,6 +2,7 @@
 
 "use strict";
 
+const { Ticket } = require("./admission.js");
 const {
   ACQUIRE,
   deadlineOf,
@@ -20,8 +21,12 @@ const {
   util,
 } = require("./builtins.js");
 const { Call } = require("./call.js");
-const { now } = require("./clock.js");
-const { AlreadyDoneError, UnavailableError } = require("./errors.js");
+const { now, TIMER_MAX } = require("./clock.js");
+const {
+  AlreadyDoneError,
+  HeldError,
+  UnavailableError,
+} = require("./errors.js");
 const { warnIfMisscheduled } = require("./jobs.js");
 const { KeepCheck, TTL_MIN } = require("./keep.js");
 const { Flight, isNested, releasesOf } = require("./registry.js");
@@ -39,7 +44,6 @@ const { claimsOfTask } = require("./task.js");
 const LABEL_BYTES_MAX = 256;
 // A failed acquire waits this long for its clean-up: the program may exit next.
 const CLEAN_UP_WAIT = 500;
-const TIMER_MAX = 2 ** 31 - 1;
 
 class Acquirer {
   #cluster;
@@ -68,7 +72,25 @@ class Acquirer {
   async acquire(claim, terms, guard) {
     const { wait, signal } = terms;
     const time = { started: performance.now(), wait, signal };
-    const own = wait > 0 ? claimsOfTask() : [];
+    const ticket = new Ticket(this.#cluster.admission);
+    try {
+      if (!ticket.hasPlace)
+        await ticket.queue(wait + this.#cluster.timeout, signal);
+      return await this.#acquireAdmitted(claim, terms, time, ticket, guard);
+    } finally {
+      ticket.close();
+    }
+  }
+
+  /**
+   * @param {Claim} claim
+   * @param {Terms} terms
+   * @param {Time} time
+   * @param {Ticket} ticket
+   * @param {(granted: Reply) => Lease} [guard]
+   */
+  async #acquireAdmitted(claim, terms, time, ticket, guard) {
+    const own = time.wait > 0 ? claimsOfTask() : [];
     // A new client must find out whether those locks are in its own cluster.
     if (!this.#cluster.id && (isNested(claim) || claim.blockedBy(own))) {
       await this.#cluster.call(LIVEZ, time);
@@ -86,7 +108,7 @@ class Acquirer {
       const purpose = { isForGuard: guard !== undefined };
       const flight = claim.key ? new Flight(claim, purpose) : undefined;
       try {
-        const granted = await this.#obtain(claim, terms, time);
+        const granted = await this.#obtain(claim, terms, time, ticket);
         const { answer } = granted;
         const freeing = flight?.releases.find(
           (one) => one.token === answer.token,
@@ -132,9 +154,10 @@ class Acquirer {
    * @param {Claim} claim
    * @param {Terms} terms
    * @param {Time} time
+   * @param {Ticket} ticket
    * @returns {Promise<Reply>}
    */
-  async #obtain(claim, terms, time) {
+  async #obtain(claim, terms, time, ticket) {
     const { started, wait, signal } = time;
     const { owner, due } = terms;
     const { names } = claim;
@@ -164,7 +187,7 @@ class Acquirer {
         ...request,
         request_id: crypto.randomBytes(16).toString("hex"),
       };
-      const reply = await this.#ask(body, time).catch((error) => {
+      const reply = await this.#ask(body, time, ticket).catch((error) => {
         if (due && error instanceof AlreadyDoneError)
           warnIfMisscheduled(this.#cluster.log, due, error);
         throw error;
@@ -187,23 +210,29 @@ class Acquirer {
   /**
    * @param {Json} body
    * @param {Time} options
+   * @param {Ticket} ticket
    */
-  async #ask(body, options) {
+  async #ask(body, options, ticket) {
     /** @type {Json[]} */
     const strays = [];
+    ticket.begin();
     const call = new Call(this.#cluster, ACQUIRE, {
       ...options,
       body,
       queues: options.wait > 0,
+      ticket,
       onStray: (answer) => strays.push(answer),
     });
     const needsCleanUp = () => call.mayHaveTakenEffect && mayCleanUp(body);
     try {
       const reply = await call.reply;
+      ticket.noteAnswer();
       if (needsCleanUp())
         this.#releaseStrays(namesOf(body), strays, reply.answer);
       return reply;
     } catch (error) {
+      if (error instanceof HeldError) ticket.noteAnswer();
+      else ticket.noteFailure();
       const { signal } = options;
       if (needsCleanUp()) await this.#afterFailure(body, error);
       throw signal?.aborted ? signal.reason : error;
@@ -246,7 +275,10 @@ class Acquirer {
     // The same request_id gets the same grant again. If there was none, this
     // takes the lock, so it asks for as little as it can.
     const body = { ...request, ttl_ms: TTL_MIN, delay_ms: undefined };
-    const { answer } = await this.#cluster.call(ACQUIRE, { ...options, body });
+    const { answer } = await this.#cluster.callInTurn(ACQUIRE, {
+      ...options,
+      body,
+    });
     await this.#release(answer, options);
   }
 
@@ -257,7 +289,10 @@ class Acquirer {
   async #release({ name, token, renewed }, options) {
     // A lock that was only renewed is in use already.
     if (renewed) return;
-    await this.#cluster.call(RELEASE, { ...options, body: { name, token } });
+    await this.#cluster.callInTurn(RELEASE, {
+      ...options,
+      body: { name, token },
+    });
   }
 
   /**

@@ -19,6 +19,7 @@ const { isRecord } = require("./options.js");
  * @property {boolean} [isStranger] what answers is no node, nor a proxy for one
  * @property {boolean} [isMisconfigured] the scheme or the certificate is wrong
  * @property {boolean} [isClockAhead] the node finds the caller's clock ahead
+ * @property {number} [retryAfter] an overloaded node asks for this pause, in ms
  * @property {string} [cluster] the id, if the response is a node's
  * @property {string} [leader] the address that this node has for the leader
  *
@@ -174,7 +175,11 @@ function judgeBody({ status, body, cluster, leader }, path, name) {
   if (error && cluster) {
     const isUnchanged = UNCHANGED.includes(error.code);
     const trouble = harmless(error.message);
-    return { trouble, isUnchanged, isDown: status === 503, cluster, leader };
+    const isDown = status === 503;
+    const asksForPause =
+      error.code === "overloaded" && isInteger(error.retry_after_ms);
+    const retryAfter = asksForPause ? error.retry_after_ms : undefined;
+    return { trouble, isUnchanged, isDown, retryAfter, cluster, leader };
   }
   const said = error ? `: ${harmless(error.message)}` : "";
   return {

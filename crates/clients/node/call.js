@@ -11,7 +11,7 @@
 
 "use strict";
 
-const { deadlineOf, judge, LIVEZ, namesOf } = require("./answers.js");
+const { ACQUIRE, deadlineOf, judge, LIVEZ, namesOf } = require("./answers.js");
 const {
   clearTimeout,
   performance,
@@ -37,6 +37,7 @@ const { watchPulse } = require("./pulse.js");
  * @property {number} [started] when its time began, by performance.now()
  * @property {number} [wait] its time before `timeout` begins
  * @property {boolean} [queues] it waits at a node for a lock, during `wait`
+ * @property {import("./admission.js").Ticket} [ticket] that of an acquire
  * @property {number} [timeout] default: that of the client
  * @property {number} [patience] the silence after which the next try starts
  * @property {boolean} [persists] it goes on even if the endpoints look wrong
@@ -96,6 +97,17 @@ class Call {
   #slowTries = new Map();
   /** @type {Map<Address, Verdict>} */
   #troubles = new Map();
+  /**
+   * Until when each overloaded address is left alone.
+   *
+   * @type {Map<Address, number>}
+   */
+  #restsUntil = new Map();
+  /**
+   * No try waits until one has found the lock held. The acquire of a free lock
+   * then keeps its place until the answer.
+   */
+  #triesFirst;
   /** @type {NodeJS.Timeout | undefined} */
   #pause;
   #hasEnded = false;
@@ -118,6 +130,7 @@ class Call {
     this.#path = path;
     this.#options = options;
     this.#key = cluster.key.secret;
+    this.#triesFirst = options.ticket?.isBusy ?? false;
     this.reply = new Promise((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;
@@ -199,6 +212,9 @@ class Call {
       if (open.every((one) => one.age === "stale")) this.#giveUp();
       return;
     }
+    for (const [address, until] of this.#restsUntil) {
+      if (until <= performance.now()) this.#restsUntil.delete(address);
+    }
     const all = this.#cluster.addresses.inOrder();
     const free = all.filter((address) => this.#hasRoomAt(address));
     let address = free.find((one) => !this.#askedThisRound.has(one));
@@ -206,6 +222,7 @@ class Call {
       if (nextRound === "after a pause") return this.#pauseRound();
       this.#askedThisRound.clear();
       [address] = free;
+      if (!address && this.#restsUntil.size > 0) return this.#pauseRound();
       if (!address) return;
     }
     const earlier = open.filter((one) => one.address === address);
@@ -231,6 +248,7 @@ class Call {
 
   /** @param {Address} address */
   #hasRoomAt(address) {
+    if (this.#restsUntil.has(address)) return false;
     const there = [...this.#open].filter((one) => one.address === address);
     if (there.length === 0) return true;
     if (there.some((one) => one.age === "young")) return false;
@@ -245,7 +263,9 @@ class Call {
       this.#pause = undefined;
       this.#advance("at once");
     };
-    this.#pause = setTimeout(goOn, longest * (1 - Math.random() / 2));
+    const rest = Math.min(...this.#restsUntil.values()) - performance.now();
+    const pause = Math.min(longest * (1 - Math.random() / 2), rest);
+    this.#pause = setTimeout(goOn, Math.max(1, pause));
     if (background) this.#pause.unref();
   }
 
@@ -265,8 +285,11 @@ class Call {
   #start(address, isGreeting = this.#needsGreeting(address)) {
     const { query, background } = this.#options;
     const waitLeft = isGreeting ? 0 : this.#waitLeft;
-    const wait = Math.min(waitLeft, WAIT_MAX);
-    if (wait > 0) for (const other of this.#open) this.#close(other);
+    const wait = this.#triesFirst ? 0 : Math.min(waitLeft, WAIT_MAX);
+    if (wait > 0) {
+      for (const other of this.#open) this.#close(other);
+      this.#options.ticket?.beginWait();
+    }
     const path = isGreeting ? LIVEZ : this.#path + (query ? `?${query}` : "");
     const body = isGreeting ? undefined : this.#body(wait);
     const headers = this.#cluster.headers(this.#key);
@@ -297,7 +320,7 @@ class Call {
   #body(wait) {
     const { body, queues } = this.#options;
     if (!queues) return body;
-    const queued = Math.floor(performance.now() - this.#created);
+    const queued = Math.floor(this.#elapsed);
     return { ...body, wait_ms: wait, queued_ms: queued };
   }
 
@@ -422,6 +445,8 @@ class Call {
   #takeRefusal(attempt, error) {
     const { address } = attempt;
     if (error.code === "held" && attempt.waitsOn) {
+      this.#options.ticket?.noteAnswer();
+      this.#triesFirst = false;
       this.#rounds = 0;
       this.#troubles.clear();
       this.#askedThisRound.clear();
@@ -505,6 +530,12 @@ class Call {
     if (address.isSecure && exchange.mayHaveArrived) {
       verdict.isMisconfigured = false;
     }
+    // Only acquires rest: a holder can't afford the pause.
+    if (verdict.retryAfter && this.#path === ACQUIRE && !isGreeting) {
+      const rest =
+        Math.min(verdict.retryAfter, STALE) * (1 + Math.random() / 2);
+      this.#restsUntil.set(address, performance.now() + rest);
+    }
     this.#options.onFailure?.(verdict);
     this.#note(address, verdict);
     if (this.#allEndpoints("isMisconfigured") && !this.#options.persists) {
@@ -524,6 +555,7 @@ class Call {
     if (address.answeredAt < since) this.#cluster.addresses.failed(address);
     if (address.isHint) return;
     this.#troubles.set(address, verdict);
+    this.#options.ticket?.noteTrouble(this.#allTroubles());
     if (!this.#allEndpoints("trouble")) return;
     this.#cluster.wantHint(this.#onHint);
     this.#options.onTrouble?.(this.#allTroubles());

@@ -14,6 +14,8 @@ const {
 
 // A request on a new TLS connection needs about five turns of the event loop.
 const TURNS_MIN = 8;
+// A timer with a longer delay fires at once.
+const TIMER_MAX = 2 ** 31 - 1;
 
 let offset = 0;
 
@@ -69,3 +71,4 @@ function afterTurns(delay, action) {
 exports.afterReading = afterReading;
 exports.afterTurns = afterTurns;
 exports.now = now;
+exports.TIMER_MAX = TIMER_MAX;

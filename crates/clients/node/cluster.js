@@ -1,9 +1,10 @@
-// What the calls of one client share: the addresses, the key, and the id of
-// the cluster. All times are in milliseconds.
+// What the calls of one client share: the addresses, the key, the limits, and
+// the id of the cluster. All times are in milliseconds.
 
 "use strict";
 
 const { Addresses } = require("./addresses.js");
+const { Admission } = require("./admission.js");
 const { judge, LIVEZ } = require("./answers.js");
 const { fs, performance, tls } = require("./builtins.js");
 const { Call } = require("./call.js");
@@ -25,6 +26,7 @@ class Cluster {
    * @type {string | undefined}
    */
   id;
+  admission = new Admission();
   /** @type {Set<() => void>} */
   #hintWanted = new Set();
   /** @type {{ hint: Address, exchange: Exchange } | undefined} */
@@ -60,6 +62,20 @@ class Cluster {
    */
   call(path, options = {}) {
     return new Call(this, path, options).reply;
+  }
+
+  /**
+   * As `call`, for a release or a clean-up. It queues while many of those are
+   * under way, and that time counts towards the timeout.
+   *
+   * @param {string} path
+   * @param {import("./call.js").CallOptions} options
+   */
+  callInTurn(path, options) {
+    const started = performance.now();
+    const call = () => this.call(path, { ...options, started });
+    const { background } = options;
+    return this.admission.release(call, { timeout: this.timeout, background });
   }
 
   /**

@@ -87,6 +87,21 @@ const operations = {
     crowds.delete(prefix);
     for (const lock of crowd) await lock.release();
   },
+  async burst({ prefix, count, ...rest }) {
+    const tally = { done: 0, unsent: 0 };
+    const call = async (_, number) => {
+      try {
+        const lock = await client.lock(`${prefix}${number}`, lockOptions(rest));
+        await lock.release().then(() => (tally.done += 1), kind);
+      } catch (error) {
+        const isUnavailable = kind(error) === "unavailable";
+        if (isUnavailable && error.message.includes("nothing was sent"))
+          tally.unsent += 1;
+      }
+    };
+    await Promise.all(Array.from({ length: count }, call));
+    return tally;
+  },
   async with({ name, work, fails, ...rest }) {
     const failure = new Error("the work has failed");
     try {

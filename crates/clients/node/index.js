@@ -138,7 +138,7 @@ class Client {
 
   async release(name, token) {
     const body = proof(name, token);
-    const send = () => this.#cluster.call(RELEASE, { body, done: {} });
+    const send = () => this.#cluster.callInTurn(RELEASE, { body, done: {} });
     await releaseToken(this.#cluster, body, send);
   }
 

@@ -103,7 +103,7 @@ class Lock {
     };
     const options = { body, done: {}, background: lost };
     const { holding } = this.#lease;
-    const send = () => this.#cluster.call(RELEASE, options);
+    const send = () => this.#cluster.callInTurn(RELEASE, options);
     if (lost) {
       // The cluster may keep a lock for longer than its holder can count on it.
       holding.release(() => send().catch(() => {}));
