@@ -53,6 +53,7 @@ class Conformance
     when 'lock_many' then lock_many(request[:prefix], request[:count], options)
     when 'held_many' then { held: @many.fetch(request[:prefix]).count(&:held?) }
     when 'unlock_many' then @many.delete(request[:prefix]).each(&:release).then { {} }
+    when 'burst' then burst(request[:prefix], request[:count], options)
     when 'unlock' then unlock(@locks.delete(guard), request) || {}
     when 'join' then @background.value
     when 'nest' then take(name, request[:outer]) { take(name, request[:inner]) { {} } }
@@ -119,6 +120,20 @@ class Conformance
   def lock_many(prefix, count, options)
     @many[prefix] = Array.new(count) { |number| @client.lock("#{prefix}#{number}", **options) }
     {}
+  end
+
+  # Starts all its callers at once. Each takes a lock of its own, and releases it.
+  def burst(prefix, count, options)
+    callers = Array.new(count) { |number| Thread.new { cycle("#{prefix}#{number}", options) } }
+    { done: 0, unsent: 0, **callers.filter_map(&:value).tally }
+  end
+
+  def cycle(name, options)
+    lock = @client.lock(name, **options)
+    lock.release
+    :done
+  rescue Lockstead::Error => e
+    :unsent if lock.nil? && e.is_a?(Lockstead::Unavailable) && e.message.include?('nothing was sent')
   end
 
   def work(lock, request)

@@ -3,6 +3,7 @@
 # What only a program in Ruby can do with a lock. Run all tests with: ruby test/lockstead_test.rb
 
 require_relative 'test_case'
+require_relative 'admission_test'
 require_relative 'batch_test'
 require_relative 'host_zone_test'
 require_relative 'input_test'

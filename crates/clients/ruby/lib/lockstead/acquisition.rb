@@ -9,6 +9,8 @@ module Lockstead
     NO_TOKEN = '0' * 32
     # The shortest time between two requests that wait, in seconds.
     ASK_INTERVAL = 0.1
+    # The codes of a grant, and of a lock that was found held.
+    DECIDED = [nil, 'held', 'done', 'already_done'].freeze
 
     # What all acquisitions of a client share, such as the longest keep that the cluster has allowed.
     Shared = Struct.new(:cluster, :renewer, :keep_checked)
@@ -23,17 +25,19 @@ module Lockstead
       @wait = [wait, 0].max
       @keep = keep
       @self_wait = SelfWait.new
+      @ticket = Ticket.new(@cluster.admission)
+      @strays = []
       @bell = Bell.new
       @mutex = Mutex.new
       @pid = Process.pid
     end
 
     # The Answer that grants the lock.
-    def grant = Background.run { @mutex.synchronize { take } }
+    def grant = in_turn { @mutex.synchronize { take } }
 
     # The lock, which is being renewed.
     def lease
-      Background.run do
+      in_turn do
         @mutex.synchronize do
           take_lease
           @shared.renewer.add(@lease) if @lease
@@ -54,12 +58,20 @@ module Lockstead
 
     private
 
+    # Runs the block in the background, once the client has a place for it. The time until then counts as waiting.
+    def in_turn(&)
+      @start = Lockstead.now
+      @give_up = @start + @wait + @cluster.timeout
+      @ticket.run(@give_up, &)
+    end
+
     # Gives back what there is to give back, or waits until another thread has done that.
     def settle
       @mutex.synchronize do
         next if @settled
 
         @settled = true
+        @ticket.close
         give_back
       end
     rescue Error => e
@@ -77,11 +89,9 @@ module Lockstead
     def take
       return if @bell.cancelled?
 
-      start = Lockstead.now
-      @give_up = start + @wait + @cluster.timeout
       wait_for_release if @terms.owner
       check_keep
-      ask_until_granted(start..(start + @wait))
+      ask_until_granted(@start..(@start + @wait))
     rescue Unavailable
       @unsure = false # There is no node to give anything back to.
       raise
@@ -113,17 +123,20 @@ module Lockstead
       end
     end
 
-    # All tries have the same id, so that an answer that was lost doesn't cost the lock.
+    # All tries have the same id, so that an answer that was lost doesn't cost the lock. A busy client first asks
+    # without a wait: the acquire of a free lock then keeps its place until the answer.
     def ask_until_granted(queued)
       @fields = @fields.merge(request_id: SecureRandom.hex(16))
-      while (answer = ask(queued))
+      tries_first = @ticket.busy?
+      while (answer = ask(tries_first ? queued.begin..queued.begin : queued))
         JobWarnings.pass_on(@cluster.log, @terms.name, answer.warnings)
         raise already_done(answer) if answer.code == 'already_done'
 
         if answer.refuses_zone_rule? && @fields.key?(:zone_rule)
           @fields = @fields.except(:zone_rule)
         elsif answer.code == 'held' && Lockstead.now < queued.end
-          @bell.wait_until(answer.sent + ASK_INTERVAL) until Lockstead.now >= answer.sent + ASK_INTERVAL
+          @bell.wait_until(answer.sent + ASK_INTERVAL) until tries_first || Lockstead.now >= answer.sent + ASK_INTERVAL
+          tries_first = false
         elsif answer.code && @terms.pool?
           raise answer.pool_refused
         elsif answer.deadline > Lockstead.now
@@ -132,15 +145,27 @@ module Lockstead
           discard_expired(answer)
         end
       end
+    ensure
+      release_strays(@grant)
     end
 
     def ask(queued)
-      call = Call.new(@cluster, Request.acquire(queued) { fields_for_try }, @bell, give_up: @give_up)
+      request = Request.acquire(queued) { fields_for_try }
+      call = Call.new(@cluster, request, @bell, give_up: @give_up, on_trouble: @ticket.method(:note_trouble))
+      request.wait.positive? ? @ticket.begin_wait : @ticket.begin_request
       answer = call.run
+      @ticket.note_answer if answer && DECIDED.include?(answer.code)
+      answer
     ensure
       @unsure ||= call.unsure?
-      strays = call.other_answers.reject { |other| other.code || other.body[:fence] == answer&.body&.[](:fence) }
-      strays.each { |stray| release_later(stray) }
+      @strays.concat(call.other_answers.reject(&:code))
+    end
+
+    # Releases the grants that other tries have got. Call it only when their request id is no longer used: a further
+    # request with that id would get such a grant too, and lose it to the release.
+    def release_strays(kept)
+      @strays.each { |stray| release_later(stray) unless stray.body[:fence] == kept&.body&.[](:fence) }
+      @strays.clear
     end
 
     # This runs just before a try is sent, because only then does a new client know which cluster it talks to. A nested
@@ -161,6 +186,7 @@ module Lockstead
     end
 
     def discard_expired(grant)
+      release_strays(grant)
       if Lockstead.now > @give_up
         release_later(grant)
         raise Unavailable, 'the lock had expired when the answer came: use a longer TTL'
@@ -178,7 +204,7 @@ module Lockstead
       elsif @lease
         @lease.withdraw
       elsif (@grant || @unsure) && !@terms.owner
-        release(@grant || @cluster.call(Request.find_grant(@fields)))
+        release(@grant || @cluster.call_in_turn(Request.find_grant(@fields)))
       end
     end
 
@@ -193,7 +219,7 @@ module Lockstead
     def release(grant)
       return if grant.code || grant.body[:renewed] || @terms.owner
 
-      @cluster.call(Request.release(grant.body[:name], grant.body[:token]))
+      @cluster.call_in_turn(Request.release(grant.body[:name], grant.body[:token]))
     end
   end
   private_constant :Acquisition

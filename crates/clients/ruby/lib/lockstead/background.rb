@@ -13,6 +13,8 @@ module Lockstead
     # safe from a further one if that call, with a constant mask, is the first thing that it does.
     DEFER = { Object => :never }.freeze
     ALLOW = { Object => :immediate }.freeze
+    # A trap handler can't wait on a condition variable. It looks again after so many seconds.
+    TRAP_NAP = 0.01
 
     class << self
       # Runs the block in a new thread and returns that thread. Returns nil, without running the block, if Ruby starts
@@ -34,19 +36,20 @@ module Lockstead
       end
 
       # Returns what the block returns, or raises what it raises. If the caller is interrupted, the block goes on.
-      def run
-        result = nil
-        error = Unavailable.new('the process was forked during the call')
-        start do
-          result = yield
-          error = nil
-        rescue StandardError => e
-          error = e
-        end&.join
-        return result unless error
+      def run(&)
+        errand = Errand.new(&)
+        start { errand.call }&.join
+        errand.value
+      end
 
-        error.set_backtrace([*error.backtrace, *caller])
-        raise error
+      # Lets a caller's thread sleep until +condition+ is broadcast, for +seconds+ at most, unless the block says that
+      # the wait is over. The mutex is only there because the condition variable needs one. A broadcast that is missed
+      # costs one nap.
+      def nap(condition, seconds)
+        return sleep([seconds, TRAP_NAP].min) if in_trap?
+
+        mutex = Mutex.new
+        mutex.synchronize { condition.wait(mutex, seconds) unless yield }
       end
 
       # Lets Thread#raise and the end of the program stop the block.

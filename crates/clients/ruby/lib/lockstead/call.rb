@@ -19,9 +19,10 @@ module Lockstead
 
     # No try begins after +give_up+, except the first. After +patience+ seconds without an answer the next node is
     # asked. +pause+ is the first pause between rounds. A +persistent+ call goes on even if every address is wrong.
-    # The tries run on +workers+, or each in a new thread.
+    # The tries run on +workers+, or each in a new thread. +on_trouble+ gets +trouble+ after each try that fails or is
+    # slow.
     def initialize(cluster, request, bell, give_up: Lockstead.now + cluster.timeout, patience: 1, pause: 0.05,
-                   persistent: false, workers: nil)
+                   persistent: false, workers: nil, on_trouble: nil)
       @cluster = cluster
       @request = request
       @bell = bell
@@ -30,12 +31,14 @@ module Lockstead
       @pause = [pause, patience].min
       @persistent = persistent
       @workers = workers
+      @on_trouble = on_trouble
       @started = @next_at = Lockstead.now
       @tries = []
       @ended = []
       @slow = []
       @asked = []
       @troubles = {}
+      @rests_until = {}
       @refused_keys = []
       @probe_factors = Hash.new(1)
     end
@@ -171,9 +174,13 @@ module Lockstead
         ask_again(try.node)
       else
         note(try.node, trouble)
+        rest(try.node, trouble.retry_after) if trouble.retry_after && @request.acquire?
         @next_at = Lockstead.now if try == @latest
       end
     end
+
+    # Leaves an overloaded node alone. Only acquires do that: a holder can't afford the pause.
+    def rest(node, seconds) = @rests_until[node] = Lockstead.now + (seconds.clamp(0, GRACE) * rand(1.0..1.5))
 
     def ask_again(node)
       @again = node
@@ -183,6 +190,7 @@ module Lockstead
     def note(node, trouble)
       node.failed
       @troubles[node] = trouble if @cluster.given?(node)
+      @on_trouble&.call(self.trouble)
       @cluster.log.debug("#{@request} at #{node.url}: #{trouble.message}")
     end
 
@@ -261,7 +269,7 @@ module Lockstead
       return leader if leader
 
       @cluster.nodes.find do |node|
-        next false if @asked.include?(node)
+        next false if @asked.include?(node) || now < @rests_until.fetch(node, now)
 
         open = @tries.select { |try| try.node == node }
         open.empty? || now - open.last.started >= [@patience * (2**(open.size - 1)), GRACE].min
@@ -275,7 +283,7 @@ module Lockstead
       node = next_node(now) if @tries.include?(@latest)
       return node if node
 
-      @next_at = now + (@pause * rand(0.5..1.0))
+      @next_at = [now + (@pause * rand(0.5..1.0)), *@rests_until.values.select { _1 > now }].min
       @pause = [@pause * 2, @patience].min
       @paused = true
       @crowded = false

@@ -95,7 +95,12 @@ module Lockstead
       token = Input.string(:token, token)
       request = Request.release(name, token)
       # Nothing cancels this: a release goes on if its caller is interrupted.
-      Background.run { Registry.release_token(@cluster, name, token) { ask(request, Bell.new) } }.value_unless_done
+      answer = Background.run do
+        Registry.release_token(@cluster, name, token) { @cluster.call_in_turn(request) }
+      ensure
+        @cluster.log.flush
+      end
+      answer.value_unless_done
       nil
     end
 

@@ -9,19 +9,24 @@ module Lockstead
     # The shortest time between two checks of the hint, in seconds.
     HINT_CHECK_INTERVAL = 0.5
 
-    attr_reader :endpoints, :credentials, :timeout, :log, :id
+    attr_reader :endpoints, :credentials, :timeout, :log, :id, :admission
 
     def initialize(endpoints, credentials, timeout, log)
       @endpoints = endpoints
       @credentials = credentials
       @timeout = timeout
       @log = log
+      @admission = Admission.new
       @mutex = Mutex.new
       @id = @named = @leader = @hint = @hint_check = nil
     end
 
     # Asks until a node decides, and returns the Answer. Only for background threads.
     def call(request, bell = Bell.new, **terms) = Call.new(self, request, bell, **terms).run
+
+    # As +call+, for a release or a clean-up. It queues while many of those are under way, and that time counts towards
+    # the timeout.
+    def call_in_turn(request) = admission.release(Lockstead.now + timeout) { |give_up| call(request, give_up:) }
 
     def given?(node) = endpoints.include?(node)
 

@@ -48,7 +48,7 @@ module Lockstead
 
     # Sends a release that was put off. Its lease has ended, so there is no caller to tell of a failure.
     def release
-      cluster.call(Request.release(terms.name, token))
+      cluster.call_in_turn(Request.release(terms.name, token))
     rescue Error => e
       cluster.log.debug("#{terms.name.inspect} could not be released, and ends with its TTL: #{e.message}")
     end

@@ -7,8 +7,6 @@ module Lockstead
   class Lease # :nodoc:
     # The longest sleep before a deadline, in seconds: timers stand still while the machine is suspended.
     NAP = 0.25
-    # A trap handler can't wait on a condition variable. It looks again after so many seconds.
-    TRAP_NAP = 0.01
     # A lock can't be held for less, in seconds.
     KEPT_MIN = 0.1
     LOSSES = {
@@ -58,7 +56,7 @@ module Lockstead
     def wait_until_lost(timeout)
       give_up = Lockstead.now + timeout
       while (left = [valid_for, give_up - Lockstead.now].min).positive?
-        nap(left)
+        Background.nap(@ended, [left, NAP].min) { !@endings.empty? }
       end
       lost?
     end
@@ -167,14 +165,6 @@ module Lockstead
       @endings.first.equal?(ending)
     end
 
-    # The mutex is only there because the condition variable needs one. A broadcast that is missed costs one nap.
-    def nap(seconds)
-      return sleep([seconds, TRAP_NAP].min) if Background.in_trap?
-
-      mutex = Mutex.new
-      mutex.synchronize { @ended.wait(mutex, [seconds, NAP].min) if @endings.empty? }
-    end
-
     def report_success
       reason, cause = SuccessReport.new(@cluster, self).deliver
       return unless reason
@@ -193,7 +183,7 @@ module Lockstead
 
     # Returns nil if another try may have released the lock.
     def release(result: nil)
-      answer = @cluster.call(Request.release(name, token, result:))
+      answer = @cluster.call_in_turn(Request.release(name, token, result:))
       answer unless answer.unsure && answer.code == 'not_holder'
     end
 

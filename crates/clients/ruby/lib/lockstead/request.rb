@@ -5,6 +5,7 @@ module Lockstead
   class Request # :nodoc:
     # The longest wait of one request, in seconds: proxies close connections that are silent for a minute.
     WAIT_MAX = 50
+    ACQUIRE = '/v1/locks/acquire'
 
     # Shapes of responses. Each checks the fields that the client or its caller reads.
     HOLDERS = lambda do |list|
@@ -30,8 +31,8 @@ module Lockstead
     class << self
       # +queued+ is the time from when the caller began to wait for the lock until it stops. The block gives the
       # fields anew for each try.
-      def acquire(queued, &fields) = new('/v1/locks/acquire', GRANTED, fields, queued)
-      def find_grant(fields) = new('/v1/locks/acquire', GRANTED, fields)
+      def acquire(queued, &fields) = new(ACQUIRE, GRANTED, fields, queued)
+      def find_grant(fields) = new(ACQUIRE, GRANTED, fields)
       def renew(name, token, **terms) = new('/v1/locks/renew', RENEWED, { name:, token:, **terms }.compact)
       def release(name, token, result: nil) = new('/v1/locks/release', NAMED, { name:, token:, result: }.compact)
       def break_lock(fields) = new('/v1/admin/locks/break', BROKEN, fields)
@@ -65,6 +66,8 @@ module Lockstead
       queued_ms = ((Lockstead.now - @queued.begin) * 1000).round
       JSON.generate({ **@fields.call, queued_ms:, wait_ms: (wait * 1000).ceil })
     end
+
+    def acquire? = path == ACQUIRE
 
     def to_s = path[/[^?]*/]
   end

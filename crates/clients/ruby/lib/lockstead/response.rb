@@ -39,7 +39,7 @@ module Lockstead
 
       error = body[:error] if body in { error: { code: String } }
       return body if error && refusal?(status, error)
-      raise Trouble.new(error[:message] || error[:code], kind_for(error[:code])) if error && cluster_id
+      raise trouble_of_node(error) if error && cluster_id
 
       raise foreign(status, error)
     end
@@ -61,6 +61,11 @@ module Lockstead
       return false if %w[held done].include?(error[:code]) && !Request::HELD.call(error)
 
       cluster_id || (OWN_CODES.include?(error[:code]) && error[:message].is_a?(String))
+    end
+
+    def trouble_of_node(error)
+      retry_after = error[:retry_after_ms] / 1000.0 if error in { code: 'overloaded', retry_after_ms: Integer }
+      Trouble.new(error[:message] || error[:code], kind_for(error[:code]), retry_after:)
     end
 
     def kind_for(code)

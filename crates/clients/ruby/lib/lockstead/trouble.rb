@@ -27,10 +27,13 @@ module Lockstead
     def self.list(troubles) = troubles.map { |node, trouble| "#{node.url}: #{trouble.message}" }.join('; ')
 
     attr_reader :kind
+    # The pause that an overloaded node asks for, in seconds; otherwise nil.
+    attr_reader :retry_after
 
-    def initialize(message, kind = :failed)
+    def initialize(message, kind = :failed, retry_after: nil)
       super(Trouble.printable(message, 300))
       @kind = kind
+      @retry_after = retry_after
     end
 
     def nothing_done? = %i[declined clock_ahead].include?(kind)

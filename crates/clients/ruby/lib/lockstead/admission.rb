@@ -1,0 +1,85 @@
+# frozen_string_literal: true
+
+module Lockstead
+  # The bounds on the calls that a client has under way. Further callers queue here, in order, where they cost no
+  # connection. Only for background threads.
+  #
+  # Acquires have one line. Releases and clean-ups have another, so they never wait for an acquire. Renewals have none.
+  class Admission # :nodoc:
+    # A client with more acquires open than this is busy.
+    QUIET_ACQUIRES_MAX = 8
+    # Even a call without a timeout may queue for so many seconds.
+    QUEUE_TIME_MIN = 1
+    RELEASE_PLACES_MIN = 64
+
+    # The mutex of +acquires+ guards the changes of +limit+.
+    attr_reader :acquires, :limit
+    # The latest trouble of an acquire since the last answer, in words.
+    attr_writer :trouble
+
+    def initialize
+      @limit = Limit.new
+      @acquires = Line.new { @limit.size }
+      # With more places than the acquires have, releases keep up with the grants.
+      @releases = Line.new { [2 * @limit.size, RELEASE_PLACES_MIN].max }
+      @mutex = Mutex.new
+      @pid = @trouble = nil
+    end
+
+    # Counts an acquire as open: it is queued here, has a place, or waits at a node. Returns whether the client is busy.
+    def add(ticket)
+      open_tickets do |tickets|
+        tickets[ticket] = true
+        tickets.size > QUIET_ACQUIRES_MAX
+      end
+    end
+
+    def remove(ticket) = open_tickets { |tickets| tickets.delete(ticket) }
+
+    # Yields when there is a place for a release, or for a call of a clean-up. The block gets the time to give up.
+    def release(give_up)
+      bell = Bell.new
+      placed = false
+      admit = proc do
+        placed = true
+        bell.ring
+        true
+      end
+      give_up = queue_release(bell, give_up) { placed } unless @releases.enter(bell, &admit)
+      yield give_up
+    ensure
+      @releases.leave(bell)
+    end
+
+    # The error for a caller that is turned away. +calls+ names those before it.
+    def unsent(calls)
+      trouble = @trouble
+      Unavailable.new('nothing was sent, because the cluster is overloaded or down: it has not kept up with the ' \
+                      "earlier #{calls} of this client#{" (#{trouble})" if trouble}")
+    end
+
+    private
+
+    # Waits until the block says that there is a place. Returns +give_up+, which the end of the program brings forward.
+    def queue_release(bell, give_up)
+      give_up = [give_up, Lockstead.now + QUEUE_TIME_MIN].max
+      until yield
+        give_up = [give_up, Lockstead.now + Call::EXIT_MAX].min if Background.exiting?
+        raise unsent('releases') if Lockstead.now >= give_up && @releases.withdraw(bell)
+
+        bell.wait_until(give_up)
+      end
+      give_up
+    end
+
+    # A forked child has none of its parent's acquires.
+    def open_tickets
+      @mutex.synchronize do
+        @open = {}.compare_by_identity if @pid != Process.pid
+        @pid = Process.pid
+        yield @open
+      end
+    end
+  end
+  private_constant :Admission
+end

@@ -1,0 +1,57 @@
+# frozen_string_literal: true
+
+module Lockstead
+  # The number of acquires that a client may have under way. Like TCP's congestion window, it grows while answers are
+  # quick, and is halved when they are slow. All times are in seconds.
+  class Limit # :nodoc:
+    SIZE_MIN = 16
+    SIZE_FIRST = 64
+    SIZE_MAX = 2048
+    # One quick answer adds this, so the limit grows by a quarter in each round trip.
+    STEP = 0.25
+    # An answer may always take this much longer than the quickest one.
+    DELAY_MIN = 0.1
+    # The quickest time rises this many times slower than the clock, so that a longer route becomes normal.
+    FORGETTING = 50.0
+    # That rise ends here. Otherwise a lasting overload would become normal too.
+    FORGOTTEN_MAX = 0.5
+
+    def initialize
+      @size = SIZE_FIRST
+      @quickest = 0
+      @answered_at = nil
+      @halved_at = -Float::INFINITY
+    end
+
+    def size = @size.floor
+
+    # The limit grows beyond its first size only while callers are +queued+. Only then do the answers show that the
+    # cluster can take so much.
+    def note_answer(began, now, queued:)
+      took = now - began
+      @quickest = @answered_at && took > @quickest ? risen_towards(took, now) : took
+      @answered_at = now
+      return halve_if_slow(began, now) if slow?(took)
+
+      @size = [@size + STEP, SIZE_MAX].min if queued || @size < SIZE_FIRST
+    end
+
+    # All acquires that were under way together halve the limit only once.
+    def halve_if_slow(began, now)
+      return unless slow?(now - began) && began >= @halved_at
+
+      @size = [@size / 2.0, SIZE_MIN].max
+      @halved_at = now
+    end
+
+    private
+
+    def slow?(took) = took > @quickest + [DELAY_MIN, @quickest / 2.0].max
+
+    def risen_towards(took, now)
+      risen = [took, @quickest + ((now - @answered_at) / FORGETTING), FORGOTTEN_MAX].min
+      [@quickest, risen].max
+    end
+  end
+  private_constant :Limit
+end
