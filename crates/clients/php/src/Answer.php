@@ -96,10 +96,9 @@ final class Answer
         if (!$isTemporary && ($isOfNode || in_array($error['code'], self::CODES_WITHOUT_HEADER, true))) {
             return new self($error, $error['code']);
         }
-        $said = Text::quoted($error['message']);
         return $isOfNode
-            ? new Trouble($said, isNothingDone: in_array($error['code'], self::CODES_OF_NOTHING_DONE, true))
-            : new Trouble("HTTP $status: $said", !$isTemporary && $status !== 429);
+            ? self::troubleOf(new self($error, $error['code']))
+            : new Trouble("HTTP $status: " . Text::quoted($error['message']), !$isTemporary && $status !== 429);
     }
 
     /** @throws LocksteadException if this is a refusal */
@@ -210,6 +209,16 @@ final class Answer
             }
         }
         return true;
+    }
+
+    /** For a node's error that decides nothing. */
+    private static function troubleOf(self $error): Trouble
+    {
+        return new Trouble(
+            Text::quoted($error->string('message')),
+            isNothingDone: in_array($error->code, self::CODES_OF_NOTHING_DONE, true),
+            retryAfter: $error->code === 'overloaded' ? $error->int('retry_after_ms') / 1000 : 0.0,
+        );
     }
 
     private static function is(mixed $value, string $type): bool

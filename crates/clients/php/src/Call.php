@@ -297,6 +297,10 @@ final class Call
         if ($this->cluster->nodes->isTrusted($try->node)) {
             $this->schedule->failed();
         }
+        // Only acquires rest: a holder can't afford the pause.
+        if ($trouble->retryAfter > 0 && $try->path === Request::ACQUIRE) {
+            $this->schedule->rest($try->node, $trouble->retryAfter);
+        }
         $this->cluster->nodes->failed($try->node);
         $this->troubles->add($try->node, $trouble);
         $what = "{$try->node->url}: {$trouble->message}";

@@ -19,6 +19,8 @@ final class Schedule
 
     /** @var list<Address> the addresses that have not had their turn in this round */
     private array $round;
+    /** @var array<string, float> until when each overloaded address is left alone, by URL */
+    private array $restEnds = [];
     private float $pause = 0.05;
     private float $pauseEnds = 0.0;
     private float $patienceEnds = 0.0;
@@ -42,12 +44,17 @@ final class Schedule
     public function next(array $open): ?Address
     {
         $now = Cluster::now();
+        $this->restEnds = array_filter($this->restEnds, static fn (float $end): bool => $end > $now);
         while ($now >= $this->dueAt()) {
             $node = array_shift($this->round);
             if ($node === null) {
                 $this->round = $this->nodes->inOrder();
-                $this->pauseEnds = $now + min($this->pause, $this->patience) * random_int(500, 1000) / 1000;
+                $pause = min($this->pause, $this->patience) * random_int(500, 1000) / 1000;
+                $this->pauseEnds = min([$now + $pause, ...array_values($this->restEnds)]);
                 $this->pause = min($this->pause * 2, 1.0);
+                continue;
+            }
+            if (array_key_exists($node->url, $this->restEnds)) {
                 continue;
             }
             $there = array_values(array_filter($open, static fn (Exchange $try) => $try->node->url === $node->url));
@@ -73,6 +80,13 @@ final class Schedule
     public function failed(): void
     {
         $this->patienceEnds = 0.0;
+    }
+
+    /** Leaves an overloaded address alone for 1 to 1.5 times the pause that it asks for. */
+    public function rest(Address $node, float $seconds): void
+    {
+        $rest = min($seconds, self::PATIENCE_SECONDS_MAX) * random_int(1000, 1500) / 1000;
+        $this->restEnds[$node->url] = Cluster::now() + $rest;
     }
 
     private function delay(int $doublings): float

@@ -12,10 +12,11 @@ namespace Lockstead;
 final class Trouble
 {
     /**
-     * @param bool $isStranger    something else than a node has answered, and not as a proxy that lacks its nodes
-     * @param bool $isPermanent   the scheme or the certificate is wrong, so another try won't help
-     * @param bool $isNothingDone a node says that the request has changed nothing
-     * @param bool $isClockAhead  a node says that the caller's time is ahead of its own
+     * @param bool  $isStranger    something else than a node has answered, and not as a proxy that lacks its nodes
+     * @param bool  $isPermanent   the scheme or the certificate is wrong, so another try won't help
+     * @param bool  $isNothingDone a node says that the request has changed nothing
+     * @param bool  $isClockAhead  a node says that the caller's time is ahead of its own
+     * @param float $retryAfter    the pause that an overloaded node asks for, in seconds
      */
     public function __construct(
         public readonly string $message,
@@ -23,6 +24,7 @@ final class Trouble
         public readonly bool $isPermanent = false,
         public readonly bool $isNothingDone = false,
         public readonly bool $isClockAhead = false,
+        public readonly float $retryAfter = 0.0,
     ) {
     }
 
