@@ -43,12 +43,10 @@ module Lockstead
       end
 
       # Lets a caller's thread sleep until +condition+ is broadcast, for +seconds+ at most, unless the block says that
-      # the wait is over. The mutex is only there because the condition variable needs one. A broadcast that is missed
-      # costs one nap.
-      def nap(condition, seconds)
+      # the wait is over. A broadcast that is made without +mutex+ may be missed, which costs one nap.
+      def nap(condition, seconds, mutex = Mutex.new)
         return sleep([seconds, TRAP_NAP].min) if in_trap?
 
-        mutex = Mutex.new
         mutex.synchronize { condition.wait(mutex, seconds) unless yield }
       end
 

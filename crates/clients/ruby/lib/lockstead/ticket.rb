@@ -9,13 +9,15 @@ module Lockstead
   class Ticket # :nodoc:
     # A place would be wasted on an acquire that has less time left than this, in seconds.
     ANSWER_TIME = 1
-    # The longest sleep of a queued caller, in seconds.
-    NAP = 0.5
+    # The longest sleep of a queued caller, in seconds. Only then does it notice a fork, or that the machine was
+    # suspended. With short naps, a thousand callers would take the CPU from those that have a place.
+    NAP = 5
 
     def initialize(admission)
       @admission = admission
       @line = admission.acquires
       @pid = Process.pid
+      @mutex = Mutex.new
       @ended = ConditionVariable.new
     end
 
@@ -72,10 +74,14 @@ module Lockstead
       thread = Background.thread do
         errand.call
       ensure
-        @ended.broadcast
+        # This comes last, because a trap handler may have stopped the caller while it has the mutex.
+        @mutex.synchronize { @ended.broadcast }
       end
-      @left_to_caller = thread.nil?
-      thread
+      return thread if thread
+
+      @left_to_caller = true
+      @ended.broadcast
+      nil
     end
 
     def await(errand, give_up)
@@ -85,7 +91,7 @@ module Lockstead
         if @left_to_caller
           Background.run { errand.call }
         elsif left.positive?
-          Background.nap(@ended, [left, NAP].min) { errand.ended? }
+          Background.nap(@ended, [left, NAP].min, @mutex) { errand.ended? || @left_to_caller }
         else
           Background.run { turn_away }
           leave_at = Float::INFINITY # It got a place at the last moment.
