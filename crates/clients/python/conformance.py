@@ -9,6 +9,8 @@ import json
 import os
 import signal
 import sys
+from collections.abc import Coroutine
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from typing import Any
 
@@ -108,6 +110,38 @@ async def perform_on_many(
     return {}
 
 
+async def take_and_release(client: Any, name: str, options: dict[str, Any]) -> str:
+    try:
+        lock = await result(client.lock(name, **options))
+    except lockstead.Error as error:
+        return "unsent" if isinstance(error, lockstead.Unavailable) and "nothing was sent" in str(error) else "failed"
+    try:
+        await result(lock.release())
+    except lockstead.Error:
+        return "failed"
+    return "done"
+
+
+def without_loop(call: Coroutine[Any, Any, str]) -> str:
+    """Runs a coroutine that never suspends. An event loop for each thread would cost three descriptors."""
+    try:
+        call.send(None)
+    except StopIteration as end:
+        return str(end.value)
+    raise RuntimeError("a call of the blocking client has suspended")
+
+
+async def burst(client: Any, prefix: str, count: int, **options: Any) -> dict[str, Any]:
+    """Starts all its callers at once. Each takes a lock of its own, and releases it."""
+    calls = [take_and_release(client, f"{prefix}{number}", options) for number in range(count)]
+    if isinstance(client, lockstead.AsyncClient):
+        outcomes = await asyncio.gather(*calls)
+    else:
+        with ThreadPoolExecutor(count) as threads:
+            outcomes = list(threads.map(without_loop, calls))
+    return {"done": outcomes.count("done"), "unsent": outcomes.count("unsent")}
+
+
 async def perform_on_watch(client: Any, watches: list[Any], op: str, **options: Any) -> dict[str, Any]:
     is_async = isinstance(client, lockstead.AsyncClient)
     if op == "next":
@@ -128,6 +162,8 @@ async def perform(client: Any, locks: dict[str, Any], op: str, name: str = "", *
         return await nest(client, name, **options)
     if op in ("lock_many", "held_many", "unlock_many"):
         return await perform_on_many(client, locks, op, **options)
+    if op == "burst":
+        return await burst(client, **options)
     if op in ("acquire", "acquire_as"):
         options.pop("labels", None)  # These calls take none.
         return {"token": await result(getattr(client, op)(name, **options))}

@@ -91,6 +91,12 @@ def as_trouble(answer: Answer) -> Trouble:
     return Trouble(Fault.PASSING, printable(answer.body["message"]), answer.code in UNCHANGED)
 
 
+def retry_after(answer: Answer) -> float:
+    """For how many seconds an overloaded node asks to be left alone."""
+    pause_ms = answer.body.get("retry_after_ms", 0)
+    return pause_ms / 1000 if answer.code == "overloaded" and _is_count(pause_ms) else 0.0
+
+
 def as_error(answer: Answer, name: str | None = None) -> Error:
     """What a refusal means. After a restore nothing is granted at all, although nobody holds the lock.
 

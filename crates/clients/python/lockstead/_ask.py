@@ -11,6 +11,7 @@ from __future__ import annotations
 import math
 import random
 from collections import Counter
+from collections.abc import Callable
 from typing import NamedTuple
 
 from . import _answers, _log
@@ -49,6 +50,9 @@ class Budget(NamedTuple):
         started = now()
         return cls(started, started + wait, started + wait + timeout, started + timeout)
 
+    def without_wait(self) -> Budget:
+        return self._replace(wait_end=self.started)
+
 
 class Reply(NamedTuple):
     """A deciding answer, and when the try was begun that got it."""
@@ -78,12 +82,21 @@ class Ask:
     """One request, tried until a node decides it or the time is over.
 
     For a lock that is held, give its `ttl`. Tries then follow each other faster, and nothing ends them early.
+    `on_trouble` gets the `troubles` after each try that fails or is slow.
     """
 
     def __init__(
-        self, cluster: Cluster, path: str, body: Json | None, budget: Budget, *, ttl: float | None = None
+        self,
+        cluster: Cluster,
+        path: str,
+        body: Json | None,
+        budget: Budget,
+        *,
+        ttl: float | None = None,
+        on_trouble: Callable[[str], None] | None = None,
     ) -> None:
         self._cluster, self._path, self._body, self._budget = cluster, path, body, budget
+        self._on_trouble = on_trouble
         self._insists = ttl is not None
         self._slow = SLOW if ttl is None else min(SLOW, ttl / 8)
         # A try other than the deciding one may have taken effect.
@@ -176,7 +189,9 @@ class Ask:
             return None
         cluster.learn_leader(outcome.leader)
         if not answer.decides:
-            return self._failed(one, _answers.as_trouble(answer))
+            # A holder can't afford the pause.
+            rest = min(_answers.retry_after(answer), ANSWER_MAX) if self._path == ACQUIRE else 0.0
+            return self._failed(one, _answers.as_trouble(answer), rest)
 
         if answer.code == "clock_ahead" and self._may_another_accept_clock(one.address):
             return self._failed(one, _answers.as_trouble(answer))
@@ -210,8 +225,8 @@ class Ask:
             return True
         return bool(others) and now() < self._budget.hopeless_end
 
-    def _failed(self, one: _Try, trouble: Trouble) -> Answer | None:
-        """Notes a try that has decided nothing, and lets the next one start."""
+    def _failed(self, one: _Try, trouble: Trouble, rest: float = 0.0) -> Answer | None:
+        """Notes a try that has decided nothing, and lets the next one start. Its node gets at least the `rest`."""
         address = one.address
         _log.debug("%s: trying again after %s: %s", self._path.partition("?")[0], address, trouble.message)
         self.is_unsure = self.is_unsure or (one.exchange.is_sent and not trouble.changed_nothing)
@@ -223,8 +238,13 @@ class Ask:
             return None
         self._cluster.has_failed(address)
         pause = self._pauses[address] = min(2 * self._pauses.get(address, PAUSE_MIN / 2), self._slow)
-        self._not_before[address] = now() + pause * random.uniform(0.5, 1.0)
+        self._not_before[address] = now() + max(pause * random.uniform(0.5, 1.0), rest * random.uniform(1.0, 1.5))
+        self._report()
         return None
+
+    def _report(self) -> None:
+        if self._on_trouble:
+            self._on_trouble(self.troubles())
 
     def _watch(self, one: _Try) -> float:
         """Looks after an open try. Returns when to do so again."""
@@ -238,6 +258,7 @@ class Ask:
         one.is_slow = True
         _log.debug("%s: %s is slow", self._path.partition("?")[0], one.address)
         self._cluster.has_slowed(one.address, self._slow)
+        self._report()
         return math.inf
 
     def _probe(self, one: _Try) -> float:

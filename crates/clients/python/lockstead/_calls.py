@@ -15,9 +15,10 @@ from datetime import datetime
 from typing import Any, cast
 from urllib.parse import quote, urlencode
 
-from . import _inputs, _log, _registry
+from . import _green, _inputs, _log, _registry
 from ._access import Access, Path
 from ._address import read_endpoints
+from ._admission import Admissions, Groups, Ticket
 from ._answers import (
     ACQUIRE,
     BREAK,
@@ -59,11 +60,12 @@ NO_TOKEN = "0" * 32
 
 
 class _Background:
-    """A client's work in the background. A forked child starts without any."""
+    """A client's work in the background, and its calls under way. A forked child starts without any."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.thread = RenewerThread(cluster)
         self.loops: dict[asyncio.AbstractEventLoop, LoopRenewer] = {}
+        self.groups = Groups()
 
 
 class Calls:
@@ -108,41 +110,10 @@ class Calls:
 
     def acquire(self, claim: Claim) -> Steps[Hold]:
         """Takes a lock. If this raises or is interrupted, run `undo`."""
-        terms = claim.terms
-        request = terms.request()  # Only once, so that every try asks for the same period.
-        budget = Budget.of(self._timeout, terms.wait)
-        yield from self._learn_cluster(budget)
-        yield from self._check_keep(terms, budget)
-        _warn_if_waiting_for_itself(claim)
-        _registry.begin(claim)
-        while True:
-            yield from _wait_for_release(claim, budget)
-            claim.request = {**request, "request_id": secrets.token_hex(16)}
-            if _registry.is_nested(claim):  # Any labels would replace those of the outer guard.
-                del claim.request["metadata"]
-            ask = Ask(self._cluster, ACQUIRE, claim.request, budget)
-            try:
-                reply = yield from ask.run()
-            except Error as error:
-                if isinstance(error, Unavailable) or not ask.is_unsure:
-                    claim.request = None
-                raise
-            _pass_on_warnings(terms.names[0], reply.answer)
-            if reply.answer.status != 200:
-                claim.request = claim.request if ask.is_unsure else None
-                _warn_of_other_schedule(terms, reply.answer)
-                raise (as_pool_error if terms.is_pool else as_error)(reply.answer, terms.names[0])
-            for other in ask.others:
-                if other.status == 200 and other.body["fence"] != reply.answer.body["fence"]:
-                    yield from self._release_grant(terms, other)
-            if deadline_of(reply) > now():
-                if hold := self._accept(claim, reply):
-                    return hold
-                continue
-            yield from self._release_grant(terms, reply.answer)
-            if now() > budget.end:
-                claim.request = None
-                raise Unavailable("the answer came after the lock had expired: use a longer ttl")
+        request = claim.terms.request()  # Only once, so that every try asks for the same period.
+        budget = Budget.of(self._timeout, claim.terms.wait)
+        acquires = self._admissions(blocks=claim.taker.blocks).acquires
+        return (yield from acquires.run(budget.end, functools.partial(self._acquire, claim, request, budget)))
 
     def undo(self, claim: Claim) -> Steps[None]:
         """Releases what an acquire has got, or may have got, although it didn't return."""
@@ -153,14 +124,7 @@ class Calls:
         request, claim.request = claim.request, None
         if request is None or not _may_undo(claim.terms):
             return
-
-        def give_back() -> Steps[None]:
-            # The same request finds the grant.
-            _, answer = yield from Ask(self._cluster, ACQUIRE, request, Budget.of(self._time_to_clean_up)).run()
-            if answer.status == 200:
-                yield from self._release_grant(claim.terms, answer)
-
-        yield from self.clean_up(give_back)
+        yield from self.clean_up(functools.partial(self._give_back, claim.terms, request))
 
     def clean_up(self, chore: Callable[[], Steps[None]]) -> Steps[None]:
         """Runs a chore in the background, where nothing interrupts it, and waits a moment for it."""
@@ -172,7 +136,8 @@ class Calls:
             finally:
                 done.append(True)
 
-        thread, end = self._background.thread, now() + CLEAN_UP_MAX
+        thread, started = self._background.thread, now()
+        end = started + CLEAN_UP_MAX
         try:
             if sys.is_finalizing():
                 raise RuntimeError("threads no longer run")
@@ -183,7 +148,7 @@ class Calls:
                     return
                 yield wait
         while not done and now() < end and not thread.is_current:
-            yield Wait(now() + CLEAN_UP_POLL)
+            yield Wait(min(end, now() + max(CLEAN_UP_POLL, (now() - started) / 10)))
 
     def end(self, hold: Hold, ending: Ending) -> Steps[None]:
         """Ends a guard: releases its lock, or keeps it from everyone until `keep` seconds after its grant."""
@@ -202,17 +167,17 @@ class Calls:
         elif is_kept:
             yield from self._keep(hold, keep, left)
         elif hold.terms.owner is None:
-            _body((yield from self._remove(RELEASE, request)))
+            _body((yield from self._release(request, blocks=hold.taker.blocks)))
 
     def renew(self, name: str, token: str, ttl: Duration | None) -> Steps[None]:
         request = {**_proof(name, token), "ttl_ms": None if ttl is None else _inputs.ttl_ms(ttl)}
         _body((yield from self._ask(RENEW, request)))
 
-    def release(self, name: str, token: str) -> Steps[None]:
+    def release(self, name: str, token: str, *, blocks: bool) -> Steps[None]:
         request, release = _proof(name, token), Release(self._cluster, self._release_max)
         try:
             _registry.free(name, token, release)
-            _body((yield from self._remove(RELEASE, request)))
+            _body((yield from self._release(request, blocks=blocks)))
         finally:
             _registry.finish_freeing(name, release)
 
@@ -249,7 +214,8 @@ class Calls:
             "reason": _inputs.string("reason", reason),
             "holder_is_dead": _inputs.boolean("holder_is_dead", holder_is_dead),
         }
-        return {"name": name, "fence": fence, "free_in_ms": 0, **_body((yield from self._remove(BREAK, request)))}
+        answer = yield from self._remove(BREAK, request, Budget.of(self._timeout))
+        return {"name": name, "fence": fence, "free_in_ms": 0, **_body(answer)}
 
     @property
     def _time_to_clean_up(self) -> float:
@@ -259,6 +225,79 @@ class Calls:
     def _release_max(self) -> float:
         """The longest that a release can be in flight."""
         return self._timeout + ANSWER_MAX
+
+    def _admissions(self, *, blocks: bool) -> Admissions:
+        """Those of the caller. `blocks` says that it won't use asyncio."""
+        background = self._background
+        if not blocks and (loop := asyncio._get_running_loop()):
+            return background.groups.of_loop(loop)
+        if background.thread.is_current or _green.library():
+            return background.groups.of_this_thread()
+        return background.groups.of_threads
+
+    def _acquire(self, claim: Claim, request: Json, budget: Budget, ticket: Ticket) -> Steps[Hold]:
+        terms = claim.terms
+        yield from self._learn_cluster(budget, ticket)
+        yield from self._check_keep(terms, budget, ticket)
+        _warn_if_waiting_for_itself(claim)
+        _registry.begin(claim)
+        while True:
+            yield from _wait_for_release(claim, budget)
+            claim.request = {**request, "request_id": secrets.token_hex(16)}
+            if _registry.is_nested(claim):  # Any labels would replace those of the outer guard.
+                del claim.request["metadata"]
+            reply, others = yield from self._ask_for_lock(claim, budget, ticket)
+            _pass_on_warnings(terms.names[0], reply.answer)
+            if reply.answer.status != 200:
+                _warn_of_other_schedule(terms, reply.answer)
+                raise (as_pool_error if terms.is_pool else as_error)(reply.answer, terms.names[0])
+            for other in others:
+                if other.status == 200 and other.body["fence"] != reply.answer.body["fence"]:
+                    yield from self._release_grant(terms, other)
+            if deadline_of(reply) > now():
+                if hold := self._accept(claim, reply):
+                    return hold
+                continue
+            yield from self._release_grant(terms, reply.answer)
+            if now() > budget.end:
+                claim.request = None
+                raise Unavailable("the answer came after the lock had expired: use a longer ttl")
+
+    def _ask_for_lock(self, claim: Claim, budget: Budget, ticket: Ticket) -> Steps[tuple[Reply, list[Answer]]]:
+        """Returns the deciding reply to the claim's request, and the answers that came together with it.
+
+        A busy client tries without a wait first, so that an acquire of a free lock keeps its place until the answer.
+        """
+        is_unsure = False
+        for part in [budget.without_wait(), budget] if ticket.is_busy else [budget]:
+            if now() < part.wait_end:  # Waiters would otherwise block free locks.
+                ticket.leave()
+            ask = Ask(self._cluster, ACQUIRE, claim.request, part, on_trouble=ticket.note_trouble)
+            try:
+                reply = yield from ask.run()
+            except Error as error:
+                if isinstance(error, Unavailable) or not (is_unsure or ask.is_unsure):
+                    claim.request = None
+                raise
+            is_unsure = is_unsure or ask.is_unsure
+            ticket.note_answer(reply.answer)
+            if reply.answer.code != "held" or now() >= budget.wait_end:
+                break
+        if reply.answer.status != 200 and not is_unsure:
+            claim.request = None
+        return reply, ask.others
+
+    def _give_back(self, terms: Terms, request: Json) -> Steps[None]:
+        """Releases the lock that a request may have got: the same request finds the grant."""
+        budget = Budget.of(self._time_to_clean_up)
+
+        def steps(ticket: Ticket) -> Steps[None]:
+            _, answer = yield from Ask(self._cluster, ACQUIRE, request, budget).run()
+            if answer.status == 200:
+                yield from self._release_grant(terms, answer)
+            ticket.note_answer(answer)
+
+        yield from self._background.groups.of_this_thread().acquires.run(budget.end, steps)
 
     def _accept(self, claim: Claim, grant: Reply) -> Hold | None:
         """The hold of a grant, or None if this process has released its token meanwhile."""
@@ -276,10 +315,11 @@ class Calls:
 
     def _release_for_all(self, release: Release) -> Steps[None]:
         """Releases a token that all its guards have left. If this is interrupted, acquires wait for the repeat."""
-        assert release.hold
+        hold = release.hold
+        assert hold
         release.until, release.send_late = now() + self._release_max, None
         try:
-            answer = yield from self._remove(RELEASE, _proof(release.hold.name, release.hold.token))
+            answer = yield from self._release(_proof(hold.name, hold.token), blocks=hold.taker.blocks)
         except Error:
             _registry.finish(release)
             raise
@@ -296,17 +336,18 @@ class Calls:
             raise _keep_refused(keep, answer, f" The lock is kept for {kept_ms / 1000:g} s instead." if is_kept else "")
         _body(answer)
 
-    def _learn_cluster(self, budget: Budget) -> Steps[None]:
+    def _learn_cluster(self, budget: Budget, ticket: Ticket | None = None) -> Steps[None]:
         """The first request must not take a lock in a wrong cluster. This tells which one is ours."""
         if self._cluster.id is None:
-            _body((yield from Ask(self._cluster, LIVEZ, None, budget).run()).answer)
+            ask = Ask(self._cluster, LIVEZ, None, budget, on_trouble=ticket.note_trouble if ticket else None)
+            _body((yield from ask.run()).answer)
 
-    def _check_keep(self, terms: Terms, budget: Budget) -> Steps[None]:
+    def _check_keep(self, terms: Terms, budget: Budget, ticket: Ticket) -> Steps[None]:
         """A keep that is refused only after the work would let every host do the work."""
         if terms.keep < KEPT_MIN or terms.keep <= self._keep_allowed:
             return
         request = {"name": terms.names[0], "token": NO_TOKEN, "ttl_ms": ms(terms.keep), "done": True}
-        _, answer = yield from Ask(self._cluster, RENEW, request, budget).run()
+        _, answer = yield from Ask(self._cluster, RENEW, request, budget, on_trouble=ticket.note_trouble).run()
         if answer.code == "invalid_ttl":
             raise _keep_refused(terms.keep, answer)
         if answer.code == "not_holder":  # The acquire meets any other refusal too.
@@ -347,12 +388,18 @@ class Calls:
         yield from self._learn_cluster(budget)
         return (yield from Ask(self._cluster, path, body, budget).run()).answer
 
-    def _remove(self, path: str, body: Json) -> Steps[Answer]:
+    def _release(self, request: Json, *, blocks: bool) -> Steps[Answer]:
+        """The time in the queue is part of the timeout, so that `_release_max` holds."""
+        budget, releases = Budget.of(self._timeout), self._admissions(blocks=blocks).releases
+        return (yield from releases.run(budget.end, functools.partial(self._remove, RELEASE, request, budget)))
+
+    def _remove(self, path: str, body: Json, budget: Budget, ticket: Ticket | None = None) -> Steps[Answer]:
         """A release or a break. If the holder is gone, another copy of the request may be the reason."""
-        budget = Budget.of(self._timeout)
-        yield from self._learn_cluster(budget)
-        ask = Ask(self._cluster, path, body, budget)
+        yield from self._learn_cluster(budget, ticket)
+        ask = Ask(self._cluster, path, body, budget, on_trouble=ticket.note_trouble if ticket else None)
         _, answer = yield from ask.run()
+        if ticket:
+            ticket.note_answer(answer)
         if answer.code == "not_held" or (answer.code == "not_holder" and ask.is_unsure):
             return Answer(200, "", {})
         return answer

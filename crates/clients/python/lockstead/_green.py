@@ -10,7 +10,7 @@ from __future__ import annotations
 import _thread
 import importlib
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from types import ModuleType
 from typing import Any
@@ -74,6 +74,18 @@ def wait(library: str, sockets: Sequence[tuple[int, bool]], timeout: float) -> N
         writing = [descriptor for descriptor, writes in sockets if writes]
         with suppress(hubs.IOClosed):  # A fork has closed the socket. The call will see that.
             _module("eventlet.green.select").select(reading, writing, [], timeout)
+
+
+def sleeper(library: str) -> tuple[Callable[[float], object], Callable[[], None]]:
+    """A function that lets this greenlet sleep, and one with which another of this thread can end that sleep."""
+    asleep = _module("gevent.lock" if library == "gevent" else "eventlet.semaphore").Semaphore(0)
+    thread = thread_mark()
+
+    def wake() -> None:
+        if thread_mark() is thread:  # Another thread must not touch this one's hub.
+            asleep.release()
+
+    return lambda seconds: asleep.acquire(timeout=seconds), wake
 
 
 def _module(name: str) -> ModuleType:

@@ -28,6 +28,8 @@ async def run(call: Steps[T]) -> T:
         while True:
             wait = next(call)
             woken: asyncio.Future[None] = loop.create_future()
+            if wait.wakeup:
+                wait.wakeup.listener = functools.partial(_wake_from_anywhere, woken)
             watch = _Watch(loop, wait, functools.partial(wake, woken))
             try:
                 await woken
@@ -42,6 +44,14 @@ async def run(call: Steps[T]) -> T:
 def wake(future: asyncio.Future[None]) -> None:
     if not future.done():
         future.set_result(None)
+
+
+def _wake_from_anywhere(future: asyncio.Future[None]) -> None:
+    """Within the loop, this saves a turn and two system calls."""
+    if asyncio._get_running_loop() is future.get_loop():
+        wake(future)
+    else:
+        call_soon(future.get_loop(), wake, future)
 
 
 def call_soon(loop: asyncio.AbstractEventLoop, callback: Callable[..., object], *arguments: object) -> None:

@@ -65,7 +65,7 @@ class Renewer:
         self._read_inbox()
         moment = now()
         for job in self._jobs.copy():
-            if job.wait.until <= moment or any(descriptor in ready for descriptor, _ in job.wait.sockets):
+            if job.wait.end <= moment or any(descriptor in ready for descriptor, _ in job.wait.sockets):
                 self._advance(job)
             if job.hold and not job.hold.valid_for() and job in self._jobs:
                 self._stop(job)
@@ -214,7 +214,7 @@ class Renewer:
         moment = now()
         until = self._queue[0][0] if self._queue and has_room else math.inf
         for job in self._jobs:
-            until = min(until, job.wait.until)
+            until = min(until, job.wait.end)
             if job.renews and job.slow_at > moment:
                 until = min(until, job.slow_at)
             elif job.hold:

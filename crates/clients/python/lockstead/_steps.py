@@ -4,16 +4,18 @@ A call never blocks. It yields a `Wait`, and is resumed when one of those socket
 also be resumed earlier. `run` does the waiting for a thread, and `_loop.run` for asyncio.
 
 A signal handler may call the client while the code that it interrupted is in the client too. So this package has no
-mutex to wait for: threads share only what one operation on a dict, a set or a deque can change.
+mutex to wait for: threads share only what one operation on a dict, a set, a list or a deque can change.
 """
 
 from __future__ import annotations
 
+import _thread
 import math
 import select
 import sys
 import time
 from collections.abc import Callable, Generator, Sequence
+from contextlib import suppress
 from typing import NamedTuple, TypeVar, cast
 
 from . import _green
@@ -29,15 +31,35 @@ class Interest(NamedTuple):
     writes: bool
 
 
+class Wakeup:
+    """A signal from one call to another, given once. Unlike a `Bell` it needs no descriptor, so thousands can wait."""
+
+    def __init__(self) -> None:
+        self.is_rung = False
+        # Whoever does the waiting sets this first, and looks at `is_rung` after that.
+        self.listener: Callable[[], object] | None = None
+
+    def ring(self) -> None:
+        self.is_rung = True
+        listener, self.listener = self.listener, None
+        if listener:
+            listener()
+
+
 class Wait(NamedTuple):
-    """A pause that ends at a time of `now`, or when one of the sockets is ready."""
+    """A pause that ends at a time of `now`, or when one of the sockets is ready. A `wakeup` takes their place."""
 
     until: float
     sockets: Sequence[Interest] = ()
+    wakeup: Wakeup | None = None
+
+    @property
+    def end(self) -> float:
+        return -math.inf if self.wakeup and self.wakeup.is_rung else self.until
 
     @property
     def nap(self) -> float:
-        return min(max(0.0, self.until - now()), NAP_MAX)
+        return min(max(0.0, self.end - now()), NAP_MAX)
 
 
 T = TypeVar("T")
@@ -80,10 +102,26 @@ def checked(call: Steps[T], check: Callable[[], None]) -> Steps[T]:
 
 def pause(wait: Wait) -> None:
     """Blocks this thread for one nap, or under gevent and eventlet only this greenlet."""
-    if library := _green.library():
+    library = _green.library()
+    if wait.wakeup:
+        sleep, wait.wakeup.listener = _green.sleeper(library) if library else _sleeper()
+        sleep(wait.nap)
+    elif library:
         _green.wait(library, wait.sockets, wait.nap)
     else:
         ready(wait.sockets, wait.nap)
+
+
+def _sleeper() -> tuple[Callable[[float], object], Callable[[], None]]:
+    """A function that sleeps, and one with which any thread or signal handler can end that sleep."""
+    asleep = _green.original(_thread, "allocate_lock")()
+    asleep.acquire()
+
+    def wake() -> None:
+        with suppress(RuntimeError):  # Two threads may ring at once.
+            asleep.release()
+
+    return lambda seconds: asleep.acquire(timeout=seconds), wake
 
 
 def ready(sockets: Sequence[Interest], timeout: float = 0.0) -> set[int]:

@@ -13,7 +13,7 @@ class Taker:
     """The caller at this moment. It keeps no task or greenlet alive, because those refer to their guards."""
 
     def __init__(self, *, blocks: bool) -> None:
-        self._blocks = blocks
+        self.blocks = blocks
         self._thread = _green.thread_mark()
         self._greenlet = _weakly(_green.spawned_greenlet())
         loop = asyncio._get_running_loop()
@@ -21,11 +21,11 @@ class Taker:
 
     @property
     def kind(self) -> str:
-        return "task" if not self._blocks else "thread" if self._greenlet is None else "greenlet"
+        return "task" if not self.blocks else "thread" if self._greenlet is None else "greenlet"
 
     def holds_up(self, holder: Taker) -> bool:
         """Whether `holder` stands still while this caller waits. A blocking call stops all tasks of its thread."""
-        if not self._blocks and holder._task is not None:
+        if not self.blocks and holder._task is not None:
             return holder._task == self._task
         return holder._thread is self._thread and holder._greenlet == self._greenlet
 

@@ -147,7 +147,7 @@ class AsyncClient:
 
     async def release(self, name: str, token: str) -> None:
         """As `Client.release`."""
-        await run(self._calls.release(name, token))
+        await run(self._calls.release(name, token, blocks=False))
 
     async def get(self, name: str) -> Json | None:
         """As `Client.get`."""

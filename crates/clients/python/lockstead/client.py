@@ -194,7 +194,7 @@ class Client:
 
     def release(self, name: str, token: str) -> None:
         """Releases a lock at once. The guards of this process that have the token are lost."""
-        run(self._calls.release(name, token))
+        run(self._calls.release(name, token, blocks=True))
 
     def get(self, name: str) -> Json | None:
         """Says who holds a lock and who waits for it, as the API does. None if nobody does."""

@@ -81,6 +81,16 @@ def test_waits_block_only_their_greenlet_and_only_the_holder_is_warned(run, name
     assert f'"{name}" is already held by this greenlet, which now waits for itself' in warning
 
 
+def test_a_queued_greenlet_is_woken_when_it_gets_a_place(run):
+    code = """
+        lockstead._steps.NAP_MAX = 3600
+        client.get(name)
+        takers = [spawn(lambda n=n: client.acquire(f"{name}/{n}", wait=3600)) for n in range(100)]
+        with green.Timeout(60): print(len({token() for token in takers}))
+    """
+    assert run(code) == "100"
+
+
 def test_a_loss_wakes_a_greenlet_and_is_logged_outside_the_renewer(run):
     code = """
         class Handler(logging.Handler):

@@ -51,7 +51,7 @@ def test_a_job_that_exits_by_itself_is_done(client, name, work):
     assert client.get(name)["holders"][0]["done"]
 
 
-def test_no_lock_is_left_wherever_a_handler_raises(client, name):
+def test_no_lock_or_place_is_left_wherever_a_handler_raises(client, name):
     """A profile function raises where Python runs signal handlers: at each call, and after each call of C."""
     code = """
         client.get(name)
@@ -73,11 +73,12 @@ def test_no_lock_is_left_wherever_a_handler_raises(client, name):
             sys.setprofile(None)
             if len(seen) == before:
                 break
-        print(len(guards) > 1)
+        admissions = client._calls._admissions(blocks=True)
+        print(len(guards) > 1, [[*one.line, *one._open] for one in vars(admissions).values()])
         input()
     """
     with program(code, name) as process:
-        assert process.stdout.readline() == "True\n"
+        assert process.stdout.readline() == "True [[], []]\n"
         eventually(lambda: list(client.list(name)) == [])
         process.communicate("\n", PATIENCE)
 

@@ -1,0 +1,191 @@
+"""The limits on acquires and releases under way, and their queues."""
+
+import asyncio
+import math
+import os
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from support import PATIENCE, eventually, forward, output, refusal
+
+import lockstead
+from lockstead import _ask, _steps
+from lockstead._admission import QUIET_MAX, Admission
+from lockstead._limit import LIMIT_FIRST, LIMIT_MIN, Limit
+
+
+def stay(_ticket):
+    while True:
+        yield _steps.Wait(math.inf)
+
+
+def occupy(admission, count):
+    """Calls that keep their places until they are closed."""
+    calls = [admission.run(math.inf, stay) for _ in range(count)]
+    for one in calls:
+        next(one)
+    return calls
+
+
+def names(proxy, call):
+    return [body["name"] for body in proxy.bodies(call)]
+
+
+def test_one_pause_halves_the_limit_once_and_a_quiet_client_gets_it_back():
+    limit = Limit()
+    limit.note_answer(0, 0.001, keeps_back=False)
+    for _ in range(LIMIT_FIRST):
+        limit.note_answer(1, 5, keeps_back=True)
+    assert limit.size == LIMIT_FIRST / 2
+    for _ in range(1000):
+        limit.note_answer(5, 5.001, keeps_back=False)
+    assert limit.size == LIMIT_FIRST
+
+
+@pytest.mark.parametrize(("took", "is_normal"), [(0.3, True), (0.9, False)])
+def test_a_longer_route_becomes_normal_but_a_lasting_overload_does_not(took, is_normal):
+    limit = Limit()
+    limit.note_answer(0, 0.001, keeps_back=False)
+    for second in range(1, 1000):
+        limit.note_answer(second, second + took, keeps_back=True)
+    assert limit.size > LIMIT_FIRST if is_normal else limit.size == LIMIT_MIN
+
+
+def test_places_go_in_order_and_a_caller_that_leaves_as_it_gets_one_passes_it_on():
+    admission = Admission("acquires", places_min=lambda: LIMIT_FIRST)
+    holders, queued = occupy(admission, LIMIT_FIRST), occupy(admission, 4)
+    wakeups = [next(call).wakeup for call in queued]
+    queued[1].close()
+    assert [wakeup.is_rung for wakeup in wakeups] == [False, False, False, False]
+    holders[0].close()
+    assert [wakeup.is_rung for wakeup in wakeups] == [True, False, False, False]
+    queued[0].close()
+    assert [wakeup.is_rung for wakeup in wakeups] == [True, False, True, False]
+
+
+def test_a_queued_caller_is_woken_when_it_gets_a_place(kind, name, monkeypatch):
+    async def main():
+        client = kind(timeout=3600)
+        acquires = client._calls._admissions(blocks=kind is lockstead.Client).acquires
+        holders = occupy(acquires, LIMIT_FIRST)
+        if kind is lockstead.Client:
+            taking = asyncio.ensure_future(asyncio.to_thread(client.acquire, name))
+        else:
+            taking = asyncio.ensure_future(client.acquire(name))
+        await asyncio.to_thread(eventually, lambda: acquires.line[-1].admitted.listener)
+        await asyncio.to_thread(holders.clear)
+        await asyncio.wait_for(taking, PATIENCE)
+
+    monkeypatch.setattr(_steps, "NAP_MAX", 1.5 * PATIENCE)
+    asyncio.run(main())
+
+
+def test_a_caller_that_is_turned_away_learns_of_the_trouble(proxy, name):
+    async def main():
+        client = lockstead.AsyncClient(proxy.url, timeout=0)
+        with pytest.raises(lockstead.Unavailable, match="no node could"):
+            await client.acquire(name)
+        holders = occupy(client._calls._admissions(blocks=False).acquires, LIMIT_FIRST)
+        with pytest.raises(lockstead.Unavailable, match=rf"^nothing was sent.*\({proxy.url}: "):
+            await client.acquire(name)
+        holders.clear()
+
+    proxy.answer = lambda _: refusal(503, "no_leader")
+    asyncio.run(main())
+
+
+def test_a_busy_client_tries_without_a_wait_and_then_waits_without_a_place(proxy, client, name):
+    busy = lockstead.Client(proxy.url, timeout=PATIENCE)
+    acquires = busy._calls._admissions(blocks=True).acquires
+    others = occupy(acquires, QUIET_MAX)
+    with ThreadPoolExecutor() as threads, client.lock(name):
+        taking = threads.submit(busy.acquire, name, wait=math.inf)
+        eventually(lambda: client.get(name)["waiters"])
+        assert len(acquires.line) == len(others)
+    client.release(name, taking.result())
+    first, *_, last = proxy.bodies("acquire")
+    assert (first["wait_ms"], last["wait_ms"], last["request_id"]) == (0, 50_000, first["request_id"])
+
+
+def test_a_blocking_call_does_not_wait_for_the_places_of_its_event_loop(name):
+    async def main():
+        client = lockstead.AsyncClient()
+        holders = occupy(client._calls._admissions(blocks=False).acquires, LIMIT_FIRST)
+        assert client.locked(name)(lambda: "done")() == "done"
+        holders.clear()
+
+    asyncio.run(main())
+
+
+@pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork")
+def test_a_forked_child_has_all_its_places(name):
+    code = f"""
+        client = lockstead.Client()
+        acquires = client._calls._admissions(blocks=True).acquires
+        holders = [acquires.run(1e18, lambda _: iter([None])) for _ in range({LIMIT_FIRST})]
+        for holder in holders: next(holder)
+        if os.fork() == 0:
+            with client.lock(name): print("taken")
+        else: os.wait()
+    """
+    assert output(code, name) == "taken"
+
+
+def test_a_pause_keeps_releases_in_the_client_and_they_all_succeed_after_it(proxy, name):
+    resumed, count = threading.Event(), 2 * LIMIT_FIRST + 20
+
+    async def main():
+        client = lockstead.AsyncClient(proxy.url, timeout=PATIENCE)
+        await client.get(name)
+        proxy.answer = lambda asked: resumed.wait(PATIENCE) and forward(asked).whole()
+        releases = [client.release(f"{name}/{number}", "0" * 32) for number in range(count)]
+        outcomes = asyncio.gather(*releases, return_exceptions=True)
+        await asyncio.to_thread(eventually, lambda: len(sent := names(proxy, "release")) > len(set(sent)))
+        assert len(set(names(proxy, "release"))) <= 2 * LIMIT_FIRST
+        resumed.set()
+        assert not any(isinstance(outcome, lockstead.Unavailable) for outcome in await outcomes)
+
+    asyncio.run(main())
+
+
+def test_the_clean_up_after_cancelled_waits_is_limited_too(proxy, name):
+    resumed, count = threading.Event(), LIMIT_FIRST + 20
+
+    def answer(asked):
+        if asked.body.get("name") in cancelled and not asked.body.get("wait_ms"):
+            searched.append(asked.body["name"])
+            resumed.wait(PATIENCE)
+        elif asked.body.get("wait_ms"):
+            forward(asked._replace(body={**asked.body, "wait_ms": 0}))
+            granted.add(asked.body["name"])
+            return proxy.hang()
+        elif asked.path.endswith("acquire"):
+            return refusal(409, "held")
+        return forward(asked).whole()
+
+    async def main():
+        busy = lockstead.AsyncClient(proxy.url, timeout=PATIENCE)
+        tasks = [asyncio.create_task(busy.acquire(f"{name}/{number}", ttl=3600, wait=3600)) for number in range(count)]
+        await asyncio.to_thread(eventually, lambda: len(granted) == count)
+        cancelled.update(granted)
+        for task in tasks:
+            task.cancel()
+        await asyncio.wait(tasks)
+
+    granted, cancelled, searched = set(), set(), []
+    proxy.answer = answer
+    asyncio.run(main())
+    eventually(lambda: len(searched) > len(set(searched)))
+    assert len(set(searched)) <= LIMIT_FIRST
+    resumed.set()
+    # Not all locks need be free after that: the proxy also passes on the copies that the client has closed.
+    eventually(lambda: set(names(proxy, "release")) == granted)
+
+
+def test_a_release_does_not_pause_for_an_overloaded_node(proxy, client, name, monkeypatch):
+    monkeypatch.setattr(_ask, "ANSWER_MAX", 3600)
+    overloaded = refusal(503, "overloaded", retry_after_ms=3_600_000)
+    proxy.answer = lambda asked: overloaded if len(proxy.bodies("release")) == 1 else forward(asked).whole()
+    lockstead.Client(proxy.url, timeout=PATIENCE).release(name, client.acquire(name, ttl=3600))
+    assert client.get(name) is None
