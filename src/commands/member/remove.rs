@@ -52,7 +52,7 @@ enum MemberRef {
 struct View {
     cluster: ClusterAnswer,
     more: More,
-    /// How long the command had run when it asked for this view.
+    /// How long the command had seen a leader when it asked for this view. Before that, nobody listened to the members.
     asked_after: Duration,
 }
 
@@ -86,7 +86,7 @@ impl View {
         (answers_leader || may_still_answer || member.reachable != Some(false)).then_some(member)
     }
 
-    /// Whether a successor at one of the addresses has not answered since the command began, so it may have just died.
+    /// Whether a successor at one of the addresses has not answered while the command watched, so it may have just died.
     /// A node that has yet to apply its membership, as after a start, does not even know who is a successor.
     fn is_unsure_of(&self, members: &[MemberRef]) -> bool {
         let has_address = members.iter().any(|named| matches!(named, MemberRef::Address(_)));
@@ -147,10 +147,13 @@ async fn newest_view(client: &Client, timeout: Duration, is_sure: impl Fn(&View)
     let begun = Instant::now();
     // This reports an unreachable cluster or a refused key in the usual way.
     client.cluster().await?;
+    let mut led_since: Option<Instant> = None;
     loop {
-        let asked_after = begun.elapsed();
+        let asked_after = led_since.map_or(Duration::ZERO, |since| since.elapsed());
         let answers = join_all(client.endpoints().iter().map(|node| client.cluster_at(node, ANSWER_TIME_MAX))).await;
         let views: Vec<_> = answers.into_iter().flatten().map(|reply| View::new(reply, asked_after)).collect();
+        let is_led = views.iter().any(|view| view.cluster.leader.is_some());
+        led_since = is_led.then(|| led_since.unwrap_or_else(Instant::now));
         // A node of an earlier release knows no successors, and one that lags may not know all.
         let successors = views.iter().flat_map(|view| view.more.successors.clone()).collect();
         let rank = |View { cluster, .. }: &View| {
