@@ -47,3 +47,20 @@ fn line(node: u64, view: &[u8]) -> Option<String> {
          {waiting_room_percent} % full.{senders}"
     )))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::line;
+
+    #[test]
+    fn an_overloaded_node_gets_a_line_with_its_busiest_senders() {
+        let view = br#"{"node_id": 2, "overload": {"queue_delay_ms": 340, "waiting_room_percent": 0, "busiest": [
+            {"address": "10.0.3.7", "key": "billing", "requests_per_second": 18200},
+            {"address": "::1", "key": null, "requests_per_second": 40}
+        ]}}"#;
+        let expected = "node 2 IS OVERLOADED: requests queue for 340 ms, and its waiting room is 0 % full. Requests per \
+                        second: 18200 from 10.0.3.7 with key billing, 40 from ::1.";
+        assert_eq!(line(2, view).unwrap(), expected);
+        assert_eq!(line(2, br#"{"node_id": 2}"#), None);
+    }
+}
