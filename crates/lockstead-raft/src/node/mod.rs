@@ -151,10 +151,14 @@ impl Node {
 
     /// Tells the process that this node has to stop. The first reason counts.
     pub(crate) fn stop(&self, reason: StopReason) {
-        // During a shutdown openraft ends on purpose, which is no failure.
-        if !(self.stopping.is_cancelled() && matches!(reason, StopReason::Fatal(_))) {
-            stop(&self.stop_reason, reason);
-        }
+        let reason = match reason {
+            // During a shutdown openraft ends on purpose, which is no failure.
+            StopReason::Fatal(_) if self.stopping.is_cancelled() => return,
+            // openraft may stop over a failed write before the log's thread has reported it.
+            StopReason::Fatal(_) => self.log.fault().map_or(reason, StopReason::Storage),
+            _ => reason,
+        };
+        stop(&self.stop_reason, reason);
     }
 
     pub(crate) async fn stopped(&self) -> StopReason {

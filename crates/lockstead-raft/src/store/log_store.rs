@@ -45,6 +45,11 @@ impl LogStore {
         self.appended.clone()
     }
 
+    /// The reason why the log could not be written, if that has happened.
+    pub(crate) fn fault(&self) -> Option<String> {
+        self.backend.check().err().map(|why| why.to_string())
+    }
+
     /// How long the oldest change has waited for the disk. Zero if all are durable.
     pub(crate) fn unsynced_age(&self) -> Duration {
         self.unsynced.age()
