@@ -11,6 +11,7 @@ mod backup;
 mod basics;
 mod batches;
 mod breaks;
+mod cancels;
 mod certificates;
 mod chains;
 mod cut_off;

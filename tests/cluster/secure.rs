@@ -40,9 +40,11 @@ fn need_of(route: &str) -> Option<(&str, &str)> {
         | "GET /v1/admin/cluster"
         | "GET /v1/admin/upgrade"
         | "GET /v1/admin/backup" => Some(("read", "*")),
-        "POST /v1/locks/acquire" | "POST /v1/locks/renew" | "POST /v1/locks/release" | "POST /v1/jobs/declare" => {
-            Some(("acquire", LOCK))
-        }
+        "POST /v1/locks/acquire"
+        | "POST /v1/locks/renew"
+        | "POST /v1/locks/release"
+        | "POST /v1/locks/cancel"
+        | "POST /v1/jobs/declare" => Some(("acquire", LOCK)),
         "POST /v1/admin/locks/break"
         | "POST /v1/admin/jobs/reset"
         | "POST /v1/admin/jobs/forget"

@@ -5,7 +5,7 @@ use std::time::Duration;
 use lockstead_chaos::process::isolated;
 use lockstead_core::{ClusterId, Level, Residue, WallTime};
 use lockstead_raft::Backup;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::harness::clock::{eventually, secs};
@@ -48,6 +48,10 @@ fn finish_names_a_member_that_is_down_and_succeeds_once_it_is_back() {
     check(&cluster, asked, &["upgrade", "status", "--json"], 0, r#""level":1"#);
     assert_eq!(marks(&cluster), [1, 1, 1]);
     check(&cluster, asked, &["acquire", "--any-of", "a,b"], 77, "pools need cluster level 3");
+    let mut body = json!({"name": "a", "request_id": "0123456789abcdef"});
+    cluster.api(asked).post("/v1/locks/cancel", &body).unwrap().must_be(409, "needs_upgrade");
+    body["continued"] = true.into();
+    assert!(cluster.api(asked).acquire(&body).unwrap().text.contains("continued waits need cluster level 4"));
     cluster.node(down).start();
     cluster.wait_until_ready();
     check(&cluster, asked, &["upgrade", "status"], 0, "Run `lockstead upgrade finish`");

@@ -67,6 +67,10 @@ pub struct AcquireRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = QUEUED_MS_MAX))]
     pub queued_ms: Option<u64>,
+    /// You will ask again at once if this wait ends, so the leader keeps your place for 2 s. The 409 then shows only one
+    /// holder. Only with a `request_id`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub continued: bool,
     /// If the lock expires or is broken, keep it taken for this much longer, in milliseconds, so that what you began can
     /// end. A release frees it at once. 0 is the default.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -118,6 +122,9 @@ impl AcquireRequest {
             None if self.zone.is_some() || self.zone_rule.is_some() || self.at.is_some() => return Err("no schedule"),
             _ => {}
         }
+        if self.continued && self.request_id.is_none() {
+            return Err("continued without an id");
+        }
         let request_id = self.request_id.map(|id| RequestId::parse(id.as_str())).transpose();
         let labels = self.metadata.unwrap_or_default().into_iter().collect();
         Ok(Acquire {
@@ -133,6 +140,7 @@ impl AcquireRequest {
             mode: share.mode(),
             extent: if self.any_of.is_some() { Extent::of_pool(share, further) } else { Extent::new(share, further) },
             due: None,
+            continued: self.continued,
         })
     }
 

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::acquire::{AcquireRequest, Granted};
+use crate::cancel::CancelRequest;
 use crate::error::{ErrorBody, ErrorCode};
 use crate::jobs::ReleaseRequest;
 use crate::locks::{ReleaseAnswer, RenewAnswer, RenewBody};
@@ -14,7 +15,7 @@ use crate::refusal::Refusal;
 pub const BATCH_OPERATIONS_MAX: usize = 256;
 /// What the field `operations` may be.
 pub(crate) const OPERATIONS: &str =
-    "a list of objects that have one field each, acquire, renew or release, whose value is an object";
+    "a list of objects that have one field each, acquire, renew, release or cancel, whose value is an object";
 
 /// Independent operations. It is no transaction: they are decided in any order, and each succeeds or fails alone.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -26,7 +27,7 @@ pub struct BatchBody {
     pub operations: Vec<Box<RawValue>>,
 }
 
-/// One operation of a [`BatchBody`], with the body of its call still unread.
+/// One operation of a [`BatchBody`], with the body of its call still unread. It can't gain a variant for `cancel`.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Operation<'a> {
@@ -46,6 +47,7 @@ enum DescribedOperation {
     Acquire(Box<AcquireRequest>),
     Renew(RenewBody),
     Release(ReleaseRequest),
+    Cancel(CancelRequest),
 }
 
 impl<'a> Operation<'a> {
@@ -91,5 +93,6 @@ enum DescribedAnswer {
     Granted(Granted),
     Renewed(RenewAnswer),
     Released(ReleaseAnswer),
+    Cancelled {},
     Refused(Refusal),
 }

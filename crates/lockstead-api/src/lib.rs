@@ -9,6 +9,7 @@
 
 mod acquire;
 mod batch;
+mod cancel;
 mod cluster;
 mod compat;
 mod error;
@@ -31,6 +32,7 @@ mod watch;
 
 pub use acquire::{AcquireRequest, Granted};
 pub use batch::{BATCH_OPERATIONS_MAX, BatchAnswer, BatchBody, Operation, OperationAnswer};
+pub use cancel::CancelRequest;
 pub use cluster::{
     ClusterAnswer, HealthAnswer, MemberBody, MemberRole, MemberVitals, SnapshotAnswer, SnapshotBody, TailBody,
     UnhealthyMember,
@@ -100,7 +102,9 @@ pub const ACQUIRE_PATH: &str = "/v1/locks/acquire";
 pub const RELEASE_PATH: &str = "/v1/locks/release";
 /// The path of renew.
 pub const RENEW_PATH: &str = "/v1/locks/renew";
-/// Where acquires, renewals and releases are sent together.
+/// The path of cancel.
+pub const CANCEL_PATH: &str = "/v1/locks/cancel";
+/// Where acquires, renewals, releases and cancels are sent together.
 pub const BATCH_PATH: &str = "/v1/locks/batch";
 /// The path of get.
 pub const GET_PATH: &str = "/v1/locks/get";

@@ -92,6 +92,9 @@ fn broken_rule(fault: &str) -> Option<ErrorBody> {
         "exit_code of a success" => {
             ErrorBody::field(ErrorCode::InvalidField, "exit_code", r#"given only with the result "failed""#)
         }
+        "continued without an id" => {
+            ErrorBody::field(ErrorCode::InvalidField, "continued", "true only with a request_id")
+        }
         "no schedule" => ErrorBody::field(ErrorCode::InvalidField, "schedule", "given if zone or at is"),
         _ => return None,
     })
@@ -143,9 +146,11 @@ fn wrong(field: &str, ttl_ms_max: u64) -> ErrorBody {
         "wait_ms" => (ErrorCode::InvalidWait, up_to(WAIT_MS_MAX)),
         "queued_ms" => (ErrorCode::InvalidQueued, up_to(QUEUED_MS_MAX)),
         "delay_ms" => (ErrorCode::InvalidField, up_to(DELAY_MS_MAX)),
-        "fence" => (ErrorCode::InvalidField, format!("an integer from 1 to {}", FENCE_MAX.0)),
+        "fence" | "except_fence" => (ErrorCode::InvalidField, format!("an integer from 1 to {}", FENCE_MAX.0)),
         "reason" => (ErrorCode::InvalidField, BreakReason::ALLOWED.to_owned()),
-        "holder_is_dead" | "done" | "unless_done" => (ErrorCode::InvalidField, "true or false".to_owned()),
+        "holder_is_dead" | "done" | "unless_done" | "continued" => {
+            (ErrorCode::InvalidField, "true or false".to_owned())
+        }
         "key" => {
             let allowed = format!("{}, but not {}", KeyName::ALLOWED, KeyName::admin().as_str());
             (ErrorCode::InvalidField, allowed)

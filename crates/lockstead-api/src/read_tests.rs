@@ -233,6 +233,7 @@ fn a_full_acquire_is_read_field_by_field() {
         extent: Extent::default(),
         mode: Mode::Exclusive,
         due: None,
+        continued: false,
     };
     assert_eq!(parse_acquire(body, 1_000), Ok(expected));
 }

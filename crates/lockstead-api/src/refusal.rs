@@ -72,6 +72,8 @@ newer_codes! {
     JobStarted = "job_started", 409;
     /// A watch can begin with at most 10,000 holds, of 16 MiB in all. Watch a longer prefix, or use `list`.
     InvalidPrefix = "invalid_prefix", 400;
+    /// This `request_id` was cancelled. Use a new one.
+    Cancelled = "cancelled", 409;
 }
 
 /// The body of an error answer, with all that this version knows of it.

@@ -42,6 +42,7 @@ impl Op {
             Self::Key(change) => &change.lock,
             Self::Job(change) => &change.lock,
             Self::SetJob(lock, _) => lock,
+            Self::Cancel(cancel) => &cancel.lock,
             Self::Swap(swap) => &swap.steps.first().expect("a swap has a step").lock,
         }
     }

@@ -45,8 +45,8 @@ pub use level::Level;
 pub use name::{BreakReason, KeyName, LockKey, LockName, Metadata, NameError, NamespaceName, OwnerName, RequestId};
 pub use record::{Batch, BatchEncoder, Cooldown, DropReason, Hold, Live, Mode, Record};
 pub use request::{
-    Acquire, Answer, Break, Broken, Get, GiveBack, Grant, HeldBy, HolderView, Limited, LockView, Op, Outcome, Proof,
-    Release, Renew, Renewal, Request, RequestNumber, WaiterView,
+    Acquire, Answer, Break, Broken, Cancel, Get, GiveBack, Grant, HeldBy, HolderView, Limited, LockView, Op, Outcome,
+    Proof, Release, Renew, Renewal, Request, RequestNumber, WaiterView,
 };
 pub use residue::{FencesUsedUp, HoldOff, Residue};
 pub use shown::{MayRead, TermsView, Unshown};

@@ -55,6 +55,8 @@ pub enum Op {
     Swap(Swap),
     /// Declare, pause or resume the job of this lock.
     SetJob(LockKey, JobSetting),
+    /// End what an acquire has got, and refuse its late copies.
+    Cancel(Cancel),
 }
 
 impl Op {
@@ -62,6 +64,7 @@ impl Op {
     pub fn locks(&self) -> impl Iterator<Item = &LockKey> + Clone {
         let terms = match self {
             Self::Acquire(acquire) => Some(acquire.terms()),
+            Self::Cancel(cancel) => Some(cancel.terms()),
             Self::Release(Release { lock, .. })
             | Self::Renew(Renew { lock, .. })
             | Self::Get(Get { lock })
@@ -85,6 +88,7 @@ impl Op {
     #[must_use]
     pub fn level(&self) -> Level {
         match self {
+            Self::Cancel(_) | Self::Acquire(Acquire { continued: true, .. }) => Level::FOUR,
             Self::SetJob(..) | Self::Release(Release { result: Some(RunResult::FailedAs(_)), .. }) => Level::THREE,
             Self::Acquire(acquire) if acquire.terms().is_pool => Level::THREE,
             Self::Acquire(acquire) if acquire.terms() != Terms::exclusive(&acquire.lock) => Level::TWO,
@@ -130,6 +134,25 @@ pub struct Acquire {
     pub extent: Extent,
     /// For a scheduled job: the run that it asks for. Only with one exclusive lock, and without an owner.
     pub due: Option<Box<Due>>,
+    /// Another request with this id follows if this one's wait ends, so its position is kept. Only with a `request_id`.
+    /// The released bytes have no room for it, so a frame carries it beside the request.
+    #[serde(with = "unset")]
+    pub continued: bool,
+}
+
+/// A flag that takes no bytes, and so can be encoded only if it is not set.
+mod unset {
+    use serde::ser::Error as _;
+    use serde::{Deserialize as _, Deserializer, Serializer};
+
+    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde calls it")]
+    pub(super) fn serialize<S: Serializer>(flag: &bool, serializer: S) -> Result<S::Ok, S::Error> {
+        if *flag { Err(S::Error::custom("these bytes have no room for a flag")) } else { serializer.serialize_unit() }
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
+        <()>::deserialize(deserializer).map(|()| false)
+    }
 }
 
 impl Acquire {
@@ -143,6 +166,25 @@ impl Acquire {
     #[must_use]
     pub fn period(&self) -> Option<WallTime> {
         self.due.as_ref().map(|due| due.period)
+    }
+}
+
+/// End the wait and the hold of an acquire, and refuse its late copies. An owner's hold stays.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cancel {
+    /// The first lock of the acquire.
+    pub lock: LockKey,
+    /// Its further locks.
+    pub extent: Extent,
+    /// Its request id.
+    pub request_id: RequestId,
+    /// The hold that its caller keeps.
+    pub except_fence: Option<Fence>,
+}
+
+impl Cancel {
+    pub(crate) fn terms(&self) -> Terms<'_> {
+        self.extent.terms(&self.lock, Mode::Exclusive)
     }
 }
 
@@ -251,7 +293,7 @@ pub enum Outcome {
     Got(LockView),
     /// Nobody holds the lock and nobody waits.
     NotHeld,
-    /// A give-back was decided; nobody reads this.
+    /// A give-back was decided, or a cancel has ended a hold.
     GaveBack,
     /// The hold was broken, now or before.
     Broken(Broken),
@@ -282,10 +324,14 @@ pub enum Outcome {
     Swapped,
     /// A lock is not as the swap expected. This is how each of them is. Nothing was changed.
     Seen(Vec<Found>),
-    /// A hold that the swap would change was taken with another key. Nothing was changed.
+    /// What the swap or the cancel would change belongs to another key. Nothing was changed.
     OtherKey,
     /// This lock of a pool is the caller's.
     GrantedFromPool(Grant, LockKey),
+    /// The acquire's request id was cancelled.
+    Cancelled,
+    /// The cancel has found no hold to end. Late copies are refused.
+    CancelNoted,
 }
 
 /// What there may only be so much of.
@@ -314,6 +360,7 @@ impl Outcome {
         let plain = TermsView::default();
         let are_plain = |holders: &[HolderView]| holders.iter().all(|holder| holder.terms == plain);
         let is_old = match self {
+            Self::Cancelled | Self::CancelNoted => return Level::FOUR,
             Self::LimitExceeded { what: Limited::JobsOfKey, .. }
             | Self::JobRefused(JobRefusal::Paused(_))
             | Self::GrantedFromPool(..) => return Level::THREE,

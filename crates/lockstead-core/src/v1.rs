@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::jobs::{JobChange, JobRefusal, JobSetting};
 use crate::keys::{Denied, KeyChange, KeyRefusal, Verb};
 use crate::name::LockKey;
-use crate::request::{Break, Broken, Get, GiveBack, Grant, Renew, Renewal};
+use crate::request::{Break, Broken, Cancel, Get, GiveBack, Grant, Renew, Renewal};
 use crate::shown::Unshown;
 use crate::swap::{Found, Swap};
 
@@ -41,6 +41,8 @@ pub enum Op {
     Swap(Swap),
     #[serde(skip)]
     SetJob(LockKey, JobSetting),
+    #[serde(skip)]
+    Cancel(Cancel),
 }
 
 /// The form of [`crate::Outcome`], for `#[serde(with = "v1::Outcome")]`.
@@ -90,6 +92,10 @@ pub enum Outcome {
     OtherKey,
     #[serde(skip)]
     GrantedFromPool(Grant, LockKey),
+    #[serde(skip)]
+    Cancelled,
+    #[serde(skip)]
+    CancelNoted,
 }
 
 #[derive(Serialize, Deserialize)]

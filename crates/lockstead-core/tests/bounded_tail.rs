@@ -114,6 +114,7 @@ impl Log {
                 extent: Extent::default(),
                 mode: Mode::Exclusive,
                 due: None,
+                continued: false,
             })
         };
         let token = |lock: &LockKey| self.table.holds(lock).first().map(|hold| hold.token);

@@ -5,7 +5,7 @@ use lockstead_api::{
     LockState, NewerCode, PauseBody, Refusal, ReleaseAnswer, RenewAnswer, RunBody, rfc3339,
 };
 use lockstead_core::jobs::{Due, Job, JobRefusal, Pause};
-use lockstead_core::{Denied, Outcome, Target, Unshown};
+use lockstead_core::{Cancel, Denied, Level, Outcome, Target, Unshown};
 use lockstead_raft::{Reply, SubmitError};
 use serde::Serialize;
 
@@ -18,7 +18,8 @@ pub(crate) struct RequestEcho {
     name: String,
     /// All names of an acquire of several locks.
     names: Vec<String>,
-    is_pool: bool,
+    /// What it uses that needs a level above 2, and that level.
+    newest_feature: Option<(&'static str, Level)>,
     /// The run of an acquire with a schedule.
     pub(crate) run: Option<Box<Run>>,
 }
@@ -34,19 +35,25 @@ pub(crate) struct Run {
 
 impl RequestEcho {
     pub(crate) fn about(name: &str) -> Self {
-        Self { name: name.to_owned(), names: Vec::new(), is_pool: false, run: None }
+        Self { name: name.to_owned(), names: Vec::new(), newest_feature: None, run: None }
+    }
+
+    pub(crate) fn of_cancel(cancel: &Cancel) -> Self {
+        Self { newest_feature: Some(("cancels", Level::FOUR)), ..Self::about(cancel.lock.name()) }
     }
 
     pub(crate) fn of_acquire(body: &AcquireRequest) -> Self {
         let names = body.names.clone().unwrap_or_default();
         let name = names.iter().chain(&body.name).chain(body.any_of.iter().flatten()).next();
-        Self { name: name.cloned().unwrap_or_default(), names, is_pool: body.any_of.is_some(), run: None }
+        let of_pool = body.any_of.is_some().then_some(("pools", Level::THREE));
+        let newest_feature = body.continued.then_some(("continued waits", Level::FOUR)).or(of_pool);
+        Self { name: name.cloned().unwrap_or_default(), names, newest_feature, run: None }
     }
 }
 
 /// The JSON body for a successful outcome, or the error for a refusal.
 pub(crate) fn body_of(
-    RequestEcho { name, names, is_pool, run }: RequestEcho,
+    RequestEcho { name, names, newest_feature, run }: RequestEcho,
     reply: Reply,
 ) -> Result<Vec<u8>, Refused> {
     let Reply { outcome, waited_ms } = reply;
@@ -75,7 +82,7 @@ pub(crate) fn body_of(
         Outcome::BrokenSeveral(broken, locks) => {
             return Ok(encoded(&BrokenHold::new(BreakAnswer::new(name, &broken), &locks)));
         }
-        Outcome::GaveBack => return Ok(encoded(&serde_json::Map::new())),
+        Outcome::GaveBack | Outcome::CancelNoted => return Ok(encoded(&serde_json::Map::new())),
         Outcome::KeyChanged => return Ok(encoded(&KeyAnswer { key: name.to_owned() })),
         Outcome::KeyRefused(refusal) => ErrorBody::key_refused(refusal),
         Outcome::Denied(denied) => ErrorBody::denied(denied, Target::Lock(name)),
@@ -99,9 +106,10 @@ pub(crate) fn body_of(
             refusal.more.warnings = warnings;
             return Err(refusal.into());
         }
-        Outcome::NeedsUpgrade if is_pool => return Err(pools_need_upgrade().into()),
-        Outcome::NeedsUpgrade => return Err(Refusal::needs_upgrade().into()),
-        Outcome::Swapped | Outcome::Seen(_) | Outcome::OtherKey => return Err(SubmitError::OutcomeUnknown.into()),
+        Outcome::NeedsUpgrade => return Err(newest_feature.map_or_else(Refusal::needs_upgrade, needs_upgrade).into()),
+        Outcome::Cancelled => return Err(Refusal::from(NewerCode::Cancelled).into()),
+        Outcome::OtherKey => ErrorBody::new(ErrorCode::Forbidden, "this request_id was sent with another key"),
+        Outcome::Swapped | Outcome::Seen(_) => return Err(SubmitError::OutcomeUnknown.into()),
         Outcome::NotHeld => ErrorBody::new(ErrorCode::NotHeld, "nobody holds the lock"),
         Outcome::NotHolder => not_holder(),
         Outcome::LimitExceeded { what, limit, current } => ErrorBody::limit_exceeded(what, limit, current),
@@ -168,8 +176,9 @@ fn already_done(job: &Job, run: Option<(&Due, Period)>) -> Refusal {
     refusal
 }
 
-fn pools_need_upgrade() -> Refusal {
-    let message = "pools need cluster level 3: upgrade all nodes, then run `lockstead upgrade finish`";
+fn needs_upgrade((feature, level): (&str, Level)) -> Refusal {
+    let message =
+        format!("{feature} need cluster level {level}: upgrade all nodes, then run `lockstead upgrade finish`");
     Refusal::new(NewerCode::NeedsUpgrade, message)
 }
 

@@ -35,9 +35,12 @@ pub(crate) enum Rare {
     CutAfterSnapshot,
     Move,
     UnsafeChange,
+    CancelEndedHold,
+    LateCopyRefused,
+    PollsJudged,
 }
 
-const NAMED: [(Rare, &str); 30] = [
+const NAMED: [(Rare, &str); 33] = [
     (Rare::RefusedBatch, "a refused batch"),
     (Rare::UnknownOutcome, "an unknown outcome"),
     (Rare::VoidBatch, "a void batch"),
@@ -68,6 +71,9 @@ const NAMED: [(Rare, &str); 30] = [
     (Rare::CutAfterSnapshot, "a power cut right after a snapshot"),
     (Rare::Move, "a node moved"),
     (Rare::UnsafeChange, "a change refused that would lose the quorum"),
+    (Rare::CancelEndedHold, "a hold ended by a cancel"),
+    (Rare::LateCopyRefused, "a copy refused as cancelled"),
+    (Rare::PollsJudged, "a grant whose place was checked across polls"),
 ];
 
 /// How often each rare path was reached.

@@ -102,14 +102,16 @@ impl RoundBuilder<'_> {
         let Some(before) = self.arbiter.queues.remove(position) else { return };
         let mut requests = before.requests.clone();
         requests.push(WaitingRequest::of(request, acquire));
-        let (now_at, by) = (position.min(QueuePosition::of(request)), request.by.clone());
+        // Each poll reports a slightly different start of the wait, by which waiters would pass each other.
+        let is_next_poll = before.acquire.continued && before.kept_until.is_some();
+        let now_at = if is_next_poll { position } else { position.min(QueuePosition::of(request)) };
         // The waiter may be ready although nothing was freed: it has moved forward, or its turn came while its position
         // was kept.
         let may_fit_now = now_at < position || before.kept_until.is_some();
         self.push_undo(Undo::Waiter { now_at: Some(now_at), before: Some(before) });
         self.arbiter.queues.insert(Waiter {
             position: now_at,
-            by,
+            by: request.by.clone(),
             acquire: acquire.clone(),
             requests,
             kept_until: None,
@@ -121,7 +123,8 @@ impl RoundBuilder<'_> {
 
     fn wait_or_refuse(&mut self, position: QueuePosition, request: &Request, acquire: &Acquire, key: Option<&KeyName>) {
         let waiting = WaitingRequest::of(request, acquire);
-        if self.is_wait_over(&waiting) {
+        let is_over = self.is_wait_over(&waiting);
+        if is_over && !acquire.continued {
             let held = self.held_refusal(&request.by, acquire, position, key);
             self.answer(request.number, self.waited_ms(request), held);
             return;
@@ -132,6 +135,9 @@ impl RoundBuilder<'_> {
         self.start_idle_timers(acquire.terms());
         if self.is_held_off() {
             self.mark_due_for_all(acquire.terms());
+        }
+        if is_over {
+            self.refuse_at_wait_end(request.number);
         }
     }
 

@@ -234,6 +234,7 @@ impl<'a> RoundBuilder<'a> {
         if is_decided {
             match &request.op {
                 Op::Acquire(acquire) => is_decided = self.acquire(request, acquire, key.as_ref()),
+                Op::Cancel(cancel) => is_decided = self.cancel(request, cancel, key.as_ref()),
                 Op::Release(release) => self.release(request, release),
                 Op::Renew(renew) => self.renew(request, renew, key.as_ref()),
                 Op::GiveBack(give_back) => self.give_back(request, give_back),
@@ -251,14 +252,18 @@ impl<'a> RoundBuilder<'a> {
         is_decided
     }
 
-    /// Checks that the cluster's level and the caller's API key allow the request. Returns the key's name, if the
-    /// caller needs a key.
+    /// Checks that the cluster's level and the caller's API key allow the request, and that it was not cancelled.
+    /// Returns the key's name, if the caller needs a key.
     pub(super) fn admit(&self, Request { by, op, .. }: &Request) -> Result<Option<KeyName>, Outcome> {
         if op.level() > self.view.table().level() {
             return Err(Outcome::NeedsUpgrade);
         }
         match op {
-            Op::Acquire(acquire) => self.authorize_acquire(by, acquire.terms()),
+            Op::Acquire(acquire) => match self.authorize_acquire(by, acquire.terms())? {
+                key if self.is_cancelled(acquire, key.as_ref()) => Err(Outcome::Cancelled),
+                key => Ok(key),
+            },
+            Op::Cancel(cancel) => self.authorize_acquire(by, cancel.terms()),
             Op::Release(Release { lock, .. })
             | Op::Renew(Renew { lock, .. })
             | Op::SetJob(lock, JobSetting::Declare(..)) => self.authorize(by, Verb::Acquire, Target::Lock(lock.name())),

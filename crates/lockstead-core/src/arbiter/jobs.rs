@@ -24,7 +24,7 @@ impl RoundBuilder<'_> {
         if first.acquire.due.is_some() {
             let behind = queues.shares(&first.acquire.lock, Some(first.position)).filter_map(|(at, _)| queues.at(at));
             for run in behind.take_while(|waiter| waiter.acquire.due.is_some()).take(RUNS_SEARCHED_MAX) {
-                if run.kept_until.is_none() && run.acquire.period() > latest.acquire.period() {
+                if run.acquire.period() > latest.acquire.period() {
                     latest = run;
                 }
             }

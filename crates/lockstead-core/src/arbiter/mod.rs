@@ -18,6 +18,7 @@
 //! |---|---|
 //! | `decide.rs` | the phases of a round, the room in its entry, release, renew, break and expiry |
 //! | `acquire.rs`, `refuse.rs` | an acquire's grant, and its refusals and limits |
+//! | `cancel.rs` | the end of an acquire by its request id, and the refusal of its late copies |
 //! | `serve.rs`, `pass.rs` | the queue rule, and its one exception |
 //! | `pending.rs` | the pending requests, and their order |
 //! | `queue.rs` | the waiters and their indexes |
@@ -30,7 +31,7 @@
 //!    For a pool, one lock is enough. Waiters are ordered by the start of their wait, then by request number. So no
 //!    request is delayed by a later one. `serve.rs` explains the rule, and `pass.rs` has the one exception.
 //! 3. A round that was taken back leaves no trace: deciding again gives the same result as deciding once. Requests that
-//!    were cancelled meanwhile stay cancelled.
+//!    were withdrawn meanwhile stay withdrawn.
 //! 4. A fence is *claimed* once an answer other than its first grant has carried it. A claimed fence is never given
 //!    back, because another client may rely on it.
 //! 5. Each request, expiry and grant is a step of its own, which writes at most [`REQUEST_BYTES_MAX`]. A full entry
@@ -42,6 +43,7 @@
 //! 9. A round sees the effect of every earlier round that was not taken back, whether or not the table has it yet.
 
 mod acquire;
+mod cancel;
 mod decide;
 mod jobs;
 mod overlay;
@@ -64,6 +66,7 @@ use crate::table::Table;
 use crate::terms::Load;
 use crate::units::{Fence, LeaseTime, LocalTime, Token, WallTime};
 
+use cancel::CancelledIds;
 use decide::RoundBuilder;
 use overlay::{InFlight, Overlay};
 use pass::{Pass, Passes};
@@ -171,6 +174,8 @@ enum Undo {
     DueQueue(LockKey, Option<Load>),
     /// A lock's [`Pass`] changed. This is its earlier value.
     Pass(LockKey, Option<Pass>),
+    /// A request id was remembered as cancelled.
+    CancelledId,
 }
 
 /// The arbiter of one term.
@@ -184,16 +189,17 @@ pub struct Arbiter {
     in_flight: InFlight,
     /// The claimed fences: see invariant 4.
     claims: HashSet<Fence>,
+    cancelled_ids: CancelledIds,
     /// The locks whose queues must be served, each with the load that was freed since it was last served. A lock stays
     /// here after a round only during a hold-off, or if the entry was full.
     due_queues: BTreeMap<LockKey, Load>,
-    /// The load that cancelled waiters have freed since the last round. The next round moves it to `due_queues`. It is
+    /// The load that withdrawn waiters have freed since the last round. The next round moves it to `due_queues`. It is
     /// kept apart until then, because taking back the last round restores older values of `due_queues`.
-    freed_by_cancels: Vec<(LockKey, Load)>,
+    freed_by_withdrawals: Vec<(LockKey, Load)>,
     /// The last round stopped early or was taken back, so another must follow even without a new request.
     has_work_left: bool,
-    /// The requests that were cancelled since the last round. If that round is taken back, they are withdrawn again.
-    cancelled: Vec<RequestNumber>,
+    /// The requests that were withdrawn since the last round. If that round is taken back, they are withdrawn again.
+    withdrawn: Vec<RequestNumber>,
 }
 
 impl Arbiter {
@@ -208,10 +214,11 @@ impl Arbiter {
             passes: Passes::default(),
             in_flight: InFlight::default(),
             claims: HashSet::new(),
+            cancelled_ids: CancelledIds::default(),
             due_queues: BTreeMap::new(),
-            freed_by_cancels: Vec::new(),
+            freed_by_withdrawals: Vec::new(),
             has_work_left: false,
-            cancelled: Vec::new(),
+            withdrawn: Vec::new(),
         }
     }
 
@@ -233,7 +240,7 @@ impl Arbiter {
     /// retry, the waiter stays for the other request.
     pub fn cancel(&mut self, number: RequestNumber) {
         self.withdraw(number);
-        self.cancelled.push(number);
+        self.withdrawn.push(number);
     }
 
     /// Decides one round: as much work as fits into one log entry.
@@ -253,9 +260,10 @@ impl Arbiter {
         token: &mut dyn FnMut() -> Token,
     ) -> Round {
         assert!(now.lease >= table.time(), "invariant 6 of the arbiter: lease time fell behind the table");
-        self.cancelled.clear();
+        self.withdrawn.clear();
         self.has_work_left = false;
-        for (lock, freed) in std::mem::take(&mut self.freed_by_cancels) {
+        self.cancelled_ids.forget_old(now.local);
+        for (lock, freed) in std::mem::take(&mut self.freed_by_withdrawals) {
             self.note_freed(&lock, freed);
             if !self.queues.has_waiters(&lock) {
                 self.passes.set(&lock, None);
@@ -297,19 +305,19 @@ impl Arbiter {
         for undo in round.undo.into_iter().rev() {
             self.undo(undo);
         }
-        for number in std::mem::take(&mut self.cancelled) {
+        for number in std::mem::take(&mut self.withdrawn) {
             self.withdraw(number);
         }
         self.has_work_left = true;
     }
 
-    /// Whether `decide` must be called again at once: a request is pending, a cancelled waiter has left a queue that
+    /// Whether `decide` must be called again at once: a request is pending, a withdrawn waiter has left a queue that
     /// still has waiters, or the last round left work undone.
     #[must_use]
     pub fn has_pending(&self) -> bool {
         self.has_work_left
             || !self.pending.is_empty()
-            || self.freed_by_cancels.iter().any(|(lock, _)| self.queues.has_waiters(lock))
+            || self.freed_by_withdrawals.iter().any(|(lock, _)| self.queues.has_waiters(lock))
     }
 
     /// How many requests wait for a lock. A request and its retry count as two while both wait, although they share a
@@ -357,7 +365,7 @@ impl Arbiter {
         self.pending.remove(number);
         if let Some(Waiter { acquire, .. }) = self.queues.withdraw(number) {
             let freed = |lock| self.queues.freed(lock, acquire.terms().share, acquire.owner.as_ref());
-            self.freed_by_cancels.extend(acquire.terms().locks().map(|lock| (lock.clone(), freed(lock))));
+            self.freed_by_withdrawals.extend(acquire.terms().locks().map(|lock| (lock.clone(), freed(lock))));
         }
     }
 
@@ -375,14 +383,14 @@ impl Arbiter {
         match undo {
             Undo::Pending(rank, request) => self.pending.insert(rank, request),
             Undo::PutOff(rank, number) => {
-                // The request may have been cancelled after the round.
+                // The request may have been withdrawn after the round.
                 if let Some(request) = self.pending.remove(number) {
                     self.pending.insert(rank, request);
                 }
             }
             Undo::Turn(turn) => self.pending.turn = turn,
             Undo::Waiter { now_at, before } => {
-                // The waiter may be gone already, if its request was cancelled after the round.
+                // The waiter may be gone already, if its request was withdrawn after the round.
                 now_at.and_then(|position| self.queues.remove(position));
                 if let Some(waiter) = before {
                     self.queues.insert(waiter);
@@ -403,6 +411,7 @@ impl Arbiter {
             Undo::Pass(lock, before) => {
                 self.passes.set(&lock, before);
             }
+            Undo::CancelledId => self.cancelled_ids.forget_newest(),
         }
     }
 }

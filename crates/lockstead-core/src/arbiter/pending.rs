@@ -1,12 +1,12 @@
 //! The requests that no round has taken up yet, and the order in which they are decided.
 //!
-//! A late acquire only waits, but a late renewal loses a lock. So the requests of holders go *first*: renewals, releases
-//! and give-backs, the acquires of owners, and swaps that only retime. All others follow in the order of
+//! A late acquire only waits, but a late renewal loses a lock. So the requests of holders go *first*: renewals, releases,
+//! cancels and give-backs, the acquires of owners, and swaps that only retime. All others follow in the order of
 //! [`QueuePosition`]. Any order would be linearizable, because none of the pending requests has been answered.
 //!
 //! Invariants:
 //! 1. Going first never changes which acquire gets a lock. An owner's acquire that turns out not to be a renewal is put
-//!    off to its usual position. A release is put off until the pending acquires that precede a waiter for its locks
+//!    off to its usual position. A release or cancel is put off until the pending acquires that precede a waiter for its locks
 //!    have joined the queues.
 //! 2. Holders can't starve the others: while both are pending, the others get a quarter of the turns.
 //! 3. Copies of one swap are decided in the order of their arrival. The node that settles a lost response relies on it.
@@ -17,6 +17,7 @@ use super::Undo;
 use super::decide::RoundBuilder;
 use super::queue::QueuePosition;
 use super::view::is_expired;
+use crate::name::LockKey;
 use crate::request::{Op, Request, RequestNumber};
 use crate::swap::Change;
 
@@ -47,7 +48,7 @@ impl Rank {
     pub(super) fn of(request: &Request) -> Self {
         match &request.op {
             Op::Acquire(acquire) if acquire.owner.is_some() => Self::Owner(request.number),
-            Op::Renew(_) | Op::Release(_) | Op::GiveBack(_) => Self::Holder(request.number),
+            Op::Renew(_) | Op::Release(_) | Op::Cancel(_) | Op::GiveBack(_) => Self::Holder(request.number),
             Op::Swap(swap)
                 if swap.writes()
                     && swap.steps.iter().all(|step| matches!(step.change, None | Some(Change::Retime(..)))) =>
@@ -110,19 +111,27 @@ impl RoundBuilder<'_> {
     /// The position at which a request must be decided if it may not go first (invariant 1).
     fn put_off_to(&self, rank: Rank, request: &Request) -> Option<QueuePosition> {
         let usual = QueuePosition::of(request);
-        let ended = match (rank, &request.op) {
+        let last_waiter = match (rank, &request.op) {
             (Rank::Owner(_), Op::Acquire(acquire)) => {
                 let hold = self.admit(request).ok().and_then(|key| self.own_hold(acquire, key.as_ref()));
                 return hold.is_none_or(|hold| is_expired(&hold, self.now.lease)).then_some(usual);
             }
             // Usually the hold need not be looked up.
             _ if self.arbiter.queues.is_empty() || self.arbiter.pending.first_other().is_none() => return None,
-            (Rank::Holder(_), Op::Release(release)) => self.hold_with_token(&release.lock, release.token)?,
-            (Rank::Holder(_), Op::GiveBack(give_back)) => self.view.hold(&give_back.lock, give_back.fence)?.clone(),
+            (Rank::Holder(_), Op::Release(release)) => {
+                self.last_waiter(self.hold_with_token(&release.lock, release.token)?.terms().locks())?
+            }
+            (Rank::Holder(_), Op::GiveBack(give_back)) => {
+                self.last_waiter(self.view.hold(&give_back.lock, give_back.fence)?.terms().locks())?
+            }
+            (Rank::Holder(_), Op::Cancel(cancel)) => self.last_waiter(self.freed_by(cancel))?,
             _ => return None,
         };
-        let last_waiter = ended.terms().locks().filter_map(|lock| self.arbiter.queues.last_position(lock)).max()?;
         let later = last_waiter.next_for(request.number).min(usual);
         self.arbiter.pending.first_other().is_some_and(|first| first < Rank::Other(later)).then_some(later)
+    }
+
+    fn last_waiter<'l>(&self, locks: impl Iterator<Item = &'l LockKey>) -> Option<QueuePosition> {
+        locks.filter_map(|lock| self.arbiter.queues.last_position(lock)).max()
     }
 }

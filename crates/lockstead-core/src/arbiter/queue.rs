@@ -25,11 +25,13 @@ use crate::request::{Acquire, Op, Request, RequestNumber};
 use crate::terms::{Load, Share};
 use crate::units::LocalTime;
 
-/// Clients split a long wait into requests of 50 s. So a request that asks to wait at least this long is probably
-/// followed by another.
+/// Clients that don't say `continued` split a long wait into requests of 50 s. So a request that asks to wait at least
+/// this long is probably followed by another.
 const CONTINUED_WAIT_MS_MIN: u64 = 45_000;
 /// How long the position of such a request is kept for the next one, so that no other waiter passes between the two.
 const POSITION_KEPT_MS: u64 = 2_000;
+/// The most positions that are kept, each counted once per lock. They have no request, so no waiting room bounds them.
+const KEPT_PLACES_MAX: u64 = 65_536;
 
 /// A request's position in every queue, and among the pending acquires. Lower positions are served first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -110,6 +112,7 @@ pub(super) struct Queues {
     ends: BTreeSet<(LocalTime, RequestNumber)>,
     /// The kept positions, ordered by when they lapse.
     kept: BTreeSet<(LocalTime, QueuePosition)>,
+    kept_places: u64,
 }
 
 impl QueuePosition {
@@ -166,7 +169,8 @@ impl Waiter {
     /// The waiter that keeps this position after its only request is refused at the end of its wait; `None` if no
     /// further request is expected.
     pub(super) fn kept_from(&self, now: LocalTime) -> Option<Self> {
-        let is_continued = self.acquire.request_id.is_some() && self.acquire.wait_ms >= CONTINUED_WAIT_MS_MIN;
+        let Acquire { request_id, continued, wait_ms, .. } = &self.acquire;
+        let is_continued = request_id.is_some() && (*continued || *wait_ms >= CONTINUED_WAIT_MS_MIN);
         let kept_until = Some(now.plus_ms(POSITION_KEPT_MS));
         (is_continued && self.requests.len() == 1).then(|| Self { requests: Vec::new(), kept_until, ..self.clone() })
     }
@@ -214,7 +218,10 @@ impl Queues {
             self.positions.insert(waiting.number, waiter.position);
             self.ends.insert((waiting.due(), waiting.number));
         }
-        self.kept.extend(waiter.kept_until.map(|until| (until, waiter.position)));
+        if let Some(until) = waiter.kept_until {
+            self.kept.insert((until, waiter.position));
+            self.kept_places += waiter.acquire.terms().places();
+        }
         for lock in waiter.acquire.terms().locks() {
             self.locks.entry(lock.clone()).or_default().insert(lock, &waiter);
         }
@@ -238,6 +245,7 @@ impl Queues {
         }
         if let Some(until) = waiter.kept_until {
             self.kept.remove(&(until, position));
+            self.kept_places -= waiter.acquire.terms().places();
         }
         Some(waiter)
     }
@@ -314,6 +322,10 @@ impl Queues {
     /// The requests whose wait is over or that have timed out at `now`, the earliest first.
     pub(super) fn due(&self, now: LocalTime) -> Vec<RequestNumber> {
         self.ends.iter().take_while(|(due, _)| *due <= now).map(|(_, number)| *number).collect()
+    }
+
+    pub(super) fn may_keep_more(&self) -> bool {
+        self.kept_places < KEPT_PLACES_MAX
     }
 
     /// Removes a waiter whose kept position has lapsed, because its next request did not come in time.

@@ -29,7 +29,8 @@ impl RoundBuilder<'_> {
         let Some(waiting) = waiter.request(number) else { return };
         let authorized = self.authorize_acquire(&waiter.by, waiter.acquire.terms());
         // Remove the request before the refusal is built, so that the reported queue length doesn't count it.
-        let kept = waiter.kept_from(self.now.local).filter(|_| authorized.is_ok());
+        let kept =
+            waiter.kept_from(self.now.local).filter(|_| authorized.is_ok() && self.arbiter.queues.may_keep_more());
         if kept.is_some() {
             self.arbiter.queues.remove(waiter.position);
         } else {
@@ -81,7 +82,8 @@ impl RoundBuilder<'_> {
     }
 
     fn held_by(&self, by: &Caller, acquire: &Acquire, lock: &LockKey) -> HeldBy {
-        let most = if self.refusal_bytes.get() < REFUSAL_BYTES_MAX { SHOWN_MAX } else { 1 };
+        // Nobody reads the holders in the middle of a wait.
+        let most = if self.refusal_bytes.get() < REFUSAL_BYTES_MAX && !acquire.continued { SHOWN_MAX } else { 1 };
         let (holders, unshown) = self.holders(lock, by, most);
         self.refusal_bytes.update(|bytes| bytes + holders.iter().map(bytes_of).sum::<usize>());
         HeldBy {

@@ -103,10 +103,12 @@ impl<'a> TryFrom<&'a crate::Acquire> for Acquire<'a> {
             mode,
             extent,
             due,
+            continued,
         } = value;
         require_default("mode", mode)?;
         require_default("extent", extent)?;
         require_default("due", due)?;
+        require_default("continued", continued)?;
         Ok(Self {
             lock: Cow::Borrowed(lock),
             ttl: *ttl,
@@ -136,6 +138,7 @@ impl From<Acquire<'_>> for crate::Acquire {
             mode: Mode::default(),
             extent: Extent::default(),
             due: None,
+            continued: false,
         }
     }
 }

@@ -61,6 +61,7 @@ fn acquire() -> Acquire {
         mode: Mode::Exclusive,
         extent: Extent::default(),
         due: None,
+        continued: false,
     }
 }
 

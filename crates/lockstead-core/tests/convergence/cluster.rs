@@ -196,6 +196,7 @@ impl Cluster {
                 extent: Extent::default(),
                 mode: Mode::Exclusive,
                 due: None,
+                continued: false,
             }),
             Ask::Break { holder_is_dead } => {
                 let reason = BreakReason::parse("stuck").expect("within bounds");

@@ -49,9 +49,13 @@ pub(crate) enum Bug {
     FlightsUnseen,
     /// The retry of a request for a pool looks for its grant only under the first name, so it may take a second lock.
     RetryTakesSecond,
+    /// A cancel also ends the hold that its caller keeps.
+    CancelEndsKept,
+    /// The leader doesn't keep the position of a waiter between two polls.
+    PollLosesPlace,
 }
 
-pub(crate) const NAMED: [(&str, Bug); 21] = [
+pub(crate) const NAMED: [(&str, Bug); 23] = [
     ("follower-expires", Bug::FollowerExpires),
     ("lease-restarts", Bug::LeaseRestarts),
     ("stale-denial", Bug::StaleDenial),
@@ -73,6 +77,8 @@ pub(crate) const NAMED: [(&str, Bug); 21] = [
     ("decides-before-append", Bug::DecidesBeforeAppend),
     ("flights-unseen", Bug::FlightsUnseen),
     ("retry-takes-second", Bug::RetryTakesSecond),
+    ("cancel-ends-kept", Bug::CancelEndsKept),
+    ("poll-loses-place", Bug::PollLosesPlace),
 ];
 
 impl Bug {

@@ -70,6 +70,8 @@ impl Relay {
             }
             (Bug::RetryTakesSecond, Op::Acquire(acquire)) if acquire.terms().is_pool => self.overlook_grant(acquire),
             (Bug::DoubleSuccess, Op::Release(release)) => release.result = release.result.and(Some(RunResult::Failed)),
+            (Bug::CancelEndsKept, Op::Cancel(cancel)) => cancel.except_fence = None,
+            (Bug::PollLosesPlace, Op::Acquire(acquire)) => acquire.continued = false,
             (Bug::KeysOnArrival, _) if is_known(&request.by) => request.by = Caller::Trusted,
             (Bug::DeadWaiterGranted | Bug::WithdrawnProposed, _) => return self.detach(request, queue),
             _ => {}

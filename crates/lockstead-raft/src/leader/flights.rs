@@ -18,9 +18,15 @@ use tokio::time::Instant;
 use super::queue::AnswerSender;
 use crate::consensus::TermEnd;
 use crate::host::ClockPair;
+use crate::metrics::PartOfWait;
 
-/// The way back to a caller. An acquire also has its lock here, for a give-back.
-pub(super) type Sender = (AnswerSender, Option<LockKey>);
+/// The way back to a caller.
+pub(super) struct Sender {
+    pub(super) answer: AnswerSender,
+    /// The lock of an acquire, for a give-back.
+    pub(super) lock: Option<LockKey>,
+    pub(super) part: PartOfWait,
+}
 
 /// A round that is decided, and whose answers are not sent yet.
 pub(super) struct Flight {

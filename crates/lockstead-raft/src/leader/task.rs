@@ -220,7 +220,7 @@ impl<'a> LeaderTask<'a> {
     fn mark_logged(&self, round: &Round) -> Vec<RequestNumber> {
         let logged = round.decided.iter().filter(|decided| decided.logged);
         logged
-            .filter(|decided| self.senders.get(&decided.number).is_some_and(|(sender, _)| !sender.mark_logged()))
+            .filter(|decided| self.senders.get(&decided.number).is_some_and(|sender| !sender.answer.mark_logged()))
             .map(|decided| decided.number)
             .collect()
     }
@@ -228,8 +228,8 @@ impl<'a> LeaderTask<'a> {
     /// Undoes a round whose entry will never take effect. Its requests can be withdrawn again.
     fn take_back(&mut self, round: Round) {
         for decided in round.decided.iter().filter(|decided| decided.logged) {
-            if let Some((sender, _)) = self.senders.get(&decided.number) {
-                sender.mark_queued();
+            if let Some(sender) = self.senders.get(&decided.number) {
+                sender.answer.mark_queued();
             }
         }
         self.arbiter.take_back(round);
@@ -321,8 +321,8 @@ impl<'a> LeaderTask<'a> {
         self.node.metrics.expiries.inc_by(round.expired);
         self.node.metrics.compaction.restated.inc_by(round.restated);
         for (answer, sender) in round.answers.into_iter().zip(senders) {
-            self.node.metrics.count(&answer);
-            let Some((sender, lock)) = sender else { continue };
+            self.node.metrics.count(&answer, sender.as_ref().map(|sender| sender.part).unwrap_or_default());
+            let Some(Sender { answer: sender, lock, .. }) = sender else { continue };
             let decision = Decision { outcome: answer.outcome, waited_ms: answer.waited_ms, decided_at };
             let Err(Delivery::Decided(unread)) = sender.deliver(Delivery::Decided(decision)) else { continue };
             if let Some(give_back) = lock.and_then(|lock| unread.outcome.give_back(&lock)) {
@@ -339,8 +339,8 @@ impl<'a> LeaderTask<'a> {
         while let Ok(request) = self.inbox.requests.try_recv() {
             request.sender.close();
         }
-        for (_, (sender, _)) in self.senders {
-            sender.close();
+        for sender in self.senders.into_values() {
+            sender.answer.close();
         }
         self.node.metrics.waits.set(0, None, LocalTime(0));
     }
@@ -362,7 +362,7 @@ async fn confirm_term(quorum: &dyn Quorum, term: u64) -> Result<(), TermEnd> {
 /// Tells the callers of a round that the term has ended before it landed. If it has an entry, that may still commit, so
 /// their outcome is unknown. That includes requests without a record of their own, whose answers may depend on the entry.
 fn deliver_unknown(flight: Flight) {
-    for (sender, _) in flight.senders.into_iter().flatten() {
+    for Sender { answer: sender, .. } in flight.senders.into_iter().flatten() {
         if flight.proposed_at.is_some() {
             // A caller that is gone needs no answer. There is no give-back, since that is safe only within the term of
             // the grant.

@@ -17,7 +17,7 @@ mod recent;
 
 use std::time::Duration;
 
-use lockstead_core::{Answer, Denied, LocalTime, Outcome};
+use lockstead_core::{Answer, Denied, LocalTime, Op, Outcome};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -28,8 +28,28 @@ use self::compaction::CompactionMetrics;
 pub(crate) use self::recent::Recent;
 
 /// The codes of refusals. Each series starts at 0, because Prometheus's `increase()` can't see a counter's first value.
-const REFUSAL_CODES: [&str; 6] =
-    ["held", "limit_exceeded", "request_id_reused", "not_holder", "unauthenticated", "forbidden"];
+const REFUSAL_CODES: [&str; 7] =
+    ["held", "limit_exceeded", "request_id_reused", "not_holder", "unauthenticated", "forbidden", "cancelled"];
+/// A client says itself how long it has waited before. More than this is not believed.
+const EARLIER_MS_MAX: u64 = 86_400_000;
+
+/// The place of a request in a wait that may take several.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct PartOfWait {
+    earlier_ms: u64,
+    is_continued: bool,
+}
+
+impl PartOfWait {
+    pub(crate) fn of(op: &Op) -> Self {
+        match op {
+            Op::Acquire(acquire) if acquire.request_id.is_some() => {
+                Self { earlier_ms: acquire.queued_ms.min(EARLIER_MS_MAX), is_continued: acquire.continued }
+            }
+            _ => Self::default(),
+        }
+    }
+}
 
 /// All metrics of a replica. Clones share their values.
 #[derive(Clone, Debug)]
@@ -110,18 +130,20 @@ impl ReplicaMetrics {
     }
 
     /// Counts an answer that this node decided as leader.
-    pub(crate) fn count(&self, answer: &Answer) {
+    pub(crate) fn count(&self, answer: &Answer, part: PartOfWait) {
         let code = match &answer.outcome {
             Outcome::Granted(_) | Outcome::GrantedFromPool(..) => {
                 self.grants.inc();
-                self.wait_seconds.observe(Duration::from_millis(answer.waited_ms).as_secs_f64());
+                self.wait_seconds.observe(Duration::from_millis(part.earlier_ms + answer.waited_ms).as_secs_f64());
                 return;
             }
             Outcome::GaveBack => {
                 self.give_backs.inc();
                 return;
             }
+            Outcome::Held(held) if part.is_continued && !held.is_done => return,
             Outcome::Held(_) => "held",
+            Outcome::Cancelled => "cancelled",
             Outcome::LimitExceeded { .. } => "limit_exceeded",
             Outcome::RequestIdReused => "request_id_reused",
             Outcome::NotHolder => "not_holder",
@@ -135,6 +157,7 @@ impl ReplicaMetrics {
             | Outcome::BrokenSeveral(..)
             | Outcome::GotPart(..)
             | Outcome::NeedsUpgrade
+            | Outcome::CancelNoted
             | Outcome::JobChanged
             | Outcome::JobRefused(_)
             | Outcome::Swapped

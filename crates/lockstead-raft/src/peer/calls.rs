@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 use super::hello::{Advertised, NodeCard};
 use crate::types::Member;
 
-/// A call from one node to another. All but `Lock` and `Lock2` are safe to repeat.
+/// A call from one node to another. All but `Lock`, `Lock2` and `Lock4` are safe to repeat.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum PeerCall {
     /// Asks the leader to decide a client's request about a lock or a key. Made by [`PeerCall::decide`].
@@ -67,11 +67,35 @@ pub(crate) enum PeerCall {
         /// The first byte of the part.
         offset: u64,
     },
+    /// As `Lock2`, for a request with fields that the released bytes have no room for.
+    Lock4(Caller, Op, Vec<OpExtra>),
+}
+
+/// A field of a request, from level 4 on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum OpExtra {
+    /// The acquire is `continued`.
+    Continued,
+}
+
+impl OpExtra {
+    /// Returns the request of a [`PeerCall::Lock4`].
+    pub(crate) fn put_back(extras: &[Self], mut op: Op) -> Op {
+        if let Op::Acquire(acquire) = &mut op {
+            acquire.continued = extras.contains(&Self::Continued);
+        }
+        op
+    }
 }
 
 impl PeerCall {
     /// Returns the call for a request, in the oldest form that can carry all of it.
-    pub(crate) fn decide(by: Caller, op: Op) -> Self {
+    pub(crate) fn decide(by: Caller, mut op: Op) -> Self {
+        if let Op::Acquire(acquire) = &mut op
+            && std::mem::take(&mut acquire.continued)
+        {
+            return Self::Lock4(by, op, vec![OpExtra::Continued]);
+        }
         if op.level() == Level::ONE { Self::Lock(by, op) } else { Self::Lock2(by, op) }
     }
 
@@ -89,12 +113,17 @@ impl PeerCall {
             Self::Raise(_) | Self::Mark(_) | Self::Vitals => Level::TWO,
             Self::Lock2(_, op) => op.level().max(Level::TWO),
             Self::Signs | Self::History { .. } => Level::THREE,
+            Self::Lock4(_, op, _) => op.level().max(Level::FOUR),
         }
     }
 
     /// The lock, if the call is an acquire.
     pub(super) fn lock(&self) -> Option<&LockKey> {
-        if let Self::Lock(_, op) | Self::Lock2(_, op) = self { op.acquired_lock() } else { None }
+        if let Self::Lock(_, op) | Self::Lock2(_, op) | Self::Lock4(_, op, _) = self {
+            op.acquired_lock()
+        } else {
+            None
+        }
     }
 }
 

@@ -75,6 +75,7 @@ pub(super) fn acquire(name: &str) -> PeerCall {
         extent: Extent::default(),
         mode: Mode::Exclusive,
         due: None,
+        continued: false,
     });
     PeerCall::Lock(Caller::Trusted, op)
 }

@@ -8,10 +8,10 @@ use std::sync::Arc;
 use lockstead_api::{AddressKind, MemberAnswer, MemberChange, MemberRefusal, MemberRequest, MembershipId, ToGo};
 use lockstead_core::swap::{Change, Found, Standing, Step, Swap};
 use lockstead_core::{
-    Acquire, Break, BreakReason, Broken, Caller, ClusterId, Cooldown, Extent, Fence, Get, GiveBack, Grant, HeldBy,
-    HolderView, Incarnation, KeyAction, KeyChange, KeyHash, KeyName, Level, Limited, LockKey, LockName, LockView,
-    Metadata, Mode, Op, Outcome, OwnerName, Proof, Release, Renew, Renewal, RequestId, Share, TermsView, Token, Ttl,
-    Unshown, Via, WaitedFor, WaiterView, Waits, WallTime,
+    Acquire, Break, BreakReason, Broken, Caller, Cancel, ClusterId, Cooldown, Extent, Fence, Get, GiveBack, Grant,
+    HeldBy, HolderView, Incarnation, KeyAction, KeyChange, KeyHash, KeyName, Level, Limited, LockKey, LockName,
+    LockView, Metadata, Mode, Op, Outcome, OwnerName, Proof, Release, Renew, Renewal, RequestId, Share, TermsView,
+    Token, Ttl, Unshown, Via, WaitedFor, WaiterView, Waits, WallTime,
 };
 use openraft::EntryPayload;
 use openraft::raft::{
@@ -214,6 +214,7 @@ fn calls_lie_in_these_bytes() {
         extent: Extent::default(),
         mode: Mode::Exclusive,
         due: None,
+        continued: false,
     };
     let request_id = "01 10 30313233343536373839616263646566";
     check_op(Op::Acquire(acquire), &format!("00 {LOCK} fb3075 08 09 01026d65 {request_id} 0a 01 016b 0176 01"));
@@ -263,6 +264,7 @@ fn only_requests_and_outcomes_of_level_2_get_the_new_frames() {
         mode: Mode::Shared,
         extent: Extent::new(Share::semaphore(2, 8).unwrap(), Vec::new()),
         due: None,
+        continued: false,
     };
     let pool = Acquire { extent: Extent::of_pool(Share::SHARED, vec![lock()]), ..acquire.clone() };
     let call = PeerCall::decide(Caller::Trusted, Op::Acquire(pool));
@@ -274,6 +276,38 @@ fn only_requests_and_outcomes_of_level_2_get_the_new_frames() {
     let held = HeldBy { unshown: Unshown { holders: 3, permits: 4 }, lock: Some(lock()), ..HeldBy::default() };
     check_equal(&PeerAnswer::decided(Outcome::Held(held), 5), &format!("0e 01 00 00 00 00 0304 01 {LOCK} 00 05"));
     check_equal(&PeerAnswer::decided(Outcome::NeedsUpgrade, 5), "0e 0e 05");
+}
+
+#[test]
+fn polls_and_cancels_lie_in_these_bytes() {
+    let request_id = RequestId::parse("0000000000000000").unwrap();
+    let id = format!("10 {}", "30".repeat(16));
+    let acquire = Acquire {
+        lock: lock(),
+        ttl: Ttl::DEFAULT,
+        wait_ms: 8,
+        queued_ms: 9,
+        owner: None,
+        request_id: Some(request_id.clone()),
+        delay_ms: 10,
+        metadata: Metadata::default(),
+        unless_done: false,
+        mode: Mode::Exclusive,
+        extent: Extent::default(),
+        due: None,
+        continued: true,
+    };
+    let call = PeerCall::decide(Caller::Trusted, Op::Acquire(acquire.clone()));
+    assert_eq!(call.level(), Level::FOUR);
+    check_equal(&call, &format!("0d 00 00 {LOCK} fb3075 08 09 00 01 {id} 0a 00 00 00 00 00 01 00"));
+    let too_old = PeerCall::Lock2(Caller::Trusted, Op::Acquire(acquire));
+    std::panic::catch_unwind(|| append_frame(&mut Vec::new(), &too_old)).expect_err("the flag was dropped");
+    let cancel = Cancel { lock: lock(), extent: Extent::default(), request_id, except_fence: Some(Fence(7)) };
+    let call = PeerCall::decide(Caller::Trusted, Op::Cancel(cancel));
+    assert_eq!(call.level(), Level::FOUR);
+    check_equal(&call, &format!("0a 00 0a {LOCK} 00 {id} 01 07"));
+    check_equal(&PeerAnswer::decided(Outcome::Cancelled, 5), "0e 18 05");
+    check_equal(&PeerAnswer::decided(Outcome::CancelNoted, 5), "0e 19 05");
 }
 
 #[test]

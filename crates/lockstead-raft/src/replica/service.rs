@@ -9,7 +9,7 @@ use openraft::async_runtime::WatchReceiver as _;
 
 use super::Replica;
 use crate::consensus::member;
-use crate::peer::{Advertised, Fitness, NodeCard, PeerAnswer, PeerCall, PeerService, Vitals};
+use crate::peer::{Advertised, Fitness, NodeCard, OpExtra, PeerAnswer, PeerCall, PeerService, Vitals};
 use crate::store::Machine;
 use crate::types::Member;
 
@@ -74,6 +74,9 @@ impl PeerService for Arc<Replica> {
     async fn answer(&self, call: PeerCall, time_left: Duration) -> PeerAnswer {
         match call {
             PeerCall::Lock(by, op) | PeerCall::Lock2(by, op) => self.requests.decide_for_peer(by, op, time_left).await,
+            PeerCall::Lock4(by, op, extras) => {
+                self.requests.decide_for_peer(by, OpExtra::put_back(&extras, op), time_left).await
+            }
             PeerCall::Change(request) => self.members.change(request, time_left).await,
             PeerCall::Record { node_id, member } => self.members.record(node_id, &member).await,
             PeerCall::Restate => self.leader.restate(time_left).await,

@@ -55,6 +55,8 @@ impl Reply {
             | Outcome::Swapped
             | Outcome::Seen(_)
             | Outcome::OtherKey
+            | Outcome::Cancelled
+            | Outcome::CancelNoted
             | Outcome::KeyChanged
             | Outcome::KeyRefused(_) => return Ok(self),
         };

@@ -5,8 +5,8 @@
 //! over. That may be the same node, after a short pause.
 //!
 //! Invariants:
-//! 1. A request is sent again only if it surely had no effect. Only `Op::Get`, which changes nothing, is also sent again
-//!    after an unknown outcome.
+//! 1. A request is sent again only if it surely had no effect. Only a read or a cancel, which may be repeated, is also
+//!    sent again after an unknown outcome.
 //! 2. The time that a reply spends on its way is taken off the hold's `left_ms`, so a client never counts on too much.
 
 use std::future::Future;
@@ -84,7 +84,8 @@ impl Requests {
             };
             match attempt {
                 Ok(reply) => return Ok((reply, remote_leader)),
-                Err(Undecided::Failed(SubmitError::OutcomeUnknown)) if matches!(request.op, Op::Get(_)) => {}
+                Err(Undecided::Failed(SubmitError::OutcomeUnknown))
+                    if matches!(request.op, Op::Get(_) | Op::Cancel(_)) => {}
                 Err(Undecided::Failed(why)) => return Err(why),
                 Err(Undecided::NotLeader) => {}
             }

@@ -275,6 +275,7 @@ pub(super) fn acquire(name: &str) -> AcquireBuilder {
         extent: Extent::default(),
         mode: Mode::Exclusive,
         due: None,
+        continued: false,
     })
 }
 

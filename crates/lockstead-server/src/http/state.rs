@@ -87,11 +87,15 @@ impl<N: Locks> Shared<N> {
 
     /// Has the leader decide an operation that does not wait, and makes the response.
     pub(super) async fn submit(&self, by: Caller, lock: LockKey, op: Op) -> HttpResult {
+        self.submit_with(by, RequestEcho::about(lock.name()), op).await
+    }
+
+    pub(super) async fn submit_with(&self, by: Caller, echo: RequestEcho, op: Op) -> HttpResult {
         let time_left = Duration::from_millis(REQUEST_GRACE_MS);
         let reply = self.node.submit(by, op, time_left).await?;
         self.gate.load.note_delay(Duration::from_millis(reply.waited_ms));
         // Nothing may be awaited between the node's reply and the response (invariant 1 of the crate).
-        response::decided(RequestEcho::about(lock.name()), reply)
+        response::decided(echo, reply)
     }
 
     /// Takes a place in the waiting room for a request that may wait for `wait_ms`. If the room is full, the request gets

@@ -1,9 +1,9 @@
 //! What a browser sends for a page of somebody else changes nothing, and its page learns nothing.
 
 use lockstead_api::{
-    ACQUIRE_PATH, BACKUP_PATH, BREAK_PATH, CHECK_PATH, CLUSTER_PATH, DEMOTE_PATH, GET_PATH, HOLD_OFF_END_PATH,
-    LEADER_PATH, LIST_PATH, MEMBER_PATH, MEMBERS_PATH, PROMOTE_PATH, RELEASE_PATH, RENEW_PATH, SNAPSHOT_PATH,
-    WAITING_PATH,
+    ACQUIRE_PATH, BACKUP_PATH, BREAK_PATH, CANCEL_PATH, CHECK_PATH, CLUSTER_PATH, DEMOTE_PATH, GET_PATH,
+    HOLD_OFF_END_PATH, LEADER_PATH, LIST_PATH, MEMBER_PATH, MEMBERS_PATH, PROMOTE_PATH, RELEASE_PATH, RENEW_PATH,
+    SNAPSHOT_PATH, WAITING_PATH,
 };
 
 use lockstead_server::ServerConfig;
@@ -11,9 +11,10 @@ use lockstead_server::ServerConfig;
 use crate::wire::{Answer, Server};
 
 /// The last is no path yet: what comes later is kept from browsers too.
-const PATHS: [&str; 19] = [
+const PATHS: [&str; 20] = [
     ACQUIRE_PATH,
     RELEASE_PATH,
+    CANCEL_PATH,
     RENEW_PATH,
     GET_PATH,
     LIST_PATH,

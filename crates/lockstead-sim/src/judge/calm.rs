@@ -102,7 +102,7 @@ impl Judge {
         // In a calm, the leader soon learns that a caller has left.
         let since = self.calm.as_ref().map_or(now, |calm| calm.since);
         for left in self.tries.recent.values_mut() {
-            if left.ended.is_some_and(|ended| ended.max(since) + prompt_ms <= now) {
+            if left.ended.is_some_and(|ended| ended.max(since) + prompt_ms + left.kept_ms() <= now) {
                 left.withdrawn = left.withdrawn.min(now);
             }
         }
@@ -116,6 +116,7 @@ impl Judge {
             self.is_blocked(number, lock, holders, now())
         };
         now() > arrived + at_most_ms(acquire.wait_ms)
+            || self.is_cancelled(acquire.request_id.as_ref())
             || self.is_job_closed(&acquire.lock, acquire.period())
             || acquire.unless_done && acquire.terms().locks().any(is_done)
             || !has_to_wait(acquire, is_blocked)

@@ -10,10 +10,12 @@
 //! | `requests.rs` | each grant with the request that it is for, and with the other requests |
 //! | `claims.rs` | the times in which clients count on their locks, with each other and with the log |
 //! | `replies.rs`, `reads.rs` | what callers and watchers were told, with the states that the log went through |
+//! | `cancels.rs` | the holds of each request id with the cancels that were answered |
 //! | `swaps.rs` | what Redis clients were told, with the swaps that were committed |
 //! | `calm.rs` | the time that due work takes while there is no fault |
 
 mod calm;
+mod cancels;
 mod claims;
 mod history;
 mod jobs;
@@ -34,6 +36,7 @@ use lockstead_core::{Fence, Hold, KeyName, LockKey, NodeId, Residue, Share, Tabl
 use lockstead_raft::sim::{LogEntry, Members, Payload};
 
 use self::calm::Calm;
+use self::cancels::Cancels;
 pub(crate) use self::claims::Claim;
 use self::history::History;
 use self::jobs::Jobs;
@@ -64,6 +67,7 @@ pub(crate) struct Judge {
     requests: Vec<Request>,
     tries: Tries,
     asked: Asked,
+    cancels: Cancels,
     /// The requests whose callers have left, and whose grants are due to be given back.
     abandoned: Vec<Abandoned>,
     claims: BTreeMap<Serial, Claim>,
@@ -101,10 +105,23 @@ impl SharedJudge {
     pub(crate) fn new(plan: &Plan) -> Self {
         let peers = vec![Node::new(1, Start::FoundAtLevelOne).peer_address()];
         let members = Members { id: None, voters: vec![vec![1]], all: vec![1], peers };
-        let (quorums, jobs, swaps, processes, requests, tries, asked, abandoned, claims) = Default::default();
+        let (quorums, jobs, swaps, processes, requests, tries, asked, cancels, abandoned, claims) = Default::default();
         let (plan, log, calm) = (plan.clone(), Log { members, ..Log::default() }, None);
-        let judge =
-            Judge { plan, log, quorums, jobs, swaps, processes, requests, tries, asked, abandoned, claims, calm };
+        let judge = Judge {
+            plan,
+            log,
+            quorums,
+            jobs,
+            swaps,
+            processes,
+            requests,
+            tries,
+            asked,
+            cancels,
+            abandoned,
+            claims,
+            calm,
+        };
         Self(Arc::new(Mutex::new(judge)))
     }
 

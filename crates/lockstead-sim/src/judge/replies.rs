@@ -32,13 +32,16 @@ impl Judge {
         self.jobs.note_settled(op);
     }
 
-    pub(crate) fn check_reply(&self, op: &Op, visit: Visit, outcome: &Outcome) {
+    pub(crate) fn check_reply(&mut self, op: &Op, visit: Visit, outcome: &Outcome) {
         let who = visit.serial.map_or("somebody".to_owned(), |serial| format!("request {serial}"));
         self.check_quorum_was_asked(&who, visit.arrived, visit.decided);
         if !self.has_reason(op, visit, outcome) {
             let since = self.log.index_before(visit.arrived);
             let text = format!("{who} is told what was not so at any moment since entry {since}: {outcome:?}");
             fail(Rule::Linearizable, op.locks().next(), text);
+        }
+        if let (Op::Cancel(cancel), Outcome::GaveBack | Outcome::CancelNoted) = (op, outcome) {
+            self.note_cancelled(cancel, visit, outcome);
         }
     }
 
@@ -67,6 +70,7 @@ impl Judge {
             (Op::Acquire(_), Outcome::Granted(grant) | Outcome::GrantedFromPool(grant, _)) => {
                 self.log.shares.contains_key(&grant.fence)
             }
+            (Op::Acquire(acquire), Outcome::Cancelled) => self.was_cancel_sent(acquire),
             (Op::Acquire(acquire), Outcome::Held(held)) => self.was_held(acquire, visit, held),
             (Op::Acquire(_) | Op::SetJob(..), Outcome::JobRefused(_) | Outcome::JobChanged) => {
                 self.was_job_so(op, since, outcome)
@@ -84,6 +88,7 @@ impl Judge {
             // The caller knows the fence that these are about, and has it checked.
             (Op::Renew(_), Outcome::Renewed(_) | Outcome::NotHolder)
             | (Op::Release(_), Outcome::Released | Outcome::NotHolder)
+            | (Op::Cancel(_), Outcome::GaveBack | Outcome::CancelNoted)
             | (Op::Key(_), Outcome::KeyRefused(_))
             | (Op::Job(_), Outcome::JobChanged | Outcome::JobRefused(_)) => true,
             _ => false,
@@ -127,7 +132,10 @@ impl Judge {
         has_reason
             && wait_end <= visit.decided
             && (!held.holders.is_empty() || held.queue_len > 0)
-            && self.was_shown(held.lock.as_ref().unwrap_or(&acquire.lock), since, &held.holders)
+            && self.log.had_holders(held.lock.as_ref().unwrap_or(&acquire.lock), since, |fences| {
+                let shown: Vec<_> = held.holders.iter().map(|holder| holder.fence).collect();
+                fences.starts_with(&shown) && fences.len() as u64 == shown.len() as u64 + held.unshown.holders
+            })
     }
 
     fn was_at_limit(

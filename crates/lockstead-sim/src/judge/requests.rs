@@ -14,6 +14,8 @@ use crate::trace::{count, fail, now};
 /// The waves that may follow a caller's leaving, until its grant is given back: the one in flight, one that was decided
 /// before the leader task heard of it, and the one with the give-back. A wave is a batch and those in flight behind it.
 const GIVE_BACK_WAVES: u64 = 3;
+/// If a cluster is this prompt, the next poll comes while its place is kept.
+const POLL_GAP_MS_MAX: u64 = 600;
 const LABEL: &str = "request";
 
 /// The number of a request. It stands in a label of its hold, and of its waiter.
@@ -41,6 +43,8 @@ pub(crate) struct Request {
 pub(crate) struct Facts {
     pub(super) made_at: u64,
     tries: u64,
+    /// The tries that were polls, and that the client has seen refused.
+    polls: u64,
     ttls: Vec<Ttl>,
     has_reported_done: bool,
     /// Every try was answered so that it surely had no effect.
@@ -126,6 +130,7 @@ impl Judge {
                 facts.has_reported_done |= renew.done;
             }
             (Op::Release(release), _) => self.asked.releases.extend(release.token.map(|it| (it.0, release.result))),
+            (Op::Cancel(cancel), _) => drop(self.cancels.sent.insert(cancel.request_id.clone())),
             (Op::Break(breaking), _) => drop(self.asked.breaks.insert(breaking.fence)),
             (Op::Swap(swap), _) => {
                 for step in &swap.steps {
@@ -140,6 +145,10 @@ impl Judge {
             }
             _ => {}
         }
+    }
+
+    pub(crate) fn poll_ends(&mut self, serial: Serial) {
+        self.requests[serial].facts.polls += 1;
     }
 
     pub(crate) fn granted_from_pool(&mut self, serial: Serial, lock: &LockKey) {
@@ -199,8 +208,14 @@ impl Judge {
             broken(Rule::OneSuccess, "runs a job that is paused, or a period that is done");
         }
         self.check_no_effect(serial);
-        // A retry may have lost its place, and then the first try says nothing about it.
-        if request.facts.tries == 1 {
+        self.check_not_cancelled(hold);
+        // A retry may have lost its place, and then the first try says nothing about it. A poll keeps it if it comes in time.
+        let Facts { tries, polls, made_at, .. } = request.facts;
+        if tries == polls + 1 && (polls == 0 || self.is_calm_since(made_at) && self.plan.prompt_ms() <= POLL_GAP_MS_MAX)
+        {
+            if polls > 0 {
+                count(Rare::PollsJudged);
+            }
             let is_behind = |later: &Serial| self.requests[*later].behind.contains(&(serial, term));
             (serial..self.requests.len()).filter(is_behind).for_each(|later| self.check_order(serial, later));
         }

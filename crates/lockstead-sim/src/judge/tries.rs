@@ -50,6 +50,11 @@ impl Try {
         self.acquire.terms().locks().any(|wanted| wanted == lock)
     }
 
+    /// How long its place may be kept after its end, in true time.
+    pub(super) fn kept_ms(&self) -> u64 {
+        if self.acquire.continued { 2_030 } else { 0 }
+    }
+
     /// Whether it may have been a waiter at some moment since this one. Even a try without a wait can be, for one round.
     pub(super) fn may_wait(&self, since_ms: u64) -> bool {
         self.withdrawn >= since_ms
@@ -69,7 +74,8 @@ impl Judge {
     pub(crate) fn try_ends(&mut self, number: TryNumber, end: TryEnd) {
         if let Some(ending) = self.tries.recent.get_mut(&number).filter(|ending| ending.ended.is_none()) {
             ending.ended = Some(now());
-            ending.withdrawn = now() + if end == TryEnd::Settled { 0 } else { UNNOTICED_MS_MAX };
+            let is_gone = end == TryEnd::Settled && !ending.acquire.continued;
+            ending.withdrawn = now() + if is_gone { 0 } else { UNNOTICED_MS_MAX };
         }
     }
 

@@ -207,8 +207,10 @@ fn asked(op: &Op) -> String {
                 Some(1) => "exclusive".to_owned(),
                 Some(limit) => format!("{} of {limit} permits", share.permits()),
             };
-            format!("acquire {names}, {share}, TTL {ttl_ms} ms, wait {wait_ms} ms, delay {} ms", acquire.delay_ms)
+            let verb = if acquire.continued { "poll" } else { "acquire" };
+            format!("{verb} {names}, {share}, TTL {ttl_ms} ms, wait {wait_ms} ms, delay {} ms", acquire.delay_ms)
         }
+        Op::Cancel(cancel) => format!("cancel {names}, except {:?}", cancel.except_fence.map(short)),
         Op::Renew(renew) => format!("renew {names}, {:?}, done: {}", renew.ttl, renew.done),
         Op::Release(release) => format!("release {names}, result: {:?}", release.result),
         Op::Get(_) | Op::GiveBack(_) => format!("get {names}"),

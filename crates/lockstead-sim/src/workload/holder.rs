@@ -1,4 +1,4 @@
-//! The life of one hold: an acquire with its retries, some renewals, and one of its ends.
+//! The life of one hold: its grant, some renewals, and one of its ends.
 
 use futures::future::join;
 use lockstead_core::jobs::RunResult;
@@ -13,11 +13,10 @@ use super::{Kind, ttl};
 use crate::judge::Claim;
 use crate::plan::DRIFT_PPM_MAX;
 use crate::report::Rule;
-use crate::tally::Rare;
-use crate::trace::{count, fail, now};
+use crate::trace::{fail, now};
 use crate::world::sleep_ms;
 
-const TRIES_MAX: u64 = 4;
+pub(super) const TRIES_MAX: u64 = 4;
 
 /// The parts of an answer from which a client computes its deadline.
 struct Promise {
@@ -41,6 +40,15 @@ pub(super) fn break_of(lock: LockKey, fence: Fence) -> Break {
 impl Client {
     pub(super) async fn hold(&self) {
         let mut wish = self.wish().await;
+        if wish.acquire.request_id.is_some() && self.sometimes(Kind::Cancel, 20) {
+            wish.has_late_copy = true;
+            join(self.hold_as(wish.clone()), self.send_late_copy(&wish, now())).await;
+        } else {
+            self.hold_as(wish).await;
+        }
+    }
+
+    async fn hold_as(&self, mut wish: Wish) {
         let Some(mut grant) = self.acquire_beside_twin(&mut wish).await else { return };
         for _ in 0..self.dice.pick(&[0, 0, 1, 2, 6]) {
             if self.dice.percent(10) {
@@ -88,73 +96,6 @@ impl Client {
                 }
             }
         }
-    }
-
-    /// A second caller with the same owner may ask at about the same time. It counts on its grant too.
-    async fn acquire_beside_twin(&self, wish: &mut Wish) -> Option<Grant> {
-        if wish.acquire.owner.is_none() || self.dice.percent(50) {
-            return self.acquire(wish).await;
-        }
-        let mut twin = self.twin_of(wish);
-        let of_twin = async {
-            self.pause(1..=200).await;
-            self.acquire(&mut twin).await
-        };
-        let (own, of_twin) = join(self.acquire(wish), of_twin).await;
-        if own.as_ref().zip(of_twin.as_ref()).is_some_and(|(own, of_twin)| own.fence == of_twin.fence) {
-            count(Rare::SharedByOwner);
-        }
-        own.or(of_twin)
-    }
-
-    async fn acquire(&self, wish: &mut Wish) -> Option<Grant> {
-        let (first_sent, first_choice, mut is_refused) = (now(), wish.acquire.lock.clone(), true);
-        let may_repeat = wish.acquire.request_id.is_some() || wish.acquire.owner.is_some();
-        for _ in 0..TRIES_MAX {
-            let wait_ms = wish.acquire.wait_ms.saturating_sub(queued_ms(first_sent));
-            let (mut call, leaves) = (self.any_call(wait_ms), self.sometimes(Kind::Cancel, 20));
-            if leaves {
-                let limit = if self.dice.percent(50) { &mut call.patience_ms } else { &mut call.time_left_ms };
-                // Half of the callers leave while a grant without a wait would be on its way.
-                let way_ms = 5 * self.world.plan.latency_ms + 3 * self.world.plan.sync_ms;
-                *limit = self.dice.pick(&[self.dice.magnitude(1..=500), self.dice.within(1..=way_ms)]);
-            }
-            // A second copy goes to any node, and its caller soon closes it, as a client does that asks two nodes at once.
-            let (copy, has_copy) = (wish.clone(), may_repeat && self.sometimes(Kind::Copy, 25));
-            is_refused &= !has_copy;
-            let of_copy = async {
-                if has_copy {
-                    let call = Call { patience_ms: self.dice.magnitude(1..=300), ..self.any_call(wait_ms) };
-                    let _unread = self.send_acquire(call, &copy, first_sent).await;
-                }
-            };
-            match join(self.try_acquire(call, wish, first_sent), of_copy).await.0 {
-                Ok(Outcome::Granted(grant) | Outcome::GrantedFromPool(grant, _)) => {
-                    if !grant.fresh && !is_refused {
-                        let is_further = wish.acquire.lock != first_choice;
-                        count(if is_further { Rare::RetryFoundPoolGrant } else { Rare::RetryFoundGrant });
-                    }
-                    return Some(grant);
-                }
-                Ok(_) => break,
-                Err(why) => is_refused &= why == Undecided::NoEffect,
-            }
-            if !(is_refused || may_repeat) || (leaves && self.dice.percent(70)) || !self.pause(1..=200).await {
-                break;
-            }
-        }
-        // An owner acquires more than once, and an earlier time may have been granted.
-        if is_refused && wish.acquire.owner.is_none() {
-            self.world.judge.lock().refused(wish.serial);
-        }
-        None
-    }
-
-    async fn send_acquire(&self, call: Call, wish: &Wish, first_sent: u64) -> Result<Reply, Undecided> {
-        let queued_ms = queued_ms(first_sent);
-        let acquire =
-            Acquire { wait_ms: wish.acquire.wait_ms.saturating_sub(queued_ms), queued_ms, ..wish.acquire.clone() };
-        self.send(call, Some(wish.serial), &wish.by, Op::Acquire(acquire)).await
     }
 
     /// Sends one try, and counts on its grant. After a grant from a pool, the wish is for the lock that was granted.
@@ -230,9 +171,4 @@ impl Client {
         }
         Ok(outcome)
     }
-}
-
-/// The time that a request has waited. No clock runs so slow that this would be more than the client has counted.
-fn queued_ms(first_sent: u64) -> u64 {
-    (now() - first_sent) * 98 / 100
 }

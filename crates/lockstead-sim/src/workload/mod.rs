@@ -1,5 +1,6 @@
 //! The clients. They call replicas where the HTTP server would, and count time as `docs/writing-a-client.md` says.
 
+mod acquire;
 mod client;
 mod holder;
 mod jobs;
@@ -43,7 +44,7 @@ pub(crate) enum Kind {
     Redis,
     Delay,
     /// A caller leaves, or gives the node very little time.
-    Cancel,
+    Leave,
     Break,
     Keys,
     List,
@@ -55,10 +56,14 @@ pub(crate) enum Kind {
     Copy,
     /// A node holds replies back, as in an HTTP batch.
     Batch,
+    /// A proxy delivers a copy of an acquire late, and callers cancel their request ids.
+    Cancel,
+    /// A wait is split into short requests.
+    Poll,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 16] = [
+    pub(crate) const ALL: [Self; 18] = [
         Self::Shared,
         Self::Semaphore,
         Self::Set,
@@ -66,7 +71,7 @@ impl Kind {
         Self::Job,
         Self::Redis,
         Self::Delay,
-        Self::Cancel,
+        Self::Leave,
         Self::Break,
         Self::Keys,
         Self::List,
@@ -75,6 +80,8 @@ impl Kind {
         Self::Done,
         Self::Copy,
         Self::Batch,
+        Self::Cancel,
+        Self::Poll,
     ];
 }
 

@@ -22,6 +22,7 @@ pub(crate) struct Wish {
     pub(crate) serial: Serial,
     pub(crate) acquire: Acquire,
     pub(super) by: Caller,
+    pub(super) has_late_copy: bool,
 }
 
 /// An acquire of one exclusive lock without a wait. [`Client::register`] gives it its request id and its label.
@@ -39,6 +40,7 @@ pub(crate) fn plain_acquire(lock: LockKey, ttl_ms: u64) -> Acquire {
         mode: Mode::Exclusive,
         extent: Extent::default(),
         due: None,
+        continued: false,
     }
 }
 
@@ -56,7 +58,7 @@ impl Client {
         let request = Request { locks, pool, share: terms.share, key, delay_ms, period, behind, ..Request::default() };
         let serial = self.world.judge.lock().register(request);
         let acquire = Acquire { request_id: Some(request_id(serial, 0)), metadata: label_of(serial), ..acquire };
-        Wish { serial, acquire, by }
+        Wish { serial, acquire, by, has_late_copy: false }
     }
 
     pub(super) async fn wish(&self) -> Wish {

@@ -11,6 +11,7 @@ mod properties_jobs;
 mod properties_swap;
 mod script_acquire;
 mod script_bounds;
+mod script_cancel;
 mod script_cooldown;
 mod script_holds;
 mod script_in_flight;
@@ -38,7 +39,7 @@ use crate::keys::{Caller, KeyAction, KeyChange, KeyHash, Scope};
 use crate::name::{BreakReason, KeyName, LockName, Metadata, NamespaceName, OwnerName, RequestId};
 use crate::name::{CronExpression, ZoneName};
 use crate::record::{Batch, Cooldown, Hold, Live, Record};
-use crate::request::{Acquire, Break, Get, GiveBack, Op, Outcome, Proof, Release, Renew};
+use crate::request::{Acquire, Break, Cancel, Get, GiveBack, Op, Outcome, Proof, Release, Renew};
 use crate::residue::Residue;
 use crate::swap::{Change, Found, Standing, Step, Swap};
 use crate::units::Ttl;
@@ -50,18 +51,19 @@ const WALL_START_MS: u64 = 1_700_000_000_000;
 ///
 /// - `limits locks=N held_bytes=N bytes=N sweep=N jobs=N`, `hold-off MS`, `level N` before anything else
 /// - `time MS [late=MS]`: sets lease time and the node's clock, and how much later it may turn out to have been
-/// - `N acquire OWNER LOCK [ttl= wait= rid= queued= delay= ends= label= unless-done]`, owner `-` for none; `LOCK` may
+/// - `N acquire OWNER LOCK [ttl= wait= rid= queued= delay= ends= label= unless-done continued]`, owner `-` for none; `LOCK` may
 ///   be several, as in `K+L`, or a pool, as in `L|K`; with `shared`, or `of=LIMIT [permits=]`; with `period=SECOND [zone= agreeing= cron= at=MS]`;
 ///   with `labels=KEY:VALUE,…`, whose values are printed in the order of their keys
 /// - `N release … result=done|failed|EXIT_CODE`, `N job LOCK #FENCE reset|forget`, `N pause LOCK`, `N resume LOCK`,
 ///   `N declare - LOCK period=SECOND [zone= agreeing= hourly overdue=]`
 /// - `N release LOCK #FENCE`, `N renew LOCK #FENCE|OWNER [ttl= done]`, `N get LOCK`, `N giveback LOCK #FENCE [term=]`;
 ///   `#bad` for what is no token; `N break LOCK #FENCE [dead]`
+/// - `N cancel LOCK rid=ID [except=FENCE]`
 /// - `N key NAME new SECRET SCOPE [locks=]`, `N key NAME rotate SECRET [overlap=]`, `N key NAME revoke`
 /// - `N swap ID STEP…`, each step `LOCK,EXPECTED[,CHANGE]`: `free`, `taken`, or `#1a` for fence 1 and id a; `take=TTL`,
 ///   `retime=TTL` or `end`; the first two may be followed by `,label=VALUE`
 /// - any of these with `by=SECRET`: on behalf of that key; with `by=admin`: by who has the admin certificate
-/// - `cancel N`
+/// - `cancel N`: withdraws that request
 /// - `decide`: prints the batch and the answers (`*` = logged); `tick` is the same with a tick due; both, and `go`,
 ///   take `upto=INDEX bytes=N` to restate
 /// - `apply`: applies the last round's batch; `refuse`: takes it back; `go`: decide and apply
@@ -229,6 +231,7 @@ fn acquire(words: &[&str]) -> Acquire {
         delay_ms: number(words, "delay", 0),
         metadata: labels(words),
         unless_done: words.contains(&"unless-done"),
+        continued: words.contains(&"continued"),
         mode: share.mode(),
         extent: if is_pool { Extent::of_pool(share, locks) } else { Extent::new(share, locks) },
         due: option(words, "period").map(|second| {
@@ -378,6 +381,11 @@ impl Script {
                 let steps = words.iter().filter(|word| word.contains(',')).map(|word| step(word)).collect();
                 Op::Swap(Swap { request_id: request_id(words[1]), steps })
             }
+            "cancel" => {
+                let Acquire { lock, extent, request_id, .. } = acquire(&[&["acquire", "-"], &words[1..]].concat());
+                let except_fence = option(words, "except").map(|fence| Fence(fence.parse().unwrap()));
+                Op::Cancel(Cancel { lock, extent, request_id: request_id.unwrap(), except_fence })
+            }
             "get" => Op::Get(Get { lock: lock_key(words[1]) }),
             "giveback" => Op::GiveBack(GiveBack {
                 lock: lock_key(words[1]),
@@ -466,6 +474,10 @@ fn settle(script: &mut Script) -> (Vec<Outcome>, usize) {
 
 fn at_level_2() -> Script {
     Script::new(7, Limits::default(), &Residue { level: Level::TWO, ..Residue::default() })
+}
+
+fn at_level_4() -> Script {
+    Script::new(7, Limits::default(), &Residue { level: Level::FOUR, ..Residue::default() })
 }
 
 fn show_round(round: &Round) -> Vec<String> {

@@ -1,4 +1,4 @@
-//! Random histories of shared locks, semaphores, sets, pools, swaps and scheduled jobs, against an independent model.
+//! Random histories of shared locks, semaphores, sets, pools, cancels, swaps and scheduled jobs, against an independent model.
 //!
 //! The arbiter has to give the same answers, holds and job records through full batches, refused batches, batches in
 //! flight, restating, failovers and snapshots. `model_draw.rs` draws the histories. The model is in `model_locks.rs`,
@@ -7,7 +7,7 @@
 use proptest::prelude::*;
 use proptest::sample::Index;
 
-use super::model_draw::{Ask, Clients, Event, history, job_ask, lock_ask, pool_ask, swap_ask};
+use super::model_draw::{Ask, Clients, Event, cancel_ask, history, job_ask, lock_ask, pool_ask, swap_ask};
 use super::model_jobs::without_spans;
 use super::model_locks::{Model, Said, respects_all_limits, takes};
 use super::seed::check_random;
@@ -33,6 +33,11 @@ fn a_swap_changes_all_its_locks_if_they_are_as_expected_and_else_none() {
 #[test]
 fn a_job_records_each_run_and_no_period_succeeds_twice() {
     check_random(200, &history(prop_oneof![9 => job_ask(), 3 => lock_ask(), 1 => swap_ask()]), check_history);
+}
+
+#[test]
+fn a_cancel_ends_what_its_id_has_got_and_refuses_its_later_copies() {
+    check_random(400, &history(cancel_ask()), check_history);
 }
 
 fn check_history((batch_full_bytes, events): (usize, Vec<Event>)) {
@@ -229,6 +234,7 @@ impl World {
         self.script.table = table;
         self.script.arbiter = Arbiter::new(self.script.arbiter.term() + 1, self.script.arbiter.limits);
         self.model.queue.clear();
+        self.model.cancelled.clear();
         self.transcript.push_str("(failover)\n");
     }
 }

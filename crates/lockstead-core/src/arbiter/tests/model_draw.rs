@@ -29,6 +29,8 @@ pub(super) enum Ask {
     Acquire(String),
     /// A request for one of the holds: its verb, and the words after the fence.
     OnHold(Index, &'static str, &'static str),
+    /// A cancel of these locks with this request id. It keeps one of the holds, or none.
+    Cancel(&'static str, &'static str, Option<Index>),
     /// A reset or forget, with a fence that is so far below the job's last start.
     Job(&'static str, u64, &'static str),
     /// A swap with this request id, or else with a new one.
@@ -94,6 +96,19 @@ pub(super) fn pool_ask() -> impl Strategy<Value = Ask> {
         1 => on_hold("renew", &["ttl=1000"]),
         1 => on_hold("break", &["", "", "dead"]),
     ]
+}
+
+/// Acquires that reuse a few request ids, and cancels of those.
+pub(super) fn cancel_ask() -> impl Strategy<Value = Ask> {
+    let id = || select(&["R", "S", "T", "U", "V", "W", "X", "Y"][..]);
+    let with_id = (prop_oneof![4 => pool_ask(), 1 => job_ask()], id()).prop_map(|(ask, id)| match ask {
+        Ask::Acquire(line) if !line.contains("rid=") => Ask::Acquire(format!("{line} rid={id}")),
+        other => other,
+    });
+    let locks = select(&["K", "L", "K+L", "K|L|M", "M|L|K"][..]);
+    let cancel =
+        (locks, id(), prop::option::of(any::<Index>())).prop_map(|(locks, id, kept)| Ask::Cancel(locks, id, kept));
+    prop_oneof![16 => with_id, 1 => swap_ask(), 2 => cancel]
 }
 
 /// A run of a job, its end, or an operator's change.
@@ -178,6 +193,10 @@ impl Clients {
             Ask::OnHold(index, verb, rest) => {
                 let hold = model.holds.get(index.index(model.holds.len().max(1)))?;
                 Some(format!("{verb} {} #{} {rest}", hold.asked.terms().locks().last()?.name(), hold.fence.0))
+            }
+            Ask::Cancel(locks, id, kept) => {
+                let kept = kept.and_then(|kept| model.holds.get(kept.index(model.holds.len().max(1))));
+                Some(format!("cancel {locks} rid={id} except={}", kept.map_or(0, |hold| hold.fence.0)))
             }
             Ask::Job(lock, below, action) => {
                 let started = model.jobs.get(&lock_key(lock)).map_or(1, |job| job.last_start.fence.0.max(1));

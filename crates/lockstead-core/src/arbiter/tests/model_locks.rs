@@ -63,6 +63,7 @@ pub(super) struct Model {
     pub(super) queue: Vec<Queued>,
     pub(super) jobs: BTreeMap<LockKey, Job>,
     pub(super) fences: Fences,
+    pub(super) cancelled: Vec<RequestId>,
     /// The arrival of each request.
     arrived: BTreeMap<u64, u64>,
     /// The answers since the last comparison.
@@ -80,6 +81,10 @@ pub(super) fn takes(asked: &Acquire, lock: &LockKey) -> bool {
 /// What a request for a pool holds once it has got `lock`.
 fn narrowed(asked: &Acquire, lock: &LockKey) -> Acquire {
     Acquire { lock: lock.clone(), extent: Extent::new(asked.terms().share, Vec::new()), ..asked.clone() }
+}
+
+fn is_named(asked: &Acquire, cancel: &Cancel) -> bool {
+    asked.request_id.as_ref() == Some(&cancel.request_id) && cancel.terms().locks().any(|lock| takes(asked, lock))
 }
 
 fn has_same_owner(one: &Acquire, other: &Acquire) -> bool {
@@ -100,6 +105,11 @@ impl Holder {
     pub(super) fn left_ms(&self, now: u64) -> u64 {
         let is_within_ttl = !self.is_cooldown && !self.is_of_swap();
         (self.deadline - now).min(if is_within_ttl { self.asked.ttl.as_ms() } else { u64::MAX })
+    }
+
+    fn ends_by(&self, cancel: &Cancel) -> bool {
+        let stays = self.is_cooldown || self.is_of_swap() || self.asked.owner.is_some();
+        is_named(&self.asked, cancel) && !stays && Some(self.fence) != cancel.except_fence
     }
 
     pub(super) fn is_of_swap(&self) -> bool {
@@ -148,7 +158,7 @@ impl Model {
     pub(super) fn decide_all(&mut self, requests: BTreeMap<(i64, u64), (Op, Fence)>) {
         let class = |op: &Op| match op {
             Op::Acquire(asked) if asked.owner.is_some() => 0,
-            Op::Renew(_) | Op::Release(_) => 1,
+            Op::Renew(_) | Op::Release(_) | Op::Cancel(_) => 1,
             Op::Swap(swap) => {
                 let mut changes = swap.steps.iter().filter_map(|step| step.change.as_ref()).peekable();
                 if changes.peek().is_some() && changes.all(|it| matches!(it, Change::Retime(..))) { 1 } else { 2 }
@@ -160,19 +170,26 @@ impl Model {
         first.sort_by_key(|((_, number), (op, _))| (class(op), *number));
         for (usual @ (_, number), (op, fence)) in first {
             let mut live = self.holds.iter().filter(|hold| !hold.is_cooldown);
+            let behind_waiters = |ended: Vec<&Acquire>| {
+                let waiters = self.queue.iter().filter(|it| ended.iter().any(|ended| overlap(&it.asked, ended)));
+                let later = usual.min((waiters.map(|it| it.position).max()?.0 + 1, number));
+                rest.keys().any(|other| *other < later).then_some(later)
+            };
             let later = match &op {
                 Op::Acquire(asked) => {
                     let renews =
                         |hold: &Holder| has_same_owner(asked, &hold.asked) && asked.terms() == hold.asked.terms();
-                    (!live.any(renews)).then_some(usual)
+                    (self.is_cancelled(asked) || !live.any(renews)).then_some(usual)
                 }
-                Op::Release(_) => live
-                    .find(|hold| hold.fence == fence && !hold.is_of_swap())
-                    .and_then(|hold| {
-                        self.queue.iter().filter(|it| overlap(&it.asked, &hold.asked)).map(|it| it.position).max()
-                    })
-                    .map(|(since, _)| usual.min((since + 1, number)))
-                    .filter(|later| rest.keys().any(|other| other < later)),
+                Op::Release(_) => behind_waiters(
+                    live.filter(|hold| hold.fence == fence && !hold.is_of_swap()).map(|hold| &hold.asked).collect(),
+                ),
+                Op::Cancel(cancel) => {
+                    let waiting = self.queue.iter().map(|waiter| &waiter.asked).filter(|it| is_named(it, cancel));
+                    behind_waiters(
+                        live.filter(|hold| hold.ends_by(cancel)).map(|it| &it.asked).chain(waiting).collect(),
+                    )
+                }
                 _ => None,
             };
             match later {
@@ -189,6 +206,8 @@ impl Model {
     fn decide(&mut self, number: u64, op: &Op, fence: Fence) {
         self.arrived.insert(number, self.now);
         let said = match op {
+            Op::Acquire(asked) if self.is_cancelled(asked) => Some(Said::Exactly(Outcome::Cancelled)),
+            Op::Cancel(cancel) => Some(Said::Exactly(self.cancel(cancel))),
             Op::Acquire(asked) => self.acquire(number, asked.clone()),
             Op::Release(_) | Op::Renew(_) | Op::Break(_) => Some(self.change_hold(op, fence)),
             Op::Job(change) => Some(Said::Exactly(self.change_job(change))),
@@ -329,6 +348,19 @@ impl Model {
             self.queue.push(waiter);
             None
         }
+    }
+
+    fn is_cancelled(&self, asked: &Acquire) -> bool {
+        asked.request_id.as_ref().is_some_and(|id| self.cancelled.contains(id))
+    }
+
+    fn cancel(&mut self, cancel: &Cancel) -> Outcome {
+        self.cancelled.push(cancel.request_id.clone());
+        for waiter in self.queue.extract_if(.., |waiter| is_named(&waiter.asked, cancel)).collect::<Vec<_>>() {
+            self.tell(&waiter, &Said::Exactly(Outcome::Cancelled));
+        }
+        let ended = self.holds.extract_if(.., |hold| hold.ends_by(cancel)).count();
+        if ended > 0 { Outcome::GaveBack } else { Outcome::CancelNoted }
     }
 
     fn change_hold(&mut self, op: &Op, fence: Fence) -> Said {

@@ -355,7 +355,7 @@ fn memory(arbiter: &Arbiter) -> String {
     let due: BTreeSet<_> = arbiter
         .due_queues
         .keys()
-        .chain(arbiter.freed_by_cancels.iter().map(|(lock, _)| lock))
+        .chain(arbiter.freed_by_withdrawals.iter().map(|(lock, _)| lock))
         .filter(|lock| arbiter.queues.has_waiters(lock))
         .collect();
     format!("{pending:?}\n{queues:#?}\n{claims:?}\n{due:?}\n{gauges:?}")

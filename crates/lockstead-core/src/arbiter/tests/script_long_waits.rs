@@ -60,6 +60,59 @@ fn a_place_is_kept_for_two_seconds_and_only_after_a_long_request() {
 }
 
 #[test]
+fn no_reader_passes_a_writer_between_its_polls_and_no_poll_moves_it() {
+    check(
+        "level 4
+         1 acquire - K shared ttl=9000
+         2 acquire - K shared ttl=9000
+         3 acquire - K wait=500 rid=R continued
+         go
+         > log K#1 until 9000, K#2 until 9000
+         > 1 granted #1 ttl=9000 left=9000 fresh *
+         > 2 granted #2 ttl=9000 left=9000 fresh *
+         time 100
+         4 acquire - K shared wait=400 rid=S continued
+         go
+         time 500
+         go
+         > 3 held by [#1 - left=8500] queue=1 waited=500
+         > 4 held by [#1 - left=8500] queue=1 waited=400
+         time 2400
+         5 acquire - K shared wait=900 rid=S queued=2500
+         go
+         6 acquire - K rid=R queued=2400
+         go
+         > log K#3 until 3400
+         > 6 held by [#1 - left=6600, #2 - left=6600] queue=1
+         > 5 granted #3 ttl=1000 left=1000 fresh *",
+    );
+}
+
+#[test]
+fn the_latest_period_goes_first_also_between_its_polls() {
+    let mut script = at_level_4();
+    for line in ["1 acquire - K", "2 acquire - K period=1 wait=900", "3 acquire - K period=2 rid=R continued", "go"] {
+        script.run(line);
+    }
+    script.run("4 release K #1");
+    assert_eq!(settle(&mut script).0, [Outcome::Released]);
+    script.run("5 acquire - K period=2 rid=R");
+    assert!(script.run("go")[1].starts_with("5 granted"));
+}
+
+#[test]
+fn the_kept_places_are_bounded() {
+    let mut script = at_level_4();
+    let pool = (0..64).map(|number| format!("L{number}")).collect::<Vec<_>>();
+    script.run(&format!("1 acquire - {}", pool.join("+")));
+    for number in 2..1_100 {
+        script.run(&format!("{number} acquire - {} rid={number} continued", pool.join("|")));
+    }
+    settle(&mut script);
+    assert_eq!(script.arbiter.queues.len(&lock_key("L0")), 1_024);
+}
+
+#[test]
 fn those_who_wait_for_a_lock_that_was_unused_for_a_minute_pass_in_their_order() {
     check(
         "level 2

@@ -8,7 +8,9 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::LeaderTask;
 use crate::consensus::TermEnd;
+use crate::leader::flights::Sender;
 use crate::leader::queue::{Note, QueuedRequest};
+use crate::metrics::PartOfWait;
 
 /// The most requests that one call of `take_requests` takes from the queue.
 const REQUESTS_AT_ONCE: usize = 4_096;
@@ -168,7 +170,8 @@ impl LeaderTask<'_> {
         }
         let QueuedRequest { number, arrived, ends, by, op, sender } = request;
         self.taken += 1;
-        self.senders.insert(number, (sender, op.acquired_lock().cloned()));
+        self.senders
+            .insert(number, Sender { answer: sender, lock: op.acquired_lock().cloned(), part: PartOfWait::of(&op) });
         self.arbiter.submit(Request { number, arrived, ends, by, op });
     }
 

@@ -10,11 +10,13 @@ use axum::http::{Method, StatusCode};
 use axum::routing::post;
 use futures::future::join_all;
 use lockstead_api::{
-    ACQUIRE_PATH, AcquireRequest, BATCH_OPERATIONS_MAX, BATCH_PATH, BatchAnswer, BatchBody, ErrorBody, ErrorCode,
-    Operation, RELEASE_PATH, RENEW_PATH, REQUEST_GRACE_MS, Refusal, ReleaseRequest, RenewBody, parse,
+    ACQUIRE_PATH, AcquireRequest, BATCH_OPERATIONS_MAX, BATCH_PATH, BatchAnswer, BatchBody, CANCEL_PATH, CancelRequest,
+    ErrorBody, ErrorCode, Operation, RELEASE_PATH, RENEW_PATH, REQUEST_GRACE_MS, Refusal, ReleaseRequest, RenewBody,
+    parse,
 };
 use lockstead_core::{Acquire, Caller, Op, Outcome};
 use lockstead_raft::Undelivered;
+use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::RawValue;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -43,8 +45,15 @@ enum Checked {
     Scheduled(Box<Scheduled>, Acquire),
 }
 
+/// The operation that [`Operation`] has no variant for.
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum NewerOperation<'a> {
+    Cancel(#[serde(borrow)] &'a RawValue),
+}
+
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
-    let about = "Acquire without a wait, renew or release up to 256 locks in one request. Each operation has its own response. It is not a transaction, and the operations are decided in any order.";
+    let about = "Acquire without a wait, renew, release or cancel up to 256 locks in one request. Each operation has its own response. It is not a transaction, and the operations are decided in any order.";
     routes
         .add(Need::Key, Method::POST, BATCH_PATH, about, post(batch::<N>))
         .takes::<BatchBody>(&json!({"operations": [
@@ -109,10 +118,10 @@ async fn batch<N: Node>(
     Ok(response)
 }
 
-/// Whether an operation is a renewal or a release. This looks only at its start, because parsing needs a permit.
+/// Whether an operation is a renewal, a release or a cancel. This looks only at its start, because parsing needs a permit.
 fn is_of_a_holder(text: &RawValue) -> bool {
     let fields = text.get().strip_prefix('{').unwrap_or_default().trim_start();
-    fields.starts_with(r#""renew""#) || fields.starts_with(r#""release""#)
+    [r#""renew""#, r#""release""#, r#""cancel""#].iter().any(|name| fields.starts_with(name))
 }
 
 async fn take_permits(
@@ -179,7 +188,13 @@ fn check(text: &RawValue, ttl_ms_max: u64) -> (&'static str, Result<(RequestEcho
             let release = parse(body.get().as_bytes(), ttl_ms_max, ReleaseRequest::check);
             (RELEASE_PATH, release.map(|it| (RequestEcho::about(it.lock.name()), Checked::Plain(Op::Release(it)))))
         }
-        Err(error) => (BATCH_PATH, Err(error)),
+        Err(error) => match serde_json::from_str(text.get()) {
+            Ok(NewerOperation::Cancel(body)) if body.get().starts_with('{') => {
+                let cancel = parse(body.get().as_bytes(), ttl_ms_max, CancelRequest::check);
+                (CANCEL_PATH, cancel.map(|it| (RequestEcho::of_cancel(&it), Checked::Plain(Op::Cancel(it)))))
+            }
+            _ => (BATCH_PATH, Err(error)),
+        },
     }
 }
 

@@ -1,4 +1,4 @@
-//! The routes that acquire, renew, release, break and read locks.
+//! The routes that acquire, renew, release, cancel, break and read locks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,16 +8,16 @@ use axum::extract::{Request, State};
 use axum::http::Method;
 use axum::routing::{get as get_route, post};
 use lockstead_api::{
-    ACQUIRE_PATH, AcquireRequest, BREAK_PATH, BreakBody, BrokenHold, CHECK_PATH, CheckAnswer, CheckQuery, Consistency,
-    ErrorBody, ErrorCode, GET_PATH, GetQuery, Granted, HeldLock, LIST_PATH, LISTED_MAX, ListQuery, LockPage, LockState,
-    NewerCode, RELEASE_PATH, RENEW_PATH, REQUEST_GRACE_MS, ReleaseAnswer, ReleaseRequest, RenewAnswer, RenewBody,
-    WAITING_PATH, WaitingAnswer, WaitingQuery,
+    ACQUIRE_PATH, AcquireRequest, BREAK_PATH, BreakBody, BrokenHold, CANCEL_PATH, CHECK_PATH, CancelRequest,
+    CheckAnswer, CheckQuery, Consistency, ErrorBody, ErrorCode, GET_PATH, GetQuery, Granted, HeldLock, LIST_PATH,
+    LISTED_MAX, ListQuery, LockPage, LockState, NewerCode, RELEASE_PATH, RENEW_PATH, REQUEST_GRACE_MS, ReleaseAnswer,
+    ReleaseRequest, RenewAnswer, RenewBody, WAITING_PATH, WaitingAnswer, WaitingQuery,
 };
 use lockstead_core::units::FENCE_MAX;
 use lockstead_core::{
     Acquire, Caller, Get, Hold, HolderView, LockKey, LockView, MayRead, Op, Record, Table, Target, Unshown,
 };
-use serde_json::json;
+use serde_json::{Map, Value, json};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
@@ -28,7 +28,7 @@ use crate::http::name_search::NameSearch;
 use crate::http::response::{self, HttpResult};
 use crate::http::router::Routes;
 use crate::http::scheduled::Scheduled;
-use crate::http::state::Shared;
+use crate::http::state::{Shared, Wait};
 use crate::node::{Locks, Node, READ_TIME_MAX};
 use crate::outcome::RequestEcho;
 use crate::pager::PAGE_BYTES;
@@ -53,6 +53,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
         }))
         .also_fails_with(&[
             NewerCode::NeedsUpgrade,
+            NewerCode::Cancelled,
             NewerCode::AlreadyDone,
             NewerCode::ClockAhead,
             NewerCode::JobAhead,
@@ -91,6 +92,13 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
         .responds::<ReleaseAnswer>(&json!({"name": "jobs/nightly"}))
         .also_fails_with(&[NewerCode::NeedsUpgrade])
         .fails_with(&[ErrorCode::NotHolder, ErrorCode::InvalidName, ErrorCode::InvalidToken]);
+    let about = "Cancel an acquire whose outcome you don't know. Its wait and its hold end, unless the hold has an owner, and later copies of it are refused. An unknown `request_id` is no error.";
+    routes
+        .add(Need::Key, Method::POST, CANCEL_PATH, about, post(cancel::<N>))
+        .takes::<CancelRequest>(&json!({"name": "jobs/nightly", "request_id": "c1f09e5a7b3d4862a0e4d97f5b2c8316"}))
+        .responds::<Map<String, Value>>(&json!({}))
+        .also_fails_with(&[NewerCode::NeedsUpgrade])
+        .fails_with(&[ErrorCode::InvalidName, ErrorCode::InvalidRequestId]);
     add_reads(routes);
     let about = "Break a lock whose holder does not release it. The holder can't renew it any more, and the lock is free once \
                  the holder can't count on it.";
@@ -182,6 +190,7 @@ async fn acquire<N: Locks>(
     let (mut echo, scheduled, mut acquire) =
         read(&shared.config, request, |body| check_acquire(body, ttl_ms_max)).await?;
     let wait = shared.begin_wait(&by, acquire.terms().locks().count(), &mut acquire.wait_ms);
+    acquire.continued &= !matches!(wait, Wait::Refused(_));
     let reply = if let Some(scheduled) = scheduled {
         let (reply, run) = Box::pin(scheduled.acquire(&shared, by.0, acquire)).await?;
         echo.run = Some(run);
@@ -210,6 +219,11 @@ async fn release<N: Locks>(
 ) -> HttpResult {
     let release = read(&shared.config, request, ReleaseRequest::check).await?;
     shared.submit(by.0, release.lock.clone(), shared.release(release)).await
+}
+
+async fn cancel<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
+    let cancel = read(&shared.config, request, CancelRequest::check).await?;
+    shared.submit_with(by.0, RequestEcho::of_cancel(&cancel), Op::Cancel(cancel)).await
 }
 
 async fn renew<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {

@@ -261,6 +261,7 @@ impl<N: Node> RunRequest<'_, N> {
             mode: Mode::Exclusive,
             extent: Extent::via(Via::Terraform),
             due: None,
+            continued: false,
         };
         self.submit(Op::Acquire(acquire), wait_ms).await
     }
