@@ -17,14 +17,16 @@ struct View {
 struct Overload {
     queue_delay_ms: u64,
     waiting_room_percent: u64,
-    busiest: Vec<BusySender>,
+    busiest: Vec<Sender>,
+    most_waiting: Vec<Sender>,
 }
 
 #[derive(Deserialize)]
-struct BusySender {
+struct Sender {
     address: String,
     key: Option<String>,
-    requests_per_second: u64,
+    #[serde(rename = "requests_per_second", alias = "places")]
+    count: u64,
 }
 
 /// One line for each of these nodes that is overloaded. Only a node itself knows that.
@@ -34,18 +36,22 @@ pub(super) fn lines<'a>(views: impl Iterator<Item = &'a Reply<ClusterAnswer>>) -
 }
 
 fn line(node: u64, view: &[u8]) -> Option<String> {
-    let Overload { queue_delay_ms, waiting_room_percent, busiest } =
+    let Overload { queue_delay_ms, waiting_room_percent, busiest, most_waiting } =
         serde_json::from_slice::<View>(view).ok()?.overload;
-    let senders = busiest.iter().map(|BusySender { address, key, requests_per_second }| {
-        let key = key.as_ref().map(|key| format!(" with key {key}")).unwrap_or_default();
-        format!("{requests_per_second} from {address}{key}")
-    });
-    let senders = senders.collect::<Vec<_>>().join(", ");
-    let senders = if senders.is_empty() { senders } else { format!(" Requests per second: {senders}.") };
+    let (busiest, most_waiting) = (sentence("Requests per second", &busiest), sentence("Waiting", &most_waiting));
     Some(escaped(&format!(
         "node {node} IS OVERLOADED: requests queue for {queue_delay_ms} ms, and its waiting room is \
-         {waiting_room_percent} % full.{senders}"
+         {waiting_room_percent} % full.{busiest}{most_waiting}"
     )))
+}
+
+fn sentence(title: &str, senders: &[Sender]) -> String {
+    let senders = senders.iter().map(|Sender { address, key, count }| {
+        let key = key.as_ref().map(|key| format!(" with key {key}")).unwrap_or_default();
+        format!("{count} from {address}{key}")
+    });
+    let senders = senders.collect::<Vec<_>>().join(", ");
+    if senders.is_empty() { senders } else { format!(" {title}: {senders}.") }
 }
 
 #[cfg(test)]
@@ -54,12 +60,12 @@ mod tests {
 
     #[test]
     fn an_overloaded_node_gets_a_line_with_its_busiest_senders() {
-        let view = br#"{"node_id": 2, "overload": {"queue_delay_ms": 340, "waiting_room_percent": 0, "busiest": [
+        let view = br#"{"node_id": 2, "overload": {"queue_delay_ms": 340, "waiting_room_percent": 99, "busiest": [
             {"address": "10.0.3.7", "key": "billing", "requests_per_second": 18200},
             {"address": "::1", "key": null, "requests_per_second": 40}
-        ]}}"#;
-        let expected = "node 2 IS OVERLOADED: requests queue for 340 ms, and its waiting room is 0 % full. Requests per \
-                        second: 18200 from 10.0.3.7 with key billing, 40 from ::1.";
+        ], "most_waiting": [{"address": "10.0.3.9", "key": null, "places": 3700}]}}"#;
+        let expected = "node 2 IS OVERLOADED: requests queue for 340 ms, and its waiting room is 99 % full. Requests per \
+                        second: 18200 from 10.0.3.7 with key billing, 40 from ::1. Waiting: 3700 from 10.0.3.9.";
         assert_eq!(line(2, view).unwrap(), expected);
         assert_eq!(line(2, br#"{"node_id": 2}"#), None);
     }

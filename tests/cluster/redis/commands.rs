@@ -326,3 +326,16 @@ fn with_tls_the_password_is_the_key() {
     eventually("there is a line", secs(10), || node.output().contains("Redis SET by=key one").then_some(()));
     assert!(!node.output().contains("salaries"));
 }
+
+#[test]
+fn a_flood_of_connections_does_not_close_the_one_that_renews() {
+    let mut cluster = Setup::of(1).with_args(&LISTEN).with_descriptors(1, 256).start();
+    let mut holder = Redis::at(&mut cluster, 1);
+    holder.check("SET a 1 NX PX 600000 => +OK\nPEXPIRE a 700000 => :1");
+    let mut flood = Vec::new();
+    for _ in 0..300 {
+        flood.push(Redis::at(&mut cluster, 1));
+        flood.last_mut().unwrap().check("PING => +PONG");
+    }
+    holder.check("PEXPIRE a 800000 => :1");
+}

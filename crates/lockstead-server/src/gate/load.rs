@@ -2,7 +2,7 @@
 //!
 //! A request queues for a worker thread, for the permits of a batch, and for the leader's decision. The node keeps the
 //! longest such time of each second. Its *queue delay* is the shortest of the last few of those, so that one election or
-//! pause does not count as an overload.
+//! pause does not count as an overload. Nor does a slow disk, which delays even a few requests by some syncs.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -12,13 +12,17 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use lockstead_core::KeyHash;
+use lockstead_core::{KeyHash, KeyName};
 use schemars::JsonSchema;
 use serde::Serialize;
+
+use super::waiting_room::WaitingRoom;
 
 // From these on a node is overloaded. They are the thresholds of deploy/prometheus/alerts.yml.
 const DELAY_MS_MAX: u64 = 100;
 const ROOM_PERCENT_MAX: u64 = 90;
+/// A request that finds a commit under way waits for at most this many syncs. Beyond that, commits overlap.
+const SYNCS_PER_COMMIT: u32 = 3;
 /// For how many seconds a delay must last.
 const SECONDS: usize = 3;
 /// How many senders are told apart in one second. One that floods is almost surely among the first.
@@ -29,13 +33,26 @@ const SENDERS_SHOWN: usize = 3;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(inline)]
 pub(crate) struct Overload {
-    /// In each of the last three seconds, a request was queued for at least this many milliseconds. Waits for a held lock
-    /// don't count.
+    /// In each of the last three seconds, a request was queued for at least this many milliseconds, beyond three syncs
+    /// of the leader. Acquires that may wait don't count.
     queue_delay_ms: u64,
     /// How full its room for waiters and watches is, or the half of it that one API key may take.
     waiting_room_percent: u64,
-    /// Up to three senders, those with the most requests in the last second.
+    /// If requests queue: up to three senders, those with the most requests in the last second.
     busiest: Vec<BusySender>,
+    /// If the room is nearly full: up to three senders, those with the most places in it.
+    most_waiting: Vec<WaitingSender>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(inline)]
+struct WaitingSender {
+    /// Its IP address. Behind a proxy it is the proxy's.
+    address: String,
+    /// The name of its API key; null without one.
+    key: Option<String>,
+    /// Its waiters, watches and subscriptions.
+    places: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
@@ -70,7 +87,7 @@ struct Seconds {
 impl Load {
     /// Notes for how long a request was queued.
     pub(crate) fn note_delay(&self, delay: Duration) {
-        self.delay_ms.fetch_max(u64::try_from(delay.as_millis()).unwrap_or(u64::MAX), Ordering::Relaxed);
+        self.delay_ms.fetch_max(ms(delay), Ordering::Relaxed);
     }
 
     pub(super) fn count(&self, address: IpAddr, key: Option<KeyHash>, requests: usize) {
@@ -83,29 +100,38 @@ impl Load {
         }
     }
 
-    /// Ends a second that has lasted for `length`, and returns the queue delay.
+    /// Ends a second that has lasted for `length`, and returns the queue delay. `sync` is the leader's usual one.
     pub(super) fn end_second(
         &self,
         length: Duration,
-        waiting_room_percent: u64,
+        sync: Duration,
+        room: &WaitingRoom,
         name_of: impl Fn(KeyHash) -> Option<String>,
     ) -> Duration {
-        let (delay_ms, is_full) = (self.delay_ms.swap(0, Ordering::Relaxed), waiting_room_percent >= ROOM_PERCENT_MAX);
-        self.counts_senders.store(delay_ms >= DELAY_MS_MAX || is_full, Ordering::Relaxed);
-        let mut senders = Vec::from_iter(std::mem::take(&mut self.seconds().senders));
-        senders.sort_unstable_by_key(|(_, requests)| Reverse(*requests));
-        let busiest = senders.into_iter().take(SENDERS_SHOWN).map(|((address, key), requests)| BusySender {
+        let delay_ms = self.delay_ms.swap(0, Ordering::Relaxed).saturating_sub(ms(SYNCS_PER_COMMIT * sync));
+        self.counts_senders.store(delay_ms >= DELAY_MS_MAX, Ordering::Relaxed);
+        let senders = Vec::from_iter(std::mem::take(&mut self.seconds().senders));
+        let busiest = largest(senders).map(|((address, key), requests)| BusySender {
             address: address.to_string(),
             key: key.and_then(&name_of),
-            requests_per_second: (requests * 1_000).div_ceil(u64::try_from(length.as_millis()).unwrap_or(1).max(1)),
+            requests_per_second: (requests * 1_000).div_ceil(ms(length).max(1)),
         });
-        let busiest = busiest.collect();
+        let waiting_room_percent = room.percent_used();
+        let is_full = waiting_room_percent >= ROOM_PERCENT_MAX;
+        let most_waiting =
+            largest(if is_full { room.senders() } else { Vec::new() }).map(|((address, key), places)| {
+                let key = key.as_ref().map(KeyName::as_str).map(str::to_owned);
+                WaitingSender { address: address.to_string(), key, places }
+            });
+        let (mut busiest, most_waiting) = (Vec::from_iter(busiest), most_waiting.collect());
         let mut seconds = self.seconds();
         seconds.delays_ms.rotate_right(1);
         seconds.delays_ms[0] = delay_ms;
         let queue_delay_ms = seconds.delays_ms.into_iter().min().unwrap_or(0);
-        let is_overloaded = queue_delay_ms >= DELAY_MS_MAX || is_full;
-        seconds.overload = is_overloaded.then_some(Overload { queue_delay_ms, waiting_room_percent, busiest });
+        let is_late = queue_delay_ms >= DELAY_MS_MAX;
+        busiest.retain(|_| is_late);
+        seconds.overload =
+            (is_late || is_full).then_some(Overload { queue_delay_ms, waiting_room_percent, busiest, most_waiting });
         Duration::from_millis(queue_delay_ms)
     }
 
@@ -120,19 +146,33 @@ impl Load {
     }
 }
 
+fn ms(length: Duration) -> u64 {
+    u64::try_from(length.as_millis()).unwrap_or(u64::MAX)
+}
+
+fn largest<T>(mut counts: Vec<(T, u64)>) -> impl Iterator<Item = (T, u64)> {
+    counts.sort_unstable_by_key(|(_, count)| Reverse(*count));
+    counts.into_iter().take(SENDERS_SHOWN)
+}
+
 impl Overload {
-    /// The line for the log; `None` before senders have been counted.
-    pub(super) fn in_words(&self) -> Option<String> {
-        let Self { queue_delay_ms, waiting_room_percent, busiest } = self;
+    /// The line for the log.
+    pub(super) fn in_words(&self) -> String {
+        let Self { queue_delay_ms, waiting_room_percent, busiest, most_waiting } = self;
         let mut text = format!(
             "this node is overloaded: requests queue for {queue_delay_ms} ms, and its waiting room is \
-             {waiting_room_percent} % full. Requests per second:"
+             {waiting_room_percent} % full"
         );
-        for (number, BusySender { address, key, requests_per_second }) in busiest.iter().enumerate() {
-            let (comma, key) = (if number == 0 { "" } else { "," }, key.as_ref().map(|key| format!(" with key {key}")));
-            let _infallible = write!(text, "{comma} {requests_per_second} from {address}{}", key.unwrap_or_default());
+        let busiest = busiest.iter().map(|it| (it.requests_per_second, &it.address, &it.key)).collect();
+        let most_waiting = most_waiting.iter().map(|it| (it.places, &it.address, &it.key)).collect::<Vec<_>>();
+        for (title, senders) in [(". Requests per second:", busiest), (". Waiting:", most_waiting)] {
+            for (number, (count, address, key)) in senders.into_iter().enumerate() {
+                let (before, key) =
+                    (if number == 0 { title } else { "," }, key.as_ref().map(|key| format!(" with key {key}")));
+                let _infallible = write!(text, "{before} {count} from {address}{}", key.unwrap_or_default());
+            }
         }
-        (!busiest.is_empty()).then_some(text)
+        text
     }
 }
 
@@ -142,33 +182,35 @@ mod tests {
 
     use super::*;
 
-    /// Plays one second with this delay and three senders, and returns the log line.
-    fn second(load: &Load, delay_ms: u64, room_percent: u64) -> Option<String> {
+    /// Plays one second with this delay, three senders and syncs of 10 ms, and returns the log line.
+    fn second(load: &Load, delay_ms: u64, room: &WaitingRoom) -> Option<String> {
         load.note_delay(Duration::from_millis(delay_ms));
         load.note_delay(Duration::ZERO);
         load.count([10, 0, 0, 1].into(), None, 2);
         load.count("::ffff:10.0.0.2".parse().unwrap(), Some(key_hash("secret")), 600);
         load.count([10, 0, 0, 2].into(), Some(key_hash("secret")), 400);
-        load.end_second(Duration::from_secs(2), room_percent, |_| Some("ci".to_owned()));
-        load.overload()?.in_words()
+        load.end_second(Duration::from_secs(2), Duration::from_millis(10), room, |_| Some("ci".to_owned()));
+        Some(load.overload()?.in_words())
     }
 
     #[test]
     fn only_a_delay_that_lasts_is_an_overload_and_it_names_the_busiest_sender_first() {
-        let load = Load::default();
-        for delay_ms in [4_000, 3_000, 5, 400, 300] {
-            assert_eq!(second(&load, delay_ms, 0), None);
+        let (load, room) = (Load::default(), WaitingRoom::new(10));
+        for delay_ms in [4_000, 3_000, 129, 400, 330] {
+            assert_eq!(second(&load, delay_ms, &room), None);
         }
-        let told = second(&load, 500, 10).unwrap();
+        let told = second(&load, 500, &room).unwrap();
         assert!(told.contains("queue for 300 ms"), "{told}");
         assert!(told.ends_with(": 500 from 10.0.0.2 with key ci, 1 from 10.0.0.1"), "{told}");
-        assert_eq!(second(&load, 5, 10), None);
+        assert_eq!(second(&load, 5, &room), None);
     }
 
     #[test]
-    fn a_full_waiting_room_is_an_overload() {
-        let load = Load::default();
-        second(&load, 0, 95);
-        assert!(second(&load, 0, 95).unwrap().contains("95 % full"));
+    fn a_full_waiting_room_is_an_overload_that_names_who_waits_and_not_who_sends() {
+        let (load, room) = (Load::default(), std::sync::Arc::new(WaitingRoom::new(10)));
+        let _permits = [7, 8, 8, 8, 8, 8, 8, 8, 8].map(|host| room.enter(Some([10, 0, 0, host].into()), None, 1));
+        second(&load, 500, &room);
+        let told = second(&load, 0, &room).unwrap();
+        assert!(told.ends_with("90 % full. Waiting: 8 from 10.0.0.8, 1 from 10.0.0.7"), "{told}");
     }
 }

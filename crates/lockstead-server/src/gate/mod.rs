@@ -30,7 +30,7 @@ use self::waiting_room::WaitingRoom;
 use crate::config::{ServerConfig, waits_max};
 use crate::metrics::Metrics;
 use crate::net::{Sender, Workers};
-use crate::node::Locks;
+use crate::node::{Admin, Locks};
 use crate::refused::Refused;
 
 /// How long the leader may take to say whether a key is in force.
@@ -128,8 +128,8 @@ impl<N: Locks> Gate<N> {
     }
 
     /// Lets the caller wait for this many locks, or refuses it if the waiting room is full.
-    pub(crate) fn wait(&self, by: &Caller, locks: usize) -> Result<WaitPermit, ErrorBody> {
-        self.waiting_room.enter(self.node.with_keys(|keys| keys.of_caller(by).cloned()), locks)
+    pub(crate) fn wait(&self, sender: Sender, by: &Caller, locks: usize) -> Result<WaitPermit, ErrorBody> {
+        self.waiting_room.enter(sender.ip(), self.node.with_keys(|keys| keys.of_caller(by).cloned()), locks)
     }
 
     /// Counts requests towards their sender, so that an overloaded node can say who floods it.
@@ -141,7 +141,10 @@ impl<N: Locks> Gate<N> {
     }
 
     /// Measures the load until it is dropped, and warns of an overload.
-    pub(crate) async fn watch_load(&self, workers: &Workers, metrics: &Metrics) {
+    pub(crate) async fn watch_load(&self, workers: &Workers, metrics: &Metrics)
+    where
+        N: Admin,
+    {
         let mut warned_at: Option<Instant> = None;
         loop {
             let began = Instant::now();
@@ -153,10 +156,14 @@ impl<N: Locks> Gate<N> {
             }
             let name_of = |hash| self.node.with_keys(|keys| Some(keys.name_of(hash)?.as_str().to_owned()));
             let room_percent = self.waiting_room.percent_used();
-            metrics.queue_delay.set(self.load.end_second(began.elapsed(), room_percent, name_of).as_secs_f64());
+            let view = self.node.view();
+            let of_leader = self.node.vitals(&view).into_iter().find(|vitals| Some(vitals.id) == view.leader);
+            let sync = Duration::from_micros(of_leader.and_then(|vitals| vitals.sync_us).unwrap_or(0));
+            let delay = self.load.end_second(began.elapsed(), sync, &self.waiting_room, name_of);
+            metrics.queue_delay.set(delay.as_secs_f64());
             metrics.waiting_room_used.set(f64::from(u32::try_from(room_percent).unwrap_or(100)) / 100.0);
             if warned_at.is_none_or(|warned_at| warned_at.elapsed() >= WARN_INTERVAL)
-                && let Some(words) = self.load.overload().as_ref().and_then(Overload::in_words)
+                && let Some(words) = self.load.overload().as_ref().map(Overload::in_words)
             {
                 warned_at = Some(Instant::now());
                 warn!("{words}");

@@ -1,6 +1,8 @@
 //! The limit on requests that keep their connection busy for long: waiters and watches.
 
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use lockstead_api::{ErrorBody, ErrorCode};
@@ -29,12 +31,14 @@ struct Space {
 struct Taken {
     by_all: Space,
     by_key: HashMap<KeyName, Space>,
+    by_sender: HashMap<(IpAddr, Option<KeyName>), u64>,
 }
 
 /// The space of one request. Dropping this returns it.
 #[derive(Debug)]
 pub(crate) struct WaitPermit {
     room: Arc<WaitingRoom>,
+    address: Option<IpAddr>,
     key: Option<KeyName>,
     space: Space,
 }
@@ -66,7 +70,12 @@ impl WaitingRoom {
     }
 
     /// Takes the space for a request with this key and this many locks. If it refuses the request, it takes none.
-    pub(super) fn enter(self: &Arc<Self>, key: Option<KeyName>, locks: usize) -> Result<WaitPermit, ErrorBody> {
+    pub(super) fn enter(
+        self: &Arc<Self>,
+        address: Option<IpAddr>,
+        key: Option<KeyName>,
+        locks: usize,
+    ) -> Result<WaitPermit, ErrorBody> {
         let full = |what| {
             let message = format!("too many {what} wait at this node: try another node, try later, or don't wait");
             ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000)
@@ -78,7 +87,16 @@ impl WaitingRoom {
             taken.by_key.insert(key.clone(), by_key.ok_or_else(|| full("requests with this key"))?);
         }
         taken.by_all = by_all;
-        Ok(WaitPermit { room: Arc::clone(self), key, space })
+        let address = address.map(|address| address.to_canonical());
+        if let Some(address) = address {
+            *taken.by_sender.entry((address, key.clone())).or_default() += 1;
+        }
+        Ok(WaitPermit { room: Arc::clone(self), address, key, space })
+    }
+
+    /// The places that each sender has.
+    pub(super) fn senders(&self) -> Vec<((IpAddr, Option<KeyName>), u64)> {
+        self.taken().by_sender.clone().into_iter().collect()
     }
 
     /// How near the room, or any key, is to its limit.
@@ -98,6 +116,14 @@ impl Drop for WaitPermit {
     fn drop(&mut self) {
         let mut taken = self.room.taken();
         taken.by_all.take_off(self.space);
+        if let Some(address) = self.address
+            && let Entry::Occupied(mut places) = taken.by_sender.entry((address, self.key.clone()))
+        {
+            *places.get_mut() -= 1;
+            if *places.get() == 0 {
+                places.remove();
+            }
+        }
         let Some(key) = &self.key else { return };
         if let Some(by_key) = taken.by_key.get_mut(key) {
             by_key.take_off(self.space);
@@ -112,29 +138,31 @@ impl Drop for WaitPermit {
 mod tests {
     use super::*;
 
+    const SENDER: Option<IpAddr> = Some(IpAddr::V4(std::net::Ipv4Addr::LOCALHOST));
+
     #[test]
     fn one_key_gets_half_of_the_room_and_all_together_the_whole() {
         let room = Arc::new(WaitingRoom::new(4));
         let [one, other] = ["one", "other"].map(|name| KeyName::parse(name).ok());
-        let first = room.enter(one.clone(), 1).unwrap();
-        let permits = [room.enter(one.clone(), 1).unwrap(), room.enter(other.clone(), 1).unwrap()];
-        assert!(room.enter(one.clone(), 1).unwrap_err().error.message.contains("with this key"));
+        let first = room.enter(SENDER, one.clone(), 1).unwrap();
+        let permits = [room.enter(SENDER, one.clone(), 1).unwrap(), room.enter(SENDER, other.clone(), 1).unwrap()];
+        assert!(room.enter(SENDER, one.clone(), 1).unwrap_err().error.message.contains("with this key"));
         assert_eq!(room.percent_used(), 100);
         drop(first);
         assert_eq!(room.percent_used(), 50);
-        let permits = (permits, room.enter(one, 1).unwrap(), room.enter(None, 1).unwrap());
-        assert!(room.enter(other, 1).unwrap_err().error.message.starts_with("too many requests wait"));
+        let permits = (permits, room.enter(SENDER, one, 1).unwrap(), room.enter(SENDER, None, 1).unwrap());
+        assert!(room.enter(SENDER, other, 1).unwrap_err().error.message.starts_with("too many requests wait"));
         drop(permits);
-        assert!(room.taken().by_key.is_empty());
+        assert!(room.taken().by_key.is_empty() && room.senders().is_empty());
     }
 
     #[test]
     fn waiters_for_large_pools_leave_room_for_the_others() {
         let room = Arc::new(WaitingRoom::new(3_750));
         let key = KeyName::parse("one").ok();
-        let of_key: Vec<_> = std::iter::from_fn(|| room.enter(key.clone(), 50).ok()).collect();
-        let of_others: Vec<_> = std::iter::from_fn(|| room.enter(None, 50).ok()).collect();
+        let of_key: Vec<_> = std::iter::from_fn(|| room.enter(SENDER, key.clone(), 50).ok()).collect();
+        let of_others: Vec<_> = std::iter::from_fn(|| room.enter(SENDER, None, 50).ok()).collect();
         assert_eq!((of_key.len(), of_others.len(), room.percent_used()), (668, 669, 99));
-        room.enter(key, 1).unwrap();
+        room.enter(SENDER, key, 1).unwrap();
     }
 }

@@ -33,7 +33,7 @@ use crate::node::Node;
 use crate::refused::Refused;
 use crate::unsent::Unsent;
 
-/// The extension of the response to a batch without acquires.
+/// The extension of the response to a batch without acquires, or to an owner's acquire that has renewed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct OfHolders;
 
@@ -107,7 +107,9 @@ impl<N: Node> HttpService<N> {
         let status = response.status();
         let scheme = if self.shared.config.tls.is_some() { "https" } else { "http" };
         self.shared.leader_headers.add(&self.shared.node, scheme, response.headers_mut());
-        if route == RENEW_PATH || response.extensions().get::<OfHolders>().is_some() {
+        if route == RENEW_PATH && !(400..=403).contains(&status.as_u16())
+            || response.extensions().get::<OfHolders>().is_some()
+        {
             activity.note_renewal();
         }
         if activity.has_unread_input() {

@@ -17,6 +17,7 @@ use super::streams::Streams;
 use crate::config::{ServerConfig, waits_max};
 use crate::gate::{Gate, WaitPermit};
 use crate::metrics::Metrics;
+use crate::net::Sender;
 use crate::node::{Locks, READ_TIME_MAX};
 use crate::outcome::RequestEcho;
 use crate::pager::Pager;
@@ -31,6 +32,9 @@ const SEARCH_BURST: Duration = Duration::from_millis(10);
 /// How many operations a node works on at once, of batches with acquires and again of the others. This bounds their
 /// memory, and how long other tasks wait behind them.
 const BATCH_OPERATIONS_IN_FLIGHT_MAX: usize = 4_096;
+/// How many changes of the membership may be open at a node. They have no place in the waiting room, so that an operator
+/// can act while it is full.
+const CHANGES_MAX: usize = 32;
 
 /// The state of the HTTP server.
 pub(super) struct Shared<N> {
@@ -42,6 +46,8 @@ pub(super) struct Shared<N> {
     pub(super) batch_permits: Semaphore,
     /// The same for the other batches, so that renewals never queue behind acquires.
     pub(super) holders_batch_permits: Semaphore,
+    /// A permit for each change of the membership that waits.
+    pub(super) change_permits: Semaphore,
     pub(super) pager: Pager,
     /// Each search of a schedule takes a turn here.
     pub(super) searches: Pager,
@@ -72,6 +78,7 @@ impl<N: Locks> Shared<N> {
         Self {
             batch_permits: Semaphore::new(BATCH_OPERATIONS_IN_FLIGHT_MAX),
             holders_batch_permits: Semaphore::new(BATCH_OPERATIONS_IN_FLIGHT_MAX),
+            change_permits: Semaphore::new(CHANGES_MAX),
             pager: Pager::new(LISTED_BYTES_PER_SECOND),
             searches: Pager::new(SEARCHED_BYTES_PER_SECOND).with_burst(SEARCH_BURST),
             streams: Streams::new(waits_max(config.connections_max)),
@@ -100,11 +107,11 @@ impl<N: Locks> Shared<N> {
 
     /// Takes a place in the waiting room for a request that may wait for `wait_ms`. If the room is full, the request gets
     /// no wait, so that waiters don't keep it from a free lock.
-    pub(super) fn begin_wait(&self, by: &Caller, locks: usize, wait_ms: &mut u64) -> Wait {
+    pub(super) fn begin_wait(&self, sender: Sender, by: &Caller, locks: usize, wait_ms: &mut u64) -> Wait {
         if *wait_ms == 0 {
             return Wait::NotAsked;
         }
-        match self.gate.wait(by, locks) {
+        match self.gate.wait(sender, by, locks) {
             Ok(permit) => Wait::Allowed { _permit: permit },
             Err(refusal) => {
                 *wait_ms = 0;
@@ -122,7 +129,7 @@ impl<N: Locks> Shared<N> {
             self.gate.load.note_delay(Duration::from_millis(reply.waited_ms));
         }
         match (wait, &reply.outcome) {
-            (Wait::Refused(refusal), Outcome::Held(_)) => Err(refusal),
+            (Wait::Refused(refusal), Outcome::Held(held)) if !held.is_done => Err(refusal),
             _ => Ok(()),
         }
     }

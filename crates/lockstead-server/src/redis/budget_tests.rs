@@ -153,7 +153,15 @@ async fn a_listing_is_turned_away_while_too_many_run() {
 async fn a_subscription_reads_its_changes_only_in_its_turn() {
     let (node, budgets, by) = (CountingNode::with(std::iter::empty()), Budgets::new(), Caller::Trusted);
     let (gate, mut subscriptions) = (Gate::new(node.clone(), &ServerConfig::default()), Subscriptions::default());
-    subscriptions.add((&node, &gate), &by, 0, &Command::new(vec!["subscribe".into(), "jobs-channel".into()])).unwrap();
+    subscriptions
+        .add(
+            (&node, &gate),
+            crate::net::Sender::default(),
+            &by,
+            0,
+            &Command::new(vec!["subscribe".into(), "jobs-channel".into()]),
+        )
+        .unwrap();
     let turn = budgets.messages.turn(&Caller::Admin).await;
     assert_eq!(subscriptions.messages(&node, &budgets.messages, &by).now_or_never(), None);
     drop(turn);

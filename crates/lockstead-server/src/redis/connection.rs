@@ -195,6 +195,9 @@ impl<N: Node> Redis<N> {
                 () = grace_over => (vec![Reply::Error(Failure::OutcomeUnknown)], true),
             }
         };
+        if session.has_renewed() {
+            handle.activity.note_renewal();
+        }
         for (command, reply) in input.commands.drain(..replies.len()).zip(&replies) {
             self.report(&command, reply, client.sender);
         }

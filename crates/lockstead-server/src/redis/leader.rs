@@ -8,6 +8,7 @@
 //!    a decrement could count twice.
 //! 2. No client is told of a hold whose TTL may be over.
 
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::try_join_all;
@@ -32,6 +33,23 @@ const PAUSE: Duration = Duration::from_millis(20);
 pub(super) struct Leader<'a, N> {
     pub(super) node: &'a N,
     pub(super) by: &'a Caller,
+    pub(super) notes: &'a SwapNotes,
+}
+
+/// What the node learns about its load from the swaps of one connection.
+#[derive(Default)]
+pub(super) struct SwapNotes {
+    /// The longest time for which one was queued.
+    pub(super) queued_ms: AtomicU64,
+    pub(super) has_renewed: AtomicBool,
+}
+
+impl SwapNotes {
+    fn note(&self, swap: &Swap, reply: &Reply) {
+        self.queued_ms.fetch_max(reply.waited_ms, Ordering::Relaxed);
+        let retimes = swap.steps.iter().any(|step| matches!(step.change, Some(Change::Retime(..))));
+        self.has_renewed.fetch_or(retimes && reply.outcome == Outcome::Swapped, Ordering::Relaxed);
+    }
 }
 
 /// The leader's decision on a swap.
@@ -103,6 +121,9 @@ impl<N: Locks> Leader<'_, N> {
         while Instant::now() + PAUSE < deadline {
             let sent = Instant::now();
             let reply = self.node.submit(self.by.clone(), Op::Swap(swap.clone()), deadline - sent).await;
+            if let Ok(reply) = &reply {
+                self.notes.note(swap, reply);
+            }
             if swap.writes() && reply == Err(SubmitError::OutcomeUnknown) {
                 lost_since.get_or_insert(sent);
             }
@@ -154,7 +175,7 @@ impl<N: Locks> Leader<'_, N> {
 pub async fn settle_swap(node: &impl Locks, by: &Caller, swap: &Swap) -> Result<Outcome, SubmitError> {
     let error_of =
         |failure| if failure == Failure::NoLeader { SubmitError::NoLeader } else { SubmitError::OutcomeUnknown };
-    Leader { node, by }.until_decided(swap).await.map_err(error_of)
+    Leader { node, by, notes: &SwapNotes::default() }.until_decided(swap).await.map_err(error_of)
 }
 
 impl Witness {

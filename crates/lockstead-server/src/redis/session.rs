@@ -14,7 +14,7 @@ use super::decide::decide;
 use super::draft::Draft;
 use super::failure::Failure;
 use super::key::{Ttls, key_in, prefix_of};
-use super::leader::Leader;
+use super::leader::{Leader, SwapNotes};
 use super::listing::{Pages, Search};
 use super::lua::SIGNAL_PREFIX;
 use super::origin;
@@ -49,6 +49,7 @@ pub(super) struct Session<'a, N> {
     queue: Option<Queue>,
     watched: Watched,
     subscriptions: Subscriptions,
+    notes: SwapNotes,
     pub(super) version: Version,
 }
 
@@ -74,12 +75,17 @@ impl<'a, N: Node> Session<'a, N> {
             queue: None,
             watched: Watched::default(),
             subscriptions: Subscriptions::default(),
+            notes: SwapNotes::default(),
             version: Version::Two,
         }
     }
 
     pub(super) fn is_admitted(&self) -> bool {
         self.by.is_some()
+    }
+
+    pub(super) fn has_renewed(&mut self) -> bool {
+        *self.notes.has_renewed.get_mut()
     }
 
     pub(super) fn is_subscribed(&self) -> bool {
@@ -98,6 +104,7 @@ impl<'a, N: Node> Session<'a, N> {
             Some((by, works)) => self.decide(&by, &works).await,
             None => vec![Box::pin(self.run_alone(&commands[0])).await.unwrap_or_else(Reply::Error)],
         };
+        self.gate.load.note_delay(Duration::from_millis(std::mem::take(self.notes.queued_ms.get_mut())));
         self.gate.count(self.sender.ip(), self.by.as_ref().unwrap_or(&Caller::Trusted), replies.len());
         for (command, reply) in commands.iter().zip(&replies) {
             if let (Reply::Error(Failure::Forbidden(_)), Some(by)) = (reply, &self.by) {
@@ -146,7 +153,7 @@ impl<'a, N: Node> Session<'a, N> {
         command.kind()?;
         match (name, arguments) {
             ("subscribe" | "psubscribe", _) => {
-                self.subscriptions.add((self.node, self.gate), by, self.database, command)
+                self.subscriptions.add((self.node, self.gate), self.sender, by, self.database, command)
             }
             ("unsubscribe" | "punsubscribe", _) => Ok(self.subscriptions.remove(command)),
             ("ping", [] | [_]) => {
@@ -164,7 +171,9 @@ impl<'a, N: Node> Session<'a, N> {
         match (name, arguments) {
             ("select", [number]) => self.database = database(number)?,
             ("multi", _) => self.queue = Some(Queue::new(self.database)),
-            ("watch", keys) => self.watched.add(&Leader { node: self.node, by }, self.database, keys).await?,
+            ("watch", keys) => {
+                self.watched.add(&Leader { node: self.node, by, notes: &self.notes }, self.database, keys).await?
+            }
             ("unwatch", _) => self.watched = Watched::default(),
             ("exec" | "discard", _) => return Err(Failure::General(format!("{} without MULTI", name.to_uppercase()))),
             ("script" | "client", [action, rest @ ..]) => {
@@ -298,7 +307,7 @@ impl<'a, N: Node> Session<'a, N> {
 
     async fn decide(&self, by: &Caller, works: &[Work]) -> Vec<Reply> {
         let draft = Draft::new(self.ttls, self.origin.clone(), self.node.cluster_time());
-        decide(&Leader { node: self.node, by }, self.scripts, self.budgets, draft, works).await
+        decide(&Leader { node: self.node, by, notes: &self.notes }, self.scripts, self.budgets, draft, works).await
     }
 
     async fn decide_one(&self, by: &Caller, work: Work) -> Result<Reply, Failure> {
@@ -313,7 +322,7 @@ impl<'a, N: Node> Session<'a, N> {
         let length = str::from_utf8(seconds).ok().and_then(|text| Duration::try_from_secs_f64(text.parse().ok()?).ok());
         let length = length.ok_or_else(|| Failure::general("timeout is not a float or out of range"))?;
         let (key, begun) = ([b"lock:", &list[SIGNAL_PREFIX.len()..]].concat(), Instant::now());
-        let _permit = self.gate.wait(by, 1).map_err(Failure::of_api)?;
+        let _permit = self.gate.wait(self.sender, by, 1).map_err(Failure::of_api)?;
         loop {
             match self.decide_one(by, on_key("exists", self.database, &key)).await? {
                 Reply::Integer(0) => return Ok(Reply::Array(vec![Reply::bulk(list), Reply::bulk("1")])),

@@ -14,6 +14,7 @@ use super::failure::Failure;
 use super::key::key_in;
 use super::resp::Reply;
 use crate::gate::{Gate, WaitPermit};
+use crate::net::Sender;
 use crate::node::Locks;
 use crate::pager::Pager;
 
@@ -40,6 +41,7 @@ impl Subscriptions {
     pub(super) fn add<N: Locks>(
         &mut self,
         (node, gate): (&N, &Gate<N>),
+        sender: Sender,
         by: &Caller,
         database: u8,
         command: &Command,
@@ -57,7 +59,7 @@ impl Subscriptions {
                     Failure::refused("the only channels are those of Redisson's locks and Spring's lock registries")
                 })?;
                 let changes = follow((node, gate), by, channel.locks(database)?)?;
-                let permit = gate.wait(by, 1).map_err(Failure::of_api)?;
+                let permit = gate.wait(sender, by, 1).map_err(Failure::of_api)?;
                 added.push(Subscription { name: name.clone(), is_pattern, database, changes, _permit: permit });
             }
             replies.push(confirmation(command, Reply::Bulk(name.clone()), self.0.len() + added.len()));

@@ -81,7 +81,8 @@ async fn while_all_connections_wait_a_new_one_is_served_when_one_of_them_is_done
 async fn waiters_lock_out_neither_holders_nor_probes_nor_the_callers_of_free_locks() {
     let config = ServerConfig { connections_max: 8, ..ServerConfig::default() };
     let (waits, refusals) = ((0..3).map(|_| Script::Never), (0..3).map(|_| answer(Outcome::Held(HeldBy::default()))));
-    let mut server = Server::start_with(waits.chain(refusals).chain([answer(grant(1))]).collect(), config).await;
+    let passing = [answer(grant(1)), answer(Outcome::Held(HeldBy { is_done: true, ..HeldBy::default() }))];
+    let mut server = Server::start_with(waits.chain(refusals).chain(passing).collect(), config).await;
     let mut waiters = Vec::new();
     for _ in 0..3 {
         let mut waiter = server.connect().await;
@@ -96,6 +97,7 @@ async fn waiters_lock_out_neither_holders_nor_probes_nor_the_callers_of_free_loc
         assert!(matches!(server.submitted().await.0, Op::Acquire(Acquire { wait_ms: 0, .. })));
     }
     assert_eq!(server.post("/v1/locks/acquire", r#"{"name":"free","wait_ms":1000}"#).await.status, 200);
+    assert_eq!(server.post("/v1/locks/acquire", r#"{"name":"done","wait_ms":1000}"#).await.code(), "done");
     holder.send(LIVEZ).await;
     assert_eq!(holder.answer().await.status, 200, "a connection between two renewals was not cut for a waiter");
     assert_eq!(server.get("/readyz").await.status, 200);
@@ -106,9 +108,14 @@ async fn waiters_lock_out_neither_holders_nor_probes_nor_the_callers_of_free_loc
 async fn a_flood_of_connections_does_not_close_the_one_that_renews() {
     let renew = format!(r#"{{"name":"a","token":"{}"}}"#, "ab".repeat(16));
     let batch = format!(r#"{{"operations":[ {{ "renew":{renew}}}]}}"#);
-    for request in [post("/v1/locks/renew", &renew), post("/v1/locks/batch", &batch)] {
+    let Outcome::Granted(granted) = grant(1) else { unreachable!() };
+    for (request, outcome) in [
+        (post("/v1/locks/renew", &renew), Outcome::NotHolder),
+        (post("/v1/locks/batch", &batch), Outcome::NotHolder),
+        (acquire(r#"{"name":"a","owner":"me"}"#), Outcome::Granted(lockstead_core::Grant { renewed: true, ..granted })),
+    ] {
         let config = ServerConfig { connections_max: 8, ..ServerConfig::default() };
-        let server = Server::start_with(vec![answer(Outcome::NotHolder)], config).await;
+        let server = Server::start_with(vec![answer(outcome)], config).await;
         let mut holder = server.connect().await;
         holder.send(&request).await;
         holder.answer().await;

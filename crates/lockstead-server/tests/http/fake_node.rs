@@ -48,7 +48,7 @@ pub(crate) struct Known {
     pub(crate) readiness: Result<(), NotReady>,
     pub(crate) table: Result<Table, SubmitError>,
     pub(crate) waits: Result<Waits, SubmitError>,
-    /// If it is set, the leader never says who waits, and each question is reported here.
+    /// If it is set, the leader never says who waits and changes no member, and each such call is reported here.
     pub(crate) unanswered_waits: Option<mpsc::UnboundedSender<()>>,
     pub(crate) view: ClusterAnswer,
     pub(crate) members: Result<MemberAnswer, MemberError>,
@@ -131,6 +131,11 @@ impl Locks for FakeNode {
 
 impl Admin for FakeNode {
     async fn change_members(&self, request: MemberRequest) -> Result<MemberAnswer, MemberError> {
+        let unanswered = self.known.lock().unwrap().unanswered_waits.clone();
+        if let Some(asked) = unanswered {
+            asked.send(()).unwrap();
+            std::future::pending::<()>().await;
+        }
         let mut known = self.known.lock().unwrap();
         known.members_asked.push(request);
         known.members.clone()

@@ -2,7 +2,7 @@
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::wire::{Server, acquire};
+use crate::wire::{Server, acquire, post};
 
 const CHUNKED_HEAD: &str = "POST /v1/locks/acquire HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ntransfer-encoding: chunked\r\n\r\n";
 
@@ -111,5 +111,22 @@ async fn the_leader_is_asked_for_only_a_few_summaries_of_its_queues_at_a_time() 
     tokio::select! {
         refused = server.get("/v1/locks/waiting") => assert_eq!(refused.code(), "overloaded"),
         _ = questions.recv() => panic!("the leader was asked once more"),
+    }
+}
+
+#[tokio::test]
+async fn only_a_few_changes_of_the_members_wait_at_a_time() {
+    let (server, (asked, mut changes)) = (Server::start(vec![]).await, tokio::sync::mpsc::unbounded_channel());
+    server.node.known.lock().unwrap().unanswered_waits = Some(asked);
+    let mut clients = Vec::new();
+    for _ in 0..32 {
+        let mut client = server.connect().await;
+        client.send(&post("/v1/admin/leader", "{}")).await;
+        changes.recv().await;
+        clients.push(client);
+    }
+    tokio::select! {
+        refused = server.post("/v1/admin/leader", "{}") => assert_eq!(refused.code(), "overloaded"),
+        _ = changes.recv() => panic!("one more change waits"),
     }
 }

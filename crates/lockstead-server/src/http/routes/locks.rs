@@ -28,7 +28,9 @@ use crate::http::name_search::NameSearch;
 use crate::http::response::{self, HttpResult};
 use crate::http::router::Routes;
 use crate::http::scheduled::Scheduled;
+use crate::http::service::OfHolders;
 use crate::http::state::{Shared, Wait};
+use crate::net::Sender;
 use crate::node::{Locks, Node, READ_TIME_MAX};
 use crate::outcome::RequestEcho;
 use crate::pager::PAGE_BYTES;
@@ -184,12 +186,13 @@ fn add_reads<N: Node>(routes: &mut Routes<N>) {
 async fn acquire<N: Locks>(
     State(shared): State<Arc<Shared<N>>>,
     by: Extension<Caller>,
+    Extension(sender): Extension<Sender>,
     request: Request,
 ) -> HttpResult {
     let ttl_ms_max = shared.config.ttl_ms_max;
     let (mut echo, scheduled, mut acquire) =
         read(&shared.config, request, |body| check_acquire(body, ttl_ms_max)).await?;
-    let wait = shared.begin_wait(&by, acquire.terms().locks().count(), &mut acquire.wait_ms);
+    let wait = shared.begin_wait(sender, &by, acquire.terms().locks().count(), &mut acquire.wait_ms);
     acquire.continued &= !matches!(wait, Wait::Refused(_));
     let reply = if let Some(scheduled) = scheduled {
         let (reply, run) = Box::pin(scheduled.acquire(&shared, by.0, acquire)).await?;
@@ -201,7 +204,12 @@ async fn acquire<N: Locks>(
     };
     shared.end_wait(wait, &reply)?;
     // Nothing may be awaited between the node's reply and the response (invariant 1 of the crate).
-    response::decided(echo, reply)
+    let has_renewed = reply.outcome.grant().is_some_and(|grant| grant.renewed);
+    let mut response = response::decided(echo, reply)?;
+    if has_renewed {
+        response.extensions_mut().insert(OfHolders);
+    }
+    Ok(response)
 }
 
 /// Validates an acquire. Returns the parts that stay on this node, and the operation for the leader.

@@ -79,6 +79,7 @@ fn describe(operation: Operation<'_>) {
             ErrorCode::AddressInUse,
             ErrorCode::NodeUnreachable,
             ErrorCode::MembershipChanged,
+            ErrorCode::Overloaded,
         ]);
 }
 
@@ -134,6 +135,10 @@ async fn change<N: Node, B: DeserializeOwned>(
     let request = MemberRequest { if_match, ..read(&shared.config, request, check).await? };
     // Check the key again, because it may have been revoked while the body arrived.
     shared.gate.check(&by, Verb::Admin, Target::Cluster).await?;
+    let Ok(_permit) = shared.change_permits.try_acquire() else {
+        let message = "too many changes of the members wait at this node: try another node, or try later";
+        return Err(ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000).into());
+    };
     let reply = shared.node.change_members(request).await?;
     Ok(with_etag(response::ok(&reply), Some(reply.membership)))
 }

@@ -166,7 +166,7 @@ impl<N: Node> RunRequest<'_, N> {
     async fn lock(&self, run: &Run, query: &TerraformQuery) -> HttpResult {
         let ttl = query.ttl(self.shared.config.ttl_ms_max)?;
         let mut wait_ms = query.wait_ms;
-        let wait = self.shared.begin_wait(&self.by, 1, &mut wait_ms);
+        let wait = self.shared.begin_wait(self.sender, &self.by, 1, &mut wait_ms);
         let reply = Reply { outcome: self.acquire(run, ttl, wait_ms).await?, waited_ms: 0 };
         self.shared.end_wait(wait, &reply)?;
         match reply.outcome {
@@ -268,7 +268,11 @@ impl<N: Node> RunRequest<'_, N> {
 
     async fn submit(&self, op: Op, wait_ms: u64) -> Result<Outcome, SubmitError> {
         let time_left = Duration::from_millis(wait_ms + REQUEST_GRACE_MS);
-        Ok(self.shared.node.submit(self.by.clone(), op, time_left).await?.outcome)
+        let Reply { outcome, waited_ms } = self.shared.node.submit(self.by.clone(), op, time_left).await?;
+        if wait_ms == 0 {
+            self.shared.gate.load.note_delay(Duration::from_millis(waited_ms));
+        }
+        Ok(outcome)
     }
 
     fn conflict(&self, holder: &HolderView) -> Response {

@@ -25,6 +25,7 @@ use crate::http::router::Routes;
 use crate::http::scheduled::time_of_field;
 use crate::http::state::Shared;
 use crate::http::streams::{EVENT_STREAM, Watcher};
+use crate::net::Sender;
 use crate::node::Node;
 
 const LAST_EVENT_ID: &str = "last-event-id";
@@ -69,10 +70,15 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
         .fails_with(&[ErrorCode::InvalidName, ErrorCode::InvalidConsistency, ErrorCode::Overloaded]);
 }
 
-async fn watch<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
+async fn watch<N: Node>(
+    State(shared): State<Arc<Shared<N>>>,
+    by: Extension<Caller>,
+    Extension(sender): Extension<Sender>,
+    request: Request,
+) -> HttpResult {
     let last_id = request.headers().get(LAST_EVENT_ID).map(|id| String::from_utf8_lossy(id.as_bytes()).into_owned());
     let query = WatchQuery::parse(request.uri().query().unwrap_or_default(), last_id)?;
-    let watcher = Box::pin(Watcher::begin(shared, by.0, query)).await?;
+    let watcher = Box::pin(Watcher::begin(shared, sender, by.0, query)).await?;
     let chunks = futures::stream::unfold(watcher, async |mut watcher| {
         let chunk = watcher.next_chunk().await?;
         Some((Ok::<_, Infallible>(chunk), watcher))

@@ -24,6 +24,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::limits::KeptState;
 use crate::gate::WaitPermit;
 use crate::http::state::Shared;
+use crate::net::Sender;
 use crate::node::{Node, READ_TIME_MAX};
 use crate::refused::Refused;
 
@@ -63,10 +64,15 @@ enum Step {
 impl<N: Node> Watcher<N> {
     /// Checks the request and opens the stream. The check is a linearizable read, so afterwards this node has applied
     /// every event that the client can have seen elsewhere.
-    pub(in crate::http) async fn begin(shared: Arc<Shared<N>>, by: Caller, query: WatchQuery) -> Result<Self, Refused> {
+    pub(in crate::http) async fn begin(
+        shared: Arc<Shared<N>>,
+        sender: Sender,
+        by: Caller,
+        query: WatchQuery,
+    ) -> Result<Self, Refused> {
         let WatchQuery { watched, has_renewals, after, .. } = query;
         let stream_permit = Arc::clone(&shared.streams.stream_permits).try_acquire_owned().map_err(|_| overloaded())?;
-        let wait_permit = shared.gate.wait(&by, 1).map_err(|_| overloaded())?;
+        let wait_permit = shared.gate.wait(sender, &by, 1).map_err(|_| overloaded())?;
         shared.read_table(&by, target_of(&watched), |_| ()).await?;
         let cluster = shared.node.cluster_id().ok_or(SubmitError::CatchingUp)?;
 
