@@ -20,6 +20,11 @@ const (
 	forgetting = 50
 	// forgottenMax is where that rise ends. Otherwise a lasting overload would become normal too.
 	forgottenMax = 500 * time.Millisecond
+	// commitsPerAnswer is how many commits an answer may take in addition. On a slow disk an acquire waits for a free
+	// request, for the commit before its own, and for that, however few are under way.
+	commitsPerAnswer = 3
+	// commitMax is the longest commit that is allowed for. A repeated grant looks like a longer one.
+	commitMax = 400 * time.Millisecond
 	// quietAcquiresMax is how many acquires a client may have open without being busy.
 	quietAcquiresMax = 8
 )
@@ -31,6 +36,12 @@ type limit struct {
 	quickest   time.Duration // of the recent answers
 	answeredAt time.Duration // of the last one; 0 before the first
 	halvedAt   time.Duration
+	commit     time.Duration // of the last grant
+}
+
+// noteGrant takes in how long a commit takes: that much of the TTL is gone when the node responds.
+func (l *limit) noteGrant(granted lease) {
+	l.commit = min(max(time.Duration(*granted.TTL-*granted.ExpiresIn)*time.Millisecond, 0), commitMax)
 }
 
 // noteAnswer adapts the limit to an acquire that began at began, and was answered at the moment at. The limit grows beyond
@@ -49,7 +60,7 @@ func (l *limit) noteAnswer(began, at time.Duration, keepsBack bool) {
 
 // halveIfSlow says whether an acquire was slow. All that were under way together halve the limit only once.
 func (l *limit) halveIfSlow(began, at time.Duration) bool {
-	isSlow := at-began > l.quickest+max(delayMin, l.quickest/2)
+	isSlow := at-began > l.quickest+max(delayMin, l.quickest/2)+commitsPerAnswer*l.commit
 	if isSlow && began >= l.halvedAt {
 		l.size, l.halvedAt = max(l.size/2, limitMin), at
 	}
@@ -134,8 +145,11 @@ func (a *admission) noteTrouble(report string) {
 }
 
 // noteAnswer gives up the place of an acquire that the cluster has granted, or has found held.
-func (t *ticket) noteAnswer() {
+func (t *ticket) noteAnswer(answered answer) {
 	t.leave(func(a *admission) {
+		if granted, ok := answered.(grant); ok {
+			a.limit.noteGrant(granted.lease)
+		}
 		a.limit.noteAnswer(t.began, now(), a.queue.Len() > 0)
 		a.trouble = ""
 	})

@@ -71,6 +71,21 @@ func TestOnePauseHalvesTheLimitOnceAndAQuietClientGetsItBack(t *testing.T) {
 	}
 }
 
+func TestASlowDiskIsNoOverload(t *testing.T) {
+	l, ttl, left := limit{size: limitFirst}, int64(30_000), int64(29_700)
+	l.noteAnswer(0, time.Millisecond, false)
+	l.noteGrant(lease{TTL: &ttl, ExpiresIn: &left})
+	l.noteAnswer(time.Second, 1_950*time.Millisecond, true)
+	if l.size <= limitFirst {
+		t.Error("after three commits:", l.size)
+	}
+	left = 20_000
+	l.noteGrant(lease{TTL: &ttl, ExpiresIn: &left})
+	if l.noteAnswer(2*time.Second, 4*time.Second, true); l.size >= limitFirst {
+		t.Error("after an old grant:", l.size)
+	}
+}
+
 func TestCallersGetPlacesInOrderAndOneThatLeavesTakesNone(t *testing.T) {
 	a, long := &admission{limit: limit{size: 1}}, budget{start: now(), timeout: time.Hour}
 	first, _ := a.enter(t.Context(), long)

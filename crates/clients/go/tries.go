@@ -51,7 +51,7 @@ type tries struct {
 	hasLock    bool               // The caller holds a lock, so it goes on whatever answers.
 	mayCombine bool               // Copies without a wait may go in batches. Of a renewal, only the first one does.
 	triesFirst bool               // Copies of an acquire don't wait until one has found the lock held.
-	onAnswer   func()             // if not nil, it is called when a copy of an acquire is granted, or finds the lock held
+	onAnswer   func(answer)       // if not nil, it is called when a copy of an acquire is granted, or finds the lock held
 	onTrouble  func(string)       // if not nil, it gets the report after each try that fails or is slow
 	onAcquire  func(*acquisition) // if not nil, it may change each copy of an acquire before that is sent
 	open       []*try             // oldest first
@@ -294,7 +294,7 @@ func (t *tries) settle(ctx context.Context, x *try) bool {
 		t.quietUntil = 0
 	}
 	if t.onAnswer != nil && !x.isGreeting() && (x.err == nil || x.err.Kind == ErrHeld) {
-		t.onAnswer()
+		t.onAnswer(x.answer)
 	}
 	mayGoOn := ctx.Err() == nil && !t.isWaiting()
 	switch isDecided := t.decides(x); {

@@ -226,7 +226,7 @@ class Acquirer {
     const needsCleanUp = () => call.mayHaveTakenEffect && mayCleanUp(body);
     try {
       const reply = await call.reply;
-      ticket.noteAnswer();
+      ticket.noteAnswer(reply.answer);
       if (needsCleanUp())
         this.#releaseStrays(namesOf(body), strays, reply.answer);
       return reply;

@@ -93,10 +93,15 @@ class Ticket {
     this.#admission.trouble = trouble;
   }
 
-  /** Gives up the place, because the lock was granted or found held. */
-  noteAnswer() {
+  /**
+   * Gives up the place, because the lock was granted or found held.
+   *
+   * @param {Parameters<Limit["noteGrant"]>[0]} [grant]
+   */
+  noteAnswer(grant) {
     if (!this.hasPlace || this.#began === undefined) return;
     const { limit, acquires } = this.#admission;
+    if (grant) limit.noteGrant(grant);
     limit.noteAnswer(this.#began, performance.now(), acquires);
     this.#admission.trouble = undefined;
     this.#leave();

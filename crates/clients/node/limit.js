@@ -16,6 +16,11 @@ const DELAY_MIN = 100;
 const FORGETTING = 50;
 // That rise ends here. Otherwise a lasting overload would become normal too.
 const FORGOTTEN_MAX = 500;
+// An answer may take this many commits more. On a slow disk an acquire waits
+// for earlier commits too, however few are under way.
+const COMMITS_PER_ANSWER = 3;
+// No longer commit is allowed for. A repeated grant looks like a longer one.
+const COMMIT_MAX = 400;
 
 class Limit {
   size = SIZE_FIRST;
@@ -24,6 +29,17 @@ class Limit {
   /** @type {number | undefined} */
   #answeredAt;
   #halvedAt = -Infinity;
+  #commit = 0;
+
+  /**
+   * Takes in how long a commit takes: that much of the TTL is gone when the
+   * node responds.
+   *
+   * @param {{ ttl_ms: number, expires_in_ms: number }} grant
+   */
+  noteGrant({ ttl_ms, expires_in_ms }) {
+    this.#commit = Math.min(Math.max(ttl_ms - expires_in_ms, 0), COMMIT_MAX);
+  }
 
   /**
    * The limit grows beyond its first size only while callers are queued. Only
@@ -58,7 +74,7 @@ class Limit {
    */
   halveIfSlow(began, at) {
     const allowed = this.#quickest + Math.max(DELAY_MIN, this.#quickest / 2);
-    const isSlow = at - began > allowed;
+    const isSlow = at - began > allowed + COMMITS_PER_ANSWER * this.#commit;
     if (isSlow && began >= this.#halvedAt) {
       this.size = Math.max(this.size / 2, SIZE_MIN);
       this.#halvedAt = at;

@@ -226,6 +226,9 @@ impl<'a> Pending<'a> {
                 }
                 reply => reply?,
             };
+            if let AcquireOutcome::Granted(granted) = &reply.outcome {
+                self.ticket.note_grant(&granted.answer);
+            }
             if !matches!(reply.outcome, AcquireOutcome::LimitExceeded { .. }) {
                 self.ticket.note_answer();
             }

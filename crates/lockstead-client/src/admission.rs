@@ -15,6 +15,7 @@ use std::future::pending;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use lockstead_api::AcquireAnswer;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -104,6 +105,10 @@ impl Ticket {
             sleep(HEARTBEAT_INTERVAL).await;
         }
         pending().await
+    }
+
+    pub(crate) fn note_grant(&self, grant: &AcquireAnswer) {
+        self.admission.state().limit.note_grant(grant.ttl_ms, grant.expires_in_ms);
     }
 
     /// Gives up the place of an acquire that the cluster has granted, or has found held.

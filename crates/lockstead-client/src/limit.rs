@@ -18,6 +18,11 @@ const DELAY_MIN: Duration = Duration::from_millis(100);
 const FORGETTING: u32 = 50;
 /// That rise ends here. Otherwise a lasting overload would become normal too.
 const FORGOTTEN_MAX: Duration = Duration::from_millis(500);
+/// An answer may take this many commits more. On a slow disk an acquire waits for a free request, for the commit before
+/// its own, and for that, however few are under way.
+const COMMITS_PER_ANSWER: u32 = 3;
+/// No longer commit is allowed for. A repeated grant looks like a longer one.
+const COMMIT_MAX: Duration = Duration::from_millis(400);
 
 /// How many acquires may have a place.
 #[derive(Clone, Debug)]
@@ -25,19 +30,32 @@ pub(crate) struct Limit {
     steps: usize,
     /// The time that the quickest of the recent answers took.
     quickest: Duration,
+    /// The time that the commit of the last grant took.
+    commit: Duration,
     answered_at: Option<Instant>,
     halved_at: Option<Instant>,
 }
 
 impl Default for Limit {
     fn default() -> Self {
-        Self { steps: SIZE_FIRST * STEPS_PER_PLACE, quickest: Duration::ZERO, answered_at: None, halved_at: None }
+        Self {
+            steps: SIZE_FIRST * STEPS_PER_PLACE,
+            quickest: Duration::ZERO,
+            commit: Duration::ZERO,
+            answered_at: None,
+            halved_at: None,
+        }
     }
 }
 
 impl Limit {
     pub(crate) fn size(&self) -> usize {
         self.steps / STEPS_PER_PLACE
+    }
+
+    /// Takes in how long a commit takes: that much of the TTL is gone when the node responds.
+    pub(crate) fn note_grant(&mut self, ttl_ms: u64, expires_in_ms: u64) {
+        self.commit = Duration::from_millis(ttl_ms.saturating_sub(expires_in_ms)).min(COMMIT_MAX);
     }
 
     /// Adapts to an acquire that got its place at `began`, and its answer `now`. The limit grows beyond its first size
@@ -61,7 +79,7 @@ impl Limit {
     }
 
     fn is_slow(&self, began: Instant, now: Instant) -> bool {
-        now - began > self.quickest + DELAY_MIN.max(self.quickest / 2)
+        now - began > self.quickest + DELAY_MIN.max(self.quickest / 2) + COMMITS_PER_ANSWER * self.commit
     }
 
     /// All acquires that were under way together halve the limit only once.
@@ -125,6 +143,18 @@ mod tests {
             limit.note_answer(start + 5_000 * MS, start + 5_001 * MS, 0);
         }
         assert_eq!(limit.size(), SIZE_FIRST);
+    }
+
+    #[test]
+    fn a_slow_disk_is_no_overload_but_an_old_grant_excuses_little() {
+        let (mut limit, start) = (Limit::default(), Instant::now());
+        limit.note_answer(start, start + MS, 0);
+        limit.note_grant(30_000, 29_700);
+        limit.note_answer(start + 1_000 * MS, start + 1_950 * MS, 1);
+        assert_eq!(limit.size(), SIZE_FIRST);
+        limit.note_grant(30_000, 20_000);
+        limit.note_answer(start + 2_000 * MS, start + 4_000 * MS, 1);
+        assert_eq!(limit.size(), SIZE_FIRST / 2);
     }
 
     #[test]

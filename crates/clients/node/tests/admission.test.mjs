@@ -26,6 +26,17 @@ describe("the limit", () => {
     assert.equal(adapted.size, FIRST_LIMIT);
   });
 
+  test("a slow disk is no overload, but an old grant excuses little", () => {
+    const adapted = new Limit();
+    adapted.noteAnswer(0, 1, quiet);
+    adapted.noteGrant({ ttl_ms: 30_000, expires_in_ms: 29_700 });
+    adapted.noteAnswer(1_000, 1_950, queued);
+    assert.ok(adapted.size > FIRST_LIMIT);
+    adapted.noteGrant({ ttl_ms: 30_000, expires_in_ms: 20_000 });
+    adapted.noteAnswer(2_000, 4_000, queued);
+    assert.ok(adapted.size < FIRST_LIMIT);
+  });
+
   test("it grows on a long link while callers are queued", () => {
     const adapted = new Limit();
     for (let i = 0; i < 10_000; i++) adapted.noteAnswer(i, i + 300, queued);

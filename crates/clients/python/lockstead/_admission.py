@@ -15,6 +15,7 @@ from collections.abc import Callable
 
 from . import _green
 from ._answers import UNMISTAKABLE, Answer
+from ._inputs import Json
 from ._limit import Limit
 from ._steps import Steps, T, Wait, Wakeup, now
 from .errors import Unavailable
@@ -101,6 +102,9 @@ class Ticket:
     def note_trouble(self, trouble: str) -> None:
         """Keeps the trouble for the calls that are turned away."""
         self._admission.trouble = trouble
+
+    def note_grant(self, grant: Json) -> None:
+        self._admission.limit.note_grant(grant["ttl_ms"], grant["expires_in_ms"])
 
     def note_answer(self, answer: Answer) -> None:
         """Gives up the place, if the leader has decided the request. The time of other refusals says nothing."""

@@ -280,6 +280,8 @@ class Calls:
                     claim.request = None
                 raise
             is_unsure = is_unsure or ask.is_unsure
+            if reply.answer.status == 200:
+                ticket.note_grant(reply.answer.body)
             ticket.note_answer(reply.answer)
             if reply.answer.code != "held" or now() >= budget.wait_end:
                 break

@@ -18,6 +18,10 @@ DELAY_MIN = 0.1
 FORGETTING = 0.02
 # The rise ends here. Otherwise a lasting overload would become normal too.
 FORGOTTEN_MAX = 0.5
+# An answer may take this many commits more. On a slow disk it waits for earlier ones too, however few are under way.
+COMMITS_PER_ANSWER = 3
+# No longer commit is allowed for. A repeated grant looks like a longer one.
+COMMIT_MAX = 0.4
 
 
 class Limit:
@@ -28,6 +32,11 @@ class Limit:
         self._quickest = 0.0
         self._answered_at: float | None = None
         self._halved_at = -math.inf
+        self._commit = 0.0
+
+    def note_grant(self, ttl_ms: int, expires_in_ms: int) -> None:
+        """Takes in how long a commit takes: that much of the TTL is gone when the node responds."""
+        self._commit = min(max(ttl_ms - expires_in_ms, 0) / 1000, COMMIT_MAX)
 
     def note_answer(self, began: float, at: float, *, keeps_back: bool) -> None:
         """The limit passes its first size only while it keeps callers back: only then is all of it put to the test."""
@@ -43,7 +52,8 @@ class Limit:
 
     def halve_if_slow(self, began: float, at: float) -> bool:
         """Returns whether a request was slow. All that were under way together halve the limit only once."""
-        is_slow = at - began > self._quickest + max(DELAY_MIN, self._quickest / 2)
+        delay = max(DELAY_MIN, self._quickest / 2) + COMMITS_PER_ANSWER * self._commit
+        is_slow = at - began > self._quickest + delay
         if is_slow and began >= self._halved_at:
             self.size, self._halved_at = max(self.size / 2, LIMIT_MIN), at
         return is_slow

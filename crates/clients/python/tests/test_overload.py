@@ -43,6 +43,17 @@ def test_one_pause_halves_the_limit_once_and_a_quiet_client_gets_it_back():
     assert limit.size == LIMIT_FIRST
 
 
+def test_a_slow_disk_is_no_overload_but_an_old_grant_excuses_little():
+    limit = Limit()
+    limit.note_answer(0, 0.001, keeps_back=False)
+    limit.note_grant(30_000, 29_700)
+    limit.note_answer(1, 1.95, keeps_back=True)
+    assert limit.size > LIMIT_FIRST
+    limit.note_grant(30_000, 20_000)
+    limit.note_answer(2, 4, keeps_back=True)
+    assert limit.size < LIMIT_FIRST
+
+
 @pytest.mark.parametrize(("took", "is_normal"), [(0.3, True), (0.9, False)])
 def test_a_longer_route_becomes_normal_but_a_lasting_overload_does_not(took, is_normal):
     limit = Limit()

@@ -21,6 +21,17 @@ class AdmissionTest < TestCase
     assert_equal FIRST_LIMIT, limit.size
   end
 
+  def test_a_slow_disk_is_no_overload_but_an_old_grant_excuses_little
+    limit = Limit.new
+    limit.note_answer(0, 0.001, queued: false)
+    limit.note_grant({ ttl_ms: 30_000, expires_in_ms: 29_700 })
+    limit.note_answer(1, 1.95, queued: true)
+    assert_equal FIRST_LIMIT, limit.size
+    limit.note_grant({ ttl_ms: 30_000, expires_in_ms: 20_000 })
+    limit.note_answer(2, 4, queued: true)
+    assert_equal FIRST_LIMIT / 2, limit.size
+  end
+
   def test_queued_callers_have_no_thread_of_the_client_and_get_places_in_order
     first, = fill
     order = []

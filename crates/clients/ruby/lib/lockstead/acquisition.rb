@@ -154,7 +154,7 @@ module Lockstead
       call = Call.new(@cluster, request, @bell, give_up: @give_up, on_trouble: @ticket.method(:note_trouble))
       request.wait.positive? ? @ticket.begin_wait : @ticket.begin_request
       answer = call.run
-      @ticket.note_answer if answer && DECIDED.include?(answer.code)
+      @ticket.note_answer(answer) if answer && DECIDED.include?(answer.code)
       answer
     ensure
       @unsure ||= call.unsure?

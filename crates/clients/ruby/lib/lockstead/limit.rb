@@ -15,15 +15,23 @@ module Lockstead
     FORGETTING = 50.0
     # That rise ends here. Otherwise a lasting overload would become normal too.
     FORGOTTEN_MAX = 0.5
+    # An answer may take this many commits more. On a slow disk it waits for earlier ones too, however few are under way.
+    COMMITS_PER_ANSWER = 3
+    # No longer commit is allowed for. A repeated grant looks like a longer one.
+    COMMIT_MAX = 0.4
 
     def initialize
       @size = SIZE_FIRST
       @quickest = 0
+      @commit = 0
       @answered_at = nil
       @halved_at = -Float::INFINITY
     end
 
     def size = @size.floor
+
+    # Takes in how long a commit takes: that much of the TTL is gone when the node responds.
+    def note_grant(grant) = @commit = (grant[:ttl_ms] - grant[:expires_in_ms]).fdiv(1000).clamp(0, COMMIT_MAX)
 
     # The limit grows beyond its first size only while callers are +queued+. Only then do the answers show that the
     # cluster can take so much.
@@ -46,7 +54,7 @@ module Lockstead
 
     private
 
-    def slow?(took) = took > @quickest + [DELAY_MIN, @quickest / 2.0].max
+    def slow?(took) = took > @quickest + [DELAY_MIN, @quickest / 2.0].max + (COMMITS_PER_ANSWER * @commit)
 
     def risen_towards(took, now)
       risen = [took, @quickest + ((now - @answered_at) / FORGETTING), FORGOTTEN_MAX].min

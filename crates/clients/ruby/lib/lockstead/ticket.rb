@@ -45,8 +45,9 @@ module Lockstead
     def note_trouble(trouble) = @admission.trouble = trouble
 
     # Gives up the place, because the lock was granted or found held.
-    def note_answer
+    def note_answer(answer = nil)
       @line.leave(self) do |queued|
+        @admission.limit.note_grant(answer.body) if answer && !answer.code
         @admission.limit.note_answer(@began, Lockstead.now, queued:)
         @admission.trouble = nil
       end
