@@ -27,6 +27,8 @@ const (
 	commitMax = 400 * time.Millisecond
 	// quietAcquiresMax is how many acquires a client may have open without being busy.
 	quietAcquiresMax = 8
+	// hopelessStay is how long a caller is kept that would get no place in time, so that a loop of retries doesn't spin.
+	hopelessStay = 10 * time.Millisecond
 )
 
 // limit is how many acquires a client may have under way. Like TCP's congestion window, it grows while answers are quick,
@@ -73,6 +75,7 @@ func (l *limit) halveIfSlow(began, at time.Duration) bool {
 type admission struct {
 	mu      sync.Mutex
 	limit   limit
+	pace    pace
 	taken   int       // places
 	open    int       // acquires: those that are queued here, have a place, or wait at a node
 	queue   list.List // of chan struct{}, which is closed when its caller gets a place
@@ -88,9 +91,18 @@ type ticket struct {
 }
 
 // enter waits for a place. It gives up while the caller still has some time, because a place would be wasted on a caller
-// that leaves before the answer. The ticket must be closed.
+// that leaves before the answer. It gives up at once if the queue is too long for that time, because the garbage collector
+// would otherwise spend the program's CPU on the stacks of callers that wait in vain. The ticket must be closed.
 func (a *admission) enter(ctx context.Context, b budget) (*ticket, error) {
 	a.mu.Lock()
+	if a.queue.Len() == 0 {
+		a.pace = pace{}
+	} else if stay := timeToQueue(ctx, b.wait+b.timeout); a.pace.isHopeless(a.queue.Len(), stay) {
+		trouble := a.trouble
+		a.mu.Unlock()
+		time.Sleep(min(stay, hopelessStay))
+		return nil, unsent(ctx, trouble)
+	}
 	a.open++
 	t := &ticket{admission: a, hasPlace: true, isBusy: a.open > quietAcquiresMax}
 	if a.taken < int(a.limit.size) {
@@ -103,7 +115,7 @@ func (a *admission) enter(ctx context.Context, b budget) (*ticket, error) {
 	queued := a.queue.PushBack(admitted)
 	a.mu.Unlock()
 
-	timer := time.NewTimer(timeToQueue(ctx, b))
+	timer := time.NewTimer(timeToQueue(ctx, b.end()-now()))
 	defer timer.Stop()
 	select {
 	case <-admitted:
@@ -120,17 +132,21 @@ func (a *admission) enter(ctx context.Context, b budget) (*ticket, error) {
 	}
 	a.queue.Remove(queued)
 	a.open--
+	return nil, unsent(ctx, a.trouble)
+}
+
+func unsent(ctx context.Context, trouble string) error {
 	if ctx.Err() != nil {
-		return nil, fmt.Errorf("lockstead: %w (nothing was sent)", ctx.Err())
+		return fmt.Errorf("lockstead: %w (nothing was sent)", ctx.Err())
 	}
-	return nil, &Error{Kind: ErrUnavailable, Message: "nothing was sent, because the cluster is overloaded or down: it has " +
-		"not kept up with the earlier acquires of this client" + ifAny(" (%s)", a.trouble)}
+	return &Error{Kind: ErrUnavailable, Message: "nothing was sent, because the cluster is overloaded or down: it has " +
+		"not kept up with the earlier acquires of this client" + ifAny(" (%s)", trouble)}
 }
 
 // timeToQueue is the caller's time but for a second, or half of it if that is more. A call may always outlast its budget
 // by its last try, so even the shortest budget counts as two seconds.
-func timeToQueue(ctx context.Context, b budget) time.Duration {
-	left := max(b.end()-now(), 2*time.Second)
+func timeToQueue(ctx context.Context, left time.Duration) time.Duration {
+	left = max(left, 2*time.Second)
 	if deadline, has := ctx.Deadline(); has {
 		left = min(left, time.Until(deadline))
 	}
@@ -150,7 +166,9 @@ func (t *ticket) noteAnswer(answered answer) {
 		if granted, ok := answered.(grant); ok {
 			a.limit.noteGrant(granted.lease)
 		}
-		a.limit.noteAnswer(t.began, now(), a.queue.Len() > 0)
+		at := now()
+		a.limit.noteAnswer(t.began, at, a.queue.Len() > 0)
+		a.pace.noteAnswer(at, a.limit.size)
 		a.trouble = ""
 	})
 }

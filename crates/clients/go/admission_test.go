@@ -114,7 +114,7 @@ func TestCallersGetPlacesInOrderAndOneThatLeavesTakesNone(t *testing.T) {
 
 func TestQueuedCallerLeavesBeforeItsDeadlineAndLearnsOfTheTrouble(t *testing.T) {
 	for timeout, expected := range map[time.Duration]time.Duration{0: time.Second, time.Minute: 59 * time.Second} {
-		if left := timeToQueue(t.Context(), budget{start: now(), timeout: timeout}); left > expected || left < expected/2 {
+		if left := timeToQueue(t.Context(), timeout); left > expected || left < expected/2 {
 			t.Errorf("with a timeout of %v it queues for %v", timeout, left)
 		}
 	}
