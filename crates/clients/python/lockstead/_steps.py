@@ -22,6 +22,8 @@ from . import _green
 
 # The longest sleep: timers stand still while the machine is suspended, and TTLs don't.
 NAP_MAX = 1.0
+# That of a call that will be woken. Thousands may be queued, and so many threads would fight for the GIL every second.
+WAKEUP_NAP_MAX = 10.0
 
 
 class Interest(NamedTuple):
@@ -59,7 +61,7 @@ class Wait(NamedTuple):
 
     @property
     def nap(self) -> float:
-        return min(max(0.0, self.end - now()), NAP_MAX)
+        return min(max(0.0, self.end - now()), WAKEUP_NAP_MAX if self.wakeup else NAP_MAX)
 
 
 T = TypeVar("T")
@@ -93,7 +95,7 @@ def checked(call: Steps[T], check: Callable[[], None]) -> Steps[T]:
         while True:
             wait = next(call)
             check()
-            yield wait
+            yield wait._replace(until=min(wait.until, now() + NAP_MAX)) if wait.wakeup else wait
     except StopIteration as end:
         return cast(T, end.value)
     finally:

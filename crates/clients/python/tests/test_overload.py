@@ -63,6 +63,13 @@ def test_a_longer_route_becomes_normal_but_a_lasting_overload_does_not(took, is_
     assert limit.size > LIMIT_FIRST if is_normal else limit.size == LIMIT_MIN
 
 
+def test_a_queued_thread_sleeps_for_long_unless_it_has_a_check_to_run():
+    admission = Admission("acquires")
+    _holders, (plain, checking) = occupy(admission, LIMIT_FIRST), occupy(admission, 2)
+    assert next(plain).nap > _steps.NAP_MAX
+    assert next(_steps.checked(checking, lambda: None)).nap <= _steps.NAP_MAX
+
+
 def test_places_go_in_order_and_a_caller_that_leaves_as_it_gets_one_passes_it_on():
     admission = Admission("acquires", places_min=lambda: LIMIT_FIRST)
     holders, queued = occupy(admission, LIMIT_FIRST), occupy(admission, 4)
@@ -88,7 +95,7 @@ def test_a_queued_caller_is_woken_when_it_gets_a_place(kind, name, monkeypatch):
         await asyncio.to_thread(holders.clear)
         await asyncio.wait_for(taking, PATIENCE)
 
-    monkeypatch.setattr(_steps, "NAP_MAX", 1.5 * PATIENCE)
+    monkeypatch.setattr(_steps, "WAKEUP_NAP_MAX", 1.5 * PATIENCE)
     asyncio.run(main())
 
 
