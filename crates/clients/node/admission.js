@@ -96,7 +96,7 @@ class Ticket {
   /**
    * Gives up the place, because the lock was granted or found held.
    *
-   * @param {Parameters<Limit["noteGrant"]>[0]} [grant]
+   * @param {import("./answers.js").Json} [grant]
    */
   noteAnswer(grant) {
     if (!this.hasPlace || this.#began === undefined) return;

@@ -35,7 +35,7 @@ class Limit {
    * Takes in how long a commit takes: that much of the TTL is gone when the
    * node responds.
    *
-   * @param {{ ttl_ms: number, expires_in_ms: number }} grant
+   * @param {import("./answers.js").Json} grant
    */
   noteGrant({ ttl_ms, expires_in_ms }) {
     this.#commit = Math.min(Math.max(ttl_ms - expires_in_ms, 0), COMMIT_MAX);

@@ -123,7 +123,7 @@ impl Load {
                 let key = key.as_ref().map(KeyName::as_str).map(str::to_owned);
                 WaitingSender { address: address.to_string(), key, places }
             });
-        let (mut busiest, most_waiting) = (Vec::from_iter(busiest), most_waiting.collect());
+        let (mut busiest, most_waiting) = (busiest.collect::<Vec<_>>(), most_waiting.collect());
         let mut seconds = self.seconds();
         seconds.delays_ms.rotate_right(1);
         seconds.delays_ms[0] = delay_ms;

@@ -31,7 +31,7 @@ struct Space {
 struct Taken {
     by_all: Space,
     by_key: HashMap<KeyName, Space>,
-    by_sender: HashMap<(IpAddr, Option<KeyName>), u64>,
+    places_of_senders: HashMap<(IpAddr, Option<KeyName>), u64>,
 }
 
 /// The space of one request. Dropping this returns it.
@@ -89,14 +89,14 @@ impl WaitingRoom {
         taken.by_all = by_all;
         let address = address.map(|address| address.to_canonical());
         if let Some(address) = address {
-            *taken.by_sender.entry((address, key.clone())).or_default() += 1;
+            *taken.places_of_senders.entry((address, key.clone())).or_default() += 1;
         }
         Ok(WaitPermit { room: Arc::clone(self), address, key, space })
     }
 
     /// The places that each sender has.
     pub(super) fn senders(&self) -> Vec<((IpAddr, Option<KeyName>), u64)> {
-        self.taken().by_sender.clone().into_iter().collect()
+        self.taken().places_of_senders.clone().into_iter().collect()
     }
 
     /// How near the room, or any key, is to its limit.
@@ -117,7 +117,7 @@ impl Drop for WaitPermit {
         let mut taken = self.room.taken();
         taken.by_all.take_off(self.space);
         if let Some(address) = self.address
-            && let Entry::Occupied(mut places) = taken.by_sender.entry((address, self.key.clone()))
+            && let Entry::Occupied(mut places) = taken.places_of_senders.entry((address, self.key.clone()))
         {
             *places.get_mut() -= 1;
             if *places.get() == 0 {

@@ -172,7 +172,7 @@ impl<'a, N: Node> Session<'a, N> {
             ("select", [number]) => self.database = database(number)?,
             ("multi", _) => self.queue = Some(Queue::new(self.database)),
             ("watch", keys) => {
-                self.watched.add(&Leader { node: self.node, by, notes: &self.notes }, self.database, keys).await?
+                self.watched.add(&Leader { node: self.node, by, notes: &self.notes }, self.database, keys).await?;
             }
             ("unwatch", _) => self.watched = Watched::default(),
             ("exec" | "discard", _) => return Err(Failure::General(format!("{} without MULTI", name.to_uppercase()))),

@@ -15,7 +15,7 @@ module Lockstead
     FORGETTING = 50.0
     # That rise ends here. Otherwise a lasting overload would become normal too.
     FORGOTTEN_MAX = 0.5
-    # An answer may take this many commits more. On a slow disk it waits for earlier ones too, however few are under way.
+    # An answer may take this many commits more. On a slow disk it also waits for earlier ones, whatever the limit.
     COMMITS_PER_ANSWER = 3
     # No longer commit is allowed for. A repeated grant looks like a longer one.
     COMMIT_MAX = 0.4
