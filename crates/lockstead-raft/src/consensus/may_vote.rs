@@ -69,6 +69,8 @@ struct Verdicts {
     elsewhere: BTreeMap<NodeId, Member>,
     /// The logged refusals that have another reason than this node's identity.
     complaints: Complaints,
+    /// The other voters, as of the last conclusion.
+    voters: BTreeSet<NodeId>,
 }
 
 /// The conclusion from all verdicts.
@@ -98,9 +100,15 @@ impl Verdicts {
         let proven = !others.is_disjoint(&self.accepted_by) && others.is_subset(&self.asked);
         if self.proven || proven || others.is_empty() { VoteRight::Accepted } else { VoteRight::Unproven }
     }
-}
 
-impl Verdicts {
+    /// Only a voter's objection counts. Nobody else is asked again, so theirs may long be out of date.
+    fn doubt(&self) -> Option<String> {
+        match self.judge(&self.voters) {
+            VoteRight::Doubted(why) | VoteRight::Refused(why) => Some(why),
+            VoteRight::Unproven | VoteRight::Accepted => None,
+        }
+    }
+
     /// Returns a voter's record of this node, if more than half of the other voters know it under other addresses.
     fn elsewhere(&self, others: &BTreeSet<NodeId>) -> Option<&Member> {
         let known: Vec<_> = self.elsewhere.iter().filter(|(id, _)| others.contains(id)).collect();
@@ -129,11 +137,9 @@ impl MayVote {
         self.0.votes.load(Ordering::SeqCst)
     }
 
-    /// A member's objection to this node's identity or addresses, if there is one.
+    /// A voter's objection to this node's identity or addresses, if there is one.
     pub(crate) fn doubt(&self) -> Option<String> {
-        let verdicts = self.verdicts();
-        let refused = verdicts.refused_by.iter().next().map(|(id, text)| format!("node {id} says: {text}"));
-        refused.or_else(|| verdicts.elsewhere.iter().next().map(|(id, known)| moved_message(*id, known)))
+        self.verdicts().doubt()
     }
 
     /// Notes a call from the leader that this node follows.
@@ -302,6 +308,7 @@ impl MayVoteTask {
         let judged = {
             let mut verdicts = self.may_vote.verdicts();
             let judged = verdicts.judge(&ids(others));
+            verdicts.voters = ids(others);
             verdicts.proven |= judged == VoteRight::Accepted;
             judged
         };
@@ -351,6 +358,15 @@ fn ids(members: &BTreeMap<NodeId, Member>) -> BTreeSet<NodeId> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_objection_of_a_learner_or_a_removed_voter_is_no_doubt() {
+        let refused_by = BTreeMap::from([(3, "an older copy".to_owned())]);
+        let mut verdicts = Verdicts { refused_by, voters: BTreeSet::from([2, 3]), ..Verdicts::default() };
+        assert_eq!(verdicts.doubt().unwrap(), "node 3 says: an older copy");
+        verdicts.voters.remove(&3);
+        assert_eq!(verdicts.doubt(), None);
+    }
 
     /// Checks the conclusion from one character for each other voter: `+` accepts, `-` refuses, `.` did not answer, and
     /// `?` was not asked.
