@@ -19,7 +19,7 @@ const FORGOTTEN_MAX = 500;
 // An answer may take this many commits more. On a slow disk an acquire waits
 // for earlier commits too, however few are under way.
 const COMMITS_PER_ANSWER = 3;
-// No longer commit is allowed for. A repeated grant looks like a longer one.
+// The longest commit that counts. A repeated grant looks like a longer one.
 const COMMIT_MAX = 400;
 
 class Limit {

@@ -21,7 +21,7 @@ const FORGOTTEN_MAX: Duration = Duration::from_millis(500);
 /// An answer may take this many commits more. On a slow disk an acquire waits for a free request, for the commit before
 /// its own, and for that, however few are under way.
 const COMMITS_PER_ANSWER: u32 = 3;
-/// No longer commit is allowed for. A repeated grant looks like a longer one.
+/// The longest commit that counts. A repeated grant looks like a longer one.
 const COMMIT_MAX: Duration = Duration::from_millis(400);
 
 /// How many acquires may have a place.

@@ -20,7 +20,7 @@ FORGETTING = 0.02
 FORGOTTEN_MAX = 0.5
 # An answer may take this many commits more. On a slow disk it waits for earlier ones too, however few are under way.
 COMMITS_PER_ANSWER = 3
-# No longer commit is allowed for. A repeated grant looks like a longer one.
+# The longest commit that counts. A repeated grant looks like a longer one.
 COMMIT_MAX = 0.4
 
 

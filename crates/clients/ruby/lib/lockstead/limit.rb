@@ -17,7 +17,7 @@ module Lockstead
     FORGOTTEN_MAX = 0.5
     # An answer may take this many commits more. On a slow disk it also waits for earlier ones, whatever the limit.
     COMMITS_PER_ANSWER = 3
-    # No longer commit is allowed for. A repeated grant looks like a longer one.
+    # The longest commit that counts. A repeated grant looks like a longer one.
     COMMIT_MAX = 0.4
 
     def initialize
