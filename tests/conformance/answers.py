@@ -9,7 +9,7 @@ from expect import FENCE, TOKEN, Like, Unexpected, above, containing, eventually
 from messages import Response
 from registry import case, needs_a_lasting_client
 
-ACQUIRE, RENEW, RELEASE = (f"/v1/locks/{call}" for call in ("acquire", "renew", "release"))
+ACQUIRE, RENEW, RELEASE, CANCEL = (f"/v1/locks/{call}" for call in ("acquire", "renew", "release", "cancel"))
 
 
 def html(status, **headers):

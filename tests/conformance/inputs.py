@@ -61,7 +61,7 @@ def the_path_of_an_endpoint_goes_before_every_path(t):
     expect(client("list", prefix=lock), names=[lock])
     link.requests.clear()
     client.begin("with", name=lock, work=0, wait=100, keep=600)
-    eventually("the client probes its node", lambda: len(link.asked("/Team/locks/livez")) > 1)
+    t.cluster.until_waiting(lock, 1)
     t.cluster.release(held)
     expect(client.answer(), fence=above(held["fence"]))
     strays = [request.path for request in link.requests if not request.path.startswith("/Team/locks/")]

@@ -52,6 +52,9 @@ def a_pause_keeps_callers_in_the_client_and_they_all_succeed_after_it(t):
         eventually("an acquire is repeated", lambda: len(asked := asked_for(link)) > len(set(asked)))
         # The first few callers of a quiet client wait at the node, where they need no place.
         expect({"callers": len(set(asked_for(link)))}, callers=between(1, FIRST_LIMIT + 8))
+        # The others first try without a wait. That keeps a place in the queue too.
+        first_tries = [each for request in link.requests for each in request.acquires if not each.get("wait_ms")]
+        expect({"continued": {each.get("continued") for each in first_tries} - {True}}, continued=set())
         resumed.set()
         expect(client.answer(), done=CALLERS)
 

@@ -4,7 +4,7 @@ import itertools
 import threading
 import time
 
-from answers import ACQUIRE, RELEASE, html
+from answers import ACQUIRE, RELEASE
 from cases import trusting
 from expect import FENCE, TOKEN, above, between, eventually, expect
 from registry import case, not_for
@@ -85,12 +85,12 @@ def a_waiting_acquire_has_one_copy_however_slow_the_links_are(t):
         # The link may see the next copy a moment before it sees the end of the last one.
         return sum(not (request.is_given_up(within=0.5) or request.is_answered) for request in waits)
 
-    def has_probed_four_times():
+    def has_polled_three_times():
         expect({"copies": copies()}, copies=between(0, 1))
-        return sum(len(link.asked("/livez")) for link in links) > 4
+        return sum(len(link.asked(ACQUIRE)) for link in links) >= 3
 
     client.begin("lock", name=lock, wait=100)
-    eventually("the client has probed its node four times", has_probed_four_times, within=60)
+    eventually("the client has polled three times", has_polled_three_times, within=60)
     t.cluster.release(held)
     taken = client.answer()
     expect(taken, fence=above(held["fence"]))
@@ -98,23 +98,12 @@ def a_waiting_acquire_has_one_copy_however_slow_the_links_are(t):
 
 
 @case
-def any_answer_to_a_probe_shows_that_a_wait_can_go_on(t):
-    link, lock = t.link(), t.lock()
-    client, held = t.client(link.url), t.cluster.hold(lock)
-    client.begin("lock", name=lock, wait=100)
-    t.cluster.until_waiting(lock, 1)
-    link.requests.clear()
-    link.rule = lambda request: html(404) if request.path == "/livez" else link.forward(request)
-    eventually("the client has probed its node five times", lambda: len(link.asked("/livez")) >= 5, within=60)
-    # On a busy machine a probe may really be late.
-    expect({"new_waits": len(link.asked(ACQUIRE))}, new_waits=between(0, 2))
-    t.cluster.release(held)
-    expect(client.answer(), fence=above(held["fence"]))
-
-
-@case
 def an_acquire_that_is_refused_gives_back_what_its_second_copy_was_granted(t):
-    link, lock = t.link(), t.lock()
+    refuse_an_acquire_whose_second_copy_is_granted(t, t.link())
+
+
+def refuse_an_acquire_whose_second_copy_is_granted(t, link):
+    lock = t.lock()
     client, held = t.client(link.url, timeout=30), t.cluster.hold(lock)
     copies, is_free, is_granted = itertools.count(1), threading.Event(), threading.Event()
 
@@ -149,6 +138,6 @@ def an_acquire_that_is_cancelled_gives_back_a_grant_that_it_has_not_seen(t):
     client = t.client(link.url)
     link.spoil_answer_to(ACQUIRE, lambda request, _: request.never_answer())
     seen = client("cancel", name=lock, wait=100, after=2)
-    if "cancelled" not in seen:  # A probe was late, so the client has asked again.
+    if "cancelled" not in seen:  # The signal was late, so the client has asked again.
         expect(client("unlock", name=lock))
     t.cluster.until_free(lock)
