@@ -47,10 +47,9 @@ func (l lease) deadline(sent time.Duration) time.Duration {
 // grant is the answer to an acquire.
 type grant struct {
 	lease
-	Name    string `json:"name"`
-	Token   string `json:"token"`
-	Fence   uint64 `json:"fence"`
-	Renewed bool   `json:"renewed"`
+	Name  string `json:"name"`
+	Token string `json:"token"`
+	Fence uint64 `json:"fence"`
 
 	Period     time.Time `json:"period"`
 	NextPeriod time.Time `json:"next_period"`
@@ -73,6 +72,11 @@ type released struct {
 }
 
 func (r released) isWhole() bool { return r.Name != "" }
+
+// cancelled is the answer to a cancel.
+type cancelled struct{}
+
+func (cancelled) isWhole() bool { return true }
 
 // broken is the answer to a break.
 type broken struct {

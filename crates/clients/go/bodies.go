@@ -59,6 +59,7 @@ type acquisition struct {
 	Metadata   string            // all labels in JSON, or empty to send none
 	UnlessDone bool
 	Wait       int64
+	Continued  bool   // The caller asks again at once if the wait ends.
 	Queued     int64  // how long it has waited already, which keeps its place in the queue
 	RequestID  string // The same request again gets the same grant.
 	due        *due   // nil without a schedule
@@ -72,16 +73,19 @@ func (a *acquisition) names() []string {
 	return append([]string{a.Name}, a.Also...)
 }
 
-func (a *acquisition) appendJSON(text []byte) []byte {
+// appendNames begins a body.
+func (a *acquisition) appendNames(text []byte) []byte {
 	switch {
 	case a.AnyOf != nil:
-		text = appendList(append(text, `{"any_of":`...), a.Name, a.AnyOf[1:])
+		return appendList(append(text, `{"any_of":`...), a.Name, a.AnyOf[1:])
 	case len(a.Also) > 0:
-		text = appendList(append(text, `{"names":`...), a.Name, a.Also)
-	default:
-		text = appendString(append(text, `{"name":`...), a.Name)
+		return appendList(append(text, `{"names":`...), a.Name, a.Also)
 	}
-	text = appendStringIfAny(text, `,"mode":`, a.Mode)
+	return appendString(append(text, `{"name":`...), a.Name)
+}
+
+func (a *acquisition) appendJSON(text []byte) []byte {
+	text = appendStringIfAny(a.appendNames(text), `,"mode":`, a.Mode)
 	text = appendNumberIfAny(text, `,"limit":`, int64(a.Limit))
 	text = appendNumberIfAny(text, `,"permits":`, int64(a.Permits))
 	if a.Owner != nil {
@@ -94,6 +98,9 @@ func (a *acquisition) appendJSON(text []byte) []byte {
 	}
 	text = strconv.AppendBool(append(text, `,"unless_done":`...), a.UnlessDone)
 	text = strconv.AppendInt(append(text, `,"wait_ms":`...), a.Wait, 10)
+	if a.Continued {
+		text = append(text, `,"continued":true`...)
+	}
 	text = strconv.AppendInt(append(text, `,"queued_ms":`...), a.Queued, 10)
 	text = appendString(append(text, `,"request_id":`...), a.RequestID)
 	if a.due != nil {
@@ -101,6 +108,17 @@ func (a *acquisition) appendJSON(text []byte) []byte {
 		text = appendStringIfAny(text, `,"at":`, a.due.at)
 	}
 	return append(text, '}')
+}
+
+// cancellation is the body of a cancel.
+type cancellation struct {
+	of          *acquisition
+	exceptFence uint64
+}
+
+func (c cancellation) appendJSON(text []byte) []byte {
+	text = appendString(append(c.of.appendNames(text), `,"request_id":`...), c.of.RequestID)
+	return append(appendNumberIfAny(text, `,"except_fence":`, int64(c.exceptFence)), '}')
 }
 
 // declaration is the body of a request that declares a job.

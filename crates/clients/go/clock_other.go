@@ -4,7 +4,15 @@ package lockstead
 
 import "time"
 
-var start = time.Now()
+var (
+	start = time.Now()
+	clock sleepClock
+)
 
-// now reads a clock that never jumps. On some systems it stands still while the machine is suspended.
-func now() time.Duration { return time.Since(start) }
+// now reads a clock that never goes back and, unlike the one of package time, goes on while the machine sleeps.
+func now() time.Duration {
+	return clock.read(func() (monotonic, wall time.Duration) {
+		at := time.Now()
+		return at.Sub(start), at.Round(0).Sub(start) // Round(0) drops the monotonic reading.
+	})
+}

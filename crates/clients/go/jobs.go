@@ -93,7 +93,7 @@ func (l *Lock) Done() error {
 	if !l.hold.isScheduled {
 		return argumentError("Done needs a lock that was taken with a Schedule: use Release")
 	}
-	return l.release(l.hold.releaseDone)
+	return l.release("done", l.hold.releaseDone)
 }
 
 // Fail releases a lock that was taken with a schedule, and records a failure. Another machine may then run the same
@@ -104,7 +104,7 @@ func (l *Lock) Fail() error {
 	if !l.hold.isScheduled {
 		return argumentError("Fail needs a lock that was taken with a Schedule: use Release")
 	}
-	return l.release(func(time.Duration) error {
+	return l.release("failed", func(time.Duration) error {
 		_, err := l.hold.client.endGrant(context.Background(), l.hold.releaseWith("failed"))
 		return l.hold.explainLoss(err)
 	})

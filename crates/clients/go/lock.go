@@ -1,6 +1,7 @@
 package lockstead
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"runtime"
@@ -8,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 )
+
+const defaultTTL = 30 * time.Second
 
 // Options say how [Client.Lock] takes a lock. The zero value is fine.
 type Options struct {
@@ -115,7 +118,9 @@ func (c *Client) newHold(ctx context.Context, body acquisition, granted grant) *
 	h := &hold{client: c, name: body.Name, token: granted.Token, fence: granted.Fence, granted: now()}
 	h.also, h.isExclusive = body.Also, body.Mode == "" && body.Limit == 0
 	h.isScheduled = body.due != nil
-	h.ttl = time.Duration(*granted.TTL) * time.Millisecond
+	// The grant of an owner may have the longer TTL of an earlier acquire.
+	h.ttl = time.Duration(min(*granted.TTL, cmp.Or(body.TTL, defaultTTL.Milliseconds()))) * time.Millisecond
+	h.delay = time.Duration(body.Delay) * time.Millisecond
 	h.claim, h.outer = body.claim(), innermostHold(ctx)
 	h.ctx, h.end = context.WithCancelCause(context.WithValue(ctx, holdKey{}, h))
 	return h
@@ -171,15 +176,17 @@ func (l *Lock) state() (time.Duration, LostReason) {
 }
 
 // Release frees the lock. If the lock was lost before, the error is [ErrNotHolder], and the work may have overlapped with
-// that of the next holder. After any other error the lock ends with its TTL. It does nothing after the first Release or
-// [Lock.Keep].
+// that of the next holder. It does nothing after the first Release or [Lock.Keep].
+//
+// If no node answers, or the lock was lost for that reason, the client goes on trying in the background. With an owner, or
+// if a lock with a delay was lost, it leaves the lock to expire.
 //
 // With an owner, other Locks of this process may have the same token. Only the last of them frees the lock, and not while
 // one of them has kept it.
 //
 // For a scheduled job it records neither a success nor a failure: see [Lock.Done] and [Lock.Fail].
 func (l *Lock) Release() error {
-	return l.release(func(time.Duration) error {
+	return l.release("", func(time.Duration) error {
 		return l.hold.explainLoss(l.hold.client.release(context.Background(), l.hold.name, l.hold.token))
 	})
 }
@@ -194,6 +201,11 @@ func (l *Lock) Release() error {
 // Only an exclusive lock without a schedule can be kept. For any other the error is [ErrRefused], and you still have to
 // release it.
 func (l *Lock) Keep(length time.Duration) error {
+	return l.keepOr(l.Release, length)
+}
+
+// keepOr is Keep. It calls release if there is nothing to keep.
+func (l *Lock) keepOr(release func() error, length time.Duration) error {
 	h := l.hold
 	if length > 0 && !l.ended.Load() {
 		if !h.isExclusive {
@@ -203,7 +215,7 @@ func (l *Lock) Keep(length time.Duration) error {
 		}
 	}
 	if length <= 0 || l.ended.Load() || length-(now()-h.granted) < keptMin {
-		return l.Release()
+		return release()
 	}
 	return l.end(func() error {
 		validFor, err := processRegistry.keep(h, h.granted+min(length, Forever-h.granted))
@@ -214,9 +226,31 @@ func (l *Lock) Keep(length time.Duration) error {
 	})
 }
 
-// release stops the renewals, and calls send if the lock is to be freed now.
-func (l *Lock) release(send func(validFor time.Duration) error) error {
-	return l.end(func() error { return processRegistry.release(l.hold, send) })
+// release stops the renewals, and calls send if the lock is to be freed now. That sends the given result of a job.
+func (l *Lock) release(result string, send func(validFor time.Duration) error) error {
+	return l.end(func() error {
+		err := processRegistry.release(l.hold, send)
+		if err != nil {
+			l.hold.releaseLater(result, err)
+		}
+		return err
+	})
+}
+
+// releaseLater frees a lock that the cluster may still count after its release has failed, or after it was lost. No lock
+// expires during an outage, so it would be in everybody's way for a whole TTL afterwards.
+func (h *hold) releaseLater(result string, err error) {
+	switch _, lost := h.client.renewer.state(h); {
+	case h.claim.owner != "": // Another program may have the token by then.
+		return
+	case lost == LostExpired && h.delay == 0: // A release would skip the delay.
+		if h.isScheduled {
+			result = "failed" // as its expiry would record
+		}
+	case lost != "" || !errors.Is(err, ErrUnavailable):
+		return
+	}
+	h.client.chores.add(h.client, h.releaseWith(result))
 }
 
 // end calls how, unless the lock has ended already.

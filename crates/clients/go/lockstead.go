@@ -44,6 +44,9 @@ type Client struct {
 	longestKeep atomic.Int64 // the longest keep that the cluster has accepted, a time.Duration
 	renewer     *renewer
 	admission   admission
+	chores      chores
+
+	refusedPollAt atomic.Int64 // when the cluster last did so, on the clock of now
 }
 
 // Option is a setting for [New]: see [Key], [KeyFile], [CA] and [Logger].

@@ -105,7 +105,7 @@ func TestLongWaitIsSeveralRequests(t *testing.T) {
 		time.Sleep(600 * time.Millisecond)
 		return http.StatusConflict, `{"error":{"code":"held","message":"held","holders":[{"fence":7,"expires_in_ms":1500}]}}`
 	})
-	_, err := client.Acquire(t.Context(), "a", 0, waitMax+500*time.Millisecond)
+	_, err := client.Acquire(t.Context(), "a", 0, pollMax+500*time.Millisecond)
 	var e *Error
 	if !errors.As(err, &e) || e.Kind != ErrHeld || e.Holders[0].Fence != 7 || e.ExpiresIn != 1500*time.Millisecond {
 		t.Error(err)

@@ -18,7 +18,6 @@ type plainBody struct {
 	name, token    []byte
 	fence, waited  int64
 	ttl, expiresIn int64 // -1 if missing
-	renewed        bool
 }
 
 // plainReader consumes a text from its start. After a failure, the results of its methods mean nothing.
@@ -29,7 +28,7 @@ type plainReader struct {
 
 func decodeGrant(text []byte) answer {
 	if b, isPlain := readPlainBody(text); isPlain {
-		g := grant{lease: b.lease(), Name: string(b.name), Token: string(b.token), Fence: uint64(b.fence), Renewed: b.renewed}
+		g := grant{lease: b.lease(), Name: string(b.name), Token: string(b.token), Fence: uint64(b.fence)}
 		if g.isWhole() {
 			return g
 		}
@@ -98,7 +97,7 @@ func (r *plainReader) body() plainBody {
 		case r.skip(`"waited_ms":`):
 			b.waited = r.number()
 		case r.skip(`"renewed":`):
-			if b.renewed = r.skip("true"); !b.renewed {
+			if !r.skip("true") {
 				r.expect("false")
 			}
 		default:

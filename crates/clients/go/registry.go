@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -36,7 +35,6 @@ type tenure struct {
 	claim     claim
 	holds     []*hold
 	keptUntil time.Duration // on the clock of now
-	isKept    atomic.Bool   // whether keptUntil is set, for renewers
 	putOff    *hold         // the last hold, if it has ended and left the release to acquires in flight
 }
 
@@ -108,7 +106,7 @@ func (r *registry) endAcquire(a *acquireInFlight) {
 	}
 	r.mu.Unlock()
 	for _, release := range sent {
-		a.client.await(release.ended)
+		await(release.ended, a.client.nodes.cleanUpTime())
 	}
 }
 
@@ -201,7 +199,6 @@ func (r *registry) keep(h *hold, until time.Duration) (time.Duration, error) {
 	validFor, err := r.remove(h)
 	if err == nil {
 		h.tenure.keptUntil = max(h.tenure.keptUntil, until)
-		h.tenure.isKept.Store(true)
 	}
 	r.tidy(h.tenure)
 	return validFor, err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -42,10 +43,13 @@ type hold struct {
 	isExclusive bool
 	isScheduled bool
 	fence       uint64
-	ttl         time.Duration
+	ttl         time.Duration // that the caller has asked for
+	delay       time.Duration
 	granted     time.Duration // on the clock of now
 	ctx         context.Context
 	end         context.CancelCauseFunc // ends ctx
+
+	isTTLRefused atomic.Bool // The cluster has lowered its longest TTL since the grant.
 
 	// The mutex of the renewer guards the rest.
 	deadline     time.Duration      // on the clock of now; 0 when the lock is over
@@ -72,7 +76,7 @@ func (h *hold) renewAt() time.Duration { return h.deadline - h.ttl/4*3 }
 
 func (h *hold) renewal() request {
 	body := byToken{name: h.name, token: h.token}
-	if h.tenure.isKept.Load() { // The lock's own TTL is the length of the keep now, which would start again.
+	if !h.isTTLRefused.Load() { // The lock's own TTL may be that of another holder of the token, or of a keep.
 		body.ttlMS = milliseconds(h.ttl)
 	}
 	return renewRequest(body)
@@ -202,6 +206,9 @@ func (r *renewer) renew(ctx context.Context, h *hold, turn time.Duration, failed
 	won, err := t.call(ctx)
 	var refused *Error
 	if errors.As(err, &refused) && refused.Kind != ErrUnavailable && lostReasonOf(err) == "" {
+		if refused.Code == "invalid_ttl" {
+			h.isTTLRefused.Store(true)
+		}
 		r.noteTrouble(h, refused.Message, true)
 	}
 	r.mu.Lock()

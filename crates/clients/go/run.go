@@ -10,7 +10,8 @@ import (
 // Run takes a lock, runs work under it, and releases it, even if work panics. The context that work gets is cancelled
 // with ctx, and when the lock is lost.
 //
-// The error is that of [Client.Lock], of work or of [Lock.Release]. If the lock was lost, it is also [ErrNotHolder].
+// The error is that of [Client.Lock], of work or of [Lock.Release]. If the lock was lost, it is also [ErrNotHolder]. A
+// release that no node answers is only logged, so [ErrUnavailable] from the lock means that work has not run.
 func (c *Client) Run(ctx context.Context, name string, options Options, work func(context.Context, *Lock) error) error {
 	return c.RunOnce(ctx, name, 0, options, work)
 }
@@ -83,7 +84,7 @@ func (c *Client) run(
 
 // run runs work, and ends the lock according to its outcome.
 func (l *Lock) run(ctx context.Context, keep time.Duration, work func(context.Context, *Lock) error) error {
-	succeed, fail := func() error { return l.Keep(keep) }, l.Release
+	succeed, fail := func() error { return l.keepOr(l.releaseAfterWork, keep) }, l.Release
 	if l.hold.isScheduled {
 		succeed, fail = l.Done, l.Fail
 	}
@@ -97,6 +98,16 @@ func (l *Lock) run(ctx context.Context, keep time.Duration, work func(context.Co
 	}
 	if lost := fail(); errors.Is(lost, ErrNotHolder) && !errors.Is(err, lost) {
 		return errors.Join(err, lost)
+	}
+	return err
+}
+
+// releaseAfterWork reports no outage, because a caller that retries would do the work twice.
+func (l *Lock) releaseAfterWork() error {
+	err := l.Release()
+	if errors.Is(err, ErrUnavailable) {
+		l.hold.client.logger.Warn("the work is done, but its lock is not released yet", "lock", l.Name, "error", err)
+		return nil
 	}
 	return err
 }

@@ -21,6 +21,7 @@ const (
 	acquirePath    = "/v1/locks/acquire"
 	renewPath      = "/v1/locks/renew"
 	releasePath    = "/v1/locks/release"
+	cancelPath     = "/v1/locks/cancel"
 	bodyBytesMax   = 32 << 20
 	quotedBytesMax = 300
 	usualBodyBytes = 256 // enough for most single requests
@@ -222,34 +223,4 @@ func quote(text string) string {
 		text = text[:quotedBytesMax] + "..."
 	}
 	return unprintable.ReplaceAllString(strings.ToValidUTF8(text, ""), "?")
-}
-
-var errAbandoned = errors.New("it stopped answering while the request waited")
-
-// sendWaiting is send for a request that waits for a lock. Silence is normal then, so the node is probed on another
-// connection, and the request is abandoned if a probe gets no response within patience.
-func (c *Client) sendWaiting(ctx context.Context, x *exchange, patience func() time.Duration) {
-	limit := x.wait + grace
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no answer within %v", limit))
-	defer cancel()
-	ctx, abandon := context.WithCancelCause(ctx)
-	go func() {
-		for sleep(ctx, time.Second) == nil && c.isAlive(ctx, x.node, patience()) {
-		}
-		abandon(errAbandoned)
-	}()
-	c.send(ctx, x)
-	x.isAbandoned = context.Cause(ctx) == errAbandoned
-}
-
-// isAlive says whether any HTTP response comes from a node in time.
-func (c *Client) isAlive(ctx context.Context, n *node, within time.Duration) bool {
-	ctx, cancel := context.WithTimeout(ctx, within)
-	defer cancel()
-	for {
-		probe := exchange{request: greeting, node: n, key: c.keys.get()}
-		if c.send(ctx, &probe); !probe.isStale {
-			return probe.status != 0
-		}
-	}
 }

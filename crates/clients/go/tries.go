@@ -14,8 +14,6 @@ import (
 const (
 	// grace is how much longer than its wait a request may take. A node answers within 5 s.
 	grace = 6 * time.Second
-	// waitMax is the longest wait of one request. Proxies close connections that are silent for a minute.
-	waitMax = 50 * time.Second
 	// extraTriesMax is how many tries of a call may be open in addition to one for each node.
 	extraTriesMax = 2
 	pauseMin      = 50 * time.Millisecond
@@ -61,6 +59,7 @@ type tries struct {
 	quietUntil time.Duration // no try starts before this
 	abandoned  map[*node]int // how many waiting requests were abandoned at each; nil before the first
 	badKeys    []string
+	hasPlace   bool // the leader keeps a place in the queue for the next copy
 	unsure     bool // a try that decided nothing may have taken effect all the same
 }
 
@@ -73,6 +72,7 @@ type try struct {
 	isRepeated  bool // It replaces a try on a stale connection.
 	isClosed    bool
 	hasMoreWait bool            // The caller waits for longer than this request.
+	isContinued bool            // It says so to the node.
 	lane        *lane           // that counts it until it is received, or nil
 	ctx         context.Context // ends when it is closed
 	cancel      context.CancelCauseFunc
@@ -248,11 +248,8 @@ func (t *tries) begin(ctx context.Context, n *node, greets bool) *try {
 		x.request = greeting
 	} else if asked, ok := t.body.(*acquisition); ok {
 		body, waited := *asked, x.started-t.start
-		x.wait, x.hasMoreWait = min(max(t.wait-waited, 0), waitMax).Truncate(time.Millisecond), t.wait-waited > waitMax
-		if t.triesFirst && x.wait > 0 {
-			x.wait, x.hasMoreWait = 0, true
-		}
-		body.Wait, body.Queued = x.wait.Milliseconds(), waited.Milliseconds()
+		t.planWait(x, &body, max(t.wait-waited, 0))
+		body.Queued = waited.Milliseconds()
 		if t.onAcquire != nil {
 			t.onAcquire(&body)
 		}
@@ -268,9 +265,9 @@ func (t *tries) begin(ctx context.Context, n *node, greets bool) *try {
 	x.ctx, x.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	switch {
 	case x.wait > 0:
-		doublings := min(t.abandoned[n], 3)
+		patience := min(n.answerTime()<<min(t.abandoned[n], 3), grace)
 		go func() {
-			t.client.sendWaiting(x.ctx, &x.exchange, func() time.Duration { return min(n.answerTime()<<doublings, grace) })
+			t.client.sendWaiting(x.ctx, &x.exchange, patience)
 			x.end()
 		}()
 	case t.mayCombine && !greets:
@@ -341,6 +338,11 @@ func (t *tries) settle(ctx context.Context, x *try) bool {
 			return true
 		} else if mayGoOn {
 			t.begin(ctx, x.node, x.isGreeting())
+		}
+	case x.isRefusedAsPoll():
+		t.client.refusedPollAt.Store(int64(now()))
+		if mayGoOn {
+			t.begin(ctx, x.node, false)
 		}
 	case x.err.field == "zone_rule" && hasZoneRule(x.body):
 		// The node is older, or can't parse the rule. The request keeps its id, since another copy may have got the lock.
@@ -423,6 +425,9 @@ func (t *tries) remove(x *try) {
 	x.leaveLane()
 	t.open = slices.DeleteFunc(t.open, func(open *try) bool { return open == x })
 	t.unsure = t.unsure || !x.isGreeting() && x.err != nil && x.err.unsure
+	if !x.isGreeting() && (x.err == nil || x.err.Kind == ErrHeld) {
+		t.hasPlace = x.isContinued && x.err != nil && x.err.Code == "held"
+	}
 }
 
 // closeAll closes the open tries, and drops what comes of them.
