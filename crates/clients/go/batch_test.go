@@ -189,7 +189,7 @@ func TestOnlyAcquiresWithoutAWaitOrAnOwnerShareABatch(t *testing.T) {
 		}
 		writeAnswers(w, table.decideAll(r))
 	}).URL)
-	kinds := map[string]lockstead.Options{"plain": {}, "owner": {Owner: "me"}, "wait": {Wait: 40 * time.Second}}
+	kinds := map[string]lockstead.Options{"plain": {}, "owner": {Owner: "me"}, "wait": {Wait: 4 * time.Second}}
 	eventually(t, "there are batches", func() bool {
 		var callers sync.WaitGroup
 		for range 8 {

@@ -82,9 +82,9 @@ func TestAnswerThatComesTooLateIsAskedForAgain(t *testing.T) {
 	if _, err := client.Acquire(t.Context(), "a", 0, 0); err != nil {
 		t.Fatal(err)
 	}
-	first, release, second := <-requests, <-requests, <-requests
-	if release.path != "/v1/locks/release" {
-		t.Error("the late grant was not released")
+	first, cancel, second := <-requests, <-requests, <-requests
+	if cancel.path != cancelPath || cancel.body.RequestID != first.body.RequestID {
+		t.Error("the late grant was not cancelled")
 	}
 	if first.body.RequestID == second.body.RequestID {
 		t.Error("both requests had the same id, and so would get the same grant")
@@ -116,8 +116,11 @@ func TestLongWaitIsSeveralRequests(t *testing.T) {
 	}
 }
 
-func TestCancelledAcquireIsGivenBackUnlessItHasAnOwner(t *testing.T) {
+func TestOlderClusterGetsACancelledAcquireBackUnlessItHasAnOwner(t *testing.T) {
 	client, requests := oneNode(t, func(r asked) (int, string) {
+		if r.path == cancelPath {
+			return http.StatusNotFound, `{"error":{"code":"not_found","message":"no"}}`
+		}
 		if r.body.Wait > 0 {
 			return 0, ""
 		}
@@ -133,7 +136,11 @@ func TestCancelledAcquireIsGivenBackUnlessItHasAnOwner(t *testing.T) {
 		if _, err := client.Lock(ctx, "a", options); !errors.Is(err, context.Canceled) {
 			t.Error(err)
 		}
-		return <-waiting
+		first := <-waiting
+		if next := <-requests; next.path != cancelPath {
+			t.Errorf("%+v, then %+v", first, next)
+		}
+		return first
 	}
 	cancelled(Options{Wait: Forever, Owner: "o"})
 	first, second, third := cancelled(Options{Wait: Forever}), <-requests, <-requests

@@ -34,7 +34,7 @@ type call struct {
 	ctx    context.Context
 }
 
-// cluster is a lock table without expiry. Nobody waits for a lock, and of several names only the first counts.
+// cluster is a lock table without expiry or cancels. Nobody waits for a lock, and of several names only the first counts.
 type cluster struct {
 	mu     sync.Mutex
 	fence  int
@@ -69,7 +69,7 @@ func (c *cluster) decide(r call) (status int, body string) {
 	switch {
 	case r.Op == "livez":
 		return 200, `{"status":"live"}`
-	case r.Op == "batch":
+	case r.Op == "batch" || r.Op == "cancel":
 		return 404, `{"error":{"code":"not_found","message":"no"}}`
 	case r.TTL > ttlMaxMS:
 		return 400, `{"error":{"code":"invalid_ttl","message":"no","allowed":"an integer from 100 to 86400000, or 0"}}`
