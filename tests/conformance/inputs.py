@@ -4,7 +4,7 @@ import socket
 
 from cases import trusting
 from cluster import free_port
-from expect import FENCE, TOKEN, above, containing, eventually, expect
+from expect import FENCE, TOKEN, above, containing, expect
 from registry import LeftOut, case, not_for
 
 
