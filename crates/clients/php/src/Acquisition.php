@@ -42,7 +42,7 @@ final class Acquisition
         $this->process = getmypid();
         $this->registry = Registry::current();
         $this->selfWait = new SelfWait($cluster, $terms);
-        $this->start = Cluster::now();
+        $this->start = Clock::now();
         $this->fields = $terms->fields();
         $this->requestId = bin2hex(random_bytes(16));
     }
@@ -121,7 +121,7 @@ final class Acquisition
     {
         $waitEnds = $this->start + $this->terms->wait;
         while (true) {
-            $isLastRequest = $waitEnds - Cluster::now() <= self::WAIT_SECONDS_MAX;
+            $isLastRequest = $waitEnds - Clock::now() <= self::WAIT_SECONDS_MAX;
             $this->maybeGranted = $this->maybeGranted || $this->call?->maybeDone === true;
             $call = $this->call = new Call($this->cluster, $this->request($waitEnds));
             $answer = $call->run();
@@ -144,11 +144,11 @@ final class Acquisition
             }
             if (array_key_exists($answer->string('token'), $this->revoked)) {
                 $this->completeReleases();
-            } elseif ($answer->deadline() > Cluster::now()) {
+            } elseif ($answer->deadline() > Clock::now()) {
                 return $answer;
             } else {
                 $this->release($answer);
-                if (Cluster::now() > $this->until()) {
+                if (Clock::now() > $this->until()) {
                     throw new UnavailableException('The answer came after the TTL was over. Use a longer one.', false);
                 }
             }
@@ -187,7 +187,7 @@ final class Acquisition
     /** @return array{wait_ms: int, queued_ms: int} */
     private static function times(float $start, float $waitEnds): array
     {
-        $now = Cluster::now();
+        $now = Clock::now();
         return [
             'wait_ms' => Seconds::toMilliseconds(max(0.0, min($waitEnds - $now, self::WAIT_SECONDS_MAX))),
             'queued_ms' => (int) (($now - $start) * 1000),
@@ -234,7 +234,7 @@ final class Acquisition
 
     private function cleanupEnds(): float
     {
-        return Cluster::now() + min($this->cluster->timeout, self::CLEANUP_SECONDS_MAX);
+        return Clock::now() + min($this->cluster->timeout, self::CLEANUP_SECONDS_MAX);
     }
 
     /** @param array<string, mixed> $body */

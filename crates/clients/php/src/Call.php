@@ -77,20 +77,20 @@ final class Call
         $this->startDue();
         while (true) {
             $wakeAt = min($this->watch?->dueAt() ?? $this->nextTryAt(), $this->endsAt());
-            $this->transport->advance(max(0.0, min($wakeAt - Cluster::now(), 1.0)));
+            $this->transport->advance(max(0.0, min($wakeAt - Clock::now(), 1.0)));
             // Answers come before timers: the process may have been stopped while one arrived.
             $answer = $this->collect();
             if ($answer !== null) {
                 return $answer;
             }
             $this->checkWait();
-            if (Cluster::now() >= $this->endsAt() || (!$this->request->isOfGuard && $this->troubles->areHopeless())) {
+            if (Clock::now() >= $this->endsAt() || (!$this->request->isOfGuard && $this->troubles->areHopeless())) {
                 foreach ($this->open as $try) {
                     $this->giveUpOn($try);
                 }
                 return null;
             }
-            if (Cluster::now() < $this->request->until) {
+            if (Clock::now() < $this->request->until) {
                 $this->startDue();
             }
         }
@@ -98,7 +98,7 @@ final class Call
 
     private function nextTryAt(): float
     {
-        return Cluster::now() < $this->request->until ? $this->schedule->dueAt() : INF;
+        return Clock::now() < $this->request->until ? $this->schedule->dueAt() : INF;
     }
 
     /** A try that began just before the end gets a moment for its answer, unless a lock is lost by then. */
@@ -140,7 +140,7 @@ final class Call
         if ($oldest === null || count($this->open) < count($this->cluster->nodes->inOrder()) + 2) {
             return true;
         }
-        $isOld = Cluster::now() - $oldest->sent > Schedule::PATIENCE_SECONDS_MAX;
+        $isOld = Clock::now() - $oldest->sent > Schedule::PATIENCE_SECONDS_MAX;
         if ($isOld) {
             $this->giveUpOn($oldest);
         }
@@ -252,7 +252,7 @@ final class Call
             }
         }
         $leader = Address::tryFrom($try->headers['lockstead-leader'] ?? '');
-        $this->cluster->nodes->answered($try->node, $try->wait > 0 ? null : Cluster::now() - $try->sent, $leader);
+        $this->cluster->nodes->answered($try->node, $try->wait > 0 ? null : Clock::now() - $try->sent, $leader);
     }
 
     private function afterGreeting(Exchange $greeting): void
@@ -281,7 +281,7 @@ final class Call
 
     private function giveUpOn(Exchange $try): void
     {
-        $age = Cluster::now() - $try->sent;
+        $age = Clock::now() - $try->sent;
         // A try that has hardly begun says less than the one before it. Any silence says less than a wrong certificate.
         $before = $this->troubles->at($try->node);
         if ($before !== null && ($age < $this->request->patience || $before->isPermanent)) {

@@ -237,9 +237,9 @@ class Client
         if (Seconds::toKeep($keep) > 0) {
             $this->requireUnscheduled('keep');
             $this->sharing->requireExclusive('keep');
-            $start = Cluster::now();
+            $start = Clock::now();
             $this->keepLimit->check($name, $keep, $terms->wait);
-            $wait = max(0.0, $wait - (Cluster::now() - $start));
+            $wait = max(0.0, $wait - (Clock::now() - $start));
         }
         return $this->runUnder($this->lock($name, $ttl, $wait, $owner, $delay, $labels, $keep > 0), $work, $keep);
     }
@@ -339,7 +339,7 @@ class Client
             Registry::current()->revoke($name, $token);
             return true;
         };
-        (new Release($this->cluster, $name, $token, $revoke))->send(Cluster::now() + $this->cluster->timeout);
+        (new Release($this->cluster, $name, $token, $revoke))->send(Clock::now() + $this->cluster->timeout);
     }
 
     /**

@@ -35,12 +35,6 @@ final class Cluster
         }
     }
 
-    /** Seconds on a clock that doesn't jump. */
-    public static function now(): float
-    {
-        return hrtime(true) / 1e9;
-    }
-
     /** Whether both clients are known to talk to the same cluster. */
     public function isSame(self $other): bool
     {
@@ -72,7 +66,7 @@ final class Cluster
      */
     public function call(string $path, ?array $body): Answer
     {
-        return (new Call($this, new Request($path, $body, self::now() + $this->timeout)))->run();
+        return (new Call($this, new Request($path, $body, Clock::now() + $this->timeout)))->run();
     }
 
     /**
@@ -84,7 +78,7 @@ final class Cluster
         [$transport, $process, $usedAt] = array_pop($this->idle) ?? [null, false, 0.0];
         if ($transport !== null && $process !== getmypid()) {
             self::$inherited[] = $transport;
-        } elseif ($transport !== null && self::now() - $usedAt < Transport::IDLE_SECONDS_MAX) {
+        } elseif ($transport !== null && Clock::now() - $usedAt < Transport::IDLE_SECONDS_MAX) {
             return $transport;
         }
         return $this->newTransport();
@@ -98,7 +92,7 @@ final class Cluster
     /** Takes back a transport on which nothing runs. */
     public function returnTransport(Transport $transport): void
     {
-        $this->idle = [[$transport, getmypid(), self::now()]];
+        $this->idle = [[$transport, getmypid(), Clock::now()]];
     }
 
     public function __destruct()

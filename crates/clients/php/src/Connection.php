@@ -56,7 +56,7 @@ final class Connection
     /** Does what can be done without waiting. Returns a trouble if the connection has failed. */
     public function advance(Exchange $exchange, bool $isWritable): ?Trouble
     {
-        $this->usedAt = Cluster::now();
+        $this->usedAt = Clock::now();
         return $this->warnings->during(function () use ($exchange, $isWritable): ?Trouble {
             $socket = $this->socket;
             if ($socket === null) {
@@ -94,7 +94,7 @@ final class Connection
     {
         $socket = $this->socket;
         return $socket !== null
-            && Cluster::now() - $this->usedAt < $idleSecondsMax
+            && Clock::now() - $this->usedAt < $idleSecondsMax
             && $this->warnings->during(static fn (): mixed => fread($socket, 1)) === ''
             && !stream_get_meta_data($socket)['eof'];
     }

@@ -47,7 +47,7 @@ final class Exchange
         public readonly float $wait = 0,
         public readonly bool $isFresh = false,
     ) {
-        $this->sent = Cluster::now();
+        $this->sent = Clock::now();
     }
 
     /** @return list<string> */

@@ -84,7 +84,7 @@ final class Grant
 
     private function prepareRelease(): bool
     {
-        if ($this->isHeld() || $this->keptUntil - Cluster::now() >= KeepLimit::SECONDS_MIN) {
+        if ($this->isHeld() || $this->keptUntil - Clock::now() >= KeepLimit::SECONDS_MIN) {
             return false;
         }
         if ($this->registry->isAcquiring($this)) {

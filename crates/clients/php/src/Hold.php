@@ -46,7 +46,7 @@ final class Hold
         $this->process = getmypid();
         $this->name = $terms->nameIn($answer);
         $this->token = $grant->token;
-        $this->granted = Cluster::now();
+        $this->granted = Clock::now();
         $isJob = $answer->time('period') !== null;
         $this->report = $isJob ? new SuccessReport($cluster, $terms->name, $answer->int('fence')) : null;
         $this->ownTtlMs = $terms->owner !== null && $terms->ttlMs > 0 ? $terms->ttlMs : null;
@@ -74,13 +74,13 @@ final class Hold
 
     public function validFor(): float
     {
-        return $this->isOurs() && $this->lostReason() === null ? max(0.0, $this->deadline - Cluster::now()) : 0.0;
+        return $this->isOurs() && $this->lostReason() === null ? max(0.0, $this->deadline - Clock::now()) : 0.0;
     }
 
     /** @return 'expired'|'not_holder'|'wrong_cluster'|null */
     public function lostReason(): ?string
     {
-        if ($this->isOurs() && Cluster::now() >= $this->deadline) {
+        if ($this->isOurs() && Clock::now() >= $this->deadline) {
             $this->lose(null);
         }
         return $this->lostReason;
@@ -205,9 +205,9 @@ final class Hold
 
     private function keepOrRelease(float $keep): void
     {
-        $left = $this->granted + $keep - Cluster::now();
+        $left = $this->granted + $keep - Clock::now();
         if ($left < KeepLimit::SECONDS_MIN) {
-            $this->grant->release($this->cluster, $this->name, Cluster::now() + $this->cluster->timeout);
+            $this->grant->release($this->cluster, $this->name, Clock::now() + $this->cluster->timeout);
             return;
         }
         $answer = $this->askToRenew(['ttl_ms' => Seconds::toMilliseconds($left), 'done' => true]);

@@ -37,7 +37,7 @@ final class KeepLimit
         }
         $ttlMs = Seconds::toMilliseconds($keep);
         $body = ['name' => $name, 'token' => str_repeat('0', 32), 'ttl_ms' => $ttlMs, 'done' => true];
-        $request = new Request(Request::RENEW, $body, Cluster::now() + $wait + $this->cluster->timeout);
+        $request = new Request(Request::RENEW, $body, Clock::now() + $wait + $this->cluster->timeout);
         try {
             $answer = (new Call($this->cluster, $request))->run();
         } catch (UnavailableException $trouble) {

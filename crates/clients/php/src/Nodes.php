@@ -98,7 +98,7 @@ final class Nodes
     public function failed(Address $node): void
     {
         if ($this->isGiven($node)) {
-            $this->failedAt[$node->url] = Cluster::now();
+            $this->failedAt[$node->url] = Clock::now();
             unset($this->given[$node->url]);
             $this->given[$node->url] = $node;
         } elseif ($node->url === $this->hint?->url) {
@@ -124,6 +124,6 @@ final class Nodes
 
     private function hasJustFailed(Address $node): bool
     {
-        return Cluster::now() - ($this->failedAt[$node->url] ?? -INF) <= self::AVOID_SECONDS;
+        return Clock::now() - ($this->failedAt[$node->url] ?? -INF) <= self::AVOID_SECONDS;
     }
 }

@@ -43,7 +43,7 @@ final class Schedule
      */
     public function next(array $open): ?Address
     {
-        $now = Cluster::now();
+        $now = Clock::now();
         $this->restEnds = array_filter($this->restEnds, static fn (float $end): bool => $end > $now);
         while ($now >= $this->dueAt()) {
             $node = array_shift($this->round);
@@ -74,7 +74,7 @@ final class Schedule
     /** Notes a try that the next one waits for, and how many others are open beside it. */
     public function began(int $others): void
     {
-        $this->patienceEnds = Cluster::now() + $this->delay($others);
+        $this->patienceEnds = Clock::now() + $this->delay($others);
     }
 
     public function failed(): void
@@ -86,7 +86,7 @@ final class Schedule
     public function rest(Address $node, float $seconds): void
     {
         $rest = min($seconds, self::PATIENCE_SECONDS_MAX) * random_int(1000, 1500) / 1000;
-        $this->restEnds[$node->url] = Cluster::now() + $rest;
+        $this->restEnds[$node->url] = Clock::now() + $rest;
     }
 
     private function delay(int $doublings): float

@@ -24,7 +24,7 @@ final class Troubles
     {
         $this->latest[$node->url] = $trouble;
         $areStrangers = $this->isEverywhere(static fn (Trouble $trouble): bool => $trouble->isStranger);
-        $this->strangersSince = $areStrangers ? min($this->strangersSince, Cluster::now()) : INF;
+        $this->strangersSince = $areStrangers ? min($this->strangersSince, Clock::now()) : INF;
     }
 
     /** Whether the endpoints or the caller's clock are so clearly wrong that even a long wait should end. */
@@ -32,7 +32,7 @@ final class Troubles
     {
         return $this->isEverywhere(static fn (Trouble $trouble): bool => $trouble->isPermanent)
             || $this->isClockAhead()
-            || ($this->cluster->id === null && Cluster::now() - $this->strangersSince >= $this->cluster->timeout);
+            || ($this->cluster->id === null && Clock::now() - $this->strangersSince >= $this->cluster->timeout);
     }
 
     public function at(Address $node): ?Trouble

@@ -34,7 +34,7 @@ final class WaitWatch
     /** Probes if it is time. Returns a trouble if the wait should go on at another node. */
     public function check(): ?Trouble
     {
-        $now = Cluster::now();
+        $now = Clock::now();
         if ($now > $this->waiting->sent + $this->waiting->wait + Schedule::PATIENCE_SECONDS_MAX) {
             return new Trouble(sprintf('no answer for %.1f s', $now - $this->waiting->sent));
         }

@@ -65,14 +65,14 @@ final class Watcher
      */
     public function events(): Generator
     {
-        $until = Cluster::now() + $this->cluster->timeout;
+        $until = Clock::now() + $this->cluster->timeout;
         $nodes = array_filter($this->cluster->nodes->inOrder(), $this->cluster->nodes->isGiven(...));
         // So that watchers spread over the nodes.
         shuffle($nodes);
         while (true) {
             foreach ($nodes as $node) {
                 // Until a stream has opened, one silent node must not use up the whole timeout.
-                $share = $this->hasOpened ? INF : min($this->cluster->timeout / count($nodes), $until - Cluster::now());
+                $share = $this->hasOpened ? INF : min($this->cluster->timeout / count($nodes), $until - Clock::now());
                 $stream = $this->follow($node, max(1.0, min($share, self::SILENCE_SECONDS_MAX)));
                 // `yield from` would repeat the keys.
                 foreach ($stream as $event) {
@@ -117,7 +117,7 @@ final class Watcher
                 return $this->refusal($try);
             }
             [$this->hasOpened, $this->refusedKeys, $this->tooOld] = [true, [], []];
-            $stableAt = Cluster::now() + self::STABLE_SECONDS;
+            $stableAt = Clock::now() + self::STABLE_SECONDS;
             $reader = new EventReader($this->after);
             while ($try->hasStreamBytes()) {
                 [$bytes, $try->body] = [$try->body, ''];
@@ -131,7 +131,7 @@ final class Watcher
                 self::await($transport, $try, self::SILENCE_SECONDS_MAX);
             }
             $this->after = $reader->id;
-            if (Cluster::now() >= $stableAt) {
+            if (Clock::now() >= $stableAt) {
                 [$this->hasWarned, $this->pause] = [false, self::PAUSE_SECONDS_MIN];
             }
             return $reader->trouble ?? $try->trouble ?? new Trouble('it closed the connection');
@@ -143,9 +143,9 @@ final class Watcher
     /** Waits until the stream has new bytes, or the exchange is over. It fails if that takes too long. */
     private static function await(Transport $transport, Exchange $try, float $seconds): void
     {
-        $end = Cluster::now() + $seconds;
+        $end = Clock::now() + $seconds;
         while (self::isSilent($try)) {
-            $left = $end - Cluster::now();
+            $left = $end - Clock::now();
             // Bytes come before the timer: the process may have been stopped while they arrived.
             $transport->advance(max(0.0, min($left, 1.0)));
             if ($left <= 0 && self::isSilent($try)) {
@@ -196,7 +196,7 @@ final class Watcher
         $this->cluster->log->debug("a try of /v1/locks/watch failed at $what");
         if (!$this->hasOpened) {
             $this->troubles->add($node, $trouble);
-            if (Cluster::now() >= $until || $this->troubles->areHopeless()) {
+            if (Clock::now() >= $until || $this->troubles->areHopeless()) {
                 throw $this->troubles->toException(maybeDone: false);
             }
         } elseif (!$this->hasWarned) {
