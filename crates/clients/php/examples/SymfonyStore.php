@@ -7,8 +7,10 @@ namespace App\Lock;
 use Lockstead\Client;
 use Lockstead\HeldException;
 use Lockstead\NotHolderException;
+use ReflectionProperty;
 use Symfony\Component\Lock\Exception\LockConflictedException;
 use Symfony\Component\Lock\Key;
+use Symfony\Component\Lock\Lock;
 use Symfony\Component\Lock\PersistingStoreInterface;
 
 /**
@@ -16,25 +18,29 @@ use Symfony\Component\Lock\PersistingStoreInterface;
  */
 final class SymfonyStore implements PersistingStoreInterface
 {
-    /** @param float $ttl in seconds; a lock that was made with a shorter one keeps this */
-    public function __construct(private readonly Client $client, private readonly float $ttl = 30)
+    /** The cluster grants no lock for less. */
+    private const TTL_MIN = 0.1;
+
+    /** @param float $ttl in seconds, for a lock that was made without one; the default is that of Symfony's stores */
+    public function __construct(private readonly Client $client, private readonly float $ttl = 300)
     {
     }
 
     public function save(Key $key): void
     {
         $owner = $key->hasState(self::class) ? $key->getState(self::class)['owner'] : bin2hex(random_bytes(16));
-        $asked = microtime(true);
+        [$asked, $ttl] = [microtime(true), self::ttlOfCaller() ?? $this->ttl];
         try {
-            $token = $this->client->acquireAs((string) $key, $owner, $this->ttl);
+            $token = $this->client->acquireAs((string) $key, $owner, max($ttl, self::TTL_MIN));
         } catch (HeldException $held) {
             throw new LockConflictedException($held->getMessage(), 0, $held);
         }
         // Only a try that succeeds starts the lifetime: Symfony waits by calling this again and again.
-        $key->reduceLifetime($asked + $this->ttl - microtime(true));
+        $key->reduceLifetime($asked + $ttl - microtime(true));
         $key->setState(self::class, ['owner' => $owner, 'token' => $token]);
     }
 
+    /** A renewal never shortens a lock: if it has more time left than `$ttl`, others still wait for that time. */
     public function putOffExpiration(Key $key, float $ttl): void
     {
         if (!$key->hasState(self::class)) {
@@ -42,7 +48,7 @@ final class SymfonyStore implements PersistingStoreInterface
         }
         $key->reduceLifetime($ttl);
         try {
-            $this->client->renew((string) $key, $key->getState(self::class)['token'], $ttl);
+            $this->client->renew((string) $key, $key->getState(self::class)['token'], max($ttl, self::TTL_MIN));
         } catch (NotHolderException $lost) {
             throw new LockConflictedException($lost->getMessage(), 0, $lost);
         }
@@ -72,5 +78,20 @@ final class SymfonyStore implements PersistingStoreInterface
             }
         }
         return false;
+    }
+
+    /**
+     * The TTL of the Symfony lock that calls save(), if it has one. Symfony passes it only afterwards, to
+     * putOffExpiration(). That is too late for a TTL below the store's, because a renewal never shortens a lock.
+     */
+    private static function ttlOfCaller(): ?float
+    {
+        foreach (debug_backtrace(DEBUG_BACKTRACE_PROVIDE_OBJECT | DEBUG_BACKTRACE_IGNORE_ARGS) as $frame) {
+            $caller = $frame['object'] ?? null;
+            if ($caller instanceof Lock && property_exists($caller, 'ttl')) {
+                return (new ReflectionProperty($caller, 'ttl'))->getValue($caller) ?: null;
+            }
+        }
+        return null;
     }
 }

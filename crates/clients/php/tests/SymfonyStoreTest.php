@@ -38,6 +38,17 @@ final class SymfonyStoreTest extends TestCase
         self::assertSame([false, true], [$first->isAcquired(), $second->isAcquired()]);
     }
 
+    public function testALockLastsForItsOwnTtlOrElseForSymfonysDefault(): void
+    {
+        foreach ([[[], 300], [[null], 300], [[20], 20], [[900], 900]] as [$arguments, $seconds]) {
+            $lock = $this->factory->createLock($this->name, ...$arguments);
+            $lock->acquire();
+            $left = $this->client->get($this->name)['holders'][0]['expires_in_ms'] / 1000;
+            self::assertEqualsWithDelta([$seconds - 9, $seconds - 9], [$left, $lock->getRemainingLifetime()], 9);
+            $lock->release();
+        }
+    }
+
     public function testARefreshRenewsTheLock(): void
     {
         $lock = $this->factory->createLock($this->name, 60);
