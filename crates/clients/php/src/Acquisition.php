@@ -6,19 +6,16 @@ namespace Lockstead;
 
 /**
  * One acquire, from its first request until the caller has the grant. If it ends in any other way, by a refusal, an
- * exception from a signal handler, exit() or a fatal error, it gives back what may have been granted. But a grant
- * with an owner stays: another program with that owner may have got it too, and count on it.
+ * exception from a signal handler, exit() or a fatal error, it gives back what may have been granted.
  *
  * @internal
  */
 final class Acquisition
 {
-    /** Proxies close connections that are silent for a minute, so a longer wait becomes several requests. */
-    private const WAIT_SECONDS_MAX = 50.0;
-    /** Bounds each request of a cleanup, because the caller waits for it. */
+    /** The leader keeps a place for 2 s, and the next poll needs some of that time to get there. */
+    private const BETWEEN_POLLS_SECONDS_MAX = 1.0;
+    /** Bounds the releases that were put off for this acquire, because the caller waits for them. */
     private const CLEANUP_SECONDS_MAX = 3.0;
-    /** If the search for a grant takes a free lock, and that answer is lost too, the lock is taken for this long. */
-    private const SEARCH_TTL_MS = 1000;
 
     /** @var array<array-key, true> the tokens that this process has released or lost during the request */
     public array $revoked = [];
@@ -27,14 +24,14 @@ final class Acquisition
     private readonly Registry $registry;
     private readonly SelfWait $selfWait;
     private readonly float $start;
+    private readonly Polls $polls;
     /** @var array<string, mixed> those of the terms, without `zone_rule` once a node has refused that */
     private array $fields;
-    private string $requestId;
-    private ?Call $call = null;
-    private ?Answer $grant = null;
+    private Leftovers $leftovers;
     private ?Hold $hold = null;
-    /** Whether an earlier call with this request id may have been granted. */
-    private bool $maybeGranted = false;
+    /** Whether the last try of the client's chores has done them all. */
+    private bool $hasCaughtUp = true;
+    private bool $isUnavailable = false;
     private bool $isSettled = false;
 
     public function __construct(public readonly Cluster $cluster, public readonly Terms $terms)
@@ -43,8 +40,9 @@ final class Acquisition
         $this->registry = Registry::current();
         $this->selfWait = new SelfWait($cluster, $terms);
         $this->start = Clock::now();
+        $this->polls = new Polls($cluster, $this->start, $this->start + $terms->wait);
         $this->fields = $terms->fields();
-        $this->requestId = bin2hex(random_bytes(16));
+        $this->leftovers = new Leftovers($cluster, $terms);
     }
 
     /** @throws LocksteadException */
@@ -76,13 +74,13 @@ final class Acquisition
         FatalErrors::register($this, $this->giveBack(...));
         $givesBack = new Finalizer($this->giveBack(...));
         try {
+            $this->hasCaughtUp = $this->cluster->chores->catchUp($this->cluster, $this->terms->wantedNames());
             $this->completeReleases();
             $result = $take();
             $this->isSettled = true;
             return $result;
         } catch (UnavailableException $trouble) {
-            // There is nobody to give anything back to.
-            $this->isSettled = true;
+            $this->isUnavailable = true;
             throw $trouble;
         } finally {
             // The finalizer does this too, so an exception from a signal handler can't skip it.
@@ -119,57 +117,67 @@ final class Acquisition
 
     private function obtain(): Answer
     {
-        $waitEnds = $this->start + $this->terms->wait;
         while (true) {
-            $isLastRequest = $waitEnds - Clock::now() <= self::WAIT_SECONDS_MAX;
-            $this->maybeGranted = $this->maybeGranted || $this->call?->maybeDone === true;
-            $call = $this->call = new Call($this->cluster, $this->request($waitEnds));
-            $answer = $call->run();
+            $answer = $this->waitForAnswer();
+            if ($answer->code === 'already_done') {
+                throw $this->alreadyDone($answer);
+            }
+            $answer->orThrow(isOfPool: $this->terms->pool !== []);
+            $isRevoked = array_key_exists($answer->string('token'), $this->revoked);
+            if (!$isRevoked && $answer->deadline() > Clock::now()) {
+                $this->leftovers->clearExcept($answer);
+                return $answer;
+            }
+            if (!$isRevoked && Clock::now() > $this->until()) {
+                throw new UnavailableException('The answer came after the TTL was over. Use a longer one.', false);
+            }
+            $this->leftovers->clear();
+            $this->leftovers = new Leftovers($this->cluster, $this->terms);
+            if ($isRevoked) {
+                $this->completeReleases();
+            }
+        }
+    }
+
+    /** Polls with one request id until it has a grant, or a refusal that ends the wait. */
+    private function waitForAnswer(): Answer
+    {
+        [$chores, $names] = [$this->cluster->chores, $this->terms->wantedNames()];
+        // This client's own ended hold may be in the way, and its chore can be done as soon as any node answers.
+        $skipsWait = $chores->thatMayFree($names) !== [];
+        while (true) {
+            $this->polls->beginRequest($skipsWait);
+            $answer = $this->leftovers->ask($this->request(), $this->polls);
             if ($answer->refusesZoneRule() && array_key_exists('zone_rule', $this->fields)) {
                 unset($this->fields['zone_rule']);
                 continue;
             }
-            JobWarnings::passOn($this->cluster->log, $this->terms->name, $answer);
-            if ($answer->code === 'held' && !$isLastRequest) {
+            if ($this->polls->noteRefusal($answer)) {
                 continue;
             }
-            if ($answer->code === 'already_done') {
-                throw $this->alreadyDone($answer);
-            }
-            $this->grant = $answer->orThrow(isOfPool: $this->terms->pool !== []);
-            foreach ($call->otherAnswers as $other) {
-                if ($other->int('fence') !== $answer->int('fence')) {
-                    $this->release($other);
-                }
-            }
-            if (array_key_exists($answer->string('token'), $this->revoked)) {
-                $this->completeReleases();
-            } elseif ($answer->deadline() > Clock::now()) {
+            JobWarnings::passOn($this->cluster->log, $this->terms->name, $answer);
+            if ($answer->code !== 'held' || !$this->polls->goesOn) {
                 return $answer;
-            } else {
-                $this->release($answer);
-                if (Clock::now() > $this->until()) {
-                    throw new UnavailableException('The answer came after the TTL was over. Use a longer one.', false);
-                }
             }
-            [$this->grant, $this->call, $this->maybeGranted] = [null, null, false];
-            $this->requestId = bin2hex(random_bytes(16));
+            $this->hasCaughtUp = $chores->catchUp($this->cluster, $names, self::BETWEEN_POLLS_SECONDS_MAX);
+            $this->polls->pause();
+            $skipsWait = false;
         }
     }
 
-    private function request(float $waitEnds): Request
+    private function request(): Request
     {
-        [$cluster, $claim, $selfWait, $start] = [$this->cluster, $this->terms->claim, $this->selfWait, $this->start];
-        $fields = $this->fields + ['request_id' => $this->requestId];
+        [$cluster, $claim, $selfWait, $polls] = [$this->cluster, $this->terms->claim, $this->selfWait, $this->polls];
+        $fields = $this->fields + ['request_id' => $this->leftovers->requestId];
         // A new client learns its cluster only during the call, so each try looks for this process's own holds.
         // The closure must not hold $this: a cycle would keep the call's connections open.
-        $body = static function () use ($cluster, $claim, $selfWait, $fields, $start, $waitEnds): array {
+        $body = static function () use ($cluster, $claim, $selfWait, $fields, $polls): array {
             $selfWait->check();
             if (Registry::current()->isNested($cluster, $claim)) {
                 // Any labels would replace those of the outer guard.
                 unset($fields['metadata']);
             }
-            return $fields + self::times($start, $waitEnds);
+            return $fields + $polls->fields();
         };
         return new Request(Request::ACQUIRE, $body, $this->until());
     }
@@ -184,67 +192,26 @@ final class Acquisition
         return new AlreadyDoneException($name, $period, $next, $done->lastSuccess(), $done->pauseReason());
     }
 
-    /** @return array{wait_ms: int, queued_ms: int} */
-    private static function times(float $start, float $waitEnds): array
-    {
-        $now = Clock::now();
-        return [
-            'wait_ms' => Seconds::toMilliseconds(max(0.0, min($waitEnds - $now, self::WAIT_SECONDS_MAX))),
-            'queued_ms' => (int) (($now - $start) * 1000),
-        ];
-    }
-
     private function unregister(): void
     {
         if (!$this->isSettled) {
             $this->hold?->unregister();
         }
         if ($this->terms->owner !== null && getmypid() === $this->process) {
-            $this->registry->removeAcquire($this, $this->cleanupEnds());
+            $until = Clock::now() + min($this->cluster->timeout, self::CLEANUP_SECONDS_MAX);
+            $this->registry->removeAcquire($this, $until);
         }
     }
 
     private function giveBack(): void
     {
         $this->unregister();
-        if ($this->isSettled || $this->terms->owner !== null || getmypid() !== $this->process) {
-            FatalErrors::forget($this);
-            return;
-        }
-        $this->call?->close();
-        $grant = $this->grant;
-        if ($grant === null && ($this->maybeGranted || $this->call?->maybeDone === true)) {
-            // The same request id gets the same grant, if there is one.
-            $search = ['request_id' => $this->requestId, 'ttl_ms' => self::SEARCH_TTL_MS, 'delay_ms' => 0];
-            $grant = $this->cleanUp(Request::ACQUIRE, $search + $this->fields);
-        }
-        if ($grant !== null) {
-            $this->release($grant);
+        if ($this->isUnavailable) {
+            // An outage costs a call one brief try, which the earlier chores may have had, and no search.
+            $this->leftovers->clear(seconds: $this->hasCaughtUp ? INF : 0.0);
+        } elseif (!$this->isSettled) {
+            $this->leftovers->clear(search: $this->fields);
         }
         FatalErrors::forget($this);
-    }
-
-    private function release(Answer $grant): void
-    {
-        if ($this->terms->owner === null && $grant->isNewGrant()) {
-            $name = $this->terms->nameIn($grant);
-            $this->cleanUp(Request::RELEASE, ['name' => $name, 'token' => $grant->string('token')]);
-        }
-    }
-
-    private function cleanupEnds(): float
-    {
-        return Clock::now() + min($this->cluster->timeout, self::CLEANUP_SECONDS_MAX);
-    }
-
-    /** @param array<string, mixed> $body */
-    private function cleanUp(string $path, array $body): ?Answer
-    {
-        try {
-            return (new Call($this->cluster, new Request($path, $body, $this->cleanupEnds())))->run();
-        } catch (LocksteadException) {
-            // The TTL ends the lock.
-            return null;
-        }
     }
 }

@@ -35,6 +35,7 @@ final class Answer
         ],
         '/v1/locks/renew' => ['ttl_ms' => 'int', 'expires_in_ms' => 'int'],
         '/v1/locks/release' => ['name' => 'string'],
+        '/v1/locks/cancel' => [],
         '/v1/locks/get' => ['name' => 'string', 'holders' => 'holders', 'waiters' => 'list'],
         '/v1/locks/list' => ['locks' => 'locks', 'next' => '?string'],
         '/v1/jobs/get' => ['name' => 'string', 'last_success' => '?run'],
@@ -74,12 +75,12 @@ final class Answer
         }
         $status = $exchange->status;
         $isOfNode = $exchange->clusterId() !== null;
-        /** @var array<array-key, mixed>|scalar|null $body */
-        $body = json_decode($exchange->body, true);
-        $body = is_array($body) ? $body : [];
+        /** @var array<array-key, mixed>|scalar|null $json */
+        $json = json_decode($exchange->body, true);
+        $body = is_array($json) ? $json : [];
         $path = explode('?', $exchange->path)[0];
         // A node that is in no cluster yet has no id to send.
-        if ($status === 200 && ($isOfNode || $path === Exchange::LIVEZ) && self::has($body, self::FIELDS[$path])) {
+        if ($status === 200 && ($isOfNode || $path === Exchange::LIVEZ) && self::has($json, self::FIELDS[$path])) {
             return new self($body, null, $exchange->sent);
         }
         $isTemporary = $status >= 500 || $status === 408;
@@ -179,10 +180,10 @@ final class Answer
         return $this->code === 'invalid_field' && $this->string('field') === 'zone_rule';
     }
 
-    /** Whether this grants a lock that its owner did not have before. */
-    public function isNewGrant(): bool
+    /** Whether the cluster may be too old for `continued`. */
+    public function mayRefusePoll(): bool
     {
-        return $this->code === null && $this->string('token') !== '' && ($this->fields['renewed'] ?? false) === false;
+        return $this->code === 'needs_upgrade' || ($this->code !== null && $this->string('field') === 'continued');
     }
 
     /** Until when the lock is surely held, whatever the clocks do. */

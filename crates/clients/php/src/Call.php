@@ -16,6 +16,8 @@ final class Call
 {
     /** Whether a copy of the request has or may have taken effect. It may be so even if another one was refused. */
     public bool $maybeDone = false;
+    /** Whether that is so for a copy other than the one whose answer has decided. */
+    public bool $hasLooseCopy = false;
     /** @var list<Answer> the answers that came at the same time as the one that has decided */
     public array $otherAnswers = [];
 
@@ -25,14 +27,18 @@ final class Call
     /** @var array<int, Exchange> by object id, oldest first */
     private array $open = [];
     private ?WaitWatch $watch = null;
-    /** @var array<string, int> by URL */
-    private array $abandonedWaits = [];
+    /** Behind one address, the idle connections may lead to the same dead host as a wait that was abandoned. */
+    private bool $distrustsIdle = false;
     private ?Key $key;
     /** @var list<Key> */
     private array $refusedKeys = [];
 
-    public function __construct(private readonly Cluster $cluster, private readonly Request $request)
-    {
+    /** @param array<string, int> $abandonedWaits how many there were at each URL, with those of earlier polls */
+    public function __construct(
+        private readonly Cluster $cluster,
+        private readonly Request $request,
+        public array $abandonedWaits = [],
+    ) {
         $this->transport = $cluster->borrowTransport();
         $this->schedule = new Schedule($cluster->nodes, $request->patience);
         $this->troubles = new Troubles($cluster);
@@ -55,7 +61,9 @@ final class Call
             $this->close();
         }
         // Not reached if an exception, as from a signal handler, has left the transport in the middle of something.
-        $this->cluster->returnTransport($this->transport);
+        if (!$this->distrustsIdle) {
+            $this->cluster->returnTransport($this->transport);
+        }
         if ($answer === null) {
             throw $this->troubles->toException($this->maybeDone);
         }
@@ -101,11 +109,11 @@ final class Call
         return Clock::now() < $this->request->until ? $this->schedule->dueAt() : INF;
     }
 
-    /** A try that began just before the end gets a moment for its answer, unless a lock is lost by then. */
+    /** A try that began just before the end gets a moment for its answer, unless the end is strict. */
     private function endsAt(): float
     {
         $end = $this->request->until;
-        foreach ($this->request->isOfGuard ? [] : $this->open as $try) {
+        foreach ($this->request->isOfGuard || $this->request->isBrief ? [] : $this->open as $try) {
             if ($this->cluster->nodes->isTrusted($try->node)) {
                 $end = max($end, $try->sent + $try->wait + $this->request->patience);
             }
@@ -156,7 +164,7 @@ final class Call
     {
         [$content, $wait] = $this->request->content();
         // Only closing its connection withdraws a wait, and a child process may have a copy of a kept connection.
-        $isFresh = $wait > 0 || $this->hasTryAt($node);
+        $isFresh = $wait > 0 || $this->distrustsIdle || $this->hasTryAt($node);
         $try = new Exchange($node, $this->request->path, $content, $this->cluster->id, $this->key, $wait, $isFresh);
         if ($wait > 0) {
             $usual = max(1.0, 3 * $this->cluster->nodes->roundTrip($node));
@@ -180,6 +188,7 @@ final class Call
         if ($watch !== null && $trouble !== null) {
             $url = $watch->waiting->node->url;
             $this->abandonedWaits[$url] = ($this->abandonedWaits[$url] ?? 0) + 1;
+            $this->distrustsIdle = true;
             $this->fail($watch->waiting, $trouble);
         }
     }
@@ -196,7 +205,9 @@ final class Call
         }
         $answers = array_values(array_filter($answers));
         $this->otherAnswers = array_slice($answers, 1);
-        $this->maybeDone = $this->maybeDone || $this->otherAnswers !== [];
+        if ($this->otherAnswers !== []) {
+            $this->maybeDone = $this->hasLooseCopy = true;
+        }
         return $answers[0] ?? null;
     }
 
@@ -215,7 +226,8 @@ final class Call
             return null;
         }
         // A grant counts as taken effect until the caller has it, in case the call is interrupted before that.
-        $this->drop($try, isAccountedFor: $answer->code !== null);
+        $this->maybeDone = $this->maybeDone || ($try->content !== null && $answer->code === null);
+        $this->drop($try, isAccountedFor: true);
         if (in_array($answer->code, ['unauthenticated', 'forbidden'], true) && $this->changeKey($try->key)) {
             $this->send($try->node);
             return null;
@@ -316,7 +328,9 @@ final class Call
     private function drop(Exchange $try, bool $isAccountedFor = false): void
     {
         $this->transport->cancel($try);
-        $this->maybeDone = $this->maybeDone || ($try->content !== null && $try->copies > (int) $isAccountedFor);
+        if ($try->content !== null && $try->copies > (int) $isAccountedFor) {
+            $this->maybeDone = $this->hasLooseCopy = true;
+        }
         unset($this->open[spl_object_id($try)]);
         if ($this->watch !== null && $this->watch->waiting === $try) {
             $this->watch->close();

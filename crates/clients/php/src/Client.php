@@ -115,9 +115,9 @@ class Client
      * @param string|SplFileInfo|null $keyFile
      *     a file with the key, in place of `key`; it is read again when the cluster refuses the key
      * @param object|null $logger
-     *     a PSR-3 logger: `debug` for tries that fail, `warning` for failing renewals and lost or forgotten locks,
-     *     for a wait for your own lock, and for a doubtful schedule or zone; without a logger the last two go to
-     *     error_log()
+     *     a PSR-3 logger: `debug` for tries that fail, `warning` for failing renewals and releases, for lost or
+     *     forgotten locks, for a wait for your own lock, and for a doubtful schedule or zone; without a logger the last
+     *     two go to error_log()
      */
     public function __construct(
         #[\SensitiveParameter] string|array|null $endpoints = null,
@@ -483,6 +483,7 @@ class Client
      */
     private function runUnder(Lock $lock, callable $work, float $keep): mixed
     {
+        $keepEnds = Clock::now() + $keep;
         try {
             $result = $work($lock);
             if (($this->timetable !== null || $keep > 0) && $lock->isHeld()) {
@@ -496,13 +497,16 @@ class Client
             }
             throw $failure;
         }
+        $isKept = $keepEnds - Clock::now() >= KeepLimit::SECONDS_MIN;
         try {
             $this->timetable === null ? $lock->keep($keep) : $lock->done();
         } catch (UnavailableException $trouble) {
-            if ($keep > 0) {
+            if ($isKept) {
                 throw $trouble;
             }
-            // The work is done, and the TTL ends the lock.
+            // A caller that retries after an exception would do the work twice.
+            $why = $trouble->getMessage();
+            $this->cluster->log->warning("the work is done, but its lock is not released yet. $why");
         }
         return $result;
     }

@@ -16,10 +16,13 @@ final class Cluster
     /** @var list<Transport> a parent's connections, which a forked child must neither use nor close */
     private static array $inherited = [];
 
+    public readonly Chores $chores;
     /** The id of the first cluster that has answered. */
     public ?string $id = null;
     /** Whether the log already says that renewals fail. */
     public bool $hasWarnedOfRenewals = false;
+    /** When the cluster has last refused `continued`. */
+    public float $refusedPollAt = -INF;
     /** @var list<array{Transport, int|bool, float}> at most one, with its process and the time of its last use */
     private array $idle = [];
 
@@ -33,6 +36,7 @@ final class Cluster
         if ($nodes->isSecure && $ca !== '' && !is_readable($ca)) {
             throw new InvalidArgumentException("The certificates to trust can't be read from $ca");
         }
+        $this->chores = new Chores();
     }
 
     /** Whether both clients are known to talk to the same cluster. */

@@ -16,6 +16,8 @@ use WeakReference;
  */
 final class Hold
 {
+    private const DEFAULT_TTL_MS = 30_000;
+
     private readonly int|false $process;
     /** @var WeakReference<Fiber>|null the fiber that took the lock; null for the main program */
     private readonly ?WeakReference $fiber;
@@ -24,11 +26,15 @@ final class Hold
     private readonly float $granted;
     /** Only for a scheduled job. */
     private readonly ?SuccessReport $report;
-    /** What the renewals ask for. Without an owner it is null, because no other guard can change the lock's TTL. */
-    private readonly ?int $ownTtlMs;
+    /** What the renewals ask for. The lock's own TTL may be that of another guard with the same owner. */
+    private readonly int $ownTtlMs;
+    /** Whether the cluster has lowered its longest TTL since the grant. */
+    private bool $isTtlRefused = false;
     private float $ttl = 0.0;
     private float $deadline = 0.0;
     private bool $isReleased = false;
+    /** Whether it is decided if a lost lock is released. The program's first way of ending it counts. */
+    private bool $isLossSettled = false;
     /** The argument of a finish() that has begun and not ended. If it is interrupted, it is repeated. */
     private float|Result|null $unfinished = null;
     /** @var 'expired'|'not_holder'|'wrong_cluster'|null */
@@ -38,7 +44,7 @@ final class Hold
     public function __construct(
         private readonly Cluster $cluster,
         private readonly Grant $grant,
-        Terms $terms,
+        private readonly Terms $terms,
         Answer $answer,
     ) {
         $fiber = Fiber::getCurrent();
@@ -49,7 +55,7 @@ final class Hold
         $this->granted = Clock::now();
         $isJob = $answer->time('period') !== null;
         $this->report = $isJob ? new SuccessReport($cluster, $terms->name, $answer->int('fence')) : null;
-        $this->ownTtlMs = $terms->owner !== null && $terms->ttlMs > 0 ? $terms->ttlMs : null;
+        $this->ownTtlMs = $terms->ttlMs > 0 ? $terms->ttlMs : self::DEFAULT_TTL_MS;
         $this->extend($answer);
     }
 
@@ -93,7 +99,12 @@ final class Hold
             return;
         }
         try {
-            $this->extend($this->askToRenew($this->ownTtlMs === null ? [] : ['ttl_ms' => $this->ownTtlMs])->orThrow());
+            $answer = $this->askToRenew($this->isTtlRefused ? [] : ['ttl_ms' => $this->ownTtlMs]);
+            if ($answer->code === 'invalid_ttl' && !$this->isTtlRefused) {
+                $this->isTtlRefused = true;
+                $answer = $this->askToRenew();
+            }
+            $this->extend($answer->orThrow());
             $this->cluster->hasWarnedOfRenewals = false;
         } catch (LocksteadException $trouble) {
             $this->lose($trouble);
@@ -121,7 +132,10 @@ final class Hold
         if ($this->isReleased) {
             return;
         }
-        $this->requireHeld();
+        if ($this->validFor() <= 0) {
+            $this->releaseLost($ending, $this->cluster->nodes->briefSeconds());
+            throw $this->lossError();
+        }
         if (!$ending instanceof Result) {
             $this->grant->keepUntil($this->granted + $ending);
         }
@@ -133,6 +147,7 @@ final class Hold
             $this->finished();
             if ($trouble instanceof NotHolderException) {
                 $this->lose($trouble);
+                $this->releaseLost($ending, $this->cluster->nodes->briefSeconds());
                 throw $this->lossError();
             }
             throw $trouble;
@@ -154,13 +169,15 @@ final class Hold
             }
             $this->cluster->log->warning("the lock \"{$this->name}\" was still held when its object was destroyed");
         }
+        // The program may be about to exit, so the release waits for the next acquire.
+        $this->releaseLost(0.0, 0.0);
         $this->unregister();
     }
 
     private function extend(Answer $answer): void
     {
         $this->deadline = $answer->deadline();
-        $this->ttl = min($answer->int('ttl_ms'), $this->ownTtlMs ?? PHP_INT_MAX) / 1000;
+        $this->ttl = min($answer->int('ttl_ms'), $this->ownTtlMs) / 1000;
     }
 
     /** A forked child has the object, but not the lock. */
@@ -177,8 +194,12 @@ final class Hold
         }
         try {
             $this->end($this->unfinished);
-        } catch (LocksteadException) {
-            // The first request has ended the lock, or its TTL does.
+        } catch (LocksteadException $trouble) {
+            // The first request may have ended the lock. But an unconfirmed success is a lost run.
+            if ($this->unfinished === Result::Done) {
+                $this->lose($trouble);
+                $this->releaseLost(Result::Done, 0.0);
+            }
         }
         $this->finished();
     }
@@ -191,25 +212,73 @@ final class Hold
 
     private function end(float|Result $ending): void
     {
-        if (!$ending instanceof Result) {
-            $this->keepOrRelease($ending);
-            return;
-        }
-        $body = ['name' => $this->name, 'token' => $this->token, 'result' => $ending->value];
         if ($ending === Result::Done) {
-            $this->report?->deliver($this->untilDeadline(Request::RELEASE, $body));
+            $this->report?->deliver($this->untilDeadline(Request::RELEASE, $this->releaseBody($ending)));
+        } elseif (!$ending instanceof Result && $this->isKeep($ending)) {
+            $this->keepFor($ending);
         } else {
-            $this->cluster->ask(Request::RELEASE, $body);
+            $this->release($ending instanceof Result ? $ending : null);
         }
     }
 
-    private function keepOrRelease(float $keep): void
+    /** A keep whose time is over is a plain release. */
+    private function isKeep(float $seconds): bool
     {
-        $left = $this->granted + $keep - Clock::now();
-        if ($left < KeepLimit::SECONDS_MIN) {
-            $this->grant->release($this->cluster, $this->name, Clock::now() + $this->cluster->timeout);
+        return $this->granted + $seconds - Clock::now() >= KeepLimit::SECONDS_MIN;
+    }
+
+    private function release(?Result $result): void
+    {
+        try {
+            if ($result === null) {
+                $this->grant->release($this->cluster, $this->name, Clock::now() + $this->cluster->timeout);
+            } else {
+                $this->cluster->ask(Request::RELEASE, $this->releaseBody($result));
+            }
+        } catch (UnavailableException $trouble) {
+            $this->releaseLater($result, 0.0);
+            throw $trouble;
+        }
+    }
+
+    /**
+     * No lock expires during an outage, so the cluster may still count one that has expired for this guard.
+     *
+     * @param float|Result $ending as in finish()
+     */
+    private function releaseLost(float|Result $ending, float $trySeconds): void
+    {
+        if ($this->isLossSettled || $this->lostReason() !== 'expired' || getmypid() !== $this->process) {
             return;
         }
+        $this->isLossSettled = true;
+        // A release would skip the delay.
+        if ($this->terms->delayMs <= 0 && ($ending instanceof Result || !$this->isKeep($ending))) {
+            // A run has failed, as its expiry would record.
+            $this->releaseLater($this->report === null ? null : Result::Failed, $trySeconds);
+        }
+    }
+
+    /** Makes the release a chore, and tries it for so long now. */
+    private function releaseLater(?Result $result, float $trySeconds): void
+    {
+        // Another program with this owner may have the token by then.
+        if ($this->terms->owner === null) {
+            $release = new Chore(Request::RELEASE, $this->releaseBody($result), $this->grant->claim->names);
+            $this->cluster->chores->attempt($this->cluster, $release, Clock::now() + $trySeconds);
+        }
+    }
+
+    /** @return array<string, string> */
+    private function releaseBody(?Result $result): array
+    {
+        $body = ['name' => $this->name, 'token' => $this->token];
+        return $result === null ? $body : $body + ['result' => $result->value];
+    }
+
+    private function keepFor(float $keep): void
+    {
+        $left = max(KeepLimit::SECONDS_MIN, $this->granted + $keep - Clock::now());
         $answer = $this->askToRenew(['ttl_ms' => Seconds::toMilliseconds($left), 'done' => true]);
         if ($answer->code === 'invalid_ttl') {
             // The work is done, so the other machines must not begin it now.

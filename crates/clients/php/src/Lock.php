@@ -74,7 +74,8 @@ class Lock
      * If other objects of this process hold the lock with the same owner, it ends only this one. The last one frees it.
      *
      * @throws NotHolderException   if the lock was lost before: your work may have overlapped with somebody else's
-     * @throws UnavailableException if no node could answer; the lock is free when its TTL is over
+     * @throws UnavailableException if no node could answer; the lock is free when its TTL is over, or, without an
+     *                              owner, when this client's next acquire has repeated the release
      */
     public function release(): void
     {

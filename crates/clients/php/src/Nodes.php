@@ -76,6 +76,13 @@ final class Nodes
         return $this->roundTrips[$node->url] ?? 0.0;
     }
 
+    /** For how many seconds a caller waits for a chore. */
+    public function briefSeconds(): float
+    {
+        $roundTrip = max([0.0, ...array_map($this->roundTrip(...), $this->inOrder())]);
+        return min(0.5 + 4 * $roundTrip, Schedule::PATIENCE_SECONDS_MAX);
+    }
+
     /**
      * Notes an answer of our cluster.
      *

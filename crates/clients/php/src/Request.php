@@ -17,6 +17,7 @@ final class Request
     public const ACQUIRE = '/v1/locks/acquire';
     public const RENEW = '/v1/locks/renew';
     public const RELEASE = '/v1/locks/release';
+    public const CANCEL = '/v1/locks/cancel';
     public const BREAK = '/v1/admin/locks/break';
     public const DECLARE = '/v1/jobs/declare';
     public const JOB = '/v1/jobs/get?name=';
@@ -27,6 +28,7 @@ final class Request
      * @param float $until     no try begins later
      * @param float $patience  after how many seconds without an answer a second try begins
      * @param bool  $isOfGuard a lock is lost at `$until`: the call ends then, and no trouble ends it sooner
+     * @param bool  $isBrief   the call ends at `$until`, because its caller doesn't need the answer
      */
     public function __construct(
         public readonly string $path,
@@ -34,6 +36,7 @@ final class Request
         public readonly float $until,
         public readonly float $patience = 1.0,
         public readonly bool $isOfGuard = false,
+        public readonly bool $isBrief = false,
     ) {
     }
 

@@ -30,7 +30,7 @@ final class SelfWait
             return;
         }
         $pool = $this->terms->pool;
-        $filled = array_values(array_filter($pool ?: $this->terms->claim->names, $this->isInOwnWay(...)));
+        $filled = array_values(array_filter($this->terms->wantedNames(), $this->isInOwnWay(...)));
         if ($filled === [] || count($filled) < count($pool)) {
             return;
         }

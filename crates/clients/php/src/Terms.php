@@ -22,7 +22,7 @@ final class Terms
     public readonly float $wait;
     public readonly Claim $claim;
     public readonly int $ttlMs;
-    private readonly int $delayMs;
+    public readonly int $delayMs;
     /** @var array<array-key, string> */
     private readonly array $labels;
     /** @var array<string, string> made once, so that a long wait stays in its period */
@@ -79,6 +79,12 @@ final class Terms
             'metadata' => $this->labels,
             'unless_done' => $this->unlessDone,
         ];
+    }
+
+    /** @return list<string> all locks that a grant may take */
+    public function wantedNames(): array
+    {
+        return $this->pool ?: $this->claim->names;
     }
 
     /** The lock by which a grant is renewed and released. */

@@ -5,7 +5,8 @@ declare(strict_types=1);
 namespace Lockstead;
 
 /**
- * The watch over a request that waits for a lock. Its silence says nothing, so its node is probed with /livez.
+ * The watch over a request that waits for a lock. A poll is given up when its answer is late. The silence of a long
+ * wait at an older cluster says nothing, so its node is probed with /livez.
  *
  * @internal
  */
@@ -16,7 +17,7 @@ final class WaitWatch
     private ?Exchange $probe = null;
     private float $aliveAt;
 
-    /** @param float $patience how many seconds a probe may take */
+    /** @param float $patience how many seconds a probe may take, or a poll beyond its wait */
     public function __construct(
         public readonly Exchange $waiting,
         private readonly Transport $transport,
@@ -28,6 +29,9 @@ final class WaitWatch
     /** When check() has something to do, unless an answer comes before. */
     public function dueAt(): float
     {
+        if ($this->isPoll()) {
+            return $this->lateAt();
+        }
         return $this->probe === null ? $this->aliveAt + self::INTERVAL_SECONDS : $this->probe->sent + $this->patience;
     }
 
@@ -35,7 +39,7 @@ final class WaitWatch
     public function check(): ?Trouble
     {
         $now = Clock::now();
-        if ($now > $this->waiting->sent + $this->waiting->wait + Schedule::PATIENCE_SECONDS_MAX) {
+        if ($now >= $this->lateAt()) {
             return new Trouble(sprintf('no answer for %.1f s', $now - $this->waiting->sent));
         }
         $probe = $this->probe;
@@ -62,5 +66,16 @@ final class WaitWatch
             $this->transport->cancel($this->probe);
             $this->probe = null;
         }
+    }
+
+    private function isPoll(): bool
+    {
+        return $this->waiting->wait <= Polls::SECONDS_MAX;
+    }
+
+    private function lateAt(): float
+    {
+        $grace = $this->isPoll() ? $this->patience : Schedule::PATIENCE_SECONDS_MAX;
+        return $this->waiting->sent + $this->waiting->wait + $grace;
     }
 }
