@@ -43,7 +43,8 @@ class TestCase < Minitest::Test
     pass
   end
 
-  def idle? = (Thread.list - @threads_before).none? { |thread| thread.name == 'lockstead' }
+  # A thread has no name until it runs, so this looks at where it was started.
+  def idle? = (Thread.list - @threads_before).none? { |thread| thread.inspect.include?(LIB) }
 
   # Raises at the nth line or return of the library in this thread. Returns whether the block got that far.
   def strike_at(step, &)

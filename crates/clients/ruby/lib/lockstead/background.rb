@@ -19,11 +19,15 @@ module Lockstead
     class << self
       # Runs the block in a new thread and returns that thread. Returns nil, without running the block, if Ruby starts
       # no more threads, as at the end of the program.
-      def thread(&)
+      def thread(&block)
         # A new thread inherits the mask.
-        thread = Thread.handle_interrupt(DEFER) { Thread.new(&) }
-        thread.name = 'lockstead'
-        thread
+        Thread.handle_interrupt(DEFER) do
+          Thread.new do
+            # From outside, the thread may have ended already, and naming it then can crash Ruby 3.1.
+            Thread.current.name = 'lockstead'
+            block.call
+          end
+        end
       rescue ThreadError
         nil
       end
