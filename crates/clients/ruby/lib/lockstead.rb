@@ -69,7 +69,7 @@ module Lockstead
   # No node could serve the request in time. It may have taken effect all the same.
   class Unavailable < Error; end
 
-  # Counts while the machine is suspended, as TTLs do. Outside of Linux the monotonic clock is the best there is.
+  # Counts while the machine is suspended, as TTLs do. On macOS the monotonic clock does that.
   CLOCK = Process.const_defined?(:CLOCK_BOOTTIME) ? Process::CLOCK_BOOTTIME : Process::CLOCK_MONOTONIC
   private_constant :CLOCK
 
@@ -83,6 +83,7 @@ require_relative 'lockstead/background'
 require_relative 'lockstead/batch'
 require_relative 'lockstead/bell'
 require_relative 'lockstead/call'
+require_relative 'lockstead/chores'
 require_relative 'lockstead/client'
 require_relative 'lockstead/cluster'
 require_relative 'lockstead/connection'
@@ -100,6 +101,7 @@ require_relative 'lockstead/host_zone'
 require_relative 'lockstead/input'
 require_relative 'lockstead/job_warnings'
 require_relative 'lockstead/lease'
+require_relative 'lockstead/leftovers'
 require_relative 'lockstead/limit'
 require_relative 'lockstead/line'
 require_relative 'lockstead/lock'
@@ -121,6 +123,7 @@ require_relative 'lockstead/ticket'
 require_relative 'lockstead/trouble'
 require_relative 'lockstead/try'
 require_relative 'lockstead/version'
+require_relative 'lockstead/wait_plan'
 require_relative 'lockstead/wait_watch'
 require_relative 'lockstead/watch'
 require_relative 'lockstead/watcher'

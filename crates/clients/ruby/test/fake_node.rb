@@ -15,6 +15,7 @@ class FakeNode
     @mutex = Mutex.new
     @locks = {}
     @requests = []
+    @cancelled = []
     @connections = @fence = 0
     intercept { nil }
     @threads = []
@@ -84,6 +85,7 @@ class FakeNode
   def decide(call, fields)
     case call
     when 'acquire' then acquire(fields)
+    when 'cancel' then cancel(fields)
     when 'renew' then renew(fields)
     when 'release' then mine(fields) ? ok(@locks.delete(fields[:name]).slice(:name)) : FakeNode.error(409, 'not_holder')
     when 'batch' then ok({ answers: fields[:operations].map { |operation| part(renew(operation[:renew])) } })
@@ -94,12 +96,22 @@ class FakeNode
   end
 
   def acquire(fields)
+    return FakeNode.error(409, 'cancelled') if @cancelled.include?(fields[:request_id])
+
     fields = { name: fields[:names]&.first, **fields }
     lock = @locks[fields[:name]] ||= { **fields, token: SecureRandom.hex(16), fence: @fence += 1 }
     renewed = lock[:request_id] != fields[:request_id]
     return ok({ **terms(lock), token: lock[:token], renewed: }) if !renewed || (lock[:owner] || 0) == fields[:owner]
 
     fields[:wait_ms].to_i.positive? ? :silence : FakeNode.error(409, 'held', holders: [])
+  end
+
+  def cancel(fields)
+    @cancelled << fields[:request_id]
+    @locks.delete_if do |_, lock|
+      lock[:request_id] == fields[:request_id] && !lock[:owner] && lock[:fence] != fields[:except_fence]
+    end
+    ok({})
   end
 
   def renew(fields)

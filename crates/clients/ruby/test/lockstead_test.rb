@@ -5,6 +5,7 @@
 require_relative 'test_case'
 require_relative 'admission_test'
 require_relative 'batch_test'
+require_relative 'chores_test'
 require_relative 'host_zone_test'
 require_relative 'input_test'
 require_relative 'interruption_test'

@@ -58,6 +58,23 @@ class OwnerTest < TestCase
     assert_equal ['', {}], [said, @node.locks]
   end
 
+  def test_a_release_that_was_left_to_an_acquire_is_not_sent_after_its_deadline
+    @node.intercept { |_, fields| :silence if fields[:wait_ms]&.positive? }
+    said = program(<<~RUBY) do |pid|
+      first = client.lock('x', owner: 'me')
+      trap('TERM') do
+        first.release
+        Lockstead.singleton_class.prepend(Module.new { def now = super + 31 })
+        exit
+      end
+      client.lock('x', owner: 'me', wait: 600)
+    RUBY
+      eventually('the second acquire has come') { @node.requests.any? { |_, fields| fields[:wait_ms]&.positive? } }
+      Process.kill('TERM', pid)
+    end
+    assert_equal ['', ['x']], [said, @node.locks.keys]
+  end
+
   def test_a_lock_that_is_kept_during_an_acquire_stays_kept
     first = mine
     second = granted_but_unanswered(gate = Queue.new)

@@ -44,7 +44,7 @@ class TermsTest < TestCase
     @node.intercept { |call| FakeNode.error(409, 'held', holders: []) if call == 'acquire' && @node.calls.one? }
     @client.lock('x', also: 'y', wait: 600) { nil }
     first, second = @node.requests.map(&:last)
-    assert_equal [first[:request_id], 50_000], second.values_at(:request_id, :wait_ms)
+    assert_equal [first[:request_id], 5000], second.values_at(:request_id, :wait_ms)
     assert_operator second[:queued_ms], :>, first[:queued_ms]
   end
 

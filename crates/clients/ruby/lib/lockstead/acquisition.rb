@@ -26,7 +26,6 @@ module Lockstead
       @keep = keep
       @self_wait = SelfWait.new
       @ticket = Ticket.new(@cluster.admission)
-      @strays = []
       @bell = Bell.new
       @mutex = Mutex.new
       @pid = Process.pid
@@ -75,12 +74,12 @@ module Lockstead
         give_back
       end
     rescue Error => e
-      @cluster.log.debug("#{@terms.name.inspect} could not be given back, and ends with its TTL: #{e.message}")
+      @cluster.log.debug("#{@terms.name.inspect} could not be given back: #{e.message}")
     end
 
     def take_lease
       Registry.begin_acquire(self)
-      @lease = Lease.new(@cluster, @shared.renewer, @terms, @grant, @self_wait.task) if take
+      @lease = Lease.new(@cluster, @shared.renewer, @terms, @fields, @grant, @self_wait.task) if take
     ensure
       Registry.end_acquire(self, @lease)
     end
@@ -92,9 +91,6 @@ module Lockstead
       wait_for_release if @terms.owner
       check_keep
       ask_until_granted(@start..(@start + @wait))
-    rescue Unavailable
-      @unsure = false # There is no node to give anything back to.
-      raise
     ensure
       @cluster.log.flush
     end
@@ -126,15 +122,19 @@ module Lockstead
     # All tries have the same id, so that an answer that was lost doesn't cost the lock. A busy client first asks
     # without a wait: the acquire of a free lock then keeps its place until the answer.
     def ask_until_granted(queued)
-      @fields = @fields.merge(request_id: SecureRandom.hex(16))
+      begin_request_id
       tries_first = @ticket.busy?
-      while (answer = ask(tries_first ? queued.begin..queued.begin : queued))
+      while (answer = ask(plan = WaitPlan.new(queued, polls: @cluster.takes_polls?, tries_first:)))
+        continued = plan.continued?(answer.sent)
+        @leftovers.has_place = continued && answer.code == 'held' if DECIDED.include?(answer.code)
         JobWarnings.pass_on(@cluster.log, @terms.name, answer.warnings)
         raise already_done(answer) if answer.code == 'already_done'
 
-        if answer.refuses_zone_rule? && @fields.key?(:zone_rule)
+        if continued && answer.refuses_poll?
+          @cluster.note_refused_poll
+        elsif answer.refuses_zone_rule? && @fields.key?(:zone_rule)
           @fields = @fields.except(:zone_rule)
-        elsif answer.code == 'held' && Lockstead.now < queued.end
+        elsif answer.code == 'held' && (continued || Lockstead.now < queued.end)
           @bell.wait_until(answer.sent + ASK_INTERVAL) until tries_first || Lockstead.now >= answer.sent + ASK_INTERVAL
           tries_first = false
         elsif answer.code && @terms.pool?
@@ -146,26 +146,23 @@ module Lockstead
         end
       end
     ensure
-      release_strays(@grant)
+      @grant ? @leftovers.cancel_except(@fields, @grant) : @leftovers.cancel_all(@fields)
     end
 
-    def ask(queued)
-      request = Request.acquire(queued) { fields_for_try }
+    def begin_request_id
+      @leftovers = Leftovers.new(@cluster)
+      @fields = @fields.merge(request_id: SecureRandom.hex(16))
+    end
+
+    def ask(plan)
+      request = Request.acquire(plan) { fields_for_try }
       call = Call.new(@cluster, request, @bell, give_up: @give_up, on_trouble: @ticket.method(:note_trouble))
       request.wait.positive? ? @ticket.begin_wait : @ticket.begin_request
       answer = call.run
       @ticket.note_answer(answer) if answer && DECIDED.include?(answer.code)
       answer
     ensure
-      @unsure ||= call.unsure?
-      @strays.concat(call.other_answers.reject(&:code))
-    end
-
-    # Releases the grants that other tries have got. Call it only when their request id is no longer used: a further
-    # request with that id would get such a grant too, and lose it to the release.
-    def release_strays(kept)
-      @strays.each { |stray| release_later(stray) unless stray.body[:fence] == kept&.body&.[](:fence) }
-      @strays.clear
+      @leftovers.note(call)
     end
 
     # This runs just before a try is sent, because only then does a new client know which cluster it talks to. A nested
@@ -185,41 +182,22 @@ module Lockstead
       answer.already_done(@terms.name)
     end
 
+    # The cluster may count this grant for longer than we may. It would be in the way of the next request.
     def discard_expired(grant)
-      release_strays(grant)
-      if Lockstead.now > @give_up
-        release_later(grant)
-        raise Unavailable, 'the lock had expired when the answer came: use a longer TTL'
-      end
-
-      release(grant)
-      @fields = @fields.merge(request_id: SecureRandom.hex(16))
+      @leftovers.cancel_all(@fields, grant)
+      begin_request_id
+      raise Unavailable, 'the lock had expired when the answer came: use a longer TTL' if Lockstead.now > @give_up
     end
 
-    # If no answer came, the same request finds the grant. A lease that no work has used is only withdrawn if it has
-    # an owner.
+    # A lease that no work has used is only withdrawn if it has an owner.
     def give_back
       if @lease && (@ending || !@terms.owner)
         @lease.finish(@ending || 0)
       elsif @lease
         @lease.withdraw
-      elsif (@grant || @unsure) && !@terms.owner
-        release(@grant || @cluster.call_in_turn(Request.find_grant(@fields)))
+      elsif @grant && !@terms.owner
+        @leftovers.cancel_all(@fields, @grant)
       end
-    end
-
-    def release_later(grant)
-      Background.start do
-        release(grant)
-      rescue Error
-        nil # It ends with its TTL.
-      end
-    end
-
-    def release(grant)
-      return if grant.code || grant.body[:renewed] || @terms.owner
-
-      @cluster.call_in_turn(Request.release(grant.body[:name], grant.body[:token]))
     end
   end
   private_constant :Acquisition

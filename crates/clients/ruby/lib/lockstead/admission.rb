@@ -37,7 +37,7 @@ module Lockstead
     def remove(ticket) = open_tickets { |tickets| tickets.delete(ticket) }
 
     # Yields when there is a place for a release, or for a call of a clean-up. The block gets the time to give up.
-    def release(give_up)
+    def release(give_up, queue_time_min: QUEUE_TIME_MIN)
       bell = Bell.new
       placed = false
       admit = proc do
@@ -45,7 +45,9 @@ module Lockstead
         bell.ring
         true
       end
-      give_up = queue_release(bell, give_up) { placed } unless @releases.enter(bell, &admit)
+      unless @releases.enter(bell, &admit)
+        give_up = queue_release(bell, [give_up, Lockstead.now + queue_time_min].max) { placed }
+      end
       yield give_up
     ensure
       @releases.leave(bell)
@@ -62,7 +64,6 @@ module Lockstead
 
     # Waits until the block says that there is a place. Returns +give_up+, which the end of the program brings forward.
     def queue_release(bell, give_up)
-      give_up = [give_up, Lockstead.now + QUEUE_TIME_MIN].max
       until yield
         give_up = [give_up, Lockstead.now + Call::EXIT_MAX].min if Background.exiting?
         raise unsent('releases') if Lockstead.now >= give_up && @releases.withdraw(bell)

@@ -68,6 +68,9 @@ module Lockstead
     # Whether the node is too old for +zone_rule+, or can't parse it.
     def refuses_zone_rule? = code == 'invalid_field' && body[:error][:field] == 'zone_rule'
 
+    # Whether the cluster may be too old for +continued+, if the request had that field.
+    def refuses_poll? = code == 'needs_upgrade' || body.dig(:error, :field) == 'continued'
+
     # A field of the grant or the error as a Time; nil if it is missing.
     def time(field)
       text = (code ? body[:error] : body)[field]

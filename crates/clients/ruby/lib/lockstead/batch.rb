@@ -70,7 +70,7 @@ module Lockstead
     def start(leases, fresh:)
       # The leases that still want an answer, and the place of each in the request.
       @waiting = leases.each_with_index.to_h
-      request = Request.batch(leases.map { |lease| { renew: { name: lease.name, token: lease.token } } })
+      request = Request.batch(leases.map { |lease| { renew: lease.renewal } })
       @try = Try.new(@cluster, @node, request, @bell, fresh:, workers: @workers)
     end
 

@@ -40,7 +40,7 @@ module Lockstead
       @troubles = {}
       @rests_until = {}
       @refused_keys = []
-      @probe_factors = Hash.new(1)
+      @wait_factors = Hash.new(1)
     end
 
     # Returns the Answer, or raises Unavailable. Returns nil if the bell is cancelled before there is an answer.
@@ -220,8 +220,10 @@ module Lockstead
       return if try.outcome.is_a?(Answer) # It came at the last moment, and has rung the bell.
 
       abandon(try)
-      note_silence(try, trouble)
-      @probe_factors[try.node] = [@probe_factors[try.node] * 2, GRACE].min
+      # Behind one address, any idle connection may lead to the same dead host.
+      try.node.pool.close_older_than(Float::INFINITY)
+      note(try.node, trouble)
+      @wait_factors[try.node] = [@wait_factors[try.node] * 2, GRACE].min
       @next_at = now
     end
 
@@ -303,7 +305,7 @@ module Lockstead
       @tries << @latest
       @asked << node
       @next_at = now + @patience
-      @watch = WaitWatch.new(@cluster, @latest, @bell, @probe_factors[node]) if @latest.wait.positive?
+      @watch = WaitWatch.new(@cluster, @latest, @bell, @wait_factors[node], @give_up) if @latest.wait.positive?
     end
   end
   private_constant :Call

@@ -243,11 +243,12 @@ module Lockstead
       end
     end
 
-    # An error of the work says more than how the lock ended, and a release that nobody answers does no harm.
+    # An error of the work says more than how the lock ended. A release that nobody answers is only logged, because a
+    # caller that retried would do the work twice.
     def finish(lease, error, ending)
       lease.close(ending)
     rescue Unavailable
-      raise unless ending in 0 | :failed
+      raise if lease.keep_tried?
     rescue Error
       raise unless error
     end

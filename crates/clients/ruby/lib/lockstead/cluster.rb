@@ -8,8 +8,10 @@ module Lockstead
   class Cluster # :nodoc:
     # The shortest time between two checks of the hint, in seconds.
     HINT_CHECK_INTERVAL = 0.5
+    # For how many seconds a cluster that has refused a poll counts as older. It may be upgraded.
+    OLDER_FOR = 60
 
-    attr_reader :endpoints, :credentials, :timeout, :log, :id, :admission
+    attr_reader :endpoints, :credentials, :timeout, :log, :id, :admission, :chores
 
     def initialize(endpoints, credentials, timeout, log)
       @endpoints = endpoints
@@ -17,6 +19,8 @@ module Lockstead
       @timeout = timeout
       @log = log
       @admission = Admission.new
+      @chores = Chores.new(self)
+      @refused_poll_at = -Float::INFINITY
       @mutex = Mutex.new
       @id = @named = @leader = @hint = @hint_check = nil
     end
@@ -27,6 +31,10 @@ module Lockstead
     # As +call+, for a release or a clean-up. It queues while many of those are under way, and that time counts towards
     # the timeout.
     def call_in_turn(request) = admission.release(Lockstead.now + timeout) { |give_up| call(request, give_up:) }
+
+    # Whether it keeps a waiter's place between two short requests.
+    def takes_polls? = Lockstead.now - @refused_poll_at >= OLDER_FOR
+    def note_refused_poll = @refused_poll_at = Lockstead.now
 
     def given?(node) = endpoints.include?(node)
 

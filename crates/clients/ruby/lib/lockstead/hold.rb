@@ -14,7 +14,7 @@ module Lockstead
       @cluster = lease.cluster
       @leases = []
       @wants_release = false
-      @kept_until = -Float::INFINITY
+      @kept_until = @deadline = -Float::INFINITY
     end
 
     def join(lease) = @leases << lease
@@ -34,6 +34,7 @@ module Lockstead
 
       @leases.reject!(&:lost?)
       @cluster = lease.cluster
+      @deadline = [@deadline, lease.deadline].max
       @wants_release = true
     end
 
@@ -46,9 +47,10 @@ module Lockstead
 
     def release_due? = @wants_release && @leases.empty? && @kept_until - Lockstead.now < Lease::KEPT_MIN
 
-    # Sends a release that was put off. Its lease has ended, so there is no caller to tell of a failure.
+    # Sends a release that was put off. Its lease has ended, so there is no caller to tell of a failure. After the
+    # deadline, another program with that owner may have the token.
     def release
-      cluster.call_in_turn(Request.release(terms.name, token))
+      cluster.call_in_turn(Request.release(terms.name, token)) if Lockstead.now < @deadline
     rescue Error => e
       cluster.log.debug("#{terms.name.inspect} could not be released, and ends with its TTL: #{e.message}")
     end

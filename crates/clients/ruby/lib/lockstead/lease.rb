@@ -9,6 +9,8 @@ module Lockstead
     NAP = 0.25
     # A lock can't be held for less, in seconds.
     KEPT_MIN = 0.1
+    # What a +ttl_ms+ of 0 stands for.
+    TTL_MS_DEFAULT = 30_000
     LOSSES = {
       'expired' => 'it expired, because no renewal succeeded in time',
       'not_holder' => 'the cluster says that it was broken, or released by somebody else',
@@ -21,20 +23,24 @@ module Lockstead
     # What last kept a renewal from succeeding, in words.
     attr_accessor :trouble
 
-    def initialize(cluster, renewer, terms, grant, task)
+    # +fields+ are those of the acquire.
+    def initialize(cluster, renewer, terms, fields, grant, task)
       @cluster = cluster
       @renewer = renewer
       @terms = terms.narrowed_to(grant.value[:name])
       @task = task
       @name, @fence, @token = grant.value.values_at(:name, :fence, :token)
       @period = grant.time(:period)
-      @ttl = [grant.ttl, KEPT_MIN].max
-      @granted_ttl_ms = grant.value[:ttl_ms]
+      # The grant of an owner may have the longer TTL of an earlier acquire.
+      @own_ttl_ms = [grant.value[:ttl_ms], fields[:ttl_ms].nonzero? || TTL_MS_DEFAULT].min
+      @ttl = ttl_after(grant)
+      @has_delay = fields[:delay_ms].to_i.positive?
       @granted = Lockstead.now
       @deadline = grant.deadline
       @pid = Process.pid
       @endings = []
       @unreported = [true]
+      @unfinished = [true]
       @ended = ConditionVariable.new
     end
 
@@ -74,19 +80,30 @@ module Lockstead
     # By how many seconds a renewal may be early to join a batch, so that locks taken at different times get into step.
     def lead = @ttl / 32
 
+    # The fields of its renewal. The hold's TTL may be that of another lease with this token, or a time to keep, which
+    # must not start again.
+    def renewal = { name:, token:, ttl_ms: (@own_ttl_ms unless @ttl_refused) }.compact
+
     # The request is the same for every renewal, so its JSON is generated only once.
-    # Another lease of its owner may keep the lock. The hold's TTL is then that length, which must not start again.
-    def renew_request = @renew_request ||= Request.renew(name, token, ttl_ms: (@granted_ttl_ms if terms.owner))
+    def renew_request = @renew_request ||= Request.renew(name, token, **renewal)
+
+    # Leaves the TTL out of its renewals, because the cluster has lowered its limit. Returns whether that is new.
+    def note_refused_ttl
+      return false if @ttl_refused
+
+      @renew_request = nil
+      @ttl_refused = true
+    end
 
     # After how many seconds without an answer another node is asked.
     def patience = [@ttl / 8, 1].min
 
     # A lock that is lost stays lost: somebody may have been told.
-    def prolong(renewal)
+    def prolong(answer)
       return unless held?
 
-      @ttl = [renewal.ttl, KEPT_MIN].max
-      @deadline = [@deadline, renewal.deadline].max
+      @ttl = ttl_after(answer)
+      @deadline = [@deadline, answer.deadline].max
       @trouble = nil
     end
 
@@ -124,7 +141,10 @@ module Lockstead
     def finish(ending)
       first = held? && conclude(Object.new)
       @renewer.remove(self)
-      raise NotHolder, lost_message if lost?
+      if lost?
+        release_lost if @unfinished.pop && time_to_keep(ending) < KEPT_MIN
+        raise NotHolder, lost_message
+      end
       return unless first
       return Registry.release(self) { report_success } if ending == :done
 
@@ -137,6 +157,9 @@ module Lockstead
       report_loss
       @cluster.log.flush
     end
+
+    # Whether +finish+ has tried to keep the lock, and not to release it.
+    def keep_tried? = @keep_tried
 
     # Warns that the program has dropped the Lock. It runs in a finalizer, and finalizers also run at exit.
     def dropped
@@ -158,6 +181,10 @@ module Lockstead
 
     private
 
+    def ttl_after(answer) = [[answer.ttl, @own_ttl_ms / 1000.0].min, KEPT_MIN].max
+
+    def time_to_keep(ending) = ending.is_a?(Numeric) ? @granted + ending - Lockstead.now : 0
+
     # Returns whether this is the ending that counts.
     def conclude(ending)
       @endings << ending if @endings.empty?
@@ -171,13 +198,15 @@ module Lockstead
 
       @loss_at_finish = "the cluster did not confirm the success (#{cause})"
       @reason_at_finish = reason
+      release_lost
       raise NotHolder, lost_message
     end
 
     def keep_or_release(seconds)
-      left = @granted + seconds - Lockstead.now
+      left = time_to_keep(seconds)
       return Registry.release(self) { release } if left < KEPT_MIN
 
+      @keep_tried = true
       Registry.keep(self, @granted + seconds) { keep(left, seconds) }
     end
 
@@ -185,6 +214,21 @@ module Lockstead
     def release(result: nil)
       answer = @cluster.call_in_turn(Request.release(name, token, result:))
       answer unless answer.unsure && answer.code == 'not_holder'
+    rescue Unavailable => e
+      @cluster.log.warn("#{name.inspect} is not released yet: #{e.message}")
+      release_later(result)
+      raise
+    end
+
+    # A release would skip the delay. A run that has lost its lock is no success.
+    def release_lost
+      release_later(terms.schedule && 'failed') if lost_reason == 'expired' && !@has_delay
+    end
+
+    # No lock expires during an outage, so afterwards this one would be in everybody's way for a whole TTL. But with an
+    # owner, another program may have the token by then.
+    def release_later(result)
+      @cluster.chores.add(Request.release(name, token, result:)) unless terms.owner
     end
 
     # If the time is too long, the lock is kept for as long as possible: the others must not do the work again at once.

@@ -54,9 +54,12 @@ module Lockstead
       @lease.wait_until_lost(Input.seconds_or_infinity(:timeout, timeout))
     end
 
-    # Releases the lock. Raises NotHolder if it was lost before, and Unavailable if no node answers: then it ends with
-    # its TTL. It does nothing if you call it again, or in a forked child: the lock is its parent's. If the call is
-    # interrupted, the release goes on in the background. For a scheduled job it records neither success nor failure.
+    # Releases the lock. Raises NotHolder if it was lost before, and Unavailable if no node answers. It does nothing if
+    # you call it again, or in a forked child: the lock is its parent's. If the call is interrupted, the release goes on
+    # in the background. For a scheduled job it records neither success nor failure.
+    #
+    # If no node answers, or the lock has expired, the client goes on trying while the program runs. With an owner, or
+    # if a lock with a delay was lost, it leaves the lock to its TTL.
     #
     # While another Lock of this process has the same token, because it has the same owner, only this one ends.
     def release = @lease.close(0)

@@ -160,6 +160,7 @@ module Lockstead
       case answer.code
       when nil then lease.prolong(answer)
       when 'not_holder', 'wrong_cluster' then lease.lose(answer.code)
+      when 'invalid_ttl' then answer.value unless lease.note_refused_ttl
       else answer.value # Any other refusal says nothing about the lock.
       end
       requeue(lease)

@@ -3,9 +3,9 @@
 module Lockstead
   # One call of the API: what is sent, and which fields its response must have.
   class Request # :nodoc:
-    # The longest wait of one request, in seconds: proxies close connections that are silent for a minute.
-    WAIT_MAX = 50
     ACQUIRE = '/v1/locks/acquire'
+    # A lock can't be held for less.
+    TTL_MS_MIN = 100
 
     # Shapes of responses. Each checks the fields that the client or its caller reads.
     HOLDERS = lambda do |list|
@@ -21,6 +21,7 @@ module Lockstead
       (body in { name: String, token: String, fence: Integer }) && RENEWED.call(body) &&
         (body.values_at(:waited_ms, :renewed) in [Integer | nil, true | false | nil])
     end
+    ANY = ->(body) { body.is_a?(Hash) }
     NAMED = ->(body) { body in { name: String } }
     FOUND = ->(body) { body in { name: String, holders: HOLDERS } }
     PAGE = ->(body) { (body in { locks: Array => locks, next: String | nil }) && locks.all?(NAMED) }
@@ -29,10 +30,10 @@ module Lockstead
     BROKEN = ->(body) { body in { fence: Integer, free_in_ms: Integer } }
 
     class << self
-      # +queued+ is the time from when the caller began to wait for the lock until it stops. The block gives the
-      # fields anew for each try.
-      def acquire(queued, &fields) = new(ACQUIRE, GRANTED, fields, queued)
-      def find_grant(fields) = new(ACQUIRE, GRANTED, fields)
+      # +plan+ is a WaitPlan. The block gives the fields anew for each try.
+      def acquire(plan, &fields) = new(ACQUIRE, GRANTED, fields, plan)
+      # If there was no grant, this takes the lock, so it asks for as little as it can.
+      def find_grant(fields) = new(ACQUIRE, GRANTED, { **fields.except(:delay_ms), ttl_ms: TTL_MS_MIN })
       def renew(name, token, **terms) = new('/v1/locks/renew', RENEWED, { name:, token:, **terms }.compact)
       def release(name, token, result: nil) = new('/v1/locks/release', NAMED, { name:, token:, result: }.compact)
       def break_lock(fields) = new('/v1/admin/locks/break', BROKEN, fields)
@@ -40,6 +41,11 @@ module Lockstead
       def get(name) = new("/v1/locks/get?#{URI.encode_www_form(name:)}", FOUND)
       def job(name) = new("/v1/jobs/get?#{URI.encode_www_form(name:)}", JOB)
       def list(prefix, after) = new("/v1/locks/list?#{URI.encode_www_form(prefix:, after:, limit: 1000)}", PAGE)
+
+      # +fields+ are those of the acquire.
+      def cancel(fields, except_fence)
+        new('/v1/locks/cancel', ANY, { **fields.slice(:name, :names, :any_of, :request_id), except_fence: }.compact)
+      end
 
       def batch(operations)
         shape = ->(body) { (body in { answers: Array => answers }) && answers.size == operations.size }
@@ -49,22 +55,21 @@ module Lockstead
 
     attr_reader :path, :shape
 
-    def initialize(path, shape, fields = nil, queued = nil)
+    def initialize(path, shape, fields = nil, plan = nil)
       @path = path
       @shape = shape
       @fields = fields
-      @queued = queued
+      @plan = plan
     end
 
     # For how many seconds a try that is sent now may wait for the lock.
-    def wait = @queued ? (@queued.end - Lockstead.now).clamp(0, WAIT_MAX) : 0
+    def wait = @plan ? @plan.wait(Lockstead.now) : 0
 
-    # The JSON of a try that is sent now; nil for a GET. +queued_ms+ keeps the place in the queue.
-    def body
-      return @body ||= @fields && JSON.generate(@fields) unless @queued
+    # The JSON of a try that is sent at +time+; nil for a GET.
+    def body(time = nil)
+      return @body ||= @fields && JSON.generate(@fields) unless @plan
 
-      queued_ms = ((Lockstead.now - @queued.begin) * 1000).round
-      JSON.generate({ **@fields.call, queued_ms:, wait_ms: (wait * 1000).ceil })
+      JSON.generate({ **@fields.call, **@plan.fields(time) })
     end
 
     def acquire? = path == ACQUIRE

@@ -89,7 +89,7 @@ module Lockstead
 
     def send_request(key)
       @sent = Lockstead.now
-      @response = exchange(@request.path, @request.body, key)
+      @response = exchange(@request.path, @request.body(sent), key)
       node.round_trip = Lockstead.now - sent if wait.zero?
       response
     end

@@ -1,21 +1,24 @@
 # frozen_string_literal: true
 
 module Lockstead
-  # The watch over a try that waits for a lock. A node that hangs keeps its connections open, so it is asked every
-  # second, on another connection, whether it still answers.
+  # The watch over a try that waits for a lock. A node that hangs keeps its connections open, so a poll is given up if
+  # its answer is late. During the longer wait at an older cluster, the node is asked every second, on another
+  # connection, whether it still answers.
   class WaitWatch # :nodoc:
     INTERVAL = 1
 
     attr_reader :try
 
-    # A probe may take three round trips, or a second if that is longer. The +factor+ stretches that.
-    def initialize(cluster, try, bell, factor)
+    # A probe may take three round trips, or a second if that is longer, and a poll may be late by as much. The +factor+
+    # stretches that. No other try starts after +give_up+.
+    def initialize(cluster, try, bell, factor, give_up)
       @cluster = cluster
       @try = try
       @bell = bell
       @factor = factor
+      @give_up = give_up
       @probe = nil
-      @probe_at = try.started + INTERVAL
+      @probe_at = poll? ? Float::INFINITY : try.started + INTERVAL
     end
 
     # Starts a probe if one is due. Returns a Trouble if the try is to be given up, and nil otherwise.
@@ -36,7 +39,13 @@ module Lockstead
 
     private
 
-    def overdue_at = (try.sent || try.started) + try.wait + Call::GRACE
+    def poll? = try.wait <= WaitPlan::POLL_MAX
+
+    # A try that no other could follow is heard out.
+    def overdue_at
+      due = (try.sent || try.started) + try.wait
+      due + (poll? && due + allowed < @give_up ? allowed : Call::GRACE)
+    end
 
     def allowed = [[3 * try.node.round_trip.to_f, 1].max * @factor, Call::GRACE].min
 

@@ -1,0 +1,66 @@
+# frozen_string_literal: true
+
+module Lockstead
+  # The releases and cancels that no node has answered, and that no caller waits for. They are repeated in threads that
+  # the end of the program stops. A chore that is dropped leaves its lock to expire.
+  #
+  # Only background threads may use it.
+  class Chores # :nodoc:
+    QUEUE_MAX = 10_000
+    THREADS_MAX = 8
+    # For how many seconds a chore is tried before it makes room for the next one.
+    TURN = 30
+    # In seconds. It is far above the usual TTL, because no lock expires during an outage.
+    AGE_MAX = 3600
+
+    Chore = Struct.new(:request, :since, :on_refusal)
+
+    def initialize(cluster)
+      @cluster = cluster
+      @mutex = Mutex.new
+      @queue = []
+      @threads = []
+      @pid = Process.pid
+    end
+
+    # The block runs if a node refuses the request.
+    def add(request, &on_refusal)
+      @mutex.synchronize do
+        # A forked child does none of its parent's chores.
+        @queue.clear if @pid != Process.pid
+        @pid = Process.pid
+        @queue << Chore.new(request, Lockstead.now, on_refusal) if @queue.size < QUEUE_MAX
+        @threads.select!(&:alive?)
+        @threads.push(*Background.thread { Background.interruptible { work } }) if @threads.size < THREADS_MAX
+      end
+    end
+
+    # The requests have secrets, which stay out of logs.
+    def inspect = "#<#{self.class}>"
+
+    private
+
+    def work
+      while (chore = take)
+        perform(chore)
+      end
+    end
+
+    # If it returns nil, the thread must end.
+    def take
+      @mutex.synchronize do
+        @queue.shift while @queue.any? && Lockstead.now - @queue.first.since >= AGE_MAX
+        @threads.delete(Thread.current) if @queue.empty?
+        @queue.shift
+      end
+    end
+
+    def perform(chore)
+      answer = @cluster.call(chore.request, give_up: Lockstead.now + TURN, persistent: true)
+      chore.on_refusal&.call if answer.code
+    rescue Unavailable
+      @mutex.synchronize { @queue << chore }
+    end
+  end
+  private_constant :Chores
+end

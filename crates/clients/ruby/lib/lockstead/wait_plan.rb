@@ -1,0 +1,33 @@
+# frozen_string_literal: true
+
+module Lockstead
+  # The wait of one request for a lock. A long wait is a row of polls, between which the leader keeps its place.
+  class WaitPlan # :nodoc:
+    # The longest wait of one request, in seconds. Only its answer shows that its connection is still alive.
+    POLL_MAX = 5
+    # The same for a cluster that keeps no place after a poll. Proxies close connections that are silent for a minute.
+    OLDER_MAX = 50
+
+    # +queued+ is the time from when the caller began to wait for the lock until it stops. With +tries_first+ this
+    # request doesn't wait, but the next one does.
+    def initialize(queued, polls:, tries_first:)
+      @queued = queued
+      @polls = polls
+      @longest = polls ? POLL_MAX : OLDER_MAX
+      @longest = 0 if tries_first
+    end
+
+    # For how many seconds a try that is sent at +time+ may wait.
+    def wait(time) = (@queued.end - time).clamp(0, @longest)
+
+    # Whether such a try tells the node that another one will follow.
+    def continued?(time) = @polls && @queued.end - time > @longest
+
+    # +queued_ms+ keeps the place in the queue. An older node refuses +continued+ even if it is false.
+    def fields(time)
+      queued_ms = ((time - @queued.begin) * 1000).round
+      { queued_ms:, wait_ms: (wait(time) * 1000).ceil, continued: continued?(time) || nil }.compact
+    end
+  end
+  private_constant :WaitPlan
+end
