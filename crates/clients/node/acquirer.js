@@ -1,34 +1,20 @@
-// Acquires, and the clean-up after one that may have left a lock behind.
+// Acquires, from the queue in the client to a grant that is still valid.
 
 "use strict";
 
 const { Ticket } = require("./admission.js");
-const {
-  ACQUIRE,
-  deadlineOf,
-  LIVEZ,
-  namesOf,
-  RELEASE,
-} = require("./answers.js");
-const {
-  clearTimeout,
-  crypto,
-  nextTurn,
-  os,
-  path,
-  performance,
-  setTimeout,
-  util,
-} = require("./builtins.js");
+const { ACQUIRE, deadlineOf, LIVEZ } = require("./answers.js");
+const { crypto, os, path, performance, util } = require("./builtins.js");
 const { Call } = require("./call.js");
-const { now, TIMER_MAX } = require("./clock.js");
+const { endsWithin, now, TIMER_MAX } = require("./clock.js");
 const {
   AlreadyDoneError,
   HeldError,
   UnavailableError,
 } = require("./errors.js");
 const { warnIfMisscheduled } = require("./jobs.js");
-const { KeepCheck, TTL_MIN } = require("./keep.js");
+const { KeepCheck } = require("./keep.js");
+const { Leftovers } = require("./leftovers.js");
 const { Flight, isNested, releasesOf } = require("./registry.js");
 const { claimsOfTask } = require("./task.js");
 
@@ -42,18 +28,10 @@ const { claimsOfTask } = require("./task.js");
  */
 
 const LABEL_BYTES_MAX = 256;
-// A failed acquire waits this long for its clean-up: the program may exit next.
-const CLEAN_UP_WAIT = 500;
 
 class Acquirer {
   #cluster;
   #keepCheck;
-  /**
-   * The clean-ups that are running, by the name of the lock.
-   *
-   * @type {Map<string, Promise<unknown>>}
-   */
-  #cleanUps = new Map();
 
   /** @param {import("./cluster.js").Cluster} cluster */
   constructor(cluster) {
@@ -179,27 +157,24 @@ class Acquirer {
       // Labels would replace those of the outer guard.
       metadata: isNested(claim) ? undefined : withProgram(terms.labels),
     };
-    const cleansUp = mayCleanUp(request);
     await this.#keepCheck.check(name, terms.keep, time);
     for (;;) {
-      await this.#awaitCleanUp(names, signal);
       const body = {
         ...request,
         request_id: crypto.randomBytes(16).toString("hex"),
       };
-      const reply = await this.#ask(body, time, ticket).catch((error) => {
-        if (due && error instanceof AlreadyDoneError)
-          warnIfMisscheduled(this.#cluster.log, due, error);
-        throw error;
-      });
-      if (signal?.aborted) {
-        if (cleansUp) this.#cleanUp(names, this.#release(reply.answer));
-        await this.#awaitCleanUp(names);
-        throw signal.reason;
-      }
-      if (deadlineOf(reply) > now()) return reply;
+      const leftovers = new Leftovers(this.#cluster, body);
+      const reply = await this.#ask(body, time, ticket, leftovers).catch(
+        (error) => {
+          if (due && error instanceof AlreadyDoneError)
+            warnIfMisscheduled(this.#cluster.log, due, error);
+          throw error;
+        },
+      );
+      if (!signal?.aborted && deadlineOf(reply) > now()) return reply;
       // A grant that is over already is no use, and is in the next one's way.
-      if (cleansUp) this.#cleanUp(names, this.#release(reply.answer));
+      await leftovers.cancelAll(reply.answer);
+      signal?.throwIfAborted();
       if (performance.now() - started >= wait + this.#cluster.timeout) {
         const message = `no node could answer in time: each grant came too late for its ttl of ${reply.answer.ttl_ms} ms`;
         throw new UnavailableError(message, { code: "unavailable" });
@@ -211,149 +186,30 @@ class Acquirer {
    * @param {Json} body
    * @param {Time} options
    * @param {Ticket} ticket
+   * @param {Leftovers} leftovers
    */
-  async #ask(body, options, ticket) {
-    /** @type {Json[]} */
-    const strays = [];
+  async #ask(body, options, ticket, leftovers) {
+    const { signal } = options;
     ticket.begin();
     const call = new Call(this.#cluster, ACQUIRE, {
       ...options,
       body,
       queues: options.wait > 0,
       ticket,
-      onStray: (answer) => strays.push(answer),
+      onStray: (answer) => leftovers.note(answer),
     });
-    const needsCleanUp = () => call.mayHaveTakenEffect && mayCleanUp(body);
     try {
       const reply = await call.reply;
       ticket.noteAnswer(reply.answer);
-      if (needsCleanUp())
-        this.#releaseStrays(namesOf(body), strays, reply.answer);
+      if (call.mayHaveTakenEffect) await leftovers.cancelExcept(reply, signal);
       return reply;
     } catch (error) {
       if (error instanceof HeldError) ticket.noteAnswer();
       else ticket.noteFailure();
-      const { signal } = options;
-      if (needsCleanUp()) await this.#afterFailure(body, error);
+      if (call.mayHaveTakenEffect || call.hasPlace) await leftovers.cancelAll();
       throw signal?.aborted ? signal.reason : error;
     }
   }
-
-  /**
-   * @param {string[]} names
-   * @param {Json[]} strays has the answers to other tries after the next turn
-   * @param {Json} grant
-   */
-  async #releaseStrays(names, strays, grant) {
-    await nextTurn();
-    for (const stray of strays) {
-      if (stray.fence === grant.fence) continue;
-      this.#cleanUp(names, this.#release(stray));
-    }
-  }
-
-  /**
-   * @param {Json} body
-   * @param {unknown} error
-   */
-  async #afterFailure(body, error) {
-    const background = error instanceof UnavailableError;
-    const names = namesOf(body);
-    this.#cleanUp(names, this.#giveBack(body, { background }));
-    if (!background) await this.#awaitCleanUp(names);
-  }
-
-  /**
-   * Finds the grant that a request may have got, and releases it.
-   *
-   * @param {Json} request
-   * @param {{ background?: boolean }} options
-   */
-  async #giveBack(request, options) {
-    // By then the tries are closed, so that none of them still waits.
-    await nextTurn();
-    // The same request_id gets the same grant again. If there was none, this
-    // takes the lock, so it asks for as little as it can.
-    const body = { ...request, ttl_ms: TTL_MIN, delay_ms: undefined };
-    const { answer } = await this.#cluster.callInTurn(ACQUIRE, {
-      ...options,
-      body,
-    });
-    await this.#release(answer, options);
-  }
-
-  /**
-   * @param {Json} grant
-   * @param {{ background?: boolean }} [options]
-   */
-  async #release({ name, token, renewed }, options) {
-    // A lock that was only renewed is in use already.
-    if (renewed) return;
-    await this.#cluster.callInTurn(RELEASE, {
-      ...options,
-      body: { name, token },
-    });
-  }
-
-  /**
-   * @param {string[]} names
-   * @param {Promise<void>} work if it fails, the TTL ends the lock
-   */
-  #cleanUp(names, work) {
-    for (const name of names) {
-      const all = Promise.allSettled([this.#cleanUps.get(name), work]).then(
-        () => {
-          if (this.#cleanUps.get(name) === all) this.#cleanUps.delete(name);
-        },
-      );
-      this.#cleanUps.set(name, all);
-    }
-  }
-
-  /**
-   * @param {string[]} names
-   * @param {AbortSignal} [signal]
-   */
-  #awaitCleanUp(names, signal) {
-    const cleanUps = names.flatMap((name) => this.#cleanUps.get(name) ?? []);
-    if (cleanUps.length === 0) return undefined;
-    return endsWithin(Promise.all(cleanUps), CLEAN_UP_WAIT, signal);
-  }
-}
-
-/**
- * Waits for `work`, and says whether it has ended before the limit or an abort.
- *
- * @param {Promise<unknown>} work never rejects
- * @param {number} limit
- * @param {AbortSignal} [signal]
- * @returns {Promise<boolean>}
- */
-function endsWithin(work, limit, signal) {
-  return new Promise((resolve) => {
-    if (signal?.aborted) return resolve(false);
-    const stop = () => end(false);
-    /** @param {boolean} hasEnded */
-    const end = (hasEnded) => {
-      clearTimeout(timer);
-      signal?.removeEventListener("abort", stop);
-      resolve(hasEnded);
-    };
-    // The timer also keeps the program running for work in the background.
-    const timer = setTimeout(stop, Math.max(0, limit));
-    signal?.addEventListener("abort", stop);
-    work.then(() => end(true));
-  });
-}
-
-/**
- * A grant with an owner is never released unasked: another program with that
- * owner may have got it too, and count on it.
- *
- * @param {Json} request
- */
-function mayCleanUp({ owner }) {
-  return owner === undefined;
 }
 
 /**

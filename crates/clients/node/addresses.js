@@ -15,6 +15,8 @@ const BATCH_PAUSE = 10_000;
 // Nodes close a connection after 75 s of silence, and proxies after a minute.
 const IDLE_MAX = 30_000;
 const IDLE_CONNECTIONS_MAX = 64;
+const SILENCE_MIN = 1_000;
+const SILENCE_MAX = 6_000;
 
 class Address {
   /** The time that its last request took, not counting waits for a lock. */
@@ -82,6 +84,16 @@ class Address {
 
   get hasIdle() {
     return this.#idle.some((socket) => !socket?.destroyed);
+  }
+
+  /**
+   * How long a response may take that needs no decision, or is due already.
+   *
+   * @param {number} misses how often this limit has been too short
+   */
+  silenceMax(misses = 0) {
+    const usual = Math.max(SILENCE_MIN, 3 * this.roundTrip);
+    return Math.min(usual * 2 ** misses, SILENCE_MAX);
   }
 
   /** Makes the next request use a new connection. */

@@ -32,6 +32,7 @@ const LIVEZ = "/livez";
 const ACQUIRE = "/v1/locks/acquire";
 const RENEW = "/v1/locks/renew";
 const RELEASE = "/v1/locks/release";
+const CANCEL = "/v1/locks/cancel";
 const BATCH = "/v1/locks/batch";
 const GET = "/v1/locks/get";
 const LIST = "/v1/locks/list";
@@ -79,6 +80,7 @@ const IS_COMPLETE = {
     hasTimes(answer),
   [RENEW]: hasTimes,
   [RELEASE]: (answer) => isString(answer.name),
+  [CANCEL]: () => true,
   [BATCH]: ({ answers }) => Array.isArray(answers),
   [GET]: isLock,
   [LIST]: ({ locks, next }) =>
@@ -239,6 +241,7 @@ function errorOf(body) {
 exports.ACQUIRE = ACQUIRE;
 exports.BATCH = BATCH;
 exports.BREAK = BREAK;
+exports.CANCEL = CANCEL;
 exports.deadlineOf = deadlineOf;
 exports.DECLARE_JOB = DECLARE_JOB;
 exports.GET = GET;

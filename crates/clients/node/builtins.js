@@ -25,7 +25,6 @@ module.exports = {
   util: load?.("node:util") ?? require("node:util"),
   clearImmediate,
   clearTimeout,
-  nextTurn: () => new Promise((resolve) => setImmediate(resolve)),
   performance,
   setImmediate,
   setTimeout,

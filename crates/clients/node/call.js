@@ -11,7 +11,14 @@
 
 "use strict";
 
-const { ACQUIRE, deadlineOf, judge, LIVEZ, namesOf } = require("./answers.js");
+const {
+  ACQUIRE,
+  CANCEL,
+  deadlineOf,
+  judge,
+  LIVEZ,
+  namesOf,
+} = require("./answers.js");
 const {
   clearTimeout,
   performance,
@@ -45,6 +52,8 @@ const { watchPulse } = require("./pulse.js");
  * @property {boolean} [mustBeValid] a renewal that has run out is no answer
  * @property {Json} [done] the answer if another try has ended the lock
  * @property {boolean} [background] it doesn't keep the program running
+ * @property {boolean} [isChore] a try that can't connect is closed early, since
+ *   it would keep the program running
  * @property {AbortSignal} [signal]
  * @property {(trouble: string) => void} [onTrouble] all endpoints have had some
  * @property {(verdict: Verdict) => void} [onFailure] a try has decided nothing
@@ -69,8 +78,12 @@ const PATIENCE = 1_000;
 // A node answers within 5 s. Only a try that is older than this is given up.
 const STALE = 6_000;
 const PAUSE_MIN = 50;
-// Proxies close connections that are silent for a minute.
-const WAIT_MAX = 50_000;
+// The longest wait of one try. Only its answer shows that its connection lives.
+const POLL_MAX = 5_000;
+// The same for a cluster that keeps no place after a poll. Proxies close
+// connections that are silent for a minute.
+const OLDER_WAIT_MAX = 50_000;
+const HELD_CODES = ["held", "done", "already_done"];
 const EXTRA_TRIES_MAX = 2;
 
 class Call {
@@ -78,6 +91,8 @@ class Call {
   reply;
   /** Whether a try that has not decided the call may have taken effect. */
   mayHaveTakenEffect = false;
+  /** Whether the leader keeps a place in the queue for the next poll. */
+  hasPlace = false;
 
   #cluster;
   #path;
@@ -168,12 +183,12 @@ class Call {
   /** The lock that the answer must be about, if there is one. */
   get #name() {
     const { body } = this.#options;
-    return body && namesOf(body)[0];
+    return body && this.#path !== CANCEL ? namesOf(body)[0] : undefined;
   }
 
   /** @returns {string[] | undefined} */
   get #pool() {
-    return this.#options.body?.any_of;
+    return this.#path === ACQUIRE ? this.#options.body?.any_of : undefined;
   }
 
   get #elapsed() {
@@ -185,12 +200,12 @@ class Call {
     return queues ? Math.max(0, Math.ceil(wait - this.#elapsed)) : 0;
   }
 
-  /** Whether the time for new tries is over. */
-  get #isOver() {
+  /** For how long new tries may start. */
+  get #timeLeft() {
     const { wait = 0, timeout = this.#cluster.timeout } = this.#options;
     // There is nothing to wait for if only strangers have ever answered.
     const isHopeless = !this.#cluster.id && this.#allEndpoints("isStranger");
-    return this.#elapsed >= (isHopeless ? 0 : wait) + timeout;
+    return (isHopeless ? 0 : wait) + timeout - this.#elapsed;
   }
 
   /** @param {"trouble" | "isStranger" | "isMisconfigured" | "isClockAhead"} finding */
@@ -208,7 +223,7 @@ class Call {
     const open = [...this.#open];
     if (this.#hasEnded || open.some((one) => one.wait > 0)) return;
     if (this.#isGone) return this.#countAsDone();
-    if (this.#isOver) {
+    if (this.#timeLeft <= 0) {
       if (open.every((one) => one.age === "stale")) this.#giveUp();
       return;
     }
@@ -283,15 +298,19 @@ class Call {
 
   /** @param {Address} address */
   #start(address, isGreeting = this.#needsGreeting(address)) {
-    const { query, background } = this.#options;
+    const { query, background, isChore } = this.#options;
     const waitLeft = isGreeting ? 0 : this.#waitLeft;
-    const wait = this.#triesFirst ? 0 : Math.min(waitLeft, WAIT_MAX);
+    const { takesPolls } = this.#cluster;
+    const longest = takesPolls ? POLL_MAX : OLDER_WAIT_MAX;
+    const wait = this.#triesFirst ? 0 : Math.min(waitLeft, longest);
+    const waitsOn = waitLeft > wait;
+    const continued = (takesPolls && waitsOn) || undefined;
     if (wait > 0) {
       for (const other of this.#open) this.#close(other);
       this.#options.ticket?.beginWait();
     }
     const path = isGreeting ? LIVEZ : this.#path + (query ? `?${query}` : "");
-    const body = isGreeting ? undefined : this.#body(wait);
+    const body = isGreeting ? undefined : this.#body(wait, continued);
     const headers = this.#cluster.headers(this.#key);
     /** @type {Try} */
     const attempt = {
@@ -302,7 +321,7 @@ class Call {
       body,
       started: performance.now(),
       wait,
-      waitsOn: waitLeft > wait,
+      waitsOn,
       age: "young",
       timers: [],
     };
@@ -311,17 +330,21 @@ class Call {
     this.#cluster.addresses.asking(address);
     if (wait > 0) this.#watchWait(attempt, headers);
     else this.#watchAge(attempt);
+    if (isChore) this.#watchConnecting(attempt);
     attempt.exchange.outcome
       .then((outcome) => this.#take(attempt, outcome))
       .catch((error) => this.cancel(error));
   }
 
-  /** @param {number} wait */
-  #body(wait) {
+  /**
+   * @param {number} wait
+   * @param {true | undefined} continued an older node refuses even `false`
+   */
+  #body(wait, continued) {
     const { body, queues } = this.#options;
     if (!queues) return body;
     const queued = Math.floor(this.#elapsed);
-    return { ...body, wait_ms: wait, queued_ms: queued };
+    return { ...body, wait_ms: wait, queued_ms: queued, continued };
   }
 
   /** @param {Try} attempt */
@@ -375,12 +398,27 @@ class Call {
       this.#note(address, { trouble });
       this.#advance("after a pause");
     };
-    const limit = wait + STALE;
-    const pulse = { headers, abandoned };
-    timers.push(
-      afterTurns(limit, () => abandon(`no answer within ${limit} ms`)),
-      watchPulse(address, pulse, () => abandon("it stopped answering")),
-    );
+    const isPoll = wait <= POLL_MAX;
+    const soon = wait + address.silenceMax(abandoned);
+    // A try that no other could follow is heard out.
+    const limit = isPoll && soon < this.#timeLeft ? soon : wait + STALE;
+    const trouble = `no answer within ${Math.round(limit)} ms`;
+    timers.push(afterTurns(limit, () => abandon(trouble)));
+    if (isPoll) return;
+    const onSilence = () => abandon("it stopped answering");
+    timers.push(watchPulse(address, { headers, abandoned }, onSilence));
+  }
+
+  /** @param {Try} attempt */
+  #watchConnecting(attempt) {
+    const { address, exchange, timers } = attempt;
+    const check = () => {
+      if (exchange.isConnected) return;
+      this.#close(attempt);
+      this.#note(address, { trouble: "no connection" });
+      this.#advance("after a pause");
+    };
+    timers.push(afterReading(address.silenceMax(), check));
   }
 
   /**
@@ -434,6 +472,7 @@ class Call {
       this.#note(address, { trouble: "the answer came too late" });
       return this.#advance("after a pause");
     }
+    this.hasPlace = false;
     this.#end();
     this.#resolve(reply);
   }
@@ -443,7 +482,10 @@ class Call {
    * @param {NonNullable<Verdict["error"]>} error
    */
   #takeRefusal(attempt, error) {
-    const { address } = attempt;
+    const { address, body } = attempt;
+    if (HELD_CODES.includes(error.code)) {
+      this.hasPlace = error.code === "held" && body?.continued === true;
+    }
     if (error.code === "held" && attempt.waitsOn) {
       this.#options.ticket?.noteAnswer();
       this.#triesFirst = false;
@@ -497,6 +539,13 @@ class Call {
    * @param {NonNullable<Verdict["error"]>} error
    */
   #mend({ address, key, body, isGreeting, started }, { code, field }) {
+    if (
+      body?.continued &&
+      (field === "continued" || code === "needs_upgrade")
+    ) {
+      this.#cluster.refusedPollAt = performance.now();
+      return true;
+    }
     if (field === "zone_rule" && body?.zone_rule) {
       // The node is older, or can't parse the rule. The request keeps its id,
       // since another try may have got the lock.

@@ -1,5 +1,5 @@
 // The clock of locks, and timers for an event loop that may be blocked. All
-// times are in milliseconds. No timer here keeps the program running.
+// times are in milliseconds. Only `endsWithin` keeps the program running.
 
 "use strict";
 
@@ -68,7 +68,33 @@ function afterTurns(delay, action) {
   return () => cancel();
 }
 
+/**
+ * Waits for `work`, and says whether it has ended before the limit or an abort.
+ *
+ * @param {Promise<unknown>} work never rejects
+ * @param {number} limit
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<boolean>}
+ */
+function endsWithin(work, limit, signal) {
+  return new Promise((resolve) => {
+    if (signal?.aborted) return resolve(false);
+    const stop = () => end(false);
+    /** @param {boolean} hasEnded */
+    const end = (hasEnded) => {
+      clearTimeout(timer);
+      signal?.removeEventListener("abort", stop);
+      resolve(hasEnded);
+    };
+    // The timer also keeps the program running for work in the background.
+    const timer = setTimeout(stop, Math.max(0, limit));
+    signal?.addEventListener("abort", stop);
+    work.then(() => end(true));
+  });
+}
+
 exports.afterReading = afterReading;
 exports.afterTurns = afterTurns;
+exports.endsWithin = endsWithin;
 exports.now = now;
 exports.TIMER_MAX = TIMER_MAX;

@@ -8,6 +8,7 @@ const { Admission } = require("./admission.js");
 const { judge, LIVEZ } = require("./answers.js");
 const { fs, performance, tls } = require("./builtins.js");
 const { Call } = require("./call.js");
+const { Chores } = require("./chores.js");
 const { afterTurns } = require("./clock.js");
 const { Exchange } = require("./exchange.js");
 
@@ -18,6 +19,9 @@ const { Exchange } = require("./exchange.js");
 
 const HINT_CHECK_MAX = 6_000;
 const HINT_CHECK_PAUSE = 1_000;
+// A cluster that has refused a poll counts as older for this long. It may be
+// upgraded.
+const OLDER_FOR = 60_000;
 
 class Cluster {
   /**
@@ -27,6 +31,9 @@ class Cluster {
    */
   id;
   admission = new Admission();
+  /** @type {Chores} */
+  chores = new Chores(this);
+  refusedPollAt = -Infinity;
   /** @type {Set<() => void>} */
   #hintWanted = new Set();
   /** @type {{ hint: Address, exchange: Exchange } | undefined} */
@@ -54,6 +61,11 @@ class Cluster {
     this.log = log;
   }
 
+  /** Whether it keeps a waiter's place between two short requests. */
+  get takesPolls() {
+    return performance.now() - this.refusedPollAt >= OLDER_FOR;
+  }
+
   /**
    * Resolves to the reply that decided the call.
    *
@@ -74,8 +86,8 @@ class Cluster {
   callInTurn(path, options) {
     const started = performance.now();
     const call = () => this.call(path, { ...options, started });
-    const { background } = options;
-    return this.admission.release(call, { timeout: this.timeout, background });
+    const { timeout = this.timeout, background } = options;
+    return this.admission.release(call, { timeout, background });
   }
 
   /**

@@ -326,6 +326,10 @@ export interface Lock extends AsyncDisposable {
   /**
    * Rejects with a `NotHolderError` if the lock was lost before. If another `Lock`
    * of its `owner` still holds, only this one ends.
+   *
+   * If no node answers, or the lock has expired, the client goes on trying in the
+   * background. With an `owner`, or if a lock with a `delay` was lost, it leaves
+   * the lock to its TTL.
    */
   release(): Promise<void>;
   /**

@@ -100,7 +100,8 @@ class Client {
       throw error;
     }
     if (due) await lock.done();
-    else await (keep > 0 ? lock.keep(keep) : lock[Symbol.asyncDispose]());
+    else if (keep > 0) await keepAfterWork(lock, lease, keep);
+    else await lock[Symbol.asyncDispose]();
     return result;
   }
 
@@ -221,6 +222,15 @@ class Client {
 
   #claim(name, terms) {
     return new Claim(this.#cluster, checkString("name", name), terms);
+  }
+}
+
+async function keepAfterWork(lock, lease, keep) {
+  try {
+    await lock.keep(keep);
+  } catch (error) {
+    // If the work has outlasted the time to keep, this was a plain release.
+    if (lease.isKeepTried || !(error instanceof UnavailableError)) throw error;
   }
 }
 

@@ -21,6 +21,9 @@ class Lease {
   hasEnded = false;
   /** Its Lock was garbage-collected, so it keeps no other guard from releasing. */
   isDropped = false;
+  isKeepTried = false;
+  /** The cluster has lowered its longest TTL since the grant. */
+  isTtlRefused = false;
   /** @type {LostReason | null} */
   lostReason = null;
   /**
@@ -46,7 +49,7 @@ class Lease {
     /** @type {{ name: string, token: string }} */
     this.proof = { name, token };
     this.#ttl = ttl_ms;
-    this.#ownTtl = Math.min(ttl_ms, claim.ttl ?? TTL_DEFAULT);
+    this.#ownTtl = Math.min(ttl_ms, claim.ttl || TTL_DEFAULT);
     this.deadline = deadlineOf(granted);
     this.#renewer = renewer;
     this.#log = claim.cluster.log;
@@ -59,19 +62,17 @@ class Lease {
     return this.#lost.signal;
   }
 
-  /**
-   * Once another guard has kept the lock, the hold's TTL is the time to keep. A
-   * renewal by that much would start this time again.
-   *
-   * @returns {number}
-   */
+  /** @returns {number} */
   get ttl() {
-    return this.holding.wasKept ? this.#ownTtl : this.#ttl;
+    return Math.min(this.#ownTtl, this.#ttl);
   }
 
-  /** The body of its renewal. */
+  /**
+   * The body of its renewal. The hold's TTL may be that of another guard with
+   * this token, or a time to keep, which must not start again.
+   */
   get renewal() {
-    if (!this.holding.wasKept) return this.proof;
+    if (this.isTtlRefused) return this.proof;
     return { ...this.proof, ttl_ms: this.#ownTtl };
   }
 

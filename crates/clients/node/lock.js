@@ -13,10 +13,17 @@ class Lock {
   #cluster;
   #lease;
   #share;
+  #hasOwner;
+  #delay;
   #since = now();
   #released;
 
-  constructor(cluster, lease, grant, { also, shared, limit, due }) {
+  constructor(
+    cluster,
+    lease,
+    grant,
+    { also, shared, limit, due, owner, delay },
+  ) {
     this.name = lease.proof.name;
     this.names = Object.freeze([this.name, ...also]);
     this.fence = grant.fence;
@@ -27,6 +34,8 @@ class Lock {
     this.#cluster = cluster;
     this.#lease = lease;
     this.#share = { shared, limit };
+    this.#hasOwner = owner !== undefined;
+    this.#delay = delay;
     dropped.register(this, lease, lease);
   }
 
@@ -77,7 +86,7 @@ class Lock {
     try {
       await this.release();
     } catch (error) {
-      // If no node answers, the TTL ends the lock.
+      // A caller that retried after this error would do the work twice.
       if (!(error instanceof UnavailableError)) throw error;
     }
   }
@@ -92,33 +101,52 @@ class Lock {
   }
 
   async #release({ keep = 0, result } = {}) {
+    const lease = this.#lease;
     const { aborted: lost, reason } = this.signal;
     const { validFor } = this;
-    this.#lease.end();
-    dropped.unregister(this.#lease);
+    const left = Math.round(keep - (now() - this.#since));
+    lease.isKeepTried = left >= TTL_MIN;
+    lease.end();
+    dropped.unregister(lease);
+    try {
+      if (lost) throw reason;
+      if (result === "done") {
+        await releaseDone(this.#cluster, lease, this.fence, validFor);
+      } else if (lease.isKeepTried) {
+        await this.#keep(keep, left, validFor);
+      } else {
+        const options = { body: { ...lease.proof, result }, done: {} };
+        const send = () => this.#cluster.callInTurn(RELEASE, options);
+        await lease.holding.release(send, lease.deadline);
+      }
+    } catch (error) {
+      if (!lease.isKeepTried) this.#afterFailedRelease(error, result);
+      if (lease.lostReason || !(error instanceof NotHolderError)) throw error;
+      throw lease.recordLoss("not_holder", error.message);
+    }
+  }
+
+  // No lock expires during an outage. So afterwards the cluster may still count
+  // this one, and it would be in everybody's way for a whole TTL.
+  #afterFailedRelease(error, result) {
+    const { lostReason, proof } = this.#lease;
+    const isUnanswered = error instanceof UnavailableError;
+    if (isUnanswered) {
+      const name = JSON.stringify(this.name);
+      this.#cluster.log.warn(
+        `the lock ${name} is not released yet: ${error.message}`,
+      );
+    }
+    // Another program with that owner may have the token by then.
+    if (this.#hasOwner) return;
+    // The release of a lost lock would skip its delay.
+    if (!isUnanswered && (lostReason !== "expired" || this.#delay > 0)) return;
     // A run that has lost its lock is no success.
     const body = {
-      ...this.#lease.proof,
-      result: result && lost ? "failed" : result,
+      ...proof,
+      result: lostReason && this.period ? "failed" : result,
     };
-    const options = { body, done: {}, background: lost };
-    const { holding } = this.#lease;
-    const send = () => this.#cluster.callInTurn(RELEASE, options);
-    if (lost) {
-      // The cluster may keep a lock for longer than its holder can count on it.
-      holding.release(() => send().catch(() => {}));
-      throw reason;
-    }
-    if (result === "done")
-      return releaseDone(this.#cluster, this.#lease, this.fence, validFor);
-    const left = Math.round(keep - (now() - this.#since));
-    try {
-      if (left >= TTL_MIN) await this.#keep(keep, left, validFor);
-      else await holding.release(send);
-    } catch (error) {
-      if (!(error instanceof NotHolderError)) throw error;
-      throw this.#lease.recordLoss("not_holder", error.message);
-    }
+    this.#cluster.chores.add(RELEASE, { body });
   }
 
   async #keep(keep, left, timeout) {

@@ -1,5 +1,5 @@
-// The check that a node is alive while a request waits there for a lock.
-// Without it, a node that hangs would use up the whole wait.
+// The check that a node is alive during a long wait for a lock, which only an
+// older cluster needs. Without it, a node that hangs would use up the whole wait.
 
 "use strict";
 
@@ -9,8 +9,6 @@ const { afterReading, afterTurns } = require("./clock.js");
 const { Exchange } = require("./exchange.js");
 
 const INTERVAL = 1_000;
-const SILENCE_MIN = 1_000;
-const SILENCE_MAX = 6_000;
 
 /**
  * Asks for /livez every second. Any HTTP response shows life.
@@ -31,11 +29,9 @@ function watchPulse(address, { headers, abandoned }, onSilence) {
   async function probe() {
     const asked = new Exchange(address, LIVEZ, { headers, background: true });
     const started = performance.now();
-    const usual = Math.max(SILENCE_MIN, 3 * address.roundTrip);
-    const limit = Math.min(usual * 2 ** abandoned, SILENCE_MAX);
     let isLate = false;
     exchange = asked;
-    cancel = afterTurns(limit, () => {
+    cancel = afterTurns(address.silenceMax(abandoned), () => {
       isLate = true;
       asked.close();
     });

@@ -5,7 +5,9 @@
 // 1. Only a release by the bare token is sent while a guard of that token holds,
 //    or while an acquire for a guard may have been answered with it.
 // 2. All leases of a token have ended before its release is sent.
-// 3. Nothing here refers to a Lock, or outlasts its leases and requests.
+// 3. No guard's release is begun after its deadline: another program with that
+//    owner may have the token by then.
+// 4. Nothing here refers to a Lock, or outlasts its leases and requests.
 
 "use strict";
 
@@ -69,7 +71,7 @@ class Holding {
   /** @type {Set<Lease>} */
   #leases = new Set();
   #keptUntil = -Infinity;
-  /** @type {Send | undefined} */
+  /** @type {{ send: Send, deadline: number } | undefined} */
   #putOff;
   #isFreed = false;
 
@@ -101,10 +103,6 @@ class Holding {
     return [...this.#leases].some((one) => !one.isDropped && one.validFor > 0);
   }
 
-  get wasKept() {
-    return this.#keptUntil > -Infinity;
-  }
-
   /** @param {Lease} lease one that has ended */
   leave(lease) {
     this.#leases.delete(lease);
@@ -122,31 +120,28 @@ class Holding {
   }
 
   /**
-   * Releases for a guard that has ended, if and when no other one needs the
-   * lock. It waits only for a release that is sent at once.
+   * Releases for a guard that has ended and was not lost, if and when no other
+   * one needs the lock. It waits only for a release that is sent at once.
    *
    * @param {Send} send
+   * @param {number} deadline that of the guard
    * @returns {Promise<unknown> | undefined}
    */
-  release(send) {
-    if (this.#isFreed || this.#isKept) return undefined;
-    // The owner may have got the token again since this guard was lost.
-    const current = holdingsByToken.get(this.token) ?? this;
-    if (current !== this) return current.release(send);
-    if (this.isHeld) return undefined;
+  release(send, deadline) {
+    if (this.#isFreed || this.#isKept || this.isHeld) return undefined;
     if (!this.#isWanted) return this.free(send);
-    this.#putOff = send;
+    this.#putOff = { send, deadline };
     this.#file();
     return undefined;
   }
 
   /** Goes on with what was waiting for an acquire that has ended. */
   resume() {
-    const send = this.#putOff;
+    const putOff = this.#putOff;
     this.#putOff = undefined;
     this.#file();
-    if (!send) return;
-    this.release(send)?.catch(({ message }) => {
+    if (!putOff || putOff.deadline <= now()) return;
+    this.release(putOff.send, putOff.deadline)?.catch(({ message }) => {
       const name = JSON.stringify(this.claim.names[0]);
       this.claim.cluster.log.warn(`the release of ${name} failed: ${message}`);
     });

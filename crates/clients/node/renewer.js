@@ -231,6 +231,10 @@ class Renewer {
     if (code === "not_holder" || code === "wrong_cluster") {
       return lease.lose(code, message);
     }
+    if (code === "invalid_ttl" && !lease.isTtlRefused) {
+      lease.isTtlRefused = true;
+      return this.#renewals.set(lease, now());
+    }
     this.#renewals.set(lease, now() + lease.patience);
     this.#note(lease, message);
   }

@@ -10,6 +10,8 @@ import {
   newName,
   node,
   proxy,
+  recorder,
+  refusal,
   until,
 } from "./support.mjs";
 
@@ -128,6 +130,21 @@ describe("behind a proxy", { concurrency: true, ...limit }, () => {
     await assert.rejects(client.acquireAs(name, "me", { ttl, signal }));
     await client.renew(name, token);
     assert.equal(link.requests.filter(isAcquire).length, 1);
+  });
+
+  test("work that outlasts its keep needs no release", async (t) => {
+    let releases = 0;
+    const link = await proxy(t, ({ path }, forward) =>
+      path.endsWith("/release") && ++releases === 1
+        ? refusal(forward, 503, { code: "no_leader" })
+        : forward(),
+    );
+    const [name, logger] = [newName(), recorder()];
+    const client = new Client(link.url, { timeout: 0, logger });
+    const options = { ttl: 600_000, keep: 1 };
+    assert.equal(await client.withLock(name, options, () => "ran"), "ran");
+    assert.match(logger.warnings.join(), /not released yet/);
+    await until(async () => !(await direct.get(name)));
   });
 
   test("a lost lock says why, and the log has no secret", async (t) => {

@@ -59,6 +59,22 @@ describe("guards with one owner", { concurrency: true, ...limit }, () => {
     await until(() => isFree(name));
   });
 
+  const onLinux = { skip: process.platform !== "linux" };
+  test("a release that was put off ends with a suspend", onLinux, async () => {
+    const name = newName();
+    await program(`
+      import os from "node:os";
+      const [mine, stop] = [${JSON.stringify(mine)}, new AbortController()];
+      const first = await client.lock("${name}", mine);
+      const second = client.lock("${name}", { ...mine, signal: stop.signal });
+      await first.release();
+      const { uptime } = os;
+      os.uptime = () => uptime() + 600;
+      stop.abort();
+      await second.catch(() => {});`);
+    assert.ok(await direct.get(name));
+  });
+
   test("a guard that comes late doesn't release a kept lock", async (t) => {
     const name = newName();
     const { client, decided, open } = await delayed(t);
