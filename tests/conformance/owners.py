@@ -13,7 +13,7 @@ Rust's guards have no owner. They share a token if they share a request id, so i
 import json
 import threading
 
-from answers import ACQUIRE
+from answers import ACQUIRE, RENEW
 from expect import FENCE, TOKEN, above, between, containing, eventually, expect
 from registry import case, needs_background_renewals, not_for
 
@@ -122,6 +122,27 @@ def an_owner_releases_its_lock_when_the_acquire_that_it_was_left_to_fails(t):
     may_answer.set()
     expect(client("join"), error="refused")
     t.cluster.until_free(lock)
+
+
+@case
+@needs_guards_with_an_owner
+@needs_two_calls_at_once
+def an_owner_does_not_send_a_release_that_was_put_off_beyond_its_deadline(t):
+    """Another program with that owner may have the token by then."""
+    link, lock, ttl = t.link(), t.lock(), 4
+    client, grants = t.client(link.url, timeout=60), note_the_next_grant(link)
+    fence = client("lock", name=lock, guard="first", **MINE | {"ttl": ttl})["fence"]
+    is_decided, may_answer = hold_back_grants(link, lambda _: link.error(400, code="invalid_ttl", message="no"))
+    expect(client("lock", name=lock, background=True, **MINE | {"ttl": ttl}))
+    eventually("the second acquire is decided", is_decided.is_set)
+    expect(client("unlock", name=lock, guard="first"))
+    t.cluster.ask(RENEW, {"name": lock, "token": grants[0]["token"], "ttl_ms": 600_000})
+    may_answer.wait(ttl)  # Nothing sets it: the guard's deadline passes.
+    may_answer.set()
+    expect(client("join"), error="refused")
+    link.serve()
+    expect(client("with", name=f"{lock}/next", work=0.5), fence=FENCE)
+    expect(t.cluster.get(lock), fences=[fence])
 
 
 @case

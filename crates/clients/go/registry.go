@@ -36,6 +36,7 @@ type tenure struct {
 	holds     []*hold
 	keptUntil time.Duration // on the clock of now
 	putOff    *hold         // the last hold, if it has ended and left the release to acquires in flight
+	putOffEnd time.Duration // its deadline, after which another program with its owner may have the token
 }
 
 // acquireInFlight is a call of Lock. Only those with an owner are listed.
@@ -178,7 +179,7 @@ func (r *registry) release(h *hold, send func(validFor time.Duration) error) err
 	t := h.tenure
 	isLast := err == nil && !t.isHeld()
 	if isLast && r.isAwaited(t) {
-		t.putOff = h
+		t.putOff, t.putOffEnd = h, now()+validFor
 	} else if isLast && now() >= t.keptUntil {
 		r.drop(t)
 		release := r.beginRelease(h.client, h.name, &h.claim)
@@ -259,7 +260,7 @@ func (r *registry) tidy(t *tenure) *releaseInFlight {
 		return nil
 	}
 	last := t.putOff
-	if r.drop(t); last == nil || now() < t.keptUntil {
+	if r.drop(t); last == nil || now() < t.keptUntil || now() >= t.putOffEnd {
 		return nil
 	}
 	release := r.beginRelease(last.client, last.name, &last.claim)

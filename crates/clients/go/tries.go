@@ -266,6 +266,9 @@ func (t *tries) begin(ctx context.Context, n *node, greets bool) *try {
 	switch {
 	case x.wait > 0:
 		patience := min(n.answerTime()<<min(t.abandoned[n], 3), grace)
+		if x.wait <= pollMax && x.started+x.wait+patience >= t.end() { // No other try could follow.
+			patience = grace
+		}
 		go func() {
 			t.client.sendWaiting(x.ctx, &x.exchange, patience)
 			x.end()

@@ -17,6 +17,8 @@ final class Grant
     private float $keptUntil = -INF;
     /** Whether the last guard has ended while an acquire that may bring this token was in flight. */
     private bool $isReleasePutOff = false;
+    /** The latest deadline of a guard that has released. After it, another program may have the token. */
+    private float $deadline = -INF;
 
     public function __construct(
         private readonly Registry $registry,
@@ -63,8 +65,9 @@ final class Grant
      *
      * @throws LocksteadException
      */
-    public function release(Cluster $cluster, string $name, float $until): void
+    public function release(Cluster $cluster, string $name, float $until, float $deadline): void
     {
+        $this->deadline = max($this->deadline, $deadline);
         (new Release($cluster, $name, $this->token, $this->prepareRelease(...)))->send($until);
     }
 
@@ -72,8 +75,8 @@ final class Grant
     public function resumeRelease(float $until): void
     {
         try {
-            if ($this->isReleasePutOff) {
-                $this->release($this->cluster, $this->claim->names[0], $until);
+            if ($this->isReleasePutOff && Clock::now() < $this->deadline) {
+                $this->release($this->cluster, $this->claim->names[0], $until, $this->deadline);
             }
         } catch (LocksteadException) {
             // The guard has ended, so there is nobody to tell. The TTL ends the lock.

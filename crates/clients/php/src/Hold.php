@@ -231,7 +231,8 @@ final class Hold
     {
         try {
             if ($result === null) {
-                $this->grant->release($this->cluster, $this->name, Clock::now() + $this->cluster->timeout);
+                $until = Clock::now() + $this->cluster->timeout;
+                $this->grant->release($this->cluster, $this->name, $until, $this->deadline);
             } else {
                 $this->cluster->ask(Request::RELEASE, $this->releaseBody($result));
             }

@@ -123,6 +123,13 @@ final class OwnerTest extends TestCase
         }
     }
 
+    public function testAReleaseThatWasPutOffIsNotSentAfterItsDeadline(): void
+    {
+        $sleep = 'Closure::bind(fn () => self::$current->slept += 86400, null, Lockstead\Clock::class)();';
+        $this->interrupt('acquire', [], '$first->release();' . $sleep . 'exit;', '$take();');
+        self::assertNotNull($this->client->get($this->name));
+    }
+
     /** @dataProvider transports */
     public function testAnAcquireDoesNotReturnATokenThatWasReleasedMeanwhile(array $php): void
     {
