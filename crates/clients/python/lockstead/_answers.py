@@ -18,6 +18,7 @@ LIVEZ = "/livez"
 ACQUIRE = "/v1/locks/acquire"
 RENEW = "/v1/locks/renew"
 RELEASE = "/v1/locks/release"
+CANCEL = "/v1/locks/cancel"
 BATCH = "/v1/locks/batch"
 GET = "/v1/locks/get"
 LIST = "/v1/locks/list"
@@ -217,6 +218,7 @@ FIELDS: dict[str, dict[str, Callable[[object], bool]]] = {
     ACQUIRE: {**_TERM, "token": _is_string, "waited_ms": _is_count, "renewed": lambda value: type(value) is bool},
     RENEW: _TERM,
     RELEASE: {},
+    CANCEL: {},
     GET: {"name": _is_string, "holders": _is_objects, "waiters": _is_objects},
     LIST: {"locks": _is_objects, "next": lambda value: value is None or _is_string(value)},
     JOB: {"name": _is_string, "last_success": lambda value: value is None or isinstance(value, dict)},
@@ -226,7 +228,7 @@ FIELDS: dict[str, dict[str, Callable[[object], bool]]] = {
 
 
 def _is_answer_to(path: str, request: Json | None, body: Json) -> bool:
-    if request is not None and body.get("name") not in _names_to_expect(request):
+    if request is not None and path != CANCEL and body.get("name") not in _names_to_expect(request):
         return False
     return all(field in body and fits(body[field]) for field, fits in FIELDS[path.partition("?")[0]].items())
 

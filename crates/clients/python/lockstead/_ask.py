@@ -2,7 +2,7 @@
 
 Invariants:
 1. A slow try stays open while others are started. The first deciding answer wins.
-2. An acquire that waits has one open try. Its node is probed instead.
+2. An acquire that waits has one open try, which is a short poll. At an older cluster it is long, and its node is probed.
 3. The leader's hint gets nothing but a bare /livez before it has shown our cluster id. Nothing waits for that.
 """
 
@@ -24,8 +24,12 @@ from ._inputs import Json, ms
 from ._steps import Steps, Wait, now
 from .errors import Refused, Unavailable
 
-# The longest wait of one request: proxies close connections that are silent for a minute.
-WAIT_MAX = 50.0
+# The longest wait of one request. Only its answer shows that its connection is still alive.
+POLL_MAX = 5.0
+# The same for a cluster that keeps no place after a poll. Proxies close connections that are silent for a minute.
+OLDER_WAIT_MAX = 50.0
+# How long a cluster that has refused a poll counts as older. It may be upgraded.
+OLDER_FOR = 60.0
 # After this a try counts as slow. Every try gets this long, even at the end of the caller's time.
 SLOW = 1.0
 # A node that works answers within this, even if it has no leader.
@@ -62,12 +66,13 @@ class Reply(NamedTuple):
 
 
 class _Try:
-    def __init__(self, exchange: Exchange, key: str, wait: float, body: Json | None) -> None:
+    def __init__(self, exchange: Exchange, key: str, body: Json | None, *, has_more_wait: bool) -> None:
         self.exchange = exchange
         self.address = exchange.address
         self.key = key
         self.body = body or {}
-        self.wait = wait  # How long the node may keep it in the queue.
+        self.wait: float = self.body.get("wait_ms", 0) / 1000  # How long the node may keep it in the queue.
+        self.has_more_wait = has_more_wait  # The caller waits for longer than this try.
         self.is_slow = False
         self.probe: Exchange | None = None
         self.probe_at = exchange.started + SLOW
@@ -82,7 +87,8 @@ class Ask:
     """One request, tried until a node decides it or the time is over.
 
     For a lock that is held, give its `ttl`. Tries then follow each other faster, and nothing ends them early.
-    `on_trouble` gets the `troubles` after each try that fails or is slow.
+    `on_trouble` gets the `troubles` after each try that fails or is slow. An acquire that `tries_first` doesn't
+    wait, and leaves the wait of its budget to another `Ask`.
     """
 
     def __init__(
@@ -93,16 +99,19 @@ class Ask:
         budget: Budget,
         *,
         ttl: float | None = None,
+        slow: float = SLOW,
+        tries_first: bool = False,
         on_trouble: Callable[[str], None] | None = None,
     ) -> None:
         self._cluster, self._path, self._body, self._budget = cluster, path, body, budget
         self._on_trouble = on_trouble
         self._insists = ttl is not None
-        self._slow = SLOW if ttl is None else min(SLOW, ttl / 8)
+        self._slow = slow if ttl is None else min(slow, ttl / 8)
+        self._tries_first = tries_first
         # A try other than the deciding one may have taken effect.
         self.is_unsure = False
-        # Deciding answers that came together with the one that won.
-        self.others: list[Answer] = []
+        # The latest answer was `held`, before the end of the wait. So the leader may keep a place in the queue.
+        self.is_between_polls = False
         self._tries: list[_Try] = []
         self._hint_check: Exchange | None = None
         self._hint_check_at = -math.inf
@@ -156,11 +165,7 @@ class Ask:
                     replies.append(Reply(one.exchange.started, answer))
         if not replies and self._wrong_cluster:
             raise self._wrong_cluster
-        if not replies:
-            return None
-        replies.sort(key=lambda reply: self._worth(reply.answer))
-        self.others = [reply.answer for reply in replies[:-1]]
-        return replies[-1]
+        return max(replies, key=lambda reply: self._worth(reply.answer), default=None)
 
     def _worth(self, answer: Answer) -> int:
         """A success beats a refusal, and a later grant beats one that must have ended before it."""
@@ -199,6 +204,9 @@ class Ask:
             # An older node, or a rule that it can't parse. The request id stays: another try may have got the lock.
             self._body = {field: value for field, value in (self._body or {}).items() if field != "zone_rule"}
             return self._failed(one, Trouble(Fault.STALE, "the zone's rule was refused", changed_nothing=True))
+        if "continued" in one.body and (answer.code == "needs_upgrade" or answer.body.get("field") == "continued"):
+            cluster.no_polls_until = now() + OLDER_FOR
+            return self._failed(one, Trouble(Fault.STALE, "the cluster is too old for polls", changed_nothing=True))
         if answer.code in ("unauthenticated", "forbidden"):
             self._refused_keys.add(one.key)
             if cluster.access.replace_key(self._refused_keys):
@@ -208,7 +216,8 @@ class Ask:
             cluster.served_alone[one.address] = now()
         if not one.wait and (answer.status == 200 or answer.code in UNMISTAKABLE):
             cluster.round_trips[one.address] = now() - one.exchange.started
-        if answer.code == "held" and one.wait >= WAIT_MAX:  # The wait goes on in the next request.
+        self.is_between_polls = answer.code == "held" and one.has_more_wait
+        if self.is_between_polls and not self._tries_first:
             self._next_start, self._is_try_owed = -math.inf, True
             self._not_before[one.address] = one.exchange.started + SLOW
             self._last_start[one.address] = -math.inf
@@ -249,7 +258,7 @@ class Ask:
     def _watch(self, one: _Try) -> float:
         """Looks after an open try. Returns when to do so again."""
         if one.wait:
-            return self._probe(one)
+            return self._watch_wait(one)
         slow_at = one.exchange.started + self._slow
         if one.is_slow:
             return math.inf
@@ -261,29 +270,40 @@ class Ask:
         self._report()
         return math.inf
 
-    def _probe(self, one: _Try) -> float:
-        """Abandons a wait if its node shows no life, or doesn't answer when the wait is over."""
-        if one.probe is None and now() >= one.probe_at:
-            one.probe = self._livez(one.address, one.key, may_reuse=True)
-        end, wake = one.exchange.moved + one.wait + ANSWER_MAX, one.probe_at
-        if one.probe:
-            one.probe.advance()
-            outcome = one.probe.outcome
-            if isinstance(outcome, Response):
-                self._cluster.round_trips[one.address] = now() - one.probe.started
-                one.probe, one.probe_at = None, now() + SLOW
-                wake = one.probe_at
-            elif outcome and outcome.fault is Fault.STALE:
-                one.probe, wake = None, -math.inf
-            else:
-                patience = max(SLOW, 3 * self._cluster.round_trips.get(one.address, 0.0))
-                patience = min(patience * 2 ** min(self._waits_abandoned[one.address], 3), ANSWER_MAX)
-                wake = end = min(end, -math.inf if outcome else one.probe.moved + patience)
+    def _watch_wait(self, one: _Try) -> float:
+        """Abandons a wait if its answer is late, or if its node shows no life during a long one."""
+        patience = max(SLOW, 3 * self._cluster.round_trips.get(one.address, 0.0))
+        patience = min(patience * 2 ** min(self._waits_abandoned[one.address], 3), ANSWER_MAX)
+        if one.wait > POLL_MAX:
+            end = min(one.exchange.moved + one.wait + ANSWER_MAX, self._probe(one, patience))
+            wake = end if one.probe else min(end, one.probe_at)
+        else:
+            # A node that takes no connection is left without sitting out the wait.
+            wake = end = one.exchange.moved + (one.wait if one.exchange.is_sent else SLOW) + patience
         if now() < end:
-            return min(end, wake)
+            return wake
         self._waits_abandoned[one.address] += 1
+        # Behind one address, the idle connections may lead to the same dead host.
         self._cluster.pool.close_older(one.address, 0.0)
         self._abandon(one)
+        return math.inf
+
+    def _probe(self, one: _Try, patience: float) -> float:
+        """Asks for a sign of life every second. Returns when the node counts as dead, as things stand."""
+        if one.probe is None:
+            if now() < one.probe_at:
+                return math.inf
+            one.probe = self._livez(one.address, one.key, may_reuse=True)
+        one.probe.advance()
+        outcome = one.probe.outcome
+        if outcome is None:
+            return one.probe.moved + patience
+        if isinstance(outcome, Response):
+            self._cluster.round_trips[one.address] = now() - one.probe.started
+            one.probe_at = now() + SLOW
+        elif outcome.fault is not Fault.STALE:
+            return -math.inf
+        one.probe = None
         return math.inf
 
     def _abandon(self, one: _Try) -> None:
@@ -345,10 +365,8 @@ class Ask:
         return self._tries[-1].exchange.started + self._slow
 
     def _start(self, address: Address) -> None:
-        cluster, body, started, wait = self._cluster, self._body, now(), 0.0
-        if self._path == ACQUIRE:
-            wait = round(min(max(0.0, self._budget.wait_end - started), WAIT_MAX), 3)
-            body = {**(body or {}), "wait_ms": ms(wait), "queued_ms": ms(started - self._budget.started)}
+        cluster, started = self._cluster, now()
+        body, has_more_wait = self._acquire_at(started) if self._path == ACQUIRE else (self._body, False)
         key = cluster.access.key
         last = self._troubles.get(address)
         is_suspect = last is not None and (last is SILENT or last.fault is Fault.STALE)
@@ -362,8 +380,21 @@ class Ask:
         self._not_before[address] = started + delay
         self._next_start = started + (delay if is_last else self._slow)
         self._last_start[address], self._is_try_owed = started, False
-        self._tries.append(_Try(exchange, key, wait, body))
+        self._tries.append(_Try(exchange, key, body, has_more_wait=has_more_wait))
         exchange.advance()
+
+    def _acquire_at(self, started: float) -> tuple[Json, bool]:
+        """The body of an acquire's next try, and whether the caller waits for longer than that."""
+        polls = started >= self._cluster.no_polls_until
+        longest_ms = 0 if self._tries_first else ms(POLL_MAX if polls else OLDER_WAIT_MAX)
+        left_ms = ms(min(max(0.0, self._budget.wait_end - started), 2 * OLDER_WAIT_MAX))  # The wait may be infinite.
+        times = {"wait_ms": min(left_ms, longest_ms), "queued_ms": ms(started - self._budget.started)}
+        has_more_wait = left_ms > longest_ms
+        return {
+            **(self._body or {}),
+            **times,
+            **({"continued": True} if polls and has_more_wait else {}),
+        }, has_more_wait
 
     def _livez(self, address: Address, key: str, *, may_reuse: bool) -> Exchange:
         return Exchange(

@@ -87,7 +87,7 @@ class AsyncLock(Guard):
         await self._finish(self._keeping(seconds))
 
     async def _finish(self, ending: Ending) -> None:
-        if not self._is_to_be_ended():
+        if not self._is_to_be_ended(ending):
             return
         if not _is_in_loop():  # The task of an `async with` is collected after its loop has ended.
             return _steps.run(self._end_in_background(ending))

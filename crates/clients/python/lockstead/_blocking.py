@@ -88,6 +88,9 @@ class Lock(Guard):
         """Releases the lock, unless another guard of this process shares it through its `owner`.
 
         Raises `NotHolder` if it was lost before. Calling it again does nothing.
+
+        If no node answers, or the lock was lost for that reason, the client goes on trying in the background. With an
+        `owner`, or if a lock with a `delay` was lost, it leaves the lock to expire.
         """
         self._finish(Ending())
 
@@ -141,7 +144,7 @@ class Lock(Guard):
                 self._hold.watchers.discard(bell.ring)
 
     def _finish(self, ending: Ending) -> None:
-        if not self._is_to_be_ended():
+        if not self._is_to_be_ended(ending):
             return
         try:
             run(self._end(ending))

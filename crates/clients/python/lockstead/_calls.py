@@ -8,7 +8,6 @@ import math
 import os
 import re
 import secrets
-import sys
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from datetime import datetime
@@ -36,10 +35,12 @@ from ._answers import (
     warnings_of,
 )
 from ._ask import ANSWER_MAX, Ask, Budget, Reply
+from ._chores import CLEAN_UP_MAX, Chores, quietly
 from ._cluster import Cluster
 from ._follower import Follower
 from ._hold import KEPT_MIN, Ending, Hold, deadline_of
 from ._inputs import Duration, Json, Terms, ms
+from ._leftovers import Leftovers
 from ._loop import LoopRenewer
 from ._registry import Claim, Debt, Release
 from ._renewer_thread import RenewerThread
@@ -48,9 +49,6 @@ from ._taker import Taker
 from .errors import Error, Refused, Unavailable
 
 TIMEOUT = 10.0
-# How long an interrupted call waits for its cleaning up, before it leaves that to the background.
-CLEAN_UP_MAX = 1.0
-CLEAN_UP_POLL = 0.002
 # How often an acquire looks whether its owner's release is over.
 RELEASE_POLL = 0.005
 # A job that starts later than this in its period was probably started by another schedule.
@@ -64,6 +62,7 @@ class _Background:
 
     def __init__(self, cluster: Cluster) -> None:
         self.thread = RenewerThread(cluster)
+        self.chores = Chores(self.thread)
         self.loops: dict[asyncio.AbstractEventLoop, LoopRenewer] = {}
         self.groups = Groups()
 
@@ -116,58 +115,46 @@ class Calls:
         return (yield from acquires.run(budget.end, functools.partial(self._acquire, claim, request, budget)))
 
     def undo(self, claim: Claim) -> Steps[None]:
-        """Releases what an acquire has got, or may have got, although it didn't return."""
+        """Gives back what an acquire has got, or may have got, although it didn't return."""
         if claim.hold:
             claim.hold.give_up()
         for release in _registry.withdraw(claim, unused=claim.hold):
             yield from self.clean_up(functools.partial(_send_late, release))
-        request, claim.request = claim.request, None
-        if request is None or not _may_undo(claim.terms):
-            return
-        yield from self.clean_up(functools.partial(self._give_back, claim.terms, request))
+        if leftovers := claim.leftovers:
+            yield from self._cancel(leftovers)
+            claim.leftovers = None
 
     def clean_up(self, chore: Callable[[], Steps[None]]) -> Steps[None]:
         """Runs a chore in the background, where nothing interrupts it, and waits a moment for it."""
-        done: list[bool] = []
-
-        def steps() -> Steps[None]:
-            try:
-                yield from _quietly(chore())
-            finally:
-                done.append(True)
-
-        thread, started = self._background.thread, now()
-        end = started + CLEAN_UP_MAX
-        try:
-            if sys.is_finalizing():
-                raise RuntimeError("threads no longer run")
-            thread.add(steps())
-        except RuntimeError:
-            for wait in steps():
-                if now() > end:
-                    return
-                yield wait
-        while not done and now() < end and not thread.is_current:
-            yield Wait(min(end, now() + max(CLEAN_UP_POLL, (now() - started) / 10)))
+        return self._background.chores.run(chore)
 
     def end(self, hold: Hold, ending: Ending) -> Steps[None]:
         """Ends a guard: releases its lock, or keeps it from everyone until `keep` seconds after its grant."""
         keep, result = ending
-        request = {**_proof(hold.name, hold.token), **({"result": result} if result else {})}
+        request = _release_of(hold, ending)
         if result == "done":
             return (yield from self._record_success(hold, request))
-        left = hold.granted + keep - now()
-        is_kept = left >= KEPT_MIN
+        left = hold.left_to_keep(ending)
         release = None
         if hold.terms.owner is not None:
-            kept_until = hold.granted + keep if is_kept else -math.inf
+            kept_until = hold.granted + keep if left else -math.inf
             release = _registry.leave(Debt(hold, self._release_max, self._release_for_all, kept_until))
         if release:
             yield from self._release_for_all(release)
-        elif is_kept:
+        elif left:
             yield from self._keep(hold, keep, left)
         elif hold.terms.owner is None:
-            _body((yield from self._release(request, blocks=hold.taker.blocks)))
+            try:
+                _body((yield from self._release(request, blocks=hold.taker.blocks)))
+            except Unavailable:
+                self._release_later(request)
+                raise
+
+    def end_lost(self, hold: Hold) -> None:
+        """Ends a guard that was lost. No lock expires during an outage, so the cluster may still count it afterwards."""
+        # Another program may have the token of an owner by then, and a release would skip the delay.
+        if hold.lost_reason == "expired" and hold.terms.owner is None and not hold.terms.delay_ms:
+            self._release_later(_release_of(hold, hold.after_failure))
 
     def renew(self, name: str, token: str, ttl: Duration | None) -> Steps[None]:
         request = {**_proof(name, token), "ttl_ms": None if ttl is None else _inputs.ttl_ms(ttl)}
@@ -218,10 +205,6 @@ class Calls:
         return {"name": name, "fence": fence, "free_in_ms": 0, **_body(answer)}
 
     @property
-    def _time_to_clean_up(self) -> float:
-        return min(max(self._timeout, CLEAN_UP_MAX), 60.0)
-
-    @property
     def _release_max(self) -> float:
         """The longest that a release can be in flight."""
         return self._timeout + ANSWER_MAX
@@ -243,63 +226,73 @@ class Calls:
         _registry.begin(claim)
         while True:
             yield from _wait_for_release(claim, budget)
-            claim.request = {**request, "request_id": secrets.token_hex(16)}
+            copy = {**request, "request_id": secrets.token_hex(16)}
             if _registry.is_nested(claim):  # Any labels would replace those of the outer guard.
-                del claim.request["metadata"]
-            reply, others = yield from self._ask_for_lock(claim, budget, ticket)
+                del copy["metadata"]
+            claim.leftovers = leftovers = Leftovers(self._cluster, copy)
+            reply, is_unsure = yield from self._ask_for_lock(claim, copy, budget, ticket)
             _pass_on_warnings(terms.names[0], reply.answer)
             if reply.answer.status != 200:
                 _warn_of_other_schedule(terms, reply.answer)
                 raise (as_pool_error if terms.is_pool else as_error)(reply.answer, terms.names[0])
-            for other in others:
-                if other.status == 200 and other.body["fence"] != reply.answer.body["fence"]:
-                    yield from self._release_grant(terms, other)
-            if deadline_of(reply) > now():
+            leftovers.grant = reply.answer
+            if (valid_for := deadline_of(reply) - now()) > 0:
+                if is_unsure:  # Nobody renews the lock during this wait.
+                    yield from self._cancel(leftovers, reply.answer.body["fence"], within=valid_for / 8)
                 if hold := self._accept(claim, reply):
                     return hold
                 continue
-            yield from self._release_grant(terms, reply.answer)
+            yield from self._cancel(leftovers)  # The cluster may count this grant for longer than we may.
+            claim.leftovers = None
             if now() > budget.end:
-                claim.request = None
                 raise Unavailable("the answer came after the lock had expired: use a longer ttl")
 
-    def _ask_for_lock(self, claim: Claim, budget: Budget, ticket: Ticket) -> Steps[tuple[Reply, list[Answer]]]:
-        """Returns the deciding reply to the claim's request, and the answers that came together with it.
+    def _ask_for_lock(self, claim: Claim, request: Json, budget: Budget, ticket: Ticket) -> Steps[tuple[Reply, bool]]:
+        """Returns the deciding reply, and whether another copy of the request may have taken effect.
 
         A busy client tries without a wait first, so that an acquire of a free lock keeps its place until the answer.
         """
-        is_unsure = False
-        for part in [budget.without_wait(), budget] if ticket.is_busy else [budget]:
-            if now() < part.wait_end:  # Waiters would otherwise block free locks.
+        is_unsure = has_place = False
+        for tries_first in [True, False] if ticket.is_busy else [False]:
+            if not tries_first and now() < budget.wait_end:  # Waiters would otherwise block free locks.
                 ticket.leave()
-            ask = Ask(self._cluster, ACQUIRE, claim.request, part, on_trouble=ticket.note_trouble)
+            ask = Ask(self._cluster, ACQUIRE, request, budget, tries_first=tries_first, on_trouble=ticket.note_trouble)
             try:
                 reply = yield from ask.run()
-            except Error as error:
-                if isinstance(error, Unavailable) or not (is_unsure or ask.is_unsure):
-                    claim.request = None
+            except Error:
+                if not (is_unsure or has_place or ask.is_unsure or ask.is_between_polls):
+                    claim.leftovers = None
                 raise
-            is_unsure = is_unsure or ask.is_unsure
+            is_unsure, has_place = is_unsure or ask.is_unsure, ask.is_between_polls
             if reply.answer.status == 200:
                 ticket.note_grant(reply.answer.body)
             ticket.note_answer(reply.answer)
-            if reply.answer.code != "held" or now() >= budget.wait_end:
+            if reply.answer.code != "held" or not has_place:
                 break
         if reply.answer.status != 200 and not is_unsure:
-            claim.request = None
-        return reply, ask.others
+            claim.leftovers = None
+        return reply, is_unsure
 
-    def _give_back(self, terms: Terms, request: Json) -> Steps[None]:
-        """Releases the lock that a request may have got: the same request finds the grant."""
-        budget = Budget.of(self._time_to_clean_up)
+    def _cancel(self, leftovers: Leftovers, except_fence: int | None = None, within: float = math.inf) -> Steps[None]:
+        """Waits a moment for the cancel. Without an answer it goes on in the background."""
+        if leftovers.is_inherited:
+            return
+        background, cancel = self._background, functools.partial(leftovers.cancel, except_fence)
+        budget = Budget.of(max(leftovers.patience, CLEAN_UP_MAX))
 
-        def steps(ticket: Ticket) -> Steps[None]:
-            _, answer = yield from Ask(self._cluster, ACQUIRE, request, budget).run()
-            if answer.status == 200:
-                yield from self._release_grant(terms, answer)
-            ticket.note_answer(answer)
+        def with_place(ticket: Ticket) -> Steps[None]:
+            ticket.note_answer((yield from cancel(budget)))
 
-        yield from self._background.groups.of_this_thread().acquires.run(budget.end, steps)
+        def first_attempt() -> Steps[None]:
+            try:  # A thousand tasks may be cancelled at once, and each cancel needs a connection.
+                yield from background.groups.of_this_thread().acquires.run(budget.end, with_place)
+            except Unavailable:
+                background.chores.repeat(cancel)
+
+        yield from background.chores.run(first_attempt, min(within, leftovers.patience))
+
+    def _release_later(self, request: Json) -> None:
+        self._background.chores.repeat(lambda budget: Ask(self._cluster, RELEASE, request, budget).run())
 
     def _accept(self, claim: Claim, grant: Reply) -> Hold | None:
         """The hold of a grant, or None if this process has released its token meanwhile."""
@@ -312,7 +305,7 @@ class Calls:
             return None
         # These are of other tokens, so the caller need not wait for them.
         for release in _registry.withdraw(claim):
-            self._background.thread.add(_quietly(_send_late(release)))
+            self._background.thread.add(quietly(_send_late(release)))
         return hold
 
     def _release_for_all(self, release: Release) -> Steps[None]:
@@ -376,14 +369,8 @@ class Calls:
                 return
         hold.trouble = ask.troubles
         hold.lose("not_holder" if answer else "expired")
+        self.end_lost(hold)
         raise hold.error()
-
-    def _release_grant(self, terms: Terms, grant: Answer) -> Steps[None]:
-        """Releases a grant that nobody will use. If that fails, the TTL ends it."""
-        if _may_undo(terms) and not grant.body["renewed"]:
-            request = {"name": grant.body["name"], "token": grant.body["token"]}
-            with suppress(Error):
-                yield from Ask(self._cluster, RELEASE, request, Budget.of(self._time_to_clean_up)).run()
 
     def _ask(self, path: str, body: Json | None = None) -> Steps[Answer]:
         budget = Budget.of(self._timeout)
@@ -405,13 +392,6 @@ class Calls:
         if answer.code == "not_held" or (answer.code == "not_holder" and ask.is_unsure):
             return Answer(200, "", {})
         return answer
-
-
-def _quietly(chore: Steps[None]) -> Steps[None]:
-    try:
-        yield from chore
-    except Error as error:
-        _log.debug("cleaning up after a call has failed: %s", error)
 
 
 def _send_late(release: Release) -> Steps[None]:
@@ -446,11 +426,6 @@ def _is_in_own_way(claim: Claim, name: str) -> bool:
     return not claim.terms.fits_beside({hold.token: hold.terms for hold in holds}.values())
 
 
-def _may_undo(terms: Terms) -> bool:
-    """A grant with an owner is never released unasked: another program with that owner may be counting on it."""
-    return terms.owner is None
-
-
 def _pass_on_warnings(name: str, answer: Answer) -> None:
     for text in warnings_of(answer):
         _log.warn_once(f"the job {name!r}: {text}")
@@ -481,6 +456,10 @@ def _body(answer: Answer) -> Json:
 
 def _proof(name: str, token: str) -> Json:
     return {"name": _inputs.string("name", name), "token": _inputs.string("token", token)}
+
+
+def _release_of(hold: Hold, ending: Ending) -> Json:
+    return {**_proof(hold.name, hold.token), **({"result": ending.result} if ending.result else {})}
 
 
 def _query(**fields: object) -> str:

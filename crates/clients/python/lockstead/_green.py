@@ -76,6 +76,11 @@ def wait(library: str, sockets: Sequence[tuple[int, bool]], timeout: float) -> N
             _module("eventlet.green.select").select(reading, writing, [], timeout)
 
 
+def idle(library: str, seconds: float) -> None:
+    """A sleep that doesn't keep `gevent.wait()` from returning."""
+    sys.modules[library].sleep(seconds, **({"ref": False} if library == "gevent" else {}))
+
+
 def sleeper(library: str) -> tuple[Callable[[float], object], Callable[[], None]]:
     """A function that lets this greenlet sleep, and one with which another of this thread can end that sleep."""
     asleep = _module("gevent.lock" if library == "gevent" else "eventlet.semaphore").Semaphore(0)

@@ -65,12 +65,14 @@ class Guard:
             raise ValueError(f"{result}() needs a lock with a schedule: call release() instead")
         return Ending(result=result)
 
-    def _is_to_be_ended(self) -> bool:
+    def _is_to_be_ended(self, ending: Ending) -> bool:
         """Whether the lock is still to be released. If it was lost, this raises `NotHolder`, once."""
         if self._hold.is_given_up:
             return False
         if not self.held:
             self._hold.give_up()
+            if not self._hold.left_to_keep(ending):  # After work that is done, a release would only hasten a repeat.
+                self._calls.end_lost(self._hold)
             raise self._hold.error()
         return True
 
@@ -92,21 +94,25 @@ class Guard:
         """Says how to end the hold after a `with` block. `sys.exit()` in there is a success."""
         succeeded = is_success(error)
         ending = self._after_success if succeeded else self._hold.after_failure
+        keeps = self._hold.left_to_keep(ending) > 0
         try:
             yield ending
         except Error as trouble:
-            # An error of the work says more. And a lock that nobody released ends with its TTL.
-            if succeeded and (ending.keep or not isinstance(trouble, Unavailable)):
+            # An error of the work says more. And after an error of a plain release, a caller might do the work twice.
+            if succeeded and (keeps or not isinstance(trouble, Unavailable)):
                 raise
             if isinstance(trouble, Unavailable):
-                _log.warning("the lock %r was not released, and will expire: %s", self.name, trouble)
+                _log.warning("the lock %r is not released yet: %s", self.name, trouble)
 
 
 def release_orphan(calls: Calls, hold: Hold, _reference: object) -> None:
     """Releases a lock whose `with` statement is over, but was interrupted before it could do that."""
-    if hold.is_active:
+    if hold.valid_for():
         hold.give_up()
         run(calls.clean_up(functools.partial(calls.end, hold, hold.after_failure)))
+    elif not hold.is_given_up:
+        hold.give_up()
+        calls.end_lost(hold)
 
 
 def _warn_of_orphan(_calls: Calls, hold: Hold, _reference: object) -> None:

@@ -17,6 +17,8 @@ from .errors import NotHolder
 
 # A lock can't be held for less.
 KEPT_MIN = 0.1
+# What a TTL of 0 stands for.
+DEFAULT_TTL_MS = 30_000
 
 LostReason = Literal["expired", "not_holder", "wrong_cluster"]
 
@@ -45,12 +47,13 @@ class Hold:
         self.terms, self.cluster, self.taker = terms.narrowed_to(self.name), cluster, taker
         self.token: str = grant["token"]
         self.fence: int = grant["fence"]
-        self.ttl: float = grant["ttl_ms"] / 1000
+        # The grant of an owner may have the longer TTL of an earlier acquire.
+        self.ttl: float = min(grant["ttl_ms"], terms.ttl_ms or DEFAULT_TTL_MS) / 1000
         # After this a renewal counts as slow.
         self.slow = min(SLOW, self.ttl / 8)
         self.is_scheduled = terms.schedule is not None
-        # Another guard of this token has kept the lock.
-        self.is_kept = False
+        # The cluster has lowered its longest TTL since the grant.
+        self.is_ttl_refused = False
         self.period = time_of(grant.get("period"))
         self.granted = now()
         self.deadline = deadline_of(reply)
@@ -81,8 +84,13 @@ class Hold:
 
     @property
     def renewal(self) -> Json:
-        """The request. Without a TTL, that of a kept lock would start the time to keep all over again."""
-        return {"name": self.name, "token": self.token, **({"ttl_ms": ms(self.ttl)} if self.is_kept else {})}
+        """The request. The lock's own TTL may be that of another guard of the token, or the length of a keep."""
+        return {"name": self.name, "token": self.token, **({} if self.is_ttl_refused else {"ttl_ms": ms(self.ttl)})}
+
+    def left_to_keep(self, ending: Ending) -> float:
+        """For how long this ending would keep the lock. 0 if it is a release."""
+        left = self.granted + ending.keep - now()
+        return left if left >= KEPT_MIN else 0.0
 
     def valid_for(self) -> float:
         left = self.deadline - now()

@@ -81,7 +81,7 @@ def relayed(work: Callable[[], None]) -> Callable[[], None]:
 
     def relay() -> None:
         while running() and os.getpid() == pid:  # Unlike the thread, a greenlet survives a fork.
-            _green.wait(library, (), RELAY_POLL)
+            _green.idle(library, RELAY_POLL)
             _flush()
 
     sys.modules[library].spawn(relay)

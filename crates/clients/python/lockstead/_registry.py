@@ -16,7 +16,8 @@ from typing import NamedTuple, Union
 
 from ._cluster import Cluster
 from ._hold import KEPT_MIN, Hold
-from ._inputs import Json, Terms
+from ._inputs import Terms
+from ._leftovers import Leftovers
 from ._steps import Steps, now
 from ._table import Table
 from ._taker import Taker
@@ -27,8 +28,8 @@ class Claim:
 
     def __init__(self, terms: Terms, cluster: Cluster, taker: Taker, *, is_for_guard: bool) -> None:
         self.terms, self.cluster, self.taker, self.is_for_guard = terms, cluster, taker, is_for_guard
-        # The request, for as long as a copy of it may have been granted.
-        self.request: Json | None = None
+        # The request, for as long as a copy of it may have a grant or a place in the queue.
+        self.leftovers: Leftovers | None = None
         self.hold: Hold | None = None
         # Tokens that this process has released since the request was made. A grant of one is worthless.
         self.freed: set[str] = set()
@@ -119,8 +120,7 @@ def withdraw(claim: Claim, unused: Hold | None = None) -> list[Release]:
 def leave(debt: Debt) -> Release | None:
     """Ends a guard with an owner. Returns the release if this guard has to send it; call `finish` after that."""
     hold = debt.hold
-    for other in holds(hold.name, hold.cluster):  # This also drops those that have expired unnoticed.
-        other.is_kept = other.is_kept or (other.token == hold.token and debt.kept_until > now())
+    holds(hold.name, hold.cluster)  # This drops those that have expired unnoticed.
 
     def with_debt(entries: Entries) -> Entries:
         if hold not in entries:

@@ -173,6 +173,8 @@ class Renewer:
             return  # The lock has expired.
         except Refused as error:
             return self._refused(hold, error)
+        if reply.answer.code == "invalid_ttl":
+            hold.is_ttl_refused = True
         if reply.answer.status != 200:
             return self._refused(hold, as_error(reply.answer))
         hold.extend(reply)

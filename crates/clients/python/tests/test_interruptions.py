@@ -169,3 +169,23 @@ def test_a_forked_child_holds_nothing_and_has_connections_of_its_own(proxy, name
     for asked in proxy.asked:
         ports[asked.body.get("name")].add(asked.port)
     assert not ports[name] & ports[f"{name}/child"]
+
+
+@pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork")
+def test_a_forked_child_does_not_cancel_the_wait_of_its_parent(client, name):
+    code = """
+        import warnings; warnings.simplefilter("ignore", DeprecationWarning)
+        def fork(*_):
+            if os.fork() == 0: sys.exit()
+            os.wait()
+            print("the child has ended")
+        signal.signal(signal.SIGTERM, fork)
+        with client.lock(name, wait=600): print("taken")
+    """
+    lock = client.lock(name)
+    with program(code, name) as process:
+        with lock:
+            eventually(lambda: client.get(name)["waiters"])
+            process.terminate()
+            assert process.stdout.readline() == "the child has ended\n"
+        assert process.communicate(timeout=PATIENCE)[0] == "taken\n"

@@ -1,16 +1,18 @@
 """The limits on acquires and releases under way, and their queues."""
 
 import asyncio
+import functools
 import math
 import os
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
 
 import pytest
 from support import PATIENCE, eventually, forward, output, refusal
 
 import lockstead
-from lockstead import _ask, _steps
+from lockstead import _ask, _calls, _chores, _steps
 from lockstead._admission import QUIET_MAX, Admission
 from lockstead._limit import LIMIT_FIRST, LIMIT_MIN, Limit
 
@@ -123,7 +125,7 @@ def test_a_busy_client_tries_without_a_wait_and_then_waits_without_a_place(proxy
         assert len(acquires.line) == len(others)
     client.release(name, taking.result())
     first, *_, last = proxy.bodies("acquire")
-    assert (first["wait_ms"], last["wait_ms"], last["request_id"]) == (0, 50_000, first["request_id"])
+    assert (first["wait_ms"], last["wait_ms"], last["request_id"]) == (0, 5_000, first["request_id"])
 
 
 def test_a_blocking_call_does_not_wait_for_the_places_of_its_event_loop(name):
@@ -167,12 +169,11 @@ def test_a_pause_keeps_releases_in_the_client_and_they_all_succeed_after_it(prox
     asyncio.run(main())
 
 
-def test_the_clean_up_after_cancelled_waits_is_limited_too(proxy, name):
+def test_the_clean_up_after_cancelled_waits_is_limited_too(proxy, client, name, monkeypatch):
     resumed, count = threading.Event(), LIMIT_FIRST + 20
 
     def answer(asked):
-        if asked.body.get("name") in cancelled and not asked.body.get("wait_ms"):
-            searched.append(asked.body["name"])
+        if asked.path.endswith("cancel"):
             resumed.wait(PATIENCE)
         elif asked.body.get("wait_ms"):
             forward(asked._replace(body={**asked.body, "wait_ms": 0}))
@@ -186,19 +187,43 @@ def test_the_clean_up_after_cancelled_waits_is_limited_too(proxy, name):
         busy = lockstead.AsyncClient(proxy.url, timeout=PATIENCE)
         tasks = [asyncio.create_task(busy.acquire(f"{name}/{number}", ttl=3600, wait=3600)) for number in range(count)]
         await asyncio.to_thread(eventually, lambda: len(granted) == count)
-        cancelled.update(granted)
+        monkeypatch.setattr(_calls, "CLEAN_UP_MAX", PATIENCE)  # No cancel makes room for the next one.
         for task in tasks:
             task.cancel()
         await asyncio.wait(tasks)
 
-    granted, cancelled, searched = set(), set(), []
+    granted = set()
     proxy.answer = answer
     asyncio.run(main())
-    eventually(lambda: len(searched) > len(set(searched)))
-    assert len(set(searched)) <= LIMIT_FIRST
+    eventually(lambda: len(sent := names(proxy, "cancel")) > len(set(sent)))
+    assert len(set(names(proxy, "cancel"))) <= LIMIT_FIRST
     resumed.set()
-    # Not all locks need be free after that: the proxy also passes on the copies that the client has closed.
-    eventually(lambda: set(names(proxy, "release")) == granted)
+    eventually(lambda: not list(client.list(name)))
+
+
+def test_chores_are_bounded_take_turns_and_are_dropped_after_an_hour(monkeypatch):
+    def attempt(number, _budget):
+        tried.append(number)
+        yield _steps.Wait(math.inf)
+        raise lockstead.Unavailable
+
+    def step():
+        workers[:] = [worker for worker in workers if next(worker, None)]
+
+    tried, workers = [], []
+    monkeypatch.setattr(_chores, "QUEUED_MAX", 10)
+    chores = _chores.Chores(SimpleNamespace(add=workers.append))
+    for number in range(11):
+        chores.repeat(functools.partial(attempt, number))
+    step()
+    step()
+    assert tried == [*range(8)]
+    step()
+    assert tried[8:] == [8, 9, *range(6)]
+    monkeypatch.setattr(_chores, "now", lambda: _steps.now() + 3601)
+    step()
+    step()
+    assert not workers
 
 
 def test_a_release_does_not_pause_for_an_overloaded_node(proxy, client, name, monkeypatch):

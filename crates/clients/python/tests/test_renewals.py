@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+import json
 import logging
 import threading
 import time
@@ -18,7 +19,7 @@ def lasting(proxy, change=lambda asked, said: said.whole()):
     def answer(asked):
         said = forward(asked)
         if asked.path.endswith("acquire"):
-            said = said._replace(body=said.body.replace(b'"ttl_ms":80000', b'"ttl_ms":160000'))
+            said = said._replace(body=json.dumps({**json.loads(said.body), "expires_in_ms": 60_000}).encode())
         return change(asked, said)
 
     proxy.answer = answer

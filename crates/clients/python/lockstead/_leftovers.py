@@ -1,0 +1,59 @@
+"""The copies of an acquire that may still get a lock which no caller knows of, and the cancel that ends them."""
+
+from __future__ import annotations
+
+import os
+
+from ._answers import ACQUIRE, CANCEL, RELEASE, Answer
+from ._ask import ANSWER_MAX, Ask, Budget
+from ._cluster import Cluster
+from ._inputs import Json
+from ._steps import Steps
+
+# A caller waits for its cancel for so many seconds, plus so many round trips.
+CANCEL_WAIT = 0.5
+CANCEL_ROUND_TRIPS = 4
+
+
+class Leftovers:
+    """All copies of one request. Its id is never used again once `cancel` was called."""
+
+    def __init__(self, cluster: Cluster, request: Json) -> None:
+        self.request = request
+        self.grant: Answer | None = None
+        self._cluster = cluster
+        self._pid = os.getpid()
+
+    @property
+    def is_inherited(self) -> bool:
+        """A forked child must not cancel the request: its parent still counts on it."""
+        return os.getpid() != self._pid
+
+    @property
+    def patience(self) -> float:
+        """How long a caller waits for the cancel."""
+        round_trip = max(self._cluster.round_trips.copy().values(), default=0.0)
+        return min(CANCEL_WAIT + CANCEL_ROUND_TRIPS * round_trip, ANSWER_MAX)
+
+    def cancel(self, except_fence: int | None, budget: Budget) -> Steps[Answer]:
+        """Returns the answer to the cancel. After `Unavailable` it may be called again."""
+        fields = ("name", "names", "any_of", "request_id")
+        body = {field: self.request[field] for field in fields if field in self.request}
+        if except_fence is not None:
+            body["except_fence"] = except_fence
+        # A second node is asked while the caller still waits.
+        _, answer = yield from Ask(self._cluster, CANCEL, body, budget, slow=self.patience / 2).run()
+        # A grant with an owner is never released unasked: another program with that owner may be counting on it.
+        if answer.status != 200 and except_fence is None and self.request["owner"] is None:
+            yield from self._give_back(budget)
+        return answer
+
+    def _give_back(self, budget: Budget) -> Steps[None]:
+        """For an older cluster, which refuses a cancel. There the same request finds a grant whose answer is missing."""
+        if self.grant is None:
+            _, answer = yield from Ask(self._cluster, ACQUIRE, self.request, budget.without_wait()).run()
+            if answer.status != 200:
+                return
+            self.grant = answer
+        proof = {"name": self.grant.body["name"], "token": self.grant.body["token"]}
+        yield from Ask(self._cluster, RELEASE, proof, budget).run()
