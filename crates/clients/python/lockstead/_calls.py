@@ -16,7 +16,7 @@ from urllib.parse import quote, urlencode
 
 from . import _green, _inputs, _log, _registry
 from ._access import Access, Path
-from ._address import read_endpoints
+from ._address import Address, read_endpoints
 from ._admission import Admissions, Groups, Ticket
 from ._answers import (
     ACQUIRE,
@@ -86,6 +86,10 @@ class Calls:
 
     def __getstate__(self) -> dict[str, Any]:
         return {**vars(self), "_backgrounds": {}}
+
+    @property
+    def endpoints(self) -> list[Address]:
+        return self._cluster.endpoints
 
     @property
     def _background(self) -> _Background:

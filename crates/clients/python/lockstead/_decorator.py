@@ -8,19 +8,19 @@ from collections.abc import Awaitable, Callable
 from typing import Any, NoReturn, TypeVar, cast
 
 from . import _awaiting, _blocking, _work
-from ._calls import Calls
 from ._inputs import Terms, wrong_type
+from ._route import Route
 
 F = TypeVar("F", bound=Callable[..., Any])
 
 _NO_GENERATOR = "`locked` can't decorate a generator: take the lock inside it"
 
 
-def decorator(calls: Calls, terms: Terms) -> Callable[[F], F]:
-    return lambda function: _decorate(function, calls, terms)
+def decorator(route: Route, terms: Terms) -> Callable[[F], F]:
+    return lambda function: _decorate(function, route, terms)
 
 
-def _decorate(function: F, calls: Calls, terms: Terms) -> F:
+def _decorate(function: F, route: Route, terms: Terms) -> F:
     """Wraps a function or a coroutine function. Any other kind would do its work after the release."""
     if not callable(function):
         raise wrong_type("what `locked` decorates", "a function", function)
@@ -31,6 +31,7 @@ def _decorate(function: F, calls: Calls, terms: Terms) -> F:
 
     @functools.wraps(function)
     def locked(*args: Any, **kwargs: Any) -> Any:
+        calls = route.calls()
         with _blocking.take(calls, calls.claim(terms, blocks=True, is_for_guard=True), is_for_block=True):
             result = function(*args, **kwargs)
             if inspect.iscoroutine(result):
@@ -42,7 +43,7 @@ def _decorate(function: F, calls: Calls, terms: Terms) -> F:
 
     @functools.wraps(function)
     async def locked_async(*args: Any, **kwargs: Any) -> Any:
-        async with _awaiting.Taking(_awaiting.take(calls, terms, is_for_block=True)):
+        async with _awaiting.Taking(_awaiting.take(route.calls(), terms, is_for_block=True)):
             result = await function(*args, **kwargs)
             return await _work.finish_async(result) if records_success else result
 

@@ -12,6 +12,7 @@ from ._decorator import F, decorator
 from ._inputs import Duration, Json, Labels, Names, declaration, terms
 from ._interrupts import is_called_by_with
 from ._loop import run
+from ._route import Route
 from ._watch import AsyncWatch
 
 __all__ = ["AsyncClient", "AsyncLock", "AsyncWatch", "Taking"]
@@ -33,7 +34,11 @@ class AsyncClient:
         ca: Path | None = None,
         key_file: Path | None = None,
     ) -> None:
-        self._calls = Calls(endpoints, timeout, key, key_file, ca)
+        self._route = Route(endpoints, timeout, key, key_file, ca)
+
+    @property
+    def _calls(self) -> Calls:
+        return self._route.calls()
 
     def lock(
         self,
@@ -109,7 +114,7 @@ class AsyncClient:
             zone=zone,
             at=at,
         )
-        return decorator(self._calls, wanted)
+        return decorator(self._route, wanted)
 
     async def acquire(
         self,

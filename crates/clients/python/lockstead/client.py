@@ -11,6 +11,7 @@ from ._calls import TIMEOUT, Calls
 from ._decorator import F, decorator
 from ._inputs import Duration, Json, Labels, Names, declaration, terms
 from ._interrupts import is_called_by_with
+from ._route import Route
 from ._steps import run
 from ._watch import Watch
 
@@ -38,7 +39,11 @@ class Client:
         ca: Path | None = None,
         key_file: Path | None = None,
     ) -> None:
-        self._calls = Calls(endpoints, timeout, key, key_file, ca)
+        self._route = Route(endpoints, timeout, key, key_file, ca)
+
+    @property
+    def _calls(self) -> Calls:
+        return self._route.calls()
 
     def lock(
         self,
@@ -103,11 +108,12 @@ class Client:
             zone=zone,
             at=at,
         )
-        claim = self._calls.claim(wanted, blocks=True, is_for_guard=True)
+        calls = self._calls
+        claim = calls.claim(wanted, blocks=True, is_for_guard=True)
         try:
-            return take(self._calls, claim, is_for_block=is_called_by_with())
+            return take(calls, claim, is_for_block=is_called_by_with())
         except BaseException:  # A signal handler may also raise just after `take` has returned.
-            run(self._calls.undo(claim))
+            run(calls.undo(claim))
             raise
 
     def locked(
@@ -149,7 +155,7 @@ class Client:
             zone=zone,
             at=at,
         )
-        return decorator(self._calls, wanted)
+        return decorator(self._route, wanted)
 
     def acquire(
         self,

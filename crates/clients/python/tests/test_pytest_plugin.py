@@ -12,6 +12,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
+from support import Proxy
 
 Start = Callable[..., "subprocess.Popen[str]"]
 USES_IT = "def test(lockstead_endpoints): pass"
@@ -68,6 +69,85 @@ def test_afterwards():
     assert not os.listdir(os.environ["TMPDIR"])
 """
     output_of(start(tests, LOCKSTEAD_KEY="of production", LOCKSTEAD_CERT="admin.pem"), 0)
+
+
+def test_no_client_reaches_the_cluster_of_the_shell(start: Start, proxy: Proxy) -> None:
+    tests = """
+import asyncio, functools, os, pickle, subprocess, sys, lockstead, pytest
+
+SHELL = os.environ["LOCKSTEAD_ENDPOINTS"]
+client, async_client = lockstead.Client(), lockstead.AsyncClient()
+named = lockstead.Client(SHELL.replace("127.0.0.1", "localhost"))
+with_key = lockstead.Client("https://" + SHELL.partition("//")[2], key="of production")
+cached = functools.cache(lambda: lockstead.Client(os.environ["LOCKSTEAD_ENDPOINTS"]))
+job = client.locked("job", schedule="0 3 * * *", zone="UTC")(lambda: None)
+
+def test_without_the_fixture():
+    client.get("before")
+
+@pytest.fixture
+def too_early():
+    with pytest.raises(lockstead.Unavailable, match="must depend on"):
+        client.get("early")
+    yield
+    with pytest.raises(lockstead.Unavailable, match="must depend on"):
+        client.get("late")
+
+@pytest.mark.parametrize("_", [1, 2])
+def test_with_it(too_early, lockstead_endpoints, _):
+    job()
+    for number, each in enumerate([client, named, with_key, cached()]):
+        each.acquire(str(number))
+    asyncio.run(async_client.acquire("async"))
+    child = "import pickle, sys; pickle.load(sys.stdin.buffer).acquire('child')"
+    subprocess.run([sys.executable, "-c", child], input=pickle.dumps(client), check=True)
+    assert len(list(lockstead.Client(lockstead_endpoints).list())) == 6
+
+    # A label of over 63 letters can't even be looked up.
+    with pytest.raises(lockstead.Unavailable, match="may be a real cluster"):
+        lockstead.Client("x" * 64 + ".invalid", timeout=0).get("remote")
+
+class TestWithAnotherFixtureOfThatName:
+    @pytest.fixture
+    def lockstead_endpoints(self): pass
+
+    def test(self, lockstead_endpoints):
+        client.get("after")
+"""
+    output_of(start(tests, LOCKSTEAD_ENDPOINTS=proxy.url), 0)
+    assert {asked.path.rpartition("=")[2] for asked in proxy.asked} == {"/livez", "before", "after"}
+
+
+def test_wider_fixtures_share_a_cluster_and_other_tests_still_get_their_own(start: Start, proxy: Proxy) -> None:
+    tests = f"""
+import os, lockstead, pytest
+
+client = lockstead.Client()
+
+@pytest.fixture(scope="session")
+def leader(lockstead_endpoints):
+    token = client.acquire("leader", ttl=300)
+    yield lockstead_endpoints
+    client.release("leader", token)
+
+@pytest.fixture(scope="module")
+def pinned(lockstead_endpoints):
+    return lockstead.Client(lockstead_endpoints)
+
+def test_shared(leader, lockstead_endpoints):
+    assert leader == lockstead_endpoints
+
+def test_own(lockstead_endpoints, monkeypatch):
+    assert not client.get("leader")
+    monkeypatch.setenv("LOCKSTEAD_ENDPOINTS", {proxy.url!r})
+    lockstead.Client().get("through a proxy")
+
+def test_shared_again(pinned, leader):
+    assert os.environ["LOCKSTEAD_ENDPOINTS"] == leader
+    assert pinned.get("leader") and client.get("leader")
+"""
+    output_of(start(tests), 0)
+    assert proxy.asked
 
 
 def test_a_run_that_is_killed_with_its_process_group_leaves_nothing(start: Start, tmp_path: Path) -> None:

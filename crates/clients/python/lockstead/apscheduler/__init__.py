@@ -62,8 +62,8 @@ def add_job_on_one_host(
         raise TypeError(f"add_job_on_one_host sets {' and '.join(fixed)} itself: leave that out")
     options = {"misfire_grace_time": None, **options}
     options["name"] = options.get("name") or getattr(job, "__name__", work.lock_name)
-    calls = _client(client)._calls
-    return Executor.of(scheduler).add(scheduler, work, calls, trigger, args, kwargs, options)
+    route = _client(client)._route
+    return Executor.of(scheduler).add(scheduler, work, route, trigger, args, kwargs, options)
 
 
 def run_on_one_host(

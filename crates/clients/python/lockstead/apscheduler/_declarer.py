@@ -7,8 +7,8 @@ from collections.abc import Hashable
 from dataclasses import dataclass
 
 from .. import _log
-from .._calls import Calls
 from .._inputs import Json
+from .._route import Route
 from .._steps import run
 from ..errors import Error, Refused, Unavailable
 
@@ -20,7 +20,7 @@ TOO_OLD = ("needs_upgrade", "not_found")
 
 @dataclass
 class _Declaration:
-    calls: Calls
+    route: Route
     request: Json
     has_warned: bool = False
 
@@ -35,13 +35,13 @@ class Declarer:
         self._unsent: dict[Hashable, _Declaration] = {}
         self._is_running = False
 
-    def declare(self, job: Hashable, calls: Calls, request: Json) -> None:
+    def declare(self, job: Hashable, route: Route, request: Json) -> None:
         """Does nothing if this is the job's latest declaration already."""
         with self._mutex:
             latest = self._latest.get(job)
-            if latest and latest.calls is calls and latest.request == request:
+            if latest and latest.route is route and latest.request == request:
                 return
-            self._latest[job] = self._unsent[job] = _Declaration(calls, request)
+            self._latest[job] = self._unsent[job] = _Declaration(route, request)
             if not self._is_running:
                 threading.Thread(target=self._run, name="lockstead-declarer", daemon=True).start()
                 self._is_running = True
@@ -80,7 +80,7 @@ def _is_answered(declaration: _Declaration) -> bool:
     """Sends a declaration, and logs what became of it."""
     name = declaration.request["name"]
     try:
-        next_period = run(declaration.calls.declare_job(declaration.request))
+        next_period = run(declaration.route.calls().declare_job(declaration.request))
     except Unavailable as error:
         if not declaration.has_warned:
             _log.warn_aloud(f"the job {name!r} is not declared yet, and the client keeps trying: {error}")

@@ -28,8 +28,8 @@ from apscheduler.schedulers.base import BaseScheduler
 from apscheduler.triggers.cron import CronTrigger
 
 from .. import _inputs, _log, _work
-from .._calls import Calls
 from .._inputs import Duration, Json, Terms
+from .._route import Route
 from ._declarer import Declarer
 from ._runs import WAIT, await_in_loop, await_in_new_loop, take_period
 from ._triggers import schedule_of, zone_of
@@ -90,7 +90,7 @@ class Executor(BaseExecutor):  # type: ignore[misc]
     def __init__(self) -> None:
         super().__init__()
         self._owners: dict[str, _Key] = {}
-        self._calls: dict[str, Calls] = {}
+        self._routes: dict[str, Route] = {}
         self._threads: set[threading.Thread] = set()
         # For each job, the event that ends the wait of its latest run. It lasts as long as that run.
         self._latest: weakref.WeakValueDictionary[_Key, threading.Event] = weakref.WeakValueDictionary()
@@ -110,7 +110,7 @@ class Executor(BaseExecutor):  # type: ignore[misc]
         self,
         scheduler: BaseScheduler,
         work: Work,
-        calls: Calls,
+        route: Route,
         trigger: CronTrigger,
         args: tuple[object, ...],
         kwargs: dict[str, object],
@@ -118,13 +118,13 @@ class Executor(BaseExecutor):  # type: ignore[misc]
     ) -> Job:
         name, store = work.lock_name, options.get("jobstore", "default")
         with scheduler._jobstores_lock:  # The scheduler's own, because its listeners may add jobs while it is held.
-            if not self._calls and scheduler.running:  # It has started without this executor.
+            if not self._routes and scheduler.running:  # It has started without this executor.
                 stored = [(_work_of(job), _Key(job.id, job._jobstore_alias)) for job in scheduler.get_jobs()]
                 self._owners = {found.lock_name: key for found, key in stored if found}
             other = self._owner(scheduler, name)
             if other and not (options.get("replace_existing") and other == (options.get("id"), store)):
                 raise ValueError(_same_name(name))
-            self._calls[name] = calls
+            self._routes[name] = route
             fixed = {"executor": ALIAS, "coalesce": True, "max_instances": INSTANCES_MAX}
             job = scheduler.add_job(job_function, trigger, (work, *args), kwargs, **fixed, **options)
             self._owners[name] = _Key(job.id, store)
@@ -186,15 +186,16 @@ class Executor(BaseExecutor):  # type: ignore[misc]
             raise RuntimeError("this job has no lock, or its func or args were modified: use add_job_on_one_host")
         wait_for = functools.partial(await_in_loop, self._loop, stopping) if self._loop else await_in_new_loop
         terms = work.terms(trigger, at)
-        lock = take_period(self._calls_for(work), terms, trigger, lambda: is_replaced.is_set() or stopping.is_set())
+        calls = self._route_for(work).calls()
+        lock = take_period(calls, terms, trigger, lambda: is_replaced.is_set() or stopping.is_set())
         if lock is None:
             return None
         with lock:
             return _work.finish(work.function(*args, **kwargs), wait_for)
 
-    def _calls_for(self, work: Work) -> Calls:
+    def _route_for(self, work: Work) -> Route:
         """A job that only a job store remembers gets the client of the first job that was added."""
-        return self._calls.get(work.lock_name) or next(iter(self._calls.copy().values()))
+        return self._routes.get(work.lock_name) or next(iter(self._routes.copy().values()))
 
     def _owner(self, scheduler: BaseScheduler, lock_name: str) -> _Key | None:
         """The job that has this lock name, unless it was removed or replaced."""
@@ -238,7 +239,7 @@ class Executor(BaseExecutor):  # type: ignore[misc]
             self._declarer.forget(key)
             self._not_begun.add(key)
         else:
-            self._declarer.declare(key, self._calls_for(work), declaration)
+            self._declarer.declare(key, self._route_for(work), declaration)
 
 
 def _work_of(job: Job | None) -> Work | None:
