@@ -183,7 +183,9 @@ def _settled(entries: Entries, sender: Hold | Claim) -> Entries:
     for debt in entries:
         if isinstance(debt, Debt) and not any(_may_take_over(entry, debt.hold) for entry in entries):
             entries -= {debt}
-            if debt.is_owed and debt.kept_until - now() < KEPT_MIN:
+            # After the guard's deadline, another program with that owner may have the token.
+            is_in_time = debt.hold is sender or now() < debt.hold.deadline
+            if debt.is_owed and is_in_time and debt.kept_until - now() < KEPT_MIN:
                 release = Release(debt.hold.cluster, debt.patience, debt.hold, sender)
                 release.send_late = debt.send_late
                 entries |= {release}
