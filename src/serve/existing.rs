@@ -27,7 +27,7 @@ pub(super) fn expect_volume(replica: &Replica, data_dir: PathBuf) {
     thread::spawn(move || start_over_after_mount(&data_dir, first));
 }
 
-/// Also after the node has joined: its next identity file or snapshot would overwrite the one on the volume.
+/// Also after the node has joined: it has lost that data, and the volume has its own.
 fn start_over_after_mount(data_dir: &Path, first: Option<(u64, u64)>) {
     while inode(data_dir).is_none_or(|now| Some(now) == first) {
         thread::sleep(POLL);

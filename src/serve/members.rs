@@ -28,7 +28,7 @@ pub(super) async fn follow(replica: &Replica, options: &ServeOptions, own: &Addr
         let view = replica.view();
         let addresses: Vec<_> = view.members.iter().map(|member| member.api.clone()).collect();
         if addresses != last {
-            remember(&view, options, own);
+            remember(replica, &view, options, own);
             check_join(&view, options, own).await;
             last = addresses;
         }
@@ -37,12 +37,13 @@ pub(super) async fn follow(replica: &Replica, options: &ServeOptions, own: &Addr
 }
 
 /// Stores the name that this node found in `--join`, once the membership confirms it.
-fn remember(view: &ClusterAnswer, options: &ServeOptions, own: &Addresses) {
+fn remember(replica: &Replica, view: &ClusterAnswer, options: &ServeOptions, own: &Addresses) {
     let me = view.members.iter().find(|member| member.id == view.node_id);
     if own.is_from_join
         && me.is_some_and(|me| me.api == own.api && me.peer == own.peer)
         && let Some(names) = HostNames::of(view, &options.join)
-        // This runs on the main thread, so the sync holds up no worker.
+        // This runs on the main thread, so the disk holds up no worker.
+        && !replica.has_lost_data()
         && let Err(error) = names.write(&options.data_dir)
     {
         warn!(%error, "this node can't store its name, so its next start relies on DNS");

@@ -21,6 +21,7 @@ mod own_name;
 mod ready;
 mod restore;
 
+use std::future::pending;
 use std::net::SocketAddr;
 use std::num::NonZero;
 use std::sync::Arc;
@@ -34,7 +35,7 @@ use tokio::net::TcpListener;
 use tokio::runtime::Builder;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
-use tracing::{info, warn};
+use tracing::{error, info, warn};
 
 use crate::output::logging::{self, STDERR};
 use crate::output::{Exit, Failure, format_ms, say};
@@ -92,6 +93,9 @@ fn workers_for(cores: usize) -> usize {
     (cores / 2).clamp(1, 4)
 }
 
+const STAYS_WITHOUT_DATA: &str = "this node takes no part in its cluster any more, and waits to be stopped. If no other \
+    node has its data, first run `lockstead backup save`. See \"Lost data\" in the runbooks";
+
 /// A node that runs and serves.
 struct Node {
     replica: Arc<Replica>,
@@ -124,6 +128,14 @@ async fn serve(options: Box<ServeOptions>) -> Result<Exit, Failure> {
         _ = signals.next() => End::Asked,
         failure = take_part(&node.replica, &config, &addresses) => End::Failed(failure),
     };
+    if matches!(end, End::Stopped(_)) && node.replica.has_lost_data() {
+        // A supervisor would restart it, and an empty node may found a new cluster while the old locks are still held.
+        error!("{STAYS_WITHOUT_DATA}");
+        tokio::select! {
+            () = async { node.replica.shutdown().await; pending().await } => {}
+            _ = signals.next() => {}
+        }
+    }
     signals.end_at_next();
     node.end(end).await
 }

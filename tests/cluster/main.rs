@@ -33,6 +33,7 @@ mod limits;
 mod lists;
 mod logs;
 mod lost_answers;
+mod lost_data;
 mod membership;
 mod moves;
 mod names;

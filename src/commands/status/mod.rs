@@ -154,7 +154,15 @@ impl Views {
             None => client.cluster().await.map_err(|error| print_refusal(error, api))?,
         };
         let mut best = of_the_leader(&client, &best.outcome, time_max).await.unwrap_or(best);
-        let Measured { vitals, unhealthy } = serde_json::from_slice(&best.body).unwrap_or_default();
+        let Measured { vitals, mut unhealthy } = serde_json::from_slice(&best.body).unwrap_or_default();
+        let replies = all.iter().filter_map(|(_, response)| response.as_ref().ok());
+        for own in
+            replies.filter(|reply| reply.outcome.cluster_id == best.outcome.cluster_id).filter_map(own_disk_trouble)
+        {
+            unhealthy.retain(|member| member.id != own.id);
+            unhealthy.push(own);
+        }
+        unhealthy.sort_by_key(|member| member.id);
         adopt_leaders_verdict(&mut best.outcome, &vitals);
         Ok(Self { new_roles: new_roles(&best.body), best, vitals, unhealthy, all })
     }
@@ -180,6 +188,12 @@ impl Views {
         let lines: Vec<_> = lines.collect();
         if lines.is_empty() { String::new() } else { format!("\n\n{}", lines.join("\n")) }
     }
+}
+
+/// Only a node itself knows that its data is lost. For the others it is silent.
+fn own_disk_trouble(reply: &Reply<ClusterAnswer>) -> Option<UnhealthyMember> {
+    let Measured { unhealthy, .. } = serde_json::from_slice(&reply.body).ok()?;
+    unhealthy.into_iter().find(|member| member.id == reply.outcome.node_id && member.reason == "disk")
 }
 
 fn new_roles(body: &[u8]) -> NewRoles {

@@ -79,7 +79,7 @@ pub(super) struct NoSync;
 
 impl LogStorage for NoSync {
     fn open(&self, dir: &Path, metrics: StoreMetrics, on_fault: OnFault) -> Result<Box<dyn LogBackend>, OpenError> {
-        DiskLog::open_on(dir, Layout::STANDARD, metrics, on_fault, |sled, journal| {
+        DiskLog::default().open_on(dir, Layout::STANDARD, metrics, on_fault, |sled, journal| {
             (Box::new(Unsynced(sled)), Box::new(Unsynced(journal)))
         })
     }

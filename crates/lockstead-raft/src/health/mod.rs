@@ -3,23 +3,26 @@
 //! - `status` builds this node's view of the cluster.
 //! - `readiness` says whether this node should get requests, and runs the probe on which that depends.
 //! - `self_check` acts on this node's own bad health: it logs the cause, and leaves leadership to others.
-//! - This file logs changes of the leader, and stops the node if openraft has stopped.
+//! - This file logs changes of the leader, and stops the node if openraft has stopped or its data is lost.
 
 mod readiness;
 mod self_check;
 mod status;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::error::StopReason;
 use crate::leader::LocalLeader;
 use crate::node::Node;
 use crate::requests::Requests;
 use crate::vitals::VitalsPoll;
+
+const LOOK_AT_DATA_EVERY: Duration = Duration::from_millis(500);
 
 pub(crate) struct Health {
     node: Arc<Node>,
@@ -39,6 +42,20 @@ impl Health {
         requests: Arc<Requests>,
     ) -> Self {
         Self { node, vitals, leader, requests, last_success: watch::Sender::new(None), started: Instant::now() }
+    }
+
+    /// Stops the node when its data is lost. An idle node would find that out only at its next write.
+    pub(crate) async fn watch_data(self: Arc<Self>) {
+        let Node { host, identity, .. } = &*self.node;
+        host.anchor.pin_name(&identity.file());
+        host.anchor.pin_name(&identity.snapshot_dir());
+        loop {
+            let anchor = host.anchor.clone();
+            if let Ok(Err(loss)) = host.unblock(move || anchor.check()).await {
+                return self.node.stop(StopReason::Storage(loss.to_string()));
+            }
+            sleep(LOOK_AT_DATA_EVERY).await;
+        }
     }
 
     /// Logs and counts changes of the leader, and stops the node when openraft has stopped by itself.

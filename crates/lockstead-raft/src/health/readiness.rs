@@ -18,6 +18,9 @@ const CUT_OFF_AFTER: Duration = Duration::from_mins(1);
 impl Health {
     /// Returns the first reason why this node should get no requests.
     pub(crate) fn readiness(&self) -> Result<(), NotReady> {
+        if let Some(loss) = self.node.host.anchor.loss() {
+            return Err(NotReady::Unhealthy(loss.to_owned()));
+        }
         if let Some(tls) = &self.node.config.tls {
             tls.readiness(UNIX_EPOCH + Duration::from_millis(self.node.host.clock.wall().0))?;
         }

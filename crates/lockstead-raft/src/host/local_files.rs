@@ -11,6 +11,7 @@ use lockstead_core::{NodeId, WallTime};
 use lockstead_flock::{AcquireError, AcquireOptions, Owner, acquire};
 use rustix::process::geteuid;
 
+use super::Anchor;
 use super::clock::millis;
 use super::files::{DirLock, Files};
 use crate::error::OpenError;
@@ -19,8 +20,9 @@ use crate::error::OpenError;
 const GROUP_AND_OTHER_BITS: u32 = 0o077;
 const LOCK_FILE: &str = "lock";
 
-#[derive(Debug)]
-pub(crate) struct LocalFiles;
+/// It writes nothing once the directory that it has locked is lost.
+#[derive(Debug, Default)]
+pub(crate) struct LocalFiles(pub(super) Anchor);
 
 impl Files for LocalFiles {
     fn run_blocking(&self, work: Box<dyn FnOnce() + Send>) {
@@ -47,10 +49,12 @@ impl Files for LocalFiles {
         if let Some(warning) = lock.warning() {
             tracing::warn!("the data directory may be opened by another machine at the same time: {warning}");
         }
+        self.0.pin(data_dir).map_err(OpenError::at(data_dir))?;
         Ok(Box::new(lock))
     }
 
     fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
+        self.0.check()?;
         std::fs::create_dir_all(dir)
     }
 
@@ -67,14 +71,16 @@ impl Files for LocalFiles {
     }
 
     fn write_whole(&self, path: &Path, unfinished: &str, bytes: &[u8]) -> io::Result<()> {
-        create_whole(path, unfinished, |file| file.write_all(bytes)).map(drop)
+        create_whole(&self.0, path, unfinished, |file| file.write_all(bytes)).map(drop)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.0.check()?;
         std::fs::rename(from, to)
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
+        self.0.check()?;
         std::fs::remove_file(path)
     }
 
@@ -137,12 +143,16 @@ fn create_anew(path: &Path) -> io::Result<File> {
 /// Creates a file atomically and durably: after a crash, `path` has either all that `write` wrote or nothing new. The
 /// file is written with the extension `unfinished`, and then renamed. Blocks.
 pub(crate) fn create_whole(
+    anchor: &Anchor,
     path: &Path,
     unfinished: &str,
     write: impl FnOnce(&mut File) -> io::Result<()>,
 ) -> io::Result<File> {
     let temporary = path.with_extension(unfinished);
+    anchor.check()?;
     let mut file = create_anew(&temporary)?;
+    // The file is surely in our directory now. If another one takes its place later, the rename finds nothing there.
+    anchor.check()?;
     write(&mut file)?;
     file.sync_all()?;
     std::fs::rename(&temporary, path)?;

@@ -4,6 +4,7 @@
 //! simulator can run several replicas in one thread. Timers and tasks are tokio's, which it controls too.
 //! `tests/policy` keeps direct calls out of the other rooms.
 
+mod anchor;
 mod bounds;
 mod clock;
 mod entropy;
@@ -18,6 +19,7 @@ use std::sync::Arc;
 
 use tokio::sync::{Semaphore, oneshot};
 
+pub(crate) use self::anchor::Anchor;
 pub use self::bounds::Bounds;
 pub use self::clock::{Clock, ClockPair, wall_time};
 pub(crate) use self::clock::{LocalClock, SystemClock, millis};
@@ -39,6 +41,8 @@ pub(crate) struct Host {
     pub(crate) network: Arc<dyn Network>,
     pub(crate) files: Arc<dyn Files>,
     pub(crate) log: Arc<dyn LogStorage>,
+    /// Of `files` and `log`.
+    pub(crate) anchor: Anchor,
     /// The memory that large frames of all peer connections may take together, with one permit per byte.
     pub(crate) frame_budget: Arc<Semaphore>,
     pub(crate) bounds: Bounds,
@@ -48,12 +52,14 @@ pub(crate) struct Host {
 impl Host {
     /// The machine that this process runs on.
     pub(crate) fn real() -> Self {
+        let anchor = Anchor::default();
         Self {
             clock: Arc::new(SystemClock),
             entropy: Arc::new(entropy::SystemEntropy),
             network: Arc::new(network::Tcp),
-            files: Arc::new(local_files::LocalFiles),
-            log: Arc::new(DiskLog),
+            files: Arc::new(local_files::LocalFiles(anchor.clone())),
+            log: Arc::new(DiskLog(anchor.clone())),
+            anchor,
             frame_budget: Arc::new(Semaphore::new(FRAME_BUDGET_BYTES)),
             bounds: Bounds::default(),
             stalls: Stalls::default(),

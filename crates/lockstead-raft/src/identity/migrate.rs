@@ -44,9 +44,9 @@ pub(crate) fn run(data_dir: &Path, asked: Option<NodeId>) -> Result<(), OpenErro
     for path in old_dirs(data_dir)?.iter().chain([&data_dir.join(FILE)]) {
         check_movable(data_dir, path)?;
     }
-    let _outer_lock = LocalFiles.lock(data_dir, node_id)?;
-    let own_dir = LocalFiles.make_private_dir(data_dir, OWN_DIR)?;
-    let _inner_lock = LocalFiles.lock(&own_dir, node_id)?;
+    let _outer_lock = LocalFiles::default().lock(data_dir, node_id)?;
+    let own_dir = LocalFiles::default().make_private_dir(data_dir, OWN_DIR)?;
+    let _inner_lock = LocalFiles::default().lock(&own_dir, node_id)?;
     // Another process may have run here before the locks were taken.
     let Some(old) = pending(data_dir)? else { return Ok(()) };
     if !own_dir.join(FILE).exists() {
@@ -74,11 +74,11 @@ pub(super) fn pending(data_dir: &Path) -> Result<Option<Stored>, OpenError> {
         file,
         why: format!("it is missing, but {} has other files of a node", data_dir.display()),
     };
-    let inner = Stored::find(&LocalFiles, &inner_file)?;
+    let inner = Stored::find(&LocalFiles::default(), &inner_file)?;
     if std::fs::read(&outer_file).is_ok_and(|text| text == TOMBSTONE) {
         return if inner.is_some() { Ok(None) } else { Err(missing(inner_file)) };
     }
-    match (Stored::find(&LocalFiles, &outer_file), inner.filter(|inner| inner.cluster_id.is_some())) {
+    match (Stored::find(&LocalFiles::default(), &outer_file), inner.filter(|inner| inner.cluster_id.is_some())) {
         (Ok(Some(outer)), Some(inner)) if is_interrupted(&outer, &inner) => Ok(Some(outer)),
         (Ok(Some(outer)), Some(inner)) if outer.cluster_id == inner.cluster_id => Err(OpenError::Unsafe {
             path: data_dir.to_owned(),
@@ -115,7 +115,7 @@ fn has_old_data(data_dir: &Path) -> bool {
 }
 
 fn has_snapshots(dir: &Path) -> bool {
-    LocalFiles.list_with_extension(dir, "snap").is_ok_and(|paths| !paths.is_empty())
+    LocalFiles::default().list_with_extension(dir, "snap").is_ok_and(|paths| !paths.is_empty())
 }
 
 /// The directories of logs and snapshots outside `node/`.
@@ -151,7 +151,7 @@ fn steps(data_dir: &Path) -> Result<Vec<Step>, OpenError> {
     let target = |from: &Path| own_dir.join(from.file_name().expect("an entry of a directory has a name"));
     let mut dirs = old_dirs(data_dir)?;
     let mut steps = vec![Step::Mark(data_dir.to_owned())];
-    if Stored::find(&LocalFiles, &own_dir.join(FILE))?.is_some_and(|inner| inner.cluster_id.is_some()) {
+    if Stored::find(&LocalFiles::default(), &own_dir.join(FILE))?.is_some_and(|inner| inner.cluster_id.is_some()) {
         // Resumed: what is inside has moved already, though a start script may have made its old directory again.
         dirs.retain(|from| !target(from).exists());
     } else {
@@ -166,11 +166,11 @@ fn steps(data_dir: &Path) -> Result<Vec<Step>, OpenError> {
 impl Step {
     fn perform(&self, data_dir: &Path, marked: &Stored) -> io::Result<()> {
         match self {
-            Self::Mark(dir) => write(&LocalFiles, dir, marked)?,
+            Self::Mark(dir) => write(&LocalFiles::default(), dir, marked)?,
             Self::Clear(dir) if dir.exists() => std::fs::remove_dir_all(dir)?,
             Self::Clear(_) => {}
             Self::Move { from, to } => std::fs::rename(from, to)?,
-            Self::WriteTombstone => LocalFiles.write_whole(&data_dir.join(FILE), "json.tmp", TOMBSTONE)?,
+            Self::WriteTombstone => LocalFiles::default().write_whole(&data_dir.join(FILE), "json.tmp", TOMBSTONE)?,
         }
         sync_dir(&data_dir.join(OWN_DIR))?;
         sync_dir(data_dir)

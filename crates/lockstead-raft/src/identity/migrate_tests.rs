@@ -45,7 +45,7 @@ fn a_kill_after_any_step_loses_nothing() {
     for done in 0..=count {
         for dir in [tempdir().unwrap(), with_empty_node()].map(with_old_node) {
             let dir = dir.path();
-            let own_dir = LocalFiles.make_private_dir(dir, OWN_DIR).unwrap();
+            let own_dir = LocalFiles::default().make_private_dir(dir, OWN_DIR).unwrap();
             let marked = Stored { version: Level::TWO, ..pending(dir).unwrap().unwrap() };
             for step in &steps(dir).unwrap()[..done] {
                 step.perform(dir, &marked).unwrap();

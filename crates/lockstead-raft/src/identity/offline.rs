@@ -40,10 +40,10 @@ impl Identity {
         }
         let data_dir = if migrate::pending(data_dir)?.is_some() { data_dir } else { &own_dir };
         let file = data_dir.join(FILE);
-        let Some(Stored { node_id, .. }) = Stored::find(&LocalFiles, &file)? else { return Ok(None) };
-        let lock = LocalFiles.lock(data_dir, node_id)?;
+        let Some(Stored { node_id, .. }) = Stored::find(&LocalFiles::default(), &file)? else { return Ok(None) };
+        let lock = LocalFiles::default().lock(data_dir, node_id)?;
         let stored = read(&Host::real(), data_dir, node_id)?;
-        Self::from_stored(Arc::new(LocalFiles), &stored, data_dir, lock)
+        Self::from_stored(Arc::new(LocalFiles::default()), &stored, data_dir, lock)
             .map(Some)
             .map_err(|why| OpenError::Damaged { file, why })
     }
@@ -69,7 +69,7 @@ impl Identity {
         self.remove_unused_homes().map_err(OpenError::at(&self.dir))?;
         let name = format!("{HOME_PREFIX}{cluster}");
         let dir = self.dir.join(&name);
-        make_home(&LocalFiles, &dir)?;
+        make_home(&LocalFiles::default(), &dir)?;
         sync_dir(&dir).and_then(|()| sync_dir(&self.dir)).map_err(OpenError::at(&self.dir))?;
         Ok(LogHome { name, snapshot_dir: dir.join(SNAPSHOT_DIR) })
     }
@@ -81,7 +81,7 @@ impl Identity {
             let is_home = item.file_name().to_string_lossy().starts_with(HOME_PREFIX);
             if is_home
                 && self.home.as_deref() != item.file_name().to_str()
-                && !is_used(&LocalFiles, &item.path().join(LOG_DIR))?
+                && !is_used(&LocalFiles::default(), &item.path().join(LOG_DIR))?
             {
                 std::fs::remove_dir_all(item.path())?;
             }
@@ -96,7 +96,7 @@ impl Identity {
     pub(crate) fn move_to(&self, home: LogHome, cluster: ClusterId) -> Result<(), SetClusterError> {
         let part = JoinState { founder: true, ..JoinState::default() };
         let stored = Stored { home: Some(home.name), ..self.stored(Some(cluster), part) };
-        write(&LocalFiles, &self.dir, &stored)
+        write(&LocalFiles::default(), &self.dir, &stored)
             .map_err(|source| SetClusterError::Io { path: self.dir.join(FILE), source })
     }
 }

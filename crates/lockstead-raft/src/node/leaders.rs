@@ -135,6 +135,9 @@ impl Node {
     /// that is cut off keeps the last leader that it knew, even if that is itself.
     pub(crate) fn is_active(&self, leader: NodeId) -> bool {
         let age_max = self.timing.contact();
+        if self.host.anchor.loss().is_some() {
+            return false;
+        }
         if leader != self.id() {
             return self.may_vote.hears_leader(age_max);
         }

@@ -278,6 +278,13 @@ impl Replica {
         self.members.finish_upgrade().await
     }
 
+    /// Whether the data directory was deleted or replaced while this node ran. It stops then, and writes nothing more.
+    /// This looks at the disk, and blocks.
+    #[must_use]
+    pub fn has_lost_data(&self) -> bool {
+        self.node.host.anchor.check().is_err()
+    }
+
     // ---- founding, snapshots and backups
 
     /// Notes that this node was started to found a cluster. [`Replica::is_bootstrapping`] reports it.

@@ -54,7 +54,9 @@ impl Replica {
             let bug = Bug::from_env()?;
             let (host, data_dir, node_id) = (Host::real(), config.data_dir.clone(), config.node_id);
             host.unblock(move || migrate(&data_dir, node_id)).await.expect(NOT_CANCELLED)?;
-            Self::open_on(host, bug, config, Box::new(listener)).await
+            let replica = Self::open_on(host, bug, config, Box::new(listener)).await?;
+            replica.node.spawn(replica.health.clone().watch_data());
+            Ok(replica)
         })
     }
 

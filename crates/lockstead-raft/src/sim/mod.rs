@@ -22,8 +22,8 @@ use crate::bugs::{Bug, NAMED, parse};
 use crate::config::ReplicaConfig;
 use crate::consensus::{Term, last_quorum_ack, voters_in_force};
 use crate::error::OpenError;
+use crate::host::{Anchor, FRAME_BUDGET_BYTES, Host};
 pub use crate::host::{Bounds, Clock, ClockPair, Entropy, Listener, Network, Socket, StallPoint, Stalls};
-use crate::host::{FRAME_BUDGET_BYTES, Host};
 use crate::lifecycle::{Backup, Begun, NewLineage, RestoreError};
 use crate::replica::Replica;
 use crate::types::{BatchBytes, Entry};
@@ -86,7 +86,8 @@ pub fn open(
 ) -> BoxFuture<'static, Result<Arc<Replica>, OpenError>> {
     let Parts { clock, entropy, network, listener, disk, bounds, stalls } = parts;
     let (disk, frame_budget) = (Arc::new(disk), Arc::new(Semaphore::new(FRAME_BUDGET_BYTES)));
-    let host = Host { clock, entropy, network, files: disk.clone(), log: disk, frame_budget, bounds, stalls };
+    let (files, anchor) = (disk.clone(), Anchor::default());
+    let host = Host { clock, entropy, network, files, log: disk, anchor, frame_budget, bounds, stalls };
     Box::pin(async move { Replica::open_on(host, parse(bug)?, config, listener).await })
 }
 

@@ -32,7 +32,7 @@ pub(crate) fn first_snapshot(residue: Residue, founder: NodeId, member: Member) 
 /// # Errors
 /// [`OpenError::Io`].
 pub(crate) fn write_first_snapshot(dir: &Path, cluster: ClusterId, snapshot: &Snapshot) -> Result<(), OpenError> {
-    let files = SnapshotFiles::open(Arc::new(LocalFiles), dir, Arc::new(OnceLock::from(cluster)))?;
+    let files = SnapshotFiles::open(Arc::new(LocalFiles::default()), dir, Arc::new(OnceLock::from(cluster)))?;
     let written = files.persist(&snapshot.meta, &snapshot.snapshot).and_then(|_| sync_dir(dir));
     written.map_err(OpenError::at(dir))
 }

@@ -40,7 +40,9 @@ impl VitalsPoll {
         };
         let troubles = members.iter().filter_map(|member| {
             let report = reports.get(&member.id);
-            let trouble = report.and_then(|(signs, _)| reported_trouble(signs, limit));
+            let loss = self.node.host.anchor.loss().filter(|_| member.id == self.node.id());
+            let trouble = loss.map(|loss| Trouble::DataLost(loss.to_owned()));
+            let trouble = trouble.or_else(|| report.and_then(|(signs, _)| reported_trouble(signs, limit)));
             let trouble = trouble.or_else(|| silent.contains(&member.id).then(|| self.why_silent(member.id)));
             let lag = || self.lag(member, report, limit).filter(|_| leader.is_some());
             Some((member.id, trouble.or_else(lag)?))

@@ -27,6 +27,8 @@ pub(crate) enum Trouble {
     Disk {
         waited_ms: u64,
     },
+    /// Only the node itself knows this. For the others it is silent.
+    DataLost(String),
     CatchingUp,
     Behind {
         limit_ms: u64,
@@ -156,7 +158,7 @@ impl Trouble {
         match self {
             Self::Silent => "silent",
             Self::Refused(_) | Self::Doubted(_) => "refused",
-            Self::Disk { .. } => "disk",
+            Self::Disk { .. } | Self::DataLost(_) => "disk",
             Self::CatchingUp => "catching_up",
             Self::Behind { .. } => "behind",
             Self::NoCommit { .. } | Self::NoQuorum => "no_commit",
@@ -182,6 +184,7 @@ impl fmt::Display for Trouble {
             Self::Refused(why) => write!(f, "a connection was refused: {why}"),
             Self::Doubted(why) => write!(f, "it does not vote: {why}"),
             Self::Disk { waited_ms } => write!(f, "a write has waited {} for its disk", seconds(waited_ms)),
+            Self::DataLost(why) => write!(f, "{why}"),
             Self::CatchingUp => write!(f, "it is still catching up after its start"),
             Self::Behind { limit_ms } => write!(f, "its log is more than {} behind", seconds(limit_ms)),
             Self::NoCommit { waited_ms } => write!(f, "it leads, but has committed nothing for {}", seconds(waited_ms)),

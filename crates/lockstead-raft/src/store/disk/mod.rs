@@ -24,30 +24,33 @@ use super::backend::{LogBackend, LogStorage, OnFault, Queued};
 use super::log_store::writer_gone;
 use super::tail::Tail;
 use crate::error::OpenError;
+use crate::host::Anchor;
 use crate::metrics::StoreMetrics;
 use crate::types::Entry;
 
 /// The real host's storage for logs.
-pub(crate) struct DiskLog;
+#[derive(Default)]
+pub(crate) struct DiskLog(pub(crate) Anchor);
 
 impl LogStorage for DiskLog {
     fn open(&self, dir: &Path, metrics: StoreMetrics, on_fault: OnFault) -> Result<Box<dyn LogBackend>, OpenError> {
-        Self::open_on(dir, Layout::STANDARD, metrics, on_fault, |disk, segments| (Box::new(disk), Box::new(segments)))
+        self.open_on(dir, Layout::STANDARD, metrics, on_fault, |disk, segments| (Box::new(disk), Box::new(segments)))
     }
 }
 
 impl DiskLog {
     /// Opens a log with a journal of this size. `wrap` may put the caller's own code around the files' writes and syncs.
     pub(crate) fn open_on(
+        &self,
         dir: &Path,
         layout: Layout,
         metrics: StoreMetrics,
         on_fault: OnFault,
         wrap: impl FnOnce(SledDisk, Segments) -> (Box<dyn Disk>, Box<dyn Medium>),
     ) -> Result<Box<dyn LogBackend>, OpenError> {
-        let Recovered { trees, disk, tail, segments, journal, checkpoint } = recover(dir, layout)?;
+        let Recovered { trees, disk, tail, segments, journal, checkpoint } = recover(dir, layout, &self.0)?;
         let found = (journal.end, journal.segments.len(), journal.last);
-        let (disk, medium) = wrap(disk, Segments::new(journal.segments));
+        let (disk, medium) = wrap(disk, Segments::new(journal.segments, self.0.clone()));
         // sled gets half a segment at a time, so that the writer still has the other half to write to.
         let backlog = Arc::new(Backlog::new(checkpoint.filled, layout.segment_bytes / 2));
         let piece = WriteGroup::default();

@@ -14,6 +14,7 @@ use super::journal::{self, Found, Layout, SegmentFiles};
 use super::sled_file::{Disk, SledDisk};
 use super::trees::{ScanError, Trees};
 use crate::error::OpenError;
+use crate::host::Anchor;
 use crate::host::local_files::sync_dir;
 use crate::store::change::{Change, Checkpoint, Witness, shown};
 use crate::store::tail::Tail;
@@ -35,13 +36,13 @@ pub(in crate::store) struct Recovered {
 }
 
 /// Opens or creates the log in `dir`. Blocks.
-pub(in crate::store) fn recover(dir: &Path, layout: Layout) -> Result<Recovered, OpenError> {
+pub(in crate::store) fn recover(dir: &Path, layout: Layout, anchor: &Anchor) -> Result<Recovered, OpenError> {
     let (database, journal_dir) = (dir.join("db"), dir.join(JOURNAL_DIR));
     let db = open_sled(dir)?;
     let mut disk = durable_from_start(dir, &db).map_err(OpenError::at(dir))?;
     let trees = Trees::open(db).map_err(|error| sled_refuses(dir, error))?;
     let said = trees.facts().map_err(|error| trees_refuse(dir, error))?.checkpoint;
-    let segments = SegmentFiles::prepare(&journal_dir, layout).map_err(OpenError::at(&journal_dir))?;
+    let segments = SegmentFiles::prepare(&journal_dir, layout, anchor.clone()).map_err(OpenError::at(&journal_dir))?;
     let mut journal = journal::scan(&segments, said.as_ref())?;
     let changes = std::mem::take(&mut journal.changes);
     let expected = said.map(|said| witness_after(said.witness, &changes));
@@ -64,6 +65,9 @@ pub(in crate::store) fn recover(dir: &Path, layout: Layout) -> Result<Recovered,
     if said != Some(checkpoint) {
         trees.put_checkpoint(&checkpoint).map_err(|error| sled_refuses(dir, error))?;
         make_durable(&mut disk).map_err(OpenError::at(&database))?;
+    }
+    for path in [database, segments.path(0)] {
+        anchor.pin(&path).map_err(OpenError::at(&path))?;
     }
     Ok(Recovered { trees, disk, tail, segments, journal, checkpoint })
 }

@@ -52,7 +52,7 @@ impl LogStore {
         on_fault: OnFault,
         wrap: impl FnOnce(SledDisk, Segments) -> (Box<dyn Disk>, Box<dyn Medium>),
     ) -> Result<Self, OpenError> {
-        DiskLog::open_on(dir, layout, metrics, on_fault, wrap).map(Self::new)
+        DiskLog::default().open_on(dir, layout, metrics, on_fault, wrap).map(Self::new)
     }
 }
 

@@ -6,8 +6,8 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use super::Layout;
-use crate::host::Files as _;
 use crate::host::local_files::{LocalFiles, create_whole, sync_dir};
+use crate::host::{Anchor, Files as _};
 
 /// Writes to segments, which are numbered from 0. An error is final.
 pub(crate) trait Medium: Send {
@@ -22,11 +22,11 @@ pub(crate) trait Medium: Send {
 }
 
 /// Segments as files.
-pub(crate) struct Segments(Vec<File>);
+pub(crate) struct Segments(Vec<File>, Anchor);
 
 impl Segments {
-    pub(in crate::store) fn new(segments: Vec<File>) -> Self {
-        Self(segments)
+    pub(in crate::store) fn new(segments: Vec<File>, anchor: Anchor) -> Self {
+        Self(segments, anchor)
     }
 }
 
@@ -40,7 +40,8 @@ impl Medium for Segments {
     }
 
     fn sync(&mut self, slot: usize) -> io::Result<()> {
-        self.0[slot].sync_data()
+        self.0[slot].sync_data()?;
+        self.1.check()
     }
 }
 
@@ -49,32 +50,33 @@ impl Medium for Segments {
 pub(in crate::store) struct SegmentFiles {
     pub(super) dir: PathBuf,
     pub(super) layout: Layout,
+    anchor: Anchor,
 }
 
 impl SegmentFiles {
     /// Creates the directory if it is missing, and removes any unfinished segment that a crash has left.
-    pub(in crate::store) fn prepare(dir: &Path, layout: Layout) -> io::Result<Self> {
+    pub(in crate::store) fn prepare(dir: &Path, layout: Layout, anchor: Anchor) -> io::Result<Self> {
         if !dir.is_dir() {
             std::fs::create_dir(dir)?;
             if let Some(parent) = dir.parent() {
                 sync_dir(parent)?;
             }
         }
-        LocalFiles.remove_unfinished(dir, "new")?;
-        Ok(Self { dir: dir.to_owned(), layout })
+        LocalFiles::default().remove_unfinished(dir, "new")?;
+        Ok(Self { dir: dir.to_owned(), layout, anchor })
     }
 
     pub(in crate::store) fn layout(&self) -> Layout {
         self.layout
     }
 
-    pub(super) fn path(&self, slot: usize) -> PathBuf {
+    pub(in crate::store) fn path(&self, slot: usize) -> PathBuf {
         self.dir.join(format!("{}.seg", slot + 1))
     }
 
     /// How many segments there are, judged by the highest number.
     pub(super) fn count(&self) -> io::Result<usize> {
-        let segments = LocalFiles.list_with_extension(&self.dir, "seg")?;
+        let segments = LocalFiles::default().list_with_extension(&self.dir, "seg")?;
         Ok(segments.iter().filter_map(|path| path.file_stem()?.to_str()?.parse().ok()).max().unwrap_or(0))
     }
 
@@ -85,6 +87,6 @@ impl SegmentFiles {
 
     /// Makes a segment full of zeros, durably; a crash leaves all of it or nothing under its name.
     pub(in crate::store) fn create(&self, slot: usize) -> io::Result<File> {
-        create_whole(&self.path(slot), "new", |file| file.write_all(&vec![0; self.layout.segment_bytes]))
+        create_whole(&self.anchor, &self.path(slot), "new", |file| file.write_all(&vec![0; self.layout.segment_bytes]))
     }
 }

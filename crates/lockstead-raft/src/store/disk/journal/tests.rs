@@ -172,7 +172,7 @@ fn no_bytes_that_pass_for_a_journal_can_stop_a_node() {
     }
     // In memory: each scan syncs what it read.
     let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
-    let files = SegmentFiles::prepare(dir.path(), SMALL).unwrap();
+    let files = SegmentFiles::prepare(dir.path(), SMALL, crate::host::Anchor::default()).unwrap();
     let checkpoint = Checkpoint { journal: ID, segments: 1, filled: 8, witness: Witness::default() };
     std::fs::write(files.path(0), segment(&valid)).unwrap();
     assert_eq!(scan(&files, Some(&checkpoint)).unwrap().changes.len(), 5);

@@ -1,0 +1,98 @@
+//! A node whose data directory is deleted or replaced while it runs.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use lockstead_chaos::process::isolated;
+use rustix::process::Signal;
+use serde_json::json;
+
+use crate::harness::api::Api;
+use crate::harness::clock::{eventually, secs};
+use crate::harness::cluster::Cluster;
+use crate::harness::locker::{insist, take};
+use crate::harness::node::LOCKSTEAD;
+
+const STORAGE: i32 = 11;
+
+fn must_say_that_its_data_is_lost(api: Api, what: &str) {
+    eventually("the node says why it is not ready", secs(20), || {
+        let answer = api.read("/readyz").ok().filter(|answer| answer.status == 503)?;
+        let why = answer.string("message");
+        (why.contains("its data is lost") && why.contains(what)).then_some(())
+    });
+}
+
+fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let paths = fs::read_dir(dir).unwrap().map(|item| item.unwrap().path());
+    paths
+        .flat_map(|path| if path.is_dir() { contents(&path) } else { [(path.clone(), fs::read(path).unwrap())].into() })
+        .collect()
+}
+
+#[test]
+fn a_node_without_its_data_acknowledges_nothing_and_stays_for_a_backup() {
+    let mut cluster = Cluster::start(1);
+    let (api, saved) = (cluster.api(1), tempfile::tempdir().unwrap());
+    let held = take(&api, "L", secs(60));
+    fs::remove_dir_all(&cluster.node(1).dir).unwrap();
+    let answer = api.acquire(&json!({"name": "after the loss"})).unwrap();
+    assert_eq!(answer.status, 503, "{answer:?}");
+    must_say_that_its_data_is_lost(api, "was deleted");
+
+    let endpoint = format!("--endpoints=http://{}", api.address);
+    let mut save = isolated(LOCKSTEAD);
+    let output = save.args(["backup", "save", "--json", &endpoint]).arg(saved.path().join("backup")).output().unwrap();
+    let backup: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
+    assert!(backup["last_fence"].as_u64() >= Some(held.fence), "{backup}");
+    let status = isolated(LOCKSTEAD).args(["status", &endpoint]).output().unwrap();
+    let said = String::from_utf8_lossy(&status.stdout);
+    assert!(!status.status.success() && said.contains("its data is lost"), "{status:?}");
+
+    cluster.node(1).signal(Signal::TERM);
+    assert_eq!(cluster.node(1).wait_for_exit(secs(20)).code(), Some(STORAGE));
+    assert!(!cluster.node(1).dir.exists(), "it has made its directory again");
+}
+
+#[test]
+fn a_volume_that_is_mounted_late_is_left_as_it_is() {
+    let mut cluster = Cluster::start(1);
+    let (api, dir) = (cluster.api(1), cluster.node(1).dir.clone());
+    let held = take(&api, "L", secs(600));
+    cluster.node(1).kill();
+    let (volume, covered) = (dir.with_extension("volume"), dir.with_extension("covered"));
+    fs::rename(&dir, &volume).unwrap();
+    cluster.node(1).start();
+    cluster.wait_until_ready();
+    take(&api, "in the second cluster", secs(600));
+
+    fs::rename(&dir, covered).unwrap();
+    fs::rename(&volume, &dir).unwrap();
+    let before = contents(&dir);
+    assert_eq!(api.snapshot().unwrap().status, 503);
+    must_say_that_its_data_is_lost(api, "");
+    cluster.node(1).signal(Signal::TERM);
+    cluster.node(1).wait_for_exit(secs(20));
+    assert!(contents(&dir) == before, "the node has written to the volume");
+
+    cluster.node(1).start();
+    insist(&[api], secs(20), |api| api.renew("L", &held.token, 600_000)).must_be_ok();
+}
+
+#[test]
+fn the_others_go_on_without_an_idle_leader_that_has_lost_a_part_of_its_data() {
+    let mut cluster = Cluster::start(3);
+    let (leader, others) = cluster.leader_and_others::<2>();
+    fs::remove_file(cluster.node(leader).dir.join("node/identity.json")).unwrap();
+    must_say_that_its_data_is_lost(cluster.api(leader), "identity.json");
+    let next = cluster.api(cluster.leader_among(&others));
+    take(&next, "L", secs(60));
+    eventually("no further failure is tolerated", secs(20), || {
+        next.cluster().ok().filter(|view| view.body["failures_tolerated"] == 0)
+    });
+    let endpoints = format!("--endpoints={},{}", next.address, cluster.api(leader).address);
+    let status = isolated(LOCKSTEAD).args(["status", &endpoints]).output().unwrap();
+    assert!(String::from_utf8_lossy(&status.stdout).contains("its data is lost"), "{status:?}");
+    assert!(cluster.node(leader).is_running(), "{}", cluster.node(leader).output());
+}
